@@ -6,7 +6,7 @@ import { visible, writeJson, writeLine } from './output.js'
 import { formatTime } from './time.js'
 
 export interface Told {
-  /** Whether --at was given. */
+  /** Whether --at or --set was given. */
   isCopy: boolean
   /** The fields of --json that every join has. Undefined without --json. */
   json: object | undefined
@@ -18,12 +18,13 @@ export async function tellRestored(
   restored: RestoredBackup,
   { isCopy, json }: Told,
 ): Promise<number> {
-  const { set, damagedSets, lost, isKeyRemoved } = restored
-  if (json) await writeJson({ ...json, backup: { set, damagedSets, lost, isKeyRemoved } })
+  const { set, completeSet, damagedSets, lost, isKeyRemoved } = restored
+  const state = set.isIncomplete ? 'missing' : 'damaged'
+  if (json) await writeJson({ ...json, backup: { set, completeSet, damagedSets, lost, isKeyRemoved } })
   else {
     context.say(`Restored the backup of ${formatTime(set.timeMs)} to ${context.config.store}.`)
     context.say(isCopy ? NEXT_FOR_COPY : nextSteps(restored))
-    for (const path of lost.paths) await writeLine(`damaged: ${visible(path)}`)
+    for (const path of lost.paths) await writeLine(`${state}: ${visible(path)}`)
   }
   for (const { timeMs } of damagedSets)
     context.notice(`the newer set of ${formatTime(timeMs)} is damaged, and was skipped`)
@@ -31,7 +32,11 @@ export async function tellRestored(
     context.notice('this key has been removed from the drive; use a newer key for the sets that were made after that')
   if (lost.files > 0) {
     const files = lost.files === 1 ? '1 file is' : `${lost.files} files are`
-    context.notice(`${files} damaged in the backup; everything else was restored`)
+    context.notice(`${files} ${state} in the backup; everything else was restored`)
+    if (completeSet)
+      context.notice(
+        `the last complete set is from ${formatTime(completeSet.timeMs)}; for older versions of the files, restore it to another store with --set ${completeSet.id}`,
+      )
   }
   return damagedSets.length + lost.files > 0 ? EXIT.damaged : EXIT.ok
 }

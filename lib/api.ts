@@ -21,6 +21,7 @@ import type { LocalApi, LocalStatus } from './api/local.js'
 import type { SnapshotsApi } from './api/snapshots.js'
 import type { TrafficApi, TrafficStatus } from './api/traffic.js'
 import type { TrashApi } from './api/trash.js'
+import type { RestoreDetails } from './api/trash.js'
 
 export type * from './api/backups.js'
 export type * from './api/basics.js'
@@ -145,7 +146,7 @@ export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
   /** Later versions may add codes. */
   code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
-    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'removed' | 'paused' | 'diverged' | 'suspended'
+    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'removed' | 'paused' | 'diverged' | 'suspended'
   /** A few words. */
   title: string
   text: string
@@ -570,9 +571,18 @@ export interface VersionLog { fromMs: number | null; retentionMs: number; events
  * `to`: another path than where it was. `force`: what stands in the way is removed. `signal` ends it between two files: EINTR, when
  * nothing more changes, with a message that says what had come back.
  */
-export interface RestoreOptions { atMs: number; to?: Path; force?: boolean; signal?: AbortSignal }
+export interface RestoreOptions {
+  /** Exactly one of these two is required. */
+  atMs?: number
+  snapshot?: string
+  to?: Path
+  force?: boolean
+  /** Changes nothing, and reports what would be restored. */
+  dryRun?: boolean
+  signal?: AbortSignal
+}
 /** `files`: written or made. `unchanged`: were as they had been. */
-export interface RestoreReport { files: number; directories: number; bytes: number; unchanged: number }
+export interface RestoreReport extends RestoreDetails { files: number; directories: number; bytes: number; unchanged: number }
 
 export interface DriveApi extends BackupsApi, InvitationsApi, KeysApi, LocalApi, MembersApi, SnapshotsApi, TrafficApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */

@@ -13,6 +13,7 @@ import { shownAddress } from '../../lib/store/backends/load.js'
 
 interface Options extends GlobalOptions {
   every?: string
+  checkEvery?: string
   keepDaily?: string
   keepWeekly?: string
   keepMonthly?: string
@@ -30,7 +31,7 @@ interface Request {
 }
 
 const ACTIONS: Record<string, { takes: (keyof Options)[]; act(request: Request): Promise<number | void> }> = {
-  add: { takes: ['every', 'keepDaily', 'keepWeekly', 'keepMonthly', 'keepAll', 'takeOver'], act: add },
+  add: { takes: ['every', 'checkEvery', 'keepDaily', 'keepWeekly', 'keepMonthly', 'keepAll', 'takeOver'], act: add },
   run: { takes: ['json'], act: runNow },
   list: { takes: ['json'], act: list },
   check: { takes: ['data', 'json'], act: check },
@@ -48,6 +49,10 @@ To restore, you need only the drive's key and the target: see --from in \`dfs jo
 copy of the output of \`dfs key\` in a safe place.`,
     )
     .option('--every <interval>', 'with add: how often the daemon runs it, such as 6h, or never (default: 1d)')
+    .option(
+      '--check-every <interval>',
+      'with add: how often the daemon verifies 2% of the data, or never (default: 7d)',
+    )
     .option('--keep-daily <count>', 'with add: keep the last set of this many days (default: 7)')
     .option('--keep-weekly <count>', 'with add: keep the last set of this many weeks (default: 4)')
     .option('--keep-monthly <count>', 'with add: keep the last set of this many months (default: 12)')
@@ -95,7 +100,8 @@ async function add({ context, name, target, options }: Request): Promise<void> {
     throw usage('backup add requires a name and a target, as in dfs backup add usb /media/usb/dfs')
   if (context.config.node) throw usage('cannot add a backup to a remote device; run the command there')
   const wanted: AddBackupOptions = {
-    everyMs: parseEvery(context, options.every),
+    everyMs: parseEvery(context, '--every', options.every),
+    checkEveryMs: parseEvery(context, '--check-every', options.checkEvery),
     keepDaily: parseCount('--keep-daily', options.keepDaily),
     keepWeekly: parseCount('--keep-weekly', options.keepWeekly),
     keepMonthly: parseCount('--keep-monthly', options.keepMonthly),
@@ -113,12 +119,12 @@ async function add({ context, name, target, options }: Request): Promise<void> {
   context.say('A backup cannot be restored without the key. Keep a copy of the output of `dfs key` in a safe place.')
 }
 
-function parseEvery(context: Context, text: string | undefined): number | null | undefined {
+function parseEvery(context: Context, option: string, text: string | undefined): number | null | undefined {
   if (text === undefined) return undefined
   if (text.trim().toLowerCase() === 'never') return null
   const span = readSpan(text)
-  if ('problem' in span) throw usage(`--every: '${text}' ${span.problem}`)
-  noteMinutes(context, '--every', text)
+  if ('problem' in span) throw usage(`${option}: '${text}' ${span.problem}`)
+  noteMinutes(context, option, text)
   return Math.round(span.value)
 }
 
@@ -203,7 +209,8 @@ async function list({ context, name, options }: Request): Promise<void> {
   if (name !== undefined) {
     const contents = await drive.backupSets(name)
     if (options.json) return writeJson(contents)
-    for (const { timeMs } of contents.sets) await writeLine(`${formatTime(timeMs)}  ${formatAge(timeMs)}`)
+    for (const { id, timeMs, isIncomplete } of contents.sets)
+      await writeLine(`${formatTime(timeMs)}  ${id}  ${formatAge(timeMs)}${isIncomplete ? ' (incomplete)' : ''}`)
     return context.say(`${counted(contents.sets.length)}, ${formatBytes(contents.storedBytes)} in the target.`)
   }
   const backups = await drive.backups()

@@ -37,7 +37,9 @@ Examples:
       if (options.json) return writeJson(report)
       context.say(`Freed ${formatBytes(report.bytesFreed)}: removed ${report.chunksDropped} chunks and ${report.segmentsDropped} segments, and rewrote ${report.segmentsRewritten} segments.`)
       if (wishes.purgeHistory) context.say('The history is purged. Other devices purge theirs when they receive this change.')
-      const kept = formerText(await drive.status())
+      const status = await drive.status()
+      if (status.history?.isAuto && !wishes.keepHistory && !wishes.purgeHistory) context.say('The trash and the previous versions on this device were emptied. Use --keep-history to keep them.')
+      const kept = formerText(status)
       if (kept !== undefined) context.say(kept)
     }))
 }

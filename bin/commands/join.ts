@@ -11,7 +11,7 @@ import { tellRestored } from '../restore-backup.js'
 import type { Room } from '../make-room.js'
 import { parseTime } from '../time.js'
 
-interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; from?: string; at?: string; json?: boolean }
+interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; from?: string; at?: string; set?: string; json?: boolean }
 
 const MEANING = {
   full: 'This device can read and write it.',
@@ -32,7 +32,8 @@ With --storage, it becomes a storage device: it holds encrypted data for the oth
 serve\` runs, and cannot read or mount the drive.
 
 With --from, the drive is restored from a target of \`dfs backup\`, and no other device is needed.
-Add --at to get an older backup as a read-only store that never connects to other devices.`)
+Add --at or --set to get a backup as a read-only store that never connects to other devices. To try
+out a backup while your devices still work, always use --at now.`)
     .addOption(peerOption())
     .option('--discovery <methods>', 'with words: how to find the inviting device: dht, lan, dht,lan or none (default: DFS_DISCOVERY, or dht,lan)')
     .option('--bootstrap <addresses>', 'with words: the HOST:PORT addresses of a private DHT (default: DFS_BOOTSTRAP, or the public DHT)')
@@ -42,6 +43,7 @@ Add --at to get an older backup as a read-only store that never connects to othe
     .option('--zone <zone>', 'if the drive has a replication setting: where this device is; copies go to different zones')
     .option('--from <target>', 'restore the drive from the newest backup in this folder or s3://BUCKET/PREFIX')
     .option('--at <time>', 'with --from: a read-only copy of the last backup before this time, such as 2026-05-01 or 3d')
+    .option('--set <id>', 'with --from: a read-only copy of this set; dfs backup list NAME shows the ids')
     .option('--passphrase', 'encrypt the key on this device with a passphrase, which you type twice')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
@@ -62,9 +64,10 @@ Examples:
     .action((words: string[], options: Options) => run(command, async (context) => {
       const { store, deviceName, network } = context.config
       const atMs = options.at === undefined ? undefined : parseTime(options.at, Date.now())
-      if (atMs !== undefined && options.from === undefined) throw usage('--at requires --from TARGET')
-      const unused = (['peer', 'cache', 'capacity', 'zone'] as const).find((name) => atMs !== undefined && [options[name] ?? []].flat().length > 0)
-      if (unused) throw usage(`--at cannot be combined with --${unused}, because the store never connects to other devices`)
+      const copyOption = (['at', 'set'] as const).find((name) => options[name] !== undefined)
+      if (copyOption && options.from === undefined) throw usage(`--${copyOption} requires --from TARGET`)
+      const unused = (['peer', 'cache', 'capacity', 'zone'] as const).find((name) => copyOption && [options[name] ?? []].flat().length > 0)
+      if (unused) throw usage(`--${copyOption} cannot be combined with --${unused}, because the store never connects to other devices`)
       const from = options.from === undefined ? undefined : await readAddress(options.from, { isBackup: true })
       const cache = parseCache(options.cache)
       const capacity = options.capacity === undefined ? undefined : String(parseSize('--capacity', options.capacity))
@@ -96,7 +99,7 @@ Examples:
       }
       const restored = from && await context.working(async (onProgress) => {
         const { restoreBackup } = await import('../../lib/backup/restore.js')
-        return restoreBackup(store, text.trim(), { ...wishes, ...from, atMs, onProgress, signal: context.signal })
+        return restoreBackup(store, text.trim(), { ...wishes, ...from, atMs, setId: options.set, onProgress, signal: context.signal })
       }).catch(undo)
       const invited = invitation && await (await import('../../lib/invite/joiner.js')).joinByInvitation(store, invitation, {
         ...wishes, signal: context.signal,
@@ -107,7 +110,7 @@ Examples:
       const { drive, kind } = restored ?? invited ?? await prepareJoin(store, text.trim(), wishes).catch(undo)
       const json = options.json ? { drive, store, keyKind: kind, peers: network.peers, hasPassphrase: passphrase !== undefined } : undefined
       const tellRoom = () => { if (room && !json) context.say(`The store held an empty drive, which was moved to ${room.aside}. You can delete it unless you gave its key to someone.`) }
-      if (restored) return tellRestored(context, restored, { isCopy: atMs !== undefined, json }).finally(tellRoom)
+      if (restored) return tellRestored(context, restored, { isCopy: copyOption !== undefined, json }).finally(tellRoom)
       if (json) return writeJson(json)
       context.say(`Joined the drive ${drive} in ${store}. ${MEANING[kind as keyof typeof MEANING]}`)
       tellRoom()

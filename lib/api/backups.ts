@@ -15,6 +15,8 @@ export interface AddBackupOptions {
   credentials?: Readonly<Record<string, string>>
   /** The interval at which the daemon runs the backup; null: never. The default is one day. */
   everyMs?: number | null
+  /** How often the daemon verifies a share of the data after a scheduled run; null: never. The default is one week. */
+  checkEveryMs?: number | null
   /** The defaults are 7, 4 and 12. */
   keepDaily?: number
   keepWeekly?: number
@@ -38,6 +40,14 @@ export interface BackupStatus {
   failure: { atMs: number; message: string } | null
   /** No run has succeeded for the interval plus a margin: the interval again, but at most one day. */
   isOverdue: boolean
+  /** Null if the backup is checked only on request. */
+  checkEveryMs?: number | null
+  /** The time of the newest set, if that is incomplete. */
+  incompleteMs?: number
+  /** Set if a check has found damage, and no run has succeeded since. */
+  isDamaged?: true
+  /** The number of sets that have disappeared from the target, until a check has reported them and a run has followed. */
+  missingSets?: number
   /** Set if a key has been issued since the last run. That key cannot restore the backup until it runs again. */
   lacksKey?: true
   /** Null unless a run or a check is in progress. */
@@ -48,6 +58,8 @@ export interface BackupStatus {
 export interface BackupSet {
   id: string
   timeMs: number
+  /** Set if the contents of some files were unavailable when the set was written. */
+  isIncomplete?: true
 }
 
 export interface BackupContents {
@@ -93,8 +105,8 @@ export interface BackupsApi {
   removeBackup(name: string): Promise<void>
   backupSets(name: string): Promise<BackupContents>
   /**
-   * Writes a set with all changes that were made before the call, and removes expired sets. Throws EIO, and writes no
-   * set, if the contents of a file are unavailable.
+   * Writes a set with all changes that were made before the call, and removes expired sets. If the contents of a file are
+   * unavailable, it writes an incomplete set with everything else, and throws EIO.
    */
   runBackup(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport>
   /**

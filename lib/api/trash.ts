@@ -49,11 +49,21 @@ export interface UndeleteOptions {
   to?: Path
   /** Replace files that have taken the place of deleted ones, and restore files whose contents are unavailable. */
   force?: boolean
+  /** Changes nothing, and reports what would be restored. */
+  dryRun?: boolean
   /** Stops between two files with EINTR. */
   signal?: AbortSignal
 }
 
-export interface UndeleteReport {
+/** Each list has at most 1000 entries. */
+export interface RestoreDetails {
+  /** Only in a dry run: the paths that would be created or changed. */
+  paths?: string[]
+  /** Newer journals that would have corrupted a restored database. Absent if there were none. */
+  renamedJournals?: { from: string; to: string }[]
+}
+
+export interface UndeleteReport extends RestoreDetails {
   /** Files and folders that came back. */
   files: number
   directories: number

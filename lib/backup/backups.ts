@@ -1,7 +1,14 @@
 /** The backups of one device: their plans, their schedule, and the calls of the API. */
 import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import type { AddBackupOptions, BackupCheck, BackupContents, BackupReport, BackupStatus } from '../api/backups.js'
+import type {
+  AddBackupOptions,
+  BackupCheck,
+  BackupContents,
+  BackupReport,
+  BackupSet,
+  BackupStatus,
+} from '../api/backups.js'
 import type { OnProgress, Progress } from '../api/basics.js'
 import { fail } from '../errors.js'
 import { shownAddress } from '../store/backends/load.js'
@@ -9,11 +16,15 @@ import { openCredentials, sealCredentials } from '../store/backends/providers.js
 import type { TrafficRules } from '../traffic/traffic-rules.js'
 import { Alarm } from '../util/alarm.js'
 import { untilAborted } from '../util/until-aborted.js'
+import { publicSet } from './catalog.js'
 import { BackupChecker } from './check.js'
+import { IncompleteBackup } from './incomplete.js'
+import { Ledger } from './ledger.js'
 import { setLostDevicesAside, type LostDevicesHost } from './lost-devices.js'
-import { checkedOptions, isDue, isOverdue, type BackupPlan } from './plan.js'
+import { checkedOptions, isCheckDue, isDue, isIncompleteSetDue, isOverdue, type BackupPlan } from './plan.js'
 import { checkFolder, prepareTarget } from './prepare.js'
 import { BackupRun, type RunHost } from './run.js'
+import { spotCheck } from './spot-check.js'
 import { Target } from './target.js'
 import { listBackup, type WriterRecord } from './writer.js'
 import { originalKeys } from '../membership/identities.js'
@@ -108,7 +119,7 @@ export class Backups {
   list(): BackupStatus[] {
     const nowMs = this.#host.clock.nowMs()
     return [...this.#plans.values()].map((plan) => {
-      const { name, address, everyMs, keep, lastSuccessMs, failure } = plan
+      const { name, address, everyMs, keep, lastSuccessMs, failure, incompleteMs, isDamaged, missingSets } = plan
       return {
         name,
         address,
@@ -117,6 +128,10 @@ export class Backups {
         lastSuccessMs,
         failure: failure && { atMs: failure.atMs, message: failure.message },
         isOverdue: isOverdue(plan, nowMs),
+        checkEveryMs: plan.checkEveryMs ?? null,
+        ...(incompleteMs !== undefined && { incompleteMs }),
+        ...(isDamaged && { isDamaged }),
+        ...(missingSets && { missingSets }),
         ...(this.#lacksKey(plan) && { lacksKey: true }),
         progress: this.#jobsOf(name).find(({ progress }) => progress)?.progress ?? null,
       }
@@ -178,20 +193,27 @@ export class Backups {
 
   /** See BackupsApi.backupSets. */
   sets(name: string): Promise<BackupContents> {
-    return this.#job(name, { isExclusive: false }, async (job) => {
-      const { sets, totalBytes } = await this.#use(this.#planOf(name), job, listBackup)
-      return { sets: sets.map(({ id, timeMs }) => ({ id, timeMs })), storedBytes: totalBytes }
-    })
+    return this.#job(name, { isExclusive: false }, (job) =>
+      // A run may be changing the plan, so this works on a copy.
+      this.#use({ ...this.#planOf(name) }, job, async (target, ledger) => {
+        const inventory = await listBackup(target)
+        return { sets: (await ledger.read(inventory)).sets.map(publicSet), storedBytes: inventory.totalBytes }
+      }),
+    )
   }
 
   /** See BackupsApi.runBackup. */
   run(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport> {
-    return this.#job(name, { transfer: `run the backup ${name}`, onProgress, signal }, async (job) => {
+    return this.#run(name, true, { onProgress, signal })
+  }
+
+  #run(name: string, mayBeIncomplete: boolean, caller: JobOptions = {}): Promise<BackupReport> {
+    return this.#job(name, { ...caller, transfer: `run the backup ${name}` }, async (job) => {
       const plan = this.#planOf(name)
       const keys = this.#laterKeys()
-      const onSafe = (timeMs: number): Promise<void> => {
-        plan.lastSuccessMs = Math.floor(timeMs)
-        plan.failure = null
+      const onSaved = ({ isIncomplete }: BackupSet, timeMs: number): Promise<void> => {
+        plan.incompleteMs = isIncomplete && Math.floor(timeMs)
+        if (!isIncomplete) Object.assign(plan, { lastSuccessMs: Math.floor(timeMs), failure: null, isDamaged: false })
         if (keys.length > 0) plan.keys = keys
         return this.#save()
       }
@@ -199,14 +221,15 @@ export class Backups {
         writer: this.#writerOf(name),
         keep: plan.keep,
         damaged: new Set(plan.damaged),
+        mayBeIncomplete,
         onProgress: (progress: Progress) => this.#tell(job, progress),
-        onSafe,
+        onSaved,
       }
+      const run = (target: Target, ledger: Ledger): Promise<BackupReport> =>
+        this.#host.tasks.track('backups', () => new BackupRun(this.#host, { ...options, target, ledger }).run())
       job.progress = { phase: 'preparing', done: 0, total: 0, unit: 'bytes' }
       try {
-        return await this.#use(plan, job, (target) =>
-          this.#host.tasks.track('backups', () => new BackupRun(this.#host, { ...options, target }).run()),
-        )
+        return await this.#use(plan, job, run, { skipsArchived: true })
       } catch (error) {
         if (!job.abort.signal.aborted) await this.#noteFailure(plan, error as Error)
         throw error
@@ -214,7 +237,8 @@ export class Backups {
     })
   }
 
-  async #noteFailure(plan: BackupPlan, { message }: Error): Promise<void> {
+  async #noteFailure(plan: BackupPlan, error: Error): Promise<void> {
+    const message = error instanceof IncompleteBackup ? error.summary : error.message
     const { clock, notices } = this.#host
     if (message !== plan.failure?.message) notices.emit(`the backup ${plan.name} failed: ${message}`)
     plan.failure = { atMs: Math.floor(clock.nowMs()), message, count: (plan.failure?.count ?? 0) + 1 }
@@ -226,9 +250,10 @@ export class Backups {
   check(name: string, { data = false } = {}, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupCheck> {
     return this.#job(name, { transfer: `check the backup ${name}`, onProgress, signal }, (job) => {
       const plan = this.#planOf(name)
-      return this.#use(plan, job, async (target) => {
+      return this.#use(plan, job, async (target, ledger) => {
         const report = await new BackupChecker({
           target,
+          ledger,
           keys: this.#host.keys,
           scratchDir: this.#scratchDir,
           data,
@@ -236,14 +261,37 @@ export class Backups {
         }).check()
         // A damaged pack that no set uses any more is not checked, but could still be reused.
         const inventory = await target.list()
-        const names = new Set([...plan.damaged, ...report.problems.map(({ object }) => object)])
-        plan.damaged = [...names].filter((object) => inventory.bytesOf(object) !== undefined)
+        const found = report.problems.map(({ object }) => object)
+        const known = new Set(plan.damaged)
+        if (report.sets.at(-1)?.isDamaged || found.some((object) => !known.has(object))) plan.isDamaged = true
+        plan.damaged = [
+          ...new Set([...found, ...plan.damaged.filter((object) => inventory.bytesOf(object) !== undefined)]),
+        ]
         await this.#save()
         return {
           ...report,
           problems: report.problems.map(({ object, problem }) => ({ object: target.prefix + object, problem })),
         }
       })
+    })
+  }
+
+  #spotCheck(name: string): Promise<void> {
+    const { keys, clock, notices, tasks } = this.#host
+    return this.#job(name, { transfer: `check the backup ${name}` }, async (job) => {
+      const plan = this.#planOf(name)
+      const { damaged, lastPack } = await this.#use(plan, job, async (target, ledger) => {
+        const newest = (await ledger.read(await listBackup(target))).sets.at(-1)
+        if (!newest) throw fail('EIO', `${target.shown} has no sets`)
+        return tasks.track('backups', () => spotCheck(target, keys, newest, plan.checked?.lastPack ?? ''))
+      })
+      plan.checked = { atMs: Math.floor(clock.nowMs()), lastPack }
+      if (damaged.length > 0) {
+        notices.emit(`the backup ${name} has damaged objects: ${damaged.join(', ')}`)
+        plan.damaged = [...new Set([...plan.damaged, ...damaged])]
+        plan.isDamaged = true
+      }
+      await this.#save()
     })
   }
 
@@ -256,13 +304,17 @@ export class Backups {
 
   /** One at a time, to limit memory and disk traffic. */
   async #runDue(): Promise<void> {
-    const { clock, journal } = this.#host
+    const { clock, journal, notices } = this.#host
     for (const plan of this.#plans.values()) {
       if (this.#host.trafficRules.isPaused || this.#host.tasks.isSuspended('backups')) return
       if (journal.stopped || this.#jobsOf(plan.name).length > 0 || !isDue(plan, clock.nowMs(), this.#lacksKey(plan)))
         continue
       // The plan records the failure.
-      await this.run(plan.name).catch(() => {})
+      const report = await this.#run(plan.name, isIncompleteSetDue(plan, clock.nowMs())).catch(() => {})
+      if (!report || !isCheckDue(plan, clock.nowMs())) continue
+      await this.#spotCheck(plan.name).catch((error: Error) =>
+        notices.emit(`cannot check the backup ${plan.name}: ${error.message}`),
+      )
     }
   }
 
@@ -300,8 +352,14 @@ export class Backups {
     await journal.durable()
   }
 
-  #use<T>({ address, credentials }: BackupPlan, job: Job, work: (target: Target) => Promise<T>): Promise<T> {
-    const { keys, trafficRules } = this.#host
+  #use<T>(
+    plan: BackupPlan,
+    job: Job,
+    work: (target: Target, ledger: Ledger) => Promise<T>,
+    { skipsArchived = false } = {},
+  ): Promise<T> {
+    const { name, address, credentials } = plan
+    const { keys, clock, trafficRules } = this.#host
     const opened = openCredentials(keys.backendKey, Buffer.from(credentials, 'base64'))
     return Target.use(
       {
@@ -311,8 +369,10 @@ export class Backups {
         scratchDir: this.#scratchDir,
         signal: job.abort.signal,
         limits: trafficRules,
+        skipsArchived,
       },
-      work,
+      (target) =>
+        work(target, new Ledger({ plan, target, clock, writer: this.#writerOf(name), driveId: keys.driveId })),
     )
   }
 

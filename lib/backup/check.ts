@@ -6,15 +6,16 @@ import type { BackupCheck } from '../api/backups.js'
 import type { OnProgress } from '../api/basics.js'
 import { slicer } from '../clock.js'
 import type { DriveKeys } from '../keys/derive.js'
-import { chunkId } from '../seal/chunk.js'
 import type { StoredObject } from '../store/backends/backend.js'
 import { ChunkTable } from '../store/chunk-table.js'
 import { Database } from '../store/index/database.js'
+import { inOrder, publicSet } from './catalog.js'
 import { PARALLEL_LISTS } from './content.js'
 import type { Inventory, ListedSet } from './layout.js'
+import type { Ledger } from './ledger.js'
 import { filesIn, MAX_NAMED_FILES } from './missing-files.js'
 import { neededChunks } from './needed-chunks.js'
-import { chunksIn, hasIntactLengths, listIn, readList } from './pack.js'
+import { examinePack, readList } from './pack.js'
 import { prefetch } from './prefetch.js'
 import { readMetadata, readSetHead, type VerifiedSet } from './set.js'
 import type { Target } from './target.js'
@@ -27,6 +28,7 @@ const MAX_EXAMINED_SETS = 8
 
 export interface CheckOptions {
   target: Target
+  ledger: Ledger
   keys: DriveKeys
   scratchDir: string
   data: boolean
@@ -53,14 +55,18 @@ export class BackupChecker {
 
   /** The names in `problems` do not include the prefix of the drive. */
   async check(): Promise<BackupCheck> {
-    const { target, data } = this.#options
+    const { target, ledger, data } = this.#options
     const inventory = await listBackup(target)
-    for (const set of inventory.sets) await this.#checkSet(inventory, set)
+    const catalog = await ledger.read(inventory)
+    for (const set of catalog.sets) await this.#checkSet(inventory, set)
+    for (const { head } of catalog.missing) this.#noteDamage(head.name, 'missing')
+    const unreadable = catalog.unreadable.filter((set) => inventory.hasMetadataOf(set))
+    for (const { head } of unreadable) this.#noteDamage(head.name)
     for (const object of inventory.members)
       if (!(await recordsIn(target, object))) this.#problems.set(object.name, 'the list of members is damaged')
     await (data ? this.#checkPacks() : this.#checkLists())
 
-    const examined = new Set(data ? inventory.sets.slice(-1) : [])
+    const examined = new Set(data ? catalog.sets.slice(-1) : [])
     const damaged = [...this.#packs.values()].filter(({ name }) => this.#problems.has(name))
     for (const set of [...damaged.map(({ newest }) => newest), ...damaged.map(({ oldest }) => oldest)])
       examined.add(set)
@@ -70,8 +76,8 @@ export class BackupChecker {
     }
 
     const sets: BackupCheck['sets'] = []
-    for (const set of inventory.sets)
-      sets.push({ id: set.id, timeMs: set.timeMs, isDamaged: await this.#isDamaged(set) })
+    for (const set of inOrder([...catalog.sets, ...catalog.missing, ...unreadable]))
+      sets.push({ ...publicSet(set), isDamaged: await this.#isDamaged(set) })
     return {
       sets,
       problems: [...this.#problems].map(([object, problem]) => ({ object, problem })),
@@ -125,21 +131,14 @@ export class BackupChecker {
 
   async #checkPacks(): Promise<void> {
     const { target, onProgress } = this.#options
-    const pause = slicer()
     const total = [...this.#packs.values()].reduce((sum, { bytes }) => sum + bytes, 0)
     let done = 0
     for await (const [pack, bytes] of prefetch(this.#packs.values(), PARALLEL_PACKS, (pack) => target.read(pack))) {
-      const list = bytes && listIn(target, pack, bytes)
-      const ids: Buffer[] = []
-      for (const sealed of bytes ? chunksIn(bytes, list) : []) {
-        ids.push(chunkId(sealed))
-        await pause()
-      }
-      if (!bytes || !list || !hasIntactLengths(bytes, list) || list.some(({ id }, i) => !id.equals(ids[i]))) {
+      const { isIntact, ids } = await examinePack(target, pack, bytes)
+      if (!isIntact) {
         this.#noteDamage(pack.name)
         this.#intact.set(pack.name, Buffer.concat(ids))
       }
-      target.release(bytes)
       onProgress({ phase: 'checking file contents', done: (done += pack.bytes), total, unit: 'bytes' })
     }
   }
@@ -179,6 +178,7 @@ export class BackupChecker {
         }
       }
       const isExplained = head.packs.some(({ name }) => this.#problems.has(name))
+      if (set.isIncomplete && !isExplained) return []
       if (required.size > 0 && !isExplained) this.#noteDamage(set.head.name, 'incomplete')
       return (await filesIn(db, chunks, keys, required)).paths
     } finally {

@@ -6,11 +6,13 @@ import { chunkId, sealedLength } from '../seal/chunk.js'
 import { isUnreachable } from '../store/backends/unreachable.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { SegmentStore } from '../store/segments/segments.js'
+import type { Receipts } from '../swarm/receipts.js'
 import { pauseReason, type PausesHost } from '../traffic/paused-devices.js'
 import { untilAborted } from '../util/until-aborted.js'
 
 /** Chunks that are at most this far apart in a segment are read together. */
 const MAX_GAP_BYTES = 8192
+const ANSWER_MS = 10_000
 
 export interface ChunkReaderHost extends PausesHost {
   readonly timers: Timers
@@ -19,6 +21,7 @@ export interface ChunkReaderHost extends PausesHost {
   readonly journal: Journal
   readonly source: ChunkSource
   readonly readDeadlineMs: number
+  readonly receipts: Pick<Receipts, 'peers' | 'poll'>
 }
 
 /** A row of the table of chunks. */
@@ -32,18 +35,24 @@ export interface ChunkPlace {
 
 const endOf = ({ off, len }: ChunkPlace): number => off + sealedLength(len)
 
+/** The failed requests of a run. Each has cost a timeout, so the run asks for less and less. */
+export interface Shortage {
+  /** Why the first chunk was unavailable. From then on, a chunk is requested only if a device says that it has it. */
+  why?: string
+  /** Even such a request has failed, so no more are made. */
+  isHopeless?: boolean
+}
+
 export class ChunkReader {
-  /** The required chunks that were requested in vain. */
-  readonly failed = new Set<number>()
-  /** Why the first of them is unavailable. From then on, other devices are not asked, so that the run ends soon. */
-  why: string | undefined
+  readonly #shortage: Shortage
   readonly #host: ChunkReaderHost
   readonly #signal: AbortSignal
   readonly #fetches = new Set<Fetch>()
   #arrivedMs = -Infinity
   #backendFailure: string | undefined
 
-  constructor(host: ChunkReaderHost, signal: AbortSignal) {
+  constructor(host: ChunkReaderHost, signal: AbortSignal, shortage: Shortage = {}) {
+    this.#shortage = shortage
     this.#host = host
     this.#signal = signal
     signal.addEventListener('abort', this.close)
@@ -63,12 +72,23 @@ export class ChunkReader {
       while (end < places.length && follows(places[end - 1], places[end])) end++
       found.push(...(await this.#readRun(places.slice(first, end))))
     }
-    const fetching = places.flatMap((place, i) =>
-      found[i] || !required.has(place.num) ? [] : this.#fetch(place).then((sealed) => (found[i] = sealed)),
-    )
-    await Promise.all(fetching)
+    const absent = [...places.keys()].filter((i) => !found[i] && required.has(places[i].num))
+    const offered = this.#shortage.why === undefined ? undefined : await this.#offered(absent.map((i) => places[i].id))
+    const asked = absent.filter((i) => offered?.has(places[i].id.toString('latin1')) ?? true)
+    await Promise.all(asked.map(async (i) => (found[i] = await this.#fetch(places[i]))))
+    if (offered && asked.length > 0 && !asked.some((i) => found[i])) this.#shortage.isHopeless = true
     this.#signal.throwIfAborted()
     return found
+  }
+
+  /** Those of the ids that a connected device has, in latin1. */
+  async #offered(ids: Buffer[]): Promise<Set<string>> {
+    const { receipts, timers } = this.#host
+    if (ids.length === 0 || this.#shortage.isHopeless) return new Set()
+    const askedMs = timers.nowMs()
+    const { held } = await untilAborted(this.#signal, receipts.poll(receipts.peers, ids, ANSWER_MS))
+    if (held.size === 0 && timers.nowMs() - askedMs > ANSWER_MS / 2) this.#shortage.isHopeless = true
+    return held
   }
 
   async #readRun(run: ChunkPlace[]): Promise<(Buffer | undefined)[]> {
@@ -118,7 +138,7 @@ export class ChunkReader {
 
   async #fetch({ num, id, len }: ChunkPlace): Promise<Buffer | undefined> {
     const { timers, chunks, source, readDeadlineMs } = this.#host
-    if (this.why !== undefined || this.#signal.aborted) return undefined
+    if (this.#signal.aborted) return undefined
     const fetch = new Fetch(inBackground(source), id, sealedLength(len))
     // On a slow link, a chunk may wait for a long time behind the others.
     const wait = (): void =>
@@ -131,10 +151,9 @@ export class ChunkReader {
       this.#arrivedMs = timers.nowMs()
       return sealed
     } catch {
-      this.failed.add(num)
       const here = chunks.bad.has(num) ? 'the data on this device is damaged' : 'the data is not on this device'
       const paused = pauseReason(this.#host)
-      this.why ??= `${this.#backendFailure ?? here}, and ${paused ?? 'no connected device has sent it'}`
+      this.#shortage.why ??= `${this.#backendFailure ?? here}, and ${paused ?? 'no connected device has sent it'}`
       return undefined
     } finally {
       this.#fetches.delete(fetch)

@@ -6,7 +6,7 @@ import { sealedLength } from '../seal/chunk.js'
 import type { StoredObject } from '../store/backends/backend.js'
 import type { Database } from '../store/index/database.js'
 import type { Bits } from '../util/bits.js'
-import { ChunkReader, type ChunkPlace, type ChunkReaderHost } from './chunk-reader.js'
+import { ChunkReader, type ChunkPlace, type ChunkReaderHost, type Shortage } from './chunk-reader.js'
 import type { NeededChunks } from './needed-chunks.js'
 import { PackWriter, readList } from './pack.js'
 import { prefetch } from './prefetch.js'
@@ -39,6 +39,7 @@ export class SetContent {
   readonly reused: StoredObject[] = []
   /** The chunks that are in one of the set's packs, as far as their numbers fit. */
   readonly stored: Bits
+  readonly shortage: Shortage = {}
   readonly #host: ContentHost
   readonly #options: ContentOptions
   readonly #writer: PackWriter
@@ -92,10 +93,10 @@ export class SetContent {
     return found.every((sealed) => sealed !== undefined)
   }
 
-  /** Writes the needed chunks, and takes them out of `needed`. The result tells why the others are unavailable. */
-  async write(needed: NeededChunks): Promise<Pick<ChunkReader, 'failed' | 'why'>> {
+  /** Writes the needed chunks, and takes them out of `needed`. `shortage` tells why the others are unavailable. */
+  async write(needed: NeededChunks): Promise<void> {
     const { target, onProgress } = this.#options
-    const reader = new ChunkReader(this.#host, target.signal)
+    const reader = new ChunkReader(this.#host, target.signal, this.shortage)
     const pause = slicer()
     const total = needed.wantedBytes
     let done = 0
@@ -113,7 +114,6 @@ export class SetContent {
         await pause()
       }
       await this.#writer.flush()
-      return reader
     } finally {
       reader.close()
       await this.#writer.close()

@@ -1,6 +1,7 @@
 /** Decides which sets a backup keeps. Days, weeks (from Monday) and months are those of the local time zone. */
 import type { BackupKeep } from '../api/backups.js'
-import { DAY_MS } from './layout.js'
+import { inOrder, type Catalog } from './catalog.js'
+import { DAY_MS, type ListedSet } from './layout.js'
 
 const dayOf = (date: Date): number => Date.UTC(date.getFullYear(), date.getMonth(), date.getDate()) / DAY_MS
 /** 1970 began on a Thursday. */
@@ -12,6 +13,19 @@ const PERIODS = [
   ['weekly', weekOf],
   ['monthly', monthOf],
 ] as const
+
+/** The entries of a catalog that can be removed. A set is displaced only by sets that are at least as useful. */
+export function expiredIn({ sets, unreadable, missing }: Catalog, keep: BackupKeep, nowMs: number): Set<ListedSet> {
+  const complete = sets.filter(({ isIncomplete }) => !isIncomplete)
+  const incomplete = sets.filter(({ isIncomplete }) => isIncomplete)
+  const ranks = [complete, incomplete, missing, unreadable]
+  return new Set(
+    ranks.flatMap((rank, i) => {
+      const expired = new Set(expiredSets(inOrder(ranks.slice(0, i + 1).flat()), keep, nowMs))
+      return rank.filter((set) => expired.has(set))
+    }),
+  )
+}
 
 /**
  * The sets that can be removed. `sets` are in the order in which they were written. Only periods that have a set

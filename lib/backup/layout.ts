@@ -45,7 +45,7 @@ export function listedSet(head: StoredObject): ListedSet {
 
 /** A listing of a target. Objects with unknown names are left alone. */
 export class Inventory {
-  /** Oldest first. */
+  /** Oldest first. These are only names; catalog.ts finds out which of them are sets. */
   readonly sets: ListedSet[]
   /** Newest first. */
   readonly packs: StoredObject[]
@@ -79,6 +79,11 @@ export class Inventory {
 
   bytesOf(name: string): number | undefined {
     return this.#sizes.get(name)
+  }
+
+  /** A head that cannot be read, and that has no metadata either, is not a set that could ever be restored. */
+  hasMetadataOf({ id }: BackupSet): boolean {
+    return this.#sizes.has(partName(id, 0))
   }
 
   /** The name of a record that makes `writerId` the writer. */

@@ -8,7 +8,7 @@ import { Bits } from '../util/bits.js'
 const BATCH_ROWS = knob('needed-chunks.BATCH_ROWS', 4096)
 
 export interface NeededChunks {
-  /** The contents of files. A set without one of them is not written. */
+  /** The contents of files. A set without one of them is incomplete. */
   required: Bits
   /** The required chunks, and those of previous versions and deleted files, except in the automatic history. */
   wanted: Bits

@@ -6,7 +6,9 @@
  * The list has the id (32 bytes) and the length (u32) of each chunk. Since an id is the hash of its chunk, a pack whose
  * list is damaged can still be read from the front.
  */
+import { slicer } from '../clock.js'
 import { knob } from '../knobs.js'
+import { chunkId } from '../seal/chunk.js'
 import { RANDOM_NONCE_OVERHEAD_BYTES } from '../seal/random-nonce.js'
 import type { StoredObject } from '../store/backends/backend.js'
 import { newPackName } from './layout.js'
@@ -137,8 +139,27 @@ export function* chunksIn(bytes: Buffer, list: readonly PackEntry[] | undefined)
   }
 }
 
+/** Verifies a whole pack that `target` has read, and releases it. `ids` are the hashes of the chunks as they are. */
+export async function examinePack(
+  target: Target,
+  pack: StoredObject,
+  bytes: Buffer | undefined,
+): Promise<{ isIntact: boolean; ids: Buffer[] }> {
+  const ids: Buffer[] = []
+  if (!bytes) return { isIntact: false, ids }
+  const pause = slicer()
+  const list = listIn(target, pack, bytes)
+  for (const sealed of chunksIn(bytes, list)) {
+    ids.push(chunkId(sealed))
+    await pause()
+  }
+  const isIntact = list !== undefined && hasIntactLengths(bytes, list) && list.every(({ id }, i) => id.equals(ids[i]))
+  target.release(bytes)
+  return { isIntact, ids }
+}
+
 /** Whether the lengths between the chunks of a whole pack agree with its list. */
-export function hasIntactLengths(bytes: Buffer, list: readonly PackEntry[]): boolean {
+function hasIntactLengths(bytes: Buffer, list: readonly PackEntry[]): boolean {
   const endAt = bytes.length - trailerBytes(bytes) - LENGTH_BYTES
   return (
     bytes.readUInt32LE(endAt) === 0 &&

@@ -3,6 +3,7 @@ import type { AddBackupOptions, BackupKeep, BackupStatus } from '../api/backups.
 import { fail } from '../errors.js'
 import { parseAddress } from '../store/backends/load.js'
 import { Backoff } from '../util/backoff.js'
+import type { RememberedSet } from './catalog.js'
 import { DAY_MS } from './layout.js'
 
 const MINUTE_MS = 60_000
@@ -19,17 +20,28 @@ export interface BackupPlan extends Pick<BackupStatus, 'name' | 'address' | 'eve
   damaged: string[]
   /** The ids of the keys that restore the last run. Absent if that was before the first removal. */
   keys?: string[]
+  /** Absent in the plans of release 9a4394ee, which are checked only on request. */
+  checkEveryMs?: number | null
+  /** When the daemon last checked a share of the data, and where it stopped. */
+  checked?: { atMs: number; lastPack: string }
+  /** A check has found damage, and no run has succeeded since. */
+  isDamaged?: boolean
+  /** The time of the newest set, if that is incomplete. */
+  incompleteMs?: number
+  /** The sets that the target had, for each disk that has been there (ledger.ts). The latest disk comes first. */
+  disks?: { id: string; sets: RememberedSet[] }[]
+  missingSets?: number
 }
 
 /** Applies the defaults. Throws USAGE for invalid options. */
 export function checkedOptions(
   name: string,
   options: AddBackupOptions,
-): Pick<BackupPlan, 'name' | 'address' | 'everyMs' | 'keep'> {
-  const { everyMs = DAY_MS, keepDaily, keepWeekly, keepMonthly, keepAll } = options
+): Pick<BackupPlan, 'name' | 'address' | 'everyMs' | 'keep' | 'checkEveryMs'> {
+  const { everyMs = DAY_MS, checkEveryMs = 7 * DAY_MS, keepDaily, keepWeekly, keepMonthly, keepAll } = options
   if (!/^[\p{L}\p{N}][\p{L}\p{M}\p{N}._-]{0,63}$/u.test(name))
     throw fail('USAGE', `invalid backup name '${name.slice(0, 100)}'; use up to 64 letters, digits, dots and dashes`)
-  if (everyMs !== null && !(Number.isSafeInteger(everyMs) && everyMs >= MINUTE_MS))
+  if ([everyMs, checkEveryMs].some((ms) => ms !== null && !(Number.isSafeInteger(ms) && ms >= MINUTE_MS)))
     throw fail('USAGE', 'the interval of a backup must be at least one minute')
   const counts = [keepDaily, keepWeekly, keepMonthly].filter((count) => count !== undefined)
   if (counts.some((count) => !Number.isSafeInteger(count) || count < 0))
@@ -41,7 +53,7 @@ export function checkedOptions(
     weekly: keepWeekly ?? DEFAULT_KEEP.weekly,
     monthly: keepMonthly ?? DEFAULT_KEEP.monthly,
   }
-  return { name, address: parseAddress(options.address).href, everyMs, keep: keepAll ? null : keep }
+  return { name, address: parseAddress(options.address).href, everyMs, checkEveryMs, keep: keepAll ? null : keep }
 }
 
 /** Whether the daemon should start a run now. A time in the future means that the clock was set back. */
@@ -50,6 +62,15 @@ export function isDue({ everyMs, lastSuccessMs, failure }: BackupPlan, nowMs: nu
   if (failure && Math.abs(nowMs - failure.atMs) < Backoff.delayMs(MINUTE_MS, MAX_RETRY_MS, failure.count - 1))
     return false
   return lacksKey || lastSuccessMs === null || Math.abs(nowMs - lastSuccessMs) >= everyMs
+}
+
+export function isCheckDue({ checkEveryMs, checked, addedMs }: BackupPlan, nowMs: number): boolean {
+  return Math.abs(nowMs - (checked?.atMs ?? addedMs)) >= (checkEveryMs ?? Infinity)
+}
+
+/** A failing backup is retried often, but writes only one incomplete set for each interval. */
+export function isIncompleteSetDue({ everyMs, incompleteMs }: BackupPlan, nowMs: number): boolean {
+  return incompleteMs === undefined || Math.abs(nowMs - incompleteMs) >= (everyMs ?? 0)
 }
 
 export function isOverdue({ everyMs, lastSuccessMs, addedMs }: BackupPlan, nowMs: number): boolean {

@@ -5,7 +5,8 @@
  */
 import type { BackupKeep } from '../api/backups.js'
 import type { StoredObject } from '../store/backends/backend.js'
-import { expiredSets } from './expiry.js'
+import type { Catalog } from './catalog.js'
+import { expiredIn } from './expiry.js'
 import { DAY_MS, newUnusedName, unusedSinceMs, writtenFor, type Inventory, type ListedSet } from './layout.js'
 import { prefetch } from './prefetch.js'
 import { readSetHead } from './set.js'
@@ -17,6 +18,9 @@ export interface PruneOptions {
   keep: BackupKeep
   nowMs: number
   driveId: Buffer
+  catalog: Catalog
+  /** The target is full, so unused objects are deleted without the delay. */
+  isUrgent: boolean
 }
 
 export interface Pruned {
@@ -29,31 +33,37 @@ function isDue({ name }: StoredObject, nowMs: number): boolean {
 }
 
 /** Whether `prune` has anything to remove. */
-export function isPruneDue({ sets, unusedLists }: Inventory, { keep, nowMs }: PruneOptions): boolean {
-  return expiredSets(sets, keep, nowMs).length > 0 || unusedLists.some((list) => isDue(list, nowMs))
+export function isPruneDue({ unusedLists }: Inventory, { catalog, keep, nowMs }: PruneOptions): boolean {
+  return expiredIn(catalog, keep, nowMs).size > 0 || unusedLists.some((list) => isDue(list, nowMs))
 }
 
 export async function prune(target: Target, inventory: Inventory, options: PruneOptions): Promise<Pruned> {
-  const { keep, nowMs, driveId } = options
-  const expired = new Set(expiredSets(inventory.sets, keep, nowMs))
+  const { keep, nowMs, driveId, catalog, isUrgent } = options
+  const expired = expiredIn(catalog, keep, nowMs)
   for (const { head } of expired) await target.remove(head.name)
-  const kept = inventory.sets.filter((set) => !expired.has(set))
+  const doubtful = [...catalog.unreadable, ...catalog.missing].filter((set) => inventory.hasMetadataOf(set))
+  const kept = [...doubtful, ...catalog.sets].filter((set) => !expired.has(set))
   const unused = await unusedObjects(target, inventory, kept, driveId)
 
   let freedBytes = 0
+  const free = async (names: Iterable<string>): Promise<void> => {
+    for await (const [name] of prefetch(names, PARALLEL_REQUESTS, (name) => target.remove(name))) {
+      freedBytes += inventory.bytesOf(name)!
+    }
+  }
   for (const list of inventory.unusedLists) {
     const names = (await target.readRecord(list))?.toString().split('\n') ?? []
     const listed = names.filter((name) => unused.delete(name))
-    if (!isDue(list, nowMs)) continue
-    for await (const [name] of prefetch(listed, PARALLEL_REQUESTS, (name) => target.remove(name))) {
-      freedBytes += inventory.bytesOf(name)!
-    }
+    if (!isUrgent && !isDue(list, nowMs)) continue
+    await free(listed)
     await target.remove(list.name)
   }
-  if (unused.size > 0) await target.putRecord(newUnusedName(nowMs), Buffer.from([...unused].join('\n')))
-  return { removedSets: expired.size, freedBytes }
+  if (isUrgent) await free(unused)
+  else if (unused.size > 0) await target.putRecord(newUnusedName(nowMs), Buffer.from([...unused].join('\n')))
+  return { removedSets: catalog.sets.filter((set) => expired.has(set)).length, freedBytes }
 }
 
+/** The last of `kept` is the newest set that has been authenticated, if there is one. */
 async function unusedObjects(
   target: Target,
   { packs, parts }: Inventory,

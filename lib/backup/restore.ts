@@ -18,17 +18,20 @@ import type { SegmentRecord } from '../store/segments/batch.js'
 import { openSegments } from '../store/segments/directory.js'
 import { RECORD_BYTES } from '../store/segments/record.js'
 import type { SegmentStore } from '../store/segments/segments.js'
+import { publicSet } from './catalog.js'
+import { PARALLEL_LISTS } from './content.js'
 import type { Inventory, ListedSet } from './layout.js'
 import { noteLostDevices } from './lost-devices.js'
 import { filesIn } from './missing-files.js'
 import { neededChunks, type NeededChunks } from './needed-chunks.js'
-import { chunksIn, listIn } from './pack.js'
+import { chunksIn, listIn, PACK_BYTES, readList } from './pack.js'
 import { prefetch } from './prefetch.js'
-import { commit, readMetadata, readSetHead, type VerifiedSet } from './set.js'
-import { Target } from './target.js'
+import { commit, isIncomplete, readMetadata, readSetHead, type VerifiedSet } from './set.js'
+import { skipArchived, Target } from './target.js'
 import { SystemClock } from '../clock.js'
 import { Membership } from '../membership/membership.js'
 import { readMembers } from './members.js'
+import { timeText } from '../util/parse-time.js'
 
 const PARALLEL_PACKS = 2
 const BATCH_BYTES = 3 << 20
@@ -40,6 +43,8 @@ export interface RestoreBackupOptions extends JoinOptions {
   credentials?: Credentials
   /** Restores the last set from this time or earlier, as a read-only store that never uses the network. */
   atMs?: number
+  /** Like `atMs`, but restores the set with this id, or fails. */
+  setId?: string
   onProgress?: OnProgress
   /** Once it is aborted, the restore removes what it has written and throws the signal's reason. */
   signal?: AbortSignal
@@ -53,6 +58,8 @@ export interface RestoredBackup {
   order: string
   /** Newer sets that were passed over, because their metadata is damaged. */
   damagedSets: BackupSet[]
+  /** If the set is incomplete, the last complete one before it. */
+  completeSet?: BackupSet
   /** Files whose contents are damaged or missing in the target. Everything else was restored. */
   lost: NamedFiles
   /** The key has been removed from the drive. It opens only the sets from before that, and the store cannot sync. */
@@ -65,14 +72,17 @@ export async function restoreBackup(
   key: string,
   options: RestoreBackupOptions,
 ): Promise<RestoredBackup> {
-  const { address, credentials = {}, atMs, onProgress = () => {}, signal = new AbortController().signal } = options
+  const { address, credentials = {}, onProgress = () => {}, signal = new AbortController().signal } = options
+  if (options.atMs !== undefined && options.setId !== undefined)
+    throw fail('USAGE', '--at cannot be combined with --set')
+  const isCopy = (options.atMs ?? options.setId) !== undefined
   const keys = DriveKeys.fromCapability(key)
   if (!keys.canRead) throw fail('KEY_KIND', 'a storage key cannot read a backup; use the full or the read-only key')
   return Target.use({ address, credentials, keys, scratchDir: storeDir, signal }, async (target) => {
     const inventory = await target.list()
-    const restore = new Restore({ target, keys, inventory, onProgress }, candidates(target, inventory, atMs))
+    const restore = new Restore({ target, keys, inventory, onProgress }, candidates(target, inventory, options))
     let restored!: Omit<RestoredBackup, 'drive' | 'kind'>
-    const ownKey = atMs === undefined ? key : keys.capability('read-only')
+    const ownKey = isCopy ? keys.capability('read-only') : key
     const joined = await prepareJoin(storeDir, ownKey, options, async (db, dir, device) => {
       const membership = new Membership({ db, keys, device, clock: new SystemClock() })
       await readMembers(target, inventory, membership)
@@ -84,21 +94,26 @@ export async function restoreBackup(
       const isKeyRemoved = membership.isRemoved
       restored = { ...(await restore.into(db, dir, isKeyRemoved)), isKeyRemoved }
       // The copy keeps only the read-only key, which may have been removed.
-      if (atMs !== undefined && keys.canWrite && membership.digest && membership.standing.isOpen)
+      if (isCopy && keys.canWrite && membership.digest && membership.standing.isOpen)
         membership.change({ added: [{ key: device.publicKey, role: 'read-only', kind: 'added', name: '', knows: [] }] })
-      if (atMs === undefined) noteLostDevices(db, restored.set.timeMs)
+      if (!isCopy) noteLostDevices(db, restored.set.timeMs)
       else db.setMeta('backup_copy_ms', restored.set.timeMs)
     })
     return { ...joined, ...restored }
   })
 }
 
-/** Newest first. */
-function candidates(target: Target, { sets, writer }: Inventory, atMs = Infinity): ListedSet[] {
-  const found = sets.filter(({ timeMs }) => timeMs <= atMs).reverse()
-  if (found.length > 0) return found
+/** Newest first. They are not authenticated yet, because that may need the membership records. */
+function candidates(target: Target, { sets, writer }: Inventory, { atMs, setId }: RestoreBackupOptions): ListedSet[] {
+  // A later set from a clock that was behind must not hide the set of the requested time.
+  const byTime = sets.toSorted((a, b) => a.timeMs - b.timeMs)
+  const found =
+    atMs === undefined ? sets.filter(({ id }) => id === (setId ?? id)) : byTime.filter(({ timeMs }) => timeMs <= atMs)
+  if (found.length > 0) return found.reverse()
+  if (setId !== undefined && sets.length > 0)
+    throw fail('ENOENT', `${target.shown} has no set with that id; dfs backup list NAME shows the ids`)
   if (sets.length > 0) {
-    const oldest = new Date(sets[0].timeMs).toLocaleString('sv-SE')
+    const oldest = timeText(byTime[0].timeMs)
     throw fail('ENOENT', `${target.shown} has no backup from that time or earlier; the oldest is from ${oldest}`)
   }
   if (writer) throw fail('ENOENT', `no backup to ${target.shown} has finished yet; there is nothing to restore`)
@@ -129,9 +144,10 @@ class Restore {
     const { target, keys, inventory } = this.#source
     const damagedSets: BackupSet[] = []
     for (const listed of this.#sets) {
-      const set = { id: listed.id, timeMs: listed.timeMs }
-      const head = await this.#loadMetadata(db, listed)
-      if (!head) {
+      const head = await readSetHead(target, listed, keys.driveId)
+      if (!head && !inventory.hasMetadataOf(listed)) continue
+      const set = publicSet(listed)
+      if (!head || !(await this.#loadMetadata(db, head))) {
         if (!isKeyRemoved) damagedSets.push(set)
         continue
       }
@@ -145,30 +161,53 @@ class Restore {
         await this.#loadPacks(loader, head.packs, () => true)
         // Another pack may have a good copy of a damaged chunk.
         const others = inventory.packs.filter(({ name }) => !own.has(name))
-        if (needed.required.size > 0) await this.#loadPacks(loader, others, () => needed.required.size > 0)
+        if (needed.required.size > 0)
+          await this.#loadPacks(loader, await this.#promising(loader, others), () => needed.required.size > 0)
       } finally {
         await store.close()
       }
       const lost = await filesIn(db, chunks, keys, needed.required)
-      return { set, order: db.getMeta('order') as string, damagedSets, lost }
+      const restored = { set, order: db.getMeta('order') as string, damagedSets, lost }
+      if (!isIncomplete(head)) return restored
+      return { ...restored, set: { ...set, isIncomplete: true }, completeSet: await this.#completeBefore(listed) }
     }
     if (isKeyRemoved)
       throw fail('KEY_INVALID', 'this key was removed from the drive before these sets were made; use a newer key')
+    if (damagedSets.length === 0) throw fail('ENOENT', `${target.shown} has no such backup of this drive`)
     throw fail('CONTENT_LOST', `the metadata of the backup in ${target.shown} is damaged; restore from another target`)
   }
 
-  /** Undefined if the metadata is damaged. */
-  async #loadMetadata(db: Database, set: ListedSet): Promise<VerifiedSet | undefined> {
+  async #completeBefore({ number }: ListedSet): Promise<BackupSet | undefined> {
+    const { target, keys, inventory } = this.#source
+    for (const set of inventory.sets.filter((other) => other.number < number).reverse()) {
+      const head = await readSetHead(target, set, keys.driveId)
+      if (head && !isIncomplete(head)) return publicSet(set)
+    }
+    return undefined
+  }
+
+  /** Returns false if the metadata is damaged. */
+  async #loadMetadata(db: Database, head: VerifiedSet): Promise<boolean> {
     const { target, keys, onProgress } = this.#source
-    const head = await readSetHead(target, set, keys.driveId)
-    if (!head) return undefined
     const total = head.parts.reduce((sum, { bytes }) => sum + bytes, 0)
     let done = 0
     const onPart = ({ bytes }: StoredObject): void =>
       onProgress({ phase: 'restoring metadata', done: (done += bytes), total, unit: 'bytes' })
-    if (await readMetadata(target, head, { keys, into: db, onPart })) return undefined
+    if (await readMetadata(target, head, { keys, into: db, onPart })) return false
     SnapshotSink.check(db)
-    return head
+    return true
+  }
+
+  /** The packs that list a missing chunk, or whose lists are damaged. Archived packs are left out. */
+  async #promising({ chunks, needed }: Loader, packs: readonly StoredObject[]): Promise<StoredObject[]> {
+    const read = (pack: StoredObject): ReturnType<typeof readList> =>
+      readList(this.#source.target, pack).catch((error: Error) => skipArchived(error) ?? [])
+    const found: StoredObject[] = []
+    for await (const [pack, list] of prefetch(packs, PARALLEL_LISTS, read)) {
+      if (list?.some(({ id }) => needed.required.has(chunks.findById(id))) ?? pack.bytes < 2 * PACK_BYTES)
+        found.push(pack)
+    }
+    return found
   }
 
   async #loadPacks(loader: Loader, packs: readonly StoredObject[], isWanted: () => boolean): Promise<void> {

@@ -12,18 +12,21 @@ import { createHash } from 'node:crypto'
 import type { BackupKeep, BackupReport } from '../api/backups.js'
 import type { OnProgress } from '../api/basics.js'
 import type { Clock } from '../clock.js'
-import { fail, isDfsError, type DfsError } from '../errors.js'
+import { fail, isDfsError } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { filesOfChunks } from '../maintenance/affected-paths.js'
 import type { Replica } from '../replica/replica.js'
 import type { StoredObject } from '../store/backends/backend.js'
 import { Bits } from '../util/bits.js'
 import { untilAborted } from '../util/until-aborted.js'
+import { nextSetNumber, publicSet, type Catalog } from './catalog.js'
 import { SetContent, type ContentHost } from './content.js'
+import { IncompleteBackup } from './incomplete.js'
+import type { Ledger } from './ledger.js'
 import { newSetId, type Inventory, type ListedSet } from './layout.js'
 import { beginRead, neededChunks } from './needed-chunks.js'
 import { isPruneDue, prune, type Pruned } from './prune.js'
-import { readSetHead, writeMetadata, writeSetHead, type SetHead } from './set.js'
+import { INCOMPLETE, readSetHead, writeMetadata, writeSetHead, type SetHead } from './set.js'
 import type { Target } from './target.js'
 import { listAsWriter, type WriterRecord } from './writer.js'
 import { writeMembers } from './members.js'
@@ -47,49 +50,93 @@ export interface RunOptions {
   /** The names of objects that a check has found to be damaged. */
   damaged: ReadonlySet<string>
   onProgress: OnProgress
-  /** Called as soon as the target has the drive as it was at `timeMs`, even if pruning fails afterwards. */
-  onSafe: (timeMs: number) => Promise<void>
+  ledger: Ledger
+  /** Whether to write a set even if the contents of some files are unavailable. The run fails in either case. */
+  mayBeIncomplete: boolean
+  /** Called as soon as `set` has the drive as it was at `timeMs`, even if pruning fails afterwards. */
+  onSaved: (set: ListedSet, timeMs: number) => Promise<void>
+}
+
+interface Listing {
+  inventory: Inventory
+  catalog: Catalog
 }
 
 export class BackupRun {
   readonly #host: RunHost
   readonly #options: RunOptions
   readonly #pruned: Pruned = { removedSets: 0, freedBytes: 0 }
+  #incomplete: IncompleteBackup | undefined
 
   constructor(host: RunHost, options: RunOptions) {
     this.#host = host
     this.#options = options
   }
 
+  /** Throws IncompleteBackup if the contents of a file are unavailable. */
   async run(): Promise<BackupReport> {
-    const { target, keep, onSafe } = this.#options
-    // Pruning comes first, so that a full target can recover.
-    const inventory = await this.#prune(await this.#list(), isPruneDue)
+    const { target, keep, ledger, onSaved } = this.#options
+    const { set, unchangedMs } = await this.#makingRoom(() => this.#save())
+    ledger.forgetReported()
+    await onSaved(set, unchangedMs ?? set.timeMs)
+    const isUnchanged = unchangedMs !== undefined
+    if (!isUnchanged && keep) await this.#makingRoom(() => this.#prune('always'))
+    if (this.#incomplete) throw this.#incomplete
+    return { set: publicSet(set), isUnchanged, writtenBytes: target.writtenBytes, ...this.#pruned }
+  }
+
+  /** If `work` finds the target full, deletes the unused objects and tries once more. */
+  async #makingRoom<T>(work: () => Promise<T>): Promise<T> {
+    try {
+      return await work()
+    } catch (error) {
+      const { freedBytes } = this.#pruned
+      if (isDfsError(error, 'ENOSPC')) await this.#prune('urgently')
+      if (this.#pruned.freedBytes === freedBytes) throw error
+      return work()
+    }
+  }
+
+  /** `unchangedMs` is set if the newest set was still current at that time. */
+  async #save(): Promise<{ set: ListedSet; unchangedMs?: number }> {
+    const { target, keep, ledger } = this.#options
+    const listing = await this.#prune('if due')
     await this.#flush()
-    await writeMembers(target, inventory, this.#host.membership, keep !== null)
-    const flushedMs = this.#host.clock.nowMs()
-    const current = await this.#currentSet(inventory, this.#fingerprint())
+    await writeMembers(target, listing.inventory, this.#host.membership, keep !== null)
+    const unchangedMs = this.#host.clock.nowMs()
+    const current = await this.#currentSet(listing, this.#fingerprint())
+    if (current) return { set: current, unchangedMs }
     // A target that forbids deleting just keeps them.
-    if (!current) await target.removeUnfinished().catch(() => {})
-    const { id, timeMs } = current ?? (await this.#writeSet(inventory))
-    await onSafe(current ? flushedMs : timeMs)
-    if (!current && keep) await this.#prune(await this.#list(), () => true)
-    return { set: { id, timeMs }, isUnchanged: Boolean(current), writtenBytes: target.writtenBytes, ...this.#pruned }
+    await target.removeUnfinished().catch(() => {})
+    const set = await this.#writeSet(listing)
+    ledger.add(set)
+    return { set }
   }
 
   #list(): Promise<Inventory> {
     return listAsWriter(this.#options.target, this.#options.writer)
   }
 
+  async #survey(): Promise<Listing> {
+    const inventory = await this.#list()
+    return { inventory, catalog: await this.#options.ledger.read(inventory) }
+  }
+
   /** Returns what the target holds afterwards. */
-  async #prune(inventory: Inventory, isDue: typeof isPruneDue): Promise<Inventory> {
-    const { target, keep } = this.#options
-    const options = keep && { keep, nowMs: this.#host.clock.nowMs(), driveId: this.#host.keys.driveId }
-    if (!options || !isDue(inventory, options)) return inventory
+  async #prune(when: 'if due' | 'always' | 'urgently'): Promise<Listing> {
+    const { target, keep, ledger } = this.#options
+    const { clock, keys } = this.#host
+    const listing = await this.#survey()
+    if (!keep) return listing
+    const { inventory, catalog } = listing
+    const options = { keep, catalog, nowMs: clock.nowMs(), driveId: keys.driveId, isUrgent: when === 'urgently' }
+    // A set whose head has been damaged must not displace an intact one.
+    if (isPruneDue(inventory, options)) options.catalog = await ledger.read(inventory, { rereads: true })
+    else if (when === 'if due') return listing
     const { removedSets, freedBytes } = await prune(target, inventory, options)
     this.#pruned.removedSets += removedSets
     this.#pruned.freedBytes += freedBytes
-    return removedSets + freedBytes > 0 ? this.#list() : inventory
+    return removedSets + freedBytes > 0 ? this.#survey() : listing
   }
 
   /** Commits everything that programs have written. */
@@ -117,19 +164,19 @@ export class BackupRun {
   }
 
   /** The newest set, if it is complete and has this fingerprint. */
-  async #currentSet(inventory: Inventory, fingerprint: Buffer): Promise<ListedSet | undefined> {
+  async #currentSet({ inventory, catalog }: Listing, fingerprint: Buffer): Promise<ListedSet | undefined> {
     const { target, damaged } = this.#options
-    const newest = inventory.sets.at(-1)
+    const newest = catalog.sets.at(-1)
     const head = newest && (await readSetHead(target, newest, this.#host.keys.driveId))
     if (!newest || !head?.fingerprint.equals(fingerprint)) return undefined
     const objects = [newest.head, ...head.parts, ...head.packs]
     return objects.every((object) => inventory.has(object) && !damaged.has(object.name)) ? newest : undefined
   }
 
-  async #writeSet(inventory: Inventory): Promise<ListedSet> {
+  async #writeSet({ inventory, catalog }: Listing): Promise<ListedSet> {
     const { chunks, clock, collector, journal } = this.#host
     const { target, keep, onProgress } = this.#options
-    const setNumber = (inventory.sets.at(-1)?.number ?? 0) + 1
+    const setNumber = nextSetNumber(catalog)
     journal.end()
     const options = { target, setNumber, isPruned: keep !== null, onProgress }
     const content = new SetContent(this.#host, options, new Bits(chunks.last))
@@ -170,17 +217,18 @@ export class BackupRun {
 
   async #copyAhead(inventory: Inventory, content: SetContent): Promise<void> {
     const { db } = this.#host
-    const { target, damaged } = this.#options
+    const { target, damaged, mayBeIncomplete } = this.#options
     const index = beginRead(db.reader())
     const needed = await neededChunks(index, target.signal).finally(() => index.close())
     await content.reuse(
       inventory.packs.filter(({ name }) => !damaged.has(name)),
       needed,
     )
-    const { failed, why } = await content.write(needed)
-    const { files, paths } = await this.#filesOf(failed)
+    await content.write(needed)
+    if (mayBeIncomplete) return
+    const lacking = await this.#filesOf(needed.required)
     // Files that were deleted meanwhile do not matter.
-    if (files > 0) throw incomplete(paths, files, why)
+    if (lacking.files > 0) throw new IncompleteBackup(lacking, content.shortage.why)
   }
 
   /** Adds the parts that it has uploaded to `parts`. */
@@ -207,24 +255,15 @@ export class BackupRun {
     } finally {
       gift.value.close()
     }
-    const { failed, why } = await content.write(scan.value)
-    if (scan.value.required.size > 0) {
-      const { files, paths } = await this.#filesOf(failed)
-      throw incomplete(paths, files, why)
-    }
-    return { fingerprint, signed, parts, packs: [...content.reused, ...content.written] }
+    await content.write(scan.value)
+    const { required } = scan.value
+    this.#incomplete =
+      required.size > 0 ? new IncompleteBackup(await this.#filesOf(required), content.shortage.why, true) : undefined
+    const packs = [...content.reused, ...content.written]
+    return { fingerprint: this.#incomplete ? INCOMPLETE : fingerprint, signed, parts, packs }
   }
 
-  #filesOf(nums: ReadonlySet<number>): ReturnType<typeof filesOfChunks> {
+  #filesOf(nums: Bits): ReturnType<typeof filesOfChunks> {
     return filesOfChunks({ db: this.#host.db, tree: this.#host.replica.tree }, nums, NAMED_FILES)
   }
-}
-
-function incomplete(paths: string[], files: number, why = 'the data is gone'): DfsError {
-  const named =
-    files === 0 ? 'a file that has just changed' : paths.join(', ') + (files > paths.length ? ' and more' : '')
-  return fail(
-    'EIO',
-    `cannot back up ${named}: ${why}; make sure that the daemon is running and connected to a device that has the data, or delete the affected files`,
-  )
 }

@@ -21,8 +21,13 @@ const LENGTH_BYTES = 4
 const FINGERPRINT_BYTES = 32
 const MAX_NAME_BYTES = 80
 
+/** The fingerprint of a set that lacks the contents of some files. No run takes such a set for the current state. */
+export const INCOMPLETE = Buffer.alloc(FINGERPRINT_BYTES)
+
+export const isIncomplete = ({ fingerprint }: SetHead): boolean => fingerprint.equals(INCOMPLETE)
+
 export interface SetHead {
-  /** Identifies the log entries that the snapshot includes. */
+  /** Identifies the log entries that the snapshot includes, or is INCOMPLETE. */
   fingerprint: Buffer
   /** The signed head of the snapshot. */
   signed: Buffer
@@ -46,7 +51,8 @@ export async function writeSetHead(target: Target, setId: string, head: SetHead)
       w.uint(bytes)
     }
   }
-  return listedSet(await target.putRecord(headName(setId), w.take()))
+  const set = listedSet(await target.putRecord(headName(setId), w.take()))
+  return isIncomplete(head) ? { ...set, isIncomplete: true } : set
 }
 
 /** Undefined if the head is missing or damaged, or if no device with the full key has signed the snapshot. */

@@ -6,7 +6,14 @@ import sodium from 'sodium-native'
 import { fail, isDfsError, type DfsError } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { openRandom, sealRandom } from '../seal/random-nonce.js'
-import { faultOf, type Backend, type Credentials, type Pace, type StoredObject } from '../store/backends/backend.js'
+import {
+  faultOf,
+  isArchived,
+  type Backend,
+  type Credentials,
+  type Pace,
+  type StoredObject,
+} from '../store/backends/backend.js'
 import { loadModule, parseAddress, shownAddress } from '../store/backends/load.js'
 import { retrying } from '../store/backends/retry.js'
 import { Throttle, type Limits } from '../store/backends/throttle.js'
@@ -18,6 +25,8 @@ const FIRST_RETRY_MS = 5000
 const RETRY_MS = 120_000
 const PREFIX_BYTES = 8
 const FORMAT = 1
+/** The head of a set of 100 TiB fits. A larger object is not loaded into memory. */
+const MAX_RECORD_BYTES = 256 << 20
 
 export interface TargetOptions {
   address: string
@@ -29,6 +38,8 @@ export interface TargetOptions {
   signal: AbortSignal
   /** The bandwidth limits of the device, if it exists yet. */
   limits?: Limits
+  /** Reads treat an archived object like a missing one, instead of failing. */
+  skipsArchived?: boolean
 }
 
 export class Target {
@@ -127,6 +138,7 @@ export class Target {
       } catch (error) {
         const isBadSector = (error as { cause?: { code?: unknown } }).cause?.code === 'EIO'
         if (faultOf(error) === 'missing' || isBadSector) return undefined
+        if (this.#options.skipsArchived && isArchived(error)) return undefined
         throw error
       }
     })
@@ -174,7 +186,7 @@ export class Target {
 
   /** Undefined if the object is missing or damaged. */
   async readRecord(object: StoredObject): Promise<Buffer | undefined> {
-    const sealed = await this.read(object)
+    const sealed = object.bytes > MAX_RECORD_BYTES ? undefined : await this.read(object)
     return sealed && this.open(object.name, sealed)
   }
 
@@ -196,6 +208,8 @@ export class Target {
     const target = `the backup target ${this.shown}`
     const fault = faultOf(error)
     if (fault === 'full') return fail('ENOSPC', `${target} is full; free some space there, or keep fewer sets`, error)
+    if (isArchived(error))
+      return fail('EIO', `${target} has archived some of its objects; ask the provider to restore them first`, error)
     if (fault === 'denied')
       return fail('EACCES', `${target} denied access (${error.message}); check its permissions or credentials`, error)
     return unavailable(this.shown, error)
@@ -209,6 +223,11 @@ export function unavailable(shown: string, error: Error): DfsError {
     `cannot use the backup target ${shown} (${error.message}); check that it is connected and available`,
     error,
   )
+}
+
+/** Throws the error of a read again, unless the object is archived. */
+export function skipArchived(error: Error): undefined {
+  if (!isArchived(error.cause)) throw error
 }
 
 function associated(name: string): Buffer {

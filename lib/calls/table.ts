@@ -45,7 +45,7 @@ import { recordRequest } from './record-request.js'
 import * as results from './results.js'
 import { SNAPSHOT_CALLS } from './snapshots.js'
 import { TRAFFIC_CALLS } from './traffic.js'
-import { TRASH_CALLS } from './trash.js'
+import { dryRun, TRASH_CALLS } from './trash.js'
 
 /** Enough for HOST:PORT with the longest host name. */
 const MAX_ADDRESS_CHARS = 300
@@ -150,8 +150,21 @@ export const DRIVE_CALLS = {
   restore: {
     access: 'write-drive',
     changesTree: true,
-    params: [path, options({ to: optional(followed), atMs: number, force: flag, signal }), progress],
-    rest: { summary: 'Restore a file or folder to its state at a given time (milliseconds since 1970)' },
+    params: [
+      path,
+      options({
+        to: optional(followed),
+        atMs: optional(number),
+        snapshot: since(6, optional(text)),
+        force: flag,
+        dryRun,
+        signal,
+      }),
+      progress,
+    ],
+    rest: {
+      summary: 'Restore a file or folder to its state at a given time (milliseconds since 1970) or in a snapshot',
+    },
   },
   ...TRASH_CALLS,
   ...SNAPSHOT_CALLS,

@@ -1,7 +1,7 @@
 /** The rows of the call table for the trash. */
 import type { TrashApi, TrashEntry, TrashListing, UndeleteReport } from '../api/trash.js'
 import { arg, options, type CallOf } from './call.js'
-import { count, flag, number, optional, signal } from './fields.js'
+import { boolean, count, flag, number, optional, signal, since } from './fields.js'
 import { followed, path, progress } from './params.js'
 import type { Result } from './results.js'
 
@@ -27,6 +27,8 @@ const report: Result<UndeleteReport> = {
   },
 }
 
+export const dryRun = since(6, optional(boolean))
+
 export const TRASH_CALLS = {
   trash: {
     access: 'read-drive',
@@ -40,7 +42,7 @@ export const TRASH_CALLS = {
   undelete: {
     access: 'write-drive',
     changesTree: true,
-    params: [path, options({ to: optional(followed), force: flag, signal }), progress],
+    params: [path, options({ to: optional(followed), force: flag, dryRun, signal }), progress],
     result: report,
     rest: { summary: 'Undo the latest deletion of a file or folder, or the latest deletion inside a folder' },
   },

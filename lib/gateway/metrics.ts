@@ -57,6 +57,11 @@ const GAUGES: readonly [string, string, (status: DriveStatus) => Sample[]][] = [
     (s) => (s.backups ?? []).map((b) => [Number(b.isOverdue), { name: b.name }]),
   ],
   [
+    'dfs_backup_damaged',
+    '1 if a backup is damaged or has lost sets',
+    (s) => (s.backups ?? []).map((b) => [Number(Boolean(b.isDamaged ?? b.missingSets)), { name: b.name }]),
+  ],
+  [
     'dfs_backup_failed',
     '1 if the last run of a backup failed',
     (s) => (s.backups ?? []).map((b) => [Number(b.failure !== null), { name: b.name }]),

@@ -3,7 +3,8 @@
  *
  * The history may take a tenth of the disk, or the largest size that the drive had on this device within its period if
  * that is more, so that deleting everything can be undone. It shrinks when less than a tenth of the disk is free, and
- * when a write needs the room. Older versions of busy files go first, and then the oldest changes of any kind.
+ * when a write needs the room. Older versions of busy files go first, and then the oldest changes of any kind. Low free
+ * space alone does not cost the deletions of the last week, until the disk is almost full.
  */
 import type { HistoryStatus } from '../api.js'
 import type { Cache } from '../cache/cache.js'
@@ -24,6 +25,11 @@ const DISK_SHARE = 0.1
 /** A disk that is nearly full for other reasons keeps this much history, or SMALL_SHARE of the disk, until it is full. */
 const SMALL_BYTES = 64 << 20
 const SMALL_SHARE = 0.01
+/** Deletions are spared for this long, as long as CRITICAL_FREE_SHARE of the disk is free. */
+const SPARED_MS = 7 * 86_400_000
+const CRITICAL_FREE_SHARE = 0.02
+/** A cut that spares deletions may miss its target. It scans the whole history, so it is not repeated sooner than this. */
+const SPARING_CUT_MS = 600_000
 /** A cache may exceed its limit by this share because of history that no other device has. */
 const CACHE_SHARE = 0.1
 /** A cut leaves this share of the limit, so that the next one does not follow at once. */
@@ -61,6 +67,7 @@ export class HistoryBudget {
   #spareBefore: number
   #cutting: Promise<void> = Promise.resolve()
   #cuts = 0
+  #sparedMs = -Infinity
   readonly #pause: () => Promise<void> | undefined
   #isClosed = false
 
@@ -94,11 +101,16 @@ export class HistoryBudget {
   /** Cuts the history if it is over its limit. */
   look(): void {
     if (!this.#isActive || this.#cuts > 0) return
-    const { tasks } = this.#host
+    const { tasks, clock } = this.#host
     tasks.run('history', () => {
-      const limit = this.#limitBytes()
-      if (this.#bytes() <= limit) return
-      this.#cut(limit * LEFT_SHARE, 'space').catch((error: Error) => tasks.fail('history', error))
+      const cut = (limit: number, sparedSinceMs?: number): void =>
+        void this.#cut(limit * LEFT_SHARE, 'space', sparedSinceMs).catch((error: Error) => tasks.fail('history', error))
+      const hardLimit = Math.min(this.#capBytes(), this.#bytesLeavingFree(CRITICAL_FREE_SHARE))
+      const softLimit = this.#bytesLeavingFree(HISTORY_FREE_SHARE)
+      const nowMs = clock.nowMs()
+      if (this.#bytes() > hardLimit) cut(hardLimit)
+      if (this.#bytes() > softLimit && Math.abs(nowMs - this.#sparedMs) >= SPARING_CUT_MS)
+        cut(softLimit, nowMs - SPARED_MS)
     })
   }
 
@@ -133,8 +145,16 @@ export class HistoryBudget {
     return chunks.spare.totals.bytes + replica.history.rowCount * ROW_BYTES
   }
 
-  #limitBytes(): number {
-    const { space, cache, collector, chunks, clock, files, replica } = this.#host
+  /** The size of the history at which this share of the disk is free. */
+  #bytesLeavingFree(share: number): number {
+    const { space, files } = this.#host
+    const diskBytes = space.totalBytes()
+    const lackingBytes = diskBytes * share - (space.availableBytes(files.dirtyBytes) - this.spareBytes)
+    return Math.max(this.#bytes() - lackingBytes, Math.min(SMALL_BYTES, diskBytes * SMALL_SHARE))
+  }
+
+  #capBytes(): number {
+    const { space, cache, collector, chunks, clock, replica } = this.#host
     const bytes = this.#bytes()
     const diskBytes = space.totalBytes()
     const storedBytes = cache.usedBytes - collector.reclaimableBytes()
@@ -145,8 +165,6 @@ export class HistoryBudget {
     this.#spareBefore = spare
     const rowBytes = bytes - spare
     const limits = [Math.max(diskBytes * DISK_SHARE, (this.#peak.bytes + rowBytes) / LEFT_SHARE)]
-    const lackingBytes = diskBytes * HISTORY_FREE_SHARE - (space.availableBytes(files.dirtyBytes) - this.spareBytes)
-    limits.push(Math.max(bytes - lackingBytes, Math.min(SMALL_BYTES, diskBytes * SMALL_SHARE)))
     if (cache.limitBytes !== null) {
       const allowance = cache.limitBytes * CACHE_SHARE
       limits.push(rowBytes + Math.max(allowance, spare - (storedBytes - cache.limitBytes - allowance)))
@@ -166,23 +184,24 @@ export class HistoryBudget {
   }
 
   /** Cuts run one after the other. */
-  #cut(targetBytes: number, reason: CutReason): Promise<void> {
+  #cut(targetBytes: number, reason: CutReason, sparedSinceMs?: number): Promise<void> {
     this.#cuts++
     const cut = this.#cutting
-      .then(() => this.#host.tasks.track('history', () => this.#shrink(targetBytes, reason)))
+      .then(() => this.#host.tasks.track('history', () => this.#shrink(targetBytes, reason, sparedSinceMs)))
       .finally(() => this.#cuts--)
     this.#cutting = cut.catch(() => {})
     return cut
   }
 
-  async #shrink(targetBytes: number, reason: CutReason): Promise<void> {
-    const { replica, collector, chunks } = this.#host
+  async #shrink(targetBytes: number, reason: CutReason, sparedSinceMs?: number): Promise<void> {
+    const { replica, collector, chunks, clock } = this.#host
     const { history } = replica
     const isOver = (): boolean => this.#isActive && this.#bytes() > targetBytes
     for (const ino of targetBytes > 0 && isOver() ? await this.#busyFiles() : []) {
       while (isOver() && history.dropOldestVersion(ino, reason)) await this.#pause()
     }
-    while (isOver() && history.dropOldest(reason)) await this.#pause()
+    while (isOver() && history.dropOldest(reason, sparedSinceMs)) await this.#pause()
+    if (sparedSinceMs !== undefined && isOver()) this.#sparedMs = clock.nowMs()
     this.#spareBefore = Math.min(this.#spareBefore, chunks.spare.totals.bytes)
     collector.rouse()
   }

@@ -17,7 +17,8 @@ import { firstIndex } from '../util/search.js'
 import { split, text } from '../vfs/paths.js'
 import type { Posix } from '../vfs/posix.js'
 import { statsOf } from '../vfs/stats.js'
-import { checkPastTime, checkReach, listThen, timeText } from './past-listing.js'
+import { checkPastTime, checkReach, listThen } from './past-listing.js'
+import { timeText } from '../util/parse-time.js'
 
 const SLICE_MS = 10
 const MAX_LISTINGS = knob('past-folders.MAX_LISTINGS', 256)

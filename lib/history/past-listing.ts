@@ -11,6 +11,7 @@ import type { History } from '../tree/history.js'
 import type { NameThen, Past } from '../tree/past.js'
 import type { NameStep, Step } from '../tree/steps.js'
 import type { Tree } from '../tree/tree.js'
+import { timeText } from '../util/parse-time.js'
 
 /** Rows that are read between two pauses. */
 const PAGE_ROWS = knob('past-listing.PAGE_ROWS', 256)
@@ -57,6 +58,15 @@ export function* lookupThen(source: PastSource, dir: number, key: Buffer, atMs: 
   return source.past.ifBorn(ino, atMs)
 }
 
+/** The inodes that have had a name since that time, oldest first. */
+export function* holdersSince(source: PastSource, dir: number, key: Buffer, atMs: number): Reading<number[]> {
+  const holders = [source.tree.rows.dentry(dir, key)]
+  yield* changesSince(source, dir, atMs, (step) => {
+    if (step.key.equals(key)) holders.push(step.was)
+  })
+  return holders.filter((ino) => ino !== 0).reverse()
+}
+
 /** Calls `undo` for each change of a name in the folder after `atMs`, newest first. */
 function* changesSince(
   { history, past }: PastSource,
@@ -93,8 +103,4 @@ export function checkPastTime(history: Pick<History, 'isOn' | 'fromMs'>, atMs: n
 export function checkReach({ fromMs }: Pick<History, 'fromMs'>, atMs: number): void {
   if (atMs >= fromMs) return
   throw fail('ENOENT', `there is no history for ${timeText(atMs)}; the history starts at ${timeText(fromMs)}`)
-}
-
-export function timeText(ms: number): string {
-  return Math.abs(ms) < 8.64e15 ? new Date(ms).toISOString() : 'that time'
 }

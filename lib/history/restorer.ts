@@ -1,30 +1,34 @@
 /**
- * Writes files and folders from the history back into the tree. It uses ordinary ops that refer to the old chunks, so
- * nothing is copied, and chunks that are on other devices stay there. Files that were added to a folder are kept.
- * An interruption takes effect between two files.
+ * Brings files and folders from the history back into the tree. Files that were added to a folder are kept. An
+ * interruption takes effect between two files.
+ *
+ * A file is written in place only if it is the very inode that is restored, and has no name outside the restore. Any
+ * other file is replaced, so that its hard links and its permissions have no effect on the result.
  *
  * It holds inode numbers rather than inodes, because an inode may be evicted while other work runs.
  */
 import type { OnProgress, RestoreReport } from '../api.js'
-import type { Clock } from '../clock.js'
-import { fail } from '../errors.js'
+import { fail, isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
-import type { LocalChunk } from '../log/ops.js'
-import type { ChunkTable } from '../store/chunk-table.js'
-import { wholeContent } from '../tree/clone-content.js'
-import { HAS_XATTRS, ROOT_INO, S_IFDIR, S_IFMT, type Inode } from '../tree/inode.js'
+import type { ReadEngine } from '../file/read.js'
+import {
+  isLiveJournal,
+  JOURNALS,
+  splitSuffix,
+  SQLITE_HEADER_BYTES,
+  withSuffix,
+  type Suffix,
+} from '../tree/companions.js'
+import { markedName } from '../tree/conflict-name.js'
+import { ROOT_INO, S_IFMT, type Inode } from '../tree/inode.js'
 import type { ContentThen } from '../tree/past.js'
-import { isReservedXattr } from '../tree/settings.js'
 import type { Tree } from '../tree/tree.js'
 import { text, type PathApi } from '../vfs/path-api.js'
-import type { Posix } from '../vfs/posix.js'
+import { RestoreWriter, sibling, type Goal, type WriterHost } from './restore-writer.js'
 
-export interface RestorerHost {
-  tree: Tree
-  posix: Posix
+export interface RestorerHost extends WriterHost {
   files: Files
-  chunks: ChunkTable
-  clock: Clock
+  reader: Pick<ReadEngine, 'readThen'>
 }
 
 export interface Named {
@@ -48,19 +52,22 @@ export interface RestorerOptions {
   force: boolean
   /** If present, nothing that exists is changed. This is told about each path at which something else is in the way. */
   onSkipped?: (path: Buffer) => void
-  /** A file that still has another name is linked again, rather than copied. */
-  relinks?: boolean
+  /** Changes nothing, and lists the paths in the report. */
+  dryRun?: boolean
+  /** Existing folders get the attributes of those in the source. */
+  resetsFolders?: boolean
+  /** A journal beside a missing database is taken to be its own. */
+  keepsLoneJournals?: boolean
+  /**
+   * For a file of the source that still exists and may be linked again: how many of the restored names it has already.
+   * Undefined for a file that is to be copied.
+   */
+  namesInPlace: (file: Inode) => number | undefined
   onProgress?: OnProgress
   signal?: AbortSignal
 }
 
-/** Where something goes: a name in a folder. `parent` is 0 if the folder has to be created. */
-export interface Goal {
-  parent: number
-  name: Buffer
-  path: Buffer
-}
-
+const MAX_LISTED_PATHS = 1000
 const SLASH = Buffer.from('/')
 const DOT = Buffer.from('.')
 const EMPTY = Buffer.alloc(0)
@@ -73,21 +80,26 @@ export class Restorer {
   readonly #host: RestorerHost
   readonly #source: Source
   readonly #options: RestorerOptions
-  /** The new inode of each restored file, for its other names. */
-  readonly #made = new Map<number, number>()
+  readonly #writer: RestoreWriter
+  /** The present inode of each restored file, for its other names. A dry run has 0 for a new one. */
+  readonly #restored = new Map<number, number>()
+  /** Files with several names that turned out to equal a file of the source. Each can stand for only one. */
+  readonly #adopted = new Set<number>()
 
   constructor(api: PathApi, host: RestorerHost, source: Source, options: RestorerOptions) {
     this.#api = api
     this.#host = host
     this.#source = source
     this.#options = options
+    this.#writer = new RestoreWriter(api, host)
+    if (options.dryRun) this.report.paths = []
   }
 
   /** Throws EINTR if the caller has cancelled. */
   checkSignal(): void {
     if (!this.#options.signal?.aborted) return
     const { files, directories } = this.report
-    if (files + directories === 0) throw fail('EINTR', 'interrupted; nothing was changed')
+    if (files + directories === 0 || this.#options.dryRun) throw fail('EINTR', 'interrupted; nothing was changed')
     throw fail(
       'EINTR',
       `interrupted; run the same command again to finish (files restored so far: ${files}, folders: ${directories})`,
@@ -124,9 +136,9 @@ export class Restorer {
 
   /**
    * Restores `ino` at the path `names`. Missing parent folders are created like the inodes in `models`, which start
-   * with the root, or else like their own parent.
+   * with the root, or else like their own parent. `along` are the names that are restored into the same folder.
    */
-  async restore(ino: number, names: Buffer[], models: number[]): Promise<void> {
+  async restore(ino: number, names: Buffer[], models: number[], along: Buffer[] = []): Promise<void> {
     const goal = this.goal(names)
     let parent = ROOT_INO
     let path: Buffer = EMPTY
@@ -134,13 +146,13 @@ export class Restorer {
       path = below(path, name)
       const there = this.there({ parent, name, path })
       if (there && !there.isDir) throw fail('ENOTDIR', `${text(path)} is not a folder`)
-      parent = there?.ino ?? (await this.#make({ parent, name, path }, models.at(i + 1) ?? parent))
+      parent = there?.ino ?? (await this.#make({ parent, name, path }, models.at(i + 1) ?? (parent || ROOT_INO)))
     }
-    await this.#bring(ino, { ...goal, parent })
+    await this.#bring(ino, { ...goal, parent }, journalNames(along))
   }
 
-  async #bring(ino: number, goal: Goal): Promise<void> {
-    const { force, onSkipped, onProgress } = this.#options
+  async #bring(ino: number, goal: Goal, journals: Set<string>): Promise<void> {
+    const { force, dryRun, onSkipped, onProgress } = this.#options
     const { report } = this
     await this.#source.pause()
     this.checkSignal()
@@ -155,13 +167,13 @@ export class Restorer {
       if (isOther && !force) {
         throw fail('EEXIST', `${text(goal.path)} is now a different type of file; use --force to replace it`)
       }
-      await this.#api.rm(goal.path, { recursive: true })
+      if (!dryRun) await this.#api.rm(goal.path, { recursive: true })
       there = undefined
     }
-    if (inode.isDir) return this.#directory(ino, goal, there?.ino)
-    if (inode.isFile) return this.#file(ino, goal, there?.ino)
-    if (!there) await this.#make(goal, ino)
-    report[there ? 'unchanged' : 'files']++
+    if (inode.isDir) return this.#directory(ino, goal, there)
+    if (inode.isFile) return this.#file(inode.ino, goal, there?.ino, journals)
+    if (there) report.unchanged++
+    else await this.#make(goal, ino)
   }
 
   #isAlike(a: Inode, b: Inode): boolean {
@@ -169,93 +181,118 @@ export class Restorer {
     return a.isLink ? tree.readlink(a).equals(tree.readlink(b)) : a.rdev === b.rdev
   }
 
-  async #directory(ino: number, goal: Goal, there: number | undefined): Promise<void> {
-    const children = await this.#source.list(ino)
-    const parent = there ?? (await this.#make(goal, ino))
-    if (there !== undefined) this.report.unchanged++
+  async #directory(ino: number, goal: Goal, there: Inode | undefined): Promise<void> {
+    const model = this.#source.inode(ino)
+    if (there && this.#options.resetsFolders && !this.#writer.hasAttributes(model, there)) {
+      await this.#change(goal, 'directories', () => this.#writer.setAttributes(model, there, goal.path))
+    } else if (there) this.report.unchanged++
+    const children = [...(await this.#source.list(ino))]
+    const parent = there?.ino ?? (await this.#make(goal, ino))
+    const journals = journalNames(children.map(({ name }) => name))
     for (const { name, ino: child } of children) {
-      await this.#bring(child, { parent, name, path: below(goal.path, name) })
+      await this.#bring(child, { parent, name, path: below(goal.path, name) }, journals)
     }
   }
 
-  async #file(ino: number, goal: Goal, there: number | undefined): Promise<void> {
-    const { posix } = this.#host
-    const linked = this.#options.relinks && this.#source.inode(ino).nlink > 0 ? ino : this.#made.get(ino)
-    if (there === undefined && linked !== undefined) {
-      created(await posix.link(linked, goal.parent, goal.name), goal.path)
-      posix.watchers.tell(null, (w) => w.inodeChanged(linked, -1, 0))
-      this.#announce(goal, { ino: linked, isDir: false })
-      this.report.files++
-      return
-    }
-    const file = there ?? (await this.#make(goal, ino))
-    if (there === undefined) this.#made.set(ino, file)
-    await this.#write(ino, file, goal.path, there === undefined)
-  }
-
-  /** Gives the file `to` the content of `ino`. */
-  async #write(ino: number, to: number, path: Buffer, isNew: boolean): Promise<void> {
-    const { tree, files, posix, chunks, clock } = this.#host
-    const { onSkipped } = this.#options
-    const source = this.#source
-    const open = files.find(to)
-    if (open?.isDirty) await files.flush(open)
-    // Nothing else runs from here to the first op.
-    const content = source.content(source.inode(ino), path)
-    const sizeBefore = source.inode(to).size
-    if (!isNew && hasContent(tree, source.inode(to), content)) {
+  async #file(ino: number, goal: Goal, there: number | undefined, journals: Set<string>): Promise<void> {
+    const { tree, files } = this.#host
+    const { onSkipped, keepsLoneJournals } = this.#options
+    const content = (): ContentThen => this.#source.content(this.#source.inode(ino), goal.path)
+    for (const open of [files.find(ino), files.find(there ?? 0)]) if (open?.isDirty) await files.flush(open)
+    const occupant = tree.get(there ?? 0)
+    if (occupant && onSkipped) {
+      if (!hasContent(tree, occupant, content())) return onSkipped(goal.path)
       this.report.unchanged++
       return
     }
-    if (!isNew && onSkipped) return onSkipped(path)
-    const chunk = (num: number): LocalChunk => ({ ...chunks.identity(num)!, num, seg: 0, off: 0 })
-    const base = (): number => source.inode(to).version
-    for (const op of wholeContent({ ...content, ino: to, base, chunk, ctime: clock.now() })) {
-      const soon = posix.content(op)
-      const outcome = typeof soon === 'string' ? soon : await soon
-      if (outcome !== '') throw fail(outcome, `cannot write ${text(path)}`)
+    const { file, isCurrent } = this.#choose(ino, occupant, content)
+    const isInPlace = file !== undefined && file === there
+    if (!keepsLoneJournals || (occupant && !isInPlace)) await this.#renameJournals(goal, journals)
+    if (isInPlace && isCurrent) {
+      this.#restored.set(ino, file)
+      this.report.unchanged++
+      return
     }
-    posix.watchers.tell(null, (w) => w.inodeChanged(to, 0, 0, content.size < sizeBefore))
-    posix.watchers.events.written(to)
-    this.report.files++
-    this.report.bytes += content.size
+    const create = async (at: Goal): Promise<number> => {
+      const made = file ?? (await this.#writer.make(at, this.#source.inode(ino)))
+      if (!isCurrent) await this.#writer.write(made, content(), goal.path)
+      return file === undefined || isInPlace ? made : this.#writer.link(file, at)
+    }
+    if (!isCurrent) this.report.bytes += content().size
+    const made = await this.#change(goal, 'files', () =>
+      occupant && !isInPlace ? this.#writer.replace(goal, create) : create(goal),
+    )
+    this.#restored.set(ino, made ?? file ?? 0)
   }
 
-  /** Creates an inode with the attributes of `model`, without content. */
-  async #make(goal: Goal, model: number): Promise<number> {
-    const { tree, posix } = this.#host
-    const { parent, name, path } = goal
-    const inode = this.#source.inode(model)
-    const attributes = (inode.flags & HAS_XATTRS ? tree.xattrNames(inode) : [])
-      .filter((attribute) => !isReservedXattr(attribute))
-      .map((attribute) => [attribute, tree.getXattr(inode, attribute)!] as const)
-    const { mode, uid, gid, rdev } = inode
-    const details = { rdev, ...(inode.isLink && { target: tree.readlink(inode) }) }
-    const made = created(await posix.make(parent, name, mode, 0, { uid, gid }, details), path)
-    for (const [attribute, value] of attributes) {
-      const outcome = await posix.setXattr(made.ino, attribute, value, 0, false)
-      if (outcome !== '') throw fail(outcome, `cannot set the attributes of ${text(path)}`)
+  /** The existing file that becomes the restored `ino`, if any, and whether it has the right content already. */
+  #choose(
+    ino: number,
+    occupant: Inode | undefined,
+    contentOf: () => ContentThen,
+  ): { file?: number; isCurrent: boolean } {
+    const { namesInPlace } = this.#options
+    if (this.#restored.has(ino)) return { file: this.#restored.get(ino), isCurrent: true }
+    const [model, content] = [this.#source.inode(ino), contentOf()]
+    const isCurrent = (file: Inode): boolean => {
+      const { mtime, mtimeNs } = file.pending ?? file
+      return mtime === content.mtime.sec && mtimeNs === content.mtime.nsec && hasContent(this.#host.tree, file, content)
     }
-    // The new inode may have inherited a group or permissions from its folder.
-    if (!made.isLink && (made.mode !== mode || made.gid !== gid)) {
-      created(await posix.setattr(made.ino, { mode: mode & 0o7777, uid, gid }), path)
-    }
-    this.#announce(goal, made)
-    if ((mode & S_IFMT) === S_IFDIR) this.report.directories++
-    return made.ino
+    const names = model.nlink > 0 ? namesInPlace(model) : undefined
+    if (names !== undefined && isCurrent(model)) return { file: ino, isCurrent: true }
+    if (names === model.nlink) return { file: ino, isCurrent: false }
+    const isFree = occupant && !namesInPlace(occupant) && !this.#adopted.has(occupant.ino)
+    if (!isFree || !isCurrent(occupant) || !this.#writer.hasAttributes(model, occupant)) return { isCurrent: false }
+    if (occupant.nlink > 1) this.#adopted.add(occupant.ino)
+    return { file: occupant.ino, isCurrent: true }
   }
 
-  #announce({ parent, name }: Goal, made: { ino: number; isDir: boolean }): void {
-    const { watchers } = this.#host.posix
-    watchers.tell(null, (w) => w.entryChanged(parent, name, 0))
-    watchers.tell(null, (w) => w.inodeChanged(parent, -1, 0))
-    watchers.events.created(parent, name, made)
+  /** A newer journal would be applied to the restored database, and corrupt it. */
+  async #renameJournals(database: Goal, restored: Set<string>): Promise<void> {
+    for (const suffix of JOURNALS) {
+      const journal = sibling(database, withSuffix(database.name, suffix))
+      const inode = this.there(journal)
+      if (!inode?.isFile || restored.has(journal.name.toString('latin1'))) continue
+      if (!(await isJournal(this.#host, suffix, currentContent(this.#host.tree, inode)))) continue
+      const isTaken = (name: Buffer): boolean => this.there(sibling(journal, name)) !== undefined
+      const { path } = sibling(journal, markedName(journal.name, 'before restore', isTaken))
+      if (!this.#options.dryRun) await this.#api.rename(journal.path, path)
+      const renamed = (this.report.renamedJournals ??= [])
+      if (renamed.length < MAX_LISTED_PATHS) renamed.push({ from: journal.path.toString(), to: path.toString() })
+    }
+  }
+
+  /** Creates a folder or a special file. Returns 0 in a dry run. */
+  async #make(goal: Goal, ino: number): Promise<number> {
+    const model = this.#source.inode(ino)
+    return (await this.#change(goal, model.isDir ? 'directories' : 'files', () => this.#writer.make(goal, model))) ?? 0
+  }
+
+  /** Counts a change, and makes it unless this is a dry run. */
+  async #change<T>({ path }: Goal, kind: 'files' | 'directories', change: () => Promise<T>): Promise<T | undefined> {
+    const result = this.#options.dryRun ? undefined : await change()
+    const { paths } = this.report
+    if (paths && paths.length < MAX_LISTED_PATHS) paths.push(path.toString())
+    this.report[kind]++
+    return result
   }
 }
 
-function created(result: Inode | string, path: Buffer): Inode {
-  if (typeof result === 'string') throw fail(result as 'EIO', `cannot create ${text(path)}`)
-  return result
+function journalNames(names: Buffer[]): Set<string> {
+  return new Set(names.filter((name) => splitSuffix(name).suffix !== '').map((name) => name.toString('latin1')))
+}
+
+/** Whether a file that is named like a journal is one that a database would apply. If it cannot be read, it may be. */
+export async function isJournal({ reader }: RestorerHost, suffix: Suffix, content: ContentThen): Promise<boolean> {
+  if (content.size === 0) return false
+  // Only this suffix also occurs in ordinary names.
+  if (suffix !== '-journal') return true
+  try {
+    return isLiveJournal(Buffer.concat(await reader.readThen(content, 0, SQLITE_HEADER_BYTES)))
+  } catch (error) {
+    if (isDfsError(error, 'EIO')) return true
+    throw error
+  }
 }
 
 /** The content that the tree has for a file. For a deleted file, that is its last content. */

@@ -16,7 +16,7 @@ import type { Posix } from '../vfs/posix.js'
 import type { ReadEngine } from '../file/read.js'
 import type { FormerAvailability } from './former-availability.js'
 import { FormerFile } from './former-file.js'
-import { contentAt, restore } from './restore.js'
+import { contentAt, restore, type RestoreParts } from './restore.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { Past } from '../tree/past.js'
@@ -72,16 +72,17 @@ export class Retention {
 
   /** As DriveApi.restore. */
   restore(path: Buffer, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> {
-    const { replica: { tree, history }, posix, files, chunks, clock, timers, keys, content } = this.#p
-    const parts = { tree, posix, files, chunks, clock, timers, history, content, past: this.#past(), canWrite: keys.canWrite }
-    return restore(this.#p.paths, parts, path, options, onProgress)
+    return restore(this.#p.paths, this.#restoreParts(), path, options, onProgress)
   }
 
   /** As DriveApi.openThen. */
   async open(path: Buffer, atMs: number): Promise<FileHandle> {
-    const { replica: { tree, history }, posix, files, chunks, clock, timers, keys, reader } = this.#p
-    const found = await contentAt(this.#p.paths, { tree, posix, files, chunks, clock, timers, history, past: this.#past(), canWrite: keys.canWrite }, path, atMs)
-    return new FormerFile(found, reader)
+    return new FormerFile(await contentAt(this.#restoreParts(), path, atMs), this.#p.reader)
+  }
+
+  #restoreParts(): RestoreParts {
+    const { replica: { tree, history }, keys } = this.#p
+    return { ...this.#p, tree, history, past: this.#past(), canWrite: keys.canWrite }
   }
 
   /** Makes all devices drop their history. `sweep` frees it here. Throws EROFS without the full key. */

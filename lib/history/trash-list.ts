@@ -70,7 +70,7 @@ export class TrashList {
     const { all, untilMs } = this.#options
     const existsAgain = this.#folders.occupant(removal.folder, removal.name) !== undefined
     // The contents of a folder that exists again are listed one by one, as far as they are still missing.
-    if (!all && (existsAgain || !isNoteworthy(removal))) return
+    if (!all && (existsAgain || !isNoteworthy(removal) || this.#isInsideGit(removal))) return
     const item = { removal, existsAgain, startMs: removal.timeMs, files: 0, directories: 0, bytes: 0 }
     if (removal.timeMs <= untilMs) this.#items.push(item)
     const count = ({ isDir, bytes, timeMs }: Removal): void => {
@@ -82,6 +82,12 @@ export class TrashList {
     const deletion = new Deletion(removal, count)
     this.#open.add(deletion)
     this.#track(removal, deletion)
+  }
+
+  /** Git deletes its own files all the time. They are listed only for a path at or below `.git`. */
+  #isInsideGit({ folder }: Removal): boolean {
+    const belowScope = this.#folders.namesTo(folder).slice(this.#folders.names.length + 1)
+    return belowScope.some((name) => name.toString('latin1') === '.git')
   }
 
   #track(removal: Removal, deletion: Deletion): void {

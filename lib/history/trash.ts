@@ -20,7 +20,8 @@ import { BURST_GAP_MS } from './deletion.js'
 import type { FormerAvailability } from './former-availability.js'
 import { Folders } from './folders.js'
 import { Removals, type Removal } from './removals.js'
-import { below, currentContent, Restorer, type Goal, type Source } from './restorer.js'
+import { below, currentContent, Restorer, type RestorerHost, type Source } from './restorer.js'
+import type { Goal } from './restore-writer.js'
 import { TrashList, type Item } from './trash-list.js'
 import { planUndelete, type UndeletePlan } from './undelete-plan.js'
 
@@ -30,6 +31,7 @@ export interface TrashHost {
   paths: PathApi
   posix: Posix
   files: Files
+  reader: RestorerHost['reader']
   chunks: ChunkTable
   clock: Clock
   content: Pick<FormerAvailability, 'unavailable'>
@@ -76,7 +78,7 @@ export class Trash implements TrashApi {
 
   async undelete(path: Path, options: UndeleteOptions = {}, onProgress?: OnProgress): Promise<UndeleteReport> {
     const { db, paths, replica } = this.#host
-    const { to, force = false, signal } = options
+    const { to, force = false, dryRun, signal } = options
     const plan = await this.#plan(Buffer.from(path), signal)
     const skippedPaths: Buffer[] = []
     let skipped = 0
@@ -93,7 +95,9 @@ export class Trash implements TrashApi {
     const restorer = new Restorer(paths, { ...this.#host, tree: replica.tree }, source, {
       force,
       onSkipped: force ? undefined : skip,
-      relinks: to === undefined,
+      dryRun,
+      keepsLoneJournals: to === undefined,
+      namesInPlace: () => (to === undefined ? 0 : undefined),
       onProgress,
       signal,
     })

@@ -1,14 +1,41 @@
 /** What `dfs status` says about backups. */
+import type { Finding } from '../api.js'
 import type { BackupStatus } from '../api/backups.js'
+import { plural } from './wording.js'
+import { timeText } from '../util/parse-time.js'
 
-const timeOf = (ms: number): string => new Date(ms).toLocaleString('sv-SE')
+export function* backupFindings(backups: readonly BackupStatus[]): Generator<Finding> {
+  for (const { name, failure, incompleteMs, isDamaged, missingSets } of backups) {
+    const finding = (title: string, state: string, advice: string): Finding => ({
+      level: 'warning',
+      code: 'backup',
+      title,
+      text: `The backup ${name} ${state}.`,
+      advice,
+    })
+    const [check, run] = [`\`dfs backup check --data ${name}\``, `\`dfs backup run ${name}\``]
+    if (missingSets || isDamaged) {
+      const state = missingSets ? `has lost ${plural(missingSets, 'set')}` : 'is damaged'
+      yield finding('Backup damaged', state, `Run ${check} for the details, then ${run} to write an intact set.`)
+    }
+    if (incompleteMs !== undefined) {
+      const state = `is incomplete: its set of ${timeText(incompleteMs)} lacks the contents of some files`
+      yield finding('Backup incomplete', state, `Connect the device that has them. ${run} names the files.`)
+    } else if (failure) {
+      yield finding(
+        'Backup failed',
+        `failed at ${timeText(failure.atMs)}: ${failure.message}`,
+        `Run ${run} to try again.`,
+      )
+    }
+  }
+}
 
-/** A scheduled backup may fail for a while, for example while its disk is unplugged, before that is worth a warning. */
 export function backupWarnings(backups: readonly BackupStatus[]): string[] {
   return backups.flatMap(({ name, isOverdue, lastSuccessMs, failure, lacksKey }) => {
     if (!isOverdue)
       return lacksKey ? `the newest key cannot restore the backup ${name} yet; run \`dfs backup run ${name}\`` : []
-    const last = lastSuccessMs === null ? 'it has never finished' : `it last succeeded at ${timeOf(lastSuccessMs)}`
+    const last = lastSuccessMs === null ? 'it has never finished' : `it last succeeded at ${timeText(lastSuccessMs)}`
     const next = failure ? `. The last attempt failed: ${failure.message}` : `; run \`dfs backup run ${name}\``
     return `the backup ${name} is overdue: ${last}${next}`
   })
@@ -16,5 +43,5 @@ export function backupWarnings(backups: readonly BackupStatus[]): string[] {
 
 /** For a store that `dfs join --from --at` has created. */
 export function backupCopyNote(timeMs: number): string {
-  return `this store is a read-only copy of the backup of ${timeOf(timeMs)}, and never connects to other devices`
+  return `this store is a read-only copy of the backup of ${timeText(timeMs)}, and never connects to other devices`
 }

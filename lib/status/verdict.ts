@@ -6,7 +6,7 @@
  * device cannot know what it is missing.
  */
 import type { DeviceStatus, DriveStatus, Finding, Verdict } from '../api.js'
-import { backupCopyNote } from './backup-warnings.js'
+import { backupCopyNote, backupFindings } from './backup-warnings.js'
 import { pauseText } from './pause-text.js'
 import { formatSize, formatSpan, lastSeenText, listOf, plural } from './wording.js'
 import { suspensionFindings } from './fault-text.js'
@@ -73,11 +73,11 @@ export function verdictOf(facts: VerdictFacts): Verdict {
 }
 
 function copiesAndChores(situation: Situation): (Finding | undefined)[] {
-  const { keyKind, backupCopyMs } = situation.status
+  const { keyKind, backupCopyMs, backups = [] } = situation.status
   if (backupCopyMs !== undefined)
     return [finding('warning', 'backup-copy', 'Copy of a backup', `Read-only: ${backupCopyNote(backupCopyMs)}.`)]
   const copies = keyKind === 'storage' ? storing(situation) : [arrival(situation), redundancy(situation)]
-  return [...copies, ...chores(situation)]
+  return [...backupFindings(backups), ...copies, ...chores(situation)]
 }
 
 /** A drive without a network assumes that no daemon is running. A daemon that is still starting corrects that. */
@@ -273,7 +273,12 @@ function lone({ status, devices, nowMs }: Situation): Finding {
     )
   const what = `${plural(files, 'file')} (${formatSize(logicalBytes)}) ${files === 1 ? 'exists' : 'exist'}`
   const where = backend?.storedBytes ? 'this device and its back end' : 'this device'
-  const backedUpMs = Math.max(0, ...backups.map((backup) => (backup.isOverdue ? 0 : (backup.lastSuccessMs ?? 0))))
+  const backedUpMs = Math.max(
+    0,
+    ...backups.map((backup) =>
+      backup.isOverdue || backup.isDamaged || backup.missingSets ? 0 : (backup.lastSuccessMs ?? 0),
+    ),
+  )
   if (backedUpMs > 0) {
     const age = formatSpan(Math.max(0, nowMs - backedUpMs))
     const text = `Changes since the last backup, ${age} ago, exist only on ${where}. ${alone}`

@@ -467,9 +467,9 @@ export class History {
     touched()
   }
 
-  /** Drops a few of the oldest rows, up to the first one that holds content. Returns false if there are none. */
-  dropOldest(reason: CutReason): boolean {
-    const rows = this.#from.all(0, OP_ROWS) as Row[]
+  /** Drops a few of the oldest rows, up to the first one that holds content. Returns false if there are none, or if the next is a deletion that was recorded after `sparedSinceMs`. */
+  dropOldest(reason: CutReason, sparedSinceMs = Infinity): boolean {
+    const rows = this.#droppable(sparedSinceMs)
     let cutMs = 0
     for (const row of rows) {
       const [n, , what, , , tMs, , , , , , , , , , isGone] = row
@@ -483,6 +483,12 @@ export class History {
     }
     if (rows.length > 0) this.#p.touched()
     return rows.length > 0
+  }
+
+  #droppable(sparedSinceMs: number): Row[] {
+    const rows = this.#from.all(0, OP_ROWS) as Row[]
+    const end = rows.findIndex(([n, , , , , , since, , , , , , , , , isGone]) => isGone && n >= this.#first && since > sparedSinceMs)
+    return end < 0 ? rows : rows.slice(0, end)
   }
 
   /** A batch of the content rows after row `n`, with the bytes that each has replaced. */

@@ -168,3 +168,8 @@ function dayOf(ms: number): Day {
   const date = new Date(ms)
   return { year: date.getFullYear(), month: date.getMonth() + 1, day: date.getDate() }
 }
+
+/** A local time, in a form that `parseTime` accepts: 2026-05-01 14:30:00. */
+export function timeText(ms: number): string {
+  return Math.abs(ms) < 8.64e15 ? new Date(ms).toLocaleString('sv-SE') : 'that time'
+}

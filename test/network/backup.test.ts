@@ -16,35 +16,31 @@ import { until } from '../helpers/until.js'
 const MIB = 1 << 20
 const SLOW = { timeout: 240_000 }
 
-test(
-  'a device with a cache fetches what it lacks or writes no set, and one device writes to a target',
-  SLOW,
-  async (t) => {
-    const desk = await LinkedDrive.create(t)
-    await desk.write('/large', randomBytes(IS_LONG ? 40 * MIB : 3 * MIB))
-    const laptop = await desk.join(t, { cacheBytes: 16 * MIB })
-    await laptop.hears(desk)
-    const { address } = new FolderTarget(t)
-    await laptop.drive.addBackup('usb', { address })
-    await laptop.disconnect()
-    await t.exception(laptop.drive.runBackup('usb'), /cannot back up \/large: the data is not on this device/)
-    t.alike((await laptop.drive.backupSets('usb')).sets, [])
+test('a device with a cache fetches what it lacks or fails, and one device writes to a target', SLOW, async (t) => {
+  const desk = await LinkedDrive.create(t)
+  await desk.write('/large', randomBytes(IS_LONG ? 40 * MIB : 3 * MIB))
+  const laptop = await desk.join(t, { cacheBytes: 16 * MIB })
+  await laptop.hears(desk)
+  const { address } = new FolderTarget(t)
+  await laptop.drive.addBackup('usb', { address })
+  await laptop.disconnect()
+  await t.exception(laptop.drive.runBackup('usb'), /cannot back up \/large: the data is not on this device/)
+  t.ok((await laptop.drive.backupSets('usb')).sets[0].isIncomplete)
 
-    await laptop.connect(desk)
-    await laptop.drive.runBackup('usb')
-    t.is(await restoredTree(t, await desk.drive.key('full'), { address }), await describe(desk.drive))
-    await laptop.disconnect()
-    await laptop.drive.mkdir('/offline')
-    t.absent((await laptop.drive.runBackup('usb')).isUnchanged, 'data that the target has is not needed again')
+  await laptop.connect(desk)
+  await laptop.drive.runBackup('usb')
+  t.is(await restoredTree(t, await desk.drive.key('full'), { address }), await describe(desk.drive))
+  await laptop.disconnect()
+  await laptop.drive.mkdir('/offline')
+  t.absent((await laptop.drive.runBackup('usb')).isUnchanged, 'data that the target has is not needed again')
 
-    t.is(await codeOf(() => desk.drive.addBackup('usb', { address })), 'EEXIST')
-    await desk.drive.addBackup('usb', { address, takeOver: true })
-    t.ok((await desk.drive.runBackup('usb')).writtenBytes < MIB)
-    t.is(await codeOf(() => laptop.drive.runBackup('usb')), 'EBUSY')
-  },
-)
+  t.is(await codeOf(() => desk.drive.addBackup('usb', { address })), 'EEXIST')
+  await desk.drive.addBackup('usb', { address, takeOver: true })
+  t.ok((await desk.drive.runBackup('usb')).writtenBytes < MIB)
+  t.is(await codeOf(() => laptop.drive.runBackup('usb')), 'EBUSY')
+})
 
-test('a device reads its data from its back end, or writes no set', SLOW, async (t) => {
+test('a device reads its data from its back end, or fails', SLOW, async (t) => {
   const { drive, key, target } = await backedUpDrive(t)
   const backend = new FolderTarget(t)
   await writeRandom(drive, '/large', 5 * MIB)

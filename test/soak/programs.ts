@@ -160,7 +160,7 @@ export class Program extends Worker {
 
   #ago(): number { return Date.now() - 2000 - this.p.random() * (MOST_AGO_MS - 2000) }
 
-  async #bring(path: string, options: RestoreOptions): Promise<void> {
+  async #bring(path: string, options: RestoreOptions & { atMs: number }): Promise<void> {
     const { member, fleet, counts } = this.p
     const to = options.to === undefined ? [] : ['--to', `/${String(options.to)}`]
     if (this.p.random() < 0.25) await member.dfs('restore', `/${path}`, '--at', new Date(options.atMs).toISOString(), ...to, ...(options.force ? ['--force'] : []))

@@ -100,7 +100,7 @@ test('older versions of a busy file go before a deleted file, and are reported a
   t.alike((await w.drive.fsck()).problems, [])
 })
 
-test('deleting everything can be undone, until less than a tenth of the disk is free', async (t) => {
+test('deleting everything can be undone, for a week even if less than a tenth of the disk is free', async (t) => {
   const w = await setUp(t)
   w.diskBytes = 20 * MIB
   const files = Array.from({ length: 6 }, () => randomBytes(MIB))
@@ -115,10 +115,21 @@ test('deleting everything can be undone, until less than a tenth of the disk is 
   w.drive.historyBudget.look()
   await w.drive.gc(undefined, { keepHistory: true })
   t.ok(await w.isBack('/0', times[0], files[0]), 'although that is more than a tenth of the disk')
-  w.foreignBytes = 15 * MIB
+  w.foreignBytes = 13 * MIB
   w.drive.historyBudget.look()
-  await until('it has given way', async () => (await w.history()).bytes! <= 3 * MIB)
+  await w.drive.gc(undefined, { keepHistory: true })
+  t.ok(await w.isBack('/0', times[0], files[0]), 'with 5% of the disk free')
+  const shrinksTo = (bytes: number) =>
+    until('it has given way', async () => {
+      w.drive.historyBudget.look()
+      return (await w.history()).bytes! <= bytes
+    })
+  w.foreignBytes = 15 * MIB
+  await shrinksTo(4.6 * MIB)
   t.is(await codeOf(() => w.drive.openThen('/0', times[0])), 'ENOENT')
+  t.ok(await w.isBack('/2', times[2], files[2]), 'only until 2% are free')
+  await w.moment(8 * DAY_MS)
+  await shrinksTo(3 * MIB)
   t.ok(await w.isBack('/5', times[5], files[5]), 'the oldest goes first')
 })
 

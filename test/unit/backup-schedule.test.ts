@@ -6,7 +6,7 @@ import { expiredSets } from '../../lib/backup/expiry.js'
 import { systemTimers } from '../../lib/clock.js'
 import type { Drive } from '../../lib/drive.js'
 import { backupWarnings } from '../../lib/status/backup-warnings.js'
-import { backedUpDrive, DAY_MS, describe, makeFinal, restoredTree, writeRandom } from '../helpers/backups.js'
+import { backedUpDrive, DAY_MS, describe, flipByte, makeFinal, restoredTree, writeRandom } from '../helpers/backups.js'
 import { IS_LONG } from '../helpers/long.js'
 
 const HOUR_MS = 3_600_000
@@ -87,6 +87,24 @@ test('a backup whose disk is unplugged is retried, becomes overdue, and recovers
   const recovered = await after(HOUR_MS)
   t.alike([recovered.failure, recovered.isOverdue], [null, false])
   t.is((await backups.sets('usb')).sets.length, 1, 'the drive has not changed')
+})
+
+test('the daemon finds damage by itself, unless it is told not to check, and the next run repairs it', async (t) => {
+  for (const checkEveryMs of [undefined, null]) {
+    const { drive, key, clock, target } = await backedUpDrive(t, { checkEveryMs })
+    const { backups, tick } = scheduled(t, drive)
+    await writeRandom(drive, '/file', 20_000)
+    await tick()
+    flipByte(target.objects('packs')[0], 1000)
+    const damage = []
+    for (const days of [2, 6, 2]) {
+      clock.advance(days * DAY_MS)
+      await tick()
+      damage.push(backups.list()[0].isDamaged ?? false)
+    }
+    t.alike(damage, [false, checkEveryMs !== null, false])
+    if (checkEveryMs !== null) t.is(await restoredTree(t, key, { address: target.address }), await describe(drive))
+  }
 })
 
 test('recent sets, the first set of a young backup, and sets from a wrong clock do not expire', (t) => {

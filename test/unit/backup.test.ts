@@ -109,7 +109,8 @@ test(
   'after a kill at any request, the former or the new set restores, and the next run succeeds',
   { timeout: 120_000 },
   async (t) => {
-    const { drive, key, clock, target } = await backedUpDrive(t, { keepDaily: 1, keepWeekly: 0, keepMonthly: 0 })
+    const keep = { keepDaily: 1, keepWeekly: 0, keepMonthly: 0 }
+    const { drive, key, clock, target } = await backedUpDrive(t, keep)
     const change = async (): Promise<string> => {
       clock.advance(2 * DAY_MS)
       await writeRandom(drive, '/changing', 100 * KIB)
@@ -137,6 +138,8 @@ test(
       t.ok([former, latest].includes(await restoredTree(t, key, { address })))
       rmSync(target.dir, { recursive: true })
       renameSync(dir, target.dir)
+      // A device that had been killed there would not remember the later sets.
+      await drive.addBackup('usb', { address: target.address, ...keep })
       const unfinished = `${target.objects('packs')[0]}.0000.part`
       writeFileSync(unfinished, 'half')
       const { isUnchanged } = await drive.runBackup('usb')
@@ -258,7 +261,7 @@ test('damaged data on the device is not backed up, and does not replace a good c
   await writeRandom(drive, '/unsaved', 100 * KIB)
   await spoil('/unsaved')
   await t.exception(drive.runBackup('usb'), /cannot back up \/unsaved: the data on this device is damaged/)
-  t.is((await drive.backupSets('usb')).sets.length, 2)
+  t.ok((await drive.backupSets('usb')).sets[2].isIncomplete)
 })
 
 test('a target that is full, absent or unmounted gets a clear error', async (t) => {

@@ -22,6 +22,8 @@ interface Backup {
   failure: { atMs: number; message: string } | null
   isOverdue: boolean
   lacksKey?: true
+  isDamaged?: true
+  missingSets?: number
   progress: Progress | null
 }
 
@@ -68,7 +70,8 @@ function BackupCard({
   mayWrite: boolean
   onChanged(): void
 }): JSX.Element {
-  const { name, address, everyMs, lastSuccessMs, failure, isOverdue, lacksKey, progress } = backup
+  const { name, address, everyMs, lastSuccessMs, failure, isOverdue, lacksKey, isDamaged, missingSets, progress } =
+    backup
   const [isBusy, setBusy] = useState(false)
   const start = (task: () => Promise<void>): void => {
     setBusy(true)
@@ -95,7 +98,7 @@ function BackupCard({
       )
     notify(`The backup “${name}” is intact.`)
   }
-  const isWell = lastSuccessMs !== null && !failure && !isOverdue && !lacksKey
+  const isWell = lastSuccessMs !== null && !failure && !isOverdue && !lacksKey && !isDamaged && !missingSets
   return (
     <li class="wrapping">
       <span class={isWell ? 'right' : failure ? 'wrong' : 'caution'}>
@@ -104,6 +107,7 @@ function BackupCard({
       <div>
         <strong>{name}</strong>
         <span>
+          {missingSets ? `${plural(missingSets, 'set')} missing. ` : isDamaged && 'Damaged. '}
           {isOverdue && 'Overdue. '}
           {lastSuccessMs === null ? 'No backup has completed yet.' : `Last backed up ${ago(lastSuccessMs)}.`}
           {lacksKey && ' Your newest key cannot restore it until it runs again.'}

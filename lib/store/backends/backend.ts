@@ -84,6 +84,17 @@ export class BackendError extends Error {
   }
 }
 
+/** The object exists, but the provider has moved it to a storage class from which it cannot be read directly. */
+export class ArchivedError extends BackendError {
+  constructor(message: string) {
+    super('refused', message)
+  }
+}
+
+export function isArchived(error: unknown): boolean {
+  return error instanceof ArchivedError
+}
+
 /** The fault of an error that a back end threw, which need not be a BackendError. */
 export function faultOf(error: unknown): Fault {
   const fault = (error as { fault?: unknown } | null)?.fault

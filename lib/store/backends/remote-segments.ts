@@ -153,7 +153,13 @@ export class RemoteSegments {
     const throttle = this.#providers.throttleOf(object.backend)
     const request = (from: number, bytes: number): Promise<Buffer> => {
       const read = (backend: Backend) => backend.read(object.name, from, bytes, signal)
-      return retrying(() => this.#providers.call(object.backend, 'read', read, signal), forMs, signal)
+      // A program may be waiting, so the first attempt counts too.
+      return retrying(
+        () => this.#providers.call(object.backend, 'read', read, signal),
+        forMs,
+        signal,
+        performance.now(),
+      )
     }
     try {
       signal.throwIfAborted()

@@ -2,7 +2,7 @@
  * Interprets S3 responses. The status alone is not enough: a proxy or a maintenance page in front of the provider also
  * answers 200 and 404, and S3 itself may send an error with status 200.
  */
-import { BackendError, type Fault } from './backend.js'
+import { ArchivedError, BackendError, type Fault } from './backend.js'
 import type { Answer } from './http-sender.js'
 
 const FAULTS_BY_CODE: [Fault, string[]][] = [
@@ -56,7 +56,9 @@ export function failure(answer: Answer, what: string): BackendError {
   const why = said.replace(/[^\x20-\x7e]/g, '?').slice(0, 300) || 'not an S3 response'
   const seconds = Number(answer.headers['retry-after'])
   const waitMs = seconds > 0 && seconds < 3600 ? seconds * 1000 : 0
-  return new BackendError(faultIn(answer), `${what}: the provider returned HTTP ${answer.status} (${why})`, { waitMs })
+  const message = `${what}: the provider returned HTTP ${answer.status} (${why})`
+  if (errorIn(answer, 'Code') === 'InvalidObjectState') return new ArchivedError(message)
+  return new BackendError(faultIn(answer), message, { waitMs })
 }
 
 /** A field of the error in a response. */

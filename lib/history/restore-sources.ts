@@ -1,0 +1,190 @@
+/** The states that `dfs restore` can bring back: the drive at a past time, and a named snapshot. */
+import { slicer, timeSlice, turn, type Timers } from '../clock.js'
+import { fail } from '../errors.js'
+import type { History } from '../tree/history.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
+import type { ContentThen, Past } from '../tree/past.js'
+import { SystemFolder } from '../tree/system-folder.js'
+import type { Tree } from '../tree/tree.js'
+import { timeText } from '../util/parse-time.js'
+import { RecentMap } from '../util/recent-map.js'
+import { split, text } from '../vfs/path-api.js'
+import { checkPastTime, holdersSince, listThen, lookupThen, type Reading } from './past-listing.js'
+import { currentContent, type Named, type Source } from './restorer.js'
+import { entriesOf } from './snapshots/remove-tree.js'
+
+const SLICE_MS = 20
+const CACHED_FOLDERS = 64
+
+export interface StateSource extends Source {
+  /** The inodes on the way from the root to `path`. Throws ENOENT or ENOTDIR. */
+  resolve(path: Buffer): Promise<number[]>
+  /** 0 if the folder has no such name. */
+  lookup(dir: number, name: Buffer): Promise<number>
+  /** Whether a file has lost this name since, but is still at another one that it had in this state. */
+  hasOtherName(dir: number, entry: Named): Promise<boolean>
+}
+
+export interface PastHost {
+  tree: Tree
+  timers: Pick<Timers, 'nowMs'>
+  history: History
+  past: Past
+}
+
+export class PastState implements StateSource {
+  readonly #host: PastHost
+  readonly #atMs: number
+  readonly #slicer: () => Promise<void> | undefined
+  /** For a folder, the inodes that still have a name there that they had then. */
+  readonly #stayed = new RecentMap<number, Set<number>>(CACHED_FOLDERS)
+
+  private constructor(host: PastHost, atMs: number) {
+    this.#host = host
+    this.#atMs = atMs
+    this.#slicer = slicer(SLICE_MS, host.timers)
+  }
+
+  /** Throws as `checkPastTime` does. */
+  static async at(host: PastHost, atMs: number): Promise<PastState> {
+    const { history, past, timers } = host
+    while (!past.sync(timeSlice(SLICE_MS, timers))) await turn()
+    checkPastTime(history, Math.floor(atMs), past.untilMs)
+    return new PastState(host, Math.floor(atMs))
+  }
+
+  inode(ino: number): Inode {
+    const inode = this.#host.tree.get(ino)
+    if (!inode) throw fail('ENOENT', `the history for ${timeText(this.#atMs)} has just expired`)
+    return inode
+  }
+
+  async pause(): Promise<void> {
+    await this.#slicer()?.then(() => this.#host.past.sync())
+  }
+
+  content(inode: Inode, path: Buffer): ContentThen {
+    const { past } = this.#host
+    past.sync()
+    const then = past.content(inode.ino, this.#atMs)
+    if (then) return then
+    throw fail('ENOENT', `the history does not have the contents of ${text(path)} at ${timeText(this.#atMs)}`)
+  }
+
+  async list(dir: number): Promise<Named[]> {
+    const { tree } = this.#host
+    const entries: Named[] = []
+    const system = dir === ROOT_INO ? new SystemFolder(tree).ino : 0
+    await this.#read(
+      listThen(this.#host, dir, this.#atMs, ({ key, name, ino }) => {
+        if (ino !== system) entries.push({ name: tree.openName(key, name), ino })
+      }),
+    )
+    return entries
+  }
+
+  async lookup(dir: number, name: Buffer): Promise<number> {
+    const ino = await this.#read(lookupThen(this.#host, dir, this.#keyOf(dir, name), this.#atMs))
+    return this.#host.tree.get(ino) ? ino : 0
+  }
+
+  /** If nothing had the path then, it stands for a file that was moved there later, as it does in `dfs log`. */
+  async resolve(path: Buffer, { followsMoves = true } = {}): Promise<number[]> {
+    const names = split(path)
+    const way = await walk(this, ROOT_INO, names)
+    if (way.length > names.length) return way
+    const moved = followsMoves && (await this.#movedTo(ROOT_INO, names, new Set()))
+    if (moved) return moved
+    const when = timeText(this.#atMs)
+    throw this.inode(way.at(-1)!).isDir
+      ? fail('ENOENT', `${text(path)}: no such file or folder existed at ${when}; use dfs log to see the history`)
+      : fail('ENOTDIR', `${text(path)}: part of this path was not a folder at ${when}`)
+  }
+
+  async hasOtherName(dir: number, { name, ino }: Named): Promise<boolean> {
+    const { rows } = this.#host.tree
+    const { nlink, parent } = this.inode(ino)
+    if (nlink === 0 || rows.dentry(dir, this.#keyOf(dir, name)) === ino) return false
+    const known = this.#stayed.get(parent)
+    if (known) return known.has(ino)
+    const stayed = new Set<number>()
+    await this.#read(
+      listThen(this.#host, parent, this.#atMs, (entry) => {
+        if (rows.dentry(parent, entry.key) === entry.ino) stayed.add(entry.ino)
+      }),
+    )
+    this.#stayed.set(parent, stayed)
+    return stayed.has(ino)
+  }
+
+  /** The way to the first inode that existed at the time, and that has been at `names` below `ino` since. */
+  async #movedTo(ino: number, names: Buffer[], tried: Set<string>): Promise<number[] | undefined> {
+    const { tree, past } = this.#host
+    const attempt = `${ino} ${names.length}`
+    if (!tree.get(ino) || tried.has(attempt)) return undefined
+    tried.add(attempt)
+    if (names.length === 0) return past.ifBorn(ino, this.#atMs) === 0 ? undefined : [ino]
+    for (const holder of await this.#read(holdersSince(this.#host, ino, this.#keyOf(ino, names[0]), this.#atMs))) {
+      const way = await this.#movedTo(holder, names.slice(1), tried)
+      if (way) return [ino, ...way]
+    }
+    return undefined
+  }
+
+  #keyOf(dir: number, name: Buffer): Buffer {
+    return Buffer.from(this.#host.tree.pastKeyOf(dir, name))
+  }
+
+  async #read<Result>(reading: Reading<Result>): Promise<Result> {
+    for (; ; await this.pause()) {
+      this.#host.past.sync()
+      const step = reading.next()
+      if (step.done) return step.value
+    }
+  }
+}
+
+/** Throws ENOENT if there is no such snapshot. */
+export function snapshotState({ tree, timers }: PastHost, snapshot: string): StateSource {
+  const folder = new SystemFolder(tree).snapshots
+  const top = folder ? tree.lookup(folder, Buffer.from(snapshot)) : 0
+  if (top === 0) throw fail('ENOENT', `there is no snapshot named '${snapshot}'; run dfs snapshot list`)
+  const source: StateSource = {
+    inode(ino) {
+      const inode = tree.get(ino)
+      // A removal moves the snapshot away before it deletes its files.
+      if (inode && tree.get(top)?.parent === folder?.ino) return inode
+      throw fail('ENOENT', `the snapshot '${snapshot}' has just been removed`)
+    },
+    pause: slicer(SLICE_MS, timers),
+    content: (inode) => currentContent(tree, inode),
+    async list(dir) {
+      const entries: Named[] = []
+      for (const entry of entriesOf(tree, dir)) {
+        entries.push(entry)
+        await source.pause()
+      }
+      return entries
+    },
+    lookup: async (dir, name) => tree.lookup(source.inode(dir), name),
+    hasOtherName: async () => false,
+    async resolve(path) {
+      const way = await walk(source, top, split(path))
+      if (way.length > split(path).length) return way
+      throw fail('ENOENT', `${text(path)} is not in the snapshot '${snapshot}'`)
+    },
+  }
+  return source
+}
+
+/** Follows `names` from `top` as far as they exist. */
+async function walk(source: StateSource, top: number, names: Buffer[]): Promise<number[]> {
+  const way = [top]
+  for (const name of names) {
+    const dir = way.at(-1)!
+    const ino = source.inode(dir).isDir ? await source.lookup(dir, name) : 0
+    if (ino === 0) break
+    way.push(ino)
+  }
+  return way
+}
