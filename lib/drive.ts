@@ -243,6 +243,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     // Files that were deleted a moment ago may still have unflushed writes.
     if (this.keys.canWrite) await this.posix.sync()
     if (purgeHistory) await this.retention.purge()
+    await this.replica.finalize()
     await this.retention.sweep()
     if (!keepHistory) await this.historyBudget.free()
     return this.local.gc(await this.collector.run(onProgress), onProgress)

@@ -101,6 +101,8 @@ export class BackupRun {
   async #save(): Promise<{ set: ListedSet; unchangedMs?: number }> {
     const { target, keep, ledger } = this.#options
     const listing = await this.#prune('if due')
+    // The set would otherwise include contents that have long been overwritten.
+    await this.#host.replica.finalize()
     await this.#flush()
     await writeMembers(target, listing.inventory, this.#host.membership, keep !== null)
     const unchangedMs = this.#host.clock.nowMs()

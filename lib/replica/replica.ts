@@ -9,7 +9,7 @@
  * store, a simulator over a fake one.
  */
 import sodium from 'sodium-native'
-import type { Clock, Timers } from '../clock.js'
+import { turn, type Clock, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import { certify } from '../keys/certificate.js'
 import { knob } from '../knobs.js'
@@ -60,6 +60,7 @@ import type { Tasks } from '../faults/tasks.js'
 const SHARED_ENTRY_OPS = knob('replica.SHARED_ENTRY_OPS', 500)
 /** How often it is looked what has become final. */
 const SETTLE_MS = 5000
+const FINALIZE_MS = 30_000
 /** Made final in one turn of the loop: some milliseconds. */
 const SETTLE_OPS = knob('replica.SETTLE_OPS', 1000)
 /** A device that wrote nothing says what it has after so many entries of others, or this long after one. */
@@ -331,14 +332,30 @@ export class Replica {
       if (hasSay) this.roster.review()
       if (this.#p.keys.canWrite && !this.localLog.isHeld && engine.answersSoon && !engine.defersUpkeep) this.#noteOriginals()
       if (hasSay && engine.owesStatement(STATE_AFTER_ENTRIES.value, this.#p.timers.nowMs() - (this.finality.to.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)) && !this.finality.to.statesLater()) journal.state()
-      if (!this.finality.to.mayBeFinal() || !this.#p.tasks.run('history', () => engine.settle(this.roster.awaited(), SETTLE_OPS.value))) return
       // A device that comes back makes much final at once.
-      this.#p.timers.soon(() => { if (this.#settling.isSet) this.#settle() })
-      for (const inc of this.log.heads().keys()) this.#dropFinalEntries(inc)
-      journal.touched()
+      if (this.#finalizeSome()) this.#p.timers.soon(() => { if (this.#settling.isSet) this.#settle() })
     } catch (e) {
       journal.stop(e as Error)
     }
+  }
+
+  /** Makes changes final now, as far as the other devices allow. A store that only short commands open never gets to it otherwise. */
+  async finalize(): Promise<void> {
+    // Changes that keep arriving must not keep the caller waiting.
+    const endMs = this.#p.timers.nowMs() + FINALIZE_MS
+    try {
+      while (this.#settling.isSet && !this.journal.stopped && !this.isEnded && !this.#isGivenUp && this.#p.timers.nowMs() < endMs && this.#finalizeSome()) await turn()
+    } catch (e) {
+      this.journal.stop(e as Error)
+    }
+  }
+
+  /** Returns whether any change has become final. */
+  #finalizeSome(): boolean {
+    if (!this.finality.to.mayBeFinal() || !this.#p.tasks.run('history', () => this.engine.settle(this.roster.awaited(), SETTLE_OPS.value))) return false
+    for (const inc of this.log.heads().keys()) this.#dropFinalEntries(inc)
+    this.journal.touched()
+    return true
   }
 
   #dropFinalEntries(inc: number): void {

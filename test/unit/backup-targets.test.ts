@@ -11,7 +11,6 @@ import {
   DAY_MS,
   describe,
   flipByte,
-  makeFinal,
   restored,
   restoredTree,
   writeRandom,
@@ -28,7 +27,7 @@ async function runAfter({ drive, clock }: BackedUp, ...steps: number[]) {
   for (const days of steps) {
     clock.advance(days * DAY_MS)
     await writeRandom(drive, '/file', 100_000)
-    await makeFinal(drive)
+    await drive.sync()
     sets.push((await drive.runBackup('usb')).set)
   }
   return sets
