@@ -192,9 +192,8 @@ async function check(request: Request): Promise<number> {
     for (const { object, problem } of problems) await writeLine(`${problem}: ${visible(object)}`)
     for (const { timeMs, isDamaged } of sets) if (isDamaged) await writeLine(`affected set: ${formatTime(timeMs)}`)
     for (const path of paths) await writeLine(`affected file: ${visible(path)}`)
-    context.notice(
-      `the backup ${name} is damaged; check its disk, then write an intact set with dfs backup run ${name}`,
-    )
+    const newest = sets.at(-1)?.isDamaged === false ? ', but its newest set is intact' : ''
+    context.notice(`the backup ${name} is damaged${newest}; check its disk, then run dfs backup run ${name}`)
   }
   const checks = await forEachBackup(
     request,

@@ -58,13 +58,13 @@ export function* lookupThen(source: PastSource, dir: number, key: Buffer, atMs: 
   return source.past.ifBorn(ino, atMs)
 }
 
-/** The inodes that have had a name since that time, oldest first. */
-export function* holdersSince(source: PastSource, dir: number, key: Buffer, atMs: number): Reading<number[]> {
-  const holders = [source.tree.rows.dentry(dir, key)]
+/** The changes of one name since that time, oldest first. */
+export function* stepsSince(source: PastSource, dir: number, key: Buffer, atMs: number): Reading<NameStep[]> {
+  const steps: NameStep[] = []
   yield* changesSince(source, dir, atMs, (step) => {
-    if (step.key.equals(key)) holders.push(step.was)
+    if (step.key.equals(key)) steps.push(step)
   })
-  return holders.filter((ino) => ino !== 0).reverse()
+  return steps.reverse()
 }
 
 /** Calls `undo` for each change of a name in the folder after `atMs`, newest first. */

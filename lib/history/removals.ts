@@ -1,4 +1,5 @@
 /** Reads the removals of single names at or below a path, newest first. */
+import { JOURNALS, splitSuffix, type Suffix } from '../tree/companions.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import type { NameStep } from '../tree/steps.js'
 import type { Tree } from '../tree/tree.js'
@@ -27,10 +28,14 @@ export interface Removal {
   isReplaced: boolean
   /** The same name in the same folder was deleted again later. */
   isSuperseded: boolean
+  /** Files that are named like its journals, and were deleted right after it, as by `rm *`. */
+  journals: { suffix: Suffix; ino: number }[]
 }
 
 /** The number of deleted names that are remembered to recognize superseded removals. */
 const REMEMBERED_NAMES = 65_536
+/** A journal that was deleted this much later than its database does not come back with it. */
+const JOURNAL_GAP_MS = 60_000
 const UPLOADS = Buffer.from('.dfs-uploads')
 
 export class Removals {
@@ -38,6 +43,8 @@ export class Removals {
   readonly #folders: Folders
   /** By key, which is unique to a name and its folder. */
   readonly #deleted = new RecentMap<string, true>(REMEMBERED_NAMES)
+  /** The earliest deletion so far of each journal, by its folder and name. */
+  readonly #journals = new RecentMap<string, NameStep>(REMEMBERED_NAMES)
   readonly #areTemporary = new WeakMap<Folder, boolean>()
   readonly #uploads: number
 
@@ -64,6 +71,8 @@ export class Removals {
     const isTarget = folders.isParentOfScope(folder)
     if (!isTarget && !folders.isInScope(folder)) return undefined
     const name = tree.openName(step.key, step.name)
+    const place = `${folder.ino}/${name.toString('latin1')}`
+    if (step.isGone && splitSuffix(name).suffix !== '') this.#journals.set(place, step)
     if (isTarget && !name.equals(folders.names.at(-1)!)) return undefined
     const inode = tree.get(step.was)
     // A merge has revived the inode, because another device changed it without having seen the deletion.
@@ -80,7 +89,8 @@ export class Removals {
       mode: inode.mode,
       isDir: inode.isDir,
       bytes: inode.isFile ? inode.size : 0,
-      mtimeMs: inode.mtime * 1000 + Math.floor(inode.mtimeNs / 1e6),
+      mtimeMs: mtimeMsOf(inode),
+      journals: inode.isFile ? this.#journalsOf(place, step.tMs) : [],
       timeMs: step.tMs,
       op: step.op,
       isTarget,
@@ -89,6 +99,15 @@ export class Removals {
       isInTemporaryFolder,
       isTemporary: isInTemporaryFolder || this.#isTemporary(folder, name.toString('latin1'), inode),
     }
+  }
+
+  #journalsOf(place: string, deletedMs: number): Removal['journals'] {
+    return JOURNALS.flatMap((suffix) => {
+      const step = this.#journals.get(place + suffix)
+      const journal = step && step.tMs - deletedMs <= JOURNAL_GAP_MS ? this.#host.tree.get(step.was) : undefined
+      // One that was written later belongs to another database.
+      return journal?.isFile && mtimeMsOf(journal) <= deletedMs ? { suffix, ino: journal.ino } : []
+    })
   }
 
   #isTemporary(folder: Folder, name: string, inode: Inode): boolean {
@@ -113,4 +132,8 @@ export class Removals {
     this.#areTemporary.set(folder, isTemporary)
     return isTemporary
   }
+}
+
+function mtimeMsOf({ mtime, mtimeNs }: Inode): number {
+  return mtime * 1000 + Math.floor(mtimeNs / 1e6)
 }

@@ -9,18 +9,26 @@ import type { Tree } from '../tree/tree.js'
 import { timeText } from '../util/parse-time.js'
 import { RecentMap } from '../util/recent-map.js'
 import { split, text } from '../vfs/path-api.js'
-import { checkPastTime, holdersSince, listThen, lookupThen, type Reading } from './past-listing.js'
+import { checkPastTime, listThen, lookupThen, stepsSince, type Reading } from './past-listing.js'
 import { currentContent, type Named, type Source } from './restorer.js'
 import { entriesOf } from './snapshots/remove-tree.js'
 
 const SLICE_MS = 20
+const MAX_RENAMES = 100
 const CACHED_FOLDERS = 64
+
+export interface Place {
+  dir: number
+  name: Buffer
+}
 
 export interface StateSource extends Source {
   /** The inodes on the way from the root to `path`. Throws ENOENT or ENOTDIR. */
   resolve(path: Buffer): Promise<number[]>
   /** 0 if the folder has no such name. */
   lookup(dir: number, name: Buffer): Promise<number>
+  /** Where a file that `resolve` has found was in this state. */
+  placeOf(dir: number, entry: Named): Promise<Place>
   /** Whether a file has lost this name since, but is still at another one that it had in this state. */
   hasOtherName(dir: number, entry: Named): Promise<boolean>
 }
@@ -101,6 +109,18 @@ export class PastState implements StateSource {
       : fail('ENOTDIR', `${text(path)}: part of this path was not a folder at ${when}`)
   }
 
+  async placeOf(dir: number, { name, ino }: Named): Promise<Place> {
+    const { tree, past } = this.#host
+    let place = { dir, name }
+    for (let n = 0; n < MAX_RENAMES && (await this.lookup(place.dir, place.name)) !== ino; n++) {
+      const steps = await this.#read(stepsSince(this.#host, place.dir, this.#keyOf(place.dir, place.name), this.#atMs))
+      const from = steps.flatMap((step) => past.siblings(step)).find(({ was }) => was === ino)
+      if (!from) break
+      place = { dir: from.ino, name: tree.openName(from.key, from.name) }
+    }
+    return place
+  }
+
   async hasOtherName(dir: number, { name, ino }: Named): Promise<boolean> {
     const { rows } = this.#host.tree
     const { nlink, parent } = this.inode(ino)
@@ -124,7 +144,9 @@ export class PastState implements StateSource {
     if (!tree.get(ino) || tried.has(attempt)) return undefined
     tried.add(attempt)
     if (names.length === 0) return past.ifBorn(ino, this.#atMs) === 0 ? undefined : [ino]
-    for (const holder of await this.#read(holdersSince(this.#host, ino, this.#keyOf(ino, names[0]), this.#atMs))) {
+    const key = this.#keyOf(ino, names[0])
+    const steps = await this.#read(stepsSince(this.#host, ino, key, this.#atMs))
+    for (const holder of [...steps.map(({ was }) => was), tree.rows.dentry(ino, key)]) {
       const way = await this.#movedTo(holder, names.slice(1), tried)
       if (way) return [ino, ...way]
     }
@@ -167,6 +189,7 @@ export function snapshotState({ tree, timers }: PastHost, snapshot: string): Sta
       return entries
     },
     lookup: async (dir, name) => tree.lookup(source.inode(dir), name),
+    placeOf: async (dir, { name }) => ({ dir, name }),
     hasOtherName: async () => false,
     async resolve(path) {
       const way = await walk(source, top, split(path))

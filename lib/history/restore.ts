@@ -10,8 +10,8 @@ import type { ContentThen } from '../tree/past.js'
 import { split, text, type PathApi } from '../vfs/path-api.js'
 import { ContentCheck } from './content-check.js'
 import type { FormerAvailability } from './former-availability.js'
-import { PastState, snapshotState, type PastHost, type StateSource } from './restore-sources.js'
-import type { Goal } from './restore-writer.js'
+import { PastState, snapshotState, type PastHost, type Place, type StateSource } from './restore-sources.js'
+import { sibling, type Goal } from './restore-writer.js'
 import { below, isJournal, Restorer, type Named, type RestorerHost } from './restorer.js'
 
 export interface RestoreParts extends RestorerHost, PastHost {
@@ -54,11 +54,6 @@ export async function contentAt(
 
 type Options = RestoreOptions & { onProgress: OnProgress | undefined }
 
-/** An entry of the source, and the path to which it is restored. */
-interface Item extends Named {
-  to: Buffer[]
-}
-
 class Restore {
   readonly #host: RestoreParts
   readonly #source: StateSource
@@ -85,35 +80,35 @@ class Restore {
   }
 
   async run(path: Buffer): Promise<RestoreReport> {
-    const { to, force } = this.#options
+    const { to } = this.#options
+    const restorer = this.#restorer
     const way = await this.#source.resolve(path)
-    const dir = way.at(-2) ?? ROOT_INO
-    const top = { name: split(path).at(-1) ?? path, ino: way.at(-1)!, to: split(to ?? path) }
-    const { isDir, isFile } = this.#source.inode(top.ino)
-    if (top.to.length === 0 && !isDir) throw fail('EISDIR', `${text(to ?? path)} is a folder`)
-    const items = [top, ...(isFile ? await this.#journalsOf(dir, top) : [])]
-    for (const item of items) {
-      const goal = this.#restorer.goal(item.to)
-      if (to !== undefined && !force && this.#restorer.there(goal))
-        throw fail('EEXIST', `${text(goal.path)} already exists; use --force to replace it`)
-      await this.#check(dir, item, goal)
-    }
+    const [dir, ino] = [way.at(-2) ?? ROOT_INO, way.at(-1)!]
+    const top = { name: split(path).at(-1) ?? path, ino }
+    const { isDir, isFile } = this.#source.inode(ino)
+    if (to !== undefined) restorer.checkDestination(Buffer.from(to), isDir)
+    const names = split(to ?? path)
+    const goal = restorer.goal(names)
+    await this.#check(dir, top, goal)
+    const journals = isFile ? await this.#checkJournals(await this.#source.placeOf(dir, top), goal) : []
     await this.#contents?.finish()
-    const along = items.flatMap((item) => item.to.slice(-1))
-    for (const item of items) await this.#restorer.restore(item.ino, item.to, to === undefined ? way : [], along)
-    return this.#restorer.report
+    await restorer.restore(ino, names, to === undefined ? way : [], journals)
+    return restorer.report
   }
 
-  /** A database is not complete without the journals that it had. */
-  async #journalsOf(dir: number, file: Item): Promise<Item[]> {
+  /** A database is not complete without the journals that it had. Returns them with the names that they are to get. */
+  async #checkJournals({ dir, name: stem }: Place, database: Goal): Promise<Named[]> {
     const source = this.#source
-    const journals: Item[] = []
+    const journals: Named[] = []
     for (const suffix of JOURNALS) {
-      const name = withSuffix(file.name, suffix)
+      const name = withSuffix(stem, suffix)
       const ino = await source.lookup(dir, name)
       if (ino === 0 || !source.inode(ino).isFile) continue
-      if (await isJournal(this.#host, suffix, source.content(source.inode(ino), name)))
-        journals.push({ name, ino, to: file.to.with(-1, withSuffix(file.to.at(-1)!, suffix)) })
+      const goal = sibling(database, withSuffix(database.name, suffix))
+      if (!(await isJournal(this.#host, suffix, source.content(source.inode(ino), goal.path)))) continue
+      if (this.#options.to !== undefined) this.#restorer.checkDestination(goal.path, false)
+      await this.#check(dir, { name, ino }, goal)
+      journals.push({ name: goal.name, ino })
     }
     return journals
   }

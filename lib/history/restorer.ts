@@ -23,7 +23,7 @@ import { markedName } from '../tree/conflict-name.js'
 import { ROOT_INO, S_IFMT, type Inode } from '../tree/inode.js'
 import type { ContentThen } from '../tree/past.js'
 import type { Tree } from '../tree/tree.js'
-import { text, type PathApi } from '../vfs/path-api.js'
+import { split, text, type PathApi } from '../vfs/path-api.js'
 import { RestoreWriter, sibling, type Goal, type WriterHost } from './restore-writer.js'
 
 export interface RestorerHost extends WriterHost {
@@ -124,6 +124,20 @@ export class Restorer {
     return { parent: parent?.ino ?? 0, name, path: below(path, name) }
   }
 
+  /** Throws unless a file or folder may be restored to the path `to`, which the user has chosen. */
+  checkDestination(to: Buffer, isDir: boolean): void {
+    const names = split(to)
+    const there = this.there(this.goal(names))
+    const advice = 'add the name that the restored file should get'
+    if (!isDir && (names.length === 0 || to.at(-1) === SLASH[0]))
+      throw fail('EISDIR', `${text(to)} is a folder; ${advice}`)
+    if (!there || this.#options.force) return
+    throw fail(
+      'EEXIST',
+      `${text(to)} already exists${there.isDir && !isDir ? ` as a folder; ${advice}` : '; use --force to replace it'}`,
+    )
+  }
+
   /** The file or folder that is at the goal now. */
   there({ parent, name }: Goal): Inode | undefined {
     const { tree } = this.#host
@@ -136,9 +150,9 @@ export class Restorer {
 
   /**
    * Restores `ino` at the path `names`. Missing parent folders are created like the inodes in `models`, which start
-   * with the root, or else like their own parent. `along` are the names that are restored into the same folder.
+   * with the root, or else like their own parent. `journals` are restored into the same folder.
    */
-  async restore(ino: number, names: Buffer[], models: number[], along: Buffer[] = []): Promise<void> {
+  async restore(ino: number, names: Buffer[], models: number[], journals: Named[] = []): Promise<void> {
     const goal = this.goal(names)
     let parent = ROOT_INO
     let path: Buffer = EMPTY
@@ -148,7 +162,9 @@ export class Restorer {
       if (there && !there.isDir) throw fail('ENOTDIR', `${text(path)} is not a folder`)
       parent = there?.ino ?? (await this.#make({ parent, name, path }, models.at(i + 1) ?? (parent || ROOT_INO)))
     }
-    await this.#bring(ino, { ...goal, parent }, journalNames(along))
+    const along = journalNames(journals.map(({ name }) => name))
+    await this.#bring(ino, { ...goal, parent }, along)
+    for (const journal of journals) await this.#bring(journal.ino, sibling({ ...goal, parent }, journal.name), along)
   }
 
   async #bring(ino: number, goal: Goal, journals: Set<string>): Promise<void> {
@@ -189,9 +205,23 @@ export class Restorer {
     const children = [...(await this.#source.list(ino))]
     const parent = there?.ino ?? (await this.#make(goal, ino))
     const journals = journalNames(children.map(({ name }) => name))
+    const byName = new Map(journals.size > 0 ? children.map((child) => [child.name.toString('latin1'), child.ino]) : [])
     for (const { name, ino: child } of children) {
-      await this.#bring(child, { parent, name, path: below(goal.path, name) }, journals)
+      const at = { parent, name, path: below(goal.path, name) }
+      const { onSkipped } = this.#options
+      if (onSkipped && (await this.#isOutdatedJournal(child, at, byName))) onSkipped(at.path)
+      else await this.#bring(child, at, journals)
     }
+  }
+
+  /** Whether `ino` is a journal whose database does not come back, because a newer one has its name. */
+  async #isOutdatedJournal(ino: number, goal: Goal, siblings: Map<string, number>): Promise<boolean> {
+    const { stem, suffix } = splitSuffix(goal.name)
+    const database = suffix === '' ? undefined : siblings.get(stem.toString('latin1'))
+    const newer = database !== undefined && this.there(sibling(goal, stem))
+    if (!newer || !newer.isFile) return false
+    const contentOf = (file: number): ContentThen => this.#source.content(this.#source.inode(file), goal.path)
+    return !hasContent(this.#host.tree, newer, contentOf(database)) && isJournal(this.#host, suffix, contentOf(ino))
   }
 
   async #file(ino: number, goal: Goal, there: number | undefined, journals: Set<string>): Promise<void> {
@@ -283,7 +313,11 @@ function journalNames(names: Buffer[]): Set<string> {
 }
 
 /** Whether a file that is named like a journal is one that a database would apply. If it cannot be read, it may be. */
-export async function isJournal({ reader }: RestorerHost, suffix: Suffix, content: ContentThen): Promise<boolean> {
+export async function isJournal(
+  { reader }: Pick<RestorerHost, 'reader'>,
+  suffix: Suffix,
+  content: ContentThen,
+): Promise<boolean> {
   if (content.size === 0) return false
   // Only this suffix also occurs in ordinary names.
   if (suffix !== '-journal') return true

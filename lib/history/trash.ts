@@ -11,6 +11,7 @@ import { encodeZ32 } from '../keys/zbase32.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
+import { withSuffix } from '../tree/companions.js'
 import { INO_HIGH, type Inode } from '../tree/inode.js'
 import { split, text, typeOf, type PathApi } from '../vfs/path-api.js'
 import type { Posix } from '../vfs/posix.js'
@@ -20,7 +21,7 @@ import { BURST_GAP_MS } from './deletion.js'
 import type { FormerAvailability } from './former-availability.js'
 import { Folders } from './folders.js'
 import { Removals, type Removal } from './removals.js'
-import { below, currentContent, Restorer, type RestorerHost, type Source } from './restorer.js'
+import { below, currentContent, isJournal, Restorer, type Named, type RestorerHost, type Source } from './restorer.js'
 import type { Goal } from './restore-writer.js'
 import { TrashList, type Item } from './trash-list.js'
 import { planUndelete, type UndeletePlan } from './undelete-plan.js'
@@ -104,15 +105,17 @@ export class Trash implements TrashApi {
     const names = split(to ?? path)
     const goal = restorer.goal(names)
     const { isDir } = source.inode(plan.top)
-    if (names.length === 0 && !isDir) throw fail('EISDIR', `${text(to ?? path)} is a folder`)
-    if (to !== undefined && !force && restorer.there(goal)) {
-      throw fail('EEXIST', `${text(to)} already exists; use --force to replace it`)
-    }
+    if (to !== undefined) restorer.checkDestination(Buffer.from(to), isDir)
     if (!force) await this.#checkContents(restorer, source, plan.top, goal)
     const { startMs, hasOlder } = plan
     const mayBeIncomplete = isDir && startMs - replica.history.fromMs <= BURST_GAP_MS && hasExpiredChanges(db)
     restorer.total = plan.size
-    await restorer.restore(plan.top, names, to === undefined ? plan.path : [])
+    const journals: Named[] = []
+    for (const { suffix, ino } of plan.journals) {
+      const content = source.content(source.inode(ino), goal.path)
+      if (await isJournal(this.#host, suffix, content)) journals.push({ name: withSuffix(goal.name, suffix), ino })
+    }
+    await restorer.restore(plan.top, names, to === undefined ? plan.path : [], journals)
     return { ...restorer.report, startMs, skipped, skippedPaths, hasOlder, mayBeIncomplete }
   }
 

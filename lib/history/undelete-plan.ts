@@ -1,4 +1,5 @@
 /** Finds the deletion that `dfs restore PATH` undoes, and collects its files and folders as a tree. */
+import { withSuffix } from '../tree/companions.js'
 import { INO_HIGH } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { BURST_GAP_MS, Deletion } from './deletion.js'
@@ -15,6 +16,8 @@ export class UndeletePlan {
   size = 1
   startMs = 0
   hasOlder = false
+  /** If a single file is restored, its journals. */
+  journals: Removal['journals'] = []
   /** By folder, and then by name in Latin-1. */
   readonly #children = new Map<number, Map<string, number>>()
   /** For each folder, the one that stands for its path in the plan; 0 if a file has that path. */
@@ -32,8 +35,15 @@ export class UndeletePlan {
     for (const [name, ino] of this.#children.get(dir) ?? []) yield { name: Buffer.from(name, 'latin1'), ino }
   }
 
-  add({ folder, name, ino, isDir, isTarget }: Removal): void {
-    if (!isTarget) this.#put(this.#addFolder(folder), name, ino, isDir)
+  add({ folder, name, ino, isDir, isTarget, journals }: Removal): void {
+    if (isTarget) {
+      if (ino === this.top) this.journals = journals
+      return
+    }
+    const dir = this.#addFolder(folder)
+    if (!this.#children.get(dir)?.has(name.toString('latin1')))
+      for (const journal of journals) this.#put(dir, withSuffix(name, journal.suffix), journal.ino, false)
+    this.#put(dir, name, ino, isDir)
   }
 
   has(folder: Folder, name: Buffer): boolean {

@@ -44,7 +44,7 @@ function refuse(t: Assert, method: 'read' | 'putBytes', errorOf: (name: string) 
   const own = Reflect.get(prototype, method)
   Reflect.set(prototype, method, function (this: FolderBackend, name: string, ...rest: unknown[]): unknown {
     const error = errorOf(name)
-    return error ? Promise.reject(error) : Reflect.apply(own, this, [name, ...rest])
+    return error ? Promise.reject(error) : (Reflect.apply(own, this, [name, ...rest]) as unknown)
   })
   t.teardown(() => Reflect.set(prototype, method, own), { force: true })
 }

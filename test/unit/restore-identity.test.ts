@@ -139,6 +139,43 @@ test('a database gets the journals that it had, and newer ones are renamed', asy
   t.is(await read('/open-wal'), 'old log', 'the log of a deleted database is its own')
 })
 
+test('a database that was moved gets the log that it had under its former name', async (t) => {
+  const { drive, moment, write, read } = await setUp(t)
+  await write({ '/a': 'old', '/a-wal': 'log' })
+  const atMs = await moment()
+  await drive.rm('/a-wal')
+  await drive.mkdir('/d')
+  await drive.rename('/a', '/b')
+  await drive.rename('/b', '/d/c')
+  await drive.restore('/d/c', { atMs })
+  t.is(await read('/d/c-wal'), 'log')
+})
+
+test('a log that was deleted after its database comes back with it, but never beside a newer one', async (t) => {
+  const { drive, moment, write } = await setUp(t)
+  const cases = { folder: ['a', 'x.db', 'x.db-wal'], file: ['x.db', 'x.db-wal'], newer: ['a', 'x.db'] }
+  for (const [dir, expected] of Object.entries(cases)) {
+    const paths = cases.folder.map((name) => `/${dir}/${name}`)
+    await drive.mkdir(`/${dir}`)
+    for (const path of paths) await write({ [path]: path })
+    await moment()
+    for (const path of paths) await drive.rm(path)
+    if (dir === 'newer') await write({ '/newer/x.db': 'new' })
+    await drive.undelete(dir === 'file' ? '/file/x.db' : `/${dir}`)
+    t.alike((await drive.fs.readdir(`/${dir}`)).sort(), expected)
+  }
+})
+
+test('a file does not replace a folder that is given with a trailing slash', async (t) => {
+  const { drive, moment, write } = await setUp(t)
+  await drive.mkdir('/docs')
+  await write({ '/file': 'x' })
+  const options = { atMs: await moment(), to: '/docs/', force: true }
+  await drive.rm('/file')
+  t.is(await codeOf(() => drive.restore('/file', options)), 'EISDIR')
+  t.is(await codeOf(() => drive.undelete('/file', options)), 'EISDIR')
+})
+
 test('a restore needs one state, which must have the path', async (t) => {
   const { drive, moment } = await setUp(t)
   await drive.createSnapshot('empty')
