@@ -318,8 +318,9 @@ export class Posix {
     const inode = tree.get(ino)
     if (!inode) return 'ENOENT'
     // Permissions belong to the file, whichever version it shows.
-    if (this.standIns?.isShown(ino) && change.size === undefined && !change.mtime && !change.atime) {
-      const result = this.setattr(this.standIns.fileOf(inode).ino, change)
+    const file = this.#fileBehind(inode)
+    if (file !== inode && change.size === undefined && !change.mtime && !change.atime) {
+      const result = this.setattr(file.ino, change)
       const shown = (changed: Result<Inode>) => (typeof changed === 'string' ? changed : inode)
       return result instanceof Promise ? result.then(shown) : shown(result)
     }
@@ -400,12 +401,18 @@ export class Posix {
     return this.#submitAttributes({ type: 'setattr', ino: inode.ino, mode: kept, ctime: this.#p.clock.now() })
   }
 
+  /** The file for which `inode` is shown as the previous version, or else `inode` itself. */
+  #fileBehind(inode: Inode): Inode {
+    return this.standIns?.isShown(inode.ino) ? this.standIns.fileOf(inode) : inode
+  }
+
   /** flags: 1 create, 2 replace. value null: remove. */
   setXattr(ino: number, name: Buffer, value: Buffer | null, flags: number, killSgid: boolean): Soon<Outcome> {
     const { tree, clock } = this.#p
     const inode = tree.get(ino)
     if (!inode) return 'ENOENT'
-    if (this.standIns?.isShown(ino)) return this.setXattr(this.standIns.fileOf(inode).ino, name, value, flags, killSgid)
+    const file = this.#fileBehind(inode)
+    if (file !== inode) return this.setXattr(file.ino, name, value, flags, killSgid)
     const known = tree.getXattr(inode, name) !== undefined
     if (value === null && !known) return name.equals(ACL_ACCESS) || name.equals(ACL_DEFAULT) ? '' : 'ENODATA'
     if (value !== null && flags & 1 && known) return 'EEXIST'

@@ -97,7 +97,7 @@ export async function mountKernel({ dir, via, below, operations, options, sessio
   }
   const connection = native().start(fd, session.request, session.reply, opts.spin, serve, errno => {
     end()
-    if (errno !== ENODEV) session.options.report(new Error(`the mount at ${path} stopped unexpectedly: ${errnoText(errno)}`))
+    if (errno !== ENODEV) session.options.report(fail('EIO', `the mount at ${path} stopped unexpectedly: ${errnoText(errno)}`))
     operations.destroy().catch(session.options.report).then(ended, ended)
   })
   if (device) connection.name(connectionOf(device))

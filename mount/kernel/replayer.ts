@@ -1,5 +1,6 @@
 /** Runs replayed calls on the thread of mount/native/replay.c, which is started with the first call. */
 import { Socket } from 'node:net'
+import { fail } from '../../lib/errors.js'
 import { within } from '../../lib/util/wait.js'
 import { EEXIST, EISDIR, ENOENT, ENOTDIR, errnoText } from '../errno.js'
 import { CALL_KINDS } from '../events/replay.js'
@@ -90,7 +91,7 @@ export class KernelReplayer implements Replayer {
 
   async #start(): Promise<Thread | undefined> {
     const unavailable = (errno: number): undefined => {
-      this.#report(new Error(`no inotify events for changes of other devices: ${errnoText(errno)}`))
+      this.#report(fail('EIO', `no inotify events for changes of other devices: ${errnoText(errno)}`))
     }
     const pair = native().socketPair()
     if (typeof pair === 'number') return unavailable(-pair)
