@@ -75,7 +75,7 @@ test('a mount that others took away or hid is made again; files land in the driv
 
   await must('mount', ['-t', 'tmpfs', '-o', 'size=64k', 'none', mnt])
   const status = await client.status()
-  t.alike([status.mountpoints, status.warnings?.length], [[], 1])
+  t.alike([status.mountpoints, status.warnings?.length], [[], 1], status.warnings?.join('; '))
   t.is(await codeOf(() => client.unmount(mnt)), 'MOUNTPOINT_BUSY', 'it does not take away the mount of another program')
   t.ok(isMounted(mnt))
   t.is(await mount(mnt), false)

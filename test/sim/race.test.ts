@@ -49,14 +49,14 @@ const SABOTAGE: [what: string, how: { sabotage?: (d: SimDevice) => void; sabotag
         for (const num of db.sql.prepare('SELECT DISTINCT chunk FROM history_extent WHERE len > 0 AND chunk NOT IN (SELECT chunk FROM extent)').pluck().all() as number[]) chunks.remove(num)
       }
     },
-  }, 15],
+  }, 18],
   ['a device for which others always have a chunk', { sabotage: (d) => { d.s.drive!.cache.holders!.confirm = (chunks) => Promise.resolve(chunks.map(() => true)) } }, 17],
   ['a storage peer that releases without asking', {
     sabotageKeeper: ({ live }) => {
       const { log } = live!.sealed
       live!.garbageCollector!.ask = (ids) => Promise.resolve({ logs: [...log.heads()].map(([inc, seq]) => ({ incarnation: log.incarnationId(inc), device: log.deviceOf(inc), seq })), ids })
     },
-  }, 187],
+  }, 317],
 ]
 
 for (const [what, how, from] of SABOTAGE) {

@@ -211,7 +211,7 @@ test('a store that has to stop is opened again, and mounted where it was', async
   t.alike((await again.status()).mountpoints.map((m) => m.dir), ['/a', '/b'], 'calls wait until it is open')
   t.absent(own.drive === first)
   t.is((await (await again.open('/durable')).read(0, 9)).toString(), 'kept')
-  t.alike(mounter.calls, ['mount /a', 'mount /b', 'abort /a', 'abort /b', 'mount /a', 'mount /b'])
+  t.alike(mounter.calls, ['mount /a', 'mount /b', 'abort /b', 'abort /a', 'mount /a', 'mount /b'])
   await again.mkdir('/goes-on')
   await again.sync()
   await again.unmount('/a')
@@ -231,7 +231,7 @@ test('what was taken away, and is in use still, does not come back with the stor
   mounter.calls.length = 0
   await breakDisk(own.drive)
   await daemon.ready()
-  t.alike(mounter.calls, ['abort /a', 'abort /stuck', 'mount /a'])
+  t.alike(mounter.calls, ['abort /stuck', 'abort /a', 'mount /a'])
 })
 
 test('a segment that cannot be synced stops the store too, and what follows goes on from what is durable', async (t) => {

@@ -15,6 +15,8 @@ const UNDOCUMENTED = new Set([
   'DFS_EVICT_AFTER_MS',
   // Tests make batches and caches small.
   'DFS_KNOBS',
+  // The supervisor passes this to its daemon.
+  'DFS_SUPERVISED_BY',
   // dfs only warns that it ignores this one.
   'DFS_PASSPHRASE',
   // A setting of Node, which backends.md describes.
