@@ -83,6 +83,10 @@ async function create(context: Context, name: string, given: string | undefined,
   const snapshot = await drive
     .createSnapshot(name, { path, signal: context.signal }, progress.update)
     .finally(() => progress.end())
+  if (snapshot.missingFiles)
+    context.notice(
+      `no connected device has the contents of ${snapshot.missingFiles} of the files; if they are on a device that is set aside, the snapshot does not protect them until it is back`,
+    )
   if (json) return writeJson(fieldsOf(snapshot))
   const size = `${snapshot.files} ${snapshot.files === 1 ? 'file' : 'files'}, ${formatBytes(snapshot.bytes)}`
   context.say(`Created the snapshot /.dfs/snapshots/${visible(name)} of ${visible(snapshot.path)}: ${size}`)

@@ -15,6 +15,11 @@ export interface Snapshot {
   /** The id of the device that took it; null if unknown. */
   device: string | null
   deviceName: string
+  /**
+   * Set only by `createSnapshot`, and only while a device is set aside: the number of files whose contents no connected
+   * device has. The snapshot does not keep the absent device from deleting them.
+   */
+  missingFiles?: number
 }
 
 export interface CreateSnapshotOptions {

@@ -1,6 +1,7 @@
 /**
  * Checks that content from the automatic history can still be had. A device keeps only the former content that it had,
  * so the history here may refer to chunks that every device has dropped. Restoring them would create a lost file.
+ * The same goes for current content while a device is set aside, because that device may drop it without asking.
  */
 import { knob } from '../knobs.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
@@ -10,6 +11,7 @@ const BATCH_CHUNKS = knob('former-availability.BATCH_CHUNKS', 1000)
 
 export interface FormerAvailabilityHost {
   readonly chunks: ChunkTable
+  readonly replica: { readonly roster: { readonly hasSetAside: boolean } }
   /** See swarm/receipts.ts. A device that says it has a chunk keeps it for a while. */
   readonly receipts: {
     readonly peers: string[]
@@ -24,13 +26,14 @@ export class FormerAvailability {
     this.#host = host
   }
 
-  /** Returns those chunks that only the history refers to, and that neither this nor any connected device has. */
+  /** Returns those chunks that may have been dropped, and that neither this nor any connected device has. */
   async unavailable(nums: readonly number[]): Promise<Set<number>> {
-    const { chunks, receipts } = this.#host
+    const { chunks, receipts, replica } = this.#host
+    const { hasSetAside } = replica.roster
     const doubtful = nums.flatMap((num) => {
       const known = chunks.identity(num)
       const isAbsent = chunks.get(num)?.seg === ELSEWHERE || chunks.bad.has(num)
-      return known && !known.isNeeded && isAbsent ? { num, id: known.id } : []
+      return known && (!known.isNeeded || hasSetAside) && isAbsent ? { num, id: known.id } : []
     })
     const missing = new Set<number>()
     for (let from = 0; from < doubtful.length; from += BATCH_CHUNKS.value) {

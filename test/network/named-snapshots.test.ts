@@ -43,6 +43,19 @@ test('a snapshot never shows the files of an earlier one with the same name', LO
   t.is((await laptop.drive.stat('/.dfs/snapshots/s/file')).size, 400_000)
 })
 
+test('content that only a set-aside device has is reported by a snapshot, and not restored', LONG, async (t) => {
+  const household = new Household(t)
+  const [desk, laptop] = [await household.add('desk'), await household.add('laptop', 64 << 20)]
+  await writeFiles(desk.drive, { '/video': randomBytes(2 << 20) })
+  await until('the name arrives', async () => (await laptop.drive.stat('/video').catch(() => null))?.size === 2 << 20)
+  const id = await household.leave(desk)
+  t.absent((await laptop.drive.createSnapshot('while-off')).missingFiles)
+  await laptop.drive.setDevice(id, { isAside: true, isForced: true })
+  t.is((await laptop.drive.createSnapshot('s')).missingFiles, 1)
+  await writeFiles(laptop.drive, { '/video': 'readable' })
+  t.is(await codeOf(() => laptop.drive.restore('/video', { snapshot: 's' })), 'EIO')
+})
+
 test('snapshots stay the same when a device that was set aside returns', LONG, async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]

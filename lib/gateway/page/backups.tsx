@@ -155,8 +155,9 @@ function Snapshots({ mayWrite }: { mayWrite: boolean }): JSX.Element {
   const create = (name: string): void => {
     setStep('creating')
     attempt(async () => {
-      await work('createSnapshot', { name }).finally(() => setStep(undefined))
-      notify(`Created the snapshot “${name}”.`)
+      const { missingFiles } = await work('createSnapshot', { name }).finally(() => setStep(undefined))
+      const warning = missingFiles ? ` No connected device has the contents of ${missingFiles} of its files.` : ''
+      notify(`Created the snapshot “${name}”.${warning}`)
       reload()
     })
   }

@@ -33,7 +33,7 @@ const SLASH = Buffer.from('/')
 export interface NamedSnapshotsHost extends InstantHost, CloneHost {
   readonly keys: DriveKeys
   readonly device: { readonly publicKey: Buffer }
-  readonly replica: { readonly deviceName: string }
+  readonly replica: CloneHost['replica'] & { readonly deviceName: string }
   readonly journal: Journal
   readonly space: Space
   readonly files: Files
@@ -45,7 +45,13 @@ export interface NamedSnapshotsHost extends InstantHost, CloneHost {
 }
 
 /** The value of SNAPSHOT_XATTR, as JSON. `path` is in Latin-1, which holds every byte. */
-type Description = Omit<Snapshot, 'name' | 'path'> & { path: string }
+type Description = Omit<Snapshot, 'name' | 'path' | 'missingFiles'> & { path: string }
+
+interface Built {
+  /** The new folder. */
+  ino: number
+  missingFiles: number
+}
 
 export class NamedSnapshots implements SnapshotsApi {
   readonly #p: NamedSnapshotsHost
@@ -104,24 +110,25 @@ export class NamedSnapshots implements SnapshotsApi {
     features.require('snapshots')
     await this.#createFolders()
     const temporary = unfinished.begin(posix.systemFolder.ino)
-    let ino: number
+    let built: Built
     try {
       await posix.sync()
-      ino = await this.#build(temporary, path, check)
-      await this.#publish(temporary, ino, name)
+      built = await this.#build(temporary, path, check)
+      await this.#publish(temporary, built.ino, name)
     } catch (cause) {
       // If this fails too, the next session tries again.
       await this.#discard(temporary).catch(() => {})
       throw cause
     }
     unfinished.ended(temporary)
+    const { ino, missingFiles } = built
     const snapshot = this.#describe(name, ino)
     await posix.syncNames()
-    return snapshot
+    return missingFiles > 0 ? { ...snapshot, missingFiles } : snapshot
   }
 
-  /** Clones the present state of `path` under a temporary name. Returns the inode number of the new folder. */
-  async #build(temporary: Buffer, path: Path, check: (files: number) => void): Promise<number> {
+  /** Clones the present state of `path` under a temporary name. */
+  async #build(temporary: Buffer, path: Path, check: (files: number) => void): Promise<Built> {
     const { keys, clock, posix, device, replica } = this.#p
     const instant = new Instant(this.#p, treeSealer(keys))
     try {
@@ -140,7 +147,7 @@ export class NamedSnapshots implements SnapshotsApi {
       }
       const value = Buffer.from(JSON.stringify(description))
       await submit(this.#p, { type: 'xattr', ino, name: SNAPSHOT_XATTR, value, ctime: clock.now() })
-      return ino
+      return { ino, missingFiles: clone.missingFiles }
     } finally {
       instant.close()
     }

@@ -14,10 +14,11 @@ import { ROOT_INO, type Inode } from '../../tree/inode.js'
 import { isReservedXattr, Settings } from '../../tree/settings.js'
 import type { Tree } from '../../tree/tree.js'
 import type { Posix } from '../../vfs/posix.js'
+import { FormerAvailability, type FormerAvailabilityHost } from '../former-availability.js'
 import { allDone, batchesOf, submit, type SubmitHost } from './batches.js'
 import type { Instant, Named } from './instant.js'
 
-export interface CloneHost extends SubmitHost {
+export interface CloneHost extends SubmitHost, FormerAvailabilityHost {
   readonly tree: Tree
   readonly chunks: ChunkTable
   readonly journal: Pick<Journal, 'check' | 'newIno'>
@@ -44,7 +45,10 @@ export class TreeClone {
   /** The number of entries other than folders that were copied so far, and the total size of the files. */
   files = 0
   bytes = 0
+  /** The number of files whose contents may exist only on a device that is set aside. */
+  missingFiles = 0
   readonly #p: CloneHost
+  readonly #availability: FormerAvailability
   readonly #instant: Instant
   readonly #way: readonly Named[]
   readonly #folders: Folder[] = []
@@ -54,6 +58,7 @@ export class TreeClone {
   /** `way` leads from the root to the file or folder to copy. The folders on the way get no other entries. */
   constructor(host: CloneHost, instant: Instant, way: readonly Named[]) {
     this.#p = host
+    this.#availability = new FormerAvailability(host)
     this.#instant = instant
     this.#way = way
   }
@@ -163,6 +168,7 @@ export class TreeClone {
       await submit(this.#p, op)
     }
     this.bytes += size
+    if ((await this.#availability.unavailable(extents.map(({ chunk }) => chunk))).size > 0) this.missingFiles++
     if (this.#instant.writes(inode).length > 0) await this.#repeatWrites(inode, ino, mtime)
   }
 

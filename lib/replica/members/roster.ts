@@ -75,6 +75,11 @@ export class Roster {
     return awaited[0] && { writers: awaited.length, first: awaited[0], ended }
   }
 
+  /** Whether any member is set aside. */
+  get hasSetAside(): boolean {
+    return this.#p.members.writers().some(({ device }) => this.#p.fencing.isAway(device))
+  }
+
   /** Whether a device is set aside, or all its known logs have ended: it was welcomed and has not resynced yet. */
   hasEnded(device: Buffer): boolean {
     const incs = this.#incarnationsOf(device)

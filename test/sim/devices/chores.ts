@@ -17,8 +17,10 @@ const CHORES: Record<string, Chore> = {
   restore: (drive, { clock, world }, path) =>
     drive.restore(path, { atMs: clock.nowMs() - world.below(10_000), force: world.chance(0.5) }),
   undelete: (drive, _device, path) => drive.undelete(path),
-  snapshot: async (drive, _device, path) =>
-    (await drive.snapshots()).length > 0 ? drive.removeSnapshot('one') : drive.createSnapshot('one', { path }),
+  snapshot: async (drive, device, path) => {
+    if ((await drive.snapshots()).length > 0) return drive.removeSnapshot('one')
+    if ((await drive.createSnapshot('one', { path })).missingFiles) device.world.warned(device)
+  },
   resolve: async (drive, { world }) => {
     const conflicts = listConflicts(drive)
     if (conflicts.length === 0) return

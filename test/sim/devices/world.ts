@@ -395,6 +395,14 @@ export class World {
     for (const w of this.#written) if (!there.has(w.h) && (w.device === d || had.has(w.h))) this.#excused.add(w.h)
   }
 
+  /** A device has told its user that content which only set-aside devices have may be lost. */
+  warned(d: SimDevice): void {
+    const away = this.devices.filter((other) => d.s.replica.fencing.isAway(other.publicKey))
+    const there = this.#onDisks(this.devices.filter((other) => !away.includes(other)))
+    const rows = d.s.db.sql.prepare('SELECT lower(hex(h)) FROM chunk WHERE seg < 0').pluck().all() as string[]
+    for (const h of rows) if (!there.has(h) && this.#written.some((w) => w.h === h && away.includes(w.device))) this.#excused.add(h)
+  }
+
   /** A device was removed. Its content need not arrive. */
   removed(d: SimDevice): void {
     this.gone.add(d)
