@@ -32,7 +32,8 @@ import { keepGuarding } from './guarded-databases.js'
 import { ReadableContent, type Content } from './readable-content.js'
 import { UnsharedChanges } from './unshared-changes.js'
 import { undoRejected } from './rejected-ops.js'
-import { keepUnsharedHistory } from './unshared-history.js'
+import { UnsharedHistory } from './unshared-history.js'
+import { CommonVersions } from './common-versions.js'
 
 interface Name { parent: number; name: Buffer; op: number }
 interface Move { ino: number; from: Name; to: { parent: number; name: Buffer }; isParked: boolean }
@@ -51,6 +52,8 @@ export function rebased(db: Database): void { db.sql.exec('DROP TABLE IF EXISTS 
 class Rebase {
   readonly #old: FormerIndex
   readonly #changes: UnsharedChanges
+  readonly #history: UnsharedHistory
+  readonly #common: CommonVersions
   readonly #m: Replica
   readonly #device: Buffer
   /** Names before, by inode. */
@@ -71,6 +74,8 @@ class Rebase {
     this.#mayAppend = mayAppend
     this.#old = new FormerIndex(old, replica, keys, sealer, device)
     this.#changes = new UnsharedChanges(this.#old, replica)
+    this.#history = new UnsharedHistory({ old: this.#old, replica, submit: (op) => this.#submit(op) })
+    this.#common = new CommonVersions({ old: this.#old, replica, changes: this.#changes, history: this.#history })
     const { sql } = replica.db
     sql.exec('CREATE TABLE IF NOT EXISTS rescued(was INTEGER PRIMARY KEY, ino INTEGER NOT NULL, whole INTEGER NOT NULL)')
     for (const [was, ino, whole] of sql.prepare('SELECT was, ino, whole FROM rescued').raw(true).all() as [number, number, number][]) this.#made.set(was, { ino, isWhole: whole === 1 })
@@ -81,6 +86,7 @@ class Rebase {
     this.#m.roster.endFormer(this.#old.log.incarnations.filter((_, i) => this.#old.log.deviceOf(i).equals(this.#device)))
     undoRejected(this.#old)
     this.#changes.gather()
+    this.#common.dropReapplied()
     const inos = new Set(this.#changes.touched.keys())
     this.#names = namesOf(this.#old.tree, this.#old.db, inos)
     const now = new Map<number, number>()
@@ -123,7 +129,7 @@ class Rebase {
       isCopied: (was) => this.#made.get(was.ino)?.isWhole === true, copy: (was, parent, name) => void this.#make(was, parent, name),
     })
     this.#keepSnapshotTimes()
-    keepUnsharedHistory({ old: this.#old, replica: this.#m, submit: (op) => this.#submit(op) })
+    this.#history.keep()
     this.#m.journal.commit()
     return this.#ops
   }
@@ -266,7 +272,7 @@ class Rebase {
       // The version of a file does not tell all that was appended to it.
       const extends_ = base !== undefined && this.#old.isThere(base) && this.#old.number(base) === now.version && this.#old.wasSeen(now.version) && !(now.flags & WAS_APPENDED_TO)
       const isOnlyAppended = this.#mayAppend && isAppended && appended.length > 0 && !this.#changes.others.has(ino)
-      if (isOnlyAppended && this.#append(appended, was, now)) { /* the lines are in the file of the others */ } else if (extends_ || Math.floor(now.version / INO_HIGH) === this.#m.journal.incarnation) this.#write(was, now.ino)
+      if (isOnlyAppended && this.#append(appended, was, now)) { /* the lines are in the file of the others */ } else if (extends_ || this.#common.mayReplace(was, now) || Math.floor(now.version / INO_HIGH) === this.#m.journal.incarnation) this.#write(was, now.ino)
       else this.#make(was, place?.parent ?? ROOT_INO, place?.name ?? Buffer.from('recovered'))
     }
     if (fields.size > 0) {
@@ -333,6 +339,7 @@ class Rebase {
       const dir = this.#dir(parent)
       const there = this.#lookup(dir, name)
       if (made === undefined) {
+        if (there && !this.#made.has(was.ino) && this.#common.mayReplace(was, there) && !this.#old.isEqual(was, there)) this.#write(was, there.ino)
         made = there && !this.#made.has(was.ino) && this.#old.isEqual(was, there) ? there.ino : this.#make(was, dir, name)
         if (made === undefined) return
       } else if (there?.ino !== made) {

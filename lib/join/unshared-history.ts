@@ -33,12 +33,7 @@ interface Version extends ContentThen {
   untilMs: number
 }
 
-/** May be called again after a crash. */
-export function keepUnsharedHistory(host: UnsharedHistoryHost): void {
-  if (host.replica.settings.retentionMs > 0) new UnsharedHistory(host).keep()
-}
-
-class UnsharedHistory {
+export class UnsharedHistory {
   readonly #host: UnsharedHistoryHost
   readonly #history: History
   /** Versions that ended before this time have expired, or were purged. */
@@ -46,6 +41,7 @@ class UnsharedHistory {
   readonly #topName: Buffer
   /** The copy of each former folder. Undefined for those whose files are not kept. */
   readonly #folders = new Map<number, number | undefined>()
+  #knownRecent: Map<number, ContentStep[]> | undefined
 
   constructor(host: UnsharedHistoryHost) {
     this.#host = host
@@ -65,9 +61,23 @@ class UnsharedHistory {
     this.#topName = Buffer.from(`History of ${deviceName.replace(/[/\0]/g, '-')} until ${when}`)
   }
 
+  /** Whether a former file had this size and modification time in a version that the other devices never received. */
+  hadVersion(ino: number, { size, mtime, mtimeNs }: Inode): boolean {
+    return [...this.#history.stepsOf(ino), ...(this.#recent.get(ino) ?? [])].some(
+      (step) =>
+        step.what === 'content' &&
+        !this.#host.old.isThere(step.version) &&
+        step.size === size &&
+        step.mtime === mtime &&
+        step.mtimeNs === mtimeNs,
+    )
+  }
+
+  /** May be called again after a crash. */
   keep(): void {
-    const { old } = this.#host
-    const recent = this.#recentSteps()
+    const { old, replica } = this.#host
+    if (replica.settings.retentionMs <= 0) return
+    const recent = this.#recent
     const others = old.db.sql
       .prepare('SELECT ino, version FROM history WHERE what = 1 UNION SELECT ino, version FROM inode WHERE nlink = 0')
       .raw(true)
@@ -81,6 +91,10 @@ class UnsharedHistory {
       for (const version of this.#versions(file, final, recent.get(ino) ?? [])) this.#copy(file, version)
     }
     this.#remove(ROOT_INO, this.#topName)
+  }
+
+  get #recent(): Map<number, ContentStep[]> {
+    return (this.#knownRecent ??= this.#recentSteps())
   }
 
   #isUnshared(op: number): boolean {

@@ -1,0 +1,61 @@
+/** Two devices have synced with each other while a third has set them aside. */
+import test, { type Assert } from 'brittle'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Household } from '../helpers/household.js'
+import { writeFiles } from '../helpers/snapshots.js'
+import type { Device } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
+
+const LONG = { timeout: 120_000 }
+/** Writes that are closer together count as one version. */
+const BURST_MS = 600
+
+async function filesOf({ drive }: Device) {
+  const files: Record<string, string> = {}
+  for await (const { name } of drive.opendir('/'))
+    files[name.toString()] = String(await drive.fs.readFile(`/${name.toString()}`))
+  return files
+}
+
+async function setAsideTogether(t: Assert) {
+  const household = new Household(t)
+  const [home, desk, lap] = [await household.add('home'), await household.add('desk'), await household.add('lap')]
+  await writeFiles(desk.drive, { '/edited': 'one', '/saved': 'one' })
+  await desk.drive.waitPlaced()
+  for (const id of [await household.leave(desk), await household.leave(lap)])
+    await home.drive.setDevice(id, { isAside: true })
+  await household.leave(home)
+  await household.comeBack(desk)
+  await household.comeBack(lap)
+  await writeFiles(desk.drive, { '/edited': 'two', '/saved.tmp': 'two', '/new': 'two' })
+  await desk.drive.rename('/saved.tmp', '/saved')
+  await until('lap has the changes', async () => Object.values(await filesOf(lap)).join() === 'two,two,two')
+  await household.leave(lap)
+  await sleep(BURST_MS)
+  return { household, home, desk, lap }
+}
+
+test('changes do not conflict with themselves if their author resyncs last', LONG, async (t) => {
+  const { household, home, desk, lap } = await setAsideTogether(t)
+  await writeFiles(desk.drive, { '/edited': 'three', '/new': 'three' })
+  await household.leave(desk)
+  await household.comeBack(home)
+  await household.comeBack(lap, { resyncs: true })
+  await until('home has the changes', async () => (await filesOf(home)).new)
+  t.alike(await filesOf(lap), { edited: 'two', saved: 'two', new: 'two' })
+  await household.comeBack(desk, { resyncs: true })
+  t.alike(await filesOf(desk), { edited: 'three', saved: 'two', new: 'three' })
+})
+
+test('a device that resyncs after the author brings back no outdated versions', LONG, async (t) => {
+  const { household, home, desk, lap } = await setAsideTogether(t)
+  await household.leave(desk)
+  await household.comeBack(home)
+  await household.comeBack(desk, { resyncs: true })
+  await until('home has the changes', async () => (await filesOf(home)).new)
+  await writeFiles(home.drive, { '/edited': 'three' })
+  await home.drive.rm('/new')
+  await until('desk has the changes', async () => !(await filesOf(desk)).new)
+  await household.comeBack(lap, { resyncs: true })
+  t.alike(await filesOf(lap), { edited: 'three', saved: 'two' })
+})
