@@ -3,7 +3,7 @@
  *
  * The history may take a tenth of the disk, or the largest size that the drive had on this device within its period if
  * that is more, so that deleting everything can be undone. It shrinks when less than a tenth of the disk is free, and
- * when a write needs the room. Older versions of busy files go first, and then the oldest changes of any kind. Low free
+ * when a write needs the room. Content of little value goes first (eviction-order.ts), then the oldest changes. Low free
  * space alone does not cost the deletions of the last week, until the disk is almost full.
  */
 import type { HistoryStatus } from '../api.js'
@@ -17,6 +17,7 @@ import type { Database } from '../store/index/database.js'
 import type { Space } from '../store/space.js'
 import type { CutReason } from '../tree/history.js'
 import { Alarm } from '../util/alarm.js'
+import { evictionOrder } from './eviction-order.js'
 import { PeakSize } from './peak-size.js'
 import type { Tasks } from '../faults/tasks.js'
 
@@ -34,8 +35,6 @@ const SPARING_CUT_MS = 600_000
 const CACHE_SHARE = 0.1
 /** A cut leaves this share of the limit, so that the next one does not follow at once. */
 const LEFT_SHARE = 0.9
-/** A file is busy if its older versions take this share of the history. */
-const BUSY_SHARE = 0.01
 /** The approximate size of a history row in the index, with a deleted file's inode. */
 const ROW_BYTES = 200
 /** A write that finds the disk full frees at least this share of the disk. */
@@ -197,30 +196,21 @@ export class HistoryBudget {
     const { replica, collector, chunks, clock } = this.#host
     const { history } = replica
     const isOver = (): boolean => this.#isActive && this.#bytes() > targetBytes
-    for (const ino of targetBytes > 0 && isOver() ? await this.#busyFiles() : []) {
-      while (isOver() && history.dropOldestVersion(ino, reason)) await this.#pause()
+    const pause = async (): Promise<boolean> => {
+      await this.#pause()
+      return isOver()
+    }
+    if (targetBytes > 0 && isOver()) {
+      replica.tree.rows.flush()
+      const host = { history, targetBytes, pause, nowMs: clock.nowMs(), sparedSinceMs: sparedSinceMs ?? Infinity }
+      for (const holding of await evictionOrder(host)) {
+        if (!(await pause())) break
+        history.evict(holding, reason)
+      }
     }
     while (isOver() && history.dropOldest(reason, sparedSinceMs)) await this.#pause()
     if (sparedSinceMs !== undefined && isOver()) this.#sparedMs = clock.nowMs()
     this.#spareBefore = Math.min(this.#spareBefore, chunks.spare.totals.bytes)
     collector.rouse()
-  }
-
-  /** The files whose older versions take much of the history, largest first. The latest previous version is left out. */
-  async #busyFiles(): Promise<number[]> {
-    const { history } = this.#host.replica
-    const leastBytes = this.#bytes() * BUSY_SHARE
-    const files = new Map<number, { older: number; latest: number }>()
-    for (let rows = history.versionSizes(0); rows.length > 0; rows = history.versionSizes(rows.at(-1)!.n)) {
-      for (const { ino, bytes } of rows) {
-        const file = files.get(ino)
-        if (file) files.set(ino, { older: file.older + file.latest, latest: bytes })
-        else if (bytes > 0) files.set(ino, { older: 0, latest: bytes })
-      }
-      await this.#pause()
-      if (!this.#isActive) return []
-    }
-    const busy = [...files].filter(([, { older }]) => older >= leastBytes)
-    return busy.sort(([, a], [, b]) => b.older - a.older).map(([ino]) => ino)
   }
 }

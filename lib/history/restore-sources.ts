@@ -63,7 +63,11 @@ export class PastState implements StateSource {
 
   inode(ino: number): Inode {
     const inode = this.#host.tree.get(ino)
-    if (!inode) throw fail('ENOENT', `the history for ${timeText(this.#atMs)} has just expired`)
+    if (!inode)
+      throw fail(
+        'ENOENT',
+        `the history no longer has all files of ${timeText(this.#atMs)}; choose a later time, or restore single files`,
+      )
     return inode
   }
 
@@ -93,7 +97,8 @@ export class PastState implements StateSource {
 
   async lookup(dir: number, name: Buffer): Promise<number> {
     const ino = await this.#read(lookupThen(this.#host, dir, this.#keyOf(dir, name), this.#atMs))
-    return this.#host.tree.get(ino) ? ino : 0
+    if (ino !== 0) this.inode(ino)
+    return ino
   }
 
   /** If nothing had the path then, it stands for a file that was moved there later, as it does in `dfs log`. */

@@ -246,15 +246,19 @@ export class Collector {
 
   async #reclaim(): Promise<boolean> {
     const { space, files, journal } = this.#p
+    const atFirst = space.freeBytes(files.dirtyBytes)
     while (this.#running) await this.#running.catch(() => {})
     if (this.#stopped || journal.stopped) return false
     const before = space.freeBytes(files.dirtyBytes)
     const report: GcReport = { chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 }
     await this.#occupy(async () => {
+      const triedBytes = this.reclaimableBytes()
       await this.#p.tasks.track('gc', () => this.#give('full', report)).catch((e: Error) => { if (!journal.stopped) process.emitWarning(`cannot free disk space: ${e.message}`) })
-      this.#futileBytes = this.#garbage.reclaimable
+      // The history may have given up more meanwhile, and the freed space may allow rewriting another segment.
+      this.#futileBytes = report.segmentsDropped > 0 ? 0 : Math.min(triedBytes, this.#garbage.reclaimable)
     })
-    if (report.segmentsDropped === 0) return false
+    // The round that was running may have made the room.
+    if (report.segmentsDropped === 0) return space.freeBytes(files.dirtyBytes) > atFirst || (this.#garbage.isMeasured && this.#isMore && this.#reclaim())
     // Readers close the files a moment later.
     for (let waited = 0; waited < FREED_MS && space.freeBytes(files.dirtyBytes) <= before; waited += FREED_STEP_MS) {
       await delay(this.#timers, FREED_STEP_MS)

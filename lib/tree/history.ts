@@ -8,7 +8,7 @@
  *   after which changes were not kept, and go;
  * - each extent of a row holds a reference to its chunk;
  * - an inode without a name whose last name a row has taken is not reaped;
- * - everything from `fromMs` on can be had back, except versions that `dropOldestVersion` has replaced by a gap.
+ * - everything from `fromMs` on can be had back, except the versions and files that `evict` has dropped.
  *
  * History is written only when ops are final, so nothing of it is ever undone and merging knows nothing of it. Rows
  * written when ops are applied would be twice the work while entries arrive late, and the retention would have to be
@@ -58,6 +58,31 @@ const HOW: How[] = ['other', 'create', 'link', 'unlink', 'rename']
 
 /** Why the automatic history is cut short. */
 export type CutReason = 'space' | 'request'
+
+/** The content that a row keeps. */
+export interface Holding {
+  n: number
+  /** 'replaced': another file was renamed over it. */
+  kind: 'overwritten' | 'replaced' | 'deleted' | 'none'
+  ino: number
+  /** Equal for the versions of one file. */
+  file: number | string
+  bytes: number
+  tMs: number
+  /** When the row was recorded. */
+  sinceMs: number
+  /** For a deleted file, the time since it was created or, if that is longer, modified. */
+  livedMs: number
+}
+
+const HOLDINGS = `WITH batch AS MATERIALIZED (
+    SELECT *, CASE WHEN what = 1 THEN (SELECT sum(len) FROM history_extent e WHERE e.n = h.n)
+      WHEN gone = 1 THEN (SELECT sum(len) FROM extent e WHERE e.ino = h.was) END AS bytes
+    FROM history h WHERE n > ? ORDER BY n LIMIT ?)
+  SELECT n, t AS tMs, since AS sinceMs, ifnull(bytes, 0) AS bytes, iif(what = 1, ino, was) AS ino, iif(what = 1, ino, hex(key)) AS file,
+    CASE WHEN ifnull(bytes, 0) = 0 THEN 'none' WHEN what = 1 THEN 'overwritten' WHEN how = ${HOW.indexOf('rename')} THEN 'replaced' ELSE 'deleted' END AS kind,
+    t - ifnull((SELECT iif(f.what = 0, min(f.t, i.mtime * 1000), 0) FROM history f JOIN inode i ON i.ino = f.ino WHERE f.ino = b.was ORDER BY f.n LIMIT 1), 0) AS livedMs
+  FROM batch b ORDER BY n`
 
 export interface HistoryParts {
   db: Database
@@ -491,28 +516,35 @@ export class History {
     return end < 0 ? rows : rows.slice(0, end)
   }
 
-  /** A batch of the content rows after row `n`, with the bytes that each has replaced. */
-  versionSizes(n: number): { n: number; ino: number; bytes: number }[] {
-    return this.#p.db.sql.prepare(`SELECT n, ino, (SELECT ifnull(sum(len), 0) FROM history_extent e WHERE e.n = h.n) AS bytes
-      FROM history h WHERE n > ? AND what = 1 ORDER BY n LIMIT ?`).all(n, BATCH_ROWS.value) as { n: number; ino: number; bytes: number }[]
+  /** A batch of the rows after row `n`. */
+  holdings(n: number): Holding[] {
+    return this.#p.db.sql.prepare(HOLDINGS).all(Math.max(n, this.#first - 1), BATCH_ROWS.value) as Holding[]
   }
 
-  /**
-   * Drops the oldest version of a file, unless it is the only previous one. Its row stays as a gap in the chain of
-   * versions, so that a time before it gives an error and not a later version. Returns false if nothing was dropped.
-   */
-  dropOldestVersion(ino: number, reason: CutReason): boolean {
-    const { sql } = this.#p.db
-    const rows = sql.prepare('SELECT n, t, after = version FROM history WHERE ino = ? AND n >= ? AND what = 1 ORDER BY n LIMIT 3').raw(true).all(ino, this.#first) as [n: number, tMs: number, isGap: number][]
-    const gap = rows[0]?.[2] ? rows.shift() : undefined
-    if (rows.length < 2) return false
-    if (gap) this.#remove(gap[0])
-    const [[n, tMs]] = rows
-    this.#removeExtents(n)
-    sql.prepare(`UPDATE history SET after = version, how = ${MOVED} WHERE n = ?`).run(n)
+  /** Drops the content of a row before its time, with all earlier versions of that file. */
+  evict({ n, ino, kind, tMs }: Holding, reason: CutReason): void {
+    const { db, rows, gone } = this.#p
+    if (kind !== 'overwritten') {
+      // The row keeps the inode's number, so that a restore of that time fails instead of leaving the file out.
+      if (!rows.isOrphan(ino) || db.sql.prepare('UPDATE history SET gone = 0 WHERE n = ? AND gone = 1').run(n).changes === 0) return
+      if (this.#holds.get(ino)) return this.#p.touched()
+      rows.retired.remove(ino)
+      gone(ino)
+    }
+    this.#dropVersions(ino, n)
     this.dropped++
     this.#noteCut(tMs, reason)
-    return true
+  }
+
+  /** The last of these rows stays as a gap in the chain of versions, so that a time before it gives an error and not a later version. */
+  #dropVersions(ino: number, upTo: number): void {
+    const { sql } = this.#p.db
+    const rows = sql.prepare('SELECT n FROM history WHERE ino = ? AND n >= ? AND n <= ? AND what = 1 ORDER BY n').pluck().all(ino, this.#first, upTo) as number[]
+    const gap = rows.pop()
+    if (gap === undefined) return
+    for (const n of rows) this.#remove(n)
+    this.#removeExtents(gap)
+    sql.prepare(`UPDATE history SET after = version, how = ${MOVED} WHERE n = ?`).run(gap)
   }
 
   /** Writes of a minute become one step. */

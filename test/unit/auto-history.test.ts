@@ -100,6 +100,37 @@ test('older versions of a busy file go before a deleted file, and are reported a
   t.alike((await w.drive.fsck()).problems, [])
 })
 
+test('builds and saves by rename do not push out a file that was deleted by mistake', async (t) => {
+  const w = await setUp(t)
+  w.diskBytes = 60 * MIB
+  const [letter, note] = [randomBytes(MIB), randomBytes(100)]
+  await write(w.drive, '/letter', letter)
+  await w.moment(DAY_MS)
+  await write(w.drive, '/note', note)
+  await w.moment()
+  for (const path of ['/letter', '/note']) await w.drive.rm(path)
+  const versions: [number, Buffer][] = []
+  for (let n = 0; n < 10; n++) {
+    const image = randomBytes(MIB)
+    await write(w.drive, `/${n}.o`, randomBytes(MIB))
+    await write(w.drive, '/image.new', image)
+    await w.drive.rename('/image.new', '/image')
+    versions.push([await w.moment(), image])
+    await w.drive.rm(`/${n}.o`)
+    w.drive.historyBudget.look()
+    await until('it is within a tenth of the disk', async () => (await w.history()).bytes! <= 6 * MIB)
+    await w.drive.gc(undefined, { keepHistory: true })
+  }
+  await w.reopen()
+  for (const path of ['/letter', '/note']) await w.drive.undelete(path)
+  t.alike([await read(w.drive, '/letter'), await read(w.drive, '/note')], [letter, note])
+  t.ok(await w.isBack('/image', ...versions.at(-2)!))
+  t.is(await codeOf(() => w.drive.undelete('/0.o')), 'ENOENT')
+  for (const path of ['/image', '/'])
+    await t.exception(w.drive.restore(path, { atMs: versions[0][0] }), /no longer has/)
+  t.alike((await w.drive.fsck()).problems, [])
+})
+
 test('deleting everything can be undone, for a week even if less than a tenth of the disk is free', async (t) => {
   const w = await setUp(t)
   w.diskBytes = 20 * MIB
@@ -206,7 +237,11 @@ test('the references of the history stay exact under random changes', async (t) 
       () => w.reopen(),
       () => w.drive.gc(undefined, { keepHistory: next() < 0.8 }),
       () => w.drive.setConfig('retention', pick(['auto', 'auto', '10d', '0'])),
-      async () => w.drive.replica.history.dropOldestVersion((await w.drive.stat(path())).ino, 'space'),
+      async () => {
+        const { history } = w.drive.replica
+        const holdings = history.holdings(0).filter(({ kind }) => kind !== 'none')
+        if (history.isAuto && holdings.length > 0) history.evict(pick(holdings), 'space')
+      },
     ]
     const wrong = []
     for (let step = 0; step < 150; step++) {
