@@ -20,6 +20,7 @@ import { localText } from './local-text.js'
 import { formatBytes, formatProgress, visible } from './output.js'
 import { formatAge } from './table.js'
 import { limitsText, meteredText } from './traffic-text.js'
+import { formatTime } from './time.js'
 
 /** A row without a value is left out. A row without a label continues the one before it. */
 type Row = readonly [label: string, value: string | false | null | undefined]
@@ -232,7 +233,7 @@ function storage(s: DriveStatus): Row[] {
       'Snapshot',
       snapshot !== undefined &&
         (snapshot
-          ? `created by ${snapshot.name} at ${new Date(snapshot.madeMs).toISOString()} (${formatBytes(snapshot.bytes)})`
+          ? `created by ${snapshot.name} at ${formatTime(snapshot.madeMs)} (${formatBytes(snapshot.bytes)})`
           : 'none yet: no device with the full key has connected'),
     ],
   ]
@@ -264,7 +265,7 @@ function placementRows(p: NonNullable<DriveStatus['placement']>): Row[] {
 
 function scrubText({ rate, last, running }: DriveStatus['scrub']): string {
   const found = last && (last.found === 0 ? 'no damage found' : `${last.found} damaged, ${last.mended} repaired`)
-  const parts = [last ? `last finished ${new Date(last.endedMs).toISOString()}, ${found}` : 'never finished']
+  const parts = [last ? `last finished ${formatTime(last.endedMs)}, ${found}` : 'never finished']
   if (running)
     parts.push(
       `${formatBytes(running.bytes)} of ${formatBytes(running.totalBytes)} checked in the current pass${running.isHurried || rate > 0 ? '' : ' (paused)'}`,

@@ -4,6 +4,7 @@ import { fail } from '../../lib/errors.js'
 import { readBackend } from '../backend-option.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { formatBytes, visible, writeJson, writeLine } from '../output.js'
+import { formatTime } from '../time.js'
 
 type Options = GlobalOptions & { cache?: string; json?: boolean }
 
@@ -94,6 +95,6 @@ function lines({
     ['to move', formatBytes(waitingBytes)],
     ['read cache', `${formatBytes(copyBytes)} of at most ${formatBytes(cacheBytes)}`],
     ['requests', `${requests.put} put, ${requests.read} read, ${requests.list} list, ${requests.remove} remove`],
-    ...(trouble ? [['problem', `${visible(trouble.why)}, since ${new Date(trouble.sinceMs).toISOString()}`]] : []),
+    ...(trouble ? [['problem', `${visible(trouble.why)}, since ${formatTime(trouble.sinceMs)}`]] : []),
   ].map(([label, value]) => `${`${label}:`.padEnd(14)}${value}`)
 }

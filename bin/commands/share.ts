@@ -12,6 +12,7 @@ import { baseOf, httpBase, OPEN_NETWORK } from '../http-base.js'
 import { httpRequest } from '../http-options.js'
 import { formatBytes, visible, writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
+import { formatTime } from '../time.js'
 
 type Options = GlobalOptions & {
   expires: string
@@ -114,7 +115,7 @@ async function list(context: Context, access: AccessFile, { json }: Options): Pr
       const link = upload
         ? `${url} (uploads: ${formatBytes(upload.usedBytes)} of ${formatBytes(upload.limitBytes)})`
         : url
-      return [id, visible(path), expiresMs === null ? 'never' : new Date(expiresMs).toISOString(), link]
+      return [id, visible(path), expiresMs === null ? 'never' : formatTime(expiresMs), link]
     }),
   ])
 }

@@ -5,6 +5,7 @@ import { run, usage, type GlobalOptions } from '../context.js'
 import { parseExpiry } from '../amounts.js'
 import { writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
+import { formatTime } from '../time.js'
 
 type Options = GlobalOptions & { write?: boolean; folder?: string; expires?: string; s3?: boolean; json?: boolean }
 
@@ -86,6 +87,6 @@ function row({ id, name, mayWrite, folder, expiresMs, kind }: Token): string[] {
     name,
     `${mayWrite ? 'write' : 'read'}${kind === 's3' ? ' (S3)' : ''}`,
     folder,
-    expiresMs === null ? 'never' : new Date(expiresMs).toISOString(),
+    expiresMs === null ? 'never' : formatTime(expiresMs),
   ]
 }
