@@ -6,7 +6,7 @@ import { visible, writeJson, writeLine } from './output.js'
 import { formatTime } from './time.js'
 
 export interface Told {
-  /** Whether --at or --set was given. */
+  /** Whether the store is a read-only copy. */
   isCopy: boolean
   /** The fields of --json that every join has. Undefined without --json. */
   json: object | undefined
@@ -18,11 +18,12 @@ export async function tellRestored(
   restored: RestoredBackup,
   { isCopy, json }: Told,
 ): Promise<number> {
-  const { set, completeSet, damagedSets, lost, isKeyRemoved } = restored
+  const { set, completeSet, damagedSets, lost, isKeyRemoved, isIsolated } = restored
   const state = set.isIncomplete ? 'missing' : 'damaged'
-  if (json) await writeJson({ ...json, backup: { set, completeSet, damagedSets, lost, isKeyRemoved } })
+  if (json) await writeJson({ ...json, backup: { set, completeSet, damagedSets, lost, isKeyRemoved, isIsolated } })
   else {
     context.say(`Restored the backup of ${formatTime(set.timeMs)} to ${context.config.store}.`)
+    if (isIsolated) context.say(ISOLATED)
     context.say(isCopy ? NEXT_FOR_COPY : nextSteps(restored))
     for (const path of lost.paths) await writeLine(`${state}: ${visible(path)}`)
   }
@@ -40,6 +41,9 @@ export async function tellRestored(
   }
   return damagedSets.length + lost.files > 0 ? EXIT.damaged : EXIT.ok
 }
+
+const ISOLATED =
+  'This device does not sync with your earlier devices. If one of them connects, `dfs status` shows your choices.'
 
 const NEXT_FOR_COPY =
   'This store is read-only and never connects to other devices. Copy files out of it with `dfs get`, or run `dfs mount DIR`.'

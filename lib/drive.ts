@@ -40,6 +40,7 @@ import { ROOT_INO } from './tree/inode.js'
 import { listConflicts, resolveConflict } from './vfs/conflicts.js'
 import { text } from './vfs/path-api.js'
 import { issueKey, keyIdentifier } from './membership/member-keys.js'
+import { rejoinDevices } from './backup/rejoin.js'
 import { planRemoval, removeDevice } from './invite/removals.js'
 import type { MemberName, RemovalPlan, RemoveOptions } from './api/members.js'
 
@@ -117,7 +118,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     this.#departure = new Departure(parts)
     this.swarmHost = swarmHostOf(parts, this.#departure)
     const { keys, device, timers, clock, connection, notices } = parts
-    this.#invitations = parts.life.own('intake', new Invitations({ keys, device, timers, clock, connection, notices, enrollInvited: (...given) => enrollInvited(this, ...given) }))
+    this.#invitations = parts.life.own('intake', new Invitations({ keys, device, timers, clock, connection, notices, isolation: parts.membership.isolation, enrollInvited: (...given) => enrollInvited(this, ...given) }))
     const faultLog = parts.tasks.log
     this.local = parts.life.own('intake', new LocalFolders<Drive>(parts, {
       create: (dir, given) => Drive.create(dir, { ...given, faultLog }),
@@ -155,6 +156,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   planRemoval(id: string, options?: RemoveOptions): Promise<RemovalPlan> { return planRemoval(this, id, options) }
 
+  rejoinDevices(onProgress?: OnProgress): Promise<{ snapshot: string }> { return rejoinDevices(this, onProgress) }
   removeDevice(id: string, options?: RemoveOptions): Promise<MemberName[]> { return removeDevice(this, id, options) }
 
   invite(options?: InviteOptions): Promise<Invitation> { return this.#invitations.invite(options) }

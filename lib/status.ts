@@ -300,7 +300,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     status, devices: placedDevices(d, listDevices(d, status.peers)), nowMs: d.clock.nowMs(), daemon: d.network ? 'running' : 'stopped',
     keepers: new Set(copies.staying().filter((device) => copies.isKeeper(device)).map(({ key }) => encodeZ32(key))),
     lacksPinned: status.cache.pins > 0 && pauseReason(d) !== undefined && d.repair.repairProgress.missing().chunks > 0,
-    isShortOfRoom: d.journal.isShortOfRoom, lacksQuorum: d.keys.canWrite && !d.engine.answersSoon && !d.tasks.isSuspended('receiving'), hasDiverged: d.warnings.has(DIVERGED), hasProblem: problems.length > 0 || d.replica.isAnother,
+    isShortOfRoom: d.journal.isShortOfRoom, lacksQuorum: d.keys.canWrite && !d.engine.answersSoon && !d.tasks.isSuspended('receiving'), hasDiverged: d.warnings.has(DIVERGED), hasProblem: problems.length > 0 || d.replica.isAnother || d.membership.isolation.outsiders.length > 0,
   })
   return { verdict, ...status }
 }

@@ -8,7 +8,7 @@ import { writeTable } from '../table.js'
 import { isSameName } from '../../lib/util/typed-name.js'
 import { similarZones } from '../../lib/placement/zones.js'
 
-interface Options extends GlobalOptions { json?: boolean; role?: 'read-only' | 'storage'; name?: string; capacity?: string; zone?: string; trust?: boolean; undo?: boolean; force?: boolean; yes?: boolean; keys?: boolean }
+interface Options extends GlobalOptions { json?: boolean; role?: 'read-only' | 'storage'; name?: string; capacity?: string; zone?: string; trust?: boolean; undo?: boolean; force?: boolean; yes?: boolean; keys?: boolean; former?: boolean }
 
 export function define(command: Command): void {
   command
@@ -29,7 +29,10 @@ drain and aside refuse, and list the files, if the device may have the last copy
 
 If a device is lost or stolen, remove it. The other devices then encrypt with a new secret, and
 accept nothing more from it. The keys that it had are removed with it. A key that has leaked can be
-removed in the same way; --keys lists them.`)
+removed in the same way; --keys lists them.
+
+A device that was restored from a backup is isolated from the devices that the backup knew. If one
+of them connects, either rejoin them, or keep the restored state with remove --former.`)
     .addOption(new Option('--role <role>', 'with add: the role of the device').choices(['read-only', 'storage']))
     .option('--name <name>', 'with add: a name for the device (default: the name that it reports)')
     .option('--capacity <size>', 'with set: the space that the device offers, such as 500G; 0 for none, or "disk" for what its disk allows')
@@ -38,6 +41,7 @@ removed in the same way; --keys lists them.`)
     .option('--undo', 'with drain: cancel draining')
     .option('--force', 'with drain or aside: proceed even if the device may have the last copy of a file; with remove: despite a warning')
     .option('-y, --yes', 'with remove: do not ask for confirmation')
+    .option('--former', 'with remove, on a restored device: remove all devices and keys that the backup knew')
     .option('--keys', 'list the keys with which a device can join')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
@@ -49,6 +53,7 @@ Actions:
   aside DEVICE         stop waiting for a device that is gone, or will be away for a long time
   remove DEVICE        lock out a lost or stolen device, or a key, for good
   follow ID            take the side of that device, after devices have removed each other
+  rejoin               on a restored device: save it in a snapshot, and sync with the earlier devices
 
 Examples:
   dfs devices
@@ -71,9 +76,10 @@ Examples:
         return list(devices)
       }
       if (action === 'set' || action === 'drain') return change(context, action, device, options)
+      if (action === 'rejoin') return rejoin(context, device, options)
       if (action === 'aside') return setAside(context, device, options)
       if (action === 'remove' || action === 'follow') return changeMembers(context, action, device, options)
-      if (action !== 'add') throw usage(`unknown action '${action}'; use add, rename, set, drain, aside, remove or follow, or no action to list the devices`)
+      if (action !== 'add') throw usage(`unknown action '${action}'; use add, rename, set, drain, aside, remove, follow or rejoin, or no action to list the devices`)
       refuse(options, ['role', 'name'])
       if (device === undefined || options.role === undefined) throw usage('dfs devices add requires a device and a role: dfs devices add DEVICE --role read-only|storage')
       const drive = await context.drive()
@@ -96,7 +102,7 @@ async function rename(context: Context, device: string | undefined, name: string
   context.say(`Renamed ${former} to ${name}.`)
 }
 
-const OF: Record<string, string> = { role: 'add', name: 'add', capacity: 'set', zone: 'set', trust: 'set', undo: 'drain', force: 'drain|aside|remove', yes: 'remove' }
+const OF: Record<string, string> = { role: 'add', name: 'add', capacity: 'set', zone: 'set', trust: 'set', undo: 'drain', force: 'drain|aside|remove', yes: 'remove', former: 'remove' }
 
 function refuse(options: Options, but: string[]): void {
   if (options.keys && !but.includes('keys')) throw usage('--keys cannot be combined with an action')
@@ -144,12 +150,23 @@ async function setAside(context: Context, device: string | undefined, options: O
 }
 
 async function changeMembers(context: Context, action: 'remove' | 'follow', device: string | undefined, options: Options): Promise<void> {
-  refuse(options, action === 'remove' ? ['force', 'yes'] : [])
+  refuse(options, action === 'remove' ? ['force', 'yes', 'former'] : [])
+  if (options.former && device !== undefined) throw usage('--former cannot be combined with a device')
+  if (options.former) return (await import('../remove-device.js')).removeDevice(context, undefined, options)
   if (device === undefined) throw usage(`dfs devices ${action} requires the ${action === 'remove' ? 'name or id' : 'id'} of a device`)
   if (action === 'remove') return (await import('../remove-device.js')).removeDevice(context, device, options)
   await (await context.drive()).followDevice(device.toLowerCase())
   if (options.json) return writeJson({ device })
   context.say('This device now has the same members as that one.')
+}
+
+async function rejoin(context: Context, device: string | undefined, options: Options): Promise<void> {
+  refuse(options, [])
+  if (device !== undefined) throw usage('dfs devices rejoin takes no device')
+  const drive = await context.drive()
+  const { snapshot } = await context.working((onProgress) => drive.rejoinDevices(onProgress))
+  if (options.json) return writeJson({ snapshot })
+  context.say(`Saved the restored drive in /.dfs/snapshots/${snapshot}. This device is now catching up with the others; see dfs status.`)
 }
 
 async function listKeys(context: Context, options: Options): Promise<void> {

@@ -11,7 +11,7 @@ import { tellRestored } from '../restore-backup.js'
 import type { Room } from '../make-room.js'
 import { parseTime } from '../time.js'
 
-interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; from?: string; at?: string; set?: string; json?: boolean }
+interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; from?: string; at?: string; set?: string; writable?: boolean; isolate: boolean; json?: boolean }
 
 const MEANING = {
   full: 'This device can read and write it.',
@@ -32,8 +32,9 @@ With --storage, it becomes a storage device: it holds encrypted data for the oth
 serve\` runs, and cannot read or mount the drive.
 
 With --from, the drive is restored from a target of \`dfs backup\`, and no other device is needed.
-Add --at or --set to get a backup as a read-only store that never connects to other devices. To try
-out a backup while your devices still work, always use --at now.`)
+The restored device is isolated: it does not sync with your earlier devices until you decide so
+(see dfs help devices). Add --at or --set to get an older backup as a read-only store that never
+uses the network, or with --writable as a device.`)
     .addOption(peerOption())
     .option('--discovery <methods>', 'with words: how to find the inviting device: dht, lan, dht,lan or none (default: DFS_DISCOVERY, or dht,lan)')
     .option('--bootstrap <addresses>', 'with words: the HOST:PORT addresses of a private DHT (default: DFS_BOOTSTRAP, or the public DHT)')
@@ -44,6 +45,8 @@ out a backup while your devices still work, always use --at now.`)
     .option('--from <target>', 'restore the drive from the newest backup in this folder or s3://BUCKET/PREFIX')
     .option('--at <time>', 'with --from: a read-only copy of the last backup before this time, such as 2026-05-01 or 3d')
     .option('--set <id>', 'with --from: a read-only copy of this set; dfs backup list NAME shows the ids')
+    .option('--writable', 'with --at or --set: restore that backup as a device, instead of a read-only copy')
+    .option('--no-isolate', 'with --from: sync with the earlier devices as soon as they connect, which makes one side resync')
     .option('--passphrase', 'encrypt the key on this device with a passphrase, which you type twice')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
@@ -66,7 +69,10 @@ Examples:
       const atMs = options.at === undefined ? undefined : parseTime(options.at, Date.now())
       const copyOption = (['at', 'set'] as const).find((name) => options[name] !== undefined)
       if (copyOption && options.from === undefined) throw usage(`--${copyOption} requires --from TARGET`)
-      const unused = (['peer', 'cache', 'capacity', 'zone'] as const).find((name) => copyOption && [options[name] ?? []].flat().length > 0)
+      if (options.writable && !copyOption) throw usage('--writable requires --from TARGET with --at or --set')
+      if (!options.isolate && options.from === undefined) throw usage('--no-isolate requires --from TARGET')
+      const isCopy = copyOption !== undefined && !options.writable
+      const unused = isCopy && !options.isolate ? 'no-isolate' : (['peer', 'cache', 'capacity', 'zone'] as const).find((name) => isCopy && [options[name] ?? []].flat().length > 0)
       if (unused) throw usage(`--${copyOption} cannot be combined with --${unused}, because the store never connects to other devices`)
       const from = options.from === undefined ? undefined : await readAddress(options.from, { isBackup: true })
       const cache = parseCache(options.cache)
@@ -99,7 +105,7 @@ Examples:
       }
       const restored = from && await context.working(async (onProgress) => {
         const { restoreBackup } = await import('../../lib/backup/restore.js')
-        return restoreBackup(store, text.trim(), { ...wishes, ...from, atMs, setId: options.set, onProgress, signal: context.signal })
+        return restoreBackup(store, text.trim(), { ...wishes, ...from, atMs, setId: options.set, isWritable: options.writable, isIsolated: options.isolate, onProgress, signal: context.signal })
       }).catch(undo)
       const invited = invitation && await (await import('../../lib/invite/joiner.js')).joinByInvitation(store, invitation, {
         ...wishes, signal: context.signal,
@@ -110,7 +116,7 @@ Examples:
       const { drive, kind } = restored ?? invited ?? await prepareJoin(store, text.trim(), wishes).catch(undo)
       const json = options.json ? { drive, store, keyKind: kind, peers: network.peers, hasPassphrase: passphrase !== undefined } : undefined
       const tellRoom = () => { if (room && !json) context.say(`The store held an empty drive, which was moved to ${room.aside}. You can delete it unless you gave its key to someone.`) }
-      if (restored) return tellRestored(context, restored, { isCopy: copyOption !== undefined, json }).finally(tellRoom)
+      if (restored) return tellRestored(context, restored, { isCopy, json }).finally(tellRoom)
       if (json) return writeJson(json)
       context.say(`Joined the drive ${drive} in ${store}. ${MEANING[kind as keyof typeof MEANING]}`)
       tellRoom()

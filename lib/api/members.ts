@@ -1,4 +1,8 @@
 /** Removing devices and keys from a drive (docs/reference/removal.md). */
+import type { OnProgress } from './basics.js'
+
+/** On an isolated device, this id stands for all the devices and keys that its backup knew. */
+export const FORMER_MEMBERS = 'former'
 
 /** A device or a key. Both have ids of the same form. */
 export interface MemberName {
@@ -46,4 +50,10 @@ export interface MembersApi {
   removeDevice(id: string, options?: RemoveOptions): Promise<MemberName[]>
   /** After members have removed each other: takes the side of the given device. ENOENT if it is not on another side. */
   followDevice(id: string): Promise<void>
+  /**
+   * On an isolated device: saves the drive in a named snapshot, and starts to resync from the devices that the backup knew.
+   * Throws EINVAL if it is not isolated, ENOENT if none of them has connected, EOPNOTSUPP with a read-only key or strong
+   * order, and like `createSnapshot`.
+   */
+  rejoinDevices(onProgress?: OnProgress): Promise<{ snapshot: string }>
 }

@@ -56,8 +56,9 @@ export class Departure implements Restarts {
 
   /** Downloads a peer's metadata into a second index, while the drive stays in use. */
   beginResync(links: Linked, onNotice: (text: string) => void): void {
-    const { life, dir, keys, device, clock, timers, log, journal, order } = this.#parts
+    const { life, dir, keys, device, clock, timers, log, journal, order, membership } = this.#parts
     if (this.#resync || life.isClosing) return
+    const checkHistory = order.historyCheck()
     this.#resync = Resync.begin({
       dir,
       keys,
@@ -66,7 +67,10 @@ export class Departure implements Restarts {
       timers,
       links,
       onNotice,
-      check: order.historyCheck(),
+      check: (taken) => {
+        checkHistory?.(taken)
+        membership.isolation.resynced(taken)
+      },
       incarnation: log.incarnationId(journal.incarnation),
       onReady: () => {
         if (!life.isClosing) this.reopenNeeded.emit()

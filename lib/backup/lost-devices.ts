@@ -1,6 +1,6 @@
 /**
- * A restored drive stops waiting for the devices that it had, or no change would ever become final. A device that
- * turns up after all resyncs, and keeps its changes (docs/internals/membership.md).
+ * A restored drive stops waiting for the devices that it had, or no change would ever become final. Its isolation
+ * keeps them from learning of that (lib/membership/isolation.ts).
  */
 import { systemTimers } from '../clock.js'
 import type { Device } from '../keys/device.js'

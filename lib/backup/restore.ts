@@ -45,6 +45,10 @@ export interface RestoreBackupOptions extends JoinOptions {
   atMs?: number
   /** Like `atMs`, but restores the set with this id, or fails. */
   setId?: string
+  /** With `atMs` or `setId`: creates a device like any other restore, instead of a read-only copy. */
+  isWritable?: boolean
+  /** False: the new device syncs with the devices that the backup knew as soon as it meets them. */
+  isIsolated?: boolean
   onProgress?: OnProgress
   /** Once it is aborted, the restore removes what it has written and throws the signal's reason. */
   signal?: AbortSignal
@@ -64,6 +68,8 @@ export interface RestoredBackup {
   lost: NamedFiles
   /** The key has been removed from the drive. It opens only the sets from before that, and the store cannot sync. */
   isKeyRemoved: boolean
+  /** The device does not sync with those that the backup knew until the user decides. */
+  isIsolated: boolean
 }
 
 /** Throws ENOENT if the target has no suitable set, KEY_KIND for a storage key, and as `prepareJoin` does. */
@@ -75,9 +81,10 @@ export async function restoreBackup(
   const { address, credentials = {}, onProgress = () => {}, signal = new AbortController().signal } = options
   if (options.atMs !== undefined && options.setId !== undefined)
     throw fail('USAGE', '--at cannot be combined with --set')
-  const isCopy = (options.atMs ?? options.setId) !== undefined
+  const isCopy = (options.atMs ?? options.setId) !== undefined && !options.isWritable
   const keys = DriveKeys.fromCapability(key)
   if (!keys.canRead) throw fail('KEY_KIND', 'a storage key cannot read a backup; use the full or the read-only key')
+  if (options.isWritable && !keys.canWrite) throw fail('KEY_KIND', '--writable requires the full key')
   return Target.use({ address, credentials, keys, scratchDir: storeDir, signal }, async (target) => {
     const inventory = await target.list()
     const restore = new Restore({ target, keys, inventory, onProgress }, candidates(target, inventory, options))
@@ -92,12 +99,16 @@ export async function restoreBackup(
           `the backup in ${target.shown} has not run since this key was issued; use an older key`,
         )
       const isKeyRemoved = membership.isRemoved
-      restored = { ...(await restore.into(db, dir, isKeyRemoved)), isKeyRemoved }
+      restored = { ...(await restore.into(db, dir, isKeyRemoved)), isKeyRemoved, isIsolated: false }
       // The copy keeps only the read-only key, which may have been removed.
       if (isCopy && keys.canWrite && membership.digest && membership.standing.isOpen)
         membership.change({ added: [{ key: device.publicKey, role: 'read-only', kind: 'added', name: '', knows: [] }] })
       if (!isCopy) noteLostDevices(db, restored.set.timeMs)
       else db.setMeta('backup_copy_ms', restored.set.timeMs)
+      // An etcd cluster delivers its changes without any other device.
+      if (!isCopy && options.isIsolated !== false && !restored.order.startsWith('etcd'))
+        membership.isolation.begin(device.publicKey)
+      restored.isIsolated = membership.isolation.isActive
     })
     return { ...joined, ...restored }
   })
@@ -140,7 +151,7 @@ class Restore {
     db: Database,
     dir: string,
     isKeyRemoved: boolean,
-  ): Promise<Omit<RestoredBackup, 'drive' | 'kind' | 'isKeyRemoved'>> {
+  ): Promise<Omit<RestoredBackup, 'drive' | 'kind' | 'isKeyRemoved' | 'isIsolated'>> {
     const { target, keys, inventory } = this.#source
     const damagedSets: BackupSet[] = []
     for (const listed of this.#sets) {

@@ -1,6 +1,7 @@
 /** The rows of the call table for removing devices. A removal cannot be undone, so no token may request one. */
 import { arg, options, type Call } from './call.js'
 import { boolean, optional, text } from './fields.js'
+import { progress } from './params.js'
 
 const removal = [arg('id', text), options({ isForced: optional(boolean) })] as const
 
@@ -9,4 +10,5 @@ export const MEMBER_CALLS = {
   planRemoval: { access: 'owner', survivesReopen: true, params: [...removal] },
   removeDevice: { access: 'owner', params: [...removal] },
   followDevice: { access: 'owner', isKeyless: true, params: [arg('id', text)] },
+  rejoinDevices: { access: 'owner', changesTree: true, params: [progress] },
 } satisfies Record<string, Call>

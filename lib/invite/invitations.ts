@@ -36,6 +36,7 @@ export interface InvitationsNetwork {
 export interface InvitationsHost extends Omit<InviterHost, 'whereabouts'> {
   readonly keys: { readonly canWrite: boolean }
   readonly device: { readonly publicKey: Buffer }
+  readonly isolation: { readonly tag: Buffer }
   /** Null unless a daemon has connected the drive to other devices. */
   readonly connection: { readonly network: InvitationsNetwork | null }
   readonly notices: { emit(text: string): void }
@@ -140,7 +141,8 @@ export class Invitations implements InvitationsApi {
   async #whereabouts(): ReturnType<InviterHost['whereabouts']> {
     const { port = 0, addresses = [] } = (await this.#host.connection.network?.status()) ?? {}
     const hosts = addresses.map((address) => parseAddress(address).host)
-    return { device: this.#host.device.publicKey.toString('hex'), port, hosts }
+    const { device, isolation } = this.#host
+    return { device: device.publicKey.toString('hex'), port, hosts, isolation: isolation.tag.toString('hex') }
   }
 }
 

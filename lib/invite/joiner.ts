@@ -79,7 +79,11 @@ export async function joinByInvitation(
     const grant = await conversation.receive('grant', 'refusal')
     if (!grant) throw fail('EIO', `the connection to the inviting device was lost before the key arrived; ${cleanUp}`)
     if (grant.type === 'refusal') throw REFUSALS[grant.reason]()
-    const inviter = { device: grant.device, addresses: addressesOf(grant, link) }
+    const inviter = {
+      device: grant.device,
+      addresses: addressesOf(grant, link),
+      isolation: fromHex(grant.isolation ?? ''),
+    }
     const joined = await prepareJoin(storeDir, grant.key, { ...options, deviceName, device, inviter }).catch(
       (error: Error) => {
         throw fail('EIO', `this device was enrolled, but cannot create its store (${error.message}); ${cleanUp}`, error)

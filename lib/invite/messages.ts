@@ -14,6 +14,7 @@
  */
 import type { InvitedRole } from '../api/invitations.js'
 import { MAX_DEVICE_NAME_BYTES, MAX_TOLD_ADDRESSES } from '../limits.js'
+import { MAX_TAG_BYTES } from '../membership/isolation.js'
 import { POINT_BYTES, TAG_BYTES } from './cpace.js'
 
 export const VERSION = 1
@@ -33,8 +34,8 @@ export type Message =
   | { type: 'answer'; point: string; role: InvitedRole; tag: string }
   | { type: 'proof'; tag: string }
   | { type: 'request'; device: string; name: string }
-  /** `device` is the inviter's public key. It listens on `port` at each of `hosts`. */
-  | { type: 'grant'; key: string; device: string; port: number; hosts: string[] }
+  /** `device` is the inviter's public key. It listens on `port` at each of `hosts`. `isolation` is its Isolation.tag. */
+  | { type: 'grant'; key: string; device: string; port: number; hosts: string[]; isolation?: string }
   | { type: 'done' }
   | { type: 'refusal'; reason: Reason }
 
@@ -54,6 +55,7 @@ const isOneOf =
 const isName: Check = (value) =>
   isText(value) && Buffer.byteLength(value) <= MAX_DEVICE_NAME_BYTES && !value.includes('\0')
 const isPort: Check = (value) => typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= 65535
+const isTag: Check = (value) => value === undefined || (isText(value) && value.length <= 2 * MAX_TAG_BYTES)
 const isHosts: Check = (value) => Array.isArray(value) && value.length <= MAX_TOLD_ADDRESSES && value.every(isText)
 
 const FIELDS: { [Type in Message['type']]: Record<Exclude<keyof MessageOf<Type>, 'type'>, Check> } = {
@@ -61,7 +63,7 @@ const FIELDS: { [Type in Message['type']]: Record<Exclude<keyof MessageOf<Type>,
   answer: { point: isHex(POINT_BYTES), role: isOneOf(ROLES), tag: isHex(TAG_BYTES) },
   proof: { tag: isHex(TAG_BYTES) },
   request: { device: isHex(KEY_BYTES), name: isName },
-  grant: { key: isText, device: isHex(KEY_BYTES), port: isPort, hosts: isHosts },
+  grant: { key: isText, device: isHex(KEY_BYTES), port: isPort, hosts: isHosts, isolation: isTag },
   done: {},
   refusal: { reason: isOneOf(REASONS) },
 }

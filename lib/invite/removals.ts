@@ -1,5 +1,5 @@
 /** Carries out the user's request to remove a device or a key, and explains beforehand what it will do. */
-import type { MemberName, RemovalPlan, RemoveOptions } from '../api/members.js'
+import { FORMER_MEMBERS, type MemberName, type RemovalPlan, type RemoveOptions } from '../api/members.js'
 import type { Backups } from '../backup/backups.js'
 import { fail } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
@@ -61,6 +61,7 @@ function checked(host: RemovalHost, id: string, { isForced }: RemoveOptions): Me
   const { keys, device, membership, replica } = host
   if (!keys.canWrite) throw fail('KEY_KIND', 'removing a device requires a device with the full key')
   replica.journal.check()
+  if (id === FORMER_MEMBERS) return formerMembers(host)
   const target = memberOf(host, deviceKey(id))
   if (target.key.equals(device.publicKey))
     throw fail('EINVAL', 'a device cannot remove itself; run dfs discard here, or remove it on another device')
@@ -77,6 +78,16 @@ function checked(host: RemovalHost, id: string, { isForced }: RemoveOptions): Me
       `${target.name} is a copy of this store and has this device's key; remove it on another device`,
     )
   return removed
+}
+
+/** The devices come first. */
+function formerMembers({ membership }: RemovalHost): Member[] {
+  const { isolation } = membership
+  if (isolation.isRejoining)
+    throw fail('EBUSY', 'this device is rejoining the other devices; to cancel that, stop dfs and start it again')
+  if (!isolation.isActive) throw fail('EINVAL', 'this device is not isolated; use dfs devices remove DEVICE')
+  const former = membership.members().filter(({ key }) => isolation.isFormer(key))
+  return former.sort((a, b) => Number(a.kind === 'key') - Number(b.kind === 'key'))
 }
 
 function memberOf({ membership, network }: RemovalHost, key: Buffer): Member {

@@ -56,8 +56,8 @@ export interface JoinOptions {
   backend?: SetBackendOptions
   /** The identity of this device, if an invitation has enrolled it already. */
   device?: Device
-  /** The device that invited this one (its public key in hex), and where it listens. */
-  inviter?: { device: string; addresses: string[] }
+  /** The device that invited this one (its public key in hex), where it listens, and its Isolation.tag. */
+  inviter?: { device: string; addresses: string[]; isolation?: Buffer }
 }
 
 /** USAGE for what a setting does not take. */
@@ -101,6 +101,8 @@ export async function prepareJoin(storeDir: string, key: string, options: JoinOp
     db.setMeta('device_name', deviceName)
     rememberPeers(db, options.peers ?? [])
     if (options.inviter) keepAddresses(db, options.inviter.device, options.inviter.addresses, Date.now())
+    if (options.inviter?.isolation) db.setMeta('isolation', options.inviter.isolation)
+    if (!options.inviter && !fill) db.setMeta('joined_by_key', 1)
     if (fill) {
       await fill(db, dir, device)
       await becomeMember(db, device, keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name: deviceName }) : undefined, false)

@@ -26,12 +26,13 @@ export function joinerCertificate({
 }
 
 export function joinerHello(joiner: Joiner): Buffer {
-  const { digest, pass } = joiner.membership
+  const { digest, pass, isolation } = joiner.membership
   return writeHello({
     kind: joiner.keys.kind,
     name: joiner.name,
     certificate: joinerCertificate(joiner),
     features: KNOWN,
+    isolation: isolation.tag,
     standing: digest && { digest, pass, hasRejected: false },
   })
 }

@@ -17,6 +17,16 @@ export function membershipStatus(membership: Membership): MembershipStatus | und
   return { removals, removed: { by, atMs: record.clockMs } }
 }
 
+function isolationWarnings({ isolation: { isRejoining, outsiders } }: Membership): string[] {
+  if (isRejoining) return ['this device is rejoining the other devices; keep one of them running until it has resynced']
+  if (outsiders.length === 0) return []
+  return [
+    `this device belongs to a drive that was restored from a backup, and does not sync with ${outsiders.join(', ')}. ` +
+      'To take their changes, run `dfs devices rejoin`, which keeps the restored files in a snapshot. ' +
+      'To keep the restored drive and lock them out, run `dfs devices remove --former`',
+  ]
+}
+
 export function membershipWarnings(membership: Membership, nowMs: number): string[] {
   const rivals = membership.rivals.map(({ device, name }) => {
     const id = encodeZ32(device).slice(0, ID_CHARS)
@@ -30,10 +40,11 @@ export function membershipWarnings(membership: Membership, nowMs: number): strin
     .flatMap(({ record }) => record.removed)
     .filter(({ key }) => membership.standing.member(key) !== undefined)
     .map(({ name }) => name)
-  if (returned.length === 0) return rivals
+  const warnings = [...isolationWarnings(membership), ...rivals]
+  if (returned.length === 0) return warnings
   const names = [...new Set(returned)].join(', ')
   return [
-    ...rivals,
+    ...warnings,
     `a removal no longer counts, because its author was removed too; these are members again: ${names}`,
   ]
 }

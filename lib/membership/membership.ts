@@ -18,6 +18,7 @@ import { BoundedMap } from '../util/bounded-map.js'
 import { Signal } from '../util/signal.js'
 import { carry, grant, openEpochs, reachable, safeEpoch } from './epoch-secrets.js'
 import { identitiesOf, issuerOf, originalKeys, signPass, type KeyPair, type OwnDevice } from './identities.js'
+import { Isolation } from './isolation.js'
 import { loadRecords, saveRecords, type VoidRecord } from './record-table.js'
 import { readRecord, recordId, signRecord, type LogEnd, type Member, type MembershipRecord } from './record.js'
 import { ancestors, heads, hex, mergeRecords, Standing, withKnown, without } from './standing.js'
@@ -64,9 +65,11 @@ export class Membership {
   #digest: Buffer | undefined
   /** Emitted in the transaction that stores the change. */
   readonly changed = new Signal()
+  readonly isolation: Isolation
 
   constructor(host: MembershipHost) {
     this.#p = host
+    this.isolation = new Isolation(host.db, this, host.keys.canRead)
     const { counting, voided } = loadRecords(host.db, host.keys.driveId)
     this.#counting = counting
     this.#voided = voided

@@ -289,7 +289,7 @@ export class Replica {
   }
 
   /** It exchanges no entries: its history is another one than that of the device that it was copied from. */
-  get isAnother(): boolean { return this.#p.db.getMeta('another') === 1 }
+  get isAnother(): boolean { return this.#p.db.getMeta('another') === 1 || this.#p.membership.isolation.isRejoining }
 
   /**
    * Others take part from now on: what is applied can be taken back, chunks are
@@ -417,6 +417,7 @@ export class Replica {
 
   /** Why this device has to take all metadata anew; undefined: it need not. */
   get mustBeginAnew(): string | undefined {
+    if (this.#p.membership.isolation.isRejoining) return 'this store was restored from a backup, and is rejoining the other devices'
     if (this.isAnother) return 'this store was copied, and continues as a separate device'
     if (this.#predatesSharing) return 'this store was restored to a state from before other devices joined'
     if (this.fencing.isEmpty) return undefined

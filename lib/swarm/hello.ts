@@ -8,6 +8,7 @@ import { Reader, Writer } from '../util/codec.js'
 import { MAX_DEVICE_NAME_BYTES } from '../limits.js'
 import { MAX_CERTIFICATE_BYTES } from './messages.js'
 import { PASS_BYTES } from '../membership/identities.js'
+import { MAX_TAG_BYTES } from '../membership/isolation.js'
 
 export interface Hello {
   kind: KeyKind
@@ -21,6 +22,8 @@ export interface Hello {
   takesStreams?: boolean
   /** Absent before the drive's first removal. Requires `features`. */
   standing?: HelloStanding | undefined
+  /** As Isolation.tag. */
+  isolation?: Buffer
 }
 
 export interface HelloStanding {
@@ -33,6 +36,8 @@ export interface HelloStanding {
 }
 
 const VERSION = 1
+/** Precedes the tag of an isolated device. Older versions take it for an invalid version, and so ignore the device. */
+const ISOLATED = 0
 const MAX_FEATURES = 64
 const MAX_FEATURE_BYTES = 32
 /** In the place of a view, for a device that has none: a dfs of commit c1b247c takes whatever follows the certificate for one. */
@@ -41,6 +46,10 @@ const KINDS: KeyKind[] = ['full', 'read-only', 'storage']
 
 export function writeHello(h: Hello): Buffer {
   const w = new Writer(256)
+  if (h.isolation?.length) {
+    w.byte(ISOLATED)
+    w.bytes(h.isolation)
+  }
   w.byte(VERSION)
   w.byte(KINDS.indexOf(h.kind))
   w.bytes(Buffer.from(h.name).subarray(0, MAX_DEVICE_NAME_BYTES))
@@ -69,7 +78,9 @@ export function writeHello(h: Hello): Buffer {
 /** Undefined for what no dfs writes. Later versions may add fields at the end. */
 export function readHello(bytes: Buffer): Hello | undefined {
   try {
-    const r = new Reader(bytes)
+    const isIsolated = bytes[0] === ISOLATED
+    const r = new Reader(bytes.subarray(Number(isIsolated)))
+    const isolation = isIsolated ? r.bytes(MAX_TAG_BYTES) : undefined
     if (r.byte() < VERSION) return undefined
     const kind = KINDS[r.byte()]
     const name = r.bytes(MAX_DEVICE_NAME_BYTES).toString()
@@ -78,7 +89,7 @@ export function readHello(bytes: Buffer): Hello | undefined {
     const features = r.left > 0 ? Array.from({ length: r.count(MAX_FEATURES) }, () => r.bytes(MAX_FEATURE_BYTES).toString()) : undefined
     const takesStreams = r.left > 0 && r.byte() === 1
     const standing = r.left > 0 ? readStanding(r) : undefined
-    return kind && { kind, name, certificate: certificate.length ? certificate : undefined, ...(view && view.writers > 0 && { view }), ...(features && { features }), ...(takesStreams && { takesStreams }), ...(standing && { standing }) }
+    return kind && { kind, name, certificate: certificate.length ? certificate : undefined, ...(view && view.writers > 0 && { view }), ...(features && { features }), ...(takesStreams && { takesStreams }), ...(standing && { standing }), ...(isolation && { isolation }) }
   } catch {
     return undefined
   }

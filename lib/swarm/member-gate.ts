@@ -4,6 +4,7 @@
  * has every record, and with it every key, before the first entry that needs it.
  */
 import type { Timers } from '../clock.js'
+import { NO_TAG } from '../membership/isolation.js'
 import type { Membership } from '../membership/membership.js'
 import { readHello, type Hello } from './hello.js'
 import type { Message } from './messages.js'
@@ -14,6 +15,7 @@ const EXCHANGE_MS = 10_000
 
 export const MEMBERS_CHANGED = 'the members of the drive have changed'
 const NOT_A_MEMBER = 'one of the two devices has been removed from the drive'
+const ISOLATED = 'one of the two devices was restored from a backup, and is isolated; see dfs status there'
 const TOO_OLD = 'a device was removed from this drive: update dfs here'
 
 export interface MemberGateHost {
@@ -43,6 +45,12 @@ export class MemberGate {
     const [ours, theirs] = [membership.digest, hello.standing?.digest]
     const areEqual = ours && theirs ? ours.equals(theirs) : ours === theirs
     const areMembers = !ours || (!membership.isRemoved && membership.admits(link.peer, hello.standing?.pass))
+    const { name, kind, view, isolation: tag = NO_TAG } = hello
+    const holds = kind === 'storage' ? 'sealed' : view ? 'tree' : 'none'
+    if (!membership.isolation.admits({ key: link.peer, name, tag, holds, hasSameRecords: areEqual })) {
+      link.close(ISOLATED)
+      return false
+    }
     if (areEqual && areMembers && !membership.isAwaited) {
       this.#admitted.add(link)
       return true

@@ -209,10 +209,11 @@ export class Peers {
     const { keys, members, device, deviceName } = this.#drive
     // While it is alone it is not among the members yet, and must show what it holds all the same.
     const own = () => (keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name: deviceName }) : undefined)
-    const view = this.#drive.replica.roster?.view
-    const { digest, pass } = this.#drive.membership
+    const { digest, pass, isolation } = this.#drive.membership
+    // The others must not learn that a rejoining device has set them aside.
+    const view = isolation.isRejoining ? undefined : this.#drive.replica.roster?.view
     const standing = digest && { digest, pass, hasRejected: this.#ends.hasRejected }
-    return writeHello({ standing, kind: keys.kind, name: deviceName, certificate: members.bytesOf(device.publicKey) ?? own(), ...(view && { view }), features: KNOWN, takesStreams: this.#streams !== undefined })
+    return writeHello({ standing, isolation: isolation.tag, kind: keys.kind, name: deviceName, certificate: members.bytesOf(device.publicKey) ?? own(), ...(view && { view }), features: KNOWN, takesStreams: this.#streams !== undefined })
   }
 
   status(): PeerStatus[] {
@@ -379,7 +380,7 @@ export class Peers {
         return
       case 'wantSnapshot': case 'snapshotCredit': case 'snapshotCancel':
         // What is given up is not given.
-        if (m.type === 'wantSnapshot' && this.#anew.taking && !this.#mayGiveFirst(link)) return this.#send(peer, { type: 'snapshotRefused', reason: 'none' }, 'bulk')
+        if (m.type === 'wantSnapshot' && (this.#anew.taking || this.#drive.membership.isolation.isRejoining) && !this.#mayGiveFirst(link)) return this.#send(peer, { type: 'snapshotRefused', reason: 'none' }, 'bulk')
         this.#snapshots.message(peer, m, this.#peers.get(peer)!.hello.kind)
         return
       case 'wantChunks': case 'hurryChunks': case 'chunk': case 'noChunks': case 'cancelChunks': case 'haveChunks': case 'askChunks': case 'challenge': case 'proof': case 'status':
@@ -468,7 +469,7 @@ export class Peers {
   /** Two that both go on as another device, with nobody else there, would wait for each other: the one with the smaller key gives first. */
   #mayGiveFirst(link: Link): boolean {
     const { replica, device } = this.#drive
-    return replica.isAnother === true && Buffer.compare(device.publicKey, link.peer) < 0
+    return replica.isAnother === true && !this.#drive.membership.isolation.isRejoining && Buffer.compare(device.publicKey, link.peer) < 0
   }
 
   /** A peer has another history of a log, from entry `seq` on. */

@@ -101,7 +101,7 @@ test('a copy from --at stays as it was, and a device that was believed lost keep
   await past.ok('sync', '--wait')
   t.is((await past.dfs(['stop'])).stderr, '', 'it does not speak of other devices')
 
-  t.is((await fresh.dfs(['join', '-', '--from', target.dir], { input })).code, 0)
+  t.is((await fresh.dfs(['join', '-', '--from', target.dir, '--no-isolate'], { input })).code, 0)
   await fresh.mount()
   t.is(await fresh.tree(), tree)
   writeFileSync(fresh.path('after the restore'), 'fresh')

@@ -32,7 +32,7 @@ function blocksOf(page: string): Block[] {
 }
 
 /** Runs the blocks in order, and returns each one's output. Blocks that name no machine run on `first`. */
-async function follow(t: Assert, page: string, first: string) {
+async function follow(t: Assert, blocks: Block[], first: string) {
   const dir = scratchDir(t)
   const [dhtPort] = await freePorts(4)
   const dht = spawn(process.execPath, [DFS, 'bootstrap', '--host', '127.0.0.1', '--port', String(dhtPort)])
@@ -50,13 +50,14 @@ async function follow(t: Assert, page: string, first: string) {
   const outputs: (Block & { output: string })[] = []
   let key = ''
   let words = ''
-  for (const { machine = first, script } of blocksOf(page)) {
+  for (const { machine = first, script } of blocks) {
     for (const [, name] of script.matchAll(INSTALLERS)) accessSync(join(REPOSITORY, 'bin', name), constants.X_OK)
     if (!machines.has(machine)) {
       const env = { ...shared, HOME: join(dir, `home-${machines.size}`), HTTP_PORT: String(await freePort()) }
       mkdirSync(env.HOME)
       machines.set(machine, env)
-      t.teardown(() => run('dfs', ['stop'], { env }), { force: true, order: 1 })
+      for (const store of [[], ['--store', join(env.HOME, 'drill')]])
+        t.teardown(() => run('dfs', [...store, 'stop'], { env }), { force: true, order: 1 })
     }
     const env = machines.get(machine)!
     const commands = script.replace(INSTALLERS, '').replace(EXAMPLE_WORDS, words)
@@ -75,16 +76,45 @@ async function follow(t: Assert, page: string, first: string) {
 }
 
 test('the commands of the README work as typed', LONG, async (t) => {
-  const outputOf = await follow(t, 'README.md', 'first device')
+  const outputOf = await follow(t, blocksOf('README.md'), 'first device')
   t.ok(/Created a new drive/.test(outputOf('bin/setup')))
   t.absent(/Created a new drive/.test(outputOf('dfs join')), 'the second device mounts the same drive')
 })
 
 test('the commands of the getting-started page work as typed, and do what it says', LONG, async (t) => {
-  const outputOf = await follow(t, 'docs/guide/getting-started.md', 'desktop')
+  const outputOf = await follow(t, blocksOf('docs/guide/getting-started.md'), 'desktop')
   t.ok(/^1 file \(17 B\) exists only on this device/m.test(outputOf('Call the plumber')))
   t.ok(outputOf('dfs join').endsWith('Call the plumber\n'))
   t.ok(/^Up to date/m.test(outputOf('dfs sync --wait')))
   t.ok(outputOf('dfs restore').endsWith('Call the plumber\nWater the plants\n'))
   t.ok(/^http:\/\/localhost:\d+\/#login=/.test(outputOf('dfs web')))
+})
+
+test('the fire drill and the recipe for ransomware work as typed, beside a running device', LONG, async (t) => {
+  const fromGuide = (machine: string, words: string): Block => {
+    const { script } = blocksOf('docs/guide/undo.md').find((block) => block.script.includes(words))!
+    const local = script
+      .replaceAll('/media/usb/dfs', '~/../usb')
+      .replaceAll('drive.key', '../drive.key')
+      .replace('--yes', '--yes | tail -n 1 > new.key')
+    return { machine, script: local.replace("'2026-05-01 18:00'", '"$(cat ../before)"') }
+  }
+  const attack = 'sleep 1; date "+%F %T" > ../before; sleep 1; echo ruined > drive/thesis; dfs backup run'
+  const blocks = [
+    { machine: 'desktop', script: 'dfs mount ~/drive; echo thesis > drive/thesis' },
+    fromGuide('desktop', 'dfs key > drive.key'),
+    fromGuide('desktop', '~/drill'),
+    { machine: 'desktop', script: attack },
+    fromGuide('clean', '--writable'),
+    fromGuide('clean', '--former'),
+    { machine: 'clean', script: 'cat drive/thesis' },
+    {
+      machine: 'clean',
+      script:
+        'dfs --store ~/drill join - --from ~/../usb < new.key && dfs --store ~/drill get /thesis copy && cat copy',
+    },
+  ]
+  const outputOf = await follow(t, blocks, 'desktop')
+  t.is(outputOf('cat drive/thesis'), 'thesis\n')
+  t.ok(outputOf('cat copy').endsWith('thesis\n'))
 })

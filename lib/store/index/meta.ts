@@ -103,6 +103,12 @@ export interface Meta {
   from_backup: number
   /** The store is a read-only copy of the backup from this time (ms), and never uses the network. */
   backup_copy_ms: number
+  /** The tag of the restored store that this device belongs with (lib/membership/isolation.ts). Empty if there is none. */
+  isolation: Buffer
+  /** 1: that isolation has ended with a resync. */
+  rejoined: number
+  /** 1: the store has joined with a key, and takes its isolation from the first device that it meets. */
+  joined_by_key: number
 
   /** 1: the metadata came from a storage peer. */
   from_keeper: number
