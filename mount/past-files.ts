@@ -103,8 +103,8 @@ export class PastFiles {
       if (!addDots(sink, cookie, node, dir.ino === ROOT_INO ? above : this.#nodes.nodeOf(view, dir.parent))) return 0
       for (const { name, ino, cookie: next } of entries) {
         const inode = tree.get(ino)
-        if (!inode) return E.ESTALE
-        if (!sink.add(name, this.#nodes.nodeOf(view, ino), inode.mode, next + COOKIE_BASE)) break
+        if (!inode && !pastFolders.reaches(view.atMs)) return E.ESTALE
+        if (inode && !sink.add(name, this.#nodes.nodeOf(view, ino), inode.mode, next + COOKIE_BASE)) break
       }
       return 0
     })

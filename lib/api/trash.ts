@@ -77,7 +77,7 @@ export interface UndeleteReport extends RestoreDetails {
   skippedPaths: Buffer[]
   /** The trash has older deletions below the folder, which were not undone. */
   hasOlder: boolean
-  /** The history starts right where the deletion does, so the first files of the deletion may have expired. */
+  /** Some files of the deletion may have expired, or may have been dropped for lack of space. */
   mayBeIncomplete: boolean
 }
 

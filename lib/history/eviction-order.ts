@@ -26,11 +26,14 @@ export async function evictionOrder(host: EvictionHost): Promise<Holding[]> {
   const { history, nowMs, targetBytes, sparedSinceMs } = host
   const shortLived: Holding[] = []
   const versions: Holding[] = []
+  // An editor saves an old document as a new file.
+  const saved = new Set<Holding['file']>()
   for (let rows = history.holdings(0); rows.length > 0; rows = history.holdings(rows.at(-1)!.n)) {
     for (const row of rows) {
+      if (row.isRename) saved.add(row.file)
+      const isNew = row.livedMs < SHORT_LIFE_MS && !saved.has(row.file)
       if (row.kind === 'overwritten' || row.kind === 'replaced') versions.push(row)
-      else if (row.kind === 'deleted' && row.livedMs < SHORT_LIFE_MS && row.sinceMs <= sparedSinceMs)
-        shortLived.push(row)
+      else if (row.kind === 'deleted' && isNew && row.sinceMs <= sparedSinceMs) shortLived.push(row)
     }
     if (!(await host.pause())) return []
   }

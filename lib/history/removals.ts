@@ -39,10 +39,12 @@ const JOURNAL_GAP_MS = 60_000
 const UPLOADS = Buffer.from('.dfs-uploads')
 
 export class Removals {
+  /** The time of the latest deletion read so far whose file the history has evicted. */
+  evictedMs = -Infinity
   readonly #host: FeedHost & { tree: Tree }
   readonly #folders: Folders
   /** By key, which is unique to a name and its folder. */
-  readonly #deleted = new RecentMap<string, true>(REMEMBERED_NAMES)
+  readonly #deleted = new RecentMap<string, 'kept' | 'evicted'>(REMEMBERED_NAMES)
   /** The earliest deletion so far of each journal, by its folder and name. */
   readonly #journals = new RecentMap<string, NameStep>(REMEMBERED_NAMES)
   readonly #areTemporary = new WeakMap<Folder, boolean>()
@@ -75,12 +77,18 @@ export class Removals {
     if (step.isGone && splitSuffix(name).suffix !== '') this.#journals.set(place, step)
     if (isTarget && !name.equals(folders.names.at(-1)!)) return undefined
     const inode = tree.get(step.was)
-    // A merge has revived the inode, because another device changed it without having seen the deletion.
-    if (!inode || (step.isGone && inode.nlink > 0)) return undefined
     const isReplaced = step.how === 'rename'
     const key = step.key.toString('latin1')
-    const isSuperseded = this.#deleted.has(key)
-    if (!isReplaced) this.#deleted.set(key, true)
+    if (!inode && !isReplaced) {
+      this.evictedMs = Math.max(this.evictedMs, step.tMs)
+      if (!this.#deleted.has(key)) this.#deleted.set(key, 'evicted')
+    }
+    // A merge has revived the inode, because another device changed it without having seen the deletion.
+    if (!inode || (step.isGone && inode.nlink > 0)) return undefined
+    // An earlier version must not pass for the file that was deleted.
+    if (isReplaced && this.#deleted.get(key) === 'evicted') return undefined
+    const isSuperseded = this.#deleted.get(key) === 'kept'
+    if (!isReplaced) this.#deleted.set(key, 'kept')
     const isInTemporaryFolder = this.#isTemporaryFolder(folder)
     return {
       folder,

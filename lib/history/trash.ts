@@ -20,7 +20,7 @@ import { ContentCheck } from './content-check.js'
 import { BURST_GAP_MS } from './deletion.js'
 import type { FormerAvailability } from './former-availability.js'
 import { Folders } from './folders.js'
-import { Removals, type Removal } from './removals.js'
+import { Removals } from './removals.js'
 import { below, currentContent, isJournal, Restorer, type Named, type RestorerHost, type Source } from './restorer.js'
 import type { Goal } from './restore-writer.js'
 import { TrashList, type Item } from './trash-list.js'
@@ -62,7 +62,7 @@ export class Trash implements TrashApi {
     if (!history.isOn()) return { fromMs: null, entries: [], hasMore: false }
     const list = new TrashList(folders, { all, limit, untilMs })
     let isKnown = folders.target !== undefined
-    for await (const removal of this.#removals(folders, signal, 'interrupted')) {
+    for await (const removal of this.#removals(folders).read(checking(signal, 'interrupted'))) {
       isKnown = true
       if (!list.add(removal)) break
     }
@@ -108,7 +108,8 @@ export class Trash implements TrashApi {
     if (to !== undefined) restorer.checkDestination(Buffer.from(to), isDir)
     if (!force) await this.#checkContents(restorer, source, plan.top, goal)
     const { startMs, hasOlder } = plan
-    const mayBeIncomplete = isDir && startMs - replica.history.fromMs <= BURST_GAP_MS && hasExpiredChanges(db)
+    const mayBeIncomplete =
+      isDir && (plan.hasEvicted || (startMs - replica.history.fromMs <= BURST_GAP_MS && hasExpiredChanges(db)))
     restorer.total = plan.size
     const journals: Named[] = []
     for (const { suffix, ino } of plan.journals) {
@@ -133,8 +134,9 @@ export class Trash implements TrashApi {
     }
     await posix.sync()
     const folders = new Folders(tree, path)
-    const plan = await planUndelete(tree, folders, this.#removals(folders, signal, 'interrupted; nothing was changed'))
-    if (plan) return plan
+    const removals = this.#removals(folders)
+    const plan = await planUndelete(tree, folders, removals.read(checking(signal, 'interrupted; nothing was changed')))
+    if (plan) return Object.assign(plan, { hasEvicted: removals.evictedMs >= plan.startMs - BURST_GAP_MS })
     const { target } = folders
     if (!target) {
       throw fail(
@@ -165,11 +167,9 @@ export class Trash implements TrashApi {
     await check.finish()
   }
 
-  #removals(folders: Folders, signal: AbortSignal | undefined, ifAborted: string): AsyncGenerator<Removal> {
+  #removals(folders: Folders): Removals {
     const { tree, history, engine, journal } = this.#host.replica
-    return new Removals({ db: this.#host.db, tree, history, engine, journal }, folders).read(() => {
-      if (signal?.aborted) throw fail('EINTR', ifAborted)
-    })
+    return new Removals({ db: this.#host.db, tree, history, engine, journal }, folders)
   }
 
   #source(plan: UndeletePlan): Source {
@@ -201,5 +201,11 @@ export class Trash implements TrashApi {
       isTemporary,
       isReplaced,
     }
+  }
+}
+
+function checking(signal: AbortSignal | undefined, ifAborted: string): () => void {
+  return () => {
+    if (signal?.aborted) throw fail('EINTR', ifAborted)
   }
 }

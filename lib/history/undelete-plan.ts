@@ -16,6 +16,8 @@ export class UndeletePlan {
   size = 1
   startMs = 0
   hasOlder = false
+  /** The history has evicted files that were deleted there at that time or later. */
+  hasEvicted = false
   /** If a single file is restored, its journals. */
   journals: Removal['journals'] = []
   /** By folder, and then by name in Latin-1. */

@@ -65,6 +65,8 @@ export interface Holding {
   /** 'replaced': another file was renamed over it. */
   kind: 'overwritten' | 'replaced' | 'deleted' | 'none'
   ino: number
+  /** 1: a rename has taken the name from a file. */
+  isRename: number
   /** Equal for the versions of one file. */
   file: number | string
   bytes: number
@@ -81,6 +83,7 @@ const HOLDINGS = `WITH batch AS MATERIALIZED (
     FROM history h WHERE n > ? ORDER BY n LIMIT ?)
   SELECT n, t AS tMs, since AS sinceMs, ifnull(bytes, 0) AS bytes, iif(what = 1, ino, was) AS ino, iif(what = 1, ino, hex(key)) AS file,
     CASE WHEN ifnull(bytes, 0) = 0 THEN 'none' WHEN what = 1 THEN 'overwritten' WHEN how = ${HOW.indexOf('rename')} THEN 'replaced' ELSE 'deleted' END AS kind,
+    what = 2 AND how = ${HOW.indexOf('rename')} AND was != 0 AS isRename,
     t - ifnull((SELECT iif(f.what = 0, min(f.t, i.mtime * 1000), 0) FROM history f JOIN inode i ON i.ino = f.ino WHERE f.ino = b.was ORDER BY f.n LIMIT 1), 0) AS livedMs
   FROM batch b ORDER BY n`
 

@@ -131,6 +131,29 @@ test('builds and saves by rename do not push out a file that was deleted by mist
   t.alike((await w.drive.fsck()).problems, [])
 })
 
+test('a document that was just saved is not short-lived, and a folder tells of its evicted files', async (t) => {
+  const w = await setUp(t)
+  w.diskBytes = 60 * MIB
+  const saved = randomBytes(2 * MIB)
+  await w.drive.mkdir('/project')
+  await write(w.drive, '/project/text', randomBytes(100))
+  await w.moment(DAY_MS)
+  await write(w.drive, '/project/text.new', saved)
+  await w.drive.rename('/project/text.new', '/project/text')
+  await write(w.drive, '/project/output', randomBytes(MIB))
+  await w.drive.rm('/project', { recursive: true })
+  for (let n = 0; n < 8; n++) {
+    await write(w.drive, `/${n}.o`, randomBytes(MIB))
+    await w.moment()
+    await w.drive.rm(`/${n}.o`)
+    w.drive.historyBudget.look()
+    await until('it is within a tenth of the disk', async () => (await w.history()).bytes! <= 6 * MIB)
+    await w.drive.gc(undefined, { keepHistory: true })
+  }
+  const { files, mayBeIncomplete } = await w.drive.undelete('/project')
+  t.alike([files, mayBeIncomplete, (await read(w.drive, '/project/text')).equals(saved)], [1, true, true])
+})
+
 test('deleting everything can be undone, for a week even if less than a tenth of the disk is free', async (t) => {
   const w = await setUp(t)
   w.diskBytes = 20 * MIB
