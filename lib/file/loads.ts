@@ -14,6 +14,7 @@ import type { SegmentStore } from '../store/segments/segments.js'
 import type { ReadExtent } from '../tree/rows.js'
 import { Fetch, type ChunkSource, type Urgency } from './fetch.js'
 import { Plain, PlainMemory } from './plain.js'
+import { chunkId } from '../seal/chunk.js'
 
 /** Other devices are asked, too, when a back end has not answered within this time. */
 const SLOW_BACKEND_MS = 5000
@@ -189,7 +190,10 @@ export class Loads {
     try {
       if (path === undefined) {
         const plain = Buffer.allocUnsafeSlow(len)
-        sealer.openRange(h, len, await store.read(seg, off, sealedLength(len)), 0, plain)
+        const id = chunks.identity(num)?.id
+        const sealed = await store.read(seg, off, sealedLength(len))
+        if (!id?.equals(chunkId(sealed))) throw fail('EIO', `chunk ${num} is damaged in the back end; run dfs fsck`)
+        sealer.openRange(h, len, sealed, 0, plain)
         return plain
       }
       return (await pool.open({ path, reads: [{ offset: off, plainLength: len, h, from: 0, to: len }] }))[0]!

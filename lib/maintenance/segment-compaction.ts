@@ -119,12 +119,15 @@ export class Compactor {
         let bytes = 0
         const batch = rows.filter((r) => (bytes += r.len) <= BATCH_BYTES.value || r === rows[0])
         from = batch[batch.length - 1]!.num
-        let isAway = !store.isHere(n) && this.#p.isPaused?.() === true
+        const isRemote = !store.isHere(n)
+        let isAway = isRemote && this.#p.isPaused?.() === true
         const read = isAway ? [] : await Promise.all(batch.map((r) => store.read(n, r.off, sealedLength(r.len)).catch((e: unknown) => void (isAway ||= isUnreachable(e)))))
         if (isAway) {
           isReadable = false
           break
         }
+        // See store/backends/foreign-chunks.ts.
+        if (isRemote) batch.forEach(({ id }, i) => { if (read[i] && !chunkId(read[i]).equals(id)) read[i] = undefined })
         const copied = batch.flatMap(({ num, id, len }, i) => (read[i] ? [{ num, id, plainLength: len, sealed: read[i] }] : []))
         const isStillThere = (num: number) => chunks.get(num)?.seg === n
         batch.forEach((r, i) => {

@@ -16,7 +16,7 @@ import { open, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { BackendStatus, OnProgress, SetBackendOptions } from '../../api.js'
 import type { Timers } from '../../clock.js'
-import { slicer, turn } from '../../clock.js'
+import { turn } from '../../clock.js'
 import { fail, isDfsError } from '../../errors.js'
 import { knob } from '../../knobs.js'
 import type { TrafficRules } from '../../traffic/traffic-rules.js'
@@ -25,7 +25,7 @@ import type { Lifetime } from '../../util/lifetime.js'
 import type { ChunkTable } from '../chunk-table.js'
 import type { Database } from '../index/database.js'
 import { hasBackend, ObjectTable, type SegmentObject } from '../object-table.js'
-import { scanSegment } from '../segments/scan.js'
+import { eraseForeignChunks } from './foreign-chunks.js'
 import type { SegmentStore } from '../segments/segments.js'
 import { faultOf, type Backend } from './backend.js'
 import { BLOCK_BYTES } from './block-cache.js'
@@ -542,10 +542,14 @@ export class Tiering {
    * chunks are fetched from other devices when they are read.
    */
   async #intactCopy(object: SegmentObject): Promise<string> {
-    const first = await this.#remote!.download(object)
-    if (await isIntact(first, object)) return first
-    await rm(first, { force: true })
-    return this.#remote!.download(object)
+    const { db, chunks } = this.#p
+    for (let isRetry = false; ; isRetry = true) {
+      const path = await this.#remote!.download(object)
+      const erased = await eraseForeignChunks(db, object.segment, path)
+      if (isRetry) for (const num of erased) if (chunks.get(num)?.seg === object.segment) chunks.bad.add(num)
+      if (isRetry || erased.length === 0) return path
+      await rm(path, { force: true })
+    }
   }
 
   async #erase(object: SegmentObject): Promise<void> {
@@ -634,15 +638,6 @@ export class Tiering {
     while (this.#lanes > 0) await this.#change(PROGRESS_MS)
     await ending
   }
-}
-
-async function isIntact(path: string, { segment, bytes }: SegmentObject): Promise<boolean> {
-  const pause = slicer()
-  for (const { ok } of scanSegment(path, segment, true, bytes)) {
-    if (!ok) return false
-    await pause()
-  }
-  return true
 }
 
 function sum(bytes: Iterable<number>): number {
