@@ -7,11 +7,13 @@ import { listFiles } from '../lib/placement/last-copy.js'
 import { askYesOrNo, canAsk } from './ask.js'
 import { usage, type Context } from './context.js'
 import { findDevice, SHOWN_CHARS } from './find-device.js'
-import { writeJson, writeLine } from './output.js'
+import { visible, writeJson, writeLine } from './output.js'
 
 export interface RemoveCommandOptions {
   yes?: boolean
   force?: boolean
+  keep?: string[]
+  only?: string[]
   json?: boolean
 }
 
@@ -28,13 +30,16 @@ export async function removeDevice(
   const drive = await context.drive()
   const id = given === undefined ? FORMER_MEMBERS : await findMember(drive, given)
   const isForced = options.force === true
-  const plan = await drive.planRemoval(id, { isForced })
-  const targets = given === undefined ? plan.removed : plan.removed.slice(0, 1)
+  const plan = await planOf(drive, id, options)
+  const targets =
+    given === undefined
+      ? plan.removed.filter(({ id }) => !plan.added.some((one) => one.id === id))
+      : plan.removed.slice(0, 1)
   if (!options.yes || !options.json) process.stderr.write(`${describe(plan, targets).join('\n')}\n`)
   if (!options.yes && !canAsk()) throw usage('a removal cannot be undone; add --yes to confirm')
   if (!options.yes && !(await askYesOrNo(`Remove ${list(targets)}?`))) return context.say('Nothing was removed.')
   const connected = (await drive.devices()).filter(({ isConnected }) => isConnected)
-  const removed = await drive.removeDevice(id, { isForced })
+  const removed = await drive.removeDevice(id, { isForced, keep: plan.staying.map((member) => member.id) })
   const key = await replacementKey(drive, removed)
   const uninformed = await awaitInformed(drive, connected)
   if (options.json) return writeJson({ ...plan, removed, key, uninformed: uninformed.map(({ device }) => device) })
@@ -48,35 +53,57 @@ export async function removeDevice(
   await writeLine(key)
 }
 
+async function planOf(drive: DriveApi, id: string, { force, keep, only }: RemoveCommandOptions): Promise<RemovalPlan> {
+  const isForced = force === true
+  if (keep && only) throw usage('--keep cannot be combined with --only')
+  const proposed = await drive.planRemoval(id, { isForced, ...(only && { keep: [] }) })
+  if (!proposed.staying) throw usage('the daemon runs an older version of dfs; restart it with dfs stop and dfs mount')
+  if (!keep && !only) return proposed
+  const all = [...proposed.staying, ...proposed.removed].map(asDevice)
+  const ids = proposed.staying.map((member) => member.id)
+  for (const name of keep ?? only!) {
+    if (keep && name === 'all') ids.push(...proposed.added.map((member) => member.id))
+    else ids.push((await findDevice({ devices: async () => all }, name)).id)
+  }
+  const unknown = ids.find((one) => !all.some(({ device }) => device === one))
+  if (unknown) throw usage(`no device or key of the drive has the id ${unknown}`)
+  return drive.planRemoval(id, { isForced, keep: ids })
+}
+
 async function findMember(drive: DriveApi, given: string): Promise<string> {
-  const keys = (await drive.memberKeys()).map(({ id, name, role }): DeviceStatus => ({
-    device: id,
-    name,
-    role,
-    isThisDevice: false,
-    isConnected: false,
-    isAway: false,
-    lastSeenMs: null,
-  }))
+  const keys = (await drive.memberKeys()).map(asDevice)
   return (await findDevice({ devices: async () => [...(await drive.devices()), ...keys] }, given)).id
 }
 
+function asDevice({ id, name, role }: MemberName): DeviceStatus {
+  return { device: id, name, role, isThisDevice: false, isConnected: false, isAway: false, lastSeenMs: null }
+}
+
+/** A thief chooses the names of its devices, and must not be able to erase lines with them. */
 function label({ id, name }: MemberName): string {
-  return `${name} (${id.slice(0, SHOWN_CHARS)})`
+  return `${visible(name)} (${id.slice(0, SHOWN_CHARS)})`
 }
 
 function list(members: MemberName[]): string {
   return members.map(label).join(', ')
 }
 
-function describe({ removed, added, onlyThere, notices }: RemovalPlan, targets: MemberName[]): string[] {
-  const others = removed.slice(targets.length)
+function describe({ removed, staying, added, onlyThere, notices }: RemovalPlan, targets: MemberName[]): string[] {
+  const addedIds = new Set(added.map(({ id }) => id))
+  const unvouched = removed.filter(({ id }) => addedIds.has(id))
+  const others = removed.filter((one) => !targets.includes(one) && !addedIds.has(one.id))
   return [
     `${targets[0].isKey ? 'Anyone with the ' : ''}${list(targets)} will keep the present data, but will be unable to read new data or to change the drive.`,
-    ...(others.length > 0 ? [`It has these keys, which are removed with it: ${list(others)}.`] : []),
-    ...(added.length > 0 ? [`It has added these members, which stay unless you remove them: ${list(added)}.`] : []),
+    ...(others.length > 0 ? [`These are removed with it: ${list(others)}.`] : []),
+    ...(unvouched.length > 0
+      ? [
+          `These members have joined through a member that is removed, and are removed too unless you name them with --keep: ${list(unvouched)}.`,
+        ]
+      : []),
     ...(onlyThere.files > 0 ? [`No remaining device is known to have ${listFiles(onlyThere)}.`] : []),
-    ...notices,
+    ...notices.map((text) => visible(text)),
+    'These members stay and get the new secret. If you do not recognize one, name yours with --only:',
+    ...staying.map((member) => `  ${label(member)}, ${member.role} ${member.isKey ? 'key' : 'device'}`),
   ]
 }
 

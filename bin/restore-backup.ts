@@ -18,9 +18,13 @@ export async function tellRestored(
   restored: RestoredBackup,
   { isCopy, json }: Told,
 ): Promise<number> {
-  const { set, completeSet, damagedSets, lost, isKeyRemoved, isIsolated } = restored
+  const { set, completeSet, damagedSets, setsOfRemoved, lost, isKeyRemoved, isIsolated } = restored
   const state = set.isIncomplete ? 'missing' : 'damaged'
-  if (json) await writeJson({ ...json, backup: { set, completeSet, damagedSets, lost, isKeyRemoved, isIsolated } })
+  if (json)
+    await writeJson({
+      ...json,
+      backup: { set, completeSet, damagedSets, setsOfRemoved, lost, isKeyRemoved, isIsolated },
+    })
   else {
     context.say(`Restored the backup of ${formatTime(set.timeMs)} to ${context.config.store}.`)
     if (isIsolated) context.say(ISOLATED)
@@ -29,6 +33,10 @@ export async function tellRestored(
   }
   for (const { timeMs } of damagedSets)
     context.notice(`the newer set of ${formatTime(timeMs)} is damaged, and was skipped`)
+  for (const { id, timeMs } of setsOfRemoved)
+    context.notice(
+      `the set of ${formatTime(timeMs)} was made by a device that has been removed; ${id === set.id ? 'if that device was stolen, check the files' : `it was skipped, but --set ${id} restores it`}`,
+    )
   if (isKeyRemoved)
     context.notice('this key has been removed from the drive; use a newer key for the sets that were made after that')
   if (lost.files > 0) {

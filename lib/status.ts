@@ -85,6 +85,7 @@ export function listDevices(d: DeviceList, peers: PeerStatus[]): DeviceStatus[] 
     }
   }
   const members = d.members.all().map((c) => one(encodeZ32(c.device), c.name, c.role))
+  for (const { key, kind, name, role } of d.membership.standing.members) if (kind !== 'key' && !d.members.get(key)) members.push(one(encodeZ32(key), name, role))
   const known = new Set(members.map((m) => m.device))
   // Alone it has no certificate yet; with a weaker key, until it is given one.
   if (!known.has(own)) members.unshift(one(own, d.deviceName, d.keys.canWrite ? 'full' : 'guest'))
@@ -218,7 +219,7 @@ const SUGGEST_HISTORY = 'deleted files cannot be restored, because history is of
 
 function historyWarnings(history: DriveStatus['history'], nowMs: number): string[] {
   if (!history?.shortenedMs) return []
-  return [`history was cut short for lack of disk space: some versions from more than ${formatSpan(Math.max(0, nowMs - history.shortenedMs))} ago cannot be restored on this device`]
+  return [`history was cut short for lack of disk space: some versions from more than ${formatSpan(Math.max(60_000, nowMs - history.shortenedMs))} ago cannot be restored on this device`]
 }
 
 const HAS_REJECTED = 'this device has changes that a removed device made after its removal; it will drop them, and sync fully again, when it connects to a full device that never had them'

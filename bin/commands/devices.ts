@@ -8,7 +8,7 @@ import { writeTable } from '../table.js'
 import { isSameName } from '../../lib/util/typed-name.js'
 import { similarZones } from '../../lib/placement/zones.js'
 
-interface Options extends GlobalOptions { json?: boolean; role?: 'read-only' | 'storage'; name?: string; capacity?: string; zone?: string; trust?: boolean; undo?: boolean; force?: boolean; yes?: boolean; keys?: boolean; former?: boolean }
+interface Options extends GlobalOptions { json?: boolean; role?: 'read-only' | 'storage'; name?: string; capacity?: string; zone?: string; trust?: boolean; undo?: boolean; force?: boolean; yes?: boolean; keys?: boolean; former?: boolean; keep?: string[]; only?: string[] }
 
 export function define(command: Command): void {
   command
@@ -28,8 +28,8 @@ When it returns, it catches up with the others and reapplies its own changes.
 drain and aside refuse, and list the files, if the device may have the last copy of a file.
 
 If a device is lost or stolen, remove it. The other devices then encrypt with a new secret, and
-accept nothing more from it. The keys that it had are removed with it. A key that has leaked can be
-removed in the same way; --keys lists them.
+accept nothing more from it. The keys that it had and the members that it added are removed with it,
+and you confirm who stays. A key that has leaked can be removed in the same way; --keys lists them.
 
 A device that was restored from a backup is isolated from the devices that the backup knew. If one
 of them connects, either rejoin them, or keep the restored state with remove --former.`)
@@ -41,6 +41,8 @@ of them connects, either rejoin them, or keep the restored state with remove --f
     .option('--undo', 'with drain: cancel draining')
     .option('--force', 'with drain or aside: proceed even if the device may have the last copy of a file; with remove: despite a warning')
     .option('-y, --yes', 'with remove: do not ask for confirmation')
+    .option('--keep <members...>', 'with remove: also keep these members, which the removed device has added; or "all" of them')
+    .option('--only <members...>', 'with remove: keep only these devices and keys, and this device')
     .option('--former', 'with remove, on a restored device: remove all devices and keys that the backup knew')
     .option('--keys', 'list the keys with which a device can join')
     .option('--json', 'print one JSON object')
@@ -102,7 +104,7 @@ async function rename(context: Context, device: string | undefined, name: string
   context.say(`Renamed ${former} to ${name}.`)
 }
 
-const OF: Record<string, string> = { role: 'add', name: 'add', capacity: 'set', zone: 'set', trust: 'set', undo: 'drain', force: 'drain|aside|remove', yes: 'remove', former: 'remove' }
+const OF: Record<string, string> = { role: 'add', name: 'add', capacity: 'set', zone: 'set', trust: 'set', undo: 'drain', force: 'drain|aside|remove', yes: 'remove', former: 'remove', keep: 'remove', only: 'remove' }
 
 function refuse(options: Options, but: string[]): void {
   if (options.keys && !but.includes('keys')) throw usage('--keys cannot be combined with an action')
@@ -150,7 +152,7 @@ async function setAside(context: Context, device: string | undefined, options: O
 }
 
 async function changeMembers(context: Context, action: 'remove' | 'follow', device: string | undefined, options: Options): Promise<void> {
-  refuse(options, action === 'remove' ? ['force', 'yes', 'former'] : [])
+  refuse(options, action === 'remove' ? ['force', 'yes', 'former', 'keep', 'only'] : [])
   if (options.former && device !== undefined) throw usage('--former cannot be combined with a device')
   if (options.former) return (await import('../remove-device.js')).removeDevice(context, undefined, options)
   if (device === undefined) throw usage(`dfs devices ${action} requires the ${action === 'remove' ? 'name or id' : 'id'} of a device`)

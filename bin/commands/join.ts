@@ -11,7 +11,7 @@ import { tellRestored } from '../restore-backup.js'
 import type { Room } from '../make-room.js'
 import { parseTime } from '../time.js'
 
-interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; from?: string; at?: string; set?: string; writable?: boolean; isolate: boolean; json?: boolean }
+interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; from?: string; at?: string; set?: string; writable?: boolean; isolate: boolean; trustRemoved?: boolean; json?: boolean }
 
 const MEANING = {
   full: 'This device can read and write it.',
@@ -47,6 +47,7 @@ uses the network, or with --writable as a device.`)
     .option('--set <id>', 'with --from: a read-only copy of this set; dfs backup list NAME shows the ids')
     .option('--writable', 'with --at or --set: restore that backup as a device, instead of a read-only copy')
     .option('--no-isolate', 'with --from: sync with the earlier devices as soon as they connect, which makes one side resync')
+    .option('--trust-removed', 'if only a storage device is left: accept its metadata even if a removed device wrote it')
     .option('--passphrase', 'encrypt the key on this device with a passphrase, which you type twice')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
@@ -62,7 +63,7 @@ Examples:
   dfs join dfs1-... --capacity 500G --zone attic
   dfs join - --peer 192.168.1.5:4977 < drive.key
   dfs join - --from /media/usb/dfs < drive.key
-  dfs key | dfs --store ~/old join - --from /media/usb/dfs --at 2026-05-01
+  dfs --store ~/old join - --from /media/usb/dfs --at 2026-05-01 < drive.key
   ssh desk dfs key | dfs join - && dfs mount ~/drive`)
     .action((words: string[], options: Options) => run(command, async (context) => {
       const { store, deviceName, network } = context.config
@@ -71,6 +72,7 @@ Examples:
       if (copyOption && options.from === undefined) throw usage(`--${copyOption} requires --from TARGET`)
       if (options.writable && !copyOption) throw usage('--writable requires --from TARGET with --at or --set')
       if (!options.isolate && options.from === undefined) throw usage('--no-isolate requires --from TARGET')
+      if (options.trustRemoved && options.from !== undefined) throw usage('--trust-removed cannot be combined with --from; choose a set with --set')
       const isCopy = copyOption !== undefined && !options.writable
       const unused = isCopy && !options.isolate ? 'no-isolate' : (['peer', 'cache', 'capacity', 'zone'] as const).find((name) => isCopy && [options[name] ?? []].flat().length > 0)
       if (unused) throw usage(`--${copyOption} cannot be combined with --${unused}, because the store never connects to other devices`)
@@ -97,7 +99,7 @@ Examples:
       process.umask(0o077)
       let room: Room | undefined = isTaken && !invitation ? await makeRoom(context) : undefined
       const wishes = {
-        peers: network.peers, ...(cache !== undefined && { cacheBytes: cache }), ...(capacity !== undefined && { capacity }), ...(options.zone !== undefined && { zone: options.zone }), ...(passphrase && { passphrase }), ...(backend && { backend }), ...(deviceName && { deviceName }),
+        peers: network.peers, trustsRemoved: options.trustRemoved, ...(cache !== undefined && { cacheBytes: cache }), ...(capacity !== undefined && { capacity }), ...(options.zone !== undefined && { zone: options.zone }), ...(passphrase && { passphrase }), ...(backend && { backend }), ...(deviceName && { deviceName }),
       }
       const undo = async (error: unknown): Promise<never> => {
         await room?.undo()

@@ -14,9 +14,11 @@ export interface MemberName {
 
 /** What a removal would do, and what the user has to consider. */
 export interface RemovalPlan {
-  /** The member itself, followed by those that go with it because it has their keys. */
+  /** The member itself, followed by all others that do not stay. */
   removed: MemberName[]
-  /** Members that these have added after an earlier removal. They stay. */
+  /** Everybody who gets the new secret, including this device. */
+  staying: MemberName[]
+  /** Members for which only the target vouches. They stay only if `keep` names them. */
   added: MemberName[]
   /** The files that no remaining device is known to have: how many, and the first paths. */
   onlyThere: { files: number; paths: string[] }
@@ -27,6 +29,11 @@ export interface RemovalPlan {
 export interface RemoveOptions {
   /** Proceed even if that accepts changes of a device that was removed earlier, or leaves no majority of voters. */
   isForced?: boolean
+  /**
+   * The ids of everybody who stays. Pass those that the user has confirmed, so that a member that arrives meanwhile is
+   * removed too. This device always stays.
+   */
+  keep?: string[]
 }
 
 /** Present in the status from the first removal on. */

@@ -66,6 +66,7 @@ export class Departure implements Restarts {
       clock,
       timers,
       links,
+      membership,
       onNotice,
       check: (taken) => {
         checkHistory?.(taken)

@@ -12,6 +12,7 @@ import { treeSealer } from '../tree/sealer.js'
 import type { Settings } from '../tree/settings.js'
 import type { Tree } from '../tree/tree.js'
 import { ownJournal, type Disk } from './disk.js'
+import { RecordUpgrade } from '../replica/members/record-upgrade.js'
 
 export type MetadataOptions = Pick<ReplicaParts, 'aside' | 'stating' | 'keepLogBytes'>
 
@@ -25,6 +26,7 @@ export interface Metadata {
   readonly members: Members
   readonly settings: Settings
   readonly features: Features
+  readonly recordUpgrade: RecordUpgrade
   readonly inbox: Inbox
 }
 
@@ -43,6 +45,7 @@ export function openMetadata(disk: Disk, { aside, stating, keepLogBytes }: Metad
   life.own('order', engine)
   life.defer('network', () => replica.stop())
   const features = life.own('network', new Features({ ...disk, replica, settings }))
+  const recordUpgrade = life.own('network', new RecordUpgrade({ ...disk, replica }))
   const inbox = new Inbox({ keys, replica, timers, tasks: disk.tasks })
 
   store.segmentRemoved.on(() => tree.rows.contentChanges(0))
@@ -55,7 +58,7 @@ export function openMetadata(disk: Disk, { aside, stating, keepLogBytes }: Metad
       })
   })
   life.defer('disk', () => noting)
-  return { replica, tree, log, journal, engine, members, settings, features, inbox }
+  return { replica, tree, log, journal, engine, members, settings, features, recordUpgrade, inbox }
 }
 
 /** Call it after crash recovery. */

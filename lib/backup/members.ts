@@ -2,9 +2,11 @@
  * The drive's membership records in a target. After a removal, a key opens the sets only through them. They are sealed
  * in the first epoch, so that every key of the drive can read them.
  */
-import { isDfsError } from '../errors.js'
+import { fail, isDfsError } from '../errors.js'
 import { MAX_MEMBERSHIP_BYTES, MAX_MEMBERSHIP_RECORDS } from '../limits.js'
 import type { Membership } from '../membership/membership.js'
+import { SEALS_PRIVATELY } from '../membership/membership-status.js'
+import { recordId } from '../membership/record.js'
 import type { StoredObject } from '../store/backends/backend.js'
 import { Reader, Writer } from '../util/codec.js'
 import { newMembersName, type Inventory } from './layout.js'
@@ -14,10 +16,11 @@ import type { Target } from './target.js'
 export async function writeMembers(
   target: Target,
   { members }: Inventory,
-  { digest, records }: Membership,
+  { digest, records, sealsPrivately }: Membership,
   mayDelete: boolean,
 ): Promise<void> {
   if (!digest) return
+  if (sealsPrivately) throw fail('EBUSY', SEALS_PRIVATELY)
   for (const object of members)
     if (object.name.includes(digest.toString('hex')) && (await recordsIn(target, object))) return
   const w = new Writer()
@@ -25,7 +28,11 @@ export async function writeMembers(
   for (const { bytes } of records) w.bytes(bytes)
   const name = newMembersName(digest)
   await target.put(name, target.seal(name, w.take(), { isInFirstEpoch: true }))
-  if (mayDelete) for (const older of members) await target.remove(older.name)
+  const ids = new Set(records.map(({ id }) => id))
+  // A record that no longer counts may still be a key's only way to an older set.
+  for (const older of mayDelete ? members : [])
+    if (((await recordsIn(target, older)) ?? []).every((bytes) => ids.has(recordId(bytes))))
+      await target.remove(older.name)
 }
 
 /** Merges the records of a target into those of a new store. */

@@ -62,6 +62,8 @@ export interface RestoredBackup {
   order: string
   /** Newer sets that were passed over, because their metadata is damaged. */
   damagedSets: BackupSet[]
+  /** Sets whose device has been removed, and could have forged them: `set` itself, or newer ones that were passed over. */
+  setsOfRemoved: BackupSet[]
   /** If the set is incomplete, the last complete one before it. */
   completeSet?: BackupSet
   /** Files whose contents are damaged or missing in the target. Everything else was restored. */
@@ -99,6 +101,8 @@ export async function restoreBackup(
           `the backup in ${target.shown} has not run since this key was issued; use an older key`,
         )
       const isKeyRemoved = membership.isRemoved
+      if (!isKeyRemoved)
+        await restore.checkSigners(membership, { mayPassOver: (options.atMs ?? options.setId) === undefined })
       restored = { ...(await restore.into(db, dir, isKeyRemoved)), isKeyRemoved, isIsolated: false }
       // The copy keeps only the read-only key, which may have been removed.
       if (isCopy && keys.canWrite && membership.digest && membership.standing.isOpen)
@@ -141,10 +145,29 @@ interface Source {
 class Restore {
   readonly #source: Source
   readonly #sets: ListedSet[]
+  #setsOfRemoved: BackupSet[] = []
 
   constructor(source: Source, sets: ListedSet[]) {
     this.#source = source
     this.#sets = sets
+  }
+
+  /** With `mayPassOver`, prefers the newest set of a member to newer ones of removed devices. */
+  async checkSigners({ standing, digest }: Membership, { mayPassOver }: { mayPassOver: boolean }): Promise<void> {
+    const { target, keys } = this.#source
+    const ofRemoved: ListedSet[] = []
+    for (const listed of digest ? this.#sets : []) {
+      const head = await readSetHead(target, listed, keys.driveId)
+      if (!head) continue
+      if (standing.mayAuthor(head.snapshot.by.device)) {
+        for (const set of ofRemoved) this.#sets.push(...this.#sets.splice(this.#sets.indexOf(set), 1))
+        this.#setsOfRemoved = ofRemoved.map(publicSet)
+        return
+      }
+      ofRemoved.push(listed)
+      if (!mayPassOver) break
+    }
+    this.#setsOfRemoved = ofRemoved.slice(0, 1).map(publicSet)
   }
 
   async into(
@@ -178,7 +201,13 @@ class Restore {
         await store.close()
       }
       const lost = await filesIn(db, chunks, keys, needed.required)
-      const restored = { set, order: db.getMeta('order') as string, damagedSets, lost }
+      const restored = {
+        set,
+        order: db.getMeta('order') as string,
+        damagedSets,
+        setsOfRemoved: this.#setsOfRemoved,
+        lost,
+      }
       if (!isIncomplete(head)) return restored
       return { ...restored, set: { ...set, isIncomplete: true }, completeSet: await this.#completeBefore(listed) }
     }

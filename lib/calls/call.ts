@@ -9,10 +9,14 @@ import type { Result } from './results.js'
  *
  *   read-folder, write-folder   any token (with write permission, for writes), if the paths are in its folder
  *   read-drive, write-drive     the same, but only a token for the whole drive
+ *   login                       only the daemon's own user, or a browser that `dfs web` has logged in
  *   owner                       never allowed with a token
  *   process                     only the process that has opened the store
+ *
+ * A call that can create access which outlasts a token, or send data to a place of the caller's choice, must be 'login'
+ * or 'owner'.
  */
-export type Access = `${'read' | 'write'}-${'folder' | 'drive'}` | 'owner' | 'process'
+export type Access = `${'read' | 'write'}-${'folder' | 'drive'}` | 'login' | 'owner' | 'process'
 
 export interface Call {
   access: Access

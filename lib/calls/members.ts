@@ -1,9 +1,9 @@
 /** The rows of the call table for removing devices. A removal cannot be undone, so no token may request one. */
 import { arg, options, type Call } from './call.js'
-import { boolean, optional, text } from './fields.js'
+import { boolean, optional, since, text, texts } from './fields.js'
 import { progress } from './params.js'
 
-const removal = [arg('id', text), options({ isForced: optional(boolean) })] as const
+const removal = [arg('id', text), options({ isForced: optional(boolean), keep: since(6, optional(texts())) })] as const
 
 export const MEMBER_CALLS = {
   memberKeys: { access: 'owner', isKeyless: true, survivesReopen: true, params: [] },

@@ -281,7 +281,7 @@ export const DRIVE_CALLS = {
     rest: { summary: 'List the devices of the drive' },
   },
   addDevice: {
-    access: 'write-drive',
+    access: 'login',
     survivesReopen: true,
     params: [arg('device', text), arg('role', oneOf('read-only', 'storage')), arg('name', text)],
     rest: { summary: 'Enroll a read-only or storage device' },

@@ -64,15 +64,13 @@ export class AccessFile {
   }
 
   #load(): AccessRecords {
-    const records = this.#loadSealed() ?? { tokens: [], shares: [] }
-    // Both forms exist after a crash during the migration.
-    const tokens = this.#loadPlain<TokenRecord>(PLAIN.tokens).filter(
-      ({ id }) => !records.tokens.some((t) => t.id === id),
+    // Plain files beside a sealed one are left over from the migration, or were planted.
+    return (
+      this.#loadSealed() ?? {
+        tokens: withMakers(this.#loadPlain<TokenRecord>(PLAIN.tokens)),
+        shares: this.#loadPlain<Share>(PLAIN.shares),
+      }
     )
-    const shares = this.#loadPlain<Share>(PLAIN.shares).filter(
-      ({ secret }) => !records.shares.some((s) => s.secret === secret),
-    )
-    return { ...records, tokens: [...records.tokens, ...withMakers(tokens)], shares: [...records.shares, ...shares] }
   }
 
   #loadSealed(): AccessRecords | undefined {

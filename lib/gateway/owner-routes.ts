@@ -17,7 +17,10 @@ export function addOwnerRoutes(app: FastifyInstance, host: Host): void {
   app.addHook('onRequest', async ({ scope }, reply) => {
     reply.header('cache-control', 'no-store')
     if (!scope.token?.isOwner)
-      throw fail('EACCES', 'this requires a browser that was logged in by dfs web, on the same machine or over HTTPS')
+      throw fail(
+        'EACCES',
+        'this requires a browser that was logged in by dfs web, on the same machine or over HTTPS (--tls, or --public-url with https)',
+      )
   })
   const role = { type: 'string', enum: ['full', 'read-only', 'storage'] }
   const body = { type: 'object', required: ['role'], additionalProperties: false, properties: { role } }
@@ -32,9 +35,14 @@ export function addOwnerRoutes(app: FastifyInstance, host: Host): void {
     return reply.code(204).send()
   })
   app.get<WithId>('/devices/:id/removal', { schema }, ({ params }) => host.drive.planRemoval(params.id))
-  app.delete<WithId>('/devices/:id', { schema }, async ({ params }) => {
-    const removed = await host.drive.removeDevice(params.id)
-    await host.ready?.()
-    return { removed, key: await replacementKey(host.drive, removed) }
-  })
+  const querystring = { type: 'object', properties: { keep: { type: 'string' } } }
+  app.delete<WithId & { Querystring: { keep?: string } }>(
+    '/devices/:id',
+    { schema: { ...schema, querystring } },
+    async ({ params, query }) => {
+      const removed = await host.drive.removeDevice(params.id, { keep: query.keep?.split(',') })
+      await host.ready?.()
+      return { removed, key: await replacementKey(host.drive, removed) }
+    },
+  )
 }

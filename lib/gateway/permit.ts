@@ -4,10 +4,10 @@ import { fieldsOf, type Call } from '../calls/call.js'
 import { unpackPath, type Args } from '../calls/fields.js'
 import { fail } from '../errors.js'
 import { absolute, checkScope, checkWhole, isAbove } from './address.js'
-import type { Scope } from './tokens.js'
+import type { Grant } from './tokens.js'
 
 /** Throws EACCES if the token does not allow the call. */
-export async function permit(drive: DriveApi, scope: Scope, call: Call, args: Args): Promise<void> {
+export async function permit(drive: DriveApi, scope: Grant, call: Call, args: Args): Promise<void> {
   const { access } = call
   if (access === 'owner' || access === 'process') {
     throw fail(
@@ -15,6 +15,8 @@ export async function permit(drive: DriveApi, scope: Scope, call: Call, args: Ar
       'this operation is not available over HTTP; run the command on the machine where the daemon runs',
     )
   }
+  if (access === 'login' && !(scope.mayWrite && scope.folder === '/' && (!scope.token || scope.token.isOwner)))
+    throw fail('EACCES', 'a token cannot change who has access; run the command on the machine where the daemon runs')
   const isWriting = access.startsWith('write') || call.writesIf?.(args)
   if (isWriting && !scope.mayWrite) throw fail('EACCES', 'the token is read-only')
   if (scope.folder === '/') return

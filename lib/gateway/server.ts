@@ -140,7 +140,11 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
       security: [{ token: [] }],
     },
   })
-  const thumbnails = new Thumbnails(access, () => host.drive.tasks ?? new Tasks())
+  const thumbnails = new Thumbnails(
+    access,
+    () => host.drive.tasks ?? new Tasks(),
+    () => host.drive.keys?.epochs,
+  )
   app.addHook('onClose', async () => thumbnails.close())
   await app.register(async (files) => {
     // The body is the file's content, whatever its Content-Type is.

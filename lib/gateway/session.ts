@@ -67,7 +67,7 @@ export function addSession(app: FastifyInstance, { guard, tokens, access, site, 
       const isLocal = await guard.isOwnUser(request.raw)
       const session = tokens.logIn(request.body.secret, {
         name: browserOf(headers['user-agent']),
-        isSecure: site.isSecure(headers),
+        isSecure: site.hasHttps,
         ...(isLocal && { isLocal }),
       })
       if (!session)

@@ -14,7 +14,8 @@ export class Site {
   readonly publicUrl: URL | undefined
   /** All names of the server, in lower case and without a port. */
   readonly names: ReadonlySet<string>
-  readonly #isTls: boolean
+  /** Whether the owner has set up HTTPS, on this server or on a proxy. Any client can claim it in a header. */
+  readonly hasHttps: boolean
   /** The configured names by which other machines reach the server. */
   readonly #outerNames: ReadonlySet<string>
 
@@ -22,7 +23,7 @@ export class Site {
   constructor(address: string, { allowHosts = [], publicUrl, tls }: ServerSettings) {
     this.publicUrl = publicUrl === undefined ? undefined : new URL(publicUrl)
     this.base = this.publicUrl?.pathname.replace(/\/+$/, '') ?? ''
-    this.#isTls = tls !== undefined
+    this.hasHttps = tls !== undefined || this.publicUrl?.protocol === 'https:'
     const { host } = parseAddress(address, 0)
     const outer = [...allowHosts, ...(this.publicUrl ? [this.publicUrl.hostname] : [])].map(nameIn)
     this.#outerNames = new Set(outer.filter((name) => !LOCAL_NAMES.includes(name)))
@@ -40,10 +41,10 @@ export class Site {
     return false
   }
 
-  /** Whether the client uses HTTPS. A client that lies about it only gets a cookie that it does not send back. */
+  /** Whether the client seems to use HTTPS. Use it only for cookies and addresses, where a lie harms only the liar. */
   isSecure(headers: IncomingHttpHeaders): boolean {
     const proto = `${String(headers['x-forwarded-proto'])} ${/\bproto="?(\w+)/i.exec(headers.forwarded ?? '')?.[1]}`
-    return this.#isTls || this.publicUrl?.protocol === 'https:' || /\bhttps\b/i.test(proto)
+    return this.hasHttps || /\bhttps\b/i.test(proto)
   }
 
   /** The address of the server's root for the client of a request, without a slash at its end. */

@@ -25,7 +25,7 @@ const FEATURES_OF_INVITED: readonly Feature[] = [
 export interface EnrollHost extends MemberKeysHost {
   readonly members: Members
   readonly engine: { readonly answersSoon: boolean }
-  readonly settings: Pick<Settings, 'setKnown'>
+  readonly settings: Pick<Settings, 'setKnown' | 'setOfDevice'>
   readonly network: Pick<DriveNetwork, 'announce'> | null
   share(): void
   sync(): Promise<void>
@@ -40,14 +40,16 @@ export async function enrollInvited(host: EnrollHost, device: Buffer, role: KeyK
 }
 
 /** Enrolls a device that has joined with a key. `keyKind` is the kind of that key, if it is known. */
-export function enrollGuest(
+export async function enrollGuest(
   host: EnrollHost,
   device: Buffer,
   { role, name, keyKind = role }: { role: KeyKind; name: string; keyKind?: KeyKind },
 ): Promise<void> {
   const rank = Math.max(ROLES.indexOf(role), ROLES.indexOf(keyKind))
   const keys = host.membership.members().filter((one) => one.kind === 'key' && ROLES.indexOf(one.role) <= rank)
-  return enroll(
+  if (role === 'storage' && keyKind !== role && host.keys.canWrite)
+    host.settings.setOfDevice(device, 'key-kind', 'read-only')
+  await enroll(
     host,
     device,
     role,
@@ -58,12 +60,16 @@ export function enrollGuest(
 
 async function enroll(host: EnrollHost, device: Buffer, role: KeyKind, name: string, knows: Buffer[]): Promise<void> {
   const { keys, members, membership } = host
-  const known = members.get(device) ?? membership.standing.member(device)
+  const certified = members.get(device)
+  // A device that had not heard of the first removal has enrolled this one with a certificate alone.
+  const lacksRecord = membership.digest !== undefined && certified?.role === role
+  const known = membership.standing.member(device) ?? (lacksRecord ? undefined : certified)
   if (known) throw fail('EEXIST', `the device ${known.name} is already enrolled`)
   if (membership.standing.removalOf(device))
     throw fail('EEXIST', 'that device has been removed; to add the machine again, join with a new store')
   const certificate = certify(keys, { device, role, name })
   host.share()
+  membership.isolation.noteEnrolled(device)
   if (membership.digest) membership.change({ added: [{ key: device, role, kind: 'added', name, knows }] })
   if (host.network) host.network.announce(certificate)
   else members.add(certificate)

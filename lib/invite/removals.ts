@@ -7,9 +7,11 @@ import { encodeZ32 } from '../keys/zbase32.js'
 import { nameOf } from '../membership/member-keys.js'
 import type { Membership } from '../membership/membership.js'
 import type { Member } from '../membership/record.js'
-import { ancestors, Standing } from '../membership/standing.js'
+import { keysOf, type Plan } from '../membership/removal-plan.js'
+import { hex } from '../membership/standing.js'
 import type { OrderServices } from '../order/services/order-services.js'
 import { deviceKey, type DrivePlacement } from '../placement/drive-placement.js'
+import { weakRemovalText, type RecordUpgrade } from '../replica/members/record-upgrade.js'
 import type { Replica } from '../replica/replica.js'
 import { listOf } from '../status/wording.js'
 import type { Tiering } from '../store/backends/tiering.js'
@@ -20,6 +22,7 @@ export interface RemovalHost {
   readonly device: { readonly publicKey: Buffer }
   readonly membership: Membership
   readonly replica: Replica
+  readonly recordUpgrade: Pick<RecordUpgrade, 'outdated'>
   readonly placement: Pick<DrivePlacement, 'copies'>
   readonly order: Pick<OrderServices, 'checkRemoval' | 'remove'>
   readonly tiering: Pick<Tiering, 'status'>
@@ -28,36 +31,66 @@ export interface RemovalHost {
 }
 
 export async function planRemoval(host: RemovalHost, id: string, options: RemoveOptions = {}): Promise<RemovalPlan> {
-  const { membership, placement, order, replica } = host
-  const removed = checked(host, id, options)
-  const isRemoved = (key: Buffer): boolean => removed.some((member) => member.key.equals(key))
+  const { placement, order, replica, recordUpgrade } = host
+  const plan = checked(host, id, options)
+  const { removed, staying, unvouched } = plan
+  const going = keysOf(removed)
   const orderNotices = await order.checkRemoval(deviceKeysOf(removed), options)
   replica.journal.end()
   const onlyThere =
     deviceKeysOf(removed).length === 0
       ? { files: 0, paths: [] }
-      : await placement.copies.missingFrom(placement.copies.remaining().filter(({ key }) => !isRemoved(key)))
-  const staying = membership.members().filter(({ key }) => !isRemoved(key))
+      : await placement.copies.missingFrom(placement.copies.remaining().filter(({ key }) => !going.has(hex(key))))
+  const outdated = recordUpgrade.outdated(staying)
   return {
     removed: removed.map((member) => described(host, member)),
-    added: staying.filter(({ key }) => isAddedBy(host, key, isRemoved)).map((member) => described(host, member)),
+    staying: staying.map((member) => described(host, member)),
+    added: unvouched.map((member) => described(host, member)),
     onlyThere,
-    notices: [...deviceNotices(host, removed, staying), ...orderNotices, ...credentialNotices(host, removed)],
+    notices: [
+      ...earlierRemovals(plan),
+      ...deviceNotices(host, removed, staying),
+      ...(outdated.length > 0 ? [`Warning: ${weakRemovalText(outdated)}.`] : []),
+      ...orderNotices,
+      ...credentialNotices(host, removed),
+    ],
   }
 }
 
 export async function removeDevice(host: RemovalHost, id: string, options: RemoveOptions = {}): Promise<MemberName[]> {
-  const { replica, order } = host
-  const removed = checked(host, id, options)
+  const { replica, order, recordUpgrade } = host
+  const { removed, staying } = checked(host, id, options)
   const names = removed.map((member) => described(host, member))
   await order.checkRemoval(deviceKeysOf(removed), options)
-  await order.remove(deviceKeysOf(removed), () => replica.remove(checked(host, id, options)), options)
+  const remove = (): void => {
+    const confirmed = { keep: staying.map(({ key }) => key), isForOlder: recordUpgrade.outdated(staying).length > 0 }
+    replica.remove(targetsOf(host, id, options), confirmed)
+  }
+  await order.remove(deviceKeysOf(removed), remove, options)
   await replica.journal.durable()
   return names
 }
 
-/** The members that go, starting with the one that `id` names. */
-function checked(host: RemovalHost, id: string, { isForced }: RemoveOptions): Member[] {
+function checked(host: RemovalHost, id: string, options: RemoveOptions): Plan {
+  const { membership, replica } = host
+  const keep = options.keep?.map((one) => deviceKey(one))
+  const removed = targetsOf(host, id, options)
+  const target = removed.find(({ key }) => keep?.some((kept) => kept.equals(key)))
+  if (target) throw fail('EINVAL', `${target.name} cannot both stay and be removed`)
+  const ends = replica.engine.ownLog ? replica.removedLogs.heads() : []
+  const plan = membership.plan({ removed, keep, ends })
+  if (id !== FORMER_MEMBERS || keep) return plan
+  // Any other device has joined with a former key.
+  const isOwn = ({ key, kind }: Member): boolean =>
+    key.equals(host.device.publicKey) ||
+    membership.isolation.hasEnrolled(key) ||
+    (kind === 'key' && membership.standing.member(key) !== undefined)
+  const unvouched = [...plan.unvouched, ...plan.staying.filter((one) => !isOwn(one))]
+  return { ...membership.plan({ removed, keep: plan.staying.filter(isOwn).map(({ key }) => key), ends }), unvouched }
+}
+
+/** Starts with the member that `id` names. */
+function targetsOf(host: RemovalHost, id: string, options: RemoveOptions): Member[] {
   const { keys, device, membership, replica } = host
   if (!keys.canWrite) throw fail('KEY_KIND', 'removing a device requires a device with the full key')
   replica.journal.check()
@@ -65,19 +98,21 @@ function checked(host: RemovalHost, id: string, { isForced }: RemoveOptions): Me
   const target = memberOf(host, deviceKey(id))
   if (target.key.equals(device.publicKey))
     throw fail('EINVAL', 'a device cannot remove itself; run dfs discard here, or remove it on another device')
-  if (replica.removedLogs.hasRejected && !membership.isRemoved && !isForced)
+  if (replica.removedLogs.hasRejected && !membership.isRemoved && !options.isForced)
     throw fail(
       'EBUSY',
       'this device has changes that a removed device made after its removal, and another removal would accept them; ' +
         'sync with the device that removed it first, or use --force',
     )
-  const removed = withOriginals(host, target)
-  if (removed.some(({ key }) => key.equals(device.publicKey)))
+  const originals = originalsOf(host, target)
+  const isCopyOfThis = originals.some(({ key }) => key.equals(device.publicKey))
+  if (isCopyOfThis && !options.isForced)
     throw fail(
       'EINVAL',
-      `${target.name} is a copy of this store and has this device's key; remove it on another device`,
+      `${target.name} says that it is a copy of this store and has this device's key; remove it on another device, or use --force if that is not true`,
     )
-  return removed
+  const going = isCopyOfThis ? [] : originals.filter(({ key }) => !options.keep?.includes(encodeZ32(key)))
+  return [target, ...going].map((member) => withKeyKind(host, member))
 }
 
 /** The devices come first. */
@@ -90,9 +125,12 @@ function formerMembers({ membership }: RemovalHost): Member[] {
   return former.sort((a, b) => Number(a.kind === 'key') - Number(b.kind === 'key'))
 }
 
-function memberOf({ membership, network }: RemovalHost, key: Buffer): Member {
+function memberOf({ membership, network, replica }: RemovalHost, key: Buffer): Member {
   const member = membership.members().find((one) => one.key.equals(key))
   if (member) return member
+  // A thief may have removed itself together with this device.
+  const former = membership.isRemoved ? replica.members.author(key) : undefined
+  if (former) return { key, role: former.role, kind: 'certified', name: former.name, knows: [] }
   if (membership.standing.removalOf(key)) throw fail('ENOENT', 'that device or key has already been removed')
   const guest = network?.peers().find((peer) => peer.device === encodeZ32(key))
   if (guest) return { key, role: guest.keyKind ?? 'read-only', kind: 'certified', name: guest.name, knows: [] }
@@ -102,16 +140,20 @@ function memberOf({ membership, network }: RemovalHost, key: Buffer): Member {
   )
 }
 
-/** A store that was copied or restored has the key of the device that it came from. */
-function withOriginals({ membership, replica }: RemovalHost, target: Member): Member[] {
-  const members = membership.members()
-  for (let removed = [target]; ;) {
-    const going = membership.goingWith(removed)
-    const ids = going.flatMap(({ key }) => replica.settings.ofDevice(key, 'copy-of')?.split(' ') ?? [])
-    const more = members.filter(({ key }) => ids.includes(encodeZ32(key)) && !going.some((one) => one.key.equals(key)))
-    if (more.length === 0) return going
-    removed = [...going, ...more]
-  }
+/** A store that was copied or restored has the key of the device that it came from. Only its own word says so. */
+function originalsOf({ membership, replica }: RemovalHost, target: Member): Member[] {
+  const members = new Map(membership.members().map((member) => [encodeZ32(member.key), member]))
+  const found = new Map([[encodeZ32(target.key), target]])
+  for (const { key } of found.values())
+    for (const id of replica.settings.ofDevice(key, 'copy-of')?.split(' ') ?? [])
+      if (members.has(id) && !found.has(id)) found.set(id, members.get(id)!)
+  return [...found.values()].slice(1)
+}
+
+/** A guest keeps the key that it joined with, whatever role it was given. */
+function withKeyKind({ replica }: RemovalHost, member: Member): Member {
+  const hasReadKey = member.role === 'storage' && replica.settings.ofDevice(member.key, 'key-kind') === 'read-only'
+  return hasReadKey ? { ...member, role: 'read-only' } : member
 }
 
 function deviceKeysOf(members: readonly Member[]): Buffer[] {
@@ -123,10 +165,12 @@ function described({ replica }: RemovalHost, member: Member): MemberName {
   return { ...nameOf(member), name: replica.members.get(member.key)?.name ?? member.name }
 }
 
-function isAddedBy({ membership, keys }: RemovalHost, key: Buffer, isRemoved: (key: Buffer) => boolean): boolean {
-  const first = membership.records.find(({ grants }) => grants.some((grant) => grant.key.equals(key)))
-  if (!first || !isRemoved(first.author) || membership.standing.member(key)?.kind === 'certified') return false
-  return first.removed.length === 0 && !new Standing(ancestors(membership.records, first), keys.driveId).listed(key)
+function earlierRemovals({ counting, removed }: Plan): string[] {
+  const going = keysOf(removed)
+  const names = counting.flatMap((record) =>
+    going.has(hex(record.author)) ? record.removed.map(({ name }) => name) : [],
+  )
+  return names.length > 0 ? [`It has removed ${listOf(names)}. They stay removed.`] : []
 }
 
 function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: readonly Member[]): string[] {

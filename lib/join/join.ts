@@ -54,6 +54,8 @@ export interface JoinOptions {
   zone?: string
   /** Where it keeps its segments. */
   backend?: SetBackendOptions
+  /** Accepts metadata that a removed device has left on a storage device. */
+  trustsRemoved?: boolean
   /** The identity of this device, if an invitation has enrolled it already. */
   device?: Device
   /** The device that invited this one (its public key in hex), where it listens, and its Isolation.tag. */
@@ -103,6 +105,7 @@ export async function prepareJoin(storeDir: string, key: string, options: JoinOp
     if (options.inviter) keepAddresses(db, options.inviter.device, options.inviter.addresses, Date.now())
     if (options.inviter?.isolation) db.setMeta('isolation', options.inviter.isolation)
     if (!options.inviter && !fill) db.setMeta('joined_by_key', 1)
+    if (options.trustsRemoved) db.setMeta('trusts_removed', 1)
     if (fill) {
       await fill(db, dir, device)
       await becomeMember(db, device, keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name: deviceName }) : undefined, false)
@@ -198,7 +201,7 @@ async function takeSnapshot(db: Database, joiner: Joiner, net: Net, options: Fin
   const links = new JoiningLinks(net, joiner)
   const removed = new AbortController()
   const signal = options.signal ? AbortSignal.any([options.signal, removed.signal]) : removed.signal
-  const intake = new SnapshotIntake(db, links, keys, systemTimers, { ...options, signal })
+  const intake = new SnapshotIntake(db, links, keys, systemTimers, { ...options, signal, membership })
   const stops = [tellWaiting(intake, net, options.onNotice), () => links.close(), membership.changed.on(() => { if (membership.isRemoved) removed.abort() })]
   try {
     const taking = intake.run()

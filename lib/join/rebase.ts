@@ -124,7 +124,8 @@ class Rebase {
       isOwn: (was) => this.#old.isOwn(Math.floor(was.version / INO_HIGH)),
     })
     this.#remove(removed, names, true)
-    keepDoubtfulFiles({
+    // A rejoin has saved all files in a snapshot.
+    if (this.#m.db.getMeta('from_rejoin') !== 1) keepDoubtfulFiles({
       old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
       isCopied: (was) => this.#made.get(was.ino)?.isWhole === true, copy: (was, parent, name) => void this.#make(was, parent, name),
     })

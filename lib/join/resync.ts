@@ -39,6 +39,7 @@ import { carryObjects } from '../store/object-table.js'
 import { treeSealer } from '../tree/sealer.js'
 import { loadRecords, saveRecords } from '../membership/record-table.js'
 import { activity } from '../faults/activity.js'
+import type { Membership } from '../membership/membership.js'
 
 const TAKEN = 'anew.db'
 const BEFORE = 'before.db'
@@ -52,6 +53,7 @@ export interface AnewParts {
   /** Empty. */
   taken: Database
   links: Linked
+  membership: Membership
   keys: DriveKeys
   /** The incarnation that ends. */
   incarnation: Buffer
@@ -63,7 +65,7 @@ export interface AnewParts {
 /** Fills `taken` from one of the links. Rejects with EINTR when the signal comes. */
 export async function resync(p: AnewParts): Promise<void> {
   for (;;) {
-    await new SnapshotIntake(p.taken, p.links, p.keys, p.timers, { signal: p.signal, onNotice: p.onNotice }).run()
+    await new SnapshotIntake(p.taken, p.links, p.keys, p.timers, { membership: p.membership, signal: p.signal, onNotice: p.onNotice }).run()
     if (endsLog(p.taken, p.incarnation)) return
     // What this device has stated would go on to count.
     p.onNotice("the metadata received does not record this device's resync yet; requesting it again")
@@ -95,7 +97,7 @@ export async function adopt(old: Database, taken: Database, keys: DriveKeys, dev
   taken.sql.exec('BEGIN')
   for (const carry of new Set(Object.values(CARRIERS))) carry(old, taken, keys)
   for (const [key, value] of old.sql.prepare('SELECT key, value FROM meta').raw(true).all() as [string, string | number | Buffer][]) {
-    if (scopeOf(key) === 'device') taken.setMeta(key as MetaKey, value)
+    if (scopeOf(key) === 'device' && taken.getMeta(key as MetaKey) === undefined) taken.setMeta(key as MetaKey, value)
   }
   // Whoever was copied may be gone: Metadata sees to it.
   const former = old.getMeta('formerly') as Buffer | undefined
@@ -162,6 +164,7 @@ export interface TakingParts {
   clock: Pick<Clock, 'nowMs'>
   timers: Timers
   links: Linked
+  membership: Membership
   /** The incarnation that ends. */
   incarnation: Buffer
   onNotice: (text: string) => void
@@ -192,8 +195,8 @@ export class Resync {
   private constructor(parts: TakingParts, taken: Database) {
     this.#p = parts
     this.#taken = taken
-    const { links, keys, incarnation, timers, onNotice, onReady } = parts
-    this.#over = resync({ taken, links, keys, incarnation, timers, signal: this.#abort.signal, onNotice }).then(() => parts.check?.(taken)).then(() => {
+    const { links, keys, membership, incarnation, timers, onNotice, onReady } = parts
+    this.#over = resync({ taken, links, keys, membership, incarnation, timers, signal: this.#abort.signal, onNotice }).then(() => parts.check?.(taken)).then(() => {
       this.#isReady = true
       onReady()
     }, (e: Error) => { if (!this.#abort.signal.aborted) onNotice(`cannot apply the metadata from other devices: ${e.message}`) })

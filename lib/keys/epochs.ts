@@ -17,6 +17,7 @@ const READ_CONTEXTS = {
   value: 'dfsvalue',
   log: 'dfs-logs',
   snapshot: 'dfs-snap',
+  thumbnail: 'dfsthumb',
   carriedRead: 'dfscarry',
 } as const
 const STORAGE_CONTEXTS = {

@@ -73,14 +73,15 @@ export function sealBox(secret: Buffer, publicKey: Buffer): Buffer {
   }
 }
 
-export function openBox(box: Buffer, { publicKey, secretKey }: KeyPair): Buffer | undefined {
-  const [secret, curveKey, curveSecretKey] = [Buffer.alloc(32), Buffer.alloc(32), Buffer.alloc(32)]
+/** Returns the secret in a box, if it is followed by `binding` and nothing else. */
+export function openBox(box: Buffer, { publicKey, secretKey }: KeyPair, binding: Buffer): Buffer | undefined {
+  const [secret, curveKey, curveSecretKey] = [Buffer.alloc(32 + binding.length), Buffer.alloc(32), Buffer.alloc(32)]
   if (box.length !== secret.length + BOX_OVERHEAD_BYTES) return undefined
   sodium.crypto_sign_ed25519_pk_to_curve25519(curveKey, publicKey)
   sodium.crypto_sign_ed25519_sk_to_curve25519(curveSecretKey, secretKey)
   const isOpen = sodium.crypto_box_seal_open(secret, box, curveKey, curveSecretKey)
   sodium.sodium_memzero(curveSecretKey)
-  return isOpen ? secret : undefined
+  return isOpen && secret.subarray(32).equals(binding) ? secret.subarray(0, 32) : undefined
 }
 
 export function signPass(member: KeyPair, driveId: Buffer, device: Buffer): Buffer {

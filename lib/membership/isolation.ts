@@ -37,9 +37,9 @@ export class Isolation {
   readonly #db: Database
   readonly #membership: IsolationHost
   readonly #canRead: boolean
-  readonly #outsiders = new BoundedMap<string, string>(MAX_OUTSIDERS)
+  readonly #outsiders = new BoundedMap<string, Pick<Visitor, 'name' | 'tag'>>(MAX_OUTSIDERS)
   /** A store that joins with a key is undecided until it has met a device. Rejoining lasts for one session at most. */
-  #state: 'undecided' | 'decided' | 'rejoining'
+  #state: 'undecided' | 'decided' | { rejoining: Buffer }
 
   constructor(db: Database, membership: IsolationHost, canRead: boolean) {
     this.#db = db
@@ -49,8 +49,9 @@ export class Isolation {
     this.#state = isNew && db.getMeta('joined_by_key') === 1 ? 'undecided' : 'decided'
   }
 
-  /** Empty unless this device is isolated. The isolation ends when all former members have been removed. */
+  /** Empty unless this device is isolated, or is rejoining devices that are. The isolation ends when all former members have been removed. */
   get tag(): Buffer {
+    if (typeof this.#state === 'object') return this.#state.rejoining
     const tag = this.#storedTag
     if (tag.length === 0 || this.#state !== 'decided' || this.#db.getMeta('rejoined') === 1) return NO_TAG
     const { isOpen, members } = this.#membership.standing
@@ -58,16 +59,16 @@ export class Isolation {
   }
 
   get isActive(): boolean {
-    return this.tag.length > 0
+    return this.tag.length > 0 && !this.isRejoining
   }
 
   get isRejoining(): boolean {
-    return this.#state === 'rejoining'
+    return typeof this.#state === 'object'
   }
 
   /** The names of the devices that this one has turned away since it started. */
   get outsiders(): string[] {
-    return this.isActive ? [...this.#outsiders.values()] : []
+    return this.isActive ? [...this.#outsiders.values()].map(({ name }) => name) : []
   }
 
   /** Whether the backup knew this member. */
@@ -85,32 +86,49 @@ export class Isolation {
     this.#db.setMeta('isolation', tag.subarray(0, MAX_TAG_BYTES))
   }
 
-  /** From now on, this device waits for an outsider to resync from. A storage device has nothing to resync. */
-  rejoin(): void {
-    if (this.#canRead) this.#state = 'rejoining'
-    else this.#db.setMeta('rejoined', 1)
+  /** Notes that the user has enrolled a device. Others may have joined with a key that an attacker has too. */
+  noteEnrolled(device: Buffer): void {
+    if (this.isActive)
+      this.#db.setMeta('isolation_enrolled', `${this.#db.getMeta('isolation_enrolled') ?? ''} ${hex(device)}`)
+  }
+
+  hasEnrolled(device: Buffer): boolean {
+    return this.#db.getMeta('isolation_enrolled')?.includes(hex(device)) ?? false
+  }
+
+  /**
+   * From now on, this device waits for an outsider with this tag to resync from. By default, outsiders that are not
+   * isolated themselves come first. A storage device has nothing to resync.
+   */
+  rejoin(tag = [...this.#outsiders.values()].sort((a, b) => a.tag.length - b.tag.length)[0].tag): void {
+    if (this.#canRead) this.#state = { rejoining: tag }
+    else noteRejoined(this.#db, tag)
+    this.#outsiders.clear()
     this.#membership.changed.emit()
   }
 
   /** Call it with the new index when a resync has received it. */
   resynced(taken: Database): void {
-    if (this.isRejoining) taken.setMeta('rejoined', 1)
+    if (this.isRejoining) noteRejoined(taken, this.tag)
   }
 
   /** Whether a link may be used. Devices with different records use it only to exchange those. */
   admits(visitor: Visitor): boolean {
     const { key, name, tag, holds, hasSameRecords } = visitor
     if (this.#state === 'undecided') return this.#decide(visitor)
-    const hasDrive = tag.length === 0 && (holds === 'tree' || this.isFormer(key))
-    if (this.isRejoining) return hasDrive
+    const hasDrive = holds === 'tree' || (holds === 'sealed' && this.isFormer(key))
+    if (this.isRejoining) return hasDrive && tag.equals(this.tag)
+    this.#outsiders.delete(hex(key))
     if (tag.equals(this.tag)) return true
     // One of the two has ended the isolation. If it has removed the former members, its records tell the other.
-    const wasCompanion = this.isActive ? hasDrive && this.#isCompanion(key) : tag.equals(this.#storedTag)
+    const wasCompanion = this.isActive
+      ? hasDrive && tag.length === 0 && this.#isCompanion(key)
+      : tag.equals(this.#storedTag)
     if (wasCompanion && !hasSameRecords) return true
     if (!this.isActive || !hasDrive) return false
     // The restored store itself never rejoins unasked, because it may have the only copy of the restored state.
-    if (wasCompanion && this.#db.getMeta('from_backup') === undefined) this.rejoin()
-    else if (!this.#membership.standing.removalOf(key)) this.#outsiders.set(hex(key), name)
+    if (wasCompanion && this.#db.getMeta('from_backup') === undefined) this.rejoin(tag)
+    else if (!this.#membership.standing.removalOf(key)) this.#outsiders.set(hex(key), { name, tag })
     return false
   }
 
@@ -129,4 +147,11 @@ export class Isolation {
     this.#db.setMeta('isolation', tag)
     return tag.length === 0
   }
+}
+
+/** After an isolation has ended, its tag is kept to recognize the devices that still have it. */
+function noteRejoined(db: Database, tag: Buffer): void {
+  db.setMeta('rejoined', Number(tag.length === 0))
+  db.setMeta('from_rejoin', 1)
+  if (tag.length > 0) db.setMeta('isolation', tag)
 }

@@ -6,6 +6,9 @@ import type { Membership } from './membership.js'
 /** A removal that was voided is reported for this long. */
 const VOIDED_MS = 14 * 86_400_000
 const ID_CHARS = 12
+export const SEALS_PRIVATELY =
+  'this device cannot give a new secret to the other members, so it neither syncs nor makes backups. Connect it to ' +
+  'another full device, or check `dfs devices` and remove any device that you no longer have or do not recognize'
 
 export function membershipStatus(membership: Membership): MembershipStatus | undefined {
   const { records, ownRemoval, standing } = membership
@@ -17,8 +20,12 @@ export function membershipStatus(membership: Membership): MembershipStatus | und
   return { removals, removed: { by, atMs: record.clockMs } }
 }
 
-function isolationWarnings({ isolation: { isRejoining, outsiders } }: Membership): string[] {
-  if (isRejoining) return ['this device is rejoining the other devices; keep one of them running until it has resynced']
+function isolationWarnings({ isolation: { isRejoining, outsiders }, isRemoved }: Membership): string[] {
+  if (isRemoved && isRejoining) return []
+  if (isRejoining)
+    return [
+      'this device is rejoining the other devices; keep a full or storage device of theirs running until it has resynced',
+    ]
   if (outsiders.length === 0) return []
   return [
     `this device belongs to a drive that was restored from a backup, and does not sync with ${outsiders.join(', ')}. ` +
@@ -40,7 +47,11 @@ export function membershipWarnings(membership: Membership, nowMs: number): strin
     .flatMap(({ record }) => record.removed)
     .filter(({ key }) => membership.standing.member(key) !== undefined)
     .map(({ name }) => name)
-  const warnings = [...isolationWarnings(membership), ...rivals]
+  const warnings = [
+    ...isolationWarnings(membership),
+    ...(membership.sealsPrivately ? [SEALS_PRIVATELY] : []),
+    ...rivals,
+  ]
   if (returned.length === 0) return warnings
   const names = [...new Set(returned)].join(', ')
   return [

@@ -11,23 +11,46 @@ import { readCertificate } from '../keys/certificate.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { deviceNameIn } from '../keys/device-name.js'
 import { Epoch } from '../keys/epochs.js'
-import { MAX_MEMBERSHIP_BYTES, MAX_MEMBERSHIP_RECORDS } from '../limits.js'
 import type { Database } from '../store/index/database.js'
 import { blake3 } from '../util/blake3.js'
-import { BoundedMap } from '../util/bounded-map.js'
 import { Signal } from '../util/signal.js'
-import { carry, grant, openEpochs, reachable, safeEpoch } from './epoch-secrets.js'
-import { identitiesOf, issuerOf, originalKeys, signPass, type KeyPair, type OwnDevice } from './identities.js'
+import { openEpochs, preferredEpoch, privateEpoch, Reach, unsafeEpochs } from './epoch-secrets.js'
+import {
+  identitiesOf,
+  issuerOf,
+  originalKeys,
+  signPass,
+  ticketKeyPair,
+  type KeyPair,
+  type OwnDevice,
+} from './identities.js'
 import { Isolation } from './isolation.js'
+import {
+  ancestors,
+  fits,
+  heads,
+  lineage,
+  mergeRecords,
+  withoutNewCopies,
+  withoutUnusedCopies,
+} from './merge-records.js'
+import { newRecord, uncarried, type Draft } from './new-record.js'
 import { loadRecords, saveRecords, type VoidRecord } from './record-table.js'
-import { readRecord, recordId, signRecord, type LogEnd, type Member, type MembershipRecord } from './record.js'
-import { ancestors, heads, hex, mergeRecords, Standing, withKnown, without } from './standing.js'
-import { encodeZ32 } from '../keys/zbase32.js'
+import {
+  isSigned,
+  parseRecord,
+  readRecord,
+  recordId,
+  type LogEnd,
+  type Member,
+  type MembershipRecord,
+} from './record.js'
+import { keysOf, membersIn, planRemoval, type Plan, type Removal, type Situation } from './removal-plan.js'
+import { Rivals, type Rival } from './rivals.js'
+import { hex, Standing } from './standing.js'
 
-/** Devices of another side whose records are remembered, so that the user can follow one. */
-const MAX_RIVALS = 16
-/** A stolen device could generate a key whose id shares a shorter prefix. */
-const MIN_FOLLOWED_CHARS = 12
+/** Void records can take this multiple of the limits. After that, only the user can void more. */
+const VOIDED_SHARE = 4
 /** The share of the limits that users' changes may take. The rest is for the records that devices must sign by themselves. */
 const USER_SHARE = 0.8
 
@@ -39,29 +62,26 @@ export interface MembershipHost {
 }
 
 /** What a new record changes. */
-export interface Change {
+export interface Change extends Partial<Removal> {
+  /** Not together with a removal. */
   added?: Member[]
-  /** The members whose keys these have are removed too. */
-  removed?: Member[]
   ends?: LogEnd[]
-}
-
-/** A device whose records contradict this device's: members have removed each other. */
-export interface Rival {
-  device: Buffer
-  name: string
-  records: MembershipRecord[]
+  /** For a removal: a device that stays needs records of version 1. */
+  isForOlder?: boolean
 }
 
 export class Membership {
   readonly #p: MembershipHost
   #held = new Map<string, Epoch>()
-  readonly #rivals = new BoundedMap<string, Rival>(MAX_RIVALS)
+  readonly #rivals = new Rivals()
   #knownIdentities: KeyPair[] | undefined
-  #counting: MembershipRecord[]
+  #counting: readonly MembershipRecord[]
   #voided: VoidRecord[]
   #standing!: Standing
+  /** The safe epoch that the members share. */
   #epoch: Epoch | undefined
+  /** Without one, a full device seals in an epoch that only a void record of its own has. */
+  #privateEpoch: Epoch | undefined
   #digest: Buffer | undefined
   /** Emitted in the transaction that stores the change. */
   readonly changed = new Signal()
@@ -90,12 +110,22 @@ export class Membership {
   }
 
   get rivals(): Rival[] {
-    return [...this.#rivals.values()]
+    return this.#rivals.all.filter(({ refused }) => refused.some((id) => !this.#standing.has(id)))
   }
 
   /** Identifies the records that count. Undefined before the first removal. */
   get digest(): Buffer | undefined {
     return this.#digest
+  }
+
+  /** Whether this device has had a record of version 2, and so signs no other. */
+  get isUpgraded(): boolean {
+    return [...this.#counting, ...this.#voidedRecords].some(({ version }) => version > 1)
+  }
+
+  /** Whether no other member can open what this device seals now. It must not sync or back up then. */
+  get sealsPrivately(): boolean {
+    return this.#privateEpoch !== undefined && this.#p.db.getMeta('joining') !== 1
   }
 
   /** Whether the store was set up with a key from after a removal, and does not have the records yet. */
@@ -129,31 +159,54 @@ export class Membership {
 
   /** All members, including those that no record lists yet. Only a full device knows all the original keys. */
   members(): Member[] {
-    const standing = this.#standing
-    const unlisted = standing.isOpen ? [...originalKeys(this.#p.keys), ...this.#certified()] : []
-    return [...standing.members, ...unlisted.filter(({ key }) => standing.includes(key) && !standing.member(key))]
+    return membersIn(this.#standing, () => [...originalKeys(this.#p.keys), ...this.#certified()])
   }
 
-  /** The members that a removal of `targets` removes, starting with those. */
-  goingWith(targets: readonly Member[]): Member[] {
-    return targets.length === 0 ? [] : withKnown(targets, this.members(), originalKeys(this.#p.keys))
+  /** What a removal would do. Throws like `change`. */
+  plan(change: Change & Removal): Plan {
+    const plan = planRemoval(this.#situation(), change, (one) => {
+      const record = this.#removalRecord(one, change)
+      return record !== undefined && fits([...ancestors(one.counting, [record]), record], USER_SHARE)
+    })
+    if (!plan) throw this.#refusal()
+    if (plan.removed.some(({ key }) => key.equals(this.#p.device.publicKey)))
+      throw fail('EINVAL', "that store is a copy of this one and has this device's key; remove both on another device")
+    return plan
   }
 
   /** Takes the records that count on another device. Returns false if one of them is invalid. */
-  merge(offer: readonly Buffer[], from?: Omit<Rival, 'records'>): boolean {
-    const { driveId, canRead } = this.#p.keys
-    const known = new Map(this.#counting.map((record) => [record.id, record]))
-    const records = offer.flatMap((bytes) => known.get(recordId(bytes)) ?? readRecord(bytes, driveId) ?? [])
-    if (records.length < offer.length) return false
-    const merged = mergeRecords(this.#counting, records, driveId)
+  merge(offer: readonly Buffer[], from?: Pick<Rival, 'device' | 'name'>): boolean {
+    const { keys, db } = this.#p
+    if (!fits(offer.map((bytes) => ({ bytes })))) return false
+    const unknown = offer.filter((bytes) => !this.#standing.has(recordId(bytes)))
+    const parsed = unknown.flatMap((bytes) => parseRecord(bytes) ?? [])
+    let isValid = parsed.length === unknown.length
+    const isGenuine = (record: MembershipRecord): boolean => (isValid &&= isSigned(record, keys.driveId))
+    const isByMember = (record: MembershipRecord): boolean =>
+      this.#standing.mayAuthor(record.author) && isGenuine(record)
+    // Members that run an older version count copies, and must be able to sync.
+    const takesCopies = !this.isUpgraded && (!from || this.#standing.includes(from.device))
+    const offered = takesCopies ? parsed : withoutNewCopies(this.#counting, parsed, isByMember)
+    const all = mergeRecords(this.#counting, offered, keys.driveId, isGenuine)
+    if (!isValid) return false
+    const merged = all.some(({ version }) => version > 1) ? withoutUnusedCopies(all) : all
     if (this.isAwaited) {
-      const held = new Map<string, Epoch>()
-      openEpochs(held, merged, this.#identities, canRead)
-      if (this.#lacksAnchor(held)) return true
+      if (this.#lacksAnchor(this.#opened(merged))) return true
+      db.setMeta('anchor_unproven', 1)
     }
-    if (fits(merged)) this.#update(() => this.#replace(merged))
-    if (from) this.#noteRival({ ...from, records })
+    const dropped = this.#droppedBy(merged)
+    const hasRoom = fits(merged) && (dropped.length === 0 || fits([...this.#voidedRecords, ...dropped], VOIDED_SHARE))
+    if (hasRoom && merged.some(({ id }) => !this.#standing.has(id))) this.#update(() => this.#replace(merged))
+    if (!from) return true
+    const refused = offered.filter(({ id, removed }) => !this.#standing.has(id) && (removed.length > 0 || !hasRoom))
+    const isKnown = this.#standing.listed(from.device) ?? this.#standing.removalOf(from.device)
+    this.#rivals.note({ ...from, offer, refused: refused.map(({ id }) => id) }, isKnown !== undefined)
     return true
+  }
+
+  /** Call it when a device turns out to count the same records. */
+  agreesWith(device: Buffer): void {
+    this.#rivals.forget(device)
   }
 
   /** Signs the records that are due. Call it when the store is opened and when a certificate has arrived. */
@@ -164,30 +217,31 @@ export class Membership {
   /** Signs a record. Throws KEY_KIND unless this device is a full member, and ENOSPC at the limit of records. */
   change(change: Change): void {
     this.#update(() => {
-      this.#overrule(change)
-      if (!this.#author()) throw fail('KEY_KIND', this.#whyNotAuthor())
-      if (!this.#sign(change, USER_SHARE)) throw fail('ENOSPC', 'the drive has reached its limit of membership changes')
-      if (this.isRemoved)
-        throw fail(
-          'EINVAL',
-          "that store is a copy of this one and has this device's key; remove both on another device",
-        )
+      const { removed = [] } = change
+      if (removed.length > 0) this.#remove(this.plan({ ...change, removed }), change)
+      else if (!this.#author() || !this.#sign(change, USER_SHARE)) throw this.#refusal()
     })
+  }
+
+  /** Moves the records to version 2, if this device can. */
+  upgrade(): void {
+    if (this.#author() && !this.#isUnproven) this.#update(() => this.#sign({}, 1, 2))
   }
 
   /** Adopts the records of a rival in place of those that contradict them. `id` is the start of its id, as the status shows it. */
   follow(id: string): void {
-    const [rival, ...others] = this.rivals.filter(({ device }) => encodeZ32(device).startsWith(id))
-    if (!rival || others.length > 0 || id.length < MIN_FOLLOWED_CHARS)
-      throw fail(
-        'ENOENT',
-        'no device with that id has a different list of members; dfs status shows the ids of those that do',
-      )
-    const theirs = this.#onSideOf(rival)
-    const standing = new Standing(theirs, this.#p.keys.driveId)
-    if (!this.#actingIdentity(standing))
-      throw fail('EINVAL', `${rival.name} counts this device as removed; run dfs invite there to join again`)
-    this.#update(() => this.#replace(theirs, 0))
+    const { driveId } = this.#p.keys
+    const { name, offer } = this.#rivals.find(id)
+    const theirs = mergeRecords(
+      [],
+      offer.flatMap((bytes) => readRecord(bytes, driveId) ?? []),
+      driveId,
+    )
+    const both = mergeRecords(theirs, this.#counting, driveId)
+    const records = fits(both, USER_SHARE) ? both : theirs
+    if (!this.#actingIdentity(new Standing(records, driveId)))
+      throw fail('EINVAL', `${name} counts this device as removed; run dfs invite there to join again`)
+    this.#update(() => this.#replace(records, 0))
   }
 
   /** Writes the records to another index, or again after a rollback. */
@@ -210,15 +264,54 @@ export class Membership {
     return this.#identities.find(({ publicKey }) => standing.member(publicKey))
   }
 
-  #author(): KeyPair | undefined {
-    if (!this.#p.keys.canWrite || this.isAwaited || this.isRemoved) return undefined
-    return this.#identities.find(({ publicKey }) => this.#standing.mayAuthor(publicKey))
+  get #voidedRecords(): MembershipRecord[] {
+    return this.#voided.map(({ record }) => record)
   }
 
-  #whyNotAuthor(): string {
-    return this.isRemoved
-      ? 'this device has been removed from the drive'
-      : 'changing the members of the drive requires a device with the full key'
+  #opened(records: readonly MembershipRecord[]): Map<string, Epoch> {
+    const held = new Map<string, Epoch>()
+    openEpochs(held, records, this.#identities, this.#p.keys.canRead)
+    return held
+  }
+
+  /**
+   * Whether only boxes of version 1 have led this device to the secret that its key names. A thief may have copied those
+   * into a membership of its own, so this device passes no secret on by itself.
+   */
+  get #isUnproven(): boolean {
+    if (!this.#p.keys.canWrite || this.#p.db.getMeta('anchor_unproven') !== 1) return false
+    const isProof = ({ version, author, removed }: MembershipRecord): boolean =>
+      removed.length > 0 && author.equals(this.#p.device.publicKey)
+        ? true
+        : version > 1 && !this.#identities.some(({ publicKey }) => publicKey.equals(author))
+    if (this.#lacksAnchor(this.#opened(this.#counting.map((one) => (isProof(one) ? one : { ...one, grants: [] })))))
+      return true
+    this.#p.db.setMeta('anchor_unproven', 0)
+    return false
+  }
+
+  #author(standing = this.#standing, hasRecords = this.#counting.length > 0): KeyPair | undefined {
+    if (!this.#p.keys.canWrite || this.isAwaited || (hasRecords && !this.#actingIdentity(standing))) return undefined
+    return this.#identities.find(({ publicKey }) => standing.mayAuthor(publicKey))
+  }
+
+  #refusal(): Error {
+    if (this.isRemoved) return fail('KEY_KIND', 'this device has been removed from the drive')
+    if (this.#author()) return fail('ENOSPC', 'the drive has reached its limit of members or membership changes')
+    return fail('KEY_KIND', 'changing the members of the drive requires a device with the full key')
+  }
+
+  #situation(): Situation {
+    const { keys, db, device } = this.#p
+    return {
+      driveId: keys.driveId,
+      counting: this.#counting,
+      voided: this.#voided.filter(({ sinceMs }) => sinceMs > 0).map(({ record }) => record),
+      originals: originalKeys(keys),
+      certified: this.#certified(),
+      ownKey: ticketKeyPair(keys.ticket)?.publicKey,
+      self: { key: device.publicKey, role: 'full', kind: 'certified', name: deviceNameIn(db), knows: [] },
+    }
   }
 
   /** The devices with a certificate. The quorum has one too, under a name that starts with NUL. */
@@ -231,29 +324,39 @@ export class Membership {
   }
 
   #evaluate(): void {
-    const { keys } = this.#p
-    const all = [...this.#voided.map(({ record }) => record), ...this.#counting]
-    this.#standing = new Standing(this.#counting, keys.driveId)
-    if (all.length > 0) openEpochs(this.#held, all, this.#identities, keys.canRead)
-    this.#epoch = safeEpoch(this.#counting, this.#standing, this.#held)
-    const ids = this.#counting.map(({ id }) => id).sort()
+    const { keys, device } = this.#p
+    const [counting, voided] = [this.#counting, this.#voidedRecords]
+    this.#standing = new Standing(counting, keys.driveId)
+    if (counting.length + voided.length > 0)
+      openEpochs(this.#held, [...voided, ...counting], this.#identities, keys.canRead)
+    const held = [...this.#held.values()]
+    const unsafe = unsafeEpochs(counting, voided, this.#standing)
+    const safe = held.filter(({ id }) => !unsafe.has(hex(id)))
+    this.#epoch = preferredEpoch(counting, safe)
+    if (this.#epoch && this.#isUnproven && !new Reach(counting, this.#held).add(this.#epoch).has(keys.ticket!.anchor))
+      this.#epoch = undefined
+    this.#privateEpoch = this.#epoch ? undefined : privateEpoch(counting, voided, held, device.publicKey)
+    const ids = counting.map(({ id }) => id).sort()
     this.#digest = ids.length > 0 ? blake3(Buffer.from(ids.join(''), 'hex')) : undefined
-    const others = [...this.#held.values()].filter((epoch) => epoch !== this.#epoch)
-    keys.epochs.set(this.#epoch ? [...others, this.#epoch] : others)
+    // The last of these is for devices that seal nothing for others.
+    const current = this.#epoch ?? this.#privateEpoch ?? this.#held.get(counting.at(-1)?.epoch.toString('hex') ?? '')
+    keys.epochs.set(current ? [...held.filter((epoch) => epoch !== current), current] : held)
   }
 
-  /** Returns false if these are the records that count already. */
-  #replace(counting: MembershipRecord[], sinceMs = Math.max(1, Math.floor(this.#p.clock.nowMs()))): boolean {
+  /** The records that become void if only these count. */
+  #droppedBy(counting: readonly MembershipRecord[]): MembershipRecord[] {
+    const kept = new Set(counting.map(({ fieldsHash }) => fieldsHash))
+    return this.#counting.filter(({ fieldsHash }) => !kept.has(fieldsHash))
+  }
+
+  #replace(counting: readonly MembershipRecord[], sinceMs = Math.max(1, Math.floor(this.#p.clock.nowMs()))): void {
     const ids = new Set(counting.map(({ id }) => id))
-    const dropped = this.#counting.filter(({ id }) => !ids.has(id))
-    if (dropped.length === 0 && counting.length === this.#counting.length) return false
     this.#voided = [
       ...this.#voided.filter(({ record }) => !ids.has(record.id)),
-      ...dropped.map((record) => ({ record, sinceMs })),
+      ...this.#droppedBy(counting).map((record) => ({ record, sinceMs })),
     ]
     this.#counting = counting
     this.#evaluate()
-    return true
   }
 
   /**
@@ -275,62 +378,53 @@ export class Membership {
       this.#evaluate()
       throw error
     }
-    for (const rival of this.rivals) this.#noteRival(rival)
     this.changed.emit()
-  }
-
-  #onSideOf({ records }: Rival): MembershipRecord[] {
-    const { driveId } = this.#p.keys
-    return mergeRecords(mergeRecords([], records, driveId), this.#counting, driveId)
-  }
-
-  #noteRival(rival: Rival): void {
-    const ours = new Set(this.#counting.map(({ id }) => id))
-    if (this.#onSideOf(rival).every(({ id }) => ours.has(id))) this.#rivals.delete(hex(rival.device))
-    else this.#rivals.set(hex(rival.device), rival)
-  }
-
-  /**
-   * Voids the latest records of the members that a change removes, as far as they prevent it. A stolen device may have
-   * removed this one first, or have used up the room for records.
-   */
-  #overrule(change: Change): void {
-    const theirs = this.#counting.filter(({ author }) => change.removed?.some(({ key }) => key.equals(author)))
-    for (const record of theirs.reverse()) {
-      if (this.#author() && fits([...this.#counting, this.#record(change)], USER_SHARE)) return
-      this.#replace(without(this.#counting, (other) => other === record))
-    }
   }
 
   #signDue(): void {
     if (this.#counting.length === 0 || !this.#author()) return
-    for (const voided of this.#voided) {
-      if (voided.sinceMs === 0 || !voided.record.author.equals(this.#p.device.publicKey)) continue
-      this.#voided = this.#voided.map((one) => (one === voided ? { ...one, sinceMs: 0 } : one))
-      const change = this.#undoneBy(voided.record)
-      if (change.added.length + change.removed.length > 0) this.#sign(change)
-    }
+    const isProven = !this.#isUnproven
+    if (isProven) for (const voided of this.#voided) this.#repeat(voided)
     const added = this.#ownEnrollment()
-    if (
-      added.length > 0 ||
-      !this.#epoch ||
-      this.#unserved(this.#epoch).length + this.#uncarried(this.#epoch).length > 0
-    )
-      this.#sign({ added })
+    if (added.length > 0 || (isProven && this.#isRecordDue())) this.#sign({ added })
+    if (this.#epoch || this.#privateEpoch) return
+    const draft = { version: 1 as const, author: this.#p.device, counting: [], held: new Map(), epoch: Epoch.random() }
+    const record = newRecord(this.#p, { ...draft, listed: [this.#situation().self] })
+    this.#voided = [...this.#voided, { record, sinceMs: 0 }]
+    this.#evaluate()
   }
 
-  /** The part of a voided record's changes that no other record has made. */
-  #undoneBy(record: MembershipRecord): Required<Change> {
-    const standing = this.#standing
-    const earlier = ancestors([...this.#counting, ...this.#voided.map((voided) => voided.record)], record)
-    const before = new Standing(earlier, this.#p.keys.driveId)
-    const isNew = (key: Buffer): boolean => !before.listed(key) && !standing.listed(key) && !standing.removalOf(key)
-    const removed = this.members().filter((member) => record.removed.some(({ key }) => key.equals(member.key)))
-    return {
-      added: record.grants.filter(({ key, kind }) => kind !== 'certified' && isNew(key)),
-      removed,
-      ends: removed.length > 0 ? record.ends : [],
-    }
+  #isRecordDue(): boolean {
+    const epoch = this.#epoch
+    if (!epoch || this.#unserved(epoch).length + uncarried(this.#counting, this.#held, epoch).length > 0) return true
+    return this.isUpgraded && heads(this.#counting).some(({ version }) => version === 1)
+  }
+
+  /** Repeats the removal of any member, and this device's additions, if they are void only for their parents' sake. */
+  #repeat(voided: VoidRecord): void {
+    const { keys, device } = this.#p
+    const { record, sinceMs } = voided
+    const isOwn = record.author.equals(device.publicKey)
+    if (sinceMs === 0 || !this.#standing.mayAuthor(record.author) || (!isOwn && record.removed.length === 0)) return
+    // The record may also have served members that a thief had added.
+    const built = lineage([...this.#counting, ...this.#voidedRecords], [record])
+    const earlier = keysOf((built ?? [record]).flatMap(({ grants }) => grants))
+    const isNew = ({ key, kind }: Member): boolean =>
+      kind !== 'certified' && !earlier.has(hex(key)) && !this.#standing.listed(key) && !this.#standing.removalOf(key)
+    this.#voided = this.#voided.map((one) => (one === voided ? { ...one, sinceMs: 0 } : one))
+    const added = record.removed.length === 0 ? record.grants.filter(isNew) : []
+    if (added.length > 0) this.#sign({ added }, USER_SHARE)
+    const [named, listed] = [keysOf(record.removed), keysOf(record.grants)]
+    const removed = named.size > 0 ? this.members().filter(({ key }) => named.has(hex(key))) : []
+    if (removed.length === 0) return
+    const plan = planRemoval(this.#situation(), { removed }, () => true)!
+    const isClosing = plan.removed.some(({ key }) => key.equals(keys.driveId))
+    const proposed = keysOf(plan.staying.filter(({ kind }) => !isClosing || kind !== 'certified'))
+    const stays = ({ key }: Member): boolean => !named.has(hex(key)) && (listed.has(hex(key)) || proposed.has(hex(key)))
+    const all = [...plan.removed, ...plan.staying]
+    const repeated = { ...plan, staying: all.filter(stays), removed: all.filter((member) => !stays(member)) }
+    if (repeated.staying.some(({ key }) => key.equals(device.publicKey)))
+      this.#remove(repeated, { ends: record.ends, isForOlder: true })
   }
 
   /** A device that has joined with a later key, or that is the copy of a member, enrolls itself. */
@@ -341,58 +435,41 @@ export class Membership {
     return [{ key: device.publicKey, role: 'full', kind: 'added', name: deviceNameIn(db), knows }]
   }
 
-  /** The members that cannot open an epoch. A certified full device can open what the original full key is given. */
+  /** The listed members, and valid original keys, that cannot open an epoch. */
   #unserved(epoch: Epoch): Member[] {
-    const granted = new Set(
-      this.#counting.flatMap((record) =>
-        record.epoch.equals(epoch.id) ? record.grants.map(({ key }) => hex(key)) : [],
-      ),
-    )
+    const granted = keysOf(this.#counting.flatMap((record) => (record.epoch.equals(epoch.id) ? record.grants : [])))
     const hasOriginal = granted.has(hex(this.#p.keys.driveId))
-    return this.members().filter(
+    // A certified full device can open what the original full key is given.
+    return membersIn(this.#standing, () => originalKeys(this.#p.keys)).filter(
       ({ key, kind, role }) => !granted.has(hex(key)) && !(hasOriginal && kind === 'certified' && role === 'full'),
     )
   }
 
-  /** The fewest held epochs that `epoch` must carry so that it leads to all of them. */
-  #uncarried(epoch: Epoch): Epoch[] {
-    const missing: Epoch[] = []
-    let reached = reachable(this.#counting, [epoch.id])
-    for (const other of [...this.#p.keys.epochs.later].reverse()) {
-      if (reached.has(hex(other.id))) continue
-      missing.push(other)
-      reached = reachable(this.#counting, [epoch.id, ...missing.map(({ id }) => id)])
-    }
-    return missing
+  #removalRecord({ counting, staying, removed }: Plan, { ends, isForOlder }: Change): MembershipRecord | undefined {
+    const author = this.#author(new Standing(counting, this.#p.keys.driveId), counting.length > 0)
+    const version = isForOlder && !this.isUpgraded ? 1 : 2
+    const draft = { counting, held: this.#held, epoch: Epoch.random(), listed: staying, removed, ends }
+    return author && newRecord(this.#p, { ...draft, version, author })
   }
 
-  #record({ added = [], removed: targets = [], ends = [] }: Change): MembershipRecord {
-    const { keys, clock } = this.#p
-    const removed = this.goingWith(targets)
-    const author = this.#author()!
-    const epoch = (removed.length === 0 && this.#epoch) || Epoch.random()
-    const staying = this.#unserved(epoch).filter(({ key }) => !removed.some((member) => member.key.equals(key)))
-    const body = {
-      parents: heads(this.#counting),
-      author: author.publicKey,
-      clockMs: Math.max(0, Math.floor(clock.nowMs())),
-      epoch: epoch.id,
-      grants: [...staying, ...added].map((member) => grant(member, epoch)),
-      removed,
-      carried: this.#uncarried(epoch).map((other) => carry(other, epoch)),
-      ends,
-    }
-    return signRecord(body, author.secretKey, keys.authoritySecretKey!)
+  #remove(plan: Plan, change: Change): void {
+    this.#append(plan.counting, this.#removalRecord(plan, change)!, 1)
   }
 
-  /** Returns false at the limit of records. */
-  #sign(change: Change, share = 1): boolean {
-    const counting = [...this.#counting, this.#record(change)]
-    return fits(counting, share) && this.#replace(counting)
+  /** Returns false at the limit of records, and if the record would pass on secrets that this device must keep. */
+  #sign({ added, ends }: Change, share = 1, version: Draft['version'] = this.isUpgraded ? 2 : 1): boolean {
+    const isProven = !this.#isUnproven
+    if (!isProven && !this.#epoch) return false
+    const epoch = ((version === 1 || this.isUpgraded) && this.#epoch) || Epoch.random()
+    const shared = isProven ? { listed: this.#unserved(epoch), held: this.#held } : { listed: [], held: new Map() }
+    const draft = { ...shared, version, author: this.#author()!, counting: this.#counting, epoch, added, ends }
+    return this.#append(this.#counting, newRecord(this.#p, draft), share)
   }
-}
 
-function fits(records: readonly MembershipRecord[], share = 1): boolean {
-  const bytes = records.reduce((sum, record) => sum + record.bytes.length, 0)
-  return records.length <= MAX_MEMBERSHIP_RECORDS * share && bytes <= MAX_MEMBERSHIP_BYTES * share
+  #append(earlier: readonly MembershipRecord[], record: MembershipRecord, share: number): boolean {
+    const counting = [...ancestors(earlier, [record]), record]
+    if (!fits(counting, share)) return false
+    this.#replace(counting)
+    return true
+  }
 }

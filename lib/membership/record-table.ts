@@ -11,12 +11,12 @@ export interface VoidRecord {
 }
 
 export interface StoredRecords {
-  counting: MembershipRecord[]
+  counting: readonly MembershipRecord[]
   voided: VoidRecord[]
 }
 
 export function loadRecords(db: Database, driveId: Buffer): StoredRecords {
-  const stored: StoredRecords = { counting: [], voided: [] }
+  const stored = { counting: [] as MembershipRecord[], voided: [] as VoidRecord[] }
   if (!db.sql.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'membership'").get()) return stored
   const rows = db.sql.prepare('SELECT record, void_ms FROM membership ORDER BY n').raw(true).all()
   for (const [bytes, sinceMs] of rows as [Buffer, number | null][]) {

@@ -19,7 +19,7 @@ export interface Member {
   role: KeyKind
   kind: MemberKind
   name: string
-  /** Other members whose secret keys this one has. They are removed with it. */
+  /** Other members whose secret keys this one has. Only its first listing has them. */
   knows: Buffer[]
 }
 
@@ -44,6 +44,7 @@ export interface LogEnd {
 }
 
 export interface RecordBody {
+  version: 1 | 2
   /** The latest records that counted for the author. */
   parents: Buffer[]
   author: Buffer
@@ -56,39 +57,51 @@ export interface RecordBody {
 }
 
 export interface MembershipRecord extends RecordBody {
-  /** The hash of `bytes`, in hex. */
+  /** In hex: `fieldsHash`, or in version 1 the hash of `bytes`. */
   id: string
+  /** The hash of everything but the signatures, in hex. */
+  fieldsHash: string
+  /** What each box must contain after the secret. Empty in version 1. */
+  binding: Buffer
   bytes: Buffer
 }
 
 /** From the weakest to the strongest. */
 export const ROLES: readonly KeyKind[] = ['storage', 'read-only', 'full']
 
-const VERSION = 1
+const BINDING_BYTES = 16
 const CONTEXT = Buffer.from('dfs membership record 1\0')
 const KINDS: readonly MemberKind[] = ['certified', 'added', 'key']
+export const NO_BYTES: Buffer = Buffer.alloc(0)
 const SIGNATURE_BYTES = 64
-const MAX_SEALED_SECRET_BYTES = 80
+const MAX_SEALED_SECRET_BYTES = 96
 
 /** The author's signature says who wrote the record. The authority's proves that the author had a full key. */
-export function signRecord(body: RecordBody, authorSecretKey: Buffer, authoritySecretKey: Buffer): MembershipRecord {
+export function signRecord(
+  body: RecordBody,
+  authorSecretKey: Buffer,
+  authoritySecretKey: Buffer,
+  boxFor: (grant: Grant, binding: Buffer) => Buffer = ({ box }) => box,
+): MembershipRecord {
+  const isBound = body.version === 2
   const w = new Writer()
   const list = <T>(items: readonly T[], write: (item: T) => void): void => {
     w.uint(items.length)
     items.forEach(write)
   }
-  w.byte(VERSION)
+  w.byte(isBound ? 2 : 1)
   list(body.parents, (parent) => w.fixed(parent))
   w.fixed(body.author)
   w.uint(body.clockMs)
   w.fixed(body.epoch)
-  list(body.grants, ({ key, role, kind, name, knows, box }) => {
+  list(body.grants, (grant) => {
+    const { key, role, kind, name, knows } = grant
     w.fixed(key)
     w.byte(ROLES.indexOf(role))
     w.byte(KINDS.indexOf(kind))
     w.bytes(nameBytes(name))
     list(knows, (known) => w.fixed(known))
-    w.bytes(box)
+    if (!isBound) w.bytes(boxFor(grant, NO_BYTES))
   })
   list(body.removed, ({ key, name }) => {
     w.fixed(key)
@@ -104,7 +117,10 @@ export function signRecord(body: RecordBody, authorSecretKey: Buffer, authorityS
     w.uint(seq)
     w.fixed(hash)
   })
-  const fields = w.take()
+  const head = w.take()
+  const [binding, boxes] = [bindingOf(head), new Writer()]
+  if (isBound) for (const grant of body.grants) boxes.bytes(boxFor(grant, binding))
+  const fields = Buffer.concat([head, boxes.take()])
   // The second half of an Ed25519 secret key is the public key, here the drive's id.
   const message = Buffer.concat([CONTEXT, authoritySecretKey.subarray(32), fields])
   const signatures = [authorSecretKey, authoritySecretKey].map((secretKey) => {
@@ -112,39 +128,56 @@ export function signRecord(body: RecordBody, authorSecretKey: Buffer, authorityS
     sodium.crypto_sign_detached(signature, message, secretKey)
     return signature
   })
-  const bytes = Buffer.concat([fields, ...signatures])
-  return { ...body, id: recordId(bytes), bytes }
+  return parseRecord(Buffer.concat([fields, ...signatures])) ?? malformed()
 }
 
 export function recordId(bytes: Buffer): string {
-  return blake3(bytes).toString('hex')
+  return blake3(bytes[0] === 1 ? bytes : fieldsIn(bytes)).toString('hex')
 }
 
 /** Returns undefined unless the bytes are a well-formed record of this drive with both signatures. */
 export function readRecord(bytes: Buffer, driveId: Buffer): MembershipRecord | undefined {
-  const end = bytes.length - 2 * SIGNATURE_BYTES
-  if (end < 1) return undefined
-  const fields = bytes.subarray(0, end)
-  const message = Buffer.concat([CONTEXT, driveId, fields])
-  if (!sodium.crypto_sign_verify_detached(bytes.subarray(end + SIGNATURE_BYTES), message, driveId)) return undefined
+  const record = parseRecord(bytes)
+  return record && isSigned(record, driveId) ? record : undefined
+}
+
+/** Like `readRecord`, but does not verify the signatures. */
+export function parseRecord(bytes: Buffer): MembershipRecord | undefined {
   try {
-    const body = readBody(new Reader(fields))
-    if (!sodium.crypto_sign_verify_detached(bytes.subarray(end, end + SIGNATURE_BYTES), message, body.author))
-      return undefined
-    return { ...body, id: recordId(bytes), bytes }
+    const fields = fieldsIn(bytes)
+    return { ...readBody(fields), id: recordId(bytes), fieldsHash: blake3(fields).toString('hex'), bytes }
   } catch (error) {
     if (isDfsError(error)) return undefined
     throw error
   }
 }
 
-function readBody(r: Reader): RecordBody {
+export function isSigned({ bytes, author }: MembershipRecord, driveId: Buffer): boolean {
+  const message = Buffer.concat([CONTEXT, driveId, fieldsIn(bytes)])
+  return (
+    sodium.crypto_sign_verify_detached(bytes.subarray(-SIGNATURE_BYTES), message, driveId) &&
+    sodium.crypto_sign_verify_detached(bytes.subarray(-2 * SIGNATURE_BYTES, -SIGNATURE_BYTES), message, author)
+  )
+}
+
+function fieldsIn(bytes: Buffer): Buffer {
+  return bytes.subarray(0, -2 * SIGNATURE_BYTES)
+}
+
+function bindingOf(head: Buffer): Buffer {
+  return blake3(head).subarray(0, BINDING_BYTES)
+}
+
+function readBody(fields: Buffer): RecordBody & { binding: Buffer } {
+  const r = new Reader(fields)
   const list = <T>(read: () => T): T[] => Array.from({ length: r.count(r.left) }, read)
   const oneOf = <T>(values: readonly T[]): T => values[r.byte()] ?? malformed()
   const name = (): string => r.bytes(MAX_DEVICE_NAME_BYTES).toString()
   const secret = (): Buffer => r.bytes(MAX_SEALED_SECRET_BYTES)
-  if (r.byte() !== VERSION) malformed()
+  const version = r.byte()
+  if (version !== 1 && version !== 2) malformed()
   const body: RecordBody = {
+    version,
     parents: list(() => r.fixed(32)),
     author: r.fixed(32),
     clockMs: r.uint(),
@@ -155,13 +188,15 @@ function readBody(r: Reader): RecordBody {
       kind: oneOf(KINDS),
       name: name(),
       knows: list(() => r.fixed(32)),
-      box: secret(),
+      box: version === 1 ? secret() : NO_BYTES,
     })),
     removed: list(() => ({ key: r.fixed(32), name: name() })),
     carried: list(() => ({ id: r.fixed(EPOCH_ID_BYTES), storageSecret: secret(), readSecret: secret() })),
     ends: list(() => ({ incarnation: r.fixed(16), seq: r.uint(), hash: r.fixed(32) })),
   }
-  return r.left === 0 ? body : malformed()
+  const binding = version === 1 ? NO_BYTES : bindingOf(fields.subarray(0, fields.length - r.left))
+  if (version === 2) for (const grant of body.grants) grant.box = secret()
+  return r.left === 0 ? { ...body, binding } : malformed()
 }
 
 /** Replacement characters can make a name longer than it was in its certificate. */

@@ -52,7 +52,7 @@ import { Signal } from '../util/signal.js'
 import { ALWAYS_FINAL } from './finality.js'
 import { Roster } from './members/roster.js'
 import { RemovedLogs } from './members/removed-logs.js'
-import type { Membership } from '../membership/membership.js'
+import type { Change, Membership } from '../membership/membership.js'
 import type { Member } from '../membership/record.js'
 import type { Tasks } from '../faults/tasks.js'
 
@@ -369,9 +369,9 @@ export class Replica {
   // --- devices that are away ------------------------------------------------
 
   /** Removes members from the drive. Their logs end with the entries that this device has. Throws as Membership.change. */
-  remove(removed: Member[]): void {
+  remove(removed: Member[], options: Pick<Change, 'keep' | 'isForOlder'> = {}): void {
     this.share()
-    this.#p.membership.change({ removed, ends: this.engine.ownLog ? this.removedLogs.heads() : [] })
+    this.#p.membership.change({ ...options, removed, ends: this.engine.ownLog ? this.removedLogs.heads() : [] })
   }
 
   /** This incarnation was ended by others: what is written from here on is written anew after a snapshot. */

@@ -16,6 +16,7 @@ const EXCHANGE_MS = 10_000
 export const MEMBERS_CHANGED = 'the members of the drive have changed'
 const NOT_A_MEMBER = 'one of the two devices has been removed from the drive'
 const ISOLATED = 'one of the two devices was restored from a backup, and is isolated; see dfs status there'
+const NO_SECRET = 'one of the two devices cannot share its current secret; see dfs status there'
 const TOO_OLD = 'a device was removed from this drive: update dfs here'
 
 export interface MemberGateHost {
@@ -49,6 +50,11 @@ export class MemberGate {
     const holds = kind === 'storage' ? 'sealed' : view ? 'tree' : 'none'
     if (!membership.isolation.admits({ key: link.peer, name, tag, holds, hasSameRecords: areEqual })) {
       link.close(ISOLATED)
+      return false
+    }
+    if (areEqual) membership.agreesWith(link.peer)
+    if (areEqual && membership.sealsPrivately) {
+      link.close(NO_SECRET)
       return false
     }
     if (areEqual && areMembers && !membership.isAwaited) {
@@ -98,7 +104,7 @@ export class MemberGate {
       this.#exchanging.get(link)?.()
       this.#exchanging.delete(link)
     }
-    if (!features?.includes('removal')) return link.close(TOO_OLD)
+    if (!features?.includes(membership.isUpgraded ? 'grants' : 'removal')) return link.close(TOO_OLD)
     this.#exchanging.set(
       link,
       timers.after(EXCHANGE_MS, () => link.close(MEMBERS_CHANGED)),

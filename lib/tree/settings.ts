@@ -135,6 +135,8 @@ export const DEVICE_FIELDS = {
   },
   /** The ids of the devices whose store this one is a copy of, separated by spaces. */
   'copy-of': (text: string) => text,
+  /** The kind of key that it has, if that is stronger than its role. */
+  'key-kind': (text: string) => text,
   /** It was silent for too long: nobody counts on it. */
   lost: (text: string) => flagOf(text),
   /** It has said that it holds what it could not show: nobody counts on it, until a person says otherwise. */

@@ -16,6 +16,8 @@ import { fixtureOf, releasedDfs } from '../helpers/released.js'
 import { must } from '../helpers/run.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
+import { createDevice } from '../../lib/keys/device.js'
+import { encodeZ32 } from '../../lib/keys/zbase32.js'
 
 const PUBLIC = { publicUrl: 'https://nas.example/drive' }
 const HOUR_MS = 3_600_000
@@ -151,6 +153,30 @@ test('the cookie of a browser on this machine is of no use to others', async (t)
   t.is(await statusOf(node, '/session', { cookie, ...afar }), 401)
   t.is(await statusOf(node, '/session', { ...bearer(secret), ...afar }), 401, 'nor as a token')
   t.is((await logIn(node, secret, afar)).cookie, '', 'nor to log in')
+})
+
+test('a plain token file beside the sealed one is ignored', async (t) => {
+  const node = await httpNode(t)
+  createToken(node.access, {})
+  const { secret } = createToken(new AccessFile(node.store, undefined), {})
+  node.access.migrate()
+  t.is(await statusOf(node, '/api/status', bearer(secret)), 401)
+})
+
+test('only the owner enrolls a device, and a header does not make a login secure', async (t) => {
+  const [plain, proxied] = [await httpNode(t), await httpNode(t, [], PUBLIC)]
+  const enroll = async (node: Node, headers: Headers) => {
+    const body = { device: encodeZ32(createDevice().publicKey), role: 'read-only', name: 'tv' }
+    return (await node.ask('POST', '/api/addDevice', { headers, body })).status
+  }
+  const owner = (node: Node) =>
+    logIn(node, createToken(node.access, { kind: 'login', mayWrite: true, isOwner: true }).secret, {
+      'x-forwarded-proto': 'https',
+    })
+  t.is(await enroll(plain, bearer(createToken(plain.access, { mayWrite: true }).secret)), 403)
+  t.is(await enroll(plain, await owner(plain)), 403)
+  t.is(await enroll(proxied, await owner(proxied)), 200)
+  t.is(await enroll(plain, {}), 200, "a program of the daemon's user")
 })
 
 test('an access file of version 1 opens', (t) => {

@@ -256,3 +256,18 @@ test('the cache drops the least recently used thumbnails, also after a restart',
   t.is(readdirSync(dir).length, 3)
   t.is(await new ThumbnailCache(dir, randomBytes(32)).get('e'), undefined)
 })
+
+test('after a removal, the keys of the first epoch open no new thumbnail', async (t) => {
+  const node = await httpNode(t)
+  const old = new ThumbnailCache(join(node.store, 'thumbnails'), node.access.subkey('thumbnails')!)
+  const opens = async (path: string, width: number) => {
+    await writeFile(node.drive, path, await redAndBlue({ width }))
+    await shown(node, `/files${path}`)
+    const file = await node.drive.open(path)
+    const content = await file.identify!().finally(() => file.close())
+    return (await old.get(`${content.toString('hex')} image large`)) !== undefined
+  }
+  t.ok(await opens('/before.jpg', 600))
+  await node.drive.removeDevice(node.drive.keys.driveName)
+  t.absent(await opens('/after.jpg', 700))
+})

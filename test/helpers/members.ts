@@ -6,7 +6,7 @@ import { certify } from '../../lib/keys/certificate.js'
 import { DriveKeys } from '../../lib/keys/derive.js'
 import { createDevice } from '../../lib/keys/device.js'
 import { encodeZ32 } from '../../lib/keys/zbase32.js'
-import { Membership } from '../../lib/membership/membership.js'
+import { Membership, type Change } from '../../lib/membership/membership.js'
 import { Database } from '../../lib/store/index/database.js'
 import { scratchDir } from './scratch.js'
 
@@ -50,8 +50,8 @@ export class MemberStore {
     this.db.sql.prepare('INSERT OR REPLACE INTO device VALUES (?,?)').run(other.key, certificate)
   }
 
-  remove(name: string): void {
-    this.membership.change({ removed: this.membership.members().filter((member) => member.name === name) })
+  remove(name: string, options: Change = {}): void {
+    this.membership.change({ ...options, removed: this.membership.members().filter((member) => member.name === name) })
   }
 
   hear(other: MemberStore): void {
@@ -96,7 +96,7 @@ export class Stores {
 
   add(name: string, key = this.keys.capability(), device = createDevice()): MemberStore {
     const db = (this.#databases[this.#used++] ??= this.#create())
-    db.sql.exec('DROP TABLE IF EXISTS membership; DELETE FROM device')
+    db.sql.exec("DROP TABLE IF EXISTS membership; DELETE FROM device; DELETE FROM meta WHERE key = 'anchor_unproven'")
     return new MemberStore(db, name, key, device)
   }
 

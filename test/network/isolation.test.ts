@@ -29,7 +29,7 @@ async function restoredBeside(t: Assert, program?: string) {
   t.is((await restored.dfs(['join', '-', ...from], { input: await old.ok('key') })).code, 0)
   await restored.mount()
   await hasChoice(restored)
-  return { old, restored }
+  return { old, restored, target }
 }
 
 /** The new device can reach `other` too. */
@@ -72,18 +72,20 @@ test('removing the former members also locks out a device that the backup did no
   const { old, restored } = await restoredBeside(t)
   const later = await invited(t, old, restored, 'later')
   await shows(later, 'thesis', 'ruined')
-  const companion = new TestDevice(t, 'companion')
-  await joinDrive(restored, companion)
-  await companion.mount()
+  const companion = await invited(t, restored, old, 'companion')
   await shows(companion, 'thesis', 'thesis')
   await companion.unmount()
+  const intruder = new TestDevice(t, 'intruder')
+  await joinDrive(restored, intruder)
+  await intruder.mount()
+  await shows(intruder, 'thesis', 'thesis')
 
   const { key } = await restored.json<{ key: string }>('devices', 'remove', '--former', '--yes')
   t.ok(key.startsWith('dfs'))
   writeFileSync(restored.path('new'), 'new')
   await companion.mount('--peer', await old.address())
   await shows(companion, 'new', 'new')
-  for (const device of [old, later])
+  for (const device of [old, later, intruder])
     await until('it has heard', async () => (await device.status()).membership?.removed)
   t.alike([read(restored, 'thesis'), read(companion, 'photo')], ['thesis', 'photo'])
   t.not((await restored.dfs(['devices', 'rejoin'])).code, 0)
@@ -109,4 +111,21 @@ test('a restored drive gets the later changes from a storage device that has sur
   await restored.ok('devices', 'rejoin')
   await shows(restored, 'thesis', 'final')
   t.alike(readdirSync(restored.dir), ['thesis'])
+})
+
+test('a second restore can rejoin the first, and brings back nothing that was purged there', SLOW, async (t) => {
+  const { old, restored, target } = await restoredBeside(t)
+  await old.unmount()
+  rmSync(restored.path('untouched'))
+  await restored.ok('gc', '--history')
+  const second = new TestDevice(t, 'second')
+  await second.dfs(['join', '-', '--from', target.dir, '--peer', await restored.address()], {
+    input: await restored.ok('key'),
+  })
+  await second.mount()
+  writeFileSync(second.path('new'), 'new')
+  await until('it can rejoin', () => second.ok('devices', 'rejoin'))
+  await shows(restored, 'new', 'new')
+  await sameTree(restored, second)
+  t.alike(readdirSync(second.dir).sort(), ['new', 'notes', 'photo', 'thesis'])
 })

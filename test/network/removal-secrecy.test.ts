@@ -167,14 +167,15 @@ for (const release of RELEASES) {
   })
 }
 
-test('the format of a store with removals never changes', SLOW, async (t) => {
-  const drive = await Drive.open(join(await unpacked(t, 'removal-1', 'store.tar.xz'), 'store'))
-  t.teardown(() => drive.close(), { force: true, order: -1 })
-  for (const name of ['0', '1', '2'])
-    t.is(String(await read(drive, `/epoch ${name}`)), `sealed in epoch ${name}\n`.repeat(600))
-  t.is((await drive.checkKey(readFileSync(fixtureOf('removal-1', 'key.txt'), 'utf8'))).kind, 'full')
-  t.alike([(await drive.status()).membership, (await drive.fsck({ data: true })).problems], [{ removals: 2 }, []])
-})
+for (const fixture of ['removal-1', 'removal-2'])
+  test(`the format of a store with removals never changes: ${fixture}`, SLOW, async (t) => {
+    const drive = await Drive.open(join(await unpacked(t, fixture, 'store.tar.xz'), 'store'))
+    t.teardown(() => drive.close(), { force: true, order: -1 })
+    for (const name of ['0', '1', '2'])
+      t.is(String(await read(drive, `/epoch ${name}`)), `sealed in epoch ${name}\n`.repeat(600))
+    t.is((await drive.checkKey(readFileSync(fixtureOf(fixture, 'key.txt'), 'utf8'))).kind, 'full')
+    t.alike([(await drive.status()).membership, (await drive.fsck({ data: true })).problems], [{ removals: 2 }, []])
+  })
 
 test('a new key restores all sets of a backup, and a removed key only the older ones', SLOW, async (t) => {
   const { drive, key, clock, target } = await backedUpDrive(t)

@@ -105,7 +105,10 @@ test('after a removal, paper keys of each role work through a storage device alo
   await Promise.all([fresh.mount(), tv.mount()])
   await hasFile(fresh, 'old', 'old')
   await hasFile(fresh, 'new', 'new')
-  t.absent((await fresh.json<Removed>('devices', 'remove', 'anna', '--yes')).key, 'the paper stays valid')
+  t.absent(
+    (await fresh.json<Removed>('devices', 'remove', 'anna', '--keep', 'all', '--yes')).key,
+    'the paper stays valid',
+  )
   writeFileSync(fresh.path('newer'), 'newer')
   await hasFile(tv, 'newer', 'newer')
   await statusOf(cellar, 'has all chunks', ({ chunks }) => chunks.here >= 3 && chunks.owed === 0)

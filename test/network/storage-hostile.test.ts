@@ -27,6 +27,7 @@ import { freePort } from '../helpers/ports.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { Device, first, joined, keepsAll, LOCAL, read, storing, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
+import { Standing } from '../../lib/membership/standing.js'
 
 const LONG = { timeout: 180_000 }
 
@@ -142,6 +143,7 @@ async function refusal(t: Assert, keys: DriveKeys, lie: (x: Teller) => void): Pr
   let why: string | undefined
   const net: Linked = { onLink: () => {}, links: [] }
   const intake = new SnapshotIntake(db, net, keys, timers, {
+    membership: { standing: new Standing([], keys.driveId) },
     signal: over.signal,
     onNotice: (text) => {
       why ??= text

@@ -18,8 +18,17 @@ test(`seeds 1 to ${SEEDS}: after removals, the others have one tree and all thei
   t.ok(total.resyncs > 0, `${total.resyncs} devices dropped what a removed device had sent them`)
 })
 
+test('with the boxes of release 9a4394ee, the thief obtains a secret', async (t) => {
+  t.timeout(900_000)
+  const run = async () => {
+    for (let seed = 1; seed <= 20; seed++) await runRemoval(seed, { ...PLAIN, hasOldBoxes: true })
+  }
+  await t.exception(run, /the thief can decrypt/)
+})
+
 // Each of these seeds has lost a durable write or ended with different trees.
 test('seeds that have found faults', async (t) => {
   t.timeout(900_000)
-  for (const seed of [23, 27, 54, 162]) t.ok((await runRemoval(seed, PLAIN)).synced > 0, `seed ${seed}`)
+  for (const seed of [23, 27, 54, 162])
+    t.ok((await runRemoval(seed, { ...PLAIN, isHonest: true })).synced > 0, `seed ${seed}`)
 })

@@ -16,15 +16,16 @@ const LABEL = Buffer.from('dfs thumbnail 1')
 
 export class ThumbnailCache {
   readonly #dir: string
-  readonly #secret: Buffer
+  readonly #secret: () => Buffer
   readonly #limitBytes: number
   /** The space that each file takes, by name, the least recently used first. It is read at the first write. */
   #sizes: Promise<Map<string, number>> | undefined
   #totalBytes = 0
 
-  constructor(dir: string, secret: Buffer, limitBytes = LIMIT_BYTES) {
+  /** `secret` is a function if it changes with the epoch. */
+  constructor(dir: string, secret: Buffer | (() => Buffer), limitBytes = LIMIT_BYTES) {
     this.#dir = dir
-    this.#secret = secret
+    this.#secret = typeof secret === 'function' ? secret : (): Buffer => secret
     this.#limitBytes = limitBytes
   }
 
@@ -94,6 +95,6 @@ export class ThumbnailCache {
   }
 
   #derive(purpose: 'name' | 'key', id: string): Buffer {
-    return createHmac('sha256', this.#secret).update(`${purpose} ${id}`).digest()
+    return createHmac('sha256', this.#secret()).update(`${purpose} ${id}`).digest()
   }
 }

@@ -17,6 +17,7 @@ import { ThumbnailCache } from './cache.js'
 import { SIZES, type Job, type Kind, type Size } from './job.js'
 import { Renderer } from './renderer.js'
 import type { Tasks } from '../../faults/tasks.js'
+import type { Epochs } from '../../keys/epochs.js'
 
 export const THUMBNAIL_OPTION = {
   type: 'string',
@@ -74,9 +75,11 @@ export class Thumbnails {
   readonly #failures = new BoundedMap<string, { problem: string; atMs: number }>(MAX_FAILURES)
   readonly #tasks: () => Tasks
 
-  constructor(access: AccessFile, tasks: () => Tasks) {
+  constructor(access: AccessFile, tasks: () => Tasks, epochs: () => Epochs | undefined) {
     this.#tasks = tasks
-    this.#cache = new ThumbnailCache(join(access.store, 'thumbnails'), access.subkey('thumbnails') ?? randomBytes(32))
+    const first = access.subkey('thumbnails') ?? randomBytes(32)
+    const secret = (): Buffer => epochs()?.later.at(-1)?.key('thumbnail') ?? first
+    this.#cache = new ThumbnailCache(join(access.store, 'thumbnails'), secret)
   }
 
   /** Throws ThumbnailError, EBUSY if the file changes meanwhile, and the errors of reading it. */

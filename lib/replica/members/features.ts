@@ -36,6 +36,8 @@ export const FEATURES = {
   history: 'purging the history',
   snapshots: 'creating snapshots',
   removal: 'removing devices',
+  /** Never begins: the first membership record of version 2 takes its place (record-upgrade.ts). */
+  grants: 'removals that hold against a modified dfs',
   pause: 'telling other devices of a pause',
   /** Never begins: it only tells which devices follow the patterns. */
   local: 'folders that stay on one device',
@@ -48,7 +50,7 @@ export type Feature = keyof typeof FEATURES
 export const KNOWN = Object.keys(FEATURES) as Feature[]
 
 /** Features that begin when they are first used, so that a drive that never uses them refuses no device for them. */
-const ON_DEMAND: readonly Feature[] = ['history', 'snapshots', 'removal', 'pause', 'local', 'mesh']
+const ON_DEMAND: readonly Feature[] = ['history', 'snapshots', 'removal', 'grants', 'pause', 'local', 'mesh']
 
 /** Interval between checks of the membership. */
 const LOOK_MS = 5000
@@ -56,7 +58,10 @@ const LOOK_MS = 5000
 const HELD_MS = 200
 
 export interface FeaturesHost {
-  readonly settings: Pick<Settings, 'known' | 'setKnown' | 'hasBegun' | 'begin' | 'changed' | 'isDiscarded'>
+  readonly settings: Pick<
+    Settings,
+    'known' | 'setKnown' | 'setOfDevice' | 'hasBegun' | 'begin' | 'changed' | 'isDiscarded'
+  >
   readonly replica: {
     readonly members: Members
     readonly fencing: Pick<Fencing, 'isGone'>
@@ -145,7 +150,9 @@ export class Features {
     const lacking = kind === 'storage' ? [] : KNOWN.filter((f) => settings.hasBegun(f) && !features.includes(f))
     if (lacking.length === 0) {
       warnings.clear(key)
-      if (member?.role === 'read-only') this.#say(() => settings.setKnown(device, features))
+      if (member && member.role !== 'full') this.#say(() => settings.setKnown(device, features))
+      if (member?.role === 'storage' && kind !== 'storage')
+        this.#say(() => settings.setOfDevice(device, 'key-kind', 'read-only'))
       return undefined
     }
     const text =

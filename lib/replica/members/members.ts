@@ -40,7 +40,7 @@ export class Members {
   /** Undefined for a device that has been removed. */
   get(device: Buffer): Certificate | undefined {
     const certificate = this.author(device)
-    return certificate && this.#counts(certificate) ? certificate : undefined
+    return certificate && this.#membership.standing.includes(device) ? certificate : undefined
   }
 
   #counts({ device, name }: Certificate): boolean { return name === QUORUM_NAME || this.#membership.standing.includes(device) }
@@ -72,6 +72,7 @@ export class Members {
     const certificate = readCertificate(bytes, this.#driveId)
     if (!certificate || this.author(certificate.device)) return false
     const { standing } = this.#membership
+    if (certificate.name === QUORUM_NAME && [...this.#known.values()].some((k) => k.certificate.name === QUORUM_NAME)) return false
     const listed = standing.listed(certificate.device)
     if (listed ? listed.role !== certificate.role : !this.#counts(certificate) && !standing.removalOf(certificate.device)) return false
     this.#db.sql.prepare('INSERT OR REPLACE INTO device VALUES (?,?)').run(certificate.device, bytes)

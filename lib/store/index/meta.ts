@@ -107,8 +107,18 @@ export interface Meta {
   isolation: Buffer
   /** 1: that isolation has ended with a resync. */
   rejoined: number
+  /** 1: this index came with such a resync. */
+  from_rejoin: number
+  /** The keys, in hex, of the devices that this one has enrolled while it was isolated. */
+  isolation_enrolled: string
   /** 1: the store has joined with a key, and takes its isolation from the first device that it meets. */
   joined_by_key: number
+  /** 1: this index may be filled from the snapshot of a removed device. */
+  trusts_removed: number
+  /** 1: nothing proves yet that the members know the secret that this store's key names (lib/membership/membership.ts). */
+  anchor_unproven: number
+  /** The ids of the devices that can read membership records of version 2, separated by spaces. */
+  upgraded_devices: string
 
   /** 1: the metadata came from a storage peer. */
   from_keeper: number

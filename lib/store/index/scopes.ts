@@ -23,11 +23,12 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
   ...all('device', 'cache_bytes', 'cache_since', 'scrub', 'scrub_rate', 'plan', 'plan_since', 'handed_over'),
   ...all('device', 'backend_now', 'backend_cache', 'backend_tag', 'backups', 'from_backup', 'backup_copy_ms'),
   ...all('device', 'anew_at', 'anew_times', 'copy_of', 'copy_ms', 'isolation', 'rejoined', 'joined_by_key'),
+  ...all('device', 'anchor_unproven', 'upgraded_devices', 'isolation_enrolled'),
 
   ...all('index', 'index_version', 'index_at', 'opened', 'finished', 'joining', 'from_keeper', 'nearest_times'),
   ...all('index', 'incarnation', 'redo_session', 'redo_writes', 'recovered', 'shared_seq', 'predates_sharing'),
   ...all('index', 'history_cut', 'history_cut_for_space', 'factor_dirs', 'lacking_plan', 'checked_anew_at'),
-  ...all('index', 'anew', 'another', 'formerly'),
+  ...all('index', 'anew', 'another', 'formerly', 'trusts_removed', 'from_rejoin'),
 }
 
 /** lib/replica/snapshot/tables.ts sends the `drive` tables, and lib/join/resync.ts carries the `device` tables. */

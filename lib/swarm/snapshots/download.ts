@@ -15,6 +15,7 @@ import { fail, isDfsError } from '../../errors.js'
 import { readCertificate } from '../../keys/certificate.js'
 import { readHead } from '../../replica/snapshot/manifest.js'
 import { readHello } from '../hello.js'
+import type { Membership } from '../../membership/membership.js'
 
 /** Committed in between, so that the write-ahead log stays small. */
 const COMMIT_BYTES = knob('download.COMMIT_BYTES', 64 << 20, 256)
@@ -25,6 +26,8 @@ const KEEPERS_AFTER_MS = 2000
 export interface Linked { set onLink(onLink: (link: Link) => void); readonly links: readonly Link[] }
 
 export interface DownloadOptions {
+  /** Whose snapshot may be taken. */
+  membership: Pick<Membership, 'standing'>
   onProgress?: OnProgress
   /** Ends the attempt: rejects with EINTR. */
   signal?: AbortSignal
@@ -119,7 +122,7 @@ export class SnapshotIntake {
   #giverOf(link: Link): Giver | undefined {
     const hello = readHello(link.hello)
     const certificate = hello?.certificate && readCertificate(hello.certificate, this.#keys.driveId)
-    if (certificate?.role === 'full' && certificate.device.equals(link.peer)) return 'full'
+    if (certificate?.role === 'full' && certificate.device.equals(link.peer) && this.#options.membership.standing.mayAuthor(link.peer)) return 'full'
     return hello?.kind === 'storage' ? 'storage' : undefined
   }
 
@@ -184,6 +187,7 @@ export class SnapshotIntake {
 
   #begin(meta: SnapshotMeta, totalBytes: number): void {
     if (!meta.head && this.#links.get(this.#from!) !== 'full') throw fail('EIO', 'invalid snapshot: it is not signed by a device of this drive')
+    if (meta.head) this.#checkSigner(meta.head.by.device)
     if (this.#db.sql.inTransaction) this.#db.sql.exec('ROLLBACK')
     this.#db.sql.exec('BEGIN')
     SnapshotSink.clear(this.#db)
@@ -210,10 +214,16 @@ export class SnapshotIntake {
     this.#do(this.#taker.worked(this.#timers.nowMs(), bytes.length))
   }
 
+  #checkSigner(device: Buffer): void {
+    if (this.#db.getMeta('trusts_removed') === 1) return
+    if (!this.#options.membership.standing.mayAuthor(device)) throw fail('EIO', 'its snapshot was made by a device that has been removed; start a device with the full key, or if none is left, join with a new store and --trust-removed')
+  }
+
   #complete(hash: Buffer, signed: Buffer): void {
     this.#reader!.end()
     const head = this.#meta!.head ?? readHead(signed, this.#keys.driveId)
     if (!head?.id.equals(this.#meta!.id) || !head.hash.equals(hash)) throw fail('EIO', 'invalid snapshot: it is not signed by a device of this drive')
+    this.#checkSigner(head.by.device)
     SnapshotSink.check(this.#db)
     this.#db.setMeta('from_keeper', this.#meta!.head ? 1 : 0)
     this.#db.sql.exec('COMMIT')

@@ -269,7 +269,7 @@ export class SimDevice {
     const joiner = { keys, device, name, timers, membership: new Membership({ db, keys, device, clock }) }
     this.state = { is: 'joining', at: { timers, db, joiner, linked } }
     const links = new JoiningLinks(linked, joiner)
-    const taking = new SnapshotIntake(db, links, this.keys, timers, {}).run()
+    const taking = new SnapshotIntake(db, links, this.keys, timers, { membership: joiner.membership }).run()
     links.start()
     taking.then(() => {
       joiner.membership.saveTo(db)
@@ -293,6 +293,7 @@ export class SimDevice {
     const taken = new SimDatabase(disk, at.timers)
     const { log, journal } = at.replica
     await resync({
+      membership: this.s.membership,
       taken, links, keys: this.keys, incarnation: log.incarnationId(journal.incarnation), timers: at.timers, signal: new AbortController().signal, onNotice: (text) => world.trace(`${this.name} notices: ${text}`),
     })
     if (this.live !== at) return

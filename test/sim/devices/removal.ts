@@ -1,10 +1,15 @@
 /**
  * Removal: a device is removed while all write and some are away. The removed one goes on writing to whoever still
  * listens. Afterwards the others must have equal trees, all their durable writes, and nothing that it wrote too late.
+ *
+ * For most seeds it also signs random records, and offers them to all devices. It must not get any later secret.
  */
 import { DriveKeys } from '../../../lib/keys/derive.js'
+import type { Epoch } from '../../../lib/keys/epochs.js'
 import { encodeZ32 } from '../../../lib/keys/zbase32.js'
 import { issueKey } from '../../../lib/membership/member-keys.js'
+import type { MembershipRecord } from '../../../lib/membership/record.js'
+import { Thief } from '../../helpers/thief.js'
 import type { SimDevice } from './device.js'
 import { SimKeeper } from './keeper.js'
 import { Programs } from './programs.js'
@@ -15,12 +20,24 @@ import type { World } from './world.js'
 const NAMES = ['ada', 'bob', 'cyd', 'dan', 'eve']
 export const VARIANTS = ['all write', 'one is away', 'two at once', 'each other', 'restored backup'] as const
 
-export async function runRemoval(seed: number, options: Options = {}): Promise<Result> {
+interface RemovalOptions extends Options {
+  isHonest?: boolean
+  /** All records have version 1. */
+  hasOldBoxes?: boolean
+}
+
+export async function runRemoval(seed: number, options: RemovalOptions = {}): Promise<Result> {
   const world = worldOf(seed, options)
   world.isCrowded = options.isCrowded ?? false
-  world.onBoot = options.sabotage ?? (() => {})
+  world.onBoot = (d) => {
+    options.sabotage?.(d)
+    if (options.hasOldBoxes) d.s.membership.upgrade = (): void => {}
+  }
   try {
-    await new Removal(world).run(VARIANTS[seed % VARIANTS.length])
+    await new Removal(world, options.hasOldBoxes ?? false).run(
+      VARIANTS[seed % VARIANTS.length],
+      seed % 3 !== 0 && !options.isHonest,
+    )
     const { events, counts, syncedWrites: synced } = world
     return { seed, digest: world.digest(), events, counts, simulatedMs: world.net.nowMs, synced }
   } finally {
@@ -33,21 +50,30 @@ class Removal {
   readonly #programs: Programs
   /** Devices that are neither crashed nor booted by chance. */
   readonly #steady = new Set<SimDevice>()
+  readonly #hasOldBoxes: boolean
   #isOver = false
+  #thief: Thief | undefined
+  /** The epochs in which the owner has sealed data since it removed the thief. */
+  readonly #secrets = new Set<Epoch>()
 
-  constructor(world: World) {
+  constructor(world: World, hasOldBoxes: boolean) {
+    this.#hasOldBoxes = hasOldBoxes
     this.#world = world
     this.#programs = new Programs(world)
   }
 
-  async run(variant: (typeof VARIANTS)[number]): Promise<void> {
+  async run(variant: (typeof VARIANTS)[number], isDishonest: boolean): Promise<void> {
     const world = this.#world
     world.count(variant)
     const reconnect = world.net.every(700, () => world.net.connectAll())
     await this.#populate(variant === 'two at once' ? world.between(4, 5) : world.between(3, 4))
     this.#act(world.chance(0.5) ? world.between(40, 300) : Infinity)
-    await this.#pass(2000, 8000)
     const [ada, thief, cyd, dan] = world.devices
+    if (isDishonest) {
+      this.#thief = new Thief(thief.keys, thief.device, world.random)
+      this.#attack(this.#thief, ada, thief)
+    }
+    await this.#pass(2000, 8000)
     const others = world.devices.slice(2)
     if (variant === 'all write') await this.#remove(ada, thief)
     if (variant === 'one is away') await this.#whileAway(ada, thief, others)
@@ -63,7 +89,7 @@ class Removal {
     await this.#pass(2000, 20_000)
     this.#isOver = true
     for (const d of world.devices) if (!d.isOn) d.boot()
-    if (variant === 'each other') await this.#follow(ada)
+    if (variant === 'each other' || isDishonest) await this.#follow(ada)
     await settle(world)
     this.#check()
     if (world.chance(0.4)) await this.#recover(ada)
@@ -97,6 +123,34 @@ class Removal {
     if (world.chance(0.3)) world.fsync(d)
   }
 
+  /** Partitions do not stop the thief. It removes no other device while the owner could still accept that. */
+  #attack(thief: Thief, owner: SimDevice, stolen: SimDevice): void {
+    const world = this.#world
+    if (this.#isOver) return
+    const isRemoved = world.gone.has(stolen)
+    world.net.after(world.between(100, isRemoved ? 2000 : 6000), () => this.#attack(thief, owner, stolen))
+    const { live, name } = world.pick([...world.devices.filter((d) => d !== stolen), ...world.keepers])
+    if (owner.live) thief.hear(owner.live.membership.records)
+    if (owner.live && isRemoved) this.#secrets.add(owner.keys.epochs.current)
+    if (!live || (!isRemoved && world.chance(0.5))) return
+    world.trace(`the thief offers records to ${name}`)
+    world.count('forged offer')
+    thief.attack(
+      live.membership,
+      ({ key }) => isRemoved && key.equals(owner.publicKey),
+      this.#hasOldBoxes ? [1] : [1, 2],
+    )
+  }
+
+  /** The thief hears of its removal first, and offers its boxes to some of the other devices. */
+  #outrun(removal: MembershipRecord): void {
+    for (const { live } of this.#thief ? this.#world.honest : []) {
+      if (!live || this.#world.chance(0.5)) continue
+      const version = this.#world.pick([1, removal.version] as const)
+      this.#thief!.offer(live.membership, this.#thief!.repeating(removal, version, live.membership.records))
+    }
+  }
+
   async #pass(minMs: number, maxMs: number): Promise<void> {
     await this.#world.run(this.#world.net.nowMs + this.#world.between(minMs, maxMs))
   }
@@ -117,9 +171,13 @@ class Removal {
     const isReady = (): boolean => by.live !== undefined && !by.s.replica.isGivenUp
     if (!(await world.run(world.net.nowMs + 120_000, isReady))) world.violated(`${by.name} is ${by.state.is}`)
     const { replica, membership } = by.s
-    replica.remove(membership.members().filter(({ key }) => key.equals(removed.publicKey)))
+    replica.remove(
+      membership.members().filter(({ key }) => key.equals(removed.publicKey)),
+      { isForOlder: this.#hasOldBoxes },
+    )
     world.trace(`${by.name} removes ${removed.name}`)
     if (counts) world.removed(removed)
+    if (by === world.devices[0]) this.#outrun(membership.records.at(-1)!)
     let isDurable = false
     void by.fsync().then(() => (isDurable = true))
     await world.run(world.net.nowMs + 10_000, () => isDurable)
@@ -149,7 +207,8 @@ class Removal {
     this.#part([thief, ...others.filter(() => world.chance(0.5))])
     await this.#pass(0, 4000)
     await this.#remove(ada, thief)
-    await this.#remove(thief, ada, false)
+    // The unmodified program on the stolen device may have lost its membership to the forged records.
+    if (!this.#thief) await this.#remove(thief, ada, false)
     await this.#pass(1000, 10_000)
   }
 
@@ -164,7 +223,7 @@ class Removal {
         world.trace(`${name} follows ${ada.name}`)
         world.count('followed')
       }
-      return nodes.every(({ live }) => live?.membership.standing.includes(ada.publicKey))
+      return nodes.every(({ live }) => live?.membership.digest?.equals(ada.live?.membership.digest ?? Buffer.of()))
     }
     if (!(await world.run(world.net.nowMs + 120_000, areUnited))) world.violated('a device cannot follow the owner')
   }
@@ -192,6 +251,10 @@ class Removal {
         world.violated(`${d.name} keeps entries that a removed device wrote too late`)
       if (!d.keys.epochs.current.id.equals(epoch.id)) world.violated(`${d.name} and ${first.name} use different epochs`)
     }
+    for (const { membership } of [...world.honest, ...world.keepers].map(({ live }) => live!))
+      this.#thief?.hear([...membership.records, ...membership.voided.map(({ record }) => record)])
+    if ([...this.#secrets, epoch].some((secret) => this.#thief?.opens(secret)))
+      world.violated('the thief can decrypt data from after its removal')
     for (const d of world.gone) {
       if (d.keys.epochs.find(epoch.id, 0)) world.violated(`${d.name} has the current secret`)
       if (world.honest.some(({ s }) => s.peers.status().some(({ device }) => device === encodeZ32(d.publicKey))))
@@ -203,7 +266,11 @@ class Removal {
   async #recover(ada: SimDevice): Promise<void> {
     const world = this.#world
     const key = issueKey({ keys: ada.keys, membership: ada.s.membership }, 'full', world.wallMs)
-    world.add('fay', DriveKeys.fromCapability(key)).boot()
+    const fay = world.add('fay', DriveKeys.fromCapability(key))
+    fay.boot()
+    this.#thief?.hear(ada.s.membership.records)
+    for (let n = 0; n < 10 && fay.state.is === 'joining'; n++)
+      this.#thief?.attack(fay.state.at.joiner.membership, () => true)
     world.count('joined with a new key')
     await settle(world)
     this.#check()

@@ -10,8 +10,9 @@ import { attempt, notify } from '../notices.js'
 import { WithCommands } from '../with-commands.js'
 
 interface Plan {
-  /** The device, followed by the keys that it has. */
+  /** The device, followed by all others that do not stay. */
   removed: { name: string }[]
+  staying: { id: string; name: string; role: string; isKey: boolean }[]
   added: { name: string }[]
   onlyThere: { files: number; paths: string[] }
   notices: string[]
@@ -35,7 +36,9 @@ export function RemovalDialog({
   const remove = (): void => {
     setBusy(true)
     attempt(async () => {
-      const answer = await ask('DELETE', url).finally(() => setBusy(false))
+      const answer = await ask('DELETE', `${url}?keep=${plan!.staying.map((member) => member.id).join()}`).finally(() =>
+        setBusy(false),
+      )
       const { key: replacement } = (await answer.json()) as { key?: string }
       notify(`Removed “${label}”. Start your other devices soon, so that they learn of it.`)
       onRemoved()
@@ -78,7 +81,7 @@ export function RemovalDialog({
   )
 }
 
-function Consequences({ plan: { removed, added, onlyThere, notices } }: { plan: Plan }): JSX.Element {
+function Consequences({ plan: { removed, staying, added, onlyThere, notices } }: { plan: Plan }): JSX.Element {
   const names = (members: Plan['added']): string => members.map(({ name }) => name).join(', ')
   return (
     <>
@@ -88,8 +91,23 @@ function Consequences({ plan: { removed, added, onlyThere, notices } }: { plan: 
           {onlyThere.files > onlyThere.paths.length && ' and others'}.
         </p>
       )}
-      {removed.length > 1 && <p>It has these keys, which are removed with it: {names(removed.slice(1))}.</p>}
-      {added.length > 0 && <p>It has added these members, which stay unless you remove them: {names(added)}.</p>}
+      {removed.length > 1 && <p>These are removed with it: {names(removed.slice(1))}.</p>}
+      {added.length > 0 && (
+        <p class="wrong">
+          It has added {names(added)}. To keep those that are yours, use <code>dfs devices remove --keep</code>.
+        </p>
+      )}
+      <p>
+        These members stay and get the new secret. If you do not recognize one, use{' '}
+        <code>dfs devices remove --only</code>.
+      </p>
+      <ul>
+        {staying.map(({ id, name, role, isKey }) => (
+          <li key={id}>
+            <bdi>{name}</bdi> ({id.slice(0, 12)}), {role} {isKey ? 'key' : 'device'}
+          </li>
+        ))}
+      </ul>
       {notices.map((text) => (
         <p class="quiet" key={text}>
           <WithCommands text={sentence(text)} />

@@ -1,0 +1,188 @@
+/** The confirmed list, the move from release 9a4394ee, and storage that a thief can write to. */
+import test, { type Assert } from 'brittle'
+import { randomBytes } from 'node:crypto'
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { RemovalPlan } from '../../lib/api.js'
+import { Drive } from '../../lib/drive.js'
+import { finishJoin, prepareJoin } from '../../lib/join/join.js'
+import { openKeyFile } from '../../lib/keys/keyfile.js'
+import { ChunkSealer, sealedLength } from '../../lib/seal/chunk.js'
+import { backedUpDrive, FolderTarget, restored } from '../helpers/backups.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
+import { releasedDfs } from '../helpers/released.js'
+import { codeOf, scratchDir } from '../helpers/scratch.js'
+import { first, joined, LOCAL, read, storing, write } from '../helpers/storing.js'
+import { listing, Thief } from '../helpers/thief.js'
+import { until } from '../helpers/until.js'
+
+const SLOW = { timeout: 240_000 }
+const namesOf = (members: { name: string }[]) => members.map(({ name }) => name).sort()
+const isWeak = async (device: TestDevice) => (await device.ok('status')).includes('do not yet hold')
+
+async function syncs(from: TestDevice, to: TestDevice) {
+  const name = randomBytes(4).toString('hex')
+  writeFileSync(from.path(name), name)
+  await until(`${to.name} has the file`, () => readFileSync(to.path(name), 'utf8') === name)
+}
+
+async function invited(t: Assert, by: TestDevice, name: string) {
+  const device = new TestDevice(t, name)
+  await device.ok('join', (await by.ok('invite')).trim(), '--peer', await by.address())
+  return device
+}
+
+test('the command shows who stays, and keeps what the target has added only on request', SLOW, async (t) => {
+  const anna = new TestDevice(t, 'anna')
+  await anna.mount()
+  await anna.ok('devices', 'remove', 'original full key', '--yes')
+  const lost = await invited(t, anna, 'lost')
+  await lost.mount()
+  for (const name of ['phone', 'puppet']) await invited(t, lost, name)
+  await invited(t, anna, 'spare')
+  await until('anna knows them', async () => (await anna.devices()).length === 5)
+  const { stderr } = await anna.dfs(['devices', 'remove', 'lost'])
+  t.ok(/--keep: phone.*puppet.*members stay.*full key of.*spare/s.test(stderr), stderr)
+  const plan = await anna.json<RemovalPlan>('devices', 'remove', 'lost', '--keep', 'phone', '--yes')
+  t.alike(
+    [namesOf(plan.removed), namesOf(plan.added)],
+    [
+      ['lost', 'puppet'],
+      ['phone', 'puppet'],
+    ],
+  )
+  const { key } = await anna.json<{ key?: string }>('devices', 'remove', 'phone', '--only', 'anna', '--yes')
+  t.alike([namesOf(await anna.devices()), typeof key], [['anna'], 'string'])
+})
+
+test('a device of 9a4394ee syncs through a removal, and its upgrade begins a fresh epoch', SLOW, async (t) => {
+  const [anna, bert, lost, late] = ['anna', 'bert', 'lost', 'late'].map((name) => new TestDevice(t, name))
+  const program = await releasedDfs(t, '9a4394ee')
+  await anna.mount()
+  for (const device of [bert.with(program), lost]) {
+    await joinDrive(anna, device)
+    await device.mount()
+    await syncs(device, anna)
+  }
+  await lost.unmount()
+  const { notices, key } = await anna.json<RemovalPlan & { key: string }>('devices', 'remove', 'lost', '--yes')
+  t.ok(notices.some((text) => /do not yet hold.*bert/.test(text)))
+  await syncs(anna, bert)
+  await until('the status warns', () => isWeak(anna))
+  await bert.with(program).unmount()
+  await bert.mount()
+  await until('the warning is gone', async () => !(await isWeak(anna)))
+  await syncs(bert, anna)
+  await late.with(program).dfs(['join', '-', '--peer', await anna.address()], { input: key })
+  const refused = late.with(program).start('serve')
+  await until('it is asked to upgrade', () => refused.said().includes('update dfs'))
+  refused.child.kill()
+  await refused.ended
+  await late.mount()
+  await syncs(late, anna)
+  await anna.unmount()
+  const drive = await Drive.open(anna.store)
+  t.teardown(() => drive.close(), { force: true, order: -1 })
+  const naming = drive.membership.records.filter(({ epoch }) => epoch.equals(drive.keys.epochs.current.id))
+  t.alike([drive.membership.records[0].version, naming[0].version], [1, 2])
+})
+
+test('a member that 9a4394ee did not show is listed, and holds up the fresh epoch', SLOW, async (t) => {
+  const anna = await first(t)
+  const lost = await joined(t, anna)
+  const { keys, device } = await openKeyFile(join(lost.dir, 'keys'))
+  const thief = new Thief(keys, device)
+  const { membership, replica } = anna.drive
+  const hidden = listing(thief.newPuppet().publicKey, { kind: 'certified', name: 'hidden' })
+  await lost.stop()
+  thief.offer(membership, [thief.sign({ version: 1, grants: [hidden, listing(keys.driveId, { kind: 'key' })] })])
+  replica.remove([listing(device.publicKey)], { keep: [hidden.key], isForOlder: true })
+  await until('the status names it', async () => (await anna.drive.status()).warnings!.join().includes('hidden'))
+  await anna.drive.removeDevice((await anna.drive.devices()).find(({ name }) => name === 'hidden')!.device)
+  thief.hear(membership.records)
+  t.alike([membership.isUpgraded, thief.opens(anna.drive.keys.epochs.current)], [true, false])
+})
+
+test('a guest that was enrolled for storage takes its read-only key with it', SLOW, async (t) => {
+  const [anna, guest] = [new TestDevice(t, 'anna'), new TestDevice(t, 'guest')]
+  await anna.mount()
+  await joinDrive(anna, guest, 'read-only')
+  await guest.mount()
+  await syncs(anna, guest)
+  await anna.ok('devices', 'add', (await guest.status()).device, '--role', 'storage', '--name', 'box')
+  await guest.unmount()
+  const { removed } = await anna.json<RemovalPlan>('devices', 'remove', 'box', '--yes')
+  t.alike(namesOf(removed), ['box', 'original read-only key', 'original storage key'])
+})
+
+test('a joining device takes the snapshot of a removed device only on request', SLOW, async (t) => {
+  const lost = await first(t)
+  await write(lost.drive, '/file', Buffer.from('content'))
+  const box = await storing(t, await lost.drive.key('storage'), [lost.address])
+  await lost.drive.addDevice((await box.drive.status()).device, 'storage', 'box')
+  await until('it keeps a snapshot', () => !box.drive.kept.isDue)
+  const anna = await joined(t, lost)
+  const { device } = await lost.drive.status()
+  for (const one of [lost, anna]) await one.stop()
+  const drive = await Drive.open(anna.dir)
+  t.teardown(() => drive.close(), { force: true, order: -1 })
+  await drive.removeDevice(device)
+  const key = await drive.key('full')
+  box.drive.membership.merge(drive.membership.records.map(({ bytes }) => bytes))
+  const joins = async (trustsRemoved: boolean) => {
+    const [dir, stop] = [scratchDir(t), new AbortController()]
+    await prepareJoin(dir, key, { trustsRemoved })
+    const onNotice = (text: string) => text.includes('has been removed') && stop.abort()
+    return codeOf(() => finishJoin(dir, { network: { ...LOCAL, peers: [box.address] }, onNotice, signal: stop.signal }))
+  }
+  t.alike([await joins(false), await joins(true)], ['EINTR', 'none'])
+})
+
+test('a restore passes over a set that a removed device has added', SLOW, async (t) => {
+  const anna = await first(t)
+  const lost = await joined(t, anna)
+  const { address } = new FolderTarget(t)
+  const { device } = await lost.drive.status()
+  await lost.stop()
+  await anna.drive.removeDevice(device)
+  const key = await anna.drive.key('full')
+  await anna.drive.addBackup('usb', { address })
+  const { set } = await anna.drive.runBackup('usb')
+  const stolen = await Drive.open(lost.dir)
+  t.teardown(() => stolen.close(), { force: true, order: -1 })
+  await stolen.addBackup('usb', { address, takeOver: true })
+  const forged = await stolen.runBackup('usb')
+  const result = await restored(t, key, { address })
+  t.alike([result.set, result.setsOfRemoved], [set, [forged.set]])
+})
+
+test('a chunk that was sealed again in a back end is never read, also after its segment is back', SLOW, async (t) => {
+  const { drive } = await backedUpDrive(t)
+  const backend = new FolderTarget(t)
+  for (const path of ['/read', '/unread']) await write(drive, path, randomBytes(40_000))
+  await drive.setBackend({ address: backend.address, cacheBytes: 0 })
+  await drive.moveSegments()
+  const rows = drive.db.sql.prepare('SELECT id, h, len, seg, off FROM chunk').raw(true).all() as [
+    Buffer,
+    Buffer,
+    number,
+    number,
+    number,
+  ][]
+  await until('the data has left the disk', () => rows.every(([, , , seg]) => !drive.store.isHere(seg)))
+  const paths = readdirSync(backend.dir, { recursive: true, encoding: 'utf8' }).map((name) => join(backend.dir, name))
+  for (const path of paths.filter((one) => statSync(one).isFile())) {
+    const bytes = readFileSync(path)
+    for (const [, h, len, , off] of rows.filter(([id]) => bytes.includes(id)))
+      new ChunkSealer(drive.keys.forWorkers()).seal(
+        Buffer.alloc(len, 'x'),
+        h,
+        bytes.subarray(off, off + sealedLength(len)),
+      )
+    writeFileSync(path, bytes)
+  }
+  t.is(await codeOf(() => read(drive, '/read')), 'EIO')
+  await drive.setBackend({ address: null })
+  await drive.moveSegments()
+  t.is(await codeOf(() => read(drive, '/unread')), 'EIO')
+})
