@@ -246,7 +246,7 @@ export class Collector {
 
   async #reclaim(): Promise<boolean> {
     const { space, files, journal } = this.#p
-    const atFirst = space.freeBytes(files.dirtyBytes)
+    const atFirst = this.#running ? space.freeBytes(files.dirtyBytes) : Infinity
     while (this.#running) await this.#running.catch(() => {})
     if (this.#stopped || journal.stopped) return false
     const before = space.freeBytes(files.dirtyBytes)
