@@ -375,7 +375,8 @@ export class Collector {
     // After a resync nothing names what only this device had, until that is reapplied (join/resync.ts).
     if (db.getMeta('anew') === 1) return
     const dead = db.sql.prepare('SELECT num FROM chunk WHERE refs = 0 AND num > ? ORDER BY num LIMIT ?').raw(true)
-    for (let from = 0; !this.#stopped;) {
+    // A held journal has taken back its latest ops, and will name their chunks again (replica/local-log.ts).
+    for (let from = 0; !this.#stopped && !journal.isHeld;) {
       tree.rows.flush()
       const rows = dead.all(from, BATCH_ROWS.value) as [number][]
       for (const [num] of rows) {

@@ -259,7 +259,8 @@ export class LocalLog {
   #redo(op: Op, inos: Map<number, number>): Outcome {
     const { tree } = this.#p
     const outcome = this.#ops.submitNow(op)
-    if (outcome !== '' && op.type === 'rename' && !op.exchange) return this.#redoRename(op, inos)
+    // An exchange becomes a move that replaces nothing.
+    if (outcome !== '' && op.type === 'rename') return this.#redoRename(op.exchange ? { ...op, over: 0 } : op, inos)
     if (outcome === '' || (op.type !== 'create' && op.type !== 'link')) return outcome
     const dir = tree.get(op.parent)
     const parent = dir?.isDir && dir.nlink > 0 ? dir : tree.get(ROOT_INO)!

@@ -146,6 +146,23 @@ for (const [title, { flags, isTakenBack, ends }] of Object.entries(WHILE_HELD)) 
   })
 }
 
+test('garbage collection keeps the content of a write that a held log has taken back', LONG, async (t) => {
+  const group = await pair(t)
+  const [anna, bert] = group.drives
+  const file = await anna.open('/f', 'w')
+  await group.endEntry(anna)
+  const open = anna.files.find((await file.stat()).ino)!
+  await file.write(0, Buffer.from('anna'))
+  void anna.files.flushSmall(open, Infinity)
+  anna.replica.localLog.hold()
+  await anna.collector.shrink()
+  anna.replica.localLog.resume()
+  await file.close()
+  await group.endEntry(anna)
+  await group.settled()
+  t.alike(Object.values(await filesIn(bert, '/')), ['anna'])
+})
+
 test('a write to a log with more unsettled lines than one op can describe keeps all of them', LONG, async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives
