@@ -198,6 +198,11 @@ function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: r
     names.length > 0 ? [`${listOf(names, names.length)}: ${text}`] : []
   return [
     ...about(absent, 'not connected. A device goes on trusting the removed one until it has connected to a member.'),
+    ...(absent.length > 0 && keysOf(removed).has(hex(host.keys.driveId))
+      ? [
+          'If a device has joined through one of those and is not listed here, it loses its membership. To keep it, sync first.',
+        ]
+      : []),
     ...about(tooOld, 'not known to run a version of dfs that supports removal, and cannot sync until it does.'),
     ...about(guests, 'a guest whose key may end. To keep it, enroll it first with dfs devices add.'),
   ]

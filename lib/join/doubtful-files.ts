@@ -2,6 +2,8 @@
  * Keeps the files that a resync cannot account for (shared-prefix.ts). Other devices have probably changed or removed
  * them, but their author may also have lost them in a restore. They are copied into a folder of their own, so that they
  * are neither lost nor back in the place from which somebody has removed them.
+ *
+ * The same goes for the files of a device that has lost its membership without anybody having chosen to remove it.
  */
 import type { Op } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
@@ -18,23 +20,23 @@ export interface DoubtfulFilesHost {
   replica: Replica
   submit(op: Op): Outcome
   isCopied(was: Inode): boolean
-  copy(was: Inode, parent: number, name: Buffer): void
+  /** `op` has written the file, or has created it if it has no content. */
+  copy(was: Inode, parent: number, name: Buffer, op: number): void
 }
 
 type Row = [parent: number, key: Buffer, name: Buffer, ino: number, op: number]
 const NAMES = 'SELECT dentry.parent, key, name, ino, iif(version, version, abs(op)) FROM dentry JOIN inode USING (ino)'
 
-export function keepDoubtfulFiles(host: DoubtfulFilesHost): void {
+export function keepDoubtfulFiles(host: DoubtfulFilesHost, isDoubtful: (op: number) => boolean): void {
   const { old } = host
-  if (!old.hasUnprovenLogs) return
   const rows: Row[] = []
   for (const row of old.db.sql.prepare(NAMES).raw(true).iterate() as Iterable<Row>) {
-    if (old.isUnproven(row[4])) rows.push(row)
+    if (isDoubtful(row[4])) rows.push(row)
   }
   const dirs = new Map<number, number>()
-  for (const [parent, key, name, ino] of rows) {
+  for (const [parent, key, name, ino, op] of rows) {
     const was = old.tree.get(ino)!
-    if (isOnlyHere(host, was)) host.copy(was, folderFor(host, parent, dirs), old.tree.openName(key, name))
+    if (isOnlyHere(host, was)) host.copy(was, folderFor(host, parent, dirs), old.tree.openName(key, name), op)
   }
 }
 

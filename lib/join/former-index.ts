@@ -53,6 +53,8 @@ export class FormerIndex {
   readonly #forks: Forks
   /** The logs of removed devices. */
   readonly #removed: Set<number>
+  /** Those whose device no removal has named: the remover had not heard of it. */
+  readonly #overlooked: Set<number>
   #sharedOrigins: Set<number> | undefined
 
   constructor(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer) {
@@ -84,7 +86,14 @@ export class FormerIndex {
     const isRemoved = (inc: number): boolean =>
       replica.removedLogs.endOf({ incarnation: this.log.incarnationId(inc), device: this.log.deviceOf(inc) }) < Infinity
     this.#removed = new Set([...this.log.heads().keys()].filter((inc) => isRemoved(inc) && !this.isOwn(inc)))
+    this.#overlooked = new Set([...this.#removed].filter((inc) => !replica.removedLogs.isNamed(this.log.deviceOf(inc))))
   }
+
+  get hasOverlookedLogs(): boolean {
+    return this.#overlooked.size > 0
+  }
+
+  readonly isOverlooked = (op: number): boolean => this.#overlooked.has(Math.floor(op / INO_HIGH)) && !this.isThere(op)
 
   get hasUnprovenLogs(): boolean {
     return this.#unproven.size > 0

@@ -84,6 +84,10 @@ class Rebase {
 
   run(): number {
     this.#m.roster.endFormer(this.#old.log.incarnations.filter((_, i) => this.#old.log.deviceOf(i).equals(this.#device)))
+    if (this.#old.hasOverlookedLogs) keepDoubtfulFiles({
+      old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
+      isCopied: () => false, copy: (was, parent, name, op) => void this.#make(was, parent, name, -op),
+    }, this.#old.isOverlooked)
     undoRejected(this.#old)
     this.#changes.gather()
     this.#common.dropReapplied()
@@ -125,10 +129,10 @@ class Rebase {
     })
     this.#remove(removed, names, true)
     // A rejoin has saved all files in a snapshot.
-    if (this.#m.db.getMeta('from_rejoin') !== 1) keepDoubtfulFiles({
+    if (this.#old.hasUnprovenLogs && this.#m.db.getMeta('from_rejoin') !== 1) keepDoubtfulFiles({
       old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
       isCopied: (was) => this.#made.get(was.ino)?.isWhole === true, copy: (was, parent, name) => void this.#make(was, parent, name),
-    })
+    }, (op) => this.#old.isUnproven(op))
     this.#keepSnapshotTimes()
     this.#history.keep()
     this.#m.journal.commit()
@@ -349,36 +353,36 @@ class Rebase {
     }
   }
 
-  /** A new inode as `was`, with all that it has, under a free name; the one that another run has begun, if it is there. Undefined, and told, where it can not be. */
-  #make(was: Inode, parent: number, name: Buffer): number | undefined {
-    const made = this.#made.get(was.ino)
+  /** A new inode as `was`, with all that it has, under a free name; the one that another run has begun, if it is there. Undefined, and told, where it can not be. It is noted under `key`. */
+  #make(was: Inode, parent: number, name: Buffer, key = was.ino): number | undefined {
+    const made = this.#made.get(key)
     if (made?.isWhole) return made.ino
     const begun = made && this.#m.tree.get(made.ino)
     const touched = this.#changes.touched.get(was.ino)
     const copy = was.isFile ? new ReadableContent(this.#old, this.#m).of(was, touched?.isAppended ? touched.appended : []) : undefined
     // A part of the file must not pass for all of it.
     const called = copy?.isPart ? this.#conflictName(parent, name) : this.#freeName(parent, name)
-    const ino = begun && begun.nlink > 0 ? begun.ino : this.#create(was, parent, called)
+    const ino = begun && begun.nlink > 0 ? begun.ino : this.#create(was, parent, called, key)
     if (ino === undefined) return undefined
     const inode = this.#m.tree.get(ino)!
     for (const n of was.flags & HAS_XATTRS ? this.#old.tree.xattrNames(was) : []) this.#xattr(was, inode, n)
     if (copy && !this.#old.isEqual(was, inode)) this.#write(was, ino, copy.content)
-    this.#note(was.ino, ino, true)
+    this.#note(key, ino, true)
     return ino
   }
 
-  #create(was: Inode, parent: number, name: Buffer): number | undefined {
+  #create(was: Inode, parent: number, name: Buffer, key = was.ino): number | undefined {
     const ino = this.#m.journal.newIno()
     const op: Op = {
       type: 'create', parent, name: this.#freeName(parent, name), ino, mode: was.mode, uid: was.uid, gid: was.gid, rdev: was.rdev, time: this.#time(was),
       ...((was.mode & S_IFMT) === S_IFLNK ? { target: this.#old.tree.readlink(was) } : {}),
     }
     // Before it: the op may be the last of its commit.
-    this.#note(was.ino, ino, false)
+    this.#note(key, ino, false)
     let outcome = this.#submit(op)
     if (outcome !== '') outcome = this.#submit({ ...op, parent: ROOT_INO, name: this.#freeName(ROOT_INO, name) })
     if (outcome === '') return ino
-    this.#note(was.ino, undefined)
+    this.#note(key, undefined)
     process.emitWarning(`cannot recreate a file or folder that existed only on this device (${outcome})`)
     return undefined
   }

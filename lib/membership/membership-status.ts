@@ -38,8 +38,8 @@ export function membershipWarnings(membership: Membership, nowMs: number): strin
   const rivals = membership.rivals.map(({ device, name }) => {
     const id = encodeZ32(device).slice(0, ID_CHARS)
     return (
-      `the device ${name} (${id}) has a different list of members, because devices have removed each other. ` +
-      `If it is yours and its list is right, run \`dfs devices follow ${id}\`; never follow a lost device`
+      `the device ${name} (${id}) has a different list of members, because two removals contradict each other. ` +
+      `If it is yours and its list is right, run \`dfs devices follow ${id}\` and check \`dfs devices\`; never follow a lost device`
     )
   })
   const returned = membership.voided

@@ -15,15 +15,7 @@ import type { Database } from '../store/index/database.js'
 import { blake3 } from '../util/blake3.js'
 import { Signal } from '../util/signal.js'
 import { openEpochs, preferredEpoch, privateEpoch, Reach, unsafeEpochs } from './epoch-secrets.js'
-import {
-  identitiesOf,
-  issuerOf,
-  originalKeys,
-  signPass,
-  ticketKeyPair,
-  type KeyPair,
-  type OwnDevice,
-} from './identities.js'
+import { identitiesOf, issuerOf, originalKeys, signPass, type KeyPair, type OwnDevice } from './identities.js'
 import { Isolation } from './isolation.js'
 import {
   ancestors,
@@ -231,7 +223,7 @@ export class Membership {
   /** Adopts the records of a rival in place of those that contradict them. `id` is the start of its id, as the status shows it. */
   follow(id: string): void {
     const { driveId } = this.#p.keys
-    const { name, offer } = this.#rivals.find(id)
+    const { name, offer, device } = this.#rivals.find(id)
     const theirs = mergeRecords(
       [],
       offer.flatMap((bytes) => readRecord(bytes, driveId) ?? []),
@@ -239,9 +231,17 @@ export class Membership {
     )
     const both = mergeRecords(theirs, this.#counting, driveId)
     const records = fits(both, USER_SHARE) ? both : theirs
-    if (!this.#actingIdentity(new Standing(records, driveId)))
+    const standing = new Standing(records, driveId)
+    if (!this.#actingIdentity(standing))
       throw fail('EINVAL', `${name} counts this device as removed; run dfs invite there to join again`)
-    this.#update(() => this.#replace(records, 0))
+    // A removal by a member that has nothing against the rival is repeated.
+    const opponent = this.#standing.removalOf(device)?.author
+    const isOverruled = ({ author, removed }: MembershipRecord): boolean =>
+      removed.length === 0 ||
+      keysOf(removed).has(hex(device)) ||
+      !standing.mayAuthor(author) ||
+      opponent?.equals(author) === true
+    this.#update(() => this.#replace(records, isOverruled))
   }
 
   /** Writes the records to another index, or again after a rollback. */
@@ -309,7 +309,6 @@ export class Membership {
       voided: this.#voided.filter(({ sinceMs }) => sinceMs > 0).map(({ record }) => record),
       originals: originalKeys(keys),
       certified: this.#certified(),
-      ownKey: ticketKeyPair(keys.ticket)?.publicKey,
       self: { key: device.publicKey, role: 'full', kind: 'certified', name: deviceNameIn(db), knows: [] },
     }
   }
@@ -349,11 +348,12 @@ export class Membership {
     return this.#counting.filter(({ fieldsHash }) => !kept.has(fieldsHash))
   }
 
-  #replace(counting: readonly MembershipRecord[], sinceMs = Math.max(1, Math.floor(this.#p.clock.nowMs()))): void {
+  #replace(counting: readonly MembershipRecord[], isOverruled?: (record: MembershipRecord) => boolean): void {
+    const nowMs = Math.max(1, Math.floor(this.#p.clock.nowMs()))
     const ids = new Set(counting.map(({ id }) => id))
     this.#voided = [
       ...this.#voided.filter(({ record }) => !ids.has(record.id)),
-      ...this.#droppedBy(counting).map((record) => ({ record, sinceMs })),
+      ...this.#droppedBy(counting).map((record) => ({ record, sinceMs: isOverruled?.(record) ? 0 : nowMs })),
     ]
     this.#counting = counting
     this.#evaluate()

@@ -18,8 +18,6 @@ export interface Situation {
   /** All devices with a certificate, whether they are members or not. */
   certified: readonly Member[]
   self: Member
-  /** The later key with which the user has set up this device. */
-  ownKey: Buffer | undefined
 }
 
 export interface Removal {
@@ -135,9 +133,8 @@ class Planner {
 
   /** The present and former members for which somebody other than the suspects vouches, as that member describes them. */
   #vouched(suspects: ReadonlyMap<string, Member>): Map<string, Member> {
-    const { counting, voided, originals, self, ownKey } = this.#situation
-    const typed = [...this.#members.values()].filter(({ key }) => ownKey?.equals(key))
-    const roots = byKey([...typed, ...this.#byCertificate.values(), ...originals, this.#withKind(self)])
+    const { counting, voided, originals, self } = this.#situation
+    const roots = byKey([...this.#byCertificate.values(), ...originals, this.#withKind(self)])
     const vouched = new Map(roots)
     const isTrusted = (key: Buffer): boolean => vouched.has(hex(key)) && !suspects.has(hex(key))
     for (const record of counting) {

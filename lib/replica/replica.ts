@@ -283,7 +283,7 @@ export class Replica {
     const { db } = this.#p
     const former = (db.getMeta('formerly') as Buffer | undefined)?.subarray(-32) ?? (db.getMeta('copy_of') as Buffer | undefined)
     if (!former || former.length === 0) return undefined
-    const name = this.members.get(former)?.name ?? ''
+    const name = this.members.author(former)?.name ?? 'a device'
     const was = `this store is a copy or an older backup of the store of ${name} (${encodeZ32(former).slice(0, 8)}), so it continues as a separate device, ${this.deviceName}`
     return this.isAnother ? `${was}. It has not connected to another device since then, and its changes stay on this device until it does` : was
   }

@@ -55,6 +55,30 @@ test('the command shows who stays, and keeps what the target has added only on r
   t.alike([namesOf(await anna.devices()), typeof key], [['anna'], 'string'])
 })
 
+test('the files of a device that the remover has never heard of are kept apart', SLOW, async (t) => {
+  const anna = new TestDevice(t, 'anna')
+  await anna.mount()
+  writeFileSync(anna.path('old'), 'anna')
+  const bert = await invited(t, anna, 'bert')
+  await bert.mount()
+  await syncs(bert, anna)
+  await anna.unmount()
+  const cora = await invited(t, bert, 'cora')
+  await cora.mount()
+  for (const name of ['old', 'new']) writeFileSync(cora.path(name), `${name} by cora`)
+  await cora.ok('discard', '--yes')
+  await bert.unmount()
+  await anna.mount()
+  t.ok(/sync first/.test((await anna.dfs(['devices', 'remove', 'original full key', '--yes'])).stderr))
+  await bert.mount()
+  const kept = await until('anna has the files', () => {
+    const folder = readdirSync(anna.path('')).find((name) => name.startsWith('recovered'))
+    const texts = ['old', 'new'].map((name) => readFileSync(anna.path(`${folder}/${name}`), 'utf8'))
+    return texts.every(Boolean) && texts
+  })
+  t.alike([...kept, readFileSync(anna.path('old'), 'utf8')], ['old by cora', 'new by cora', 'anna'])
+})
+
 test('a device of 9a4394ee syncs through a removal, and its upgrade begins a fresh epoch', SLOW, async (t) => {
   const [anna, bert, lost, late] = ['anna', 'bert', 'lost', 'late'].map((name) => new TestDevice(t, name))
   const program = await releasedDfs(t, '9a4394ee')

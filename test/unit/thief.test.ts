@@ -56,6 +56,31 @@ test('a secret that a mistaken follow has exposed is replaced', (t) => {
   t.alike([bob.reads(ada), cyd.reads(ada)], [false, true])
 })
 
+test('following a rival keeps the removals that do not contradict it', (t) => {
+  const { ada, rest, thief } = driveOf(new Stores(t), 'cyd', 'dan')
+  const [cyd, dan] = rest
+  for (const store of [ada, cyd]) thief.offer(store.membership, [thief.sign({ grants: everybody(store) })])
+  ada.remove('bob')
+  cyd.membership.change({ removed: [listing(thief.key), listing(dan.key)] })
+  cyd.hear(ada)
+  cyd.follow(ada)
+  gossip(ada, cyd, dan)
+  t.alike([ada.names, cyd.names, dan.reads(ada)], ['ada cyd', 'ada cyd', false])
+})
+
+test('a key that the target has issued goes with it, even if the remover has joined with it', (t) => {
+  const stores = new Stores(t)
+  const { ada } = driveOf(stores)
+  ada.remove('bob')
+  const key = issueKey(ada, 'full', 0)
+  const [fay, puppet] = ['fay', 'puppet'].map((name) => stores.add(name, key))
+  gossip(ada, fay, puppet)
+  fay.remove('ada')
+  const late = stores.add('late', key)
+  gossip(fay, puppet, late)
+  t.alike([fay.names, puppet.reads(fay), late.reads(fay)], ['fay', false, false])
+})
+
 test('a removed device changes no record, and cannot displace a rival', (t) => {
   const stores = new Stores(t)
   for (const options of [{}, OLDER]) {

@@ -34,6 +34,11 @@ export class RemovedLogs {
     return this.endOf({ incarnation: this.#log.incarnationId(inc), device: this.#log.deviceOf(inc) })
   }
 
+  /** Whether a removal names this device. Others lose their membership by not being listed. */
+  isNamed(device: Buffer): boolean {
+    return this.#membership.records.some(({ removed }) => removed.some(({ key }) => key.equals(device)))
+  }
+
   /** Whether this device has entries of a removed device that do not count. */
   get hasRejected(): boolean {
     return this.#rejectedLogs().length > 0
