@@ -11,6 +11,6 @@ export function addNetworkOptions(command: Command): Command {
   return command
     .addOption(peerOption())
     .option('--port <port>', 'the TCP port to listen on (default: NODE_PORT, the previous port, or any free port)')
-    .option('--discovery <methods>', 'how to find other devices: dht (internet), lan, dht,lan or none (default: DFS_DISCOVERY, or dht,lan)')
+    .option('--discovery <methods>', 'how to find other devices: dht (internet), lan, dht,lan or none; dht-server in place of dht also serves other users of the DHT (default: DFS_DISCOVERY, or dht,lan)')
     .option('--bootstrap <addresses>', 'the HOST:PORT addresses of a private DHT, separated by commas (default: DFS_BOOTSTRAP, or the public DHT)')
 }

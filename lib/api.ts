@@ -146,7 +146,7 @@ export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
   /** Later versions may add codes. */
   code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
-    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'removed' | 'paused' | 'diverged' | 'suspended'
+    | 'resyncing' | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'removed' | 'paused' | 'diverged' | 'suspended'
   /** A few words. */
   title: string
   text: string
@@ -359,12 +359,25 @@ export interface ConflictSide {
 export interface Conflict { aside: ConflictSide; plain: ConflictSide | null }
 export type Keep = 'mine' | 'theirs' | 'both'
 
+/** Why a device is not connected. Newer versions may add codes. */
+export interface ConnectionProblem {
+  device: string
+  name: string
+  code: 'offline' | 'ipv6-only' | 'udp-blocked' | 'dht-off' | 'not-announced' | 'no-answer' | 'symmetric' | 'blocked' | 'refused'
+  /** These are for people. `tried` lists the failed TCP addresses. */
+  text: string
+  advice: string
+  tried: string[]
+}
+
 export interface NetworkStatus {
+  /** One for each enrolled device that is neither connected nor set aside. Absent from an older daemon. */
+  problems?: ConnectionProblem[]
   /** Where this device listens for TCP, and the addresses it tells others. */
   port: number
   addresses: string[]
   /** `bootstrap`: the nodes of a private DHT; null: the public one. */
-  dht: { isOn: boolean; isOnline: boolean; nodes: number; port: number; bootstrap: string[] | null }
+  dht: { isOn: boolean; isOnline: boolean; isServer?: boolean; nodes: number; port: number; bootstrap: string[] | null }
   lan: { isOn: boolean }
   /** Addresses that are tried: given ones, told by peers, found on the local network. */
   dials: { address: string; from: 'given' | 'kept' | 'peer' | 'lan'; state: 'waiting' | 'dialling' | 'connected' | 'resting'; failures: number; lastError: string | null }[]

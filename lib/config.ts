@@ -66,8 +66,9 @@ export interface NetworkConfig {
   discovery: Discovery[]
 }
 
-export type Discovery = 'dht' | 'lan'
-export const DISCOVERIES: readonly Discovery[] = ['dht', 'lan']
+/** 'dht-server' comes only together with 'dht'. */
+export type Discovery = 'dht' | 'lan' | 'dht-server'
+export const DISCOVERIES: readonly ('dht' | 'lan')[] = ['dht', 'lan']
 
 export interface ConfigOptions {
   store?: string
@@ -188,12 +189,13 @@ function portIn(text: string, name: string): number {
 }
 
 function discoveryIn(text: string, name: string): Discovery[] {
-  const words = listIn(text.toLowerCase())
+  const given = listIn(text.toLowerCase())
+  const words = given.map((word) => (word === 'dht-server' ? 'dht' : word))
   if (words.length === 1 && (words[0] === 'none' || words[0] === 'off')) return []
   if (words.length === 0 || !words.every((word): word is Discovery => (DISCOVERIES as readonly string[]).includes(word))) {
     throw fail('USAGE', `${name} expects dht, lan, dht,lan or none, not '${text}'`)
   }
-  return DISCOVERIES.filter((d) => words.includes(d))
+  return [...DISCOVERIES.filter((d) => words.includes(d)), ...(given.includes('dht-server') ? ['dht-server' as const] : [])]
 }
 
 /** A passphrase that the service manager hands over: systemd.exec(5), LoadCredential=. */

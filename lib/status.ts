@@ -48,6 +48,7 @@ import type { Membership } from './membership/membership.js'
 import { membershipStatus, membershipWarnings } from './membership/membership-status.js'
 import type { Tasks } from './faults/tasks.js'
 import { faultWarnings } from './status/fault-text.js'
+import { awaitsAcceptance } from './placement/acceptance.js'
 
 export interface DeviceList {
   readonly db: Database
@@ -301,6 +302,9 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     status, devices: placedDevices(d, listDevices(d, status.peers)), nowMs: d.clock.nowMs(), daemon: d.network ? 'running' : 'stopped',
     keepers: new Set(copies.staying().filter((device) => copies.isKeeper(device)).map(({ key }) => encodeZ32(key))),
     lacksPinned: status.cache.pins > 0 && pauseReason(d) !== undefined && d.repair.repairProgress.missing().chunks > 0,
+    resync: d.network?.resync ?? (d.replica.isEnded ? 'waiting' : undefined),
+    awaitsAcceptance: awaitsAcceptance(d),
+    refused: d.replica.members.writers().filter(({ device }) => d.replica.roster.hasEnded(device)).map(({ device }) => encodeZ32(device)),
     isShortOfRoom: d.journal.isShortOfRoom, lacksQuorum: d.keys.canWrite && !d.engine.answersSoon && !d.tasks.isSuspended('receiving'), hasDiverged: d.warnings.has(DIVERGED), hasProblem: problems.length > 0 || d.replica.isAnother || d.membership.isolation.outsiders.length > 0,
   })
   return { verdict, ...status }

@@ -6,6 +6,7 @@ import { run, type GlobalOptions } from '../context.js'
 import { namesIn, type NameOf } from '../device-names.js'
 import { formatBytes, visible, writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
+import { problemText } from '../../lib/status/connection-problems.js'
 
 interface Options extends GlobalOptions { json?: boolean; forget?: string }
 
@@ -55,6 +56,7 @@ async function explain({ knownPeers }: DriveStatus, network: NetworkStatus | nul
   if (knownPeers.length > 0) await writeLine(`Saved addresses: ${knownPeers.map(visible).join(', ')}`)
   if (!network) return
   await writeLine(`Listening on TCP port ${network.port}; ${discovery(network)}.`)
+  for (const problem of network.problems ?? []) await writeLine(`${visible(problemText(problem))} ${problem.advice}.`)
   for (const d of network.dials) {
     if (d.from === 'given' && d.lastError && d.state !== 'connected' && d.state !== 'resting') await writeLine(`Cannot connect to ${visible(d.address)} (${visible(d.lastError)}); still trying.`)
   }

@@ -7,6 +7,7 @@ import { isLoopback, parseAddress } from '../../lib/swarm/net/address.js'
 import { within } from '../../lib/util/wait.js'
 import { codeOf, failed, ok, skipped, WAIT_MS, warning, type Outcome } from './check.js'
 import type { Stored } from './stored.js'
+import { dialProblem, problemText } from '../../lib/status/connection-problems.js'
 
 const DHT_OFF = 'Discovery through the DHT is turned off.'
 const REACH =
@@ -86,7 +87,10 @@ export function checkDevices(devices: readonly DeviceStatus[], network: NetworkS
       : skipped('The drive has no other devices.')
   const connected = `${others.length - absent.length} of ${others.length} connected`
   if (absent.length === 0) return ok(`${connected}.`)
-  return warning(`${connected}; ${lastSeenText(absent, nowMs)}.${attempts}`, REACH)
+  const { problems = [] } = network
+  const reasons = problems.map((problem) => ` ${problemText(problem)}`).join('')
+  const advice = new Set(problems.map(({ code, advice }) => (code === 'dht-off' ? REACH : `${advice}.`)))
+  return warning(`${connected}; ${lastSeenText(absent, nowMs)}.${reasons}${attempts}`, [...advice].join(' ') || REACH)
 }
 
 /** Opens a TCP connection to each known address, and closes it again without sending anything. */
@@ -120,17 +124,4 @@ async function probe(address: string): Promise<string | undefined> {
   )
   socket.destroy()
   return outcome ? outcome.code : 'ETIMEDOUT'
-}
-
-const DIAL_PROBLEMS: readonly [RegExp, string][] = [
-  [/ECONNREFUSED/, 'nothing is listening on that port'],
-  [/ENOTFOUND|EAI_/, 'the host name cannot be resolved'],
-  [/E(HOST|NET)UNREACH/, 'no route to that host'],
-  [/ETIMEDOUT|no answer/, 'no answer'],
-  [/version/, 'incompatible version of dfs'],
-  [/handshake/, 'the handshake failed, so it may belong to another drive'],
-]
-
-function dialProblem(error: string): string {
-  return DIAL_PROBLEMS.find(([pattern]) => pattern.test(error))?.[1] ?? 'the connection failed'
 }

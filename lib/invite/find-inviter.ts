@@ -6,6 +6,7 @@ import type { Net } from '../swarm/net/net.js'
 import { untilAborted } from '../util/until-aborted.js'
 import { within } from '../util/wait.js'
 import { decodeHello, VERSION } from './messages.js'
+import { searchProblem } from '../status/connection-problems.js'
 
 /** Enough for several lookups on the DHT, and for hole punching. */
 const SEARCH_MS = 45_000
@@ -67,7 +68,12 @@ function notFound(status: NetStatus | undefined): DfsError {
     // A daemon closes the connection at the gate if it has no such meeting place.
     /handshake|ECONNRESET/.test(lastError) ? `${address} has no such invitation` : `${address}: ${lastError}`,
   )
-  if (status?.dht.isOn && !status.dht.isOnline) details.push('the DHT is not responding')
+  const problem = status && searchProblem(status)
+  if (problem && !details.some((text) => text.endsWith('no such invitation')))
+    return fail(
+      'ENOENT',
+      `cannot reach the inviting device: ${[...details, problem.text].join(', ')}. ${problem.advice}`,
+    )
   return fail(
     'ENOENT',
     `found no invitation with these words${details.length > 0 ? ` (${details.join(', ')})` : ''}; check the first two words` +

@@ -38,6 +38,7 @@ import { JoiningLinks, joinerCertificate, joinerHello, type Joiner } from './joi
 import { Membership } from '../membership/membership.js'
 import { ticketKeyPair } from '../membership/identities.js'
 import { circleOf } from '../swarm/circle.js'
+import { searchProblem } from '../status/connection-problems.js'
 
 /** Without a device that gives the metadata for so long, who waits is told; again after so long each time. */
 const WAITING_MS = [2000, 60_000] as const
@@ -227,7 +228,8 @@ function tellWaiting(intake: { isTaking: boolean }, net: Net, onNotice: (text: s
     if (net.links.length > 0) why.push('the connected devices cannot send the drive metadata: they do not have the full key, or have only just joined')
     for (const { address, from, lastError } of status?.dials ?? []) if ((from === 'given' || from === 'kept') && lastError) why.push(`${address}: ${lastError}${lastError.includes('handshake') ? '; the key may belong to a different drive' : ''}`)
     if (status && !status.dht.isOn && !status.mdns.isOn && !status.dials.some((d) => d.from === 'given' || d.from === 'kept')) why.push('discovery is off and no address is known: specify one with --peer HOST:PORT')
-    else if (status?.dht.isOn && !status.dht.isOnline) why.push('the DHT is not responding')
+    const problem = status && searchProblem(status)
+    if (problem) why.push(problem.text)
     onNotice(`waiting for another device of this drive; make sure that one is running \`dfs mount\` or \`dfs serve\`${why.length > 0 ? ` (${why.join('; ')})` : ''}`)
   }
   timer = setTimeout(() => void tell(), WAITING_MS[0])

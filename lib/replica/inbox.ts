@@ -158,7 +158,7 @@ export class Inbox {
       }
       for (const [i, seen] of context) {
         const has = log.head(i).seq
-        if (has === 0) replica.admission.name(i)
+        if (has === 0) replica.admission.name(i, inc)
         else if (seen > has && !log.deviceOf(i).equals(name.device)) replica.admission.buildOn(i, seen)
       }
       this.#raise(inc, context)

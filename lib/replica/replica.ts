@@ -144,7 +144,7 @@ export class Replica {
     this.fencing.load()
     this.liveness = new Liveness(db, p.clock, p.timers)
     this.admission = new Admission({
-      db, canWrite: keys.canWrite, nowMs: () => p.timers.nowMs(), welcomes: (device) => this.fencing.welcomes(device), final: () => this.engine.final(), stated: () => this.engine.stated(),
+      db, canWrite: keys.canWrite, nowMs: () => p.timers.nowMs(), isOver: (inc) => this.fencing.isEnded(inc) && this.fencing.cap(inc) <= this.log.head(inc).seq, welcomes: (device) => this.fencing.welcomes(device), final: () => this.engine.final(), stated: () => this.engine.stated(),
     })
     this.tree = new Tree({ rows, sealer: p.sealer, incarnationId: (i) => this.log.incarnationId(i) })
     this.#droppedAttributes = new DroppedAttributes({ db, log: this.log, tree: this.tree, sealer: p.sealer })

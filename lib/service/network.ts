@@ -5,7 +5,7 @@
  *
  * Owned by the drive, which closes it.
  */
-import type { NetworkStatus, PeerStatus } from '../api.js'
+import type { ConnectionProblem, NetworkStatus, PeerStatus } from '../api.js'
 import type { NetworkConfig } from '../config.js'
 import { systemTimers, type Clock } from '../clock.js'
 import type { DriveNetwork } from '../swarm/host.js'
@@ -17,6 +17,8 @@ import type { Link, MeetingPlace, NetStatus } from '../swarm/net/link.js'
 import { Swarm, type SwarmOptions } from '../swarm/swarm.js'
 import type { Journal } from '../log/journal.js'
 import { Alarm } from '../util/alarm.js'
+import { encodeZ32 } from '../keys/zbase32.js'
+import { problemWith } from '../status/connection-problems.js'
 
 /** So often it is noted who is connected; a daemon that is killed has lost no more. */
 const NOTE_MS = 600_000
@@ -103,7 +105,19 @@ export class ServedNetwork implements DriveNetwork {
   /** Undefined for a moment after the network's thread had to be started again. */
   async status(): Promise<NetworkStatus | undefined> {
     const status = await this.#swarm.net.status()
-    return status && { ...networkStatus(status, this.#config), wanted: this.#swarm.chunks.wanted, sent: this.#swarm.counts.sent }
+    return status && { ...networkStatus(status, this.#config), wanted: this.#swarm.chunks.wanted, sent: this.#swarm.counts.sent, problems: this.#problems(status) }
+  }
+
+  get resync(): DriveNetwork['resync'] {
+    return this.#swarm.resync
+  }
+
+  #problems(status: NetStatus): ConnectionProblem[] {
+    const { members, device: own, replica, reports } = this.#drive.swarmHost
+    const present = new Set([encodeZ32(own.publicKey), ...[...this.peers(), ...this.indirect()].map(({ device }) => device)])
+    const isExpected = (key: Buffer) => !replica.fencing?.isAway(key) && reports?.stageOf(key.toString('hex')) !== 'left'
+    const absent = members.all().filter(({ device }) => !present.has(encodeZ32(device)) && isExpected(device))
+    return absent.map(({ device, name }) => ({ device: encodeZ32(device), name, ...problemWith(device.toString('hex'), status) }))
   }
 
   dial(addresses: readonly string[]): void {
@@ -115,7 +129,7 @@ export class ServedNetwork implements DriveNetwork {
   }
 
   hostMeeting(place: MeetingPlace, onLink: (link: Link) => void): Promise<{ close(): Promise<void> }> {
-    return this.#swarm.net.hostMeeting(place, onLink)
+    return this.#swarm.hostMeeting(place, onLink)
   }
 
   close(): Promise<void> {
@@ -137,7 +151,7 @@ export function swarmOptions(config: NetworkConfig): SwarmOptions {
   return {
     ...(config.host !== undefined && { host: config.host }),
     ...(config.bootstrap && { bootstrap: config.bootstrap }),
-    dht: config.discovery.includes('dht'), mdns: config.discovery.includes('lan'),
+    dht: config.discovery.includes('dht'), mdns: config.discovery.includes('lan'), servesDht: config.discovery.includes('dht-server'),
   }
 }
 
@@ -146,7 +160,7 @@ function networkStatus(s: NetStatus, config: NetworkConfig): Omit<NetworkStatus,
     port: s.port, addresses: s.addresses,
     dht: { ...s.dht, bootstrap: config.bootstrap ?? null },
     lan: { isOn: s.mdns.isOn },
-    dials: s.dials.map(({ lastError, ...dial }) => ({ ...dial, lastError: lastError ?? null })),
+    dials: s.dials.map(({ lastError, peers: _peers, ...dial }) => ({ ...dial, lastError: lastError ?? null })),
     refused: s.refused,
   }
 }

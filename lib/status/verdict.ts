@@ -9,9 +9,10 @@ import type { DeviceStatus, DriveStatus, Finding, Verdict } from '../api.js'
 import { backupCopyNote, backupFindings } from './backup-warnings.js'
 import { pauseText } from './pause-text.js'
 import { formatSize, formatSpan, lastSeenText, listOf, plural } from './wording.js'
+import { resyncFindings, type ResyncFacts } from './resync-findings.js'
 import { suspensionFindings } from './fault-text.js'
 
-export interface VerdictFacts {
+export interface VerdictFacts extends ResyncFacts {
   status: DriveStatus
   devices: readonly DeviceStatus[]
   nowMs: number
@@ -77,7 +78,9 @@ function copiesAndChores(situation: Situation): (Finding | undefined)[] {
   if (backupCopyMs !== undefined)
     return [finding('warning', 'backup-copy', 'Copy of a backup', `Read-only: ${backupCopyNote(backupCopyMs)}.`)]
   const copies = keyKind === 'storage' ? storing(situation) : [arrival(situation), redundancy(situation)]
-  return [...backupFindings(backups), ...copies, ...chores(situation)]
+  // The others may have dropped what a removed device has sent them.
+  const told = situation.status.membership?.removed ? copies.filter((one) => one?.level !== 'safe') : copies
+  return [...backupFindings(backups), ...told, ...chores(situation)]
 }
 
 /** A drive without a network assumes that no daemon is running. A daemon that is still starting corrects that. */
@@ -158,6 +161,7 @@ function* faults(situation: Situation): Generator<Finding> {
       'Free some space on it. `dfs gc` releases the space of deleted files.',
     )
   if (status.faults) yield* suspensionFindings(status.faults, situation.nowMs)
+  if (!membership?.removed) yield* resyncFindings(situation)
   if (hasDiverged)
     yield finding(
       'warning',

@@ -40,6 +40,7 @@ import type { Space } from '../store/space.js'
 import { RemovedLogs } from '../replica/members/removed-logs.js'
 import type { Membership } from '../membership/membership.js'
 import { QUORUM_LOG } from '../order/quorum/identity.js'
+import { KeptSide } from '../swarm/snapshots/kept-side.js'
 
 /** Chunks of a snapshot that become known in one turn. */
 const NAMED_CHUNKS = knob('sealed-replica.NAMED_CHUNKS', 500)
@@ -65,6 +66,7 @@ export class SealedReplica {
   readonly journal: Journal
   readonly members: Members
   readonly forks: Forks
+  readonly side: KeptSide
   readonly removedLogs: RemovedLogs
   readonly inbox: SealedInbox
   readonly #p: SealedParts
@@ -100,6 +102,7 @@ export class SealedReplica {
       },
     })
     this.inbox.entryKept.on((bytes) => { this.#sinceBytes += bytes })
+    this.side = new KeptSide(p.db, log)
     const signed = this.#snapshots.head
     if (signed) this.#head = readHead(signed, p.driveId)
     this.#sinceBytes = this.#bytesSince()
@@ -178,6 +181,7 @@ export class SealedReplica {
   forgetSnapshot(): void {
     this.journal.check()
     this.#snapshots.forget()
+    this.side.set(undefined)
     this.#head = undefined
     this.journal.touched()
     this.#work()
@@ -258,11 +262,11 @@ export class SealedReplica {
   }
 
   /** All of it came, with this hash; `signed`: its head, if it did not begin with that. EIO unless it is good, and of use. */
-  complete(hash: Buffer, signed: Buffer): void {
+  complete(hash: Buffer, signed: Buffer, ended: readonly Buffer[] = []): void {
     const { meta } = this.#coming!
     const head = meta.head ?? readHead(signed, this.#p.driveId)
     if (!head?.id.equals(meta.id) || !head.hash.equals(hash) || head.pieces !== this.#snapshots.coming) throw fail('EIO', 'invalid snapshot: it is not signed by a device of this drive')
-    this.#check(head)
+    this.#check(head, ended)
     this.journal.check()
     this.#coming = null
     this.#snapshots.complete(meta.head ? meta.signed : signed)
@@ -275,8 +279,8 @@ export class SealedReplica {
     this.#work()
   }
 
-  /** EIO unless, with the entries that are here, nothing is lost by taking it. */
-  #check(head: VerifiedHead): void {
+  /** EIO unless, with the entries that are here, nothing is lost by taking it. `ended`: logs that its maker has ended, perhaps not yet for good. */
+  #check(head: VerifiedHead, ended: readonly Buffer[] = []): void {
     const { log } = this
     if (this.#head && !this.#p.membership.standing.includes(head.by.device)) throw fail('EIO', 'the snapshot was made by a device that has been removed')
     const had = new Map(this.#head?.logs.map((l) => [l.incarnation.toString('latin1'), l.seq]))
@@ -290,6 +294,7 @@ export class SealedReplica {
     }
     // Of a log that was ended nobody needs more.
     const has = new Map(head.logs.map((l) => [l.incarnation.toString('latin1'), l.isEnded ? Infinity : l.seq]))
+    for (const id of ended) has.set(id.toString('latin1'), Infinity)
     for (const inc of log.heads().keys()) {
       const name = log.incarnationId(inc).toString('latin1')
       if ((has.get(name) ?? 0) >= this.removedLogs.endAt(inc)) has.set(name, Infinity)

@@ -14,7 +14,7 @@ export interface Hello {
   kind: KeyKind
   name: string
   certificate: Buffer | undefined
-  /** Of a device that may write. */
+  /** Of a device that may write. A storage device repeats that of its snapshot. */
   view?: DeviceView
   /** What its dfs knows (lib/replica/members/features.ts); absent: it is of before there was any. */
   features?: readonly string[]
@@ -54,14 +54,7 @@ export function writeHello(h: Hello): Buffer {
   w.byte(KINDS.indexOf(h.kind))
   w.bytes(Buffer.from(h.name).subarray(0, MAX_DEVICE_NAME_BYTES))
   w.bytes(h.certificate ?? Buffer.alloc(0))
-  if (h.view || h.features) {
-    const view = h.view ?? NO_VIEW
-    w.uint(view.writers)
-    w.fixed(view.first)
-    const ended = view.ended.slice(0, MAX_TOLD_ENDED)
-    w.uint(ended.length)
-    for (const id of ended) w.fixed(id)
-  }
+  if (h.view || h.features) writeView(w, h.view ?? NO_VIEW)
   if (h.features) {
     w.uint(h.features.length)
     for (const feature of h.features) w.bytes(Buffer.from(feature))
@@ -101,7 +94,15 @@ function readStanding(r: Reader): HelloStanding {
   return { digest, pass: pass.length > 0 ? pass : undefined, hasRejected: r.byte() === 1 }
 }
 
-function readView(r: Reader): DeviceView {
+export function writeView(w: Writer, view: DeviceView): void {
+  w.uint(view.writers)
+  w.fixed(view.first)
+  const ended = view.ended.slice(0, MAX_TOLD_ENDED)
+  w.uint(ended.length)
+  for (const id of ended) w.fixed(id)
+}
+
+export function readView(r: Reader): DeviceView {
   const writers = r.uint()
   const first = r.fixed(32)
   const ended: Buffer[] = []

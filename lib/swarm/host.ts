@@ -24,6 +24,7 @@ import type { ChunkTable } from '../store/chunk-table.js'
 import type { FactorTable } from '../placement/factor-table.js'
 import type { Delegations } from '../vfs/locks/delegations.js'
 import type { Receipts } from './receipts.js'
+import type { KeptSide } from './snapshots/kept-side.js'
 import type { SnapshotHolder } from './snapshots/keeper.js'
 import type { NetworkStatus, PeerStatus } from '../api.js'
 import type { Arrived } from '../order/engine.js'
@@ -43,6 +44,8 @@ export interface DriveNetwork {
   /** Links all of those devices, and keeps the links for a while. */
   linkAll(): void
   status(): Promise<NetworkStatus | undefined>
+  /** As AnewWatch.state. */
+  readonly resync?: 'receiving' | 'waiting' | undefined
   /** Tried from now on, until it is closed. */
   dial(addresses: readonly string[]): void
   /** A device was enrolled here: kept, and told to everybody. */
@@ -135,7 +138,7 @@ interface ReaderParts {
 
 interface StorageParts {
   /** Keeps snapshots without reading them. */
-  readonly kept: SnapshotHolder & { /** Drops what is held of a log behind `seq`: others have another history. Gives the logs that became shorter. */ giveWay(name: { incarnation: Buffer }, seq: number): number[] }
+  readonly kept: SnapshotHolder & { readonly side: KeptSide } & { /** Drops what is held of a log behind `seq`: others have another history. Gives the logs that became shorter. */ giveWay(name: { incarnation: Buffer }, seq: number): number[] }
   /** Whether it holds, or means to hold, every chunk of the drive. */
   readonly keepsEverything: boolean
   /** A device that may write has said what the plan is; empty: there is none. */

@@ -233,6 +233,10 @@ export interface ReportMessage { type: 'report'; report: Buffer }
 /** All membership records that count for the sender, parents first. Sent instead of everything else (member-gate.ts), and answered by `bye`. */
 export interface Records { type: 'records'; records: Buffer[] }
 
+/** The keys under which the two sides of the sender's open invitations connect to a relay (invitation-relays.ts). */
+export interface RelayFor { type: 'relayFor'; keys: Buffer[] }
+export const MAX_RELAY_KEYS = 16
+
 /** The last message on a link. */
 export interface Bye { type: 'bye'; reason: ByeReason }
 
@@ -251,7 +255,7 @@ export interface Factors { type: 'factors'; buckets: { bucket: number; chunks: {
 
 export type PlacementMessage = PlanMessage | ReportMessage | AskFactors | Factors
 export type ReleaseMessage = AskReleases | Releases
-export type PeerMessage = Status | Records | Bye
+export type PeerMessage = Status | Records | RelayFor | Bye
 export type Message = StreamMessage | LockMessage | MeshMessage | SyncMessage | SnapshotMessage | ChunkMessage | CustodyMessage | PlacementMessage | ReleaseMessage | PeerMessage
 
 /** Map key of an id or a log's name. */

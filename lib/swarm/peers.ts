@@ -42,6 +42,7 @@ import { Streams } from './streams/streams.js'
 import { Ticker } from '../util/ticker.js'
 import { TwinWatch } from './log-sync/twin-watch.js'
 import { Signal } from '../util/signal.js'
+import { InvitationRelays } from './invitation-relays.js'
 import { MemberGate } from './member-gate.js'
 import { Gatherer } from './mesh/gatherer.js'
 import { Inflow } from './mesh/inflow.js'
@@ -71,6 +72,7 @@ export class Peers {
   readonly mesh: Mesh
   readonly #announcing: Gatherer
   readonly #inflow: Inflow
+  readonly invitations = new InvitationRelays({ peers: this.#peers, send: (peer, m) => this.#send(peer, m, 'now') })
   readonly counts = new MessageCounts()
   /** Of a device that keeps snapshots. */
   readonly #keeper: SnapshotKeeper | undefined
@@ -155,6 +157,7 @@ export class Peers {
     this.#keeper = drive.kept && new SnapshotKeeper({
       holder: drive.kept, timers: drive.timers, keys: drive.keys, send: (peer, m, priority) => this.#send(peer, m, priority),
     })
+    this.#keeper?.renewed.on((peer) => this.#snapshotRenewed(peer))
     const notice = (text: string) => this.onNotice(text)
     this.#stops.push(drive.receipts?.network.bind(this.chunks), drive.receipts?.notices.on(notice))
     this.#lost = new LostTail({
@@ -167,6 +170,7 @@ export class Peers {
     })
     this.#anew = new AnewWatch({
       drive, notice, peers: this.#peers, stuck: () => [...this.#stuck(), ...this.#unmergeable()], holds: (peer, log, seq) => this.#sync.holds(peer, log, seq), lags: (peer) => this.#sync.lags(peer),
+      isStuckAtStorage: () => this.#sync.stuck((peer) => this.#peers.get(peer)?.certificate?.role === 'storage').length > 0,
       incomparable: (isBelieved) => this.#sync.incomparable(isBelieved), noteShared: () => this.#noteShared(),
     })
     this.#forks = new ForkWatch({
@@ -211,10 +215,12 @@ export class Peers {
     const own = () => (keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name: deviceName }) : undefined)
     const { digest, pass, isolation } = this.#drive.membership
     // The others must not learn that a rejoining device has set them aside.
-    const view = isolation.isRejoining ? undefined : this.#drive.replica.roster?.view
+    const view = isolation.isRejoining ? undefined : this.#drive.replica.roster?.view ?? this.#drive.kept?.side.view
     const standing = digest && { digest, pass, hasRejected: this.#ends.hasRejected }
     return writeHello({ standing, isolation: isolation.tag, kind: keys.kind, name: deviceName, certificate: members.bytesOf(device.publicKey) ?? own(), ...(view && { view }), features: KNOWN, takesStreams: this.#streams !== undefined })
   }
+
+  get resync(): AnewWatch['state'] { return this.#anew.state }
 
   status(): PeerStatus[] {
     return [...this.#peers].map(([peer, { link, hello, certificate }]) => {
@@ -299,19 +305,30 @@ export class Peers {
     this.mesh.up(peer)
     this.chunks.peerUp(peer)
     this.#gossip?.up(peer)
+    this.invitations.up(peer)
     this.#mayGive(peer)
     if (hello.takesStreams) this.#streams?.up(peer)
   }
 
   #mayGive(peer: Peer): void {
-    const { certificate, hello } = this.#peers.get(peer)!
-    if (certificate?.role === 'full' && !hello.standing?.hasRejected) this.#keeper?.up(peer, 'full')
-    else if (hello.kind === 'storage') this.#keeper?.up(peer, 'storage')
+    const { certificate, hello, link } = this.#peers.get(peer)!
+    const side = hello.view && this.#drive.kept?.side
+    if (certificate?.role === 'full' && !hello.standing?.hasRejected && !side?.leavesBehind(link.peer, hello.view!)) this.#keeper?.up(peer, 'full', side?.lags(hello.view!) ? hello.view!.ended : undefined)
+    else if (hello.kind === 'storage') this.#keeper?.up(peer, 'storage', certificate && side?.lags(hello.view!) ? [] : undefined)
     this.#anew.up(peer)
     this.#garbageCollector.up(peer)
     if (certificate?.role === 'full' && this.#drive.keys.canWrite && hello.features?.includes('locks')) {
       this.#drive.delegations?.up(peer, (m) => this.#send(peer, m, 'now'))
     }
+  }
+
+  /** Devices learn from a new handshake that they can resync from this storage device. */
+  #snapshotRenewed(from: Peer): void {
+    const { side } = this.#drive.kept!
+    const { view } = this.#peers.get(from)!.hello
+    const isNews = view !== undefined && side.lags(view)
+    side.set(view)
+    for (const [peer, { link, hello }] of isNews ? [...this.#peers] : []) if (peer !== from && hello.kind === 'full') link.close('the storage device has a new snapshot')
   }
 
   #down(peer: Peer, reason = 'closed'): void {
@@ -322,6 +339,7 @@ export class Peers {
     this.mesh.down(peer)
     this.#gossip?.bulletins.down(peer)
     this.#streams?.down(peer)
+    this.invitations.down(peer)
     this.#drive.delegations?.down(peer)
     // What it could not show to be written upon our history, nobody can show any more.
     if (giver) this.#drive.inbox.abandon?.(giver)
@@ -415,6 +433,7 @@ export class Peers {
       case 'report':
         if (this.#drive.reports?.take(m.report, peer) === false) this.#lying(peer, 'it forwarded a report without a valid signature')
         return
+      case 'relayFor': return this.invitations.received(peer, m)
       case 'records': return this.#gate.received(link, bytes)
       case 'bye': link.close('the other device is shutting down')
     }

@@ -9,17 +9,19 @@ import { decodeZ32, encodeZ32 } from '../keys/zbase32.js'
 import type { ChunkSwarm } from './chunks/chunk-swarm.js'
 import type { DriveNetwork, SwarmHost } from './host.js'
 import { ownAddresses } from './net/address.js'
-import type { NetOptions } from './net/link.js'
+import type { Link, MeetingPlace, NetOptions } from './net/link.js'
+import { relayUser } from './net/relay-user.js'
 import { Net } from './net/net.js'
 import { Peers } from './peers.js'
 import { circleOf } from './circle.js'
 
-export type SwarmOptions = Pick<NetOptions, 'port' | 'host' | 'peers' | 'kept' | 'bootstrap' | 'tcp' | 'dht' | 'mdns' | 'httpSocket'>
+export type SwarmOptions = Pick<NetOptions, 'port' | 'host' | 'peers' | 'kept' | 'bootstrap' | 'tcp' | 'dht' | 'servesDht' | 'mdns' | 'httpSocket'>
 
 export class Swarm {
   readonly net: Net
   readonly #peers: Peers
   readonly #stopWatching: () => void
+  readonly #stopTuning: (() => void) | undefined
   /** What a person should know: a lying peer, a fork. */
   onNotice: (text: string) => void = () => {}
   /** A device (its public key in hex) is linked, and where it may be reached another time. */
@@ -35,6 +37,10 @@ export class Swarm {
     this.net = new Net({ ...options, limits, device, driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey, hello: () => peers.hello(), members: !!drive.voter, circle: circleOf(membership, keys) })
     peers.mesh.dialing.bind({ own: () => ({ port: this.net.port, hosts: this.net.port > 0 ? ownAddresses(options.host) : [] }), steer: (steering) => this.net.steer(steering) })
     this.#stopWatching = membership.changed.on(() => this.net.setCircle(circleOf(membership, keys)))
+    const tune = () => this.net.tune({ isPaused: trafficRules?.isPaused ?? false, guests: peers.invitations.guests, relays: peers.invitations.relays })
+    this.#stopTuning = trafficRules?.changed.on(tune)
+    peers.invitations.changed.on(tune)
+    tune()
     this.net.onLink = (link) => {
       peers.up(link)
       if (membership.standing.includes(link.peer)) this.onReached(link.peer.toString('hex'), link.reachedAt)
@@ -59,6 +65,20 @@ export class Swarm {
     return indirect.map((device) => ({ device: encodeZ32(Buffer.from(device, 'hex')), isDialable: dialable.includes(device) }))
   }
 
+  /** As Net.hostMeeting. The connected members relay for it. */
+  async hostMeeting(place: MeetingPlace, onLink: (link: Link) => void): Promise<{ close(): Promise<void> }> {
+    const meeting = await this.net.hostMeeting(place, onLink)
+    const stopRelaying = this.#peers.invitations.open(relayUser(place.proofKey).publicKey)
+    return {
+      close: () => {
+        stopRelaying()
+        return meeting.close()
+      },
+    }
+  }
+
+  get resync(): Peers['resync'] { return this.#peers.resync }
+
   linkAll(): void { this.#peers.mesh.reachAll() }
 
   /** A certificate that was made here: everybody is told. */
@@ -66,6 +86,7 @@ export class Swarm {
 
   async close(): Promise<void> {
     this.#stopWatching()
+    this.#stopTuning?.()
     this.#peers.close()
     await this.net.close()
   }

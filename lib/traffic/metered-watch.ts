@@ -14,6 +14,8 @@ const PROPERTY = {
 }
 /** NM_METERED_YES and NM_METERED_GUESS_YES. NetworkManager guesses it for modems and for the hotspots of phones. */
 const METERED = [1, 3]
+/** NM_METERED_UNKNOWN, which is also the value between two connections. */
+const UNKNOWN = 0
 /** How long to wait for the first answer. */
 const ANSWER_MS = 2000
 const RECONNECT_MS = 30_000
@@ -61,7 +63,8 @@ export class MeteredWatch {
   #told(value: number | undefined): void {
     this.#deadline.cancel()
     this.#resolve()
-    const state = value === undefined ? 'unknown' : METERED.includes(value) ? 'metered' : 'unmetered'
+    const state =
+      value === undefined || value === UNKNOWN ? 'unknown' : METERED.includes(value) ? 'metered' : 'unmetered'
     if (state === this.state) return
     this.state = state
     this.#onChange()

@@ -29,6 +29,7 @@ const PACKAGES = {
   'mkfs.btrfs': 'btrfs-progs',
   'mkfs.ext4': 'e2fsprogs',
   'mount.davfs': 'davfs2',
+  nft: 'nftables',
   nginx: 'nginx-light',
   npm: 'npm',
   nsenter: 'util-linux',

@@ -79,6 +79,27 @@ test('a full device hands over through a storage device, and is no longer waited
   await until('the drive is up to date', async () => (await b.drive.status()).copies === 2)
 })
 
+test('a device that has joined through a storage device stays until a full device has accepted it', async (t) => {
+  t.timeout(180_000)
+  const a = await first(t)
+  const box = await storageOf(t, a)
+  const dir = scratchDir(t)
+  await prepareJoin(dir, await a.drive.key('full'))
+  await until('the storage device has the metadata', async () => (await box.drive.status()).snapshot)
+  await writeAlone(a, '/meanwhile')
+  await a.stop()
+  await finishJoin(dir, { network: { ...LOCAL, peers: [box.address] } })
+  const b = await new Device(t, dir, [box.address]).start()
+  await write(b.drive, '/thesis', content)
+  const verdict = (await b.drive.status()).verdict!
+  t.ok([verdict, ...verdict.others].some(({ code }) => code === 'resyncing'))
+  await t.exception(discard(b, [box], { stallMs: 5000 }), /has accepted the changes/)
+  a.peers = [box.address]
+  await a.start()
+  await discard(b, [box, a])
+  t.ok((await read(a.drive, '/thesis')).equals(content))
+})
+
 test('a cache does not count, and a refused device is no longer drained', async (t) => {
   const a = await first(t)
   const b = await withCache(t, a)

@@ -11,7 +11,7 @@ import {
 import { DriveKeys } from '../../lib/keys/derive.js'
 import { createDevice } from '../../lib/keys/device.js'
 import { encodeGreeting, gateMac, GATE_NONCE_BYTES, MAC_BYTES, NO_LINK, proofPacket } from '../../lib/swarm/net/handshake.js'
-import { relayUser } from '../../lib/swarm/net/relay.js'
+import { relayUser } from '../../lib/swarm/net/relay-user.js'
 import { credit, KIND, numbered } from '../../lib/swarm/net/packet.js'
 import { attack, Attacker, proudDevice } from '../helpers/attacker.js'
 import { addressOf, HOST, place, type Node, type Place } from '../helpers/net.js'

@@ -22,6 +22,7 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     many: bench('many', 'the cost of a drive as its devices grow in number'),
     metadata: bench('metadata', 'the tree and the index, without a mount'),
     net: bench('net', 'a link, beside the bare streams that it runs on'),
+    networks: bench('networks', 'connecting through NATs and firewalls, and the idle traffic there'),
     order: bench('order', 'applying and reordering entries'),
     page: bench('page', 'a folder of photos in a browser'),
     quorum: bench('quorum', 'a drive with strong order, beside bare etcd'),

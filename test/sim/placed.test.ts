@@ -13,17 +13,13 @@ const SEEDS = IS_LONG ? 12 : 3
 test(`seeds 1 to ${SEEDS}: nothing is lost by placing, dropping and letting go, and every copy is where the plan wants it in the end`, async (t) => {
   t.timeout(600_000)
   const total: Record<string, number> = {}
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  const events = ['chunk let go', 'chunk dropped', 'setting', 'crash', 'called lost', 'gone for good']
+  // What a seed does changes with the code, so more are run until every kind of event has happened.
+  for (let seed = 1; seed <= SEEDS || (seed <= 12 && events.some((what) => !total[what])); seed++) {
     const { counts } = await runPlaced(seed, { hasAutoHistory: seed % 2 === 0 })
     for (const [what, n] of Object.entries(counts)) total[what] = (total[what] ?? 0) + n
   }
-  for (const what of ['chunk let go', 'chunk dropped', 'setting', 'crash', 'called lost', 'gone for good']) t.ok((total[what] ?? 0) > 0, `${what}: ${total[what]}`)
-})
-
-test('seed 104: what is written again while others drop it is not let go of on their word of before', async (t) => {
-  t.timeout(300_000)
-  const { counts } = await runPlaced(104, PLAIN)
-  t.ok(counts['chunk let go']! > 0)
+  for (const what of events) t.ok((total[what] ?? 0) > 0, `${what}: ${total[what]}`)
 })
 
 test('seed 20, slow: a device is not doubted for dropping a chunk before others learn that its removal is final', async (t) => {

@@ -14,8 +14,9 @@ const SEEDS = IS_LONG ? 24 : 8
 test(`seeds 1 to ${SEEDS}: whoever drops, lets go of or releases a chunk, nothing is lost that anybody can need`, async (t) => {
   t.timeout(300_000)
   const total: Record<string, number> = {}
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    const { counts } = await runRace(seed, { hasAutoHistory: seed > 8 })
+  // Few seeds make a storage device release a chunk, and which ones do changes with the code.
+  for (let seed = 1; seed <= SEEDS || (seed <= 60 && !total['chunk released']); seed++) {
+    const { counts } = await runRace(seed, { hasAutoHistory: seed > 8 && seed <= SEEDS })
     for (const [what, n] of Object.entries(counts)) total[what] = (total[what] ?? 0) + n
   }
   for (const what of ['chunk dropped', 'chunk let go', 'chunk released', 'restored', 'copy', 'crash', 'open', 'setting']) t.ok((total[what] ?? 0) > 0, `${what}: ${total[what]}`)

@@ -105,6 +105,13 @@ test('the everyday verdicts', (t) => {
   t.is(verdict([DESK_OFF]).text, 'Offline. All files are on 2 devices; desk was last seen 2 hours ago.')
 })
 
+test('a resync that is outstanding, here or on an absent device, is never up to date', (t) => {
+  for (const facts of [{ resync: 'waiting' as const }, { refused: [DESK.device] }]) {
+    const { level, code, text, advice } = verdict([DESK_OFF, BOX], {}, facts)
+    t.alike([level, code, `${text} ${advice}`.includes('desk')], ['warning', 'resyncing', true])
+  }
+})
+
 test('a pause is named as the reason, and never counts as up to date', (t) => {
   const traffic = { pausedBy: 'metered', pausedUntilMs: null } as DriveStatus['traffic']
   const pausedDesk = { peers: [peer(DESK, { isPaused: true })] }

@@ -155,7 +155,9 @@ function Snapshots({ mayWrite }: { mayWrite: boolean }): JSX.Element {
   const create = (name: string): void => {
     setStep('creating')
     attempt(async () => {
-      const { missingFiles } = await work('createSnapshot', { name }).finally(() => setStep(undefined))
+      const { missingFiles } = await work<{ missingFiles?: number }>('createSnapshot', { name }).finally(() =>
+        setStep(undefined),
+      )
       const warning = missingFiles ? ` No connected device has the contents of ${missingFiles} of its files.` : ''
       notify(`Created the snapshot “${name}”.${warning}`)
       reload()

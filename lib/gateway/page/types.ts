@@ -61,6 +61,7 @@ export interface Status {
   logicalBytes: number
   warnings?: string[]
   peers: Peer[]
+  network: { problems?: { device: string; text: string; advice: string }[] } | null
   mountpoints: { dir: string }[]
   chunks: { hereBytes: number; owed: number; owedBytes: number }
   cache: { limitBytes: number | null; usedBytes: number; pins: number }

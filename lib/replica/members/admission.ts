@@ -43,6 +43,8 @@ export interface AdmissionParts {
   final(): Vector
   /** Entries that welcome a device. */
   welcomes(device: Buffer): Iterable<{ by: number; bySeq: number }>
+  /** Whether a log has ended, so that its waiting entries will not be applied. */
+  isOver?(inc: number): boolean
   nowMs(): number
 }
 
@@ -53,8 +55,8 @@ export class Admission {
   readonly #put: Statement
   /** Set while a device that may write has not begun its log. */
   isBeginning = false
-  /** Logs that others name. */
-  readonly #named = new Set<number>()
+  /** Logs that others name, and the logs that name them. */
+  readonly #named = new Map<number, Set<number>>()
   /** For each log, the last entry that another device has built on. */
   readonly #builtOn = new Map<number, number>()
   /** `after` is the entry before the refused one. */
@@ -89,7 +91,7 @@ export class Admission {
   }
 
   /** A log that is taken names what it had of another. */
-  name(inc: number): void { this.#named.add(inc) }
+  name(inc: number, by = -1): void { this.#named.set(inc, (this.#named.get(inc) ?? new Set<number>()).add(by)) }
 
   /** An accepted entry of another device than the log's author has seen the log up to `seq`. */
   buildOn(inc: number, seq: number): void { this.#builtOn.set(inc, Math.max(seq, this.#builtOn.get(inc) ?? 0)) }
@@ -128,7 +130,7 @@ export class Admission {
   get unmergeable(): number[] { return [...this.#refused.keys()].filter((inc) => this.#isNeeded(inc)) }
 
   /** Whether accepted entries depend on a refused log. */
-  #isNeeded(inc: number): boolean { return this.#named.has(inc) || (this.#builtOn.get(inc) ?? 0) > this.#refused.get(inc)!.after }
+  #isNeeded(inc: number): boolean { return [...this.#named.get(inc) ?? []].some((by) => !this.#p.isOver?.(by)) || (this.#builtOn.get(inc) ?? 0) > this.#refused.get(inc)!.after }
 
   /** Its log was ended. */
   forget(device: Buffer): void {

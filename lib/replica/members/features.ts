@@ -44,13 +44,15 @@ export const FEATURES = {
   hashes: 'recovering the changes of restored devices',
   /** Never begins: it is used on each link whose two ends know it. */
   mesh: 'reaching devices through others',
+  /** Never begins either. */
+  relay: 'relaying invitations, and resyncing through a storage device',
 } as const
 
 export type Feature = keyof typeof FEATURES
 export const KNOWN = Object.keys(FEATURES) as Feature[]
 
 /** Features that begin when they are first used, so that a drive that never uses them refuses no device for them. */
-const ON_DEMAND: readonly Feature[] = ['history', 'snapshots', 'removal', 'grants', 'pause', 'local', 'mesh']
+const ON_DEMAND: readonly Feature[] = ['history', 'snapshots', 'removal', 'grants', 'pause', 'local', 'mesh', 'relay']
 
 /** Interval between checks of the membership. */
 const LOOK_MS = 5000

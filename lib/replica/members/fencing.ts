@@ -213,3 +213,10 @@ export class Fencing {
     return this.#log.incarnations.flatMap((_, i) => (this.#log.deviceOf(i).equals(device) ? [i] : []))
   }
 }
+
+/** Whether the first side counts more devices, or as many and the first by its key; undefined: they are the same. */
+export function isOfMore(a: DeviceView, b: DeviceView): boolean | undefined {
+  if (a.writers !== b.writers) return a.writers > b.writers
+  const order = Buffer.compare(a.first, b.first)
+  return order === 0 ? undefined : order < 0
+}

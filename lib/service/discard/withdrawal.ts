@@ -19,6 +19,7 @@ import { headsHere } from '../../swarm/log-sync/heads.js'
 import { SENT_IDS } from '../../swarm/messages.js'
 import { pauseReason } from '../../traffic/paused-devices.js'
 import { delay, within } from '../../util/wait.js'
+import { awaitsAcceptance } from '../../placement/acceptance.js'
 
 const POLL_MS = 50
 const BATCH_CHUNKS = knob('withdrawal.BATCH_CHUNKS', 64)
@@ -231,7 +232,13 @@ export class Withdrawal {
   async #sendChanges(): Promise<void> {
     const heads = headsHere(this.#device.swarmHost)
     this.#logs = new Map(heads.map(({ incarnation, seq }) => [incarnation.toString('latin1'), seq]))
-    if (await this.#until('sending changes', () => this.#heirs().length > 0)) return
+    const isAccepted = (): boolean => !this.#drive || !awaitsAcceptance(this.#drive)
+    if (await this.#until('sending changes', () => this.#heirs().length > 0 && isAccepted())) return
+    if (!isAccepted())
+      throw fail(
+        'LAST_COPY',
+        'no other full device has accepted the changes of this one yet; run dfs on one, and try again',
+      )
     throw fail('LAST_COPY', 'no other device has received all changes of this one; run dfs status on the other devices')
   }
 

@@ -83,7 +83,7 @@ function serveArguments({ config, mount: wish, cache }: InstallOptions, mount: s
     ...(wish && wish.options.length > 0 ? [`--options=${wish.options.join(',')}`] : []),
     ...peers.map((peer) => `--peer=${peer}`),
     ...(port !== undefined ? [`--port=${port}`] : []),
-    ...(discovery.length < DISCOVERIES.length ? [`--discovery=${discovery.join(',') || 'none'}`] : []),
+    ...(discovery.join() !== DISCOVERIES.join() ? [`--discovery=${discovery.join(',') || 'none'}`] : []),
     ...(bootstrap && discovery.includes('dht') ? [`--bootstrap=${bootstrap.join(',')}`] : []),
     ...(cache !== undefined ? [`--cache=${cache}`] : []),
   ]

@@ -115,6 +115,8 @@ export interface Meta {
   joined_by_key: number
   /** 1: this index may be filled from the snapshot of a removed device. */
   trusts_removed: number
+  /** On a storage device: see lib/swarm/snapshots/kept-side.ts. */
+  snapshot_view: Buffer
   /** 1: nothing proves yet that the members know the secret that this store's key names (lib/membership/membership.ts). */
   anchor_unproven: number
   /** The ids of the devices that can read membership records of version 2, separated by spaces. */

@@ -7,7 +7,7 @@ import type { Peer } from '../messages.js'
 import type { Link } from '../net/link.js'
 
 export interface LogEndsParts {
-  drive: Pick<SwarmHost, 'replica' | 'log' | 'journal' | 'device' | 'membership' | 'kept'>
+  drive: Pick<SwarmHost, 'replica' | 'log' | 'journal' | 'device' | 'keys' | 'membership' | 'kept'>
   peers: ReadonlyMap<Peer, { link: Link; hello: Hello }>
   /** The local index of a log, or -1. */
   find(log: LogName): number
@@ -37,8 +37,9 @@ export class LogEnds {
       if (this.#told.get(inc) === end) continue
       const isFirst = !this.#told.has(inc)
       this.#told.set(inc, end)
-      if (log.head(inc).seq > 0) this.#p.end({ incarnation: log.incarnationId(inc), device: log.deviceOf(inc) }, end)
-      else if (isFirst) this.#reconnect(log.deviceOf(inc))
+      if (isFirst) this.#tellKeepers(inc)
+      this.#p.end({ incarnation: log.incarnationId(inc), device: log.deviceOf(inc) }, end)
+      if (isFirst && log.head(inc).seq === 0) this.#reconnect(log.deviceOf(inc))
     }
   }
 
@@ -46,13 +47,15 @@ export class LogEnds {
   offered(logs: readonly LogName[]): void {
     const { membership, replica } = this.#p.drive
     const { fencing, removedLogs } = replica
-    if (!membership.digest) return
+    if (!membership.digest && fencing?.isEmpty !== false) return
     for (const name of logs) {
       const inc = this.#p.find(name)
-      if (inc < 0 || !fencing) this.#p.end(name, removedLogs.endOf(name))
+      // A storage device goes on offering the entries after the end.
+      if (fencing?.isEnded(inc)) this.#p.end(name, fencing.cap(inc))
+      else if (!membership.digest) continue
+      else if (inc < 0 || !fencing) this.#p.end(name, removedLogs.endOf(name))
       // A device with rejected entries takes as many as the entries of members need.
-      else if (!fencing.isEnded(inc)) this.#p.end(name, this.hasRejected ? Infinity : fencing.cap(inc))
-      else if (removedLogs.endOf(name) < Infinity) this.#p.end(name, fencing.cap(inc))
+      else this.#p.end(name, this.hasRejected ? Infinity : fencing.cap(inc))
     }
   }
 
@@ -66,6 +69,18 @@ export class LogEnds {
     } catch (error) {
       // At the limit of records, both go on with what they have.
       if (!isDfsError(error)) throw error
+    }
+  }
+
+  /** A storage device learns from a new handshake that it needs a snapshot from which the log's device can resync. */
+  #tellKeepers(inc: number): void {
+    const { peers, drive } = this.#p
+    const device = drive.log.deviceOf(inc)
+    if (!drive.keys.canWrite || device.equals(drive.device.publicKey) || peers.has(device.toString('hex'))) return
+    const id = drive.log.incarnationId(inc)
+    for (const { link, hello } of drive.membership.standing.includes(device) ? peers.values() : []) {
+      const knows = hello.view?.ended.some((ended) => ended.equals(id))
+      if (hello.kind === 'storage' && hello.features?.includes('relay') && !knows) this.#reconnect(link.peer)
     }
   }
 

@@ -48,7 +48,7 @@ export class LostTail {
 
   /** A peer says that it holds a log of this device up to `seq`, which is more than we do. */
   ahead(peer: Peer, log: LogName, seq: number): void {
-    if (this.#isMistaken(peer)) return
+    if (this.#isMistaken(peer) || this.#isOver(log)) return
     if (!this.#p.isGuest(peer) && this.#p.isOwn(log)) this.#p.drive.replica.lostTail?.()
     if (!this.#lost) this.#takeBack(seq, peer)
   }
@@ -75,6 +75,13 @@ export class LostTail {
     if (!incarnation) return
     this.#p.onRenew(incarnation)
     this.#p.notice('this device is starting a new log')
+  }
+
+  /** Whether the others have ended a former log of this device, and all of it that counts is here. */
+  #isOver(name: LogName): boolean {
+    const { log, replica: { fencing } } = this.#p.drive
+    const inc = log.find(name.incarnation)
+    return !this.#p.isOwn(name) && fencing?.isEnded(inc) === true && fencing.cap(inc) <= log.head(inc).seq
   }
 
   #isMistaken(peer: Peer): boolean {

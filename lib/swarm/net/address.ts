@@ -128,6 +128,20 @@ export function networkState(): string {
   return [...addresses, ...defaultRoutes()].sort().join(',')
 }
 
+/** Changes when the DHT may be reached in another way. Containers and temporary IPv6 addresses do not change it. */
+export function uplinkState(): string {
+  const routes = defaultRoutes()
+  const used = Object.entries(networkInterfaces()).filter(([name]) => routes.length === 0 || routes.some((route) => route.split(' ').includes(name)))
+  return [...used.flatMap(([, list = []]) => list.filter((a) => a.family === 'IPv4').map((a) => a.address)), ...routes].sort().join(',')
+}
+
+/** Whether this machine can reach other networks, and by which protocol. */
+export function bestRoutes(): 'ipv4' | 'ipv6' | 'none' {
+  const addresses = Object.values(networkInterfaces()).flatMap((list = []) => list.filter((a) => !a.internal && !a.scopeid))
+  if (defaultRoutes().length > 0) return 'ipv4'
+  return addresses.some((a) => a.family === 'IPv6') ? 'ipv6' : addresses.length > 0 ? 'ipv4' : 'none'
+}
+
 /** proc(5), net/route: interface, destination, gateway, flags, reference count, use, metric, mask; in hex. */
 function defaultRoutes(): string[] {
   let table: string

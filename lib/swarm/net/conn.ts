@@ -35,6 +35,8 @@ const UDX_PROOF_TIMEOUT_MS = 11_000
 /** Something is sent so often, that the peer can tell a quiet link from a dead one. */
 const PING_MS = 4000
 const BUSY_PING_MS = 2000
+const PINGED_MS = 6000
+const RTT_PING_MS = 60_000
 /** Nothing heard for so long: dead. Three pings of the peer, or their equivalent while this side waits to send or for a sign that it was heard. */
 const DEAD_MS = 13_000
 const BUSY_DEAD_MS = 7000
@@ -127,6 +129,7 @@ export class Conn {
 
   #pingId = 0
   #pingMs = 0
+  #pingedMs = -Infinity
   #isPingDue = false
   #isPonged = true
   /** A message was put since the last tick; and when, as of a tick. */
@@ -250,7 +253,8 @@ export class Conn {
       case 'ready':
       case 'active':
         if (nowMs - this.#guard.heardMs > (isBusy ? BUSY_DEAD_MS : DEAD_MS)) return this.close('no answer')
-        if (nowMs - this.#pingMs > (isBusy ? BUSY_PING_MS : PING_MS)) {
+        // While the peer pings an idle connection, the answers are enough.
+        if (nowMs - this.#pingMs > (isBusy ? BUSY_PING_MS : nowMs - this.#pingedMs < PINGED_MS && this.origin.role === 'answerer' ? RTT_PING_MS : PING_MS)) {
           this.#isPingDue = true
           this.#pump()
         }
@@ -308,6 +312,7 @@ export class Conn {
       case KIND.ping:
         // Only the last one is answered: a flood of them costs nothing.
         this.#pongDue = readNumber(packet)
+        this.#pingedMs = performance.now()
         return this.#pump()
       case KIND.pong:
         return this.#takePong(readNumber(packet))

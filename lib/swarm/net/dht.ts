@@ -11,7 +11,6 @@
  */
 import b4a from 'b4a'
 import type SecretStream from '@hyperswarm/secret-stream'
-import DHT from 'hyperdht'
 import { isIPv4 } from 'node:net'
 import { systemTimers } from '../../clock.js'
 import { MAX_CONNECTIONS, MAX_DHT_HANDSHAKES, MAX_DHT_HANDSHAKES_PER_S } from '../../limits.js'
@@ -21,9 +20,13 @@ import { within } from '../../util/wait.js'
 import { Allowance } from './token-bucket.js'
 import { FrameGuard } from './frame-guard.js'
 import type { Role } from './handshake.js'
-import type { Circle, Meeting } from './link.js'
+import { DialFailures } from './dial-failures.js'
+import { OutsideWatch } from './outside-watch.js'
+import { PatchedDht } from './patched-dht.js'
+import type { Circle, DhtTuning, Meeting } from './link.js'
 import { HastySwarm } from './patched-hyperswarm.js'
-import { Relay, relayUser } from './relay.js'
+import { Relay } from './relay.js'
+import { relayUser } from './relay-user.js'
 import { positionOf, UdxStream } from './udx-stream.js'
 
 /**
@@ -31,11 +34,14 @@ import { positionOf, UdxStream } from './udx-stream.js'
  * look-up finds it again, and alone it looks every ten minutes.
  */
 const FIRST_REFRESH_MS = 2000
-const MAX_REFRESH_MS = { alone: 120_000, linked: 600_000 }
+/** After that, hyperswarm's own lookups are enough: a device that starts later finds this one. */
+const LAST_REFRESH_MS = 64_000
 /** Between tries to reach a device that is known: hyperswarm has four, of 1 s to 10 min. */
 const BACKOFFS_MS = [500, 2000, 10_000, 300_000]
 /** A connection that lasted so long was a success: the next try is not far. Hyperswarm's own measure is 15 s. */
 const SUCCESS_MS = 4000
+/** Between two holes through a symmetric NAT. hyperdht's 20 s would delay every connection that follows an invitation. */
+const PUNCH_INTERVAL_MS = 2000
 /** Unannouncing needs answers; without a network there are none. */
 const CLOSE_TIMEOUT_MS = 1500
 const FORCED_CLOSE_MS = 300
@@ -49,7 +55,11 @@ export interface DhtOptions {
   meeting: Meeting | undefined
   /** Its topic must stay the same. */
   circle(): Circle | undefined
-  hasLinks(): boolean
+  tuning(): DhtTuning
+  /** With a public address, the node may store and serve the records of other users of the DHT. */
+  isServer: boolean
+  /** What the node has found out about its network no longer holds. */
+  onMoved(): void
   /** Whether a device (its key in hex) is reached through others, and is not to be dialed. */
   isSpared(peer: string): boolean
   /** Public keys of devices that may relay: those that are linked, and not through others. */
@@ -62,7 +72,9 @@ type Discovery = ReturnType<HastySwarm['join']>
 
 export class Dht {
   readonly #options: DhtOptions
-  readonly #dht: DHT
+  readonly #dht: PatchedDht
+  readonly #watch: OutsideWatch
+  readonly failures: DialFailures
   readonly #relay: Relay
   readonly #swarm: HastySwarm
   readonly #discovery: Discovery
@@ -81,16 +93,25 @@ export class Dht {
     const { device, topic, proofKey, bootstrap, host, meeting, relays } = options
     const circle = options.circle()
     const user = relayUser(circle?.proofKey ?? proofKey)
-    this.#dht = new DHT({ keyPair: user, ...(bootstrap && { bootstrap }), ...(host !== undefined && isIPv4(host) && { host }) })
-    this.#relay = new Relay(this.#dht, user.publicKey)
+    this.#dht = new PatchedDht({ keyPair: user, randomPunchInterval: PUNCH_INTERVAL_MS, ...(!options.isServer && { ephemeral: true }), ...(bootstrap && { bootstrap }), ...(host !== undefined && isIPv4(host) && { host }) })
+    const isPaused = this.#dht.isPaused = () => options.tuning().isPaused
+    this.#relay = new Relay(this.#dht, user.publicKey, () => options.tuning().guests)
+    this.#watch = new OutsideWatch(this.#dht, options.onMoved)
+    // The host of a meeting may get a relay at any time.
+    this.failures = new DialFailures({ isPaused, hasRelay: () => meeting !== undefined || relays().length > 0, retry: (peer) => this.#swarm.redial(peer) })
+    // A visitor knows no relay, so the host has to name one before an attempt has failed.
+    const offered = () => (this.#dht.randomized ? options.tuning().relays.map((peer) => Buffer.from(peer, 'hex')) : [])
     // `isForced`: without one it came to nothing.
-    const relayThrough = (isForced: boolean | undefined) => (isForced && !meeting && relays().length > 0 ? relays() : null)
-    this.#swarm = new HastySwarm({ keyPair: device, dht: this.#dht, maxPeers: MAX_CONNECTIONS, maxParallel: 8, backoffs: BACKOFFS_MS, relayThrough }, this.#relay, options.isSpared)
+    const relayThrough = (isForced: boolean | undefined) => {
+      const keys = meeting ? offered() : isForced ? relays() : []
+      return keys.length > 0 ? keys : null
+    }
+    this.#swarm = new HastySwarm({ keyPair: device, dht: this.#dht, maxPeers: MAX_CONNECTIONS, maxParallel: 8, backoffs: BACKOFFS_MS, relayThrough }, this.#relay, this.failures, options.isSpared)
     this.#limitHandshakes()
     // Its own quick test of whether it can be reached from outside races with the bootstrap, and loses on a small DHT: minutes of hole punching.
     // With this second test, two devices behind routers that give each connection another port are linked after 7 s on
     // a small DHT; without it, after 68 s.
-    this.#dht.fullyBootstrapped().then(() => this.#dht._updateNetworkState(true)).catch(() => {})
+    this.#dht.fullyBootstrapped().then(() => this.#dht._updateNetworkState(true)).then(() => this.#watch.ask()).catch(() => {})
     this.#swarm.on('connection', (stream, info) => this.#connected(stream, info))
     // Those who join, or were away, know only the first topic.
     if (circle) this.#swarm.join(topic, { server: true, client: false })
@@ -117,6 +138,7 @@ export class Dht {
   hurry(peer: Buffer): void {
     const info = this.#swarm.peers.get(b4a.toString(peer, 'hex'))
     if (info) info.attempts = 0
+    this.failures.forget(b4a.toString(peer, 'hex'))
     this.want(peer, false)
     this.want(peer, true)
   }
@@ -131,23 +153,31 @@ export class Dht {
     this.#refresh()
   }
 
-  status(): { isOnline: boolean; nodes: number; port: number } {
+  /** The members that it has met, in hex. */
+  get known(): string[] { return [...this.#known.keys()] }
+
+  status(): { isOnline: boolean; isServer: boolean; nodes: number; port: number } {
     let port = 0
     try {
       port = this.#dht.address().port
     } catch {
       // Not bound yet.
     }
-    return { isOnline: this.#dht.online, nodes: this.#dht.toArray().length, port }
+    const nodes = this.#dht.toArray().length
+    return { isOnline: nodes > 0 && !this.#watch.isSilent, isServer: !this.#dht.ephemeral, nodes, port }
   }
 
-  async close(): Promise<void> {
+  /** `isReplaced`: a new node is about to announce this device, so there is nothing to withdraw. */
+  async close(isReplaced = false): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#refreshTimer.close()
     this.#relay.close()
+    this.#watch.close()
+    this.failures.close()
     // Without a node that answers there is nobody to be told, and it would wait for them in vain.
-    if (this.#dht.toArray().length > 0) await within(CLOSE_TIMEOUT_MS, this.#swarm.destroy().catch(() => {}))
+    if (isReplaced) await within(FORCED_CLOSE_MS, this.#dht.destroy({ force: true }).catch(() => {}))
+    else if (this.#dht.toArray().length > 0) await within(CLOSE_TIMEOUT_MS, this.#swarm.destroy().catch(() => {}))
     await within(FORCED_CLOSE_MS, this.#swarm.destroy({ force: true }).catch(() => {}))
   }
 
@@ -175,6 +205,7 @@ export class Dht {
         this.#options.onRefused('too many handshakes over the DHT')
         return true
       }
+      if (payload && address) this.#dht.openFirewallFor(address, payload.addresses4)
       return inner(publicKey, payload, address)
     }
   }
@@ -188,6 +219,9 @@ export class Dht {
     // It breaks before anybody else listens.
     stream.on('error', () => {})
     const openedMs = performance.now()
+    this.failures.forget(b4a.toString(stream.remotePublicKey, 'hex'))
+    // A connection sends its own pings.
+    stream.setKeepAlive(0)
     // Before hyperswarm hears of it and chooses when to try again.
     stream.prependListener('close', () => {
       if (performance.now() - openedMs > SUCCESS_MS) info.attempts = 0
@@ -201,8 +235,9 @@ export class Dht {
   }
 
   #refreshLater(): void {
+    if (this.#refreshMs > LAST_REFRESH_MS) return
     this.#refreshTimer.after(this.#refreshMs * (0.75 + Math.random() / 2), () => {
-      this.#refreshMs = Math.min(2 * this.#refreshMs, this.#options.hasLinks() ? MAX_REFRESH_MS.linked : MAX_REFRESH_MS.alone)
+      this.#refreshMs *= 2
       this.#refresh()
     })
   }

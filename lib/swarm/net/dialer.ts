@@ -168,7 +168,7 @@ export class Dialer {
   }
 
   status(): NetStatus['dials'] {
-    return [...this.#entries.values()].map(({ text, from, state, failures, lastError }) => ({ address: text, from, state, failures, lastError }))
+    return [...this.#entries.values()].map(({ text, from, state, failures, lastError, peers }) => ({ address: text, from, state, failures, lastError, peers: [...peers] }))
   }
 
   close(): void {

@@ -28,6 +28,8 @@ export interface NetOptions {
   tcp?: boolean
   /** Look for devices over hyperswarm. Default true. */
   dht?: boolean
+  /** With a public address, also serve other users of the DHT. Default false. */
+  servesDht?: boolean
   /** Look for devices on the local network, for TCP. Default true. */
   mdns?: boolean
   /** Devices are members of a quorum: their streams are carried (member-streams.ts). Default false. */
@@ -57,7 +59,7 @@ export interface Circle {
 }
 
 /**
- * At a meeting place, the peers are strangers. No addresses are exchanged with them, nothing is relayed for them, and a link is never
+ * At a meeting place, the peers are strangers. No addresses are exchanged with them, and a link is never
  * replaced by a better one. On the DHT, only the host announces itself. The host is reached through `sharedPort`, the port of its
  * drive's network (meeting-doors.ts).
  */
@@ -70,6 +72,18 @@ export interface Steering {
   /** They are not linked, and should be. `isPresent`: the device is known to be running. */
   sought: { device: string; isPresent: boolean; addresses: Address[] }[]
 }
+
+/** What may change while the DHT runs. Keys are in hex. */
+export interface DhtTuning {
+  /** Transfers are paused, so discovery should cost less too. */
+  isPaused: boolean
+  /** As in ../invitation-relays.ts. */
+  guests: string[]
+  relays: string[]
+}
+
+/** 'blocked': the device has answered through the DHT, but no direct packet arrived. */
+export type DhtFailure = 'not-announced' | 'no-answer' | 'symmetric' | 'blocked'
 
 /** What distinguishes a meeting place from the network of the drive. */
 export type MeetingPlace = Pick<NetOptions, 'device' | 'driveId' | 'topic' | 'proofKey' | 'hello'>
@@ -148,12 +162,18 @@ export interface NetStatus {
   /** Where this device listens for TCP, and the addresses it tells its peers. */
   port: number
   addresses: string[]
-  dht: { isOn: boolean; /** Nodes of the DHT answer. */ isOnline: boolean; /** Of its routing table. */ nodes: number; /** The UDP port. */ port: number }
+  dht: { isOn: boolean; /** Nodes of the DHT answer. */ isOnline: boolean; /** It serves other users. */ isServer: boolean; /** Of its routing table. */ nodes: number; /** The UDP port. */ port: number }
+  /** The last failure of each device (its key in hex) that has not been reached over the DHT since. */
+  dhtFailures: Record<string, DhtFailure>
+  /** Why the last link to each device ended, if that was recently. */
+  endings: Record<string, string>
+  /** The best kind of address that this machine has. */
+  routes: 'ipv4' | 'ipv6' | 'none'
   mdns: { isOn: boolean }
   /** Connections whose handshake is not over. */
   halfOpen: number
   /** Addresses tried, with what came of it last. */
-  dials: { address: string; from: 'given' | 'kept' | 'peer' | 'lan'; /** resting: its device is linked by TCP already, is reached through others, or it is this one. */ state: 'waiting' | 'dialling' | 'connected' | 'resting'; failures: number; lastError: string | undefined }[]
+  dials: { address: string; from: 'given' | 'kept' | 'peer' | 'lan'; /** resting: its device is linked by TCP already, is reached through others, or it is this one. */ state: 'waiting' | 'dialling' | 'connected' | 'resting'; failures: number; lastError: string | undefined; /** The devices that are expected there, in hex. */ peers: string[] }[]
   /** Connections refused since the start, by reason. */
   refused: Record<string, number>
 }

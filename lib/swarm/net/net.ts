@@ -17,7 +17,7 @@ import { copyInto } from '../../util/block-pool.js'
 import { endThread, startThread } from '../../util/threads.js'
 import { parseAddress } from './address.js'
 import { bytesAt, giveBack, makeLentMemory, type LentMemory } from './shared-messages.js'
-import type { Circle, Link, MeetingPlace, NetOptions, NetStatus, Priority, Steering, Via } from './link.js'
+import type { Circle, DhtTuning, Link, MeetingPlace, NetOptions, NetStatus, Priority, Steering, Via } from './link.js'
 import type { LaneIndex } from './packet.js'
 import { giveable, Outbox, type FromWorker, type NetSetup, type ToWorker } from './worker-messages.js'
 
@@ -54,6 +54,7 @@ export class Net {
   #port = 0
   #circle: Circle | undefined
   #steering: Steering | undefined
+  #tuning: DhtTuning = { isPaused: false, guests: [], relays: [] }
   #ready: Promise<void> | undefined
   #settleReady: { resolve(): void; reject(error: Error): void } | undefined
   #closing: Promise<void> | undefined
@@ -134,6 +135,13 @@ export class Net {
     this.#out.push({ type: 'circle', circle })
   }
 
+  /** `relays` is for the meeting places. */
+  tune(tuning: DhtTuning): void {
+    this.#tuning = tuning
+    this.#out.push({ type: 'tune', tuning })
+    for (const meeting of this.#meetings) meeting.tune({ ...tuning, guests: [] })
+  }
+
   steer(steering: Steering): void {
     this.#steering = steering
     this.#out.push({ type: 'steer', steering })
@@ -185,7 +193,7 @@ export class Net {
       device: { publicKey: Uint8Array.from(device.publicKey), secretKey: Uint8Array.from(device.secretKey) },
       driveId: Uint8Array.from(driveId), topic: Uint8Array.from(topic), proofKey: Uint8Array.from(proofKey),
       port: this.#port || (port ?? 0), host, peers: this.#addresses, kept: this.#options.kept ?? [], bootstrap, tcp: tcp ?? true, dht: dht ?? true, mdns: mdns ?? true,
-      members: members ? this.#members : undefined, httpSocket, meeting, limits, circle: this.#circle, lent: meeting ? undefined : makeLentMemory(),
+      members: members ? this.#members : undefined, httpSocket, meeting, limits, circle: this.#circle, servesDht: this.#options.servesDht ?? false, tuning: this.#tuning, lent: meeting ? undefined : makeLentMemory(),
     }
     let worker: Worker
     try {

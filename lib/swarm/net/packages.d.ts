@@ -67,7 +67,7 @@ declare module 'hyperdht' {
   interface Address { host: string; port: number }
   export interface Server extends EventEmitter {
     /** True refuses the handshake before anything is allocated for a stream. */
-    firewall: (remotePublicKey: Buffer, payload: unknown, address: Address | null) => boolean | Promise<boolean>
+    firewall: (remotePublicKey: Buffer, payload: { addresses4: Address[] } | null, address: Address | null) => boolean | Promise<boolean>
     /** Handshakes under way, by their first message. */
     readonly _connects: Map<string, unknown>
   }
@@ -78,14 +78,27 @@ declare module 'hyperdht' {
     port?: number
     host?: string
     ephemeral?: boolean
+    randomPunchInterval?: number
     firewalled?: boolean
     anyPort?: boolean
   }
+  export interface PingOptions { retry?: boolean; socket?: object }
+  /** `to`: our address, as the other node sees it. */
+  export interface Pong { to: Address }
   export default class DHT extends EventEmitter {
     constructor(options?: DhtOptions)
     static keyPair(): { publicKey: Buffer; secretKey: Buffer }
     static bootstrapper(port: number, host: string, options?: DhtOptions): DHT
     readonly online: boolean
+    readonly ephemeral: boolean
+    /** Our public address, if it is known. */
+    readonly host: string | null
+    /** The NAT is symmetric. */
+    readonly randomized: boolean
+    readonly bootstrapNodes: Address[]
+    readonly stats: { requests: { responses: number }; punches: { random: number } }
+    protected readonly io: { serverSocket: object }
+    ping(to: Address, options?: PingOptions): Promise<Pong>
     readonly nodes: Iterable<Address>
     address(): Address & { family: number }
     fullyBootstrapped(): Promise<void>
@@ -129,7 +142,7 @@ declare module 'hyperswarm' {
     readonly dht: DHT
     readonly server: Server
     /** By public key in hex. `topics`: those under which a lookup has found it. */
-    readonly peers: ReadonlyMap<string, { readonly topics: readonly Buffer[]; attempts: number }>
+    readonly peers: ReadonlyMap<string, { readonly publicKey: Buffer; readonly topics: readonly Buffer[]; attempts: number }>
     join(topic: Uint8Array, options?: { server?: boolean; client?: boolean }): Discovery
     /** Keeps trying to reach this device. */
     joinPeer(publicKey: Uint8Array): void

@@ -17,28 +17,19 @@ import b4a from 'b4a'
 import type SecretStream from '@hyperswarm/secret-stream'
 import blindRelay from 'blind-relay'
 import type DHT from 'hyperdht'
-import sodium from 'sodium-native'
 import { MAX_RELAYED } from '../../limits.js'
-
-/** Under which devices of the drive connect to a relay; a DHT node has it as its default. */
-export function relayUser(proofKey: Uint8Array): { publicKey: Buffer; secretKey: Buffer } {
-  const seed = Buffer.alloc(32)
-  sodium.crypto_generichash(seed, Buffer.from('dfs relay user 1\0'), proofKey)
-  const publicKey = Buffer.alloc(32)
-  const secretKey = Buffer.alloc(64)
-  sodium.crypto_sign_seed_keypair(publicKey, secretKey, seed)
-  return { publicKey, secretKey }
-}
 
 export class Relay {
   readonly #user: Buffer
+  readonly #guests: () => readonly string[]
   readonly #server: InstanceType<typeof blindRelay.Server>
   /** Those who use this device. */
   readonly #users = new Set<SecretStream>()
   /** Connections of this device to relays, and whose they are, in hex. */
   readonly #used = new Map<SecretStream, string>()
 
-  constructor(dht: DHT, user: Buffer) {
+  constructor(dht: DHT, user: Buffer, guests: () => readonly string[]) {
+    this.#guests = guests
     this.#user = user
     this.#server = new blindRelay.Server({ createStream: (options) => dht.createRawStream({ ...options, framed: true }) })
     const connect = dht.connect.bind(dht)
@@ -50,7 +41,7 @@ export class Relay {
     }
   }
 
-  isUser(publicKey: Uint8Array): boolean { return b4a.equals(publicKey, this.#user) }
+  isUser(publicKey: Uint8Array): boolean { return b4a.equals(publicKey, this.#user) || this.#guests().includes(b4a.toString(publicKey, 'hex')) }
   /** False: there are too many. */
   get hasRoom(): boolean { return this.#users.size < MAX_RELAYED }
 

@@ -1,6 +1,6 @@
 /** What the main thread and the network's thread say to each other. Bytes are transferred, copies, or lie in lent memory (shared-messages.ts). */
 import type { LentMemory, Place } from './shared-messages.js'
-import type { Circle, Meeting, NetStatus, Steering, Via } from './link.js'
+import type { Circle, DhtTuning, Meeting, NetStatus, Steering, Via } from './link.js'
 import type { SharedLimits } from './link-limit.js'
 import type { Door } from './meeting-doors.js'
 import type { LaneIndex } from './packet.js'
@@ -18,6 +18,8 @@ export interface NetSetup {
   bootstrap: string[] | undefined
   tcp: boolean
   dht: boolean
+  servesDht: boolean
+  tuning: DhtTuning
   mdns: boolean
   /** Where members look for those of other devices; undefined: there are none. */
   members: { peer: string; path: string }[] | undefined
@@ -41,6 +43,7 @@ export type ToWorker =
   | { type: 'hello'; id: number; bytes: Uint8Array }
   | { type: 'peer'; address: string }
   | { type: 'circle'; circle: Circle | undefined }
+  | { type: 'tune'; tuning: DhtTuning }
   | { type: 'steer'; steering: Steering }
   /** All meeting places that share the port from now on. */
   | { type: 'doors'; doors: Door[] }

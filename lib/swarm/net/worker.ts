@@ -7,11 +7,12 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import sodium from 'sodium-native'
-import { MESSAGE_COST_BYTES } from '../../limits.js'
+import { MAX_CONNECTIONS, MESSAGE_COST_BYTES } from '../../limits.js'
+import { BoundedMap } from '../../util/bounded-map.js'
 import { giveWay } from '../../util/give-way.js'
 import { serveThread } from '../../util/thread.js'
 import { AddressBook } from './address-book.js'
-import { formatAddress, isLocal, mayDial, networkState, ownAddresses, parseAddress, type Address } from './address.js'
+import { bestRoutes, formatAddress, isLocal, mayDial, networkState, ownAddresses, parseAddress, uplinkState, type Address } from './address.js'
 import { Conn, type ConnOrigin, type ConnOwner, type EncryptedStream } from './conn.js'
 import type { Dht } from './dht.js'
 import { Dialer, type Entry } from './dialer.js'
@@ -19,7 +20,7 @@ import { FileRanges } from './file-ranges.js'
 import type { FrameGuard } from './frame-guard.js'
 import { HttpRelay } from './http-relay.js'
 import { Lender } from './shared-messages.js'
-import type { Circle, NetStatus, Steering, Via } from './link.js'
+import type { Circle, DhtTuning, NetStatus, Steering, Via } from './link.js'
 import { Mdns } from './mdns.js'
 import { DOOR_HOST, MeetingDoors } from './meeting-doors.js'
 import { MemberStreams } from './member-streams.js'
@@ -27,6 +28,7 @@ import type { Incoming, LaneIndex } from './packet.js'
 import { Outbox, TRANSFER_BYTES, type FromWorker, type NetSetup, type ToWorker } from './worker-messages.js'
 import { Switchboard } from './switchboard.js'
 import { Tcp } from './tcp.js'
+import { Allowance } from './token-bucket.js'
 import type { UdxStream } from './udx-stream.js'
 import { watchdog } from '../../faults/watchdog.js'
 
@@ -40,6 +42,8 @@ const LATE_MS = 3000
 const TWIN_MS = 1000
 /** For membership records to leave before the DHT restarts under a new topic. */
 const RECORDS_MS = 1000
+/** A device that turns this one away does so again within this time. */
+const ENDING_MS = 60_000
 /** For byes to leave. */
 const GOODBYE_MS = 200
 /** The main thread hears of what was sent in lumps of so much while more is to be sent: it is woken by each word. */
@@ -70,6 +74,15 @@ class Network implements ConnOwner {
   #sought = new Map<string, string>()
   /** Restarts of the DHT, one at a time. */
   #dhtRestart = Promise.resolve()
+  /** The DHT's node has to be replaced. */
+  #isDhtStale = false
+  /** Some routers give each packet another address. */
+  readonly #outsideMoves = new Allowance(6, 1 / 1800)
+  #uplink = uplinkState()
+  #tuning: DhtTuning
+  /** The devices through which the unreachable ones have been tried. */
+  readonly #relaysSeen = new BoundedMap<string, true>(MAX_CONNECTIONS)
+  readonly #endings = new BoundedMap<string, { reason: string; atMs: number }>(MAX_CONNECTIONS)
   #mdns: Mdns | undefined
   readonly #instance = Buffer.alloc(16)
   readonly #device: { publicKey: Buffer; secretKey: Buffer }
@@ -97,6 +110,7 @@ class Network implements ConnOwner {
     this.#setup = setup
     this.limits = setup.limits
     this.#circle = setup.circle
+    this.#tuning = setup.tuning
     this.#dhtModule = dht
     this.lender = setup.lent && new Lender(setup.lent)
     if (setup.members) this.#members = new MemberStreams((peer) => this.#board.linkTo(peer))
@@ -183,6 +197,9 @@ class Network implements ConnOwner {
         return
       case 'circle':
         return this.#setCircle(message.circle)
+      case 'tune':
+        this.#tuning = message.tuning
+        return
       case 'steer':
         return this.#steer(message.steering)
       case 'status':
@@ -238,6 +255,27 @@ class Network implements ConnOwner {
       await this.#dht?.close()
       if (!this.#stopping) this.#startDht(this.#dhtModule)
     })
+  }
+
+  /** dht-rpc never forgets that it had a public address, and keeps its idea of the NAT for half an hour. A new node finds out again. */
+  #renewDht(): void {
+    if (!this.#dhtModule || this.#isDhtStale) return
+    this.#isDhtStale = true
+    this.#dhtRestart = this.#dhtRestart.then(async () => {
+      // A link across the internet that still works shows that nothing has changed for it.
+      const links = [...this.#numbers.keys()].filter((conn) => conn.origin.transport === 'udx' && !isLocal(conn.remote.host))
+      const isAlive = (await Promise.all(links.map((conn) => conn.probe()))).includes(true)
+      if (!isAlive) await this.#dht?.close(true)
+      this.#isDhtStale = false
+      if (isAlive) this.#dht?.retry()
+      else if (!this.#stopping) this.#startDht(this.#dhtModule!)
+    })
+  }
+
+  #movedOutside(): void {
+    if (!this.#outsideMoves.take()) return
+    this.#dialer.retry()
+    this.#renewDht()
   }
 
   /** Whether there is no reason to dial a device. */
@@ -337,11 +375,19 @@ class Network implements ConnOwner {
     this.#links.set(link, conn)
     this.#numbers.set(conn, link)
     this.#out.push({ type: 'link', link, peer: Uint8Array.from(conn.peer), hello: Uint8Array.from(conn.greeting!.hello), handshakeHash: Uint8Array.from(conn.stream.handshakeHash!), reachedAt: this.#placesOf(conn).map(formatAddress), rttMs: conn.rttMs, ...this.#place(conn) })
-    if (!this.#isStranger(conn.peer)) this.#book.linked(conn)
+    const name = conn.peer.toString('hex')
+    this.#endings.delete(name)
+    if (this.#isStranger(conn.peer)) return
+    this.#book.linked(conn)
+    if (!this.#relaysSeen.has(name)) this.#dht?.failures.relayFound()
+    this.#relaysSeen.set(name, true)
   }
 
   #linkClosed(conn: Conn, reason: string): void {
     const link = this.#numbers.get(conn)!
+    this.#endings.set(conn.peer.toString('hex'), { reason, atMs: performance.now() })
+    // A device that is turned away at once, again and again, is no new relay.
+    if (performance.now() - conn.openedMs > LATE_MS) this.#relaysSeen.delete(conn.peer.toString('hex'))
     this.#book.unlinked(conn)
     this.#members?.closed(conn)
     this.#numbers.delete(conn)
@@ -392,14 +438,18 @@ class Network implements ConnOwner {
     this.#network = network
     for (const conn of this.#board.conns) if (conn.state === 'ready' || conn.state === 'active') void conn.probe()
     this.#dialer.retry()
-    this.#dht?.retry()
+    const uplink = uplinkState()
+    if (uplink !== this.#uplink || sleptMs >= LATE_MS) this.#renewDht()
+    else if (!isNew) this.#dht?.retry()
+    this.#uplink = uplink
     if (!isNew) return
     this.#mdns?.restart()
     this.#book.renew()
   }
 
   #startDht({ Dht }: DhtModule): void {
-    const { topic, bootstrap, host, meeting } = this.#setup
+    const { topic, bootstrap, host, meeting, servesDht } = this.#setup
+    const known = this.#dht?.known ?? []
     this.#dht = new Dht({
       device: this.#device,
       topic: Buffer.from(topic),
@@ -409,11 +459,14 @@ class Network implements ConnOwner {
       circle: () => this.#circle,
       proofKey: this.member.proofKey,
       isSpared: (peer) => this.#spared.has(peer),
-      hasLinks: () => this.#board.links > 0,
+      tuning: () => this.#tuning,
+      isServer: servesDht,
+      onMoved: () => this.#movedOutside(),
       relays: () => [...this.#numbers.keys()].filter((conn) => this.#place(conn).via !== 'relayed' && !this.#isStranger(conn.peer)).map((conn) => conn.peer),
       onStream: (stream, guard, origin) => this.#connect(stream, guard, { transport: 'udx', ...origin }),
       onRefused: (reason) => this.#refuse(reason),
     })
+    for (const name of known) this.#peerChanged(Buffer.from(name, 'hex'))
     this.#wantMembers()
   }
 
@@ -435,7 +488,10 @@ class Network implements ConnOwner {
     return {
       port: this.#tcp.port,
       addresses: (this.#setup.tcp ? ownAddresses(this.#setup.host) : []).map((host) => formatAddress({ host, port: this.#tcp.port })),
-      dht: { isOn: this.#dht !== undefined, ...(this.#dht?.status() ?? { isOnline: false, nodes: 0, port: 0 }) },
+      dht: { isOn: this.#dht !== undefined, ...(this.#dht?.status() ?? { isOnline: false, isServer: false, nodes: 0, port: 0 }) },
+      dhtFailures: this.#dht?.failures.all ?? {},
+      endings: Object.fromEntries([...this.#endings].filter(([, { atMs }]) => performance.now() - atMs < ENDING_MS).map(([name, { reason }]) => [name, reason])),
+      routes: bestRoutes(),
       mdns: { isOn: this.#mdns?.isOn ?? false },
       halfOpen: this.#tcp.halfOpen + this.#board.halfOpen,
       dials: this.#dialer.status(),

@@ -12,13 +12,14 @@ import type { Message, Peer, SnapshotBegin, SnapshotEnd, SnapshotPiece, Snapshot
 import type { PieceKind } from '../../replica/snapshot/snapshot.js'
 import type { Priority } from '../net/link.js'
 import { SnapshotTaker, type TakeEffect } from './transfer.js'
+import { Signal } from '../../util/signal.js'
 
 /** What keeps them: lib/storage-peer/sealed-replica.ts. The first three throw EIO or ENOSPC for what is not taken. */
 export interface SnapshotHolder {
   readonly isDue: boolean
   begin(meta: SnapshotMeta): void
   piece(kind: PieceKind, bytes: Buffer): void
-  complete(hash: Buffer, signed: Buffer): void
+  complete(hash: Buffer, signed: Buffer, ended?: readonly Buffer[]): void
   abandon(): void
 }
 
@@ -40,6 +41,10 @@ export class SnapshotKeeper {
   /** Entries are missing that nobody gives any more: who says so. */
   readonly #lacks = new Set<GiverKind>()
   readonly #retry = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS)
+  /** Peers that know of an ended log that the snapshot does not show. For a full device, with all the ended logs that it knows. */
+  readonly #ahead = new Map<Peer, readonly Buffer[]>()
+  /** A snapshot from this peer has replaced the one that was here. */
+  readonly renewed = new Signal<[from: Peer]>()
   #nextMs = 0
   #fullMs: number
 
@@ -52,14 +57,16 @@ export class SnapshotKeeper {
   }
 
   /** A peer that can give: as its certificate says 'full', by its own word 'storage'. */
-  up(peer: Peer, kind: GiverKind): void {
+  up(peer: Peer, kind: GiverKind, ended?: readonly Buffer[]): void {
     if (this.#peers.get(peer)?.kind === kind) return
+    if (ended) this.#ahead.set(peer, ended)
     this.#peers.set(peer, { kind, askedMs: -1 })
     this.tick()
   }
 
   down(peer: Peer): void {
     this.#peers.delete(peer)
+    this.#ahead.delete(peer)
     this.#do(this.#taker.peerDown(peer))
   }
 
@@ -80,10 +87,11 @@ export class SnapshotKeeper {
     if (kind === 'full') this.#fullMs = nowMs
     if (this.#taker.peer !== undefined || nowMs < this.#nextMs) return
     // Whose word is not enough to have a device that may write make one may himself be asked: what he has begins with its head.
-    if (!this.#holder.isDue && !this.#lacks.has(kind)) return
+    const isDue = this.#holder.isDue || this.#lacks.has(kind)
+    if (!isDue && this.#ahead.size === 0) return
     if (kind === 'storage' && nowMs - this.#fullMs < KEEPERS_AFTER_MS) return
     // In turn.
-    const [first] = [...this.#peers].filter(([, p]) => p.kind === kind).sort(([, a], [, b]) => a.askedMs - b.askedMs)
+    const [first] = [...this.#peers].filter(([peer, p]) => p.kind === kind && (isDue || this.#ahead.has(peer))).sort(([, a], [, b]) => a.askedMs - b.askedMs)
     if (!first) return
     first[1].askedMs = nowMs
     this.#do(this.#taker.take(nowMs, first[0]))
@@ -106,10 +114,12 @@ export class SnapshotKeeper {
             this.#do(this.#taker.worked(this.#timers.nowMs(), e.bytes.length))
             break
           case 'complete':
-            this.#holder.complete(e.hash, e.head)
+            this.#holder.complete(e.hash, e.head, this.#ahead.get(e.peer))
             this.#lacks.clear()
             this.#retry.reset()
             this.#nextMs = this.#timers.nowMs() + FIRST_RETRY_MS
+            this.#ahead.clear()
+            this.renewed.emit(e.peer)
             break
           case 'failed': this.#failed(); break
         }

@@ -4,7 +4,7 @@
  * lacks is nowhere any more, or it gives way to a device that has another history.
  */
 import type { Certificate } from '../../keys/certificate.js'
-import type { DeviceView } from '../../replica/members/fencing.js'
+import { isOfMore } from '../../replica/members/fencing.js'
 import type { Hello } from '../hello.js'
 import type { SwarmHost } from '../host.js'
 import { logKey, type Peer } from '../messages.js'
@@ -22,6 +22,8 @@ export interface AnewWatchParts {
   peers: ReadonlyMap<Peer, { link: Link; hello: Hello; certificate: Certificate | undefined }>
   /** Logs of which nobody who may write has what comes next. */
   stuck(): { log: LogName; seq: number }[]
+  /** Whether a storage device has dropped entries that this device lacks. */
+  isStuckAtStorage(): boolean
   /** Logs of which a believed peer has another history, and no entry to show for it. */
   incomparable(isBelieved: (peer: Peer) => boolean): { log: LogName; peer: Peer }[]
   /** Whether a peer holds a log up to an entry. */
@@ -42,6 +44,9 @@ export interface AnewWatchParts {
  *   ended      others have ended its log: one of those
  *   lacking    no peer has the entry after `seq`: a writer that is past it
  *   other      any writer
+ *
+ * An enrolled storage device whose snapshot ends this device's log will do for every reason. Its word alone gives the
+ * reason 'other', so that a lie does not keep this device from the writers.
  */
 type Reason = { kind: 'rejected' | 'clone' | 'forked' | 'ended' | 'other' } | { kind: 'lacking'; log: LogName; seq: number }
 
@@ -72,6 +77,31 @@ export class AnewWatch {
   /** Where its messages go. */
   get taking(): SnapshotLinks | null { return this.#taking }
 
+  /** 'waiting': this device needs a resync, and no connected device can serve it. */
+  get state(): 'receiving' | 'waiting' | undefined {
+    if (this.#taking) return this.isServed ? 'receiving' : 'waiting'
+    const { drive } = this.#p
+    if (drive.role !== 'reader' || drive.membership.isRemoved || this.#hasWriter) return undefined
+    return drive.replica.removedLogs.hasRejected || this.#stuck.size > 0 || (!drive.follower && this.#p.isStuckAtStorage()) || this.#keeperWithoutUs() ? 'waiting' : undefined
+  }
+
+  get #hasWriter(): boolean { return [...this.#p.peers.keys()].some((peer) => this.isWriter(peer)) }
+
+  /** As `#goesOnWithoutUs`, for the maker of a storage device's snapshot. */
+  #keepsWithoutUs(peer: Peer): boolean {
+    const { log, journal, replica, keys } = this.#p.drive
+    const { certificate, hello: { view } } = this.#p.peers.get(peer)!
+    const id = this.#endedAs ?? log.incarnationId(journal.incarnation)
+    if (certificate?.role !== 'storage' || !keys.canWrite || !view?.ended.some((e) => e.equals(id))) return false
+    const own = replica.roster?.view
+    return !own || !replica.fencing?.isAway(view.first) || replica.fencing.isEnded(journal.incarnation) || isOfMore(own, view) !== true
+  }
+
+  /** A writer knows better. */
+  #keeperWithoutUs(): Peer | undefined {
+    return this.#hasWriter ? undefined : [...this.#p.peers.keys()].find((peer) => this.#keepsWithoutUs(peer))
+  }
+
   /** Whether a connected peer can give the metadata that replaces ours. */
   get isServed(): boolean { return this.#taking !== null && [...this.#p.peers.keys()].some((peer) => this.#mayGive(peer)) }
 
@@ -82,7 +112,7 @@ export class AnewWatch {
   get isImminent(): boolean {
     const { keys, replica, mayBeginResync } = this.#p.drive
     if (!keys.canWrite || replica.isAnother) return false
-    if (this.#mustDropRejected()) return true
+    if (this.#mustDropRejected() || (this.#keeperWithoutUs() && (this.#taking || mayBeginResync))) return true
     return [...this.#p.peers.keys()].some((peer) => {
       return this.#goesOnWithoutUs(peer) && (this.#taking ? this.#mayGive(peer) : mayBeginResync === true)
     })
@@ -172,6 +202,7 @@ export class AnewWatch {
   /** Whose metadata is taken in place of ours. What was kept from before does not say that this device begins anew. */
   #mayGive(peer: Peer): boolean {
     const reason = this.#reason
+    if (this.#keepsWithoutUs(peer)) return true
     switch (reason.kind) {
       case 'rejected': return this.#hasNoRejected(peer)
       case 'clone': return this.isWriter(peer) || this.#p.peers.get(peer)!.hello.kind === 'storage'
@@ -239,7 +270,8 @@ export class AnewWatch {
   /** What nothing here proves. `stuck`: a log of which what comes next is nowhere. */
   #wordOfOthers(stuck: LogName | undefined): string | undefined {
     const { replica, members, keys, timers } = this.#p.drive
-    if (stuck) return `this device was offline for so long that the other devices have discarded changes that it still needs (from ${members.get(stuck.device)?.name ?? 'a device'})`
+    if (stuck && this.#hasWriter) return `this device was offline for so long that the other devices have discarded changes that it still needs (from ${members.get(stuck.device)?.name ?? 'a device'})`
+    if (this.#keeperWithoutUs()) return "the other devices have continued without this device's recent changes"
     for (const [peer, { link, certificate }] of this.#p.peers) {
       if (!this.#goesOnWithoutUs(peer)) continue
       if (!keys.canWrite) {
@@ -251,11 +283,4 @@ export class AnewWatch {
     }
     return undefined
   }
-}
-
-/** Whether the first side counts more devices, or as many and the first by its key; undefined: they are the same. */
-function isOfMore(a: DeviceView, b: DeviceView): boolean | undefined {
-  if (a.writers !== b.writers) return a.writers > b.writers
-  const order = Buffer.compare(a.first, b.first)
-  return order === 0 ? undefined : order < 0
 }

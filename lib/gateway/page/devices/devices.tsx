@@ -9,6 +9,7 @@ import { Pending } from '../loading.js'
 import { MenuButton, type Action } from '../menu.js'
 import { attempt } from '../notices.js'
 import type { Device, Session, Status } from '../types.js'
+import { WithCommands } from '../with-commands.js'
 import { Connect } from './connect.js'
 import { RemovalDialog } from './removal.js'
 import { Transfers } from './transfers.js'
@@ -44,12 +45,18 @@ export function Devices({ status, devices, session, onChanged }: DevicesProps): 
         {status &&
           devices.map((device) => {
             const label = deviceLabel(device.device, device.name)
+            const problem = status.network?.problems?.find((one) => one.device === device.device)
             return (
               <li key={device.device}>
                 <span class={device.isThisDevice || device.isConnected ? 'dot on' : 'dot'} aria-hidden="true" />
                 <div>
                   <strong>{label}</strong>
                   <span class="quiet">{sentence(factsOf(device, status).filter(Boolean).join(' · '))}</span>
+                  {problem && (
+                    <p class="quiet">
+                      <WithCommands text={sentence(`${problem.text}. ${problem.advice}.`)} />
+                    </p>
+                  )}
                 </div>
                 {session.mayWrite && device.role !== 'guest' && (
                   <MenuButton label={`Actions for ${label}`} actions={actionsFor(device)} />

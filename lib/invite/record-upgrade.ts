@@ -1,13 +1,13 @@
 /** Moves the membership records to version 2 once all devices can read it (docs/internals/removal.md). */
-import type { Timers } from '../../clock.js'
-import { encodeZ32 } from '../../keys/zbase32.js'
-import type { Membership } from '../../membership/membership.js'
-import type { Member } from '../../membership/record.js'
-import type { Database } from '../../store/index/database.js'
-import { Alarm } from '../../util/alarm.js'
-import type { Warnings } from '../../util/warnings.js'
-import type { Replica } from '../replica.js'
-import { listOf } from '../../status/wording.js'
+import type { Timers } from '../clock.js'
+import { encodeZ32 } from '../keys/zbase32.js'
+import type { Membership } from '../membership/membership.js'
+import type { Member } from '../membership/record.js'
+import type { Database } from '../store/index/database.js'
+import { Alarm } from '../util/alarm.js'
+import type { Warnings } from '../util/warnings.js'
+import type { Replica } from '../replica/replica.js'
+import { listOf } from '../status/wording.js'
 
 const LOOK_MS = 5000
 const WARNING = 'record version'

@@ -1,0 +1,58 @@
+/**
+ * A storage device cannot read which logs have ended. It remembers what the maker of its snapshot said about that in the
+ * handshake, and repeats it in its own. A device whose log has ended can then resync from that snapshot.
+ */
+import type { Log } from '../../log/log.js'
+import { isOfMore, MAX_TOLD_ENDED, type DeviceView } from '../../replica/members/fencing.js'
+import type { Database } from '../../store/index/database.js'
+import { Reader, Writer } from '../../util/codec.js'
+import { readView, writeView } from '../hello.js'
+
+export class KeptSide {
+  readonly #db: Database
+  readonly #log: Log
+  #view: DeviceView | undefined
+
+  constructor(db: Database, log: Log) {
+    this.#db = db
+    this.#log = log
+    const bytes = db.getMeta('snapshot_view')
+    if (bytes?.length) this.#view = readView(new Reader(bytes))
+  }
+
+  get view(): DeviceView | undefined {
+    return this.#view
+  }
+
+  /** Call it in the transaction that replaces or drops the snapshot. */
+  set(view: DeviceView | undefined): void {
+    const w = new Writer()
+    if (view) writeView(w, view)
+    this.#db.setMeta('snapshot_view', w.take())
+    this.#view = view
+  }
+
+  /** Whether a full device knows of an ended log that the snapshot does not show. */
+  lags({ ended }: DeviceView): boolean {
+    return ended.some((id) => !has(this.#view, id))
+  }
+
+  /** Whether a full device has to resync from this snapshot. It must not replace it first. */
+  leavesBehind(device: Buffer, theirs: DeviceView): boolean {
+    const ours = this.#view
+    if (!ours || !this.#ends(ours, device, theirs)) return false
+    return !this.#ends(theirs, ours.first, ours) || isOfMore(theirs, ours) !== true
+  }
+
+  /** Whether one view has ended a log of the device that goes on in the other. */
+  #ends(view: DeviceView, device: Buffer, other: DeviceView): boolean {
+    const isOfDevice = (inc: number): boolean => inc >= 0 && this.#log.deviceOf(inc).equals(device)
+    return (
+      other.ended.length < MAX_TOLD_ENDED && view.ended.some((id) => !has(other, id) && isOfDevice(this.#log.find(id)))
+    )
+  }
+}
+
+function has(view: DeviceView | undefined, id: Buffer): boolean {
+  return view?.ended.some((ended) => ended.equals(id)) ?? false
+}

@@ -1,0 +1,16 @@
+/** Full devices that only ever meet a storage device (docs/internals/simulation.md). More: npm run sim -- --shifts. */
+import test from 'brittle'
+import { IS_LONG } from '../helpers/long.js'
+import { runShifts, VARIANTS } from './devices/shifts.js'
+
+const SEEDS = VARIANTS.length * (IS_LONG ? 20 : 1)
+
+test(`seeds 1 to ${SEEDS}: devices that work in shifts end with one tree and all their durable writes`, async (t) => {
+  t.timeout(1_800_000)
+  let resyncs = 0
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const { counts } = await runShifts(seed)
+    if (!counts['asked for a full device']) resyncs += counts['begun anew'] ?? 0
+  }
+  t.ok(resyncs > 0, `the storage device served ${resyncs} resyncs`)
+})
