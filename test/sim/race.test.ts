@@ -57,7 +57,7 @@ const SABOTAGE: [what: string, how: { sabotage?: (d: SimDevice) => void; sabotag
       const { log } = live!.sealed
       live!.garbageCollector!.ask = (ids) => Promise.resolve({ logs: [...log.heads()].map(([inc, seq]) => ({ incarnation: log.incarnationId(inc), device: log.deviceOf(inc), seq })), ids })
     },
-  }, 317],
+  }, 589],
 ]
 
 for (const [what, how, from] of SABOTAGE) {
