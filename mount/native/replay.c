@@ -77,6 +77,24 @@ static int walk(int root, char *path) {
   return dir;
 }
 
+/*
+ * Opens a file for writing, unless it is a program, which could not be started meanwhile (ETXTBSY). The name may lead
+ * to another file than the session meant, because the kernel had it cached or it has just been replaced. So the file is
+ * found first, and then opened through its descriptor.
+ */
+static int open_to_write(int dir, const char *name) {
+  const int found = open_in(dir, name, O_PATH);
+  struct stat file;
+  if (found < 0 || fstat(found, &file) != 0) return closing(found, -1);
+  if (!S_ISREG(file.st_mode) || file.st_mode & (S_IXUSR | S_IXGRP | S_IXOTH)) {
+    errno = ECANCELED;
+    return closing(found, -1);
+  }
+  char path[48];
+  snprintf(path, sizeof path, "/proc/thread-self/fd/%d", found);
+  return closing(found, open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
+}
+
 static int call_in(int root, int dir, uint32_t kind, const char *name, spot to) {
   int fd = -1;
   switch (kind) {
@@ -88,7 +106,7 @@ static int call_in(int root, int dir, uint32_t kind, const char *name, spot to) 
       fd = walk(root, to.path);
       return closing(fd, fd < 0 ? -1 : renameat(dir, name, fd, to.name));
     case CREATE: case WRITE: case CLOSE:
-      fd = open_in(dir, name, O_WRONLY | O_NONBLOCK | O_NOCTTY | (kind == CREATE ? O_CREAT | O_EXCL : 0));
+      fd = kind == CREATE ? open_in(dir, name, O_WRONLY | O_CREAT | O_EXCL) : open_to_write(dir, name);
       return closing(fd, fd < 0 ? -1 : kind == CLOSE ? 0 : futimens(fd, MTIME_ALONE));
     case MODIFY: case TOUCH:
       fd = open_in(dir, name, O_PATH);

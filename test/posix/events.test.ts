@@ -76,6 +76,15 @@ test('no replayed call changes the drive, or anything outside the mount', LONG, 
   t.is(await stateOf(outside), before, 'a mount that covers the drive is left alone')
 })
 
+test('no replayed call opens a program for writing, which would keep it from starting', LONG, async (t) => {
+  const { dir, notifier } = await mounted(t, await opened(t))
+  await shell(`cd ${dir}; echo 1 >text; cp /bin/true program`)
+  const replay = (kind: ReplayCall['kind'], name: string) =>
+    notifier.replayer!.replay({ kind, route: [{ dir: ROOT_INO, name: Buffer.from(name) }] }, () => {})
+  for (const kind of ['write', 'close'] as const)
+    t.alike([await replay(kind, 'text'), await replay(kind, 'program')], [{ state: 'done' }, { state: 'failed' }])
+})
+
 test('a second mount is told of changes, unless it has the option noevents', LONG, async (t) => {
   need('inotifywait')
   const drive = await opened(t)
