@@ -17,7 +17,7 @@ import { ADVICE, EXIT, exitCodeOf } from './exit-codes.js'
 import { aboutStore } from './own-store.js'
 import { isOutputAwaited, progressLine, visible } from './output.js'
 import { pathError } from './path-errors.js'
-import { refuseLocalPath } from './local-text.js'
+import { whyUnseen } from './local-text.js'
 
 /** For what is still in the pipe when a command has to end. */
 const LAST_WORDS_MS = 500
@@ -39,6 +39,8 @@ export class Context {
   #exitCode: number = EXIT.ok
   /** What to say of a path with wildcards that is not there. */
   #onWildcards: string | undefined
+  /** The arguments that lead into local folders, as typed and as paths in the drive, with the explanation. */
+  readonly #unseen = new Map<string, string>()
   /** Why its results could not be written: a full disk, say. */
   outputError: DfsError | undefined
 
@@ -92,7 +94,10 @@ export class Context {
     if (hasWildcards(argument, { isCareful: true })) this.#onWildcards = 'wildcards are not supported here; type the full path'
     // Nothing here is a mount of another machine's.
     if (this.config.node) return pathOf(argument)
-    return (await this.#pathArguments()).resolve(pathOf(argument), last)
+    const path = await (await this.#pathArguments()).resolve(pathOf(argument), last)
+    const why = await whyUnseen(this, await this.drive(), path)
+    if (why !== undefined) this.#unseen.set(argument, why).set(path.toString(), why)
+    return path
   }
 
   /** All that arguments mean, one after the other: what is there under that name, else what its wildcards match, else itself. */
@@ -136,7 +141,7 @@ export class Context {
     const path = await this.path(argument)
     if (path !== pathOf(argument) && /(^|\/)\.{1,2}\/*$/.test(argument)) throw fail('EINVAL', `cannot delete or rename ${argument}; use the name of the folder instead of . or ..`)
     // The mount shows a local folder there, so a shared one of the same name is not meant.
-    if (path !== pathOf(argument)) await refuseLocalPath(this, await this.drive(), path)
+    if (path !== pathOf(argument) && this.#unseen.has(argument)) throw fail('ENOENT', this.#unseen.get(argument)!)
     return path
   }
 
@@ -213,6 +218,9 @@ export class Context {
 
   /** What to tell of an error. */
   messageOf(error: DfsError): string {
+    const isAbout = (name: string): boolean => ` ${error.message} `.replace(/[:;,] /g, ' ').includes(` ${name} `)
+    const unseen = error.code === 'ENOENT' ? [...this.#unseen].find(([name]) => isAbout(name)) : undefined
+    if (unseen) return this.#hint(unseen[1])
     const advice = error.message.includes(';') ? undefined : this.#adviceOn(error) ?? ADVICE[error.code]
     return this.#hint(`${error.message}${advice ? `; ${advice}` : ''}`, error.code === 'USAGE')
   }

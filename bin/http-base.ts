@@ -13,10 +13,15 @@ export interface HttpBase {
   outer: string | null
 }
 
-/** Starts the server if it is off. */
-export async function httpBase(context: Context, access: AccessFile): Promise<HttpBase & { daemon: Client }> {
+export async function runningDaemon(context: Context): Promise<Client> {
   const daemon = await context.daemon()
   if (!daemon) throw fail('DAEMON_UNREACHABLE', 'the daemon is not running; start it with dfs mount DIR or dfs serve')
+  return daemon
+}
+
+/** Starts the server if it is off. */
+export async function httpBase(context: Context, access: AccessFile): Promise<HttpBase & { daemon: Client }> {
+  const daemon = await runningDaemon(context)
   const address = (await daemon.status()).http ?? (await daemon.http(httpRequest(undefined, context.config))).address!
   return { daemon, ...baseOf(address, access.read().http) }
 }

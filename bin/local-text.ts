@@ -2,7 +2,6 @@
 import { existsSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import type { DriveApi, LocalFolder, LocalStatus, Path } from '../lib/api.js'
-import { fail } from '../lib/errors.js'
 import { LOCAL_STORE } from '../lib/local/store-names.js'
 import { plural } from '../lib/status/wording.js'
 import type { Config } from '../lib/config.js'
@@ -33,12 +32,20 @@ export function comparable(path: Path): string {
   return posix.resolve('/', Buffer.from(path).toString('latin1'))
 }
 
-/** Throws ENOENT if mounts show a local folder at or above `path`, which the shared drive knows nothing about. */
-export async function refuseLocalPath({ config }: { config: Config }, drive: DriveApi, path: Path): Promise<void> {
-  if (config.node || !existsSync(join(config.store, LOCAL_STORE))) return
-  // An older daemon, or one that cannot open the local store, shows no local folders.
+/** Explains that `path` is in a local folder, which the shared drive knows nothing about. Undefined if it is not. */
+export async function whyUnseen(
+  { config }: { config: Config },
+  drive: DriveApi,
+  path: Path,
+): Promise<string | undefined> {
+  if (config.node || !existsSync(join(config.store, LOCAL_STORE))) return undefined
+  const folder = await drive.localFolderAt(path).catch(() => listedFolderAt(drive, path))
+  return folder && `${folder} is a local folder, which only this device's mounts show; see dfs local`
+}
+
+/** For an older daemon. It shows no local folders if it cannot list them. */
+async function listedFolderAt(drive: DriveApi, path: Path): Promise<string | undefined> {
   const { folders } = await drive.localFolders().catch(() => ({ folders: [] }))
   const folder = folders.find((one) => !one.isOrphaned && `${comparable(path)}/`.startsWith(`${comparable(one.path)}/`))
-  if (folder)
-    throw fail('ENOENT', `${folder.path.toString()} is a local folder, which only this device has; see dfs local`)
+  return folder?.path.toString()
 }

@@ -325,6 +325,8 @@ export interface DeviceStatus {
   isAway: boolean
   /** It has left the drive with `dfs discard`. `isAway` is then true as well. */
   isDiscarded?: true
+  /** Whether it keeps the contents of files, all or a share, and its copies count. False for a cache. */
+  keepsData?: boolean
   /** Its dfs compared with this one, by the features that each supports. Absent: not known. */
   version?: 'same' | 'older' | 'newer'
   /** Its clock was seen to be at least this far ahead of ours, or behind if negative. Absent: by less than two minutes, if at all. */
@@ -663,10 +665,10 @@ export interface DriveApi extends BackupsApi, InvitationsApi, KeysApi, LocalApi,
   handOver?(options?: HandOverOptions, onProgress?: OnProgress): Promise<OnlyHere>
   /** Enrols a device that holds a weaker key. KEY_KIND without the full key; EEXIST if it is enrolled; EINVAL for what is no device or name. */
   addDevice(device: string, role: 'read-only' | 'storage', name: string): Promise<void>
-  /** What merging has put aside. */
+  /** What merging has put aside, except the harmless copies in git directories. */
   conflicts(): Promise<Conflict[]>
   /**
-   * Chooses between the two sides, of which `path` is one, and gives the paths that are left. 'mine': what this device wrote, or
+   * Chooses between the two sides, of which `path` is one (a folder: in all conflicts below it), and gives the paths that are left. 'mine': what this device wrote, or
    * where that does not tell them apart what has the plain name. 'both': what was put aside gets a name like any other.
    * ENOENT, EEXIST (several stand aside: name one), EISDIR, EROFS.
    */

@@ -29,7 +29,7 @@ import { fsOf, type DriveFs } from './node-fs/drive-fs.js'
 import { deviceKey } from './placement/drive-placement.js'
 import { chunksOfFile } from './placement/file-chunks.js'
 import type { SnapshotGift } from './replica/snapshot/snapshot.js'
-import { driveStatus, fileCopies, listDevices, placedDevices } from './status.js'
+import { driveStatus, fileCopies, keepersOf, listDevices, placedDevices } from './status.js'
 import { comparedDevices } from './status/compared-devices.js'
 import { unreadable } from './storage-peer/unreadable.js'
 import { Database } from './store/index/database.js'
@@ -93,12 +93,11 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
       // Nothing is written until all of the store is known to be for this dfs.
       keepNearestTimes(opened.db)
       const parts = assemble(openDisk(systemPlatform(opened.dir, options.clock, options.faultLog), opened, life), options)
-      const isAfterResync = opened.db.getMeta('anew') === 1
       start(parts)
       await parts.space.refill()
       parts.order.connect()
       const drive = new Drive(parts, options)
-      await drive.local.start(isAfterResync)
+      await drive.local.start()
       return drive
     })
   }
@@ -118,7 +117,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     this.#departure = new Departure(parts)
     this.swarmHost = swarmHostOf(parts, this.#departure)
     const { keys, device, timers, clock, connection, notices } = parts
-    this.#invitations = parts.life.own('intake', new Invitations({ keys, device, timers, clock, connection, notices, isolation: parts.membership.isolation, enrollInvited: (...given) => enrollInvited(this, ...given) }))
+    this.#invitations = parts.life.own('intake', new Invitations({ keys, device, timers, clock, connection, notices, membership: parts.membership, enrollInvited: (...given) => enrollInvited(this, ...given) }))
     const faultLog = parts.tasks.log
     this.local = parts.life.own('intake', new LocalFolders<Drive>(parts, {
       create: (dir, given) => Drive.create(dir, { ...given, faultLog }),
@@ -147,7 +146,8 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   async devices(): Promise<DeviceStatus[]> {
     const peers = await this.peers()
-    return comparedDevices(this, placedDevices(this, listDevices(this, peers)), peers)
+    const keepers = keepersOf(this.placement.copies)
+    return comparedDevices(this, placedDevices(this, listDevices(this, peers)), peers).map((d) => ({ ...d, keepsData: keepers.has(d.device) }))
   }
 
   async addDevice(device: string, role: 'read-only' | 'storage', name: string): Promise<void> {
@@ -171,7 +171,11 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   async copiesOf(path: Path): Promise<FileCopies> { return fileCopies(this, this.fileAt(path)) }
 
-  async waitPlaced(onProgress?: OnProgress): Promise<void> { if (this.backupJobs.copyOfMs === undefined) await this.placement.wait(onProgress) }
+  async waitPlaced(onProgress?: OnProgress): Promise<void> {
+    if (this.backupJobs.copyOfMs !== undefined) return
+    await this.placement.wait(onProgress)
+    if (await this.gitRefs.flush()) await this.placement.wait(onProgress)
+  }
 
   handOver(options?: HandOverOptions, onProgress?: OnProgress): Promise<OnlyHere> { return this.leaving.run(options, onProgress) }
 
@@ -214,6 +218,8 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   async addLocalPatterns(patterns: string[]): Promise<LocalPatterns> { return this.local.patterns.add(patterns) }
 
   async removeLocalPatterns(patterns: string[]): Promise<LocalPatterns> { return this.local.patterns.remove(patterns) }
+
+  async localFolderAt(path: Path): Promise<string | undefined> { return this.local.folderAt(path) }
 
   makeLocal(path: Path, options?: ConvertOptions, onProgress?: OnProgress): Promise<Conversion> { return this.local.make(path, options, onProgress) }
 

@@ -43,7 +43,7 @@ import { backupWarnings } from './status/backup-warnings.js'
 import { formatSpan } from './status/wording.js'
 import { verdictOf } from './status/verdict.js'
 import type { Inode } from './tree/inode.js'
-import { listConflicts } from './vfs/conflicts.js'
+import { countConflicts } from './vfs/conflicts.js'
 import type { Membership } from './membership/membership.js'
 import { membershipStatus, membershipWarnings } from './membership/membership-status.js'
 import type { Tasks } from './faults/tasks.js'
@@ -132,7 +132,7 @@ interface StatusHost extends DeviceList {
 
 export interface DriveStatusHost extends StatusHost {
   /** Absent where a device has no mounts. */
-  readonly local?: { status(): Promise<DriveStatus['local']> }
+  readonly local?: { status(): Promise<DriveStatus['local']>; readonly tracked: { warnings(): Promise<string[]> } }
   readonly keys: DriveKeys
   readonly engine: Pick<LogFollower, 'unsettled'> & Pick<OrderEngine, 'settled'> & Pick<DriveEngine, 'ownLog' | 'answersSoon'>
   readonly order: Pick<OrderServices, 'name' | 'voter'>
@@ -270,11 +270,13 @@ async function count(d: DriveStatusHost, mayRepeat = true): Promise<Counts & { d
 }
 
 export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
-  const [counts, local] = await Promise.all([count(d), d.local?.status()])
+  const [local, split = [], conflicts] = await Promise.all([d.local?.status(), d.local?.tracked.warnings(), countConflicts({ tree: d.replica.tree, settings: d.replica.settings, log: d.log, device: d.device })])
+  const applied = appliedEntries(d)
+  const counts = await count(d)
   const head = d.log.head(d.replica.writtenLog)
   const common = await commonStatus(d, d.order.voter)
   const backups = d.backupJobs.list()
-  const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : []), ...(d.replica.removedLogs.hasRejected && !d.membership.isRemoved ? [HAS_REJECTED] : []), ...backupWarnings(backups), ...(local?.isDamaged ? [LOCAL_DAMAGED] : [])]
+  const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : []), ...(d.replica.removedLogs.hasRejected && !d.membership.isRemoved ? [HAS_REJECTED] : []), ...backupWarnings(backups), ...(local?.isDamaged ? [LOCAL_DAMAGED] : []), ...split]
   // This note and the one about history stay for long, so they do not count as problems.
   const { copyNote } = d.replica
   const history = d.historyBudget.status()
@@ -286,7 +288,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     backups,
     backupCopyMs,
     ...(local && { local, dirtyBytes: counts.dirtyBytes + local.dirtyBytes }),
-    conflicts: countConflicts(d),
+    conflicts,
     suggestions: suggestionsFor(d),
     order: d.order.name,
     mountpoints: d.mountpoints.map((m) => ({ ...m })),
@@ -297,25 +299,31 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     log: { entries: head.seq - head.first + 1, bytes: head.bytes, seq: head.seq },
     features: d.features.begun,
   }
-  const { copies } = d.placement
   const verdict = verdictOf({
     status, devices: placedDevices(d, listDevices(d, status.peers)), nowMs: d.clock.nowMs(), daemon: d.network ? 'running' : 'stopped',
-    keepers: new Set(copies.staying().filter((device) => copies.isKeeper(device)).map(({ key }) => encodeZ32(key))),
+    keepers: keepersOf(d.placement.copies),
     lacksPinned: status.cache.pins > 0 && pauseReason(d) !== undefined && d.repair.repairProgress.missing().chunks > 0,
     resync: d.network?.resync ?? (d.replica.isEnded ? 'waiting' : undefined),
     awaitsAcceptance: awaitsAcceptance(d),
+    isReceiving: appliedEntries(d) !== applied || isBehind(d),
     refused: d.replica.members.writers().filter(({ device }) => d.replica.roster.hasEnded(device)).map(({ device }) => encodeZ32(device)),
     isShortOfRoom: d.journal.isShortOfRoom, lacksQuorum: d.keys.canWrite && !d.engine.answersSoon && !d.tasks.isSuspended('receiving'), hasDiverged: d.warnings.has(DIVERGED), hasProblem: problems.length > 0 || d.replica.isAnother || d.membership.isolation.outsiders.length > 0,
   })
   return { verdict, ...status }
 }
 
-/** Above this number, finding the path of each conflict copy takes too long, and those in deleted folders count too. */
-const MAX_CHECKED_CONFLICTS = 1000
+/** The ids of the devices that keep file contents, and stay. */
+export function keepersOf(copies: DrivePlacement['copies']): Set<string> {
+  return new Set(copies.staying().filter((device) => copies.isKeeper(device)).map(({ key }) => encodeZ32(key)))
+}
 
-function countConflicts({ replica: { tree }, log, device }: DriveStatusHost): number {
-  const { size } = tree.rows.conflicts
-  return size > MAX_CHECKED_CONFLICTS ? size : listConflicts({ tree, log, device }).length
+/** The number of entries of other devices. If it changes while the status is gathered, the counts are outdated. */
+function appliedEntries({ log, device }: StatusHost): number {
+  return [...log.heads()].reduce((sum, [inc, seq]) => (log.deviceOf(inc).equals(device.publicKey) ? sum : sum + seq), 0)
+}
+
+function isBehind({ network }: StatusHost): boolean {
+  return network?.peers().some(({ role, owedFromPeer }) => role !== 'guest' && owedFromPeer > 0) ?? false
 }
 
 /** As DriveApi.copiesOf. */
@@ -340,6 +348,7 @@ function formerContent(d: DriveStatusHost, { chunks, logicalBytes }: Counts, pee
 /** Of a device that cannot read the drive. `head`: the snapshot that it keeps. */
 export async function storagePeerStatus(d: StatusHost & { readonly voter: Voter }, head: VerifiedHead | undefined | null): Promise<DriveStatus> {
   d.journal.check()
+  const common = await commonStatus(d, d.voter)
   const [here, hereBytes] = d.db.sql.prepare('SELECT count(*), ifnull(sum(len),0) FROM chunk WHERE seg >= 0').raw(true).get() as [number, number]
   const { chunks: owed, bytes: owedBytes } = countMissing(d.db, 'everything')
   const log = { entries: 0, bytes: 0, seq: 0 }
@@ -348,7 +357,6 @@ export async function storagePeerStatus(d: StatusHost & { readonly voter: Voter 
     log.entries += seq - first + 1
     log.bytes += bytes
   }
-  const common = await commonStatus(d, d.voter)
   const status: DriveStatus = {
     ...common,
     warnings: [...common.warnings, ...faultWarnings(common.faults, d.clock.nowMs())],
@@ -363,7 +371,7 @@ export async function storagePeerStatus(d: StatusHost & { readonly voter: Voter 
   }
   const verdict = verdictOf({
     status, devices: listDevices(d, status.peers), nowMs: d.clock.nowMs(), daemon: d.network ? 'running' : 'stopped',
-    isShortOfRoom: d.journal.isShortOfRoom, hasProblem: common.warnings.length > 0, missingBytes: owed === 0 ? 0 : d.repair.repairProgress.missing().bytes,
+    isShortOfRoom: d.journal.isShortOfRoom, hasProblem: common.warnings.length > 0, missing: owed === 0 ? undefined : d.repair.repairProgress.missing(), isReceiving: isBehind(d),
   })
   return { verdict, ...status }
 }

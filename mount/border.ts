@@ -9,6 +9,7 @@ import { MAX_NAME_BYTES } from '../lib/limits.js'
 import type { Anchors } from '../lib/local/anchors.js'
 import { announce, inodeAt, RENAME_NOREPLACE, type Place } from '../lib/local/side.js'
 import type { Inode } from '../lib/tree/inode.js'
+import { readNote } from '../lib/util/note-file.js'
 import * as E from './errno.js'
 import type { Filesystem } from './filesystem.js'
 import { DOTS_COOKIE, inoOf, isLocal, LocalFiles, nodeOf, then, type LocalOptions } from './local-files.js'
@@ -105,9 +106,12 @@ export class Border {
     })
   }
 
-  /** Creates a local folder in a shared directory. */
+  /** Creates a folder that matches a pattern. It is local unless git tracks files in it. */
   async mkdir(dir: number, given: Buffer, mode: number, umask: number, caller: Caller): Promise<Attr | Errno> {
     const name = Buffer.from(given)
+    const { tracked } = this.#drive.local
+    if (tracked.isInWorkTree(dir) && (await tracked.isTracked({ dir, name }, isGit(caller))))
+      return this.#shared.mkdir(dir, name, mode, umask, caller)
     if (inodeAt(this.#drive, { dir, name })) return E.EEXIST
     return this.#inHolder(dir, async (holder) => {
       const made = await this.local.mkdir(holder, name, mode, umask, caller)
@@ -227,7 +231,10 @@ export class Border {
     if (!this.#localAt(from)?.isDir) return this.#localAt(from) ? E.EXDEV : E.ENOENT
     const into = async (parent: number): Promise<Errno> =>
       this.local.rename(from.dir, from.name, parent, to.name, flags, caller)
-    if (to.kind === 'shared' && from.kind === 'local' && !this.#drive.local.patterns.matches(to.name)) return E.EXDEV
+    const { patterns, tracked } = this.#drive.local
+    if (to.kind === 'shared' && from.kind === 'local' && !patterns.matches(to)) return E.EXDEV
+    // Build tools create their output under another name. If git tracks it, they have to copy it to the shared drive.
+    if (to.kind === 'shared' && from.kind === 'local' && (await tracked.isTracked(to, false))) return E.EXDEV
     const errno =
       to.kind === 'shared'
         ? (await this.#clear(to, flags, caller)) || (await this.#inHolder(newDir, into))
@@ -250,7 +257,7 @@ export class Border {
   /** Whether a rename gives a matching name to a directory that contains only a cache tag. */
   #isNewCache(from: Place, to: Place): boolean {
     const { tree, local } = this.#drive
-    if (!local.patterns.matches(to.name) || inodeAt(this.#drive, to)) return false
+    if (!local.patterns.matches(to) || inodeAt(this.#drive, to)) return false
     const folder = inodeAt(this.#drive, from)
     if (!folder?.isDir) return false
     const [tag, another] = entriesOf(tree, folder.ino) as Iterable<{ name: Buffer; ino: number } | undefined>
@@ -285,6 +292,12 @@ export class Border {
     const inode = opened && inodeAt(this.#drive, place)
     return inode?.isDir === true && opened!.anchors.in(inode.ino).length > 0
   }
+}
+
+/** Undefined if the program is not known, as in another PID namespace or with the fuse-native driver. */
+function isGit({ pid }: Caller): boolean | undefined {
+  const name = pid === process.pid ? undefined : readNote(`/proc/${pid}/comm`)
+  return name ? name.trim() === 'git' : undefined
 }
 
 /** The driver's buffers are valid only until a call returns. */

@@ -73,7 +73,7 @@ class Router implements Operations {
   }
 
   mkdir(parent: number, name: Buffer, mode: number, umask: number, caller: Caller): Reply<Attr> {
-    const isAnchor = isShared(parent) && this.#folders.patterns.matches(name)
+    const isAnchor = isShared(parent) && this.#folders.patterns.matches({ dir: parent, name })
     return (
       this.#refusal(parent, name) ||
       (isAnchor ? this.#border : this.#of(parent)).mkdir(parent, name, mode, umask, caller)
@@ -130,7 +130,7 @@ class Router implements Operations {
     if (this.#dotDfs.has(parent, name) || this.#dotDfs.has(newParent, newName)) return E.EROFS
     const isOneSided = this.#folders.opened
       ? isLocal(parent) && isLocal(newParent)
-      : !this.#folders.patterns.matches(newName)
+      : !(isShared(newParent) && this.#folders.patterns.matches({ dir: newParent, name: newName }))
     if (!isOneSided) return this.#border.rename(parent, name, newParent, newName, flags, caller, answer)
     return this.#of(parent).rename(parent, name, newParent, newName, flags, caller, answer)
   }

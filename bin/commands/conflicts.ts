@@ -1,5 +1,6 @@
 import { Option, type Command } from 'commander'
 import type { Conflict, ConflictSide, Keep } from '../../lib/api.js'
+import { listOf } from '../../lib/status/wording.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { namesIn, type NameOf } from '../device-names.js'
 import { formatBytes, pathFields, printable, visible, write, writeJson, writeLine } from '../output.js'
@@ -14,16 +15,19 @@ becomes a conflict copy named \`name (conflict, DEVICE, DATE).ext\`. Both are or
 can also leave them, or rename or delete one yourself.
 
 \`dfs conflicts resolve PATH --keep SIDE\` resolves a conflict on all devices. PATH is either of the
-two files. \`--keep mine\` keeps the version that this device wrote; if it wrote both or neither,
-that is the file with the original name. \`--keep theirs\` keeps the other version. The version that
-you keep gets the original name, and the other is deleted. \`--keep both\` renames the conflict copy
-to \`name (2).ext\`.`)
+two files, or a folder for all conflicts below it. \`--keep mine\` keeps the version that this device
+wrote; if it wrote both or neither, that is the file with the original name. \`--keep theirs\` keeps
+the other version. The version that you keep gets the original name, and the other is deleted.
+\`--keep both\` renames the conflict copy to \`name (2).ext\`.
+
+Conflicts inside a git directory need no attention, and are not listed.`)
     .addOption(new Option('--keep <side>', 'with resolve: the version to keep').choices(['mine', 'theirs', 'both']))
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
   dfs conflicts
   dfs conflicts resolve /report.odt --keep mine
+  dfs conflicts resolve /photos --keep both
   dfs conflicts resolve '/a (conflict, desk, 2026-05-01).txt' --keep both`)
     .action((action: string | undefined, path: string | undefined, options: Options) => run(command, async (context) => {
       if (action === undefined) {
@@ -42,7 +46,7 @@ Examples:
       const left = await drive.resolveConflict(await context.path(path), options.keep)
       await drive.sync()
       if (options.json) return writeJson({ left: left.map(pathFields) })
-      context.say(`Resolved. Kept ${left.map((p) => visible(p)).join(', ')}`)
+      context.say(`Resolved. Kept ${listOf(left.map((p) => visible(p)))}`)
     }))
 }
 

@@ -11,6 +11,7 @@ import { fail, isDfsError } from '../../lib/errors.js'
 import { openKeyFile } from '../../lib/keys/keyfile.js'
 import { LOCAL_STORE } from '../../lib/local/store-names.js'
 import { listFiles, whyIrreplaceable } from '../../lib/placement/last-copy.js'
+import { remainingCopies, type RemainingCopies } from '../../lib/placement/remaining-copies.js'
 import { eraseStore, isHalfErased } from '../../lib/service/discard/erase-store.js'
 import type { leaveDrive } from '../../lib/service/discard/leave-drive.js'
 import { storeMissing } from '../../lib/service/launch.js'
@@ -42,6 +43,8 @@ interface Survey {
   status?: DriveStatus
   /** Whether the drive has other devices to hand over to. */
   hasOthers: boolean
+  /** Absent if that is not known. */
+  remaining?: RemainingCopies | undefined
   /** Why data may be lost. Only with --force, because each of these is a refusal otherwise. */
   risk?: string
   /** The local folders, which no other device can take. Absent if they cannot be listed. */
@@ -126,11 +129,13 @@ async function discard(context: Context, options: Options): Promise<void> {
   const otherFiles = await eraseStore(store, async () => removeService?.())
   if (options.json) {
     const { device, deviceName, backups = [] } = found.status ?? {}
-    const remains = { backups: backups.map(({ name, address }) => ({ name, address })), otherFiles }
+    const copies = found.remaining?.copies
+    const remains = { backups: backups.map(({ name, address }) => ({ name, address })), otherFiles, copies }
     const localFolders = (found.local ?? []).map(({ path, files, bytes }) => ({ ...pathFields(path), files, bytes }))
     return writeJson({ store, device, deviceName, service: unit?.name, told: [], ...left, ...remains, localFolders })
   }
   if (left?.told.length) context.say(`This device has left the drive, and ${visible(listOf(left.told))} confirmed it.`)
+  if (found.remaining) context.say(visible(remainingText(found.remaining)))
   if (left?.voters) context.say(`The voters are now: ${visible(left.voters.join(', '))}.`)
   if (unit) context.say(`Uninstalled the service ${unit.name}.`)
   context.say(`Deleted the keys and the store in ${store}.`)
@@ -161,7 +166,7 @@ async function survey(context: Context, { force }: Options): Promise<Survey> {
     const why = isolation ?? last ?? (isCutOff ? 'no other device is connected' : undefined)
     const hasOthers = others.length > 0 && isolation === undefined
     const local = await localFoldersOf(drive)
-    if (why === undefined) return { status, hasOthers, local }
+    if (why === undefined) return { status, hasOthers, local, remaining: remainingCopies(status, devices) }
     const risk = `${why}${await soleFilesText(drive)}`
     if (force) return { status, hasOthers, risk, local }
     if (isolation) throw fail('LAST_COPY', `nothing was deleted: ${risk}; copy out what you need, then use --force`)
@@ -218,12 +223,18 @@ function localRefusal(localLoss: string): Error {
   return fail('LAST_COPY', `nothing was deleted: only this device has ${localLoss}; ${advice}`)
 }
 
-function question(store: string, { status, risk }: Survey, unit: Unit | undefined, localLoss?: string): string {
+function question(
+  store: string,
+  { status, risk, remaining }: Survey,
+  unit: Unit | undefined,
+  localLoss?: string,
+): string {
   const backups = status?.backups?.map(({ name }) => name) ?? []
   const lines = [
     status && `${status.deviceName} will leave the drive ${status.name || status.drive}.`,
     `The keys and all data in ${store} will be deleted.`,
     localLoss !== undefined && `This includes ${localLoss}, which no other device has.`,
+    remaining && remainingText(remaining),
     unit && `The service ${unit.name} will be uninstalled.`,
     backups.length > 0 &&
       `Only this device runs the ${backups.length > 1 ? 'backups' : 'backup'} ${backups.join(', ')}.`,
@@ -231,6 +242,12 @@ function question(store: string, { status, risk }: Survey, unit: Unit | undefine
     risk !== undefined && `Warning: data may be lost, because ${risk}.`,
   ]
   return [...lines.flatMap((line) => (line ? [visible(line)] : [])), 'Discard this device?'].join('\n')
+}
+
+function remainingText({ copies, holders }: RemainingCopies): string {
+  if (copies === 0) return 'No other device is known to keep a copy of the files.'
+  const count = copies === 1 ? 'Only one copy' : `${copies} copies`
+  return `${count} of the files will remain, ${holders.length > copies ? 'spread over' : 'on'} ${listOf(holders)}.`
 }
 
 /** Returns whether a daemon was running. */

@@ -8,7 +8,7 @@ import { rooted } from '../../lib/node-fs/paths.js'
 import { openAccess } from '../access.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { parseExpiry, parseSize } from '../amounts.js'
-import { baseOf, httpBase, OPEN_NETWORK } from '../http-base.js'
+import { baseOf, httpBase, OPEN_NETWORK, runningDaemon } from '../http-base.js'
 import { httpRequest } from '../http-options.js'
 import { formatBytes, visible, writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
@@ -70,7 +70,7 @@ Examples:
         if (options.list) return list(context, access, options)
         if (options.end !== undefined)
           return context.say(`Revoked the link to ${visible(shares.end(options.end).path)}.`)
-        const { daemon, local, outer } = await httpBase(context, access)
+        const daemon = await runningDaemon(context)
         const meant = rooted(await context.path(path!, 'followed'))
         await checkShareable(daemon, meant, { shown: path!, isUpload: options.upload === true })
         if (options.upload && !daemon.servesUploadLinks) throw tooOld((await daemon.status()).pid, undefined)
@@ -80,6 +80,11 @@ Examples:
           expiresMs,
           uploadBytes,
           ...(password !== undefined && { password }),
+        })
+        // The server starts last, so that a command that fails does not leave it running.
+        const { local, outer } = await httpBase(context, access).catch((error: unknown) => {
+          shares.end(idOf(share))
+          throw error
         })
         const url = addressOf(share, outer ?? local)
         if (options.json) return writeJson({ id: idOf(share), url, expiresMs, upload: share.upload })

@@ -8,7 +8,7 @@ import { writeChunks, writeChunksJson, type NextPage } from '../chunk-listing.js
 import { namesIn } from '../device-names.js'
 import { storeCommands } from '../here.js'
 import { formatStats, statsFields } from '../listing.js'
-import { refuseLocalPath } from '../local-text.js'
+import { whyUnseen } from '../local-text.js'
 import { pathFields, writeJson, writeLine, visible } from '../output.js'
 import { aboutStore } from '../own-store.js'
 import { formatPath, formatStatus } from '../status-text.js'
@@ -64,7 +64,8 @@ async function verdictOfOlder(drive: DriveApi, status: DriveStatus): Promise<Ver
 }
 
 async function showPath(context: Context, drive: DriveApi, path: Path, options: Options): Promise<void> {
-  await refuseLocalPath(context, drive, path)
+  const unseen = await whyUnseen(context, drive, path)
+  if (unseen !== undefined) throw fail('ENOENT', unseen)
   const stats = await drive.lstat(path)
   const copies = stats.type === 'file' ? await copiesOf(drive, path) : undefined
   const locality = stats.type === 'file' || stats.type === 'directory' ? await drive.locality(path) : undefined

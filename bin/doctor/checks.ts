@@ -8,7 +8,7 @@ import { codeOf, failed, ok, skipped, WAIT_MS, warning, type Outcome } from './c
 import { checkClock, checkVersions } from './devices.js'
 import { checkStore } from './disk.js'
 import { checkFuse, fuseFacts } from './fuse.js'
-import { checkDevices, checkDht, checkListening, probeDevices, probeDht, probePort } from './network.js'
+import { checkDevices, checkDht, checkListening, checkRemoved, probeDevices, probeDht, probePort } from './network.js'
 import { readStored, type Stored } from './stored.js'
 import { FaultLog } from '../../lib/faults/fault-log.js'
 import { faultWarnings, suspensionFindings } from '../../lib/status/fault-text.js'
@@ -36,7 +36,11 @@ export async function runChecks({ store, network: config }: Config): Promise<Che
   const unknown = skipped('The daemon did not report on its network.')
   const nowMs = Date.now()
   const [port, dht, devices] = network
-    ? [checkListening(network), checkDht(network.dht), checkDevices(running.devices, network, nowMs)]
+    ? [
+        checkListening(network),
+        checkDht(network.dht),
+        checkRemoved(running.status) ?? checkDevices(running.devices, network, nowMs),
+      ]
     : daemon.state === 'stopped'
       ? await Promise.all([probePort(config, stored), probeDht(config), probeDevices(config, stored)])
       : [unknown, unknown, unknown]

@@ -1,6 +1,6 @@
 /** Checks the listening port, the DHT and the other devices. A running daemon is asked; otherwise the checks probe. */
 import { createConnection, createServer, isIPv4 } from 'node:net'
-import type { DeviceStatus, NetworkStatus } from '../../lib/api.js'
+import type { DeviceStatus, DriveStatus, NetworkStatus } from '../../lib/api.js'
 import type { NetworkConfig } from '../../lib/config.js'
 import { lastSeenText } from '../../lib/status/wording.js'
 import { isLoopback, parseAddress } from '../../lib/swarm/net/address.js'
@@ -72,6 +72,12 @@ export async function probeDht({ discovery, bootstrap, host }: NetworkConfig): P
     dht.destroy({ force: true }).catch(() => {}),
   )
   return checkDht({ isOn: true, isOnline: true, nodes, bootstrap: bootstrap ?? null })
+}
+
+/** A removed device connects to nobody, whatever the network is like. */
+export function checkRemoved({ verdict }: DriveStatus): Outcome | undefined {
+  const removed = verdict && [verdict, ...verdict.others].find(({ code }) => code === 'removed')
+  return removed && failed(removed.text, removed.advice ?? '')
 }
 
 export function checkDevices(devices: readonly DeviceStatus[], network: NetworkStatus, nowMs: number): Outcome {

@@ -2,7 +2,16 @@
 
 /** Work that a drive can do without for a while. Later versions may add tasks. */
 export type Task =
-  'receiving' | 'history' | 'previous-versions' | 'gc' | 'scrub' | 'backups' | 'prefetching' | 'events' | 'thumbnails'
+  | 'receiving'
+  | 'history'
+  | 'previous-versions'
+  | 'gc'
+  | 'scrub'
+  | 'backups'
+  | 'prefetching'
+  | 'events'
+  | 'thumbnails'
+  | 'git'
 
 export interface Fault {
   atMs: number

@@ -55,6 +55,8 @@ export interface Conversion {
 export interface LocalApi {
   /** Lists the patterns, and this device's local folders by path. Throws EIO if their store cannot be opened. */
   localFolders(): Promise<LocalPatterns & { folders: LocalFolder[] }>
+  /** The path of the local folder that is or contains `path`, if there is one. */
+  localFolderAt(path: Path): Promise<string | undefined>
   /** Adds names of folders, which may contain `*` and `?`. Existing folders stay as they are. Throws USAGE and EROFS. */
   addLocalPatterns(patterns: string[]): Promise<LocalPatterns>
   /** Existing local folders stay local. Throws ENOENT for an unknown pattern, and EROFS. */
@@ -62,7 +64,7 @@ export interface LocalApi {
   /**
    * Copies a shared folder into a local one at the same path, and then deletes it from the drive, on all devices.
    * Throws EBUSY if the folder changes meanwhile or has a file open for writing, EEXIST if it is local already, EIO if
-   * its contents are unavailable, ENOENT, ENOTDIR, ENOSPC and EROFS.
+   * its contents are unavailable, EINVAL if git needs the folder, ENOENT, ENOTDIR, ENOSPC and EROFS.
    */
   makeLocal(path: Path, options?: ConvertOptions, onProgress?: OnProgress): Promise<Conversion>
   /** The reverse of `makeLocal`, with the same errors. Throws EEXIST if the drive has a shared entry at the path. */

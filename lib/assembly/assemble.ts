@@ -34,6 +34,7 @@ export function start(parts: Parts): void {
   former.start()
   order.start()
   parts.backupJobs.start()
+  parts.gitRefs.start()
   // Unlinked files were held open by programs of the previous session.
   for (const ino of tree.rows.orphans()) posix.forget(ino)
   collector.start()

@@ -1,4 +1,5 @@
 /** Builds the network layer's host interface from the layers below it. */
+import { GitFolders } from '../git/directories.js'
 import { mayBeginResync } from '../join/resync.js'
 import { filesOfChunks } from '../maintenance/affected-paths.js'
 import { deadChunks } from '../maintenance/unreferenced-chunks.js'
@@ -20,6 +21,7 @@ type Above = Omit<
   | 'deviceName'
   | 'settings'
   | 'isInFile'
+  | 'isInGitDirectory'
   | 'mayBeginResync'
   | 'share'
   | 'snapshot'
@@ -55,6 +57,8 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
       return mayBeginResync(db, clock.nowMs())
     },
     isInFile: async (num) => (await filesOfChunks(below, new Set([num]), 0)).files > 0,
+    isInGitDirectory: (ino) =>
+      replica.settings.knowsGit && new GitFolders(replica.tree).of(replica.tree.get(ino)?.parent ?? 0) !== undefined,
     share: () => replica.share(),
     snapshot: (withChunks) => replica.snapshot(withChunks),
     beginResync: (links, onNotice) => restarts.beginResync(links, onNotice),

@@ -1,6 +1,7 @@
 /** The upkeep layer: placement, the cache, garbage collection, repair, history, and back ends. */
 import { Backups } from '../backup/backups.js'
 import { Cache } from '../cache/cache.js'
+import { RefKeeper } from '../git/ref-keeper.js'
 import { FormerAvailability } from '../history/former-availability.js'
 import { FormerContent } from '../history/former-content.js'
 import { HistoryBudget } from '../history/history-budget.js'
@@ -46,6 +47,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly trashCan: Trash
   readonly pastFolders: PastFolders
   readonly namedSnapshots: NamedSnapshots
+  readonly gitRefs: RefKeeper
   /** Which chunks should be on this device. */
   owed(): Owed
   /** Removes the temporary files that a killed session has left. */
@@ -123,6 +125,8 @@ export function openUpkeep(
   const pastFolders = life.own('intake', new PastFolders(below))
   const namedSnapshots = life.own('intake', new NamedSnapshots({ ...below, paths }))
   const historyBudget = life.own('intake', new HistoryBudget({ ...below, collector, cache }))
+  const gitRefs = life.own('intake', new RefKeeper(below))
+  below.inbox.applied.on((_arrived, changes) => gitRefs.received(changes))
 
   space.roomMaker.bind({
     // History goes last: the others give up nothing that cannot be fetched again.
@@ -169,6 +173,7 @@ export function openUpkeep(
     trashCan,
     pastFolders,
     namedSnapshots,
+    gitRefs,
     owed,
     clearLeftovers,
   }

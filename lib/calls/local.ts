@@ -23,6 +23,7 @@ const convertOptions = options({ dryRun: flag, signal })
 
 export const LOCAL_CALLS = {
   localFolders: { access: 'owner', params: [], result: listing },
+  localFolderAt: { access: 'owner', params: [entry] },
   addLocalPatterns: { access: 'owner', params: [patterns] },
   removeLocalPatterns: { access: 'owner', params: [patterns] },
   makeLocal: { access: 'owner', changesTree: true, params: [entry, convertOptions, progress] },

@@ -18,6 +18,7 @@ export const TASKS: Record<Task, { title: string; changesDrive: boolean }> = {
   prefetching: { title: 'prefetching', changesDrive: false },
   events: { title: 'sending change notifications', changesDrive: false },
   thumbnails: { title: 'making thumbnails', changesDrive: false },
+  git: { title: 'turning conflicts in git repositories into branches', changesDrive: true },
 }
 const NAMES = Object.keys(TASKS) as Task[]
 

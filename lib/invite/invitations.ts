@@ -6,6 +6,7 @@
 import { randomBytes } from 'node:crypto'
 import type { Invitation, InvitationOutcome, InvitationsApi, InviteOptions } from '../api/invitations.js'
 import { fail } from '../errors.js'
+import type { Membership } from '../membership/membership.js'
 import { parseAddress } from '../swarm/net/address.js'
 import type { Link, MeetingPlace } from '../swarm/net/link.js'
 import type { NetworkStatus } from '../api.js'
@@ -36,7 +37,7 @@ export interface InvitationsNetwork {
 export interface InvitationsHost extends Omit<InviterHost, 'whereabouts'> {
   readonly keys: { readonly canWrite: boolean }
   readonly device: { readonly publicKey: Buffer }
-  readonly isolation: { readonly tag: Buffer }
+  readonly membership: Pick<Membership, 'isolation' | 'refuseIfRemoved'>
   /** Null unless a daemon has connected the drive to other devices. */
   readonly connection: { readonly network: InvitationsNetwork | null }
   readonly notices: { emit(text: string): void }
@@ -66,6 +67,7 @@ export class Invitations implements InvitationsApi {
         'KEY_KIND',
         'this device is read-only and cannot invite others; run dfs invite on a device with full access',
       )
+    this.#host.membership.refuseIfRemoved('invite others')
     if (!(forMs >= MIN_MS && forMs <= MAX_MS)) throw fail('USAGE', 'an invitation must last from one second to one day')
     const { network } = connection
     const status = await network?.status()
@@ -141,8 +143,13 @@ export class Invitations implements InvitationsApi {
   async #whereabouts(): ReturnType<InviterHost['whereabouts']> {
     const { port = 0, addresses = [] } = (await this.#host.connection.network?.status()) ?? {}
     const hosts = addresses.map((address) => parseAddress(address).host)
-    const { device, isolation } = this.#host
-    return { device: device.publicKey.toString('hex'), port, hosts, isolation: isolation.tag.toString('hex') }
+    const { device, membership } = this.#host
+    return {
+      device: device.publicKey.toString('hex'),
+      port,
+      hosts,
+      isolation: membership.isolation.tag.toString('hex'),
+    }
   }
 }
 

@@ -203,18 +203,21 @@ export class Anchors {
     }
   }
 
-  /** A resync recreates the directories that only this device had, with other ids. Finds them by their paths. */
+  /**
+   * Puts orphans back where a new directory has the path of their parent, as after a checkout, a restore or a resync.
+   * An orphan stays one if its name is taken.
+   */
   async reattach(): Promise<void> {
-    for (const holder of [...this.#holders.values()]) {
-      if (this.dirOf(holder.ino) || !GLOBAL_ID.test(holder.name.toString())) continue
+    const pause = slicer()
+    for (const holder of [...this.#holders.values()].reverse()) {
+      await pause()
+      if (!this.#holders.has(holder.ino) || this.dirOf(holder.ino) || !GLOBAL_ID.test(holder.name.toString())) continue
       let dir = this.#shared.tree.get(ROOT_INO)
       for (const name of split(this.#pathOf(holder.ino))) dir &&= inodeAt(this.#shared, { dir: dir.ino, name })
-      if (!dir?.isDir || this.holderOf(dir.ino) !== 0) continue
-      const name = this.#nameOf(dir)
-      await move(this.#local, { dir: ROOT_INO, name: holder.name }, { dir: ROOT_INO, name })
-      this.#byDir.delete(holder.named)
-      this.#byDir.set(dir.ino, Object.assign(holder, { name, named: dir.ino }))
-      for (const anchor of this.in(dir.ino)) announce(this.#shared, { dir: dir.ino, name: anchor.name })
+      for (const { name } of dir?.isDir ? [...entriesOf(this.#local.tree, holder.ino)] : []) {
+        const to = { dir: dir!.ino, name }
+        if (!this.at(to) && !inodeAt(this.#shared, to)) await this.attach({ dir: holder.ino, name }, to)
+      }
     }
   }
 

@@ -7,13 +7,14 @@ import type { FsckReport, GcReport, OnProgress, Path } from '../api.js'
 import type { Conversion, ConvertOptions, LocalFolder, LocalStatus } from '../api/local.js'
 import type { Timers } from '../clock.js'
 import { fail, isDfsError, understood } from '../errors.js'
+import { isInGitDirectory } from '../git/directories.js'
 import type { Device } from '../keys/device.js'
 import { MAX_NAME_BYTES } from '../limits.js'
 import type { Journal } from '../log/journal.js'
 import type { Inbox } from '../replica/inbox.js'
 import type { Replica } from '../replica/replica.js'
 import type { Space } from '../store/space.js'
-import { ROOT_INO } from '../tree/inode.js'
+import { ROOT_INO, S_IFDIR, S_IFMT } from '../tree/inode.js'
 import { DOT_DFS } from '../tree/system-folder.js'
 import { filesBelow } from '../tree/walk.js'
 import { Alarm } from '../util/alarm.js'
@@ -28,14 +29,19 @@ import { closeLocalStore, hasLocalStore, openLocalStore, type DriveOpener, type 
 import { Patterns, type PatternsHost } from './patterns.js'
 import { inodeAt, removeFolder, type Place } from './side.js'
 import { LOCAL_STORE } from './store-names.js'
+import { TrackedFolders, type TrackedFoldersHost } from './tracked-folders.js'
 
 const UNAVAILABLE = 'local folders'
 /** After a shared directory is renamed, the paths of the local folders are recorded with this delay. */
 const SAVE_PATHS_MS = 10_000
+/** After a shared directory has appeared, orphans are put back with this delay, or later if there are very many. */
+const REATTACH_MS = 100
+const REATTACH_REST_TIMES = 20
 
 export type LocalFoldersHost = SharedSide &
   Sides['shared'] &
-  PatternsHost & {
+  PatternsHost &
+  TrackedFoldersHost & {
     readonly dir: string
     readonly device: Device
     readonly timers: Timers
@@ -53,6 +59,7 @@ export interface OpenLocal<D extends LocalDrive> extends Sides {
 
 export class LocalFolders<D extends LocalDrive> {
   readonly patterns: Patterns
+  readonly tracked: TrackedFolders
   /** Undefined until there is a local folder. */
   opened: OpenLocal<D> | undefined
   /** The local store has stopped, as after a failed sync. It works again once the drive is reopened. */
@@ -61,6 +68,8 @@ export class LocalFolders<D extends LocalDrive> {
   readonly #opener: DriveOpener<D>
   #opening: Promise<OpenLocal<D>> | undefined
   readonly #saving: Alarm
+  readonly #reattaching: Alarm
+  #reattachMs = REATTACH_MS
   readonly #closing = new AbortController()
   /** The work that `close` must wait for. */
   readonly #jobs = new Set<Promise<unknown>>()
@@ -69,19 +78,21 @@ export class LocalFolders<D extends LocalDrive> {
     this.#host = host
     this.#opener = opener
     this.#saving = new Alarm(host.timers)
+    this.#reattaching = new Alarm(host.timers)
     this.patterns = new Patterns(host)
+    this.tracked = new TrackedFolders(host, {
+      isInUse: () => this.opened !== undefined || !this.patterns.isEmpty,
+      mayBeLocal: (place) => this.patterns.matches(place) || this.opened?.anchors.at(place) !== undefined,
+    })
   }
 
   /** Opens the local store if there is one. If that fails, the shared drive works without it, and its status warns. */
-  async start(isAfterResync: boolean): Promise<void> {
+  async start(): Promise<void> {
     if (!hasLocalStore(this.#host.dir)) return
     const opened = await this.open().catch(() => {})
     if (!opened) return
     this.#inBackground(opened.anchors.clean(this.#closing.signal))
-    if (!isAfterResync) return
-    this.#host.replica.localLog.whenReady(() => {
-      if (!this.#closing.signal.aborted) this.#inBackground(opened.anchors.reattach())
-    })
+    this.#host.replica.localLog.whenReady(() => this.#reattach(opened.anchors))
   }
 
   /** Returns the local store, and creates it if necessary. Throws ENOSPC and EIO. */
@@ -97,6 +108,7 @@ export class LocalFolders<D extends LocalDrive> {
     if (this.#closing.signal.aborted) return
     this.#closing.abort()
     this.#saving.close()
+    this.#reattaching.close()
     while (this.#jobs.size > 0) await Promise.allSettled(this.#jobs)
     if (!this.opened) return
     // Older paths only make the list of orphans less exact.
@@ -174,12 +186,30 @@ export class LocalFolders<D extends LocalDrive> {
     return folders
   }
 
+  /** The path of the local folder that is or contains `path`. */
+  folderAt(path: Path): string | undefined {
+    let dir = this.#host.tree.get(ROOT_INO)
+    for (const name of split(path)) {
+      const folder = dir && this.opened?.anchors.at({ dir: dir.ino, name })
+      if (folder) return this.opened!.anchors.get(folder.ino)?.path.toString()
+      dir &&= inodeAt(this.#host, { dir: dir.ino, name })
+    }
+    return undefined
+  }
+
   async make(path: Path, { dryRun, signal }: ConvertOptions = {}, onProgress?: OnProgress): Promise<Conversion> {
     const place = await this.#placeOf(path)
     if (this.opened?.anchors.at(place)) throw fail('EEXIST', `${text(path)} is already a local folder`)
     const folder = inodeAt(this.#host, place)
     if (!folder?.isDir) throw error(folder ? 'ENOTDIR' : 'ENOENT', path)
     this.#host.posix.systemFolder.refuseFrozen(folder)
+    if (this.#host.settings.knowsGit && isInGitDirectory(this.#host.tree, place.dir))
+      throw fail('EINVAL', `${text(path)} is part of a git directory, which would break on the other devices`)
+    if (await this.tracked.isTracked(place, false))
+      throw fail(
+        'EINVAL',
+        `git tracks files in ${text(path)}, and would see them as deleted on the other devices; run git rm -r --cached on it first`,
+      )
     return this.#run(path, signal, async (job) =>
       dryRun
         ? counted(await FolderCopy.survey(this.#host, place, job))
@@ -258,17 +288,34 @@ export class LocalFolders<D extends LocalDrive> {
   /** Keeps the anchors up to date with the shared tree. */
   #follow(anchors: Anchors): void {
     const { tree, inbox } = this.#host
-    const renamed = (ino = 0): void => {
-      if (this.#saving.isSet) return
-      const inode = tree.get(ino)
-      if (inode?.isDir && inode.nlink > 0)
-        this.#saving.after(SAVE_PATHS_MS, () => this.#inBackground(anchors.savePaths()))
+    const appeared = (): void => {
+      if (!this.#reattaching.isSet) this.#reattaching.after(this.#reattachMs, () => this.#reattach(anchors))
     }
-    tree.accepted.on((op) => op.type === 'rename' && renamed(op.ino))
+    const renamed = (ino = 0): void => {
+      const inode = tree.get(ino)
+      if (!inode?.isDir || inode.nlink === 0) return
+      appeared()
+      if (!this.#saving.isSet) this.#saving.after(SAVE_PATHS_MS, () => this.#inBackground(anchors.savePaths()))
+    }
+    tree.accepted.on((op) => {
+      if (op.type === 'rename') renamed(op.ino)
+      else if (op.type === 'create' && (op.mode & S_IFMT) === S_IFDIR) appeared()
+    })
     inbox.applied.on((_arrived, changes) => {
       anchors.received(changes)
       for (const names of changes.dentries.values()) for (const former of names.values()) renamed(former?.ino)
+      for (const [ino, before] of changes.inodes) if (!before && tree.get(ino)?.isDir) return appeared()
     })
+  }
+
+  #reattach(anchors: Anchors): void {
+    if (this.#closing.signal.aborted) return
+    const { timers } = this.#host
+    const startMs = timers.nowMs()
+    const rest = (): void => {
+      this.#reattachMs = Math.min(SAVE_PATHS_MS, REATTACH_MS + (timers.nowMs() - startMs) * REATTACH_REST_TIMES)
+    }
+    this.#inBackground(anchors.reattach().finally(rest))
   }
 
   /** The place of `path` in the shared tree, for a change. */

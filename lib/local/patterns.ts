@@ -1,15 +1,19 @@
 /** The names of folders that stay on the device where they are created. They are settings of the drive. */
 import type { LocalPatterns } from '../api/local.js'
 import { fail } from '../errors.js'
+import { isInGitDirectory } from '../git/directories.js'
 import { MAX_NAME_BYTES } from '../limits.js'
 import type { Features } from '../replica/members/features.js'
 import type { Settings } from '../tree/settings.js'
+import type { Tree } from '../tree/tree.js'
 import type { Posix } from '../vfs/posix.js'
+import type { Place } from './side.js'
 
 /** Every mkdir is compared with all patterns. */
 const MAX_PATTERNS = 256
 
 export interface PatternsHost {
+  readonly tree: Tree
   readonly keys: { readonly canWrite: boolean }
   readonly settings: Pick<Settings, 'localPatterns' | 'setLocalPattern'>
   readonly features: Pick<Features, 'lackedBy'>
@@ -35,19 +39,23 @@ export class Patterns {
     return { patterns, olderDevices: patterns.length > 0 ? this.#host.features.lackedBy('local') : [] }
   }
 
-  /** Whether a new folder of this name is local. */
-  matches(name: Buffer): boolean {
+  get isEmpty(): boolean {
+    return this.#current().valid.length === 0
+  }
+
+  /** Whether a pattern applies to a new folder. None does inside a git directory, which must stay in one piece. */
+  matches({ dir, name }: Place): boolean {
     const { characters } = this.#current()
     if (characters.length === 0 || !this.#host.keys.canWrite) return false
     const given = [...name.toString()]
-    return characters.some((pattern) => isMatch(pattern, given))
+    return characters.some((pattern) => isMatch(pattern, given)) && !isInGitDirectory(this.#host.tree, dir)
   }
 
   /** Throws USAGE and EROFS, and adds none of the patterns then. */
   add(given: readonly string[]): Promise<LocalPatterns> {
-    const patterns = given.map(withoutSlash)
+    const patterns = given.map(normalized)
     for (const pattern of patterns) {
-      const fault = faultOf(pattern)
+      const fault = foreignSyntaxOf(pattern) ?? faultOf(pattern)
       if (fault) throw fail('USAGE', `cannot use "${pattern}" as a pattern: ${fault}`)
     }
     if (new Set([...this.#current().valid, ...patterns]).size > MAX_PATTERNS)
@@ -57,7 +65,7 @@ export class Patterns {
 
   /** Throws ENOENT and EROFS, and removes none of the patterns then. */
   remove(given: readonly string[]): Promise<LocalPatterns> {
-    const patterns = given.map(withoutSlash)
+    const patterns = given.map((pattern) => (this.#current().valid.includes(pattern) ? pattern : normalized(pattern)))
     const unknown = patterns.find((pattern) => !this.#current().valid.includes(pattern))
     if (unknown !== undefined) throw fail('ENOENT', `there is no pattern "${unknown}"; list them with dfs local`)
     return this.#set(patterns, false)
@@ -80,9 +88,18 @@ export class Patterns {
   }
 }
 
-/** Shells complete the name of a folder with a slash, and .gitignore files have one. */
-function withoutSlash(pattern: string): string {
-  return pattern.length > 1 && pattern.endsWith('/') ? pattern.slice(0, -1) : pattern
+/** Drops what means nothing more in a .gitignore or .stignore file. Shells also complete a folder with a slash. */
+function normalized(pattern: string): string {
+  return pattern.trim().replace(/^(\*\*\/)+(?=.)|(?<=.)\/$/g, '')
+}
+
+/** These are valid names, and older versions have accepted them, but in a pattern they are the syntax of another tool. */
+function foreignSyntaxOf(pattern: string): string | undefined {
+  if (/^(#|\/\/)/.test(pattern)) return 'it is a comment; use ? to match a leading #'
+  if (pattern.startsWith('(?d)')) return 'dfs never deletes a local folder, so leave out (?d)'
+  if (pattern.startsWith('(?i)')) return 'patterns are case-sensitive; add one for each spelling'
+  if (/\{.*\}/.test(pattern)) return 'braces are not supported; add one pattern for each name'
+  return undefined
 }
 
 function faultOf(pattern: string): string | undefined {

@@ -125,6 +125,12 @@ export class Membership {
     return this.#lacksAnchor(this.#held)
   }
 
+  /** Throws KEY_KIND if this device has been removed. `action` completes "so it cannot". */
+  refuseIfRemoved(action: string): void {
+    if (this.isRemoved)
+      throw fail('KEY_KIND', `this device has been removed from the drive, so it cannot ${action}; see dfs status`)
+  }
+
   /** Whether this device has been removed, or has joined with a key that has been. */
   get isRemoved(): boolean {
     return this.#counting.length > 0 && !this.#actingIdentity()

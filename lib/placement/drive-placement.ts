@@ -58,7 +58,7 @@ export interface PlacementHost extends KnownCopiesHost, Pick<DeparturesHost, 'or
   readonly cache: Pick<Cache, 'givenBytes' | 'planChanged' | 'keepsEverything' | 'isFull' | 'usedBytes'>
   /** Bytes that the disk has for the drive: used by it, or free. */
   readonly diskBytes: number
-  readonly membership: { readonly changed: Signal }
+  readonly membership: { readonly changed: Signal; refuseIfRemoved(action: string): void }
   readonly life: { readonly isClosing: boolean }
   onNotice(text: string): void
   sync(): Promise<void>
@@ -279,6 +279,7 @@ export class DrivePlacement {
     let unblockedMs = timers.nowMs()
     for (let n = 0; ; n++) {
       replica.journal.check()
+      this.#p.membership.refuseIfRemoved('sync')
       const awaited = waiting.devices(lost.byGroup)
       if (awaited.length === 0) {
         // That answer may rest on an earlier one, which a device that has connected since makes wrong.
@@ -293,7 +294,7 @@ export class DrivePlacement {
       // These look at all chunks.
       if (onProgress && n % OWED_EVERY === 0) owed = (await this.progress.status())?.bytes ?? 0
       if (n % OWED_EVERY === OWED_EVERY - 1) lost = await this.#lost.get(WAIT_MS) ?? NOTHING_LOST
-      const names = awaited.map((peer) => `${this.#nameOf(peer)}${this.reports.of(peer)?.isFull ? ' (full)' : ''}`)
+      const names = awaited.map((peer) => `${this.#nameOf(peer)}${this.reports.of(peer)?.isFull ? ' (full)' : this.#isHeldByPause(peer) ? ' (paused)' : ''}`)
       onProgress?.({ phase: `still to copy; waiting for ${names.join(', ')}`, done: owed, total: 0, unit: 'bytes' })
       await delay(timers, WAIT_MS)
     }

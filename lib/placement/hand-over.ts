@@ -19,6 +19,7 @@ export const STALL_MS = 5000
 /** Shorter limits for a daemon that is stopped by a signal, because the machine may be shutting down. */
 const END_MS = 2000
 const END_STALL_MS = 500
+const PAUSED_STALL_MS = 1500
 const TOLD_MS = 10_000
 /** The longest interval between progress checks and reports. */
 const LOOK_MS = 100
@@ -112,10 +113,10 @@ export class HandOver {
         const nowMs = timers.nowMs()
         asking.next(nowMs)
         if (receipts.members.length === 0 || (!asking.mayBeTaken && soles.changes() === 0)) break
-        // Names are still sent during a pause. The first answers show which chunks the others have already.
-        if (this.#paused && soles.changes() === 0 && nowMs - startMs >= PASS_MS) break
         movement.look(nowMs, sole.nums.size)
         const idleMs = nowMs - movement.lastMs
+        // Only names and small files are sent during a pause.
+        if (this.#paused && soles.changes() === 0 && idleMs >= PAUSED_STALL_MS) break
         if (signal?.aborted || nowMs - startMs >= limitMs || idleMs >= stallMs) break
         onProgress?.({ phase: 'sending to other devices', done: total - sole.bytes, total, unit: 'bytes' })
         // No device fetches the chunks of files that were deleted meanwhile, so stop waiting for those.

@@ -18,7 +18,7 @@ import { Swarm, type SwarmOptions } from '../swarm/swarm.js'
 import type { Journal } from '../log/journal.js'
 import { Alarm } from '../util/alarm.js'
 import { encodeZ32 } from '../keys/zbase32.js'
-import { problemWith } from '../status/connection-problems.js'
+import { problemWith, REMOVED } from '../status/connection-problems.js'
 
 /** So often it is noted who is connected; a daemon that is killed has lost no more. */
 const NOTE_MS = 600_000
@@ -117,7 +117,8 @@ export class ServedNetwork implements DriveNetwork {
     const present = new Set([encodeZ32(own.publicKey), ...[...this.peers(), ...this.indirect()].map(({ device }) => device)])
     const isExpected = (key: Buffer) => !replica.fencing?.isAway(key) && reports?.stageOf(key.toString('hex')) !== 'left'
     const absent = members.all().filter(({ device }) => !present.has(encodeZ32(device)) && isExpected(device))
-    return absent.map(({ device, name }) => ({ device: encodeZ32(device), name, ...problemWith(device.toString('hex'), status) }))
+    const { isRemoved } = this.#drive.swarmHost.membership
+    return absent.map(({ device, name }) => ({ device: encodeZ32(device), name, ...(isRemoved ? REMOVED : problemWith(device.toString('hex'), status)) }))
   }
 
   dial(addresses: readonly string[]): void {

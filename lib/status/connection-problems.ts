@@ -43,6 +43,13 @@ const REFUSALS: readonly [RegExp, string][] = [
   [/current secret|members of the drive|latest members/, 'the two have different lists of members'],
 ]
 
+export const REMOVED: Omit<ConnectionProblem, 'device' | 'name'> = {
+  code: 'refused',
+  text: 'this device has been removed from the drive',
+  advice: 'Run `dfs status` to see what to do',
+  tried: [],
+}
+
 export function dialProblem(error: string): string {
   return DIAL_PROBLEMS.find(([pattern]) => pattern.test(error))?.[1] ?? 'the connection failed'
 }

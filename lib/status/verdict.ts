@@ -28,8 +28,10 @@ export interface VerdictFacts extends ResyncFacts {
   hasDiverged?: boolean
   /** One of the warnings in the status is about a problem that still exists. */
   hasProblem?: boolean
-  /** On a storage device: the bytes that it is meant to hold and does not have. */
-  missingBytes?: number
+  /** On a storage device: what it is meant to hold and does not have. It learns the size of a new chunk only on arrival. */
+  missing?: { chunks: number; bytes: number }
+  /** Changes have arrived or were announced while the status was gathered. */
+  isReceiving?: boolean
   /** Pinned data is missing, and a pause keeps it from being requested. */
   lacksPinned?: boolean
 }
@@ -368,9 +370,8 @@ function arrival(situation: Situation): Finding | undefined {
   if (network?.wanted.pins || situation.lacksPinned) return receiving(situation, 'Some pinned data')
   if (status.faults?.suspended.some(({ task }) => task === 'receiving')) return undefined
   const ahead = connected.filter((d) => peers.some((p) => p.device === d.device && p.owedFromPeer > 0))
-  return ahead.length > 0
-    ? finding('busy', 'syncing', 'Syncing', `Receiving changes from ${namesOf(ahead)}.`)
-    : undefined
+  if (ahead.length > 0) return finding('busy', 'syncing', 'Syncing', `Receiving changes from ${namesOf(ahead)}.`)
+  return situation.isReceiving ? finding('busy', 'syncing', 'Syncing', 'Receiving changes.') : undefined
 }
 
 function receiving(situation: Situation, what: string): Finding {
@@ -411,7 +412,8 @@ function pausedFinding({ status }: Situation, text: string, paused: readonly Dev
 
 /** A storage device cannot read the drive, so it speaks only of what it holds itself. */
 function storing(situation: Situation): Finding[] {
-  const { status, self, others, connected, daemon, nowMs, missingBytes = status.chunks.owedBytes } = situation
+  const { status, self, others, connected, daemon, nowMs, isReceiving } = situation
+  const { missing = { chunks: status.chunks.owed, bytes: status.chunks.owedBytes } } = situation
   const { peers, chunks, snapshot, device } = status
   if (others.length === 0)
     return [
@@ -435,8 +437,9 @@ function storing(situation: Situation): Finding[] {
         `On a device with the full key run ${enrollCommand(device, 'storage')}.`,
       ),
     ]
-  if (missingBytes > 0) return [receiving(situation, `${formatSize(missingBytes)} of data`)]
-  if (!snapshot || peers.some((p) => p.role !== 'guest' && p.owedFromPeer > 0))
+  if (missing.chunks > 0)
+    return [receiving(situation, missing.bytes > 0 ? `At least ${formatSize(missing.bytes)} of data` : 'Some data')]
+  if (!snapshot || isReceiving || peers.some((p) => p.role !== 'guest' && p.owedFromPeer > 0))
     return [receiving(situation, 'Some metadata')]
   const held = `This storage device holds ${formatSize(chunks.hereBytes)} of encrypted data`
   if (daemon === 'older')

@@ -13,6 +13,8 @@ import { systemPlatform } from '../assembly/platform.js'
 import { assembleStorage, type StorageParts } from '../assembly/storage.js'
 import { listDevices, storagePeerStatus } from '../status.js'
 import { fail } from '../errors.js'
+import { decodeZ32 } from '../keys/zbase32.js'
+import { isStoring } from '../placement/report.js'
 import { checkKey } from '../membership/key-checks.js'
 import { checkChunks, checkLogs } from '../maintenance/check-store.js'
 import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
@@ -79,7 +81,12 @@ export class StoragePeer extends withDeviceCalls(Unreadable) implements DriveApi
 
   status(): Promise<DriveStatus> { return storagePeerStatus(this, this.kept.head) }
 
-  async devices(): Promise<DeviceStatus[]> { return listDevices(this, await this.peers()) }
+  async devices(): Promise<DeviceStatus[]> {
+    return listDevices(this, await this.peers()).map((d) => {
+      const report = this.reports.of(decodeZ32(d.device).toString('hex'))
+      return { ...d, keepsData: d.isThisDevice || (report !== undefined && report.stage === undefined && isStoring(report)) }
+    })
+  }
 
   async setCache(bytes: number | null): Promise<void> {
     if (bytes !== null) throw fail('USAGE', 'a storage device keeps all the data it can, so it cannot have a cache size')

@@ -119,11 +119,12 @@ interface CommonHost extends ChunkTrafficHost {
 }
 
 interface ReaderParts {
-  readonly settings: Pick<Settings, 'get'>
+  readonly settings: Pick<Settings, 'get' | 'pauseAllowanceBytes'>
   /** Who is too old for what has begun in the drive. */
   readonly features: Pick<Features, 'refuses' | 'changed'>
   /** Whether a file that has a name has this chunk. */
   isInFile(num: number): Promise<boolean>
+  isInGitDirectory(ino: number): boolean
   /** This device must take all metadata anew, from one of `links`. Once in a session, which ends with it. */
   beginResync(links: Linked, onNotice: (text: string) => void): void
   /** It did not so lately, on the word of others. */

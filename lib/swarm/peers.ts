@@ -401,7 +401,7 @@ export class Peers {
         if (m.type === 'wantSnapshot' && (this.#anew.taking || this.#drive.membership.isolation.isRejoining) && !this.#mayGiveFirst(link)) return this.#send(peer, { type: 'snapshotRefused', reason: 'none' }, 'bulk')
         this.#snapshots.message(peer, m, this.#peers.get(peer)!.hello.kind)
         return
-      case 'wantChunks': case 'hurryChunks': case 'chunk': case 'noChunks': case 'cancelChunks': case 'haveChunks': case 'askChunks': case 'challenge': case 'proof': case 'status':
+      case 'wantChunks': case 'hurryChunks': case 'chunk': case 'noChunks': case 'cancelChunks': case 'haveChunks': case 'askChunks': case 'challenge': case 'proof': case 'status': case 'smallChunks':
         return this.chunks.message(peer, m)
       case 'snapshotBegin': case 'snapshotPiece': case 'snapshotEnd': case 'snapshotRefused':
         if (this.#anew.taking) return this.#anew.taking.message(link, bytes)
@@ -637,6 +637,8 @@ export class Peers {
   #send(peer: Peer, m: Message, priority: 'now' | 'bulk'): void {
     // The peer waits for all entries that the answer lists.
     if (m.type === 'lockAnswer') this.#do(this.#sync.announce(this.#now(), peer))
+    const hello = m.type === 'entries' ? this.#peers.get(peer)?.hello : undefined
+    if (m.type === 'entries' && hello?.kind === 'storage' && hello.features?.includes('small')) this.chunks.sendingToStorage(peer, m)
     const short = m.type === 'have' ? this.#peers.get(peer)?.numbers.sending(m) : undefined
     if (short && this.mesh.isCrowd && this.mesh.knowsMesh(peer)) m = short
     this.#moved(peer, m)

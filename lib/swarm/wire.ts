@@ -27,7 +27,7 @@ const TYPES = {
   wantSnapshot: 8, snapshotBegin: 9, snapshotPiece: 10, snapshotCredit: 11, snapshotEnd: 12, snapshotRefused: 13, snapshotCancel: 14,
   wantChunks: 16, chunk: 17, noChunks: 18, cancelChunks: 19,
   haveChunks: 20, askChunks: 21, challenge: 22, proof: 23,
-  status: 24, bye: 25, hurryChunks: 26, plan: 27, report: 28, askReleases: 29, releases: 30, askFactors: 31, factors: 15, records: 38, relayFor: 48,
+  status: 24, bye: 25, hurryChunks: 26, plan: 27, report: 28, askReleases: 29, releases: 30, askFactors: 31, factors: 15, records: 38, relayFor: 48, smallChunks: 49,
   ...STREAM_TYPES, ...LOCK_TYPES, ...MESH_TYPES,
 } as const satisfies Record<Message['type'], number>
 
@@ -89,7 +89,7 @@ export function encode(m: Message): Buffer {
     case 'snapshotRefused': w.byte(SNAPSHOT_REFUSALS.indexOf(m.reason)); break
     case 'snapshotCancel': break
     case 'wantChunks': case 'hurryChunks': w.byte(URGENCIES.indexOf(m.urgency)); writeIds(w, m.ids); break
-    case 'noChunks': case 'cancelChunks': writeIds(w, m.ids); break
+    case 'noChunks': case 'cancelChunks': case 'smallChunks': writeIds(w, m.ids); break
     case 'haveChunks': case 'askChunks': w.byte(m.copies); writeIds(w, m.ids); break
     case 'challenge': w.fixed(m.id); w.fixed(m.nonce); break
     case 'proof': w.fixed(m.id); w.fixed(m.mac); break
@@ -204,7 +204,7 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
       if (r.left < MIN_SEALED_CHUNK_BYTES || r.left > MAX_SEALED_CHUNK_BYTES) throw wrong('invalid chunk length')
       return { type, id, sealed: bytes.subarray(1 + ID_BYTES) }
     }
-    case 'noChunks': case 'cancelChunks': return { type, ids: readIds(r) }
+    case 'noChunks': case 'cancelChunks': case 'smallChunks': return { type, ids: readIds(r) }
     case 'haveChunks': case 'askChunks': return { type, copies: readCopies(r, 0), ids: readIds(r) }
     case 'challenge': return { type, id: r.fixed(ID_BYTES), nonce: r.fixed(NONCE_BYTES) }
     case 'proof': return { type, id: r.fixed(ID_BYTES), mac: r.fixed(HASH_BYTES) }

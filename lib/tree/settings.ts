@@ -101,6 +101,22 @@ export const SETTINGS = {
       return text
     },
   },
+  git: {
+    about: 'whether dfs turns conflicts in git repositories into branches, and keeps tracked files out of local folders: "on" or "off"',
+    default: 'on',
+    normal: (text) => {
+      if (text !== 'on' && text !== 'off') throw fail('USAGE', `git expects "on" or "off", not "${text}"`)
+      return text
+    },
+  },
+  'pause-allowance': {
+    about: 'how much content of small files a device still fetches in an hour while it or their writer is paused, such as 10M, or 0 for none',
+    default: '10M',
+    normal: (text) => {
+      if (parseBytes(text) === undefined) throw fail('USAGE', `pause-allowance expects a size such as 10M, or 0, not "${text}"`)
+      return text
+    },
+  },
 } satisfies Record<string, SettingRule>
 
 export type SettingName = keyof typeof SETTINGS
@@ -286,6 +302,10 @@ export class Settings {
     const text = this.get('repair-rate')
     return text === undefined || text === 'unlimited' ? Infinity : parseBytes(text)!
   }
+
+  get knowsGit(): boolean { return this.#all().get('git') !== 'off' }
+
+  get pauseAllowanceBytes(): number { return parseBytes(this.get('pause-allowance') ?? SETTINGS['pause-allowance'].default)! }
 
   /** Copies of each chunk; undefined: everything is on every device that keeps everything. */
   get replication(): number | undefined {

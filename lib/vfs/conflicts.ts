@@ -4,7 +4,9 @@
  * those do; a file that a device renames is no conflict any more, on all of them.
  */
 import type { Conflict, ConflictSide, Keep } from '../api.js'
+import { slicer } from '../clock.js'
 import { fail } from '../errors.js'
+import { GitFolders } from '../git/directories.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Log } from '../log/log.js'
 import type { PathApi } from './path-api.js'
@@ -23,15 +25,18 @@ export interface ConflictParts {
   tree: Tree
   log: Log
   device: { publicKey: Buffer }
+  settings: { readonly knowsGit: boolean }
 }
 
-/** By path of what was put aside. */
-export function listConflicts(p: ConflictParts): Conflict[] {
+/** By path of what was put aside. The harmless copies of git's own files are left out, unless `isAll`. */
+export function listConflicts(p: ConflictParts, { isAll = false } = {}): Conflict[] {
   const { rows } = p.tree
   const out: Conflict[] = []
+  const git = !isAll && p.settings.knowsGit ? new GitFolders(p.tree) : undefined
   for (const [ino, { of }] of rows.conflicts) {
     if (out.length >= MAX_LISTED) break
     const aside = rows.get(ino)
+    if (aside && git?.isHarmless(aside)) continue
     const side = aside && sideOf(p, aside, conflictPathOf(p.tree, aside))
     // A copy in a directory that is gone, until that is final.
     if (!side) continue
@@ -41,6 +46,24 @@ export function listConflicts(p: ConflictParts): Conflict[] {
     out.push({ aside: side, plain: plain ?? (original && sideOf(p, original)) ?? null })
   }
   return out.sort((a, b) => Buffer.compare(a.aside.path, b.aside.path))
+}
+
+/** Above this number, finding the path of each conflict copy takes too long, and those in deleted folders count too. */
+const MAX_CHECKED = 1000
+
+/** The length of `listConflicts`, or on a drive with many conflicts an estimate. */
+export async function countConflicts(p: ConflictParts): Promise<number> {
+  const { rows } = p.tree
+  if (rows.conflicts.size <= MAX_CHECKED) return listConflicts(p).length
+  let count = rows.conflicts.size
+  let git = new GitFolders(p.tree)
+  const pause = slicer()
+  for (const ino of p.settings.knowsGit ? [...rows.conflicts.keys()] : []) {
+    if (git.of(rows.get(ino)?.parent ?? 0)) count--
+    const paused = pause()
+    if (paused) git = await paused.then(() => new GitFolders(p.tree))
+  }
+  return count
 }
 
 /** The path of a conflict copy. One with hard links has other names, too. */
@@ -92,39 +115,61 @@ export function pathOf(tree: Tree, inode: Inode): Buffer | undefined {
 const MAX_DEPTH = 2 * 8192
 
 /**
- * `path` is either side. 'mine' is the version that this device wrote; where that does not tell them apart (both or
- * neither are its own), the one at the plain name. Gives the paths that are left.
+ * `path` is either side, or a folder, which stands for all conflicts below it. 'mine' is the version that this device wrote; where that
+ * does not tell them apart (both or neither are its own), the one at the plain name. Gives the paths that are left.
  * ENOENT: no conflict is there, or its other side is gone; EEXIST: several versions stand aside, and one has to be named;
- * EISDIR: a directory would have to go.
+ * EISDIR: a directory would have to go. Nothing has changed then.
  */
 export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buffer, keep: Keep): Promise<Buffer[]> {
-  const all = listConflicts(p)
-  const wanted = normal(path)
-  const asAside = all.filter((c) => c.aside.path.equals(wanted))
-  const chosen = asAside.length > 0 ? asAside : all.filter((c) => c.plain?.path.equals(wanted))
-  if (chosen.length === 0) throw fail('ENOENT', `${text(path)} is not part of a conflict; list the conflicts with dfs conflicts`)
-  if (keep === 'both') {
-    const left: Buffer[] = []
-    for (const c of chosen) left.push(await keepBoth(api, c))
-    return chosen[0]!.plain ? [chosen[0]!.plain.path, ...left] : left
+  const groups = conflictsAt(p, normal(path))
+  if (groups.length === 0) throw fail('ENOENT', `${text(path)} is not part of a conflict, and contains none; list the conflicts with dfs conflicts`)
+  if (keep !== 'both') for (const group of groups) checkChoice(group, keep)
+  const left: Buffer[] = []
+  const contested = new Set(groups.map(([first]) => first!.plain?.path.toString('latin1')))
+  const pause = slicer()
+  for (const group of groups) {
+    if (group[0]!.plain) left.push(group[0]!.plain.path)
+    for (const c of group) {
+      if (keep === 'both') left.push(await keepBoth(api, c))
+      else if (keepsAside(c, keep)) await moveWithJournals(api, c.aside, c.plain!.path, contested)
+      else {
+        await api.rm(c.aside.path)
+        for (const journal of await journalsOf(api, c.aside.path)) await api.rm(withSuffix(c.aside.path, journal))
+      }
+    }
+    await pause()
   }
-  for (const c of chosen) {
+  return left
+}
+
+/** The conflicts that a path stands for, grouped by the file that they compete with. Those inside a copy come before that copy. */
+function conflictsAt(p: ConflictParts, path: Buffer): Conflict[][] {
+  const all = listConflicts(p, { isAll: true })
+  const asAside = all.filter((c) => c.aside.path.equals(path))
+  const chosen = asAside.length > 0 ? asAside : all.filter((c) => c.plain?.path.equals(path))
+  if (chosen.length > 0) return [chosen]
+  const prefix = path.toString('latin1').replace(/\/?$/, '/')
+  const below = new Map(listConflicts(p).map((c) => [c.aside.path.toString('latin1'), c] as const).filter(([at]) => at.startsWith(prefix)))
+  // The journals of a database go with it.
+  for (const [at, { aside }] of below) if (aside.type === 'file') for (const journal of JOURNALS) below.delete(at + journal)
+  const groups = new Map<string, Conflict[]>()
+  for (const c of [...below.values()].reverse()) {
+    const key = (c.plain ?? c.aside).path.toString('latin1')
+    groups.set(key, [c, ...groups.get(key) ?? []])
+  }
+  return [...groups.values()]
+}
+
+function checkChoice(group: readonly Conflict[], keep: 'mine' | 'theirs'): void {
+  for (const c of group) {
     if (!c.plain) throw fail('ENOENT', `the file that ${text(c.aside.path)} conflicted with no longer exists; keep the conflict copy with --keep both, or remove it`)
     if (!keepsAside(c, keep)) {
       if (c.aside.type === 'directory') throw fail('EISDIR', `${text(c.aside.path)} is a folder, and resolving a conflict never removes a folder; use --keep both, then move or remove its contents`)
       continue
     }
-    if (chosen.length > 1) throw fail('EEXIST', `${text(path)} has several conflict copies; specify the one to keep: ${chosen.map((o) => text(o.aside.path)).join(', ')}`)
-    if (c.plain.type === 'directory' || c.aside.type === 'directory') throw fail('EISDIR', `one side of the conflict is a folder, which cannot replace or be replaced by the other; use --keep both, then move or remove its contents`)
+    if (group.length > 1) throw fail('EEXIST', `${text(c.plain.path)} has several conflict copies; specify the one to keep: ${group.map((o) => text(o.aside.path)).join(', ')}`)
+    if (c.plain.type === 'directory' || c.aside.type === 'directory') throw fail('EISDIR', `one side of the conflict at ${text(c.plain.path)} is a folder, which cannot replace or be replaced by the other; use --keep both, then move or remove its contents`)
   }
-  for (const c of chosen) {
-    if (keepsAside(c, keep)) await moveWithJournals(api, c.aside, c.plain!.path)
-    else {
-      await api.rm(c.aside.path)
-      for (const journal of await journalsOf(api, c.aside.path)) await api.rm(withSuffix(c.aside.path, journal))
-    }
-  }
-  return [chosen[0]!.plain!.path]
 }
 
 async function journalsOf(api: PathApi, path: Buffer): Promise<Suffix[]> {
@@ -132,10 +177,10 @@ async function journalsOf(api: PathApi, path: Buffer): Promise<Suffix[]> {
   return JOURNALS.filter((_, i) => found[i])
 }
 
-/** A database takes its journals along, and must not meet those of the file that it replaces. */
-async function moveWithJournals(api: PathApi, { path, type }: ConflictSide, to: Buffer): Promise<void> {
+/** A database takes its journals along, and must not meet those of the file that it replaces, unless they are `contested`: resolved by themselves. */
+async function moveWithJournals(api: PathApi, { path, type }: ConflictSide, to: Buffer, contested?: ReadonlySet<string | undefined>): Promise<void> {
   if (type !== 'file') return api.rename(path, to)
-  for (const journal of await journalsOf(api, to)) await api.rm(withSuffix(to, journal))
+  for (const journal of await journalsOf(api, to)) if (!contested?.has(to.toString('latin1') + journal)) await api.rm(withSuffix(to, journal))
   for (const journal of await journalsOf(api, path)) await api.rename(withSuffix(path, journal), withSuffix(to, journal))
   await api.rename(path, to)
 }

@@ -56,6 +56,7 @@ const PROVOKE: Record<Exclude<Task, 'receiving'>, (a: TestDevice, b: TestDevice)
     await until('the file can be read', async () => (await fs.readFile(b.path(name))).length > 0)
   },
   events: (a) => writeTo(a),
+  git: (a) => writeTo(a),
   thumbnails: async (_, b) => (await fetch(`http://${(await b.status()).http}/files/a.png?thumbnail=small`)).text(),
 }
 
@@ -74,7 +75,7 @@ for (const task of Object.keys(PROVOKE) as (keyof typeof PROVOKE)[]) {
     t.is(status.pid, pid)
     t.is(
       status.faults!.restarts > 0,
-      ['history', 'previous-versions', 'gc'].includes(task),
+      ['history', 'previous-versions', 'gc', 'git'].includes(task),
       'reopened only if necessary',
     )
     await sameTree(a, b)

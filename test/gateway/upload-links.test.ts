@@ -190,8 +190,11 @@ test('dfs share --upload makes a link for curl, whose usage survives a restart o
   await cli.ok('create')
   await cli.serve()
   const listen = ['http', 'on', `127.0.0.1:${await freePort()}`]
-  await cli.ok(...listen)
+  await cli.ok('http', 'off')
   await cli.ok('mkdir', '/inbox')
+  for (const args of [['/missing'], ['--upload', '--limit', '1', '/inbox']]) await cli.fails('share', ...args)
+  t.absent((JSON.parse(await cli.ok('status', '--json')) as { http?: string }).http, 'a failure leaves HTTP off')
+  await cli.ok(...listen)
   const url = (await cli.dfs(['share', '--upload', '--limit', '1M', '/inbox'])).stdout.trim()
   const file = join(scratchDir(t), 'my photo.jpg')
   writeFileSync(file, Buffer.alloc(600 << 10))

@@ -8,6 +8,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { isMainThread } from 'node:worker_threads'
 import { systemTimers } from '../../lib/clock.js'
+import { activity } from '../../lib/faults/activity.js'
 import { readNote } from '../../lib/util/note-file.js'
 
 const isPoison = (name: unknown): boolean => String(name) === 'poison'
@@ -27,6 +28,7 @@ const PLACES: Record<string, [string, string, string, ((args: unknown[]) => bool
   prefetching: ['lib/file/prefetch/walk', 'Walk', 'reached'],
   events: ['mount/events/event-queue', 'EventQueue', 'add'],
   thumbnails: ['lib/gateway/thumbnails/cache', 'ThumbnailCache', 'get'],
+  git: ['lib/git/directories', 'GitFolders', 'of', () => activity.current === 'git'],
   reopen: ['lib/drive', 'Drive', 'reopen'],
 }
 

@@ -41,7 +41,7 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
   fc.record({ type: type('wantChunks'), urgency: fc.constantFrom(...URGENCIES), ids }),
   fc.record({ type: type('hurryChunks'), urgency: fc.constantFrom(...URGENCIES), ids }),
   fc.record({ type: type('chunk'), id: bytes(32, 32), sealed: bytes(17, 400) }),
-  fc.record({ type: fc.constantFrom('noChunks' as const, 'cancelChunks' as const), ids }),
+  fc.record({ type: fc.constantFrom('noChunks' as const, 'cancelChunks' as const, 'smallChunks' as const), ids }),
   fc.record({ type: fc.constantFrom('haveChunks' as const, 'askChunks' as const), copies: fc.integer({ min: 0, max: MAX_COPIES }), ids }),
   fc.record({ type: type('askFactors'), hashes: bytes(2048, 2048) }),
   fc.record({ type: type('factors'), buckets: fc.array(fc.tuple(fc.nat(255), fc.array(fc.tuple(bytes(31, 31), fc.integer({ min: 1, max: MAX_COPIES }), fc.boolean()), { maxLength: 5 })).map(bucketOf), { maxLength: 5 }) }),

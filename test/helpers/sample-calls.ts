@@ -73,6 +73,7 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   createSnapshot: (c, path) => c.createSnapshot('one', { path }, onProgress),
   removeSnapshot: (c) => c.removeSnapshot('one'),
   localFolders: (c) => c.localFolders(),
+  localFolderAt: (c) => c.localFolderAt('/a'),
   addLocalPatterns: (c) => c.addLocalPatterns(['node_modules']),
   removeLocalPatterns: (c) => c.removeLocalPatterns(['node_modules']),
   makeLocal: (c, path) => c.makeLocal(path, { dryRun: true }, onProgress),

@@ -40,6 +40,28 @@ test('three versions: one has to be named to be kept, or the one with the name i
   t.alike((await names(a)).filter((n) => n.startsWith('g')), ['g'], 'both others are gone')
 })
 
+test('a folder stands for all conflicts below it, and nothing changes if one cannot be resolved', LONG, async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  const [a, b] = group.drives as [Drive, Drive]
+  const paths = ['/d/f', '/d/sub/db', '/d/sub/db-wal', '/d2/f']
+  for (const dir of ['/d/sub', '/d2']) await a.mkdir(dir, { recursive: true })
+  for (const path of paths) await write(a, path, 'base')
+  await group.write(...['a', 'b'].map((text) => async (drive: Drive) => {
+    for (const path of paths) await write(drive, path, text)
+    await (text === 'a' ? write(drive, '/d/x', text) : drive.mkdir('/d/x'))
+  }))
+  const before = (await a.conflicts()).length
+  t.is(await codeOf(() => a.resolveConflict('/d', 'mine')), 'EISDIR')
+  t.is((await a.conflicts()).length, before)
+  await a.resolveConflict('/d/x', 'both')
+  t.alike((await a.resolveConflict('/d', 'mine')).map(String).sort(), paths.slice(0, 3))
+  await group.settled()
+  t.alike(await Promise.all(paths.map((path) => read(b, path))), ['a', 'a', 'a', 'b'])
+  t.is(await codeOf(() => a.resolveConflict('/d', 'mine')), 'ENOENT')
+  await b.resolveConflict('/', 'both')
+  t.alike(await b.conflicts(), [])
+})
+
 test('where neither is its own, "mine" is what has the name; names that are not UTF-8', LONG, async (t) => {
   const group = await Group.of(t, ['anna', 'bert', 'carl'])
   const [a, b, c] = group.drives as [Drive, Drive, Drive]

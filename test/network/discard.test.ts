@@ -4,6 +4,7 @@ import test, { type Assert } from 'brittle'
 import { Drive } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import { encodeZ32 } from '../../lib/keys/zbase32.js'
+import { remainingCopies } from '../../lib/placement/remaining-copies.js'
 import { leaveDrive, type LeaveDriveOptions } from '../../lib/service/discard/leave-drive.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { IS_LONG } from '../helpers/long.js'
@@ -110,6 +111,16 @@ test('a cache does not count, and a refused device is no longer drained', async 
   b.swarm.net.addPeer(a.address)
   await until('the drain is undone', () => b.drive.settings.ofDevice(keyOf(a), 'discard')?.startsWith('staying'))
   t.is(b.drive.settings.ofDevice(keyOf(a), 'drained'), undefined)
+})
+
+test('the copies that remain do not include caches', async (t) => {
+  const a = await first(t)
+  const [box] = [await storageOf(t, a), await withCache(t, a)]
+  await write(a.drive, '/thesis', content)
+  for (const { drive } of [a, box]) {
+    const remaining = async () => remainingCopies(await drive.status(), await drive.devices())
+    await t.execution(until('one copy remains', async () => (await remaining())?.copies === 1))
+  }
 })
 
 test('a device does not count on one that is leaving too', async (t) => {

@@ -68,6 +68,14 @@ test('npm ci, git clean and rm -rf on two devices leave local folders out of the
   t.ok(log.includes('package-lock.json') && !log.includes('node_modules'))
   t.alike(await withClient(a, localPaths), [])
   t.ok(/orphaned +\/app\/node_modules\n/.test(await b.ok('local')))
+  await sh(a, 'mkdir app')
+  await until('the local folder is back with its parent', () => existsSync(b.path('app/node_modules/dep/inside.js')))
+  for (const command of ['ls', 'cat', 'log', 'pin']) {
+    const { code, stderr } = await b.dfs([command, b.path('app/node_modules/dep/inside.js')])
+    t.ok(code !== 0 && stderr.includes('/app/node_modules is a local folder'), `${command}: ${stderr}`)
+  }
+  await sh(a, 'rmdir app')
+  await until('it is an orphan again', async () => (await b.ok('local')).includes('orphaned'))
   await b.ok('local', 'move', b.path('app/node_modules'), b.path('kept'))
   t.is(readFileSync(b.path('kept/dep/inside.js'), 'utf8'), '1\n')
 

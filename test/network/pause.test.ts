@@ -39,6 +39,7 @@ test(
     await until('the devices are connected', async () => (await desk.status()).peers.length === 1)
     t.is((await desk.status()).traffic!.downBytesPerS, 50 * MIB, 'a limit can be set before the first sync')
     t.ok(/^Background transfers are paused until \d{4}-/.test(await laptop.ok('pause', '--for', '2h')))
+    await laptop.ok('config', 'set', 'pause-allowance', '0')
     const note = await share(laptop, desk, 'note', 1000)
     await share(laptop, desk, 'film', 2 * MIB)
     const photo = await share(desk, laptop, 'photo', MIB)
@@ -67,6 +68,88 @@ test(
     await until('the rest has arrived', async () => (await owed(desk)) === 0)
   },
 )
+
+test('small files and git follow their names across a pause, up to the allowance', TIMEOUT, async (t) => {
+  const laptop = await LinkedDrive.create(t)
+  const [desk, phone] = [await laptop.join(t), await laptop.join(t, { cacheBytes: 64 * MIB })]
+  for (const dir of ['objects', 'refs']) await laptop.drive.mkdir(`/app/.git/${dir}`, { recursive: true })
+  await laptop.write('/app/.git/HEAD', Buffer.from('ref: refs/heads/main\n'))
+  await phone.hears(laptop)
+  await phone.drive.pin('/app')
+  await laptop.drive.setConfig('pause-allowance', '2M')
+  await laptop.drive.pause()
+  await until('all know of the pause', () => [desk, phone].every(({ drive }) => drive.network!.peers()[0].isPaused))
+  await laptop.write('/app/film', randomBytes(MIB))
+  await laptop.write('/app/.git/index', randomBytes(MIB))
+  await laptop.write('/app/note', randomBytes(1000))
+  await desk.write('/reply', randomBytes(1000))
+  for (const device of [desk, phone]) for (const path of ['/app/.git', '/app/note']) await device.has(path)
+  await laptop.has('/reply')
+  for (const { drive } of [desk, phone]) t.is((await drive.locality('/app/film')).bytesHere, 0)
+
+  await laptop.drive.mkdir('/many')
+  for (let n = 0; n < 30; n++) await laptop.write(`/many/${n}`, randomBytes(100_000))
+  await desk.hears(laptop)
+  await desk.has('/many/9')
+  t.ok((await desk.drive.locality('/many')).bytesHere < 1.2 * MIB, 'the allowance is used up')
+  await laptop.drive.resume()
+  await desk.has('/')
+})
+
+test(
+  'a storage device gets small files despite a pause or a low limit, and knows what it lacks',
+  TIMEOUT,
+  async (t) => {
+    const [laptop, box] = ['laptop', 'box'].map((name) => new TestDevice(t, name, LOOPBACK))
+    await laptop.mount()
+    await joinDrive(laptop, box, 'storage')
+    box.start('serve')
+    const { device } = await until('box is connected', async () => (await laptop.status()).peers[0])
+    await laptop.ok('devices', 'add', device, '--role', 'storage')
+    await laptop.ok('sync', '--wait')
+    const hasArrived = async (name: string) => {
+      await writeFile(laptop.path(name), randomBytes(1000), { flush: true })
+      await until(
+        `${name} arrives`,
+        async () => !(await laptop.json<{ isOnlyHere: boolean }>('status', name)).isOnlyHere,
+      )
+    }
+    await laptop.ok('pause')
+    await writeFile(laptop.path('film'), randomBytes(8 * MIB), { flush: true })
+    await hasArrived('note')
+    const { chunks, verdict } = await box.status()
+    t.is(chunks.hereBytes, 1000)
+    t.ok(verdict!.text.includes('transfers are paused on laptop'), verdict!.text)
+    await laptop.ok('limit', '--up', '50K')
+    await laptop.ok('resume')
+    await hasArrived('later')
+    t.ok((await box.status()).chunks.hereBytes < 6 * MIB, 'it has overtaken the film')
+    t.not((await box.status()).verdict!.level, 'safe')
+  },
+)
+
+test('a download ends with its reason', TIMEOUT, async (t) => {
+  const desk = await LinkedDrive.create(t)
+  const reasons: [string, (device: LinkedDrive) => Promise<unknown>, number?][] = [
+    ['unpin', ({ drive }) => drive.unpin('/unpin'), 64 * MIB],
+    ['cache', ({ drive }) => drive.setCache(64 * MIB)],
+    ['delete', () => desk.drive.rm('/delete')],
+  ]
+  desk.serves = 'none'
+  for (const [name, end, cacheBytes] of reasons) {
+    await desk.write(`/${name}`, randomBytes(6 * MIB))
+    const laptop = await desk.join(t, { cacheBytes })
+    const asked = () => desk.drive.network!.peers().length > 0 && laptop.drive.network!.peers()[0].chunksAsked
+    if (cacheBytes) await laptop.drive.pin(`/${name}`)
+    await until('the download has begun', asked)
+    await end(laptop)
+    if (name === 'delete') for (const other of ['/unpin', '/cache']) await desk.drive.rm(other)
+    await t.execution(
+      until('no request is left', () => asked() === 0),
+      name,
+    )
+  }
+})
 
 test('a paused device is not lost, and the others keep the copies that it lacks', TIMEOUT, async (t) => {
   const laptop = await LinkedDrive.create(t)

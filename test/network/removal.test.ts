@@ -65,6 +65,11 @@ test('a device that was away drops what the thief sent it, and keeps its own wor
     verdict?.text.startsWith('anna has removed this device'),
   )
   t.alike([existsSync(thief.path('secret')), (await thief.status()).peers], [false, []])
+  writeFileSync(thief.path('unsent'), 'unsent')
+  for (const command of ['invite --no-wait', 'sync --wait', 'doctor', 'peers']) {
+    const { code, stdout, stderr } = await thief.dfs(command.split(' '))
+    t.ok((code !== 0 || command === 'peers') && /removed/.test(stdout + stderr) && !/firewall/.test(stdout), command)
+  }
 })
 
 test('after a removal, paper keys of each role work through a storage device alone', SLOW, async (t) => {

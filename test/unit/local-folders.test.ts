@@ -14,18 +14,19 @@ import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { describeTree, linkedInodes, newDrive, writeFiles } from '../helpers/snapshots.js'
 import { until } from '../helpers/until.js'
 
+const FOREIGN = ['(?d)build', '(?i)cache', '{out,obj}', '# comment', '// comment', '/dist', 'dist/**']
 const CHEAP = { passes: 1, memoryBytes: 8192 }
 
 test('patterns match whole names, and bad ones are refused', async (t) => {
   const drive = await newDrive(t)
-  const matches = (name: string) => drive.local.patterns.matches(Buffer.from(name))
+  const matches = (name: string) => drive.local.patterns.matches({ dir: drive.rootIno, name: Buffer.from(name) })
   t.absent(matches('node_modules'), 'none by default')
-  const { patterns } = await drive.addLocalPatterns(['node_modules/', '*.egg-info', 'b?ild-*-x'])
+  const { patterns } = await drive.addLocalPatterns(['**/node_modules/', '*.egg-info \r', 'b?ild-*-x'])
   t.alike(patterns, ['*.egg-info', 'b?ild-*-x', 'node_modules'])
   const yes = ['node_modules', '.egg-info', 'a.egg-info.egg-info', 'büild--x', 'build-a-x-x']
   const no = ['node_modules2', 'Node_modules', 'a.egg-infos', 'bild-a-x', 'build-x']
   t.alike([...yes, ...no].filter(matches), yes)
-  for (const bad of ['', '.', '..', '/', 'a/b', '*', '?*', '[ab]', '!a', 'a\n', 'a'.repeat(256)])
+  for (const bad of ['', '.', '..', '/', 'a/b', '*', '?*', '[ab]', '!a', 'a\nb', 'a'.repeat(256), ...FOREIGN])
     t.is(await codeOf(() => drive.addLocalPatterns(['good', bad])), 'USAGE', JSON.stringify(bad.slice(0, 9)))
   t.is(await codeOf(() => drive.addLocalPatterns(Array.from({ length: 254 }, (_, i) => `n${i}`))), 'USAGE')
   t.is(await codeOf(() => drive.removeLocalPatterns(['node_modules', 'good'])), 'ENOENT')

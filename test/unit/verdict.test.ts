@@ -194,10 +194,12 @@ test('each situation has its level and its code', (t) => {
     ['a storage device', verdict([DESK], STORAGE), 'safe up-to-date'],
     [
       'a storage device with its share',
-      verdict([DESK], { ...STORAGE, ...OWED }, { missingBytes: 0 }),
+      verdict([DESK], { ...STORAGE, ...OWED }, { missing: { chunks: 0, bytes: 0 } }),
       'safe up-to-date',
     ],
     ['a storage device that is receiving', verdict([DESK], { ...STORAGE, ...OWED }), 'busy syncing'],
+    ['the sizes are not known yet', verdict([DESK], STORAGE, { missing: { chunks: 9, bytes: 0 } }), 'busy syncing'],
+    ['changes have arrived meanwhile', verdict([DESK], {}, { isReceiving: true }), 'busy syncing'],
     ['a storage device without a snapshot', verdict([DESK], { ...STORAGE, snapshot: null }), 'busy syncing'],
     ['a storage device that has met nobody', verdict([], STORAGE), 'warning incomplete'],
   ]

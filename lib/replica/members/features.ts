@@ -44,15 +44,26 @@ export const FEATURES = {
   hashes: 'recovering the changes of restored devices',
   /** Never begins: it is used on each link whose two ends know it. */
   mesh: 'reaching devices through others',
-  /** Never begins either. */
+  /** These never begin either. */
   relay: 'relaying invitations, and resyncing through a storage device',
+  small: 'sending small files to a storage device during a pause',
 } as const
 
 export type Feature = keyof typeof FEATURES
 export const KNOWN = Object.keys(FEATURES) as Feature[]
 
 /** Features that begin when they are first used, so that a drive that never uses them refuses no device for them. */
-const ON_DEMAND: readonly Feature[] = ['history', 'snapshots', 'removal', 'grants', 'pause', 'local', 'mesh', 'relay']
+const ON_DEMAND: readonly Feature[] = [
+  'history',
+  'snapshots',
+  'removal',
+  'grants',
+  'pause',
+  'local',
+  'mesh',
+  'relay',
+  'small',
+]
 
 /** Interval between checks of the membership. */
 const LOOK_MS = 5000

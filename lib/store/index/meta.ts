@@ -138,6 +138,10 @@ export interface Meta {
   copy_ms: number
   /** 1: timestamps that were out of range have been replaced. */
   nearest_times: number
+  /** JSON: the tips that lib/git/ref-keeper.ts still has to look at. */
+  git_tips: string
+  /** JSON: the git directories that lib/local/tracked-folders.ts watches. */
+  git_indexes: string
 }
 
 /**

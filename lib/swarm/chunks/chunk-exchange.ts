@@ -267,6 +267,13 @@ export class ChunkExchange {
     return this.moreMissing(nowMs)
   }
 
+  /** Ends the requests in the background for chunks that the host no longer misses. */
+  review(nowMs: number, isMissing: (id: Buffer) => boolean): ExchangeEffect[] {
+    this.#nowMs = nowMs
+    for (const want of this.#pulled) if (want.state !== 'verifying' && !isMissing(want.id)) this.#forget(want)
+    return this.#end()
+  }
+
   /** The download limit may allow more requests. */
   wake(nowMs: number): ExchangeEffect[] {
     this.#nowMs = nowMs

@@ -27,8 +27,9 @@ import { CrowdChunks } from './crowd-chunks.js'
 import type { HolderSearch } from './holder-search.js'
 import type { NewChunk } from './spreading.js'
 import { KnownHolders } from './known-holders.js'
-import { keyOf, type Chunk, type ChunkMessage, type CustodyMessage, type Peer, type Status, type Urgency } from '../messages.js'
+import { keyOf, SENT_IDS, type Chunk, type ChunkMessage, type CustodyMessage, type Entries, type Peer, type SmallChunks, type Status, type Urgency } from '../messages.js'
 import { Missing } from './missing.js'
+import { SmallContent } from './small-content.js'
 import { SmallFirst } from './small-first.js'
 import { ELSEWHERE } from '../../store/chunk-table.js'
 
@@ -40,6 +41,8 @@ const CAUGHT_UP_MS = 100
 const MAX_ANNOUNCED = knob('chunk-swarm.MAX_ANNOUNCED', 32_768)
 /** Then a small chunk takes its turn with all others. */
 const SMALL_WAIT_MS = 30_000
+/** Interval between checks of whether the chunks that are being fetched in the background are still needed. */
+const REVIEW_MS = 1000
 /** Missing chunks that are searched for small ones in one turn of the loop. */
 const SCAN_ROWS = knob('chunk-swarm.SCAN_ROWS', 2048)
 
@@ -69,6 +72,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   readonly #confirmer: Confirmer
   readonly #known = new KnownHolders()
   readonly #small: SmallFirst
+  readonly #passing: SmallContent
+  #reviewAtMs = 0
   readonly #crowd: CrowdChunks
   /** Chunks that have arrived and are being stored, by `keyOf`. */
   readonly #storing = new Set<string>()
@@ -103,6 +108,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     })
     this.#missing = new Missing(drive)
     this.#small = new SmallFirst((id) => this.#isLacking(id))
+    this.#passing = new SmallContent(drive, (id) => this.#isMissing(id))
     this.#giving = new Giving(drive, links, this.#traffic, () => this.moreMissing())
     this.#confirmer = new Confirmer({
       nowMs: () => this.#now(),
@@ -150,7 +156,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
         if (list.length === 0) {
           this.#waiters.delete(key)
           this.#do(this.#exchange.unwant(this.#now(), id))
-          if (this.#small.ended(key)) this.#hurrySmall()
+          this.#smallEnded(key)
         }
         reject(fail('EIO', 'the request for the chunk was canceled'))
       }, { once: true })
@@ -184,6 +190,13 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     if (num === 0 || chunks.get(num)?.seg !== ELSEWHERE) return false
     if (cache?.pins?.hasChunk(num)) return true
     return ownShare?.plan ? ownShare.plan.isMine(id) : cache?.keepsEverything ?? true
+  }
+
+  /** It is damaged, or it is lacking and a file still needs it. */
+  #isMissing(id: Buffer): boolean {
+    const { chunks, cache } = this.#drive
+    const num = chunks.findById(id)
+    return chunks.bad.has(num) || (this.#isLacking(id) && (chunks.identity(num)!.isNeeded || cache?.pins?.hasChunk(num) === true))
   }
 
   #wanted(id: Buffer): WantedChunk {
@@ -248,6 +261,11 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     for (const peer of this.#traffic.takeImpatient()) this.#giving.refuseOne(peer)
     if (this.#crowd.spreading.tick(this.#exchange.wantedBytes === 0 && this.#storing.size === 0)) this.moreMissing()
     this.#do(this.#exchange.tick(this.#now()))
+    if (this.#now() >= this.#reviewAtMs && !this.#drive.journal.stopped) {
+      this.#reviewAtMs = this.#now() + REVIEW_MS
+      this.#do(this.#exchange.review(this.#now(), (id) => this.#isMissing(id)))
+      this.#passSmall()
+    }
     this.#ask(this.#possession.tick(this.#now()))
   }
 
@@ -261,7 +279,9 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
       for (const op of a.ops) {
         if (op.type !== 'content') continue
         if (op.chunks.length > 0 && !named.has(author)) named.set(author, [])
-        for (const { id, len } of op.chunks) named.get(author)!.push({ id, len, fileBytes: op.appends ? Infinity : op.size })
+        const fileBytes = op.appends ? Infinity : this.#passing.isSmallForGit(op) ? 0 : op.size
+        for (const { id, len } of op.chunks) named.get(author)!.push({ id, len, fileBytes })
+        if (this.#traffic.isPausedWith(author)) this.#passing.arrived(op)
       }
     }
     const isAnyMissing = [...named].map(([author, chunks]) => this.#crowd.named(author, chunks)).includes(true)
@@ -278,21 +298,42 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     if (this.#isClosed) return
     for (const { num, fileBytes } of missing) {
       const known = this.#drive.chunks.identity(num)
-      if (known) this.#small.named(known.id, known.len, fileBytes)
+      if (!known) continue
+      this.#small.named(known.id, known.len, fileBytes)
+      this.#passing.wanted(known.id, known.len)
     }
     this.#hurrySmall()
   }
 
   /** Small ones that are new pass what is large, and was wanted before. */
   #hurrySmall(): void {
+    this.#passSmall()
     const urgency = this.#traffic.smallUrgency
     if (!urgency) return
     const wants = this.#small.next(this.#exchange.wantedBytes)
     if (wants.length > 0) this.#do(this.#exchange.wantAll(this.#now(), wants.map((want) => ({ ...want, urgency })), this.#now() + SMALL_WAIT_MS))
   }
 
+  #passSmall(): void {
+    const wants = this.#peers.size > 0 ? this.#passing.next() : []
+    if (wants.length > 0) this.#do(this.#exchange.wantAll(this.#now(), wants.map((want) => ({ ...want, urgency: 'ahead' })), this.#now() + SMALL_WAIT_MS))
+  }
+
+  #smallEnded(key: string): void {
+    if ([this.#small.ended(key), this.#passing.ended(key)].includes(true)) this.#hurrySmall()
+  }
+
+  /** Tells a storage device which chunks of these entries are small, if a pause or a limit would hold them up. */
+  sendingToStorage(peer: Peer, entries: Entries): void {
+    const isPaused = this.#traffic.isPausedWith(peer)
+    if (this.#drive.role !== 'reader' || !(isPaused || this.#traffic.isUploadLimited(peer))) return
+    const ids = this.#passing.offer(entries, isPaused)
+    for (let at = 0; at < ids.length; at += SENT_IDS.value) this.#links.send(peer, { type: 'smallChunks', ids: ids.slice(at, at + SENT_IDS.value) }, 'now')
+  }
+
   /** A device has named these in what cannot be read here: as `changed`. */
   named(device: Buffer, ids: Buffer[]): void {
+    for (const id of ids) this.#passing.wanted(id, 0)
     this.#fetchNew(this.#crowd.named(device.toString('hex'), ids.map((id) => ({ id, len: 0 }))))
   }
 
@@ -305,8 +346,9 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#lent = undefined
   }
 
-  message(peer: Peer, m: ChunkMessage | CustodyMessage | Status): void | Promise<void> {
+  message(peer: Peer, m: ChunkMessage | CustodyMessage | Status | SmallChunks): void | Promise<void> {
     switch (m.type) {
+      case 'smallChunks': return this.#passing.offered(m.ids)
       case 'wantChunks': case 'hurryChunks': case 'cancelChunks': this.#giving.message(peer, m); return
       case 'chunk': this.#do(this.#exchange.message(this.#now(), peer, m)); return
       case 'noChunks':
@@ -502,7 +544,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   #arrived(id: Buffer, sealed: Buffer): void {
     const key = keyOf(id)
-    if (this.#small.ended(key)) this.#hurrySmall()
+    this.#smallEnded(key)
     const waiters = this.#waiters.get(key)
     this.#waiters.delete(key)
     const taken = () => this.#do(this.#exchange.taken(this.#now(), id))
@@ -525,7 +567,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   }
 
   #failed(id: Buffer, why: string): void {
-    if (this.#small.ended(keyOf(id))) this.#hurrySmall()
+    this.#smallEnded(keyOf(id))
     const waiters = this.#waiters.get(keyOf(id)) ?? []
     this.#waiters.delete(keyOf(id))
     const text = why === 'full' ? 'too many downloads are in progress' : 'no reachable device could provide it'

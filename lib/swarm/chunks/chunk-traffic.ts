@@ -112,6 +112,11 @@ export class ChunkTraffic {
     return this.#peers.get(peer)?.told?.isPaused ?? false
   }
 
+  /** Whether this device or the peer is paused. */
+  isPausedWith(peer: Peer): boolean {
+    return this.#rules?.isPaused === true || this.isPeerPaused(peer)
+  }
+
   // --- requesting -------------------------------------------------------------
 
   /** Whether a pause rules the peer out as a source of chunks of this rank. */

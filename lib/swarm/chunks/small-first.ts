@@ -14,7 +14,7 @@ import type { WantedChunk } from './chunk-exchange.js'
 /** A chunk up to this size is small whatever it belongs to. */
 const SMALL_CHUNK_BYTES = 32 * 1024
 /** All chunks of a file up to this size are small. */
-const SMALL_FILE_BYTES = 256 * 1024
+export const SMALL_FILE_BYTES = 256 * 1024
 /** Limits on outstanding requests. */
 const MAX_UNDER_WAY = knob('small-first.MAX_UNDER_WAY', 64)
 const MAX_UNDER_WAY_BYTES = 256 * 1024
@@ -55,19 +55,21 @@ export class SmallFirst {
   /**
    * Returns the chunks to request now. `wantedBytes` is the total of all chunks that are requested or queued. Call it
    * before the same chunks are requested in the background: once a peer has queued them behind large ones, it cannot
-   * reorder them.
+   * reorder them. The queue waits while `mayTake` refuses the bytes of its first chunk.
    */
-  next(wantedBytes: number): WantedChunk[] {
+  next(wantedBytes: number, mayTake: (bytes: number) => boolean = () => true): WantedChunk[] {
     if (!this.#hasLarge && wantedBytes < BUSY_BYTES) this.#queued.clear()
     const out: WantedChunk[] = []
     for (const [key, bytes] of this.#queued) {
       if (this.#underWay.size >= MAX_UNDER_WAY.value || this.#underWayBytes >= MAX_UNDER_WAY_BYTES) return out
-      this.#queued.delete(key)
       const id = Buffer.from(key, 'latin1')
-      if (this.#underWay.has(key) || !this.#isLacking(id)) continue
+      const isDue = !this.#underWay.has(key) && this.#isLacking(id)
+      if (isDue && !mayTake(bytes)) return out
+      this.#queued.delete(key)
+      if (!isDue) continue
       this.#underWay.set(key, bytes)
       this.#underWayBytes += bytes
-      out.push({ id, sealedBytes: sealedLength(bytes) })
+      out.push({ id, ...(bytes > 0 && { sealedBytes: sealedLength(bytes) }) })
     }
     this.#hasLarge = false
     return out

@@ -1,5 +1,5 @@
 /**
- * npm run sim -- [--seeds N] [--seed S] [--crowded] [--away] [--newcomers] [--placed] [--race] [--copies] [--lines] [--removal] [--shifts] [--many N] [--sparse] [--unhashed] [--slow] [--retention SECONDS] [--auto] [--knobs real|NAME=VALUE,...] [--layers all|lower] [--settings fixed] [--all] [--verbose]
+ * npm run sim -- [--seeds N] [--seed S] [--crowded] [--away] [--newcomers] [--placed] [--race] [--copies] [--lines] [--removal] [--shifts] [--many N] [--sparse] [--unhashed] [--unwatched] [--slow] [--retention SECONDS] [--auto] [--knobs real|NAME=VALUE,...] [--layers all|lower] [--settings fixed] [--all] [--verbose]
  *
  * Runs N seeds from S on (default: 200 from 1); the first that fails ends it and is named.
  * With --away some devices are away for months, or for ever (runAway in scenario.ts).
@@ -13,6 +13,7 @@
  * With --many N there are so many devices, of which ten write (many.ts).
  * With --sparse the devices of any other scenario keep few links, as if they were many.
  * With --unhashed snapshots lack the hashes of dropped entries, as on a drive with an older version of dfs.
+ * With --unwatched nobody keeps asking for the status (status-watch.ts), as in the seeds that tests pin.
  * With --placed --slow whatever devices do every so often comes up to ten times late.
  * With --retention what was is kept for so long, and looked at.
  * With --auto the drive of any scenario starts with `retention auto`.
@@ -33,8 +34,8 @@ import { runShifts } from './shifts.js'
 import { variationOf } from './variation.js'
 import { withoutHashes } from './without-hashes.js'
 
-const { values } = parseArgs({ options: { seeds: { type: 'string' }, seed: { type: 'string' }, verbose: { type: 'boolean' }, all: { type: 'boolean' }, crowded: { type: 'boolean' }, retention: { type: 'string' }, auto: { type: 'boolean' }, away: { type: 'boolean' }, newcomers: { type: 'boolean' }, copies: { type: 'boolean' }, lines: { type: 'boolean' }, removal: { type: 'boolean' }, shifts: { type: 'boolean' }, placed: { type: 'boolean' }, race: { type: 'boolean' }, slow: { type: 'boolean' }, unhashed: { type: 'boolean' }, sparse: { type: 'boolean' }, many: { type: 'string' }, knobs: { type: 'string' }, layers: { type: 'string' }, settings: { type: 'string' } } })
-const variation = variationOf(values)
+const { values } = parseArgs({ options: { seeds: { type: 'string' }, seed: { type: 'string' }, verbose: { type: 'boolean' }, all: { type: 'boolean' }, crowded: { type: 'boolean' }, retention: { type: 'string' }, auto: { type: 'boolean' }, away: { type: 'boolean' }, newcomers: { type: 'boolean' }, copies: { type: 'boolean' }, lines: { type: 'boolean' }, removal: { type: 'boolean' }, shifts: { type: 'boolean' }, placed: { type: 'boolean' }, race: { type: 'boolean' }, slow: { type: 'boolean' }, unhashed: { type: 'boolean' }, unwatched: { type: 'boolean' }, sparse: { type: 'boolean' }, many: { type: 'string' }, knobs: { type: 'string' }, layers: { type: 'string' }, settings: { type: 'string' } } })
+const variation = { ...variationOf(values), isStatusWatched: !values.unwatched }
 const first = Number(values.seed ?? 1)
 const seeds = Number(values.seeds ?? (values.seed === undefined && !values.many ? 200 : 1))
 const total: Record<string, number> = {}

@@ -20,6 +20,8 @@ import { Arrivals } from '../../../lib/swarm/chunks/received-chunks.js'
 import type { ChunkTable } from '../../../lib/store/chunk-table.js'
 import { readHello, writeHello } from '../../../lib/swarm/hello.js'
 import type { Link } from '../../../lib/swarm/net/link.js'
+import type { HeldLog } from '../../../lib/swarm/messages.js'
+import { decode } from '../../../lib/swarm/wire.js'
 import { Peers } from '../../../lib/swarm/peers.js'
 import type { SettingName } from '../../../lib/tree/settings.js'
 import type { Outcome } from '../../../lib/tree/tree.js'
@@ -166,7 +168,7 @@ export class SimDevice {
     this.world.net.add(this.name, {
       onUp: (peer) => this.#linkUp(peer),
       onDown: (peer) => this.#linkDown(peer),
-      onMessage: (peer, bytes) => void this.links.get(peer)?.onMessage(bytes),
+      onMessage: (peer, bytes) => void this.links.get(peer)?.receive(bytes),
       onDrain: (peer) => this.links.get(peer)?.onDrain(),
     })
   }
@@ -523,6 +525,16 @@ export class SimLink implements Link {
     this.peer = to.publicKey
     this.hello = to.hello()
     if (!readHello(this.hello)) throw new Error('a hello that cannot be read')
+  }
+
+  /** The latest that the peer has said of each log in a message `have`. */
+  readonly announced = new Map<string, HeldLog>()
+
+  receive(bytes: Buffer): void | Promise<void> {
+    const m = this.#from.world.isLiar(this.#to) ? undefined : decode(bytes)
+    if (m?.type === 'have' && m.isFull) this.announced.clear()
+    for (const log of m?.type === 'have' ? m.logs : []) this.announced.set(log.incarnation.toString('hex'), log)
+    return this.onMessage(bytes)
   }
 
   get queuedBytes(): number { return this.#from.world.net.queuedBytes(this.#from.name, this.#to.name) }

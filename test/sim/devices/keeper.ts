@@ -15,7 +15,8 @@ import { SimDatabase, SimDisk } from './disk.js'
 import { SimSegments } from './segments.js'
 import type { World } from './world.js'
 import { openDisk } from '../../../lib/assembly/disk.js'
-import { assembleStorage } from '../../../lib/assembly/storage.js'
+import { networkOf } from './whole.js'
+import { assembleStorage, type StorageParts } from '../../../lib/assembly/storage.js'
 import { Lifetime } from '../../../lib/util/lifetime.js'
 import { NO_DIR, simPlatform } from './platform.js'
 import type { Membership } from '../../../lib/membership/membership.js'
@@ -23,7 +24,7 @@ import type { Membership } from '../../../lib/membership/membership.js'
 /** Little, so that snapshots are renewed. */
 const RENEW_BYTES = 4096
 
-interface Session { life: Lifetime; timers: Timers & { stop(): void }; db: SimDatabase; store: SimSegments; chunks: ChunkTable; sealed: SealedReplica; membership: Membership; peers: Peers; garbageCollector: GarbageCollector }
+interface Session { life: Lifetime; timers: Timers & { stop(): void }; db: SimDatabase; store: SimSegments; chunks: ChunkTable; sealed: SealedReplica; membership: Membership; peers: Peers; garbageCollector: GarbageCollector; parts: StorageParts }
 
 export class SimKeeper implements SimNode {
   readonly name: string
@@ -63,20 +64,22 @@ export class SimKeeper implements SimNode {
     const clock = { nowMs: () => world.wallMs, now: () => ({ sec: Math.floor(world.wallMs / 1000), nsec: 0 }) }
     const life = new Lifetime()
     const disk = openDisk(simPlatform(world, this.disk, clock, timers), { dir: NO_DIR, keys: this.keys, device: this.device, db, store: store.asStore }, life)
-    const { chunks, kept: sealed, journal, garbageCollector, swarmHost } = assembleStorage(disk, {
+    const parts = assembleStorage(disk, {
       ...world.graces, keepLogBytes: world.keepLogBytes, renewBytes: RENEW_BYTES, random: () => world.random(), meshShape: world.meshShape,
     })
+    const { chunks, kept: sealed, journal, garbageCollector, swarmHost } = parts
     journal.failed.on((e) => { if (db.sql.open) world.broken(this, e) })
     const peers = new Peers(swarmHost)
+    parts.connection.network = networkOf(peers)
     world.steer(this, peers, timers)
     peers.onNotice = (text) => world.noticed(this, text)
-    this.live = { life, timers, db, store, chunks, sealed, membership: disk.membership, peers, garbageCollector }
+    this.live = { life, timers, db, store, chunks, sealed, membership: disk.membership, peers, garbageCollector, parts }
     world.onKeeperBoot(this)
     world.trace(`${this.name} boots`)
     world.net.add(this.name, {
       onUp: (peer) => this.#linkUp(peer),
       onDown: (peer) => this.#linkDown(peer),
-      onMessage: (peer, bytes) => void this.links.get(peer)?.onMessage(bytes),
+      onMessage: (peer, bytes) => void this.links.get(peer)?.receive(bytes),
       onDrain: (peer) => this.links.get(peer)?.onDrain(),
     })
   }

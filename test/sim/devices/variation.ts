@@ -10,6 +10,7 @@ import { exactly } from '../../helpers/knobs.js'
 import { seeded } from '../network.js'
 import type { SimDevice } from './device.js'
 import type { Options } from './scenario.js'
+import { watchStatus } from './status-watch.js'
 import { World } from './world.js'
 
 /** Options for a run that draws none of this. Its devices have the fewest layers that the scenario allows. */
@@ -20,6 +21,8 @@ export interface Variation {
   knobs?: 'drawn' | 'real' | Record<string, number>
   layers?: 'drawn' | 'all' | 'lower'
   settings?: 'drawn' | 'fixed'
+  /** See status-watch.ts. Asking for the status commits, so it changes the course of a seed. */
+  isStatusWatched?: boolean
 }
 
 /** What a scenario needs, whatever the seed. */
@@ -30,7 +33,10 @@ export interface Needs {
   isWhole?: boolean
 }
 
-const VALUES: Record<SettingName, string[]> = {
+/** Simulated devices have no git repositories, and never pause. */
+type Drawn = Exclude<SettingName, 'git' | 'pause-allowance'>
+
+const VALUES: Record<Drawn, string[]> = {
   retention: ['auto', 'auto', '0', '3s', '20s', '30d'],
   locks: ['connected', 'local'],
   prefetch: ['on', 'off'],
@@ -45,7 +51,11 @@ const DEFAULTS = { retention: 'auto', locks: 'connected' }
 const CHANGE_CHANCE = 0.015
 
 /** Reads the options of `npm run sim`. */
-export function variationOf({ knobs, layers, settings }: Partial<Record<keyof Variation, string>>): Variation {
+export function variationOf({
+  knobs,
+  layers,
+  settings,
+}: Partial<Record<'knobs' | 'layers' | 'settings', string>>): Variation {
   const oneOf = <T extends string>(value: string | undefined, ...known: T[]): T | undefined => {
     if (value !== undefined && !known.includes(value as T)) throw new Error(`expected ${known.join(' or ')}: ${value}`)
     return value as T | undefined
@@ -80,6 +90,7 @@ export function worldOf(seed: number, options: Options, needs: Needs = {}): Worl
   // A device with all layers would mine on real threads.
   const isWhole = needs.isWhole || (!world.hasChain && (layers === 'drawn' ? drawsAllLayers : layers === 'all'))
   if (isWhole) world.graces = { jobMs }
+  if (options.isStatusWatched) watchStatus(world)
 
   const fixed: typeof world.firstSettings = {
     ...(options.hasAutoHistory && { retention: 'auto' }),
@@ -90,7 +101,7 @@ export function worldOf(seed: number, options: Options, needs: Needs = {}): Worl
     !(name === 'links' && (options.isSparse || options.keepsFewLinks)) &&
     !(['replication', 'lost-after'].includes(name) && !(isWhole && needs.mayPlace))
   // Retention is listed twice, because it affects the most code.
-  const names = (['retention', ...Object.keys(VALUES)] as SettingName[]).filter(isFree)
+  const names = (['retention', ...Object.keys(VALUES)] as Drawn[]).filter(isFree)
   if (settings === 'drawn') {
     world.firstSettings = hasDefaults ? DEFAULTS : Object.fromEntries(names.map((name) => [name, pick(VALUES[name])]))
     world.stepped.on((device: SimDevice) => {

@@ -34,11 +34,7 @@ export class SimDrive extends UpkeepApi {
 
   /** As the daemon does once its network runs. */
   connect(peers: Peers): void {
-    this.connection.network = {
-      peers: () => peers.status(), linkAll: () => peers.mesh.reachAll(), status: async () => undefined,
-      indirect: () => peers.mesh.indirect.map((key) => ({ device: encodeZ32(Buffer.from(key, 'hex')), isDialable: peers.mesh.dialable.includes(key) })),
-      dial: () => {}, announce: (certificate) => peers.announce(certificate), hostMeeting: () => { throw new Error('the simulator has no invitations') }, close: async () => {},
-    }
+    this.connection.network = networkOf(peers)
   }
 
   /** When it was seen first that a file that is open has no name any more. */
@@ -60,5 +56,14 @@ export class SimDrive extends UpkeepApi {
     await this.retention.sweep()
     if (isFull) await this.collector.run()
     else await this.collector.shrink()
+  }
+}
+
+export function networkOf(peers: Peers): DriveNetwork {
+  return {
+    peers: () => peers.status(), linkAll: () => peers.mesh.reachAll(), status: async () => undefined,
+    indirect: () => peers.mesh.indirect.map((key) => ({ device: encodeZ32(Buffer.from(key, 'hex')), isDialable: peers.mesh.dialable.includes(key) })),
+    dial: () => {}, announce: (certificate) => peers.announce(certificate), hostMeeting: () => { throw new Error('the simulator has no invitations') }, close: async () => {},
+    get resync() { return peers.resync },
   }
 }

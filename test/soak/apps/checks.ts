@@ -6,8 +6,9 @@ import { run } from '../../helpers/run.js'
 import { until } from '../../helpers/until.js'
 import type { Outcome } from './app.js'
 import { PINS } from './documents.js'
-import { ask, type Household } from './household.js'
+import { ask, sharedListing, type Household } from './household.js'
 import type { Journal } from './journal.js'
+import { LOCAL_FOLDER } from './repository.js'
 
 const PIN_WAIT_MS = 20_000
 
@@ -49,7 +50,7 @@ export async function checkTrees(household: Household, folder: string, journal: 
       return { dir, copies: conflicts.map(({ aside }) => aside.path.toString().slice(1)) }
     }),
   )
-  const { code, stdout } = await run('diff', ['-rq', first.dir, second.dir])
+  const { code, stdout } = await run('diff', ['-rq', '-x', LOCAL_FOLDER, first.dir, second.dir])
   if (code !== 0) journal.fault(`the contents differ: ${stdout.trim()}`)
   journal.note(`dfs conflicts lists ${first.copies.join(', ') || 'nothing'}`)
   if (first.copies.join() !== second.copies.join()) {
@@ -70,7 +71,7 @@ export async function checkStores(household: Household, journal: Journal): Promi
 
 /** The lines in which the mounts' listings differ, with the daemon's own view, which reveals a stale kernel cache. */
 export async function differences({ writers }: Household): Promise<string[]> {
-  const listings = await Promise.all(writers.map(async (member) => (await member.listing()).split('\n')))
+  const listings = await Promise.all(writers.map(async (member) => (await sharedListing(member)).split('\n')))
   const describe = async (member: Member, line: string): Promise<string> => {
     const view = await ask(member, (drive) => drive.lstat(line.slice(1, line.indexOf('|')) || '/')).then(
       ({ size, mtimeMs, ctimeMs, nlink }) => JSON.stringify({ size, mtimeMs, ctimeMs, nlink }),

@@ -6,6 +6,7 @@ import { isAlive, isMounted } from '../../helpers/mount.js'
 import { sleep } from '../../helpers/run.js'
 import { until } from '../../helpers/until.js'
 import { Links } from './links.js'
+import { LOCAL_FOLDER } from './repository.js'
 
 /** `default` leaves the setting alone, for a build that does not have it. */
 export type Locks = 'connected' | 'local' | 'default'
@@ -22,6 +23,11 @@ export async function ask<T>(member: Member, question: (drive: DriveApi) => Prom
   } finally {
     await client.close()
   }
+}
+
+/** The listing of a mount, without its local folders. */
+export async function sharedListing(member: Member): Promise<string> {
+  return (await member.listing()).replace(new RegExp(`\\n.*/${LOCAL_FOLDER}[/|].*`, 'g'), '')
 }
 
 export class Household {
@@ -154,7 +160,7 @@ export class Household {
 
   async #commonListing(): Promise<string | undefined> {
     if (!this.writers.every(({ dir }) => isMounted(dir))) return undefined
-    const [first, second] = await Promise.all(this.writers.map((member) => member.listing()))
+    const [first, second] = await Promise.all(this.writers.map(sharedListing))
     return first === second ? first : undefined
   }
 }

@@ -1,84 +1,80 @@
-/** A git repository in which both devices commit to one branch. */
-import { readFileSync, rmSync } from 'node:fs'
+/**
+ * A git repository that both devices work in. They share its main work tree, where they commit, switch branches and
+ * stash. Each also has a linked work tree of its own, which it rebases.
+ */
 import { join } from 'node:path'
 import type { Member } from '../../helpers/member.js'
 import { must, run } from '../../helpers/run.js'
 import type { App, Outcome, Step, Verdict } from './app.js'
-import { Ledger } from './ledger.js'
-import type { Ticks } from './ticks.js'
 
-const HEADS = 'repo/.git/refs/heads/'
-const BRANCH = `${HEADS}main`
+export const LOCAL_FOLDER = 'node_modules'
 const ENV = { PATH: process.env.PATH, GIT_CONFIG_GLOBAL: '/dev/null', GIT_CONFIG_NOSYSTEM: '1' }
 
 const CREATE = `git init -q --template= -b main "$1"; cd "$1"
   git config user.name Ada; git config user.email ada@example.com; git config core.fsync all
-  git config core.abbrev 40; git config maintenance.auto false; git commit -q --allow-empty -m start`
-const COMMIT = 'cd "$1"; cat > "$2"; git add "$2"; git commit -m "$3"; sync .git/refs/heads'
-const UNLOCK = 'cd "$1/.git"; rm -f index.lock HEAD.lock refs/heads/main.lock'
+  git config maintenance.auto false; echo ${LOCAL_FOLDER} >.gitignore; echo 1 >notes; git add .
+  git commit -qm start; git branch side`
+/** As git advises after a crash. */
+const UNLOCK = `find .git \\( -name '*.lock' -o -name gc.pid -o -name packed-refs.new \\) -delete`
+const SYNC = 'sync "$1/.git"'
+const OWN_TREE = `[ -e "../tree-$4" ] || git worktree add -f -B "topic-$4" "../tree-$4" main; cd "../tree-$4"
+  git rebase --quit 2>/dev/null || true; git checkout -qf "topic-$4"`
+
+/** Each script runs in the main work tree, with a file name in $2, the step's tag in $3, and the device's name in $4. */
+const SCRIPTS = {
+  commits: `cat >"$2"; git add "$2"; git commit -m "$3"; ${SYNC}`,
+  'commits in its work tree': `${OWN_TREE}; cat >"own-$2"; git add "own-$2"; git commit -m "$3"; ${SYNC}`,
+  rebases: `${OWN_TREE}; git rebase -q -X theirs --empty=keep main`,
+  'checks out main': 'git checkout -qf main',
+  'checks out side': 'git checkout -qf side',
+  stashes: `cat >notes; git stash push -m "$3"; ${SYNC}`,
+  'collects garbage': 'git gc -q',
+  'packs refs': 'git pack-refs --all',
+  'installs packages': `mkdir -p ${LOCAL_FOLDER}/left-pad; cat >${LOCAL_FOLDER}/left-pad/index.js`,
+}
+const WEIGHTED = [...Object.keys(SCRIPTS), ...Array<string>(5).fill('commits')] as (keyof typeof SCRIPTS)[]
 
 export class Repository implements App {
   readonly name = 'git'
-  readonly #ledger = new Ledger()
-  readonly #ticks: Ticks
-  /** Devices on which a commit has failed, and may have left lock files. */
+  /** The tags of the commits and stashes that were made durable. A rebase changes ids, but keeps messages. */
+  readonly #owed: string[] = []
+  /** Devices on which git has failed, and may have left lock files. */
   readonly #failed = new Set<Member>()
   #running = 0
 
-  constructor(ticks: Ticks) {
-    this.#ticks = ticks
-  }
-
   async prepare(member: Member): Promise<void> {
+    await member.dfs('local', 'add', LOCAL_FOLDER)
     await must('sh', ['-ec', CREATE, 'sh', member.at('repo')], { env: ENV })
   }
 
   async use(step: Step): Promise<void> {
     const { member, dice, tag } = step
+    const what = dice.pick(WEIGHTED)
     const file = dice.pick(['a.txt', 'b.txt', `${member.name}.txt`])
     const input = `${tag} ${dice.letters(dice.pick([50, 30_000]))}\n`
-    // As git advises, lock files are removed only while no other git is running.
+    // Lock files are removed only while no other git is running.
     const unlocks = this.#running === 0 && this.#failed.delete(member)
-    step.note(`git commits ${file}${unlocks ? ' after removing lock files' : ''}`)
-    const args = ['-ec', unlocks ? `${UNLOCK}; ${COMMIT}` : COMMIT, 'sh', member.at('repo'), file, tag]
+    step.note(`git ${what}${unlocks ? ' after removing lock files' : ''}`)
+    const script = `cd "$1"; ${unlocks ? `${UNLOCK}; ` : ''}${SCRIPTS[what]}`
+    const args = ['-ec', script, 'sh', member.at('repo'), file, tag, member.name]
     this.#running++
-    const [ran, span] = await this.#ticks
-      .around(member, () => run('sh', args, { env: ENV, input }))
-      .finally(() => this.#running--)
-    const id = /^\[main .*?([0-9a-f]{40})\]/.exec(ran.stdout)?.[1]
-    const isSynced = ran.code === 0 && id !== undefined
-    // A commit keeps its ancestors, so it replaces only a commit that arrives while it moves the branch.
-    this.#ledger.add({ tag, subject: BRANCH, span, replaced: '', text: id ?? tag, ownText: id ?? tag, isSynced })
-    if (isSynced) return step.note(`git made ${id}`)
+    const ran = await run('sh', args, { env: ENV, input }).finally(() => this.#running--)
+    if (ran.code === 0 && ran.stdout.includes(tag)) this.#owed.push(tag)
+    if (ran.code === 0) return
     this.#failed.add(member)
     throw new Error(`git: exit code ${ran.code} ${ran.stderr.split('\n').slice(0, 2).join(' ')}`)
   }
 
-  async check({ dir, files, copies }: Outcome): Promise<Verdict> {
-    const heads = files
-      .filter((path) => path.startsWith(HEADS))
-      .map((path) => ({ path, id: readFileSync(join(dir, path), 'utf8').trim() }))
-    // git complains about the names of conflict copies, so they are given to it by id.
-    for (const { path } of heads) if (path !== BRANCH) rmSync(join(dir, path))
+  async check({ dir }: Outcome): Promise<Verdict> {
+    const git = (script: string) => run('sh', ['-ec', script], { env: ENV, cwd: join(dir, 'repo') })
+    if (this.#failed.size > 0) await git(UNLOCK)
     const faults: string[] = []
-    const histories: { path: string; objects: string }[] = []
-    for (const { path, id } of heads) {
-      // This reads every commit, tree and file of the history.
-      const args = ['--git-dir', join(dir, 'repo/.git'), 'rev-list', '--verify-objects', id, '--']
-      const { code, stdout, stderr } = await run('git', args, { env: ENV })
-      if (code === 0) histories.push({ path, objects: stdout })
-      else if (path === BRANCH) faults.push(`git cannot read the history of ${path}: ${stderr.trim()}`)
+    for (const command of ['fsck --no-dangling', 'gc -q', 'log --all --oneline']) {
+      const { code, stdout, stderr } = await git(`git ${command}`)
+      if (code !== 0) faults.push(`git ${command} fails: ${`${stderr}${stdout}`.trim().slice(0, 1000)}`)
     }
-    const owed = this.#ledger.owed()
-    for (const { tag, text } of owed) {
-      const holders = histories.filter(({ objects }) => objects.includes(text)).map(({ path }) => path)
-      if (holders.some((path) => path === BRANCH || copies.has(path))) continue
-      faults.push(
-        holders.length > 0
-          ? `${tag} its commit is only in ${holders.join(', ')}, which dfs conflicts omits`
-          : `${tag} its commit ${text} is in no readable history`,
-      )
-    }
-    return { checked: owed.length, faults }
+    const { stdout: subjects } = await git('git log --all --format=%s; git stash list')
+    for (const tag of this.#owed) if (!subjects.includes(tag)) faults.push(`${tag} no ref leads to its commit`)
+    return { checked: this.#owed.length, faults }
   }
 }

@@ -89,7 +89,8 @@ async function play(options: SeedOptions, { folder, journal, household, checked,
   const dice = new Dice(options.seed)
   const ticks = new Ticks()
   const documents = new Documents(ticks, folder)
-  const apps: App[] = [documents, new Logs(), new Repository(ticks), new Database('delete'), new Database('wal')]
+  const repository = new Repository()
+  const apps: App[] = [documents, new Logs(), repository, new Database('delete'), new Database('wal')]
   await household.create(
     folder,
     options.locks,
@@ -102,7 +103,7 @@ async function play(options: SeedOptions, { folder, journal, household, checked,
   for (const pin of PINS) await ask(household.laptop, (drive) => drive.pin(pin))
 
   journal.note('work begins')
-  const weighted = [...apps, documents, documents]
+  const weighted = [...apps, documents, documents, repository, repository]
   const people = household.writers.map((member) => new Person(member, weighted, dice.fork(), journal))
   let stepsLeft = options.steps
   let hadAllTroubles = false

@@ -10,7 +10,7 @@ import type { Journal } from './journal.js'
 import type { Person } from './person.js'
 import type { Ticks } from './ticks.js'
 
-export const TROUBLES = ['kill', 'sleep', 'cut', 'evict', 'aside', 'restore'] as const
+export const TROUBLES = ['kill', 'sleep', 'cut', 'pause', 'evict', 'aside', 'restore'] as const
 export type Trouble = (typeof TROUBLES)[number]
 
 export interface TroubleParts {
@@ -83,6 +83,17 @@ export class Troubles {
     journal.note(`${member.name} is cut off from ${others.join(' and ')} (${how})`)
     household.links.cut(member.name, how, others)
     await sleep(dice.between(1500, 5000))
+  }
+
+  async pause(): Promise<void> {
+    const { dice, journal } = this.#p
+    const member = this.#anyDevice()
+    await ask(member, (drive) => drive.pause())
+    journal.note(`${member.name} is paused`)
+    await sleep(dice.between(1500, 5000))
+    if (dice.chance(0.5)) await this.#isolate(member, dice.between(500, 3000))
+    await ask(member, (drive) => drive.resume())
+    journal.note(`${member.name} has resumed`)
   }
 
   /** The laptop empties its cache, and the desktop collects garbage. The box would need two minutes for that. */

@@ -1,0 +1,86 @@
+/** Recognizes git directories in the tree (gitrepository-layout(5)). Names and paths are in Latin-1. */
+import { ROOT_INO, type Inode } from '../tree/inode.js'
+import type { Tree } from '../tree/tree.js'
+
+/** A folder in a git directory. `path` is empty for the git directory itself, and otherwise ends with a slash. */
+export interface GitFolder {
+  readonly gitDir: Inode
+  readonly path: string
+}
+
+/** The inode at a relative path. Symlinks are not followed. */
+export function inodeBelow(tree: Tree, dir: Inode, path: string): Inode | undefined {
+  let at: Inode | undefined = dir
+  for (const name of path.split('/')) {
+    if (!at?.isDir) return undefined
+    if (name === '..') at = tree.get(at.parent)
+    else if (name !== '' && name !== '.') at = tree.get(tree.lookup(at, Buffer.from(name, 'latin1')))
+  }
+  return at
+}
+
+export function nameOf(tree: Tree, inode: Inode): string {
+  const place = tree.rows.findName(inode.parent, inode.ino)
+  return place ? tree.openName(place.key, place.name).toString('latin1') : ''
+}
+
+/** A folder and the folders above it, without the root. Nothing for a folder that has been removed. */
+export function* foldersUpFrom(tree: Tree, ino: number): Generator<Inode> {
+  for (let at = tree.get(ino); at?.nlink && at.ino !== ROOT_INO; at = tree.get(at.parent)) yield at
+}
+
+/** Whether the folder is a repository, bare or not, or holds the state of a linked work tree. */
+export function isGitDirectory(tree: Tree, dir: Inode): boolean {
+  const has = (name: string): boolean => inodeBelow(tree, dir, name) !== undefined
+  return has('HEAD') && ((has('objects') && has('refs')) || has('commondir'))
+}
+
+/** Finds the git directories of many folders. Use it only while the tree does not change. */
+export class GitFolders {
+  readonly #tree: Tree
+  readonly #known = new Map<number, GitFolder | null>()
+
+  constructor(tree: Tree) {
+    this.#tree = tree
+  }
+
+  /** Undefined if the folder is in no git directory. */
+  of(ino: number): GitFolder | undefined {
+    const below: Inode[] = []
+    let found: GitFolder | null | undefined
+    for (const dir of foldersUpFrom(this.#tree, ino)) {
+      found = this.#known.get(dir.ino)
+      if (found === undefined && isGitDirectory(this.#tree, dir))
+        this.#known.set(dir.ino, (found = { gitDir: dir, path: '' }))
+      if (found !== undefined) break
+      below.push(dir)
+    }
+    for (const dir of below.reverse()) {
+      found = found ? { gitDir: found.gitDir, path: `${found.path}${nameOf(this.#tree, dir)}/` } : null
+      this.#known.set(dir.ino, found)
+    }
+    return found ?? undefined
+  }
+
+  /**
+   * Whether a conflict copy is one of git's own files, and git works without it. Copies of refs matter until they have
+   * become branches, and so do those of a reftable, which dfs cannot read.
+   */
+  isHarmless(copy: Inode): boolean {
+    const folder = copy.isDir ? undefined : this.of(copy.parent)
+    if (!folder) return false
+    const path = folder.path + nameOf(this.#tree, copy)
+    return /\.(lock|new)$/.test(path) || !/^(refs\/|reftable\/|packed-refs )/.test(path)
+  }
+}
+
+/** Whether the folder is in a git directory, including one that `git init` has only begun to create. */
+export function isInGitDirectory(tree: Tree, ino: number): boolean {
+  for (const dir of foldersUpFrom(tree, ino)) {
+    const has = (name: string): boolean => inodeBelow(tree, dir, name) !== undefined
+    const name = nameOf(tree, dir)
+    if ((name.endsWith('.git') && !has('.git')) || (has('HEAD') && has('refs'))) return true
+    if (name === 'refs' && dir.ino === ino) return true
+  }
+  return false
+}

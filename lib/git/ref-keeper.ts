@@ -1,0 +1,270 @@
+/**
+ * Notices when a merge has displaced a tip in a git directory, and has `Repository` give it a ref again
+ * (docs/internals/merging.md, "Git").
+ *
+ * Most displaced tips are in conflict copies. The others leave no trace in the tree, so they are noted in the index, in
+ * the transaction that applies the change:
+ *
+ * - One device has packed a ref while another has written it. The ref's own file then hides the packed tip.
+ * - A tip has arrived while git holds the ref's lock here. Git is about to overwrite it unseen.
+ */
+import { slicer } from '../clock.js'
+import { isDfsError } from '../errors.js'
+import type { Tasks } from '../faults/tasks.js'
+import type { PeerStatus } from '../api.js'
+import type { Replica } from '../replica/replica.js'
+import type { Database } from '../store/index/database.js'
+import type { ChangeSet } from '../tree/changes.js'
+import { isConflictName } from '../tree/conflict-name.js'
+import { INO_HIGH, type Inode } from '../tree/inode.js'
+import { Alarm } from '../util/alarm.js'
+import { Backoff } from '../util/backoff.js'
+import { GitFolders, inodeBelow, type GitFolder } from './directories.js'
+import { holdsTips, PACKED_REFS, pathOfCopy, Repository, type RepositoryHost, type Version } from './repository.js'
+
+/** The changes of one merge arrive in batches, and the later ones may make a tip outdated. */
+const GATHER_MS = 50
+const MAX_GATHER_MS = 5000
+const LONGEST_RETRY_MS = 30_000
+
+export interface RefKeeperHost extends RepositoryHost {
+  readonly db: Database
+  readonly tasks: Tasks
+  readonly keys: { readonly canWrite: boolean }
+  readonly replica: Pick<Replica, 'applier' | 'engine' | 'journal' | 'settings' | 'isEnded'>
+  readonly connection: { readonly network: { peers(): PeerStatus[] } | null }
+}
+
+/** The tip that `file` has for the name in the folder `dir`. `key` and `name` are the sealed entry, in hex. */
+interface Note {
+  file: number
+  isPacked: boolean
+  dir: number
+  key: string
+  name: string
+}
+
+/** A version, and the member of `#due` that stands for it. */
+type Due = Version & { readonly due: number | Note }
+
+export class RefKeeper {
+  readonly #host: RefKeeperHost
+  /** Conflict copies by inode number, and notes. */
+  readonly #due = new Set<number | Note>()
+  /** The files that a resync has created or renamed. They count as concurrent with all others. */
+  readonly #reapplied = new Set<number>()
+  readonly #alarm: Alarm
+  readonly #backoff = new Backoff(GATHER_MS, LONGEST_RETRY_MS)
+  #running: Promise<void> | undefined
+  #wasOn = false
+  #isClosed = false
+
+  constructor(host: RefKeeperHost) {
+    this.#host = host
+    this.#alarm = new Alarm(host.timers)
+    let isResyncing = host.db.getMeta('anew') === 1
+    host.tree.accepted.on((op) => {
+      if (op.type !== 'rename' && op.type !== 'create') return
+      isResyncing &&= host.db.getMeta('anew') === 1
+      // A write to a previous version makes a copy with an ordinary op.
+      const isCopy = isConflictName(op.type === 'rename' ? op.newName : op.name)
+      if (!(isCopy || isResyncing) || !this.#isOn) return
+      if (!new GitFolders(host.tree).of(op.type === 'rename' ? op.newParent : op.parent)) return
+      if (isCopy) this.#due.add(op.ino)
+      else this.#reapplied.add(op.ino)
+      this.#soon()
+    })
+  }
+
+  start(): void {
+    const { db, tree, replica } = this.#host
+    for (const note of JSON.parse(db.getMeta('git_tips') ?? '[]') as Note[]) this.#due.add(note)
+    const switched = (): void => {
+      if (this.#isOn && !this.#wasOn) for (const ino of tree.rows.conflicts.keys()) this.#due.add(ino)
+      this.#wasOn = this.#isOn
+      this.#soon()
+    }
+    switched()
+    replica.settings.changed.on(switched)
+  }
+
+  /** Call it when ops of other devices have been applied. */
+  received(changes: ChangeSet): void {
+    if (this.#isOn) this.#host.tasks.run('git', () => this.#notice(changes))
+  }
+
+  /** Does the outstanding work now, as far as possible. Returns false if there was none. */
+  async flush(): Promise<boolean> {
+    if (!this.#hasWork) return false
+    await this.#running
+    await this.#run()
+    return true
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#alarm.close()
+    await this.#running
+  }
+
+  get #hasWork(): boolean {
+    return this.#due.size + this.#reapplied.size > 0
+  }
+
+  get #isOn(): boolean {
+    const { keys, replica } = this.#host
+    return keys.canWrite && replica.engine.ownLog !== undefined && replica.settings.knowsGit
+  }
+
+  // --- noticing ---------------------------------------------------------------
+
+  #notice({ inodes, dentries }: ChangeSet): void {
+    const { tree } = this.#host
+    const folders = new GitFolders(tree)
+    const before = this.#due.size
+    for (const [dir, names] of dentries) {
+      const folder = folders.of(dir)
+      if (!folder || !/^(refs\/|$)/.test(folder.path)) continue
+      for (const [key, former] of names) {
+        const entry = tree.rows.named(dir, Buffer.from(key, 'latin1'))
+        const file = entry && entry.ino !== former?.ino ? tree.get(entry.ino) : undefined
+        if (file?.isFile) this.#arrived(folder, dir, Buffer.from(key, 'latin1'), entry!.name, file)
+      }
+    }
+    if (this.#due.size > before) this.#saveNotes()
+    for (const ino of tree.rows.conflicts.size > 0 ? inodes.keys() : [])
+      if (tree.rows.conflicts.has(ino) && folders.of(tree.get(ino)?.parent ?? 0)) this.#due.add(ino)
+    if (this.#due.size > before) this.#soon()
+  }
+
+  #noticeReapplied(): void {
+    const { tree } = this.#host
+    const folders = new GitFolders(tree)
+    for (const ino of this.#reapplied) {
+      const file = tree.get(ino)
+      const folder = file?.isFile && folders.of(file.parent)
+      const place = folder && tree.rows.findName(file.parent, ino)
+      if (place) this.#arrived(folder, place.parent, place.key, place.name, file)
+    }
+    this.#reapplied.clear()
+    this.#saveNotes()
+  }
+
+  #arrived({ gitDir, path: folderPath }: GitFolder, dir: number, key: Buffer, sealed: Buffer, file: Inode): void {
+    const { tree } = this.#host
+    const name = tree.openName(key, sealed)
+    const path = folderPath + name.toString('latin1')
+    if (!holdsTips(path) || isConflictName(name)) return
+    const note = { dir, key: key.toString('hex'), name: sealed.toString('hex') }
+    const lock = inodeBelow(tree, gitDir, `${path}.lock`)
+    if (lock && Math.floor(lock.ino / INO_HIGH) === this.#host.replica.journal.incarnation)
+      this.#due.add({ ...note, file: file.ino, isPacked: path === PACKED_REFS })
+    const packed = inodeBelow(tree, gitDir, PACKED_REFS)
+    if (packed === file) this.#noteHidden(inodeBelow(tree, gitDir, 'refs'), packed)
+    else if (packed && folderPath !== '' && this.#areConcurrent(packed, file))
+      this.#due.add({ ...note, file: packed.ino, isPacked: true })
+  }
+
+  /** Notes the loose refs below `top` that were written concurrently with `packed`. */
+  #noteHidden(top: Inode | undefined, packed: Inode): void {
+    const { tree } = this.#host
+    for (const dirs = top?.isDir ? [top] : []; dirs.length > 0;) {
+      const dir = dirs.pop()!.ino
+      for (const [key, name, ino] of tree.rows.listDentries(dir, Buffer.alloc(0), Number.MAX_SAFE_INTEGER)) {
+        const inode = tree.get(ino)
+        if (inode?.isDir) dirs.push(inode)
+        else if (inode && this.#areConcurrent(packed, inode))
+          this.#due.add({ file: packed.ino, isPacked: true, dir, key: key.toString('hex'), name: name.toString('hex') })
+      }
+    }
+  }
+
+  #areConcurrent(a: Inode, b: Inode): boolean {
+    const { unsettled } = this.#host.replica.applier.merge.order.to
+    const misses = (one: Inode, other: Inode): boolean => unsettled.viewOf(one.version)?.sees(other.version) === false
+    return this.#reapplied.has(a.ino) !== this.#reapplied.has(b.ino) || (misses(a, b) && misses(b, a))
+  }
+
+  #saveNotes(): void {
+    const { db, replica } = this.#host
+    const text = JSON.stringify([...this.#due].filter((one) => typeof one !== 'number'))
+    if (text === (db.getMeta('git_tips') ?? '[]')) return
+    db.setMeta('git_tips', text)
+    replica.journal.touched('derived')
+  }
+
+  // --- working ------------------------------------------------------------------
+
+  #soon(): void {
+    this.#backoff.reset()
+    if (this.#hasWork) this.#gather(0)
+  }
+
+  #gather(waitedMs: number): void {
+    this.#alarm.after(GATHER_MS, () => {
+      const isReceiving = this.#host.connection.network?.peers().some(({ owedFromPeer }) => owedFromPeer > 0)
+      if (isReceiving && waitedMs < MAX_GATHER_MS) this.#gather(waitedMs + GATHER_MS)
+      else void this.#run()
+    })
+  }
+
+  #run(): Promise<void> {
+    return (this.#running ??= this.#host.tasks
+      .track('git', () => this.#work())
+      .catch(() => {})
+      .then(() => {
+        this.#running = undefined
+        if (this.#hasWork && this.#isOn && !this.#alarm.isSet)
+          this.#alarm.after(this.#backoff.next(), () => void this.#run())
+      }))
+  }
+
+  get #mayWork(): boolean {
+    const { replica, tasks } = this.#host
+    const isHeld = replica.engine.isHeld || replica.isEnded || replica.journal.stopped !== null
+    return !this.#isClosed && !isHeld && this.#isOn && !tasks.isSuspended('git')
+  }
+
+  async #work(): Promise<void> {
+    if (this.#mayWork && this.#reapplied.size > 0) this.#noticeReapplied()
+    for (const [gitDir, versions] of await this.#dueByRepository()) {
+      if (!this.#mayWork) return
+      try {
+        await new Repository(this.#host, gitDir, versions).tidy()
+        for (const { due } of versions) this.#due.delete(due)
+      } catch (error) {
+        if (!isDfsError(error)) throw error
+      }
+    }
+    if (this.#mayWork) this.#saveNotes()
+  }
+
+  async #dueByRepository(): Promise<Map<Inode, Due[]>> {
+    const { tree, timers } = this.#host
+    const found = new Map<Inode, Due[]>()
+    const pause = slicer(8, timers)
+    for (const due of [...this.#due]) {
+      if (!this.#mayWork) break
+      const file = tree.get(typeof due === 'number' ? due : due.file)
+      const folder = file?.isFile && new GitFolders(tree).of(typeof due === 'number' ? file.parent : due.dir)
+      const version = folder && this.#versionOf(due, file, folder.path)
+      if (!version) this.#due.delete(due)
+      else if (found.has(folder.gitDir)) found.get(folder.gitDir)!.push({ ...version, due })
+      else found.set(folder.gitDir, [{ ...version, due }])
+      await pause()
+    }
+    return found
+  }
+
+  #versionOf(due: number | Note, file: Inode, folderPath: string): Version | undefined {
+    const { tree } = this.#host
+    if (typeof due === 'number') {
+      const path = file.nlink > 0 && tree.rows.conflicts.has(due) ? pathOfCopy(tree, folderPath, file) : ''
+      return holdsTips(path) ? { file, path, isCopy: true } : undefined
+    }
+    const path =
+      folderPath + tree.openName(Buffer.from(due.key, 'hex'), Buffer.from(due.name, 'hex')).toString('latin1')
+    if (!due.isPacked || path === PACKED_REFS) return { file, path, isCopy: false }
+    return { file, path: PACKED_REFS, onlyRef: path, isCopy: false }
+  }
+}

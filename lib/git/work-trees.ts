@@ -1,0 +1,95 @@
+/** Finds out which folders have files that git tracks. Names and paths are in Latin-1. */
+import { slicer } from '../clock.js'
+import type { ReadEngine } from '../file/read.js'
+import { knob } from '../knobs.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
+import type { Tree } from '../tree/tree.js'
+import { BoundedMap } from '../util/bounded-map.js'
+import type { Posix } from '../vfs/posix.js'
+import { foldersUpFrom, inodeBelow, isGitDirectory, nameOf } from './directories.js'
+import { pathsInIndex } from './formats.js'
+import { readText, readWhole } from './read-whole.js'
+
+const MAX_CACHED_INDEXES = knob('work-trees.MAX_CACHED_INDEXES', 8)
+const MAX_LINK_BYTES = 4096
+export const INDEX = Buffer.from('index')
+
+export interface WorkTreesHost {
+  readonly tree: Tree
+  readonly posix: Pick<Posix, 'lookup'>
+  readonly reader: Pick<ReadEngine, 'start'>
+}
+
+export class WorkTrees {
+  readonly #host: WorkTreesHost
+  readonly #cached = new BoundedMap<string, ReadonlySet<string>>(MAX_CACHED_INDEXES.value)
+
+  constructor(host: WorkTreesHost) {
+    this.#host = host
+  }
+
+  /** The nearest work tree that contains a folder, and the folder's path in it, which is empty or ends with a slash. */
+  around(dir: number): { top: Inode; path: string } | undefined {
+    const { tree } = this.#host
+    let path = ''
+    for (const top of [...foldersUpFrom(tree, dir), tree.get(ROOT_INO)!]) {
+      if (inodeBelow(tree, top, '.git')) return { top, path }
+      path = `${nameOf(tree, top)}/${path}`
+    }
+    return undefined
+  }
+
+  /** The git directory of a work tree, if it is on the drive. Throws EIO. */
+  async gitDirOf(top: Inode): Promise<Inode | undefined> {
+    const { tree, reader } = this.#host
+    const entry = inodeBelow(tree, top, '.git')
+    if (!entry?.isFile || entry.size > MAX_LINK_BYTES) return entry?.isDir ? entry : undefined
+    const path = /^gitdir: (.+)/.exec(await readText(reader, entry))?.[1]
+    return this.#follow(top, path, (found) => found.isDir && isGitDirectory(tree, found))
+  }
+
+  /** The reverse of `gitDirOf`. */
+  async topOf(gitDir: Inode): Promise<Inode | undefined> {
+    const { tree, reader } = this.#host
+    if (nameOf(tree, gitDir) === '.git') return tree.get(gitDir.parent)
+    const text = (name: string): Promise<string> => readText(reader, inodeBelow(tree, gitDir, name))
+    // A linked work tree, or else a submodule.
+    const path = (/^(.+)\/\.git$/m.exec(await text('gitdir')) ?? /^\s*worktree = (.+)/m.exec(await text('config')))?.[1]
+    return this.#follow(gitDir, path, (found) => inodeBelow(tree, found, '.git') !== undefined)
+  }
+
+  /** The paths of the folders that contain a file of the index, parents first. Throws EIO and EFBIG. */
+  async trackedFolders(gitDir: Inode): Promise<ReadonlySet<string>> {
+    const { tree, posix, reader } = this.#host
+    const index = posix.lookup(gitDir.ino, INDEX)
+    if (typeof index === 'string') return new Set()
+    const key = `${index.ino} ${index.version} ${index.size}`
+    const known = this.#cached.get(key)
+    if (known) return known
+    const config = await readText(
+      reader,
+      inodeBelow(tree, gitDir, 'config') ?? inodeBelow(tree, gitDir, '../../config'),
+    )
+    const folders = new Set<string>()
+    const pause = slicer()
+    for (const path of pathsInIndex(await readWhole(reader, index), /objectformat = sha256/i.test(config) ? 32 : 20)) {
+      for (let slash = path.indexOf('/'); slash > 0; slash = path.indexOf('/', slash + 1))
+        folders.add(path.slice(0, slash))
+      const paused = pause()
+      if (paused) await paused
+    }
+    this.#cached.set(key, folders)
+    return folders
+  }
+
+  /** An absolute path begins with the mount point of some device, so its longest ending that fits is taken. */
+  #follow(from: Inode, path: string | undefined, fits: (found: Inode) => boolean): Inode | undefined {
+    const { tree } = this.#host
+    if (path === undefined) return undefined
+    const names = path.split('/')
+    const candidates = path.startsWith('/')
+      ? [...names.keys(), names.length].map((n) => inodeBelow(tree, tree.get(ROOT_INO)!, names.slice(n).join('/')))
+      : [inodeBelow(tree, from, path)]
+    return candidates.find((found) => found && fits(found))
+  }
+}

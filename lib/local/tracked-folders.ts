@@ -1,0 +1,143 @@
+/**
+ * Keeps the files that git tracks out of local folders (docs/reference/local-folders.md, "Git repositories"). The index
+ * of a repository is shared, so on a device without such a file, `git commit -a` would commit its deletion.
+ */
+import { slicer, type Timers } from '../clock.js'
+import { isDfsError } from '../errors.js'
+import { inodeBelow, isGitDirectory } from '../git/directories.js'
+import { INDEX, WorkTrees, type WorkTreesHost } from '../git/work-trees.js'
+import type { Journal } from '../log/journal.js'
+import type { Inbox } from '../replica/inbox.js'
+import { listOf } from '../status/wording.js'
+import type { Database } from '../store/index/database.js'
+import type { Inode } from '../tree/inode.js'
+import type { Settings } from '../tree/settings.js'
+import { Survey } from '../util/survey.js'
+import type { Place } from './side.js'
+
+/** Beyond this number of repositories, those whose index changed first are not checked. */
+const MAX_WATCHED = 1000
+/** The status waits this long for the check. */
+const STATUS_MS = 500
+
+export interface TrackedFoldersHost extends WorkTreesHost {
+  readonly db: Database
+  readonly timers: Timers
+  readonly journal: Pick<Journal, 'stopped' | 'touched'>
+  readonly inbox: Pick<Inbox, 'applied'>
+  readonly settings: Pick<Settings, 'knowsGit'>
+}
+
+export interface LocalRules {
+  /** Whether any folder can be local, here or on another device. */
+  isInUse(): boolean
+  mayBeLocal(place: Place): boolean
+}
+
+export class TrackedFolders {
+  readonly #host: TrackedFoldersHost
+  readonly #rules: LocalRules
+  readonly #workTrees: WorkTrees
+  /** The git directories whose index has changed since it was last found to be safe. */
+  readonly #watched: Set<number>
+  readonly #split: Survey<string[]>
+
+  constructor(host: TrackedFoldersHost, rules: LocalRules) {
+    const { db, tree, inbox, timers } = host
+    this.#host = host
+    this.#rules = rules
+    this.#workTrees = new WorkTrees(host)
+    this.#watched = new Set(JSON.parse(db.getMeta('git_indexes') ?? '[]') as number[])
+    this.#split = new Survey(timers, () => this.#findSplit())
+    tree.accepted.on((op) => op.type === 'rename' && op.newName.equals(INDEX) && this.#watch(op.newParent))
+    inbox.applied.on((_arrived, changes) => {
+      for (const dir of rules.isInUse() ? changes.dentries.keys() : []) {
+        const key = tree.keyOf(dir, INDEX)
+        if (key && changes.hasDentry(dir, key)) this.#watch(dir)
+      }
+    })
+  }
+
+  isInWorkTree(dir: number): boolean {
+    return this.#host.settings.knowsGit && this.#workTrees.around(dir) !== undefined
+  }
+
+  /**
+   * Whether git tracks files in the folder at `place`. A checkout writes the index last, so a folder that git itself is
+   * creating counts too. `isByGit` is undefined if the creating program is not known.
+   */
+  async isTracked({ dir, name }: Place, isByGit: boolean | undefined): Promise<boolean> {
+    const workTree = this.#host.settings.knowsGit ? this.#workTrees.around(dir) : undefined
+    if (!workTree || isByGit) return workTree !== undefined
+    const gitDir = await this.#workTrees.gitDirOf(workTree.top).catch(unreadable)
+    if (!gitDir) return false
+    if (isByGit === undefined && inodeBelow(this.#host.tree, gitDir, 'index.lock')) return true
+    const folders = await this.#workTrees.trackedFolders(gitDir).catch(unreadable)
+    return folders?.has(workTree.path + name.toString('latin1')) ?? false
+  }
+
+  /** For the status: the tracked folders that are local, on this device or presumably on another. */
+  async warnings(): Promise<string[]> {
+    const paths = this.#watched.size > 0 && this.#host.settings.knowsGit ? await this.#split.get(STATUS_MS) : undefined
+    if (!paths?.length) return []
+    return [
+      `git tracks files in ${listOf(paths)}, which the shared drive does not have, ` +
+        'so `git commit -a` on another device would delete them; run `dfs local share PATH` on the device that has the folder',
+    ]
+  }
+
+  #watch(ino: number): void {
+    const { tree } = this.#host
+    const dir = tree.get(ino)
+    if (!this.#rules.isInUse() || !dir || this.#watched.has(dir.ino) || !isGitDirectory(tree, dir)) return
+    const [oldest] = this.#watched.add(dir.ino)
+    if (this.#watched.size > MAX_WATCHED) this.#watched.delete(oldest)
+    this.#save()
+  }
+
+  #save(): void {
+    const { db, journal } = this.#host
+    if (journal.stopped) return
+    db.setMeta('git_indexes', JSON.stringify([...this.#watched]))
+    journal.touched('derived')
+  }
+
+  async #findSplit(): Promise<string[]> {
+    const { tree } = this.#host
+    const split: string[] = []
+    for (const ino of [...this.#watched]) {
+      const gitDir = tree.get(ino)
+      const index = gitDir && tree.lookup(gitDir, INDEX)
+      const found = gitDir?.nlink ? await this.#splitIn(gitDir).catch(unreadable) : []
+      split.push(...(found ?? []))
+      if (found?.length !== 0 || (gitDir && tree.lookup(gitDir, INDEX) !== index)) continue
+      this.#watched.delete(ino)
+      this.#save()
+    }
+    return split
+  }
+
+  async #splitIn(gitDir: Inode): Promise<string[]> {
+    const { tree } = this.#host
+    const top = await this.#workTrees.topOf(gitDir)
+    if (!top) return []
+    const split: string[] = []
+    const pause = slicer()
+    for (const path of await this.#workTrees.trackedFolders(gitDir)) {
+      const slash = path.lastIndexOf('/')
+      const [dir, name] = [
+        inodeBelow(tree, top, path.slice(0, slash + 1)),
+        Buffer.from(path.slice(slash + 1), 'latin1'),
+      ]
+      if (dir?.isDir && tree.lookup(dir, name) === 0 && this.#rules.mayBeLocal({ dir: dir.ino, name }))
+        split.push(`${tree.dirPath(dir).replace(/\/$/, '')}/${name.toString()}`)
+      await pause()
+    }
+    return split
+  }
+}
+
+/** The content may be on a device that is away. */
+function unreadable(error: unknown): undefined {
+  if (!isDfsError(error)) throw error
+}

@@ -1,0 +1,178 @@
+/** Git repositories on two devices need no repair (docs/guide/git.md). */
+import test, { type Assert } from 'brittle'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
+import { need } from '../helpers/programs.js'
+import { REPOSITORY } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
+
+const SLOW = { timeout: 240_000 }
+const SETUP = `export GIT_CONFIG_GLOBAL=/dev/null GIT_AUTHOR_NAME=a GIT_AUTHOR_EMAIL=a@example.org
+  export GIT_COMMITTER_NAME=a GIT_COMMITTER_EMAIL=a@example.org
+  commit() { echo $1 >$1; git add $1; git commit -qm $1; }`
+
+const git = (device: MountedDevice, script: string, dir = 'repo') => device.sh(`${SETUP}; cd ${dir}; ${script}`)
+const lines = (text: string) => text.split('\n').filter(Boolean).sort()
+const branches = async (device: MountedDevice, dir?: string) =>
+  lines(await git(device, `git for-each-ref --format='%(refname:short) %(subject)' refs/heads`, dir)).map((line) =>
+    line.replace(/-conflict-.*-[0-9a-f]{7}/, '-conflict'),
+  )
+
+async function repository(t: Assert, script = '') {
+  need('git')
+  const devices = await MountedDevices.start(t, ['desk', 'lap'])
+  const [desk, lap] = devices.all
+  await git(desk, `git init -q --template= -b main repo; cd repo; commit first; ${script}`, '.')
+  await devices.part()
+  const meet = async () => {
+    await devices.meet()
+    await until('nothing is left to tidy', async () => {
+      const hadWork = await Promise.all(devices.all.map(({ drive }) => drive.gitRefs.flush()))
+      await devices.settle()
+      return !hadWork.includes(true)
+    })
+  }
+  return { devices, desk, lap, meet }
+}
+
+/** Git works without a complaint, and keeps the commits even when it forgets its reflogs. */
+async function checkHealthy(t: Assert, device: MountedDevice, subjects: string[], dir?: string): Promise<void> {
+  const conflicts = (await device.drive.conflicts()).map(({ aside }) => aside.path.toString())
+  t.alike(
+    conflicts.filter((path) => /\.git\/|^\/bare/.test(path)),
+    [],
+  )
+  t.is((await device.drive.status()).conflicts, conflicts.length)
+  const clean = 'git reflog expire --expire=now --all; git gc -q --prune=now; git fsck --no-dangling --no-progress'
+  t.is(await git(device, `(${clean}) 2>&1`, dir), '')
+  const all = lines(await git(device, 'git log --all --format=%s', dir))
+  t.alike(
+    subjects.filter((subject) => !all.includes(subject)),
+    [],
+    'no commit is missing',
+  )
+}
+
+const STEPS = {
+  commits: '',
+  packs: 'git pack-refs --all',
+  collects: 'git gc -q',
+}
+
+for (const [first, second] of [
+  ['commits', 'commits'],
+  ['packs', 'commits'],
+  ['commits', 'packs'],
+  ['collects', 'collects'],
+] as const) {
+  test(`one device ${first} and the other ${second}: each tip is a branch`, SLOW, async (t) => {
+    const { desk, lap, meet } = await repository(t)
+    await git(desk, 'commit desk1')
+    await git(lap, 'commit lap1')
+    await git(desk, `commit desk2; ${STEPS[first]}`)
+    await git(lap, `commit lap2; ${STEPS[second]}`)
+    await meet()
+    const found = await branches(desk)
+    t.alike(found.map((line) => line.split(' ')[1]).sort(), ['desk2', 'lap2'], found.join())
+    t.ok(found[0].startsWith('main '))
+    t.alike(await branches(lap), found)
+    await checkHealthy(t, desk, ['desk1', 'desk2', 'lap1', 'lap2'])
+  })
+}
+
+test('branches that only one device has changed keep their names after both have packed them', SLOW, async (t) => {
+  const { desk, lap, meet } = await repository(t, 'git branch side; git branch still')
+  await git(desk, 'commit desk; git branch topic/new; git branch a; git gc -q')
+  await git(lap, 'git checkout -q side; commit lap; git tag -am tagged v1.0; git gc -q')
+  await meet()
+  t.alike(await branches(lap), ['a desk', 'main desk', 'side lap', 'still first', 'topic/new desk'])
+  t.is(await git(desk, 'git tag'), 'v1.0')
+  await checkHealthy(t, lap, ['desk', 'lap'])
+})
+
+test('stashes, detached commits, work trees and bare repositories keep their commits', SLOW, async (t) => {
+  const prepare = 'git worktree add -q ../tree; git clone -q --template= --bare . ../bare'
+  const { desk, lap, meet } = await repository(t, prepare)
+  for (const device of [desk, lap]) {
+    const name = device === desk ? 'desk' : 'lap'
+    await git(device, `git checkout -q --detach; commit ${name}; git push -q ../bare HEAD:main`)
+    await git(device, `echo ${name} >first; git stash -qm ${name}; git gc -q`)
+    await git(device, `export GIT_DIR=../repo/.git/worktrees/tree; commit tree-${name}`, 'tree')
+  }
+  await meet()
+  const stashes = await git(desk, 'git stash list --format=%s; git log --branches --format=%s')
+  t.ok(stashes.includes('): desk') && stashes.includes('): lap'), stashes)
+  await checkHealthy(t, desk, ['desk', 'lap', 'tree-desk', 'tree-lap'])
+  await checkHealthy(t, lap, ['desk', 'lap'], 'bare')
+})
+
+test('a tip that arrives while git holds the lock is kept, also across a restart', SLOW, async (t) => {
+  const { devices, desk, lap, meet } = await repository(t)
+  await git(lap, 'commit lap')
+  await lap.drive.sync()
+  await lap.drive.journal.entered()
+  await git(desk, 'git commit-tree -p main -m desk main: >.git/refs/heads/main.lock')
+  await devices.meet()
+  await devices.part()
+  await git(desk, 'mv .git/refs/heads/main.lock .git/refs/heads/main')
+  await desk.stop()
+  await desk.start()
+  await meet()
+  t.alike(await branches(lap), ['main desk', 'main-conflict lap'])
+})
+
+test("the guide's commands merge the other device's branch, and it does not come back", SLOW, async (t) => {
+  const { devices, desk, lap, meet } = await repository(t)
+  await git(desk, 'commit desk; git pack-refs --all')
+  await git(lap, 'commit lap')
+  await meet()
+  const branch = await git(lap, `git branch --list --format='%(refname:short)' '*-conflict-*'`)
+  const guide = readFileSync(join(REPOSITORY, 'docs/guide/git.md'), 'utf8')
+  await git(lap, /```sh\n(.*?)```/s.exec(guide)![1].replaceAll(/main-conflict-\S+/g, branch))
+  await devices.part()
+  await git(desk, 'commit later')
+  await meet()
+  t.alike(await branches(lap), ['main later'])
+  t.is(await git(lap, 'git status --short'), '')
+  await checkHealthy(t, lap, ['desk', 'lap'])
+})
+
+test('with the setting off, the copies stay and are listed', SLOW, async (t) => {
+  const { desk, lap, meet } = await repository(t)
+  for (const device of [desk, lap]) {
+    await device.drive.setConfig('git', 'off')
+    await git(device, `commit ${device === desk ? 'desk' : 'lap'}`)
+  }
+  await meet()
+  const copies = (await desk.drive.conflicts()).map(({ plain }) => plain!.path.toString())
+  t.ok(copies.includes('/repo/.git/index') && copies.includes('/repo/.git/refs/heads/main'))
+  await desk.drive.setConfig('git', 'on')
+  await until('the copy is a branch', async () => (await branches(lap)).length === 2)
+})
+
+test('local folders do not split a repository', SLOW, async (t) => {
+  const { desk, lap, meet } = await repository(t, 'mkdir -p dist/sub; commit dist/sub/main.js')
+  await meet()
+  await desk.drive.addLocalPatterns(['dist', 'objects', 'heads', 'build', 'node_modules'])
+  const locals = async () => (await desk.drive.localFolders()).folders.map(({ path }) => path.toString())
+  await git(desk, 'git clone -q repo clone; git init -q --bare bare; git -C repo worktree add -q ../tree', '.')
+  await git(desk, 'git update-index --index-version 4', 'clone')
+  for (const dir of ['repo', 'clone', 'tree']) await git(desk, 'rm -r dist; mkdir dist; git checkout -q dist', dir)
+  await git(desk, 'mkdir node_modules build; echo 1 >build/out')
+  t.alike(await locals(), ['/repo/build', '/repo/node_modules'])
+  await t.exception(desk.drive.makeLocal('/tree/dist'), /git tracks files/)
+  await t.exception(desk.drive.makeLocal('/repo/.git/logs'), /part of a git directory/)
+
+  const warns = async ({ drive }: MountedDevice) =>
+    (await drive.status()).warnings!.some((text) => text.includes('git tracks files in /repo/build,'))
+  t.absent(await warns(desk))
+  await git(desk, 'git add build')
+  await meet()
+  await lap.stop()
+  await lap.start()
+  for (const device of [desk, lap]) await until('the status warns', () => warns(device))
+  await desk.drive.shareLocal('/repo/build')
+  await meet()
+  for (const device of [desk, lap]) await until('the warning is gone', async () => !(await warns(device)))
+})

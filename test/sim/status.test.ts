@@ -1,0 +1,9 @@
+/** A device that says "Up to date" is up to date (devices/status-watch.ts). `npm run sim` checks that in every seed. */
+import test from 'brittle'
+import { run } from './devices/scenario.js'
+
+const OPTIONS = { layers: 'all', isStatusWatched: true } as const
+
+test('"Up to date" is true whenever a device or a storage device says it', { timeout: 300_000 }, async (t) => {
+  for (const seed of [3, 4]) t.ok((await run(seed, OPTIONS)).counts['said "Up to date"'] > 0, `seed ${seed}`)
+})
