@@ -20,7 +20,7 @@ import { INO_HIGH, type Inode } from '../tree/inode.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
 import { GitFolders, inodeBelow, type GitFolder } from './directories.js'
-import { holdsTips, PACKED_REFS, pathOfCopy, Repository, type RepositoryHost, type Version } from './repository.js'
+import { hasConflictName, holdsTips, PACKED_REFS, pathOfCopy, Repository, type RepositoryHost, type Version } from './repository.js'
 
 /** The changes of one merge arrive in batches, and the later ones may make a tip outdated. */
 const GATHER_MS = 50
@@ -78,7 +78,7 @@ export class RefKeeper {
 
   start(): void {
     const { db, tree, replica } = this.#host
-    for (const note of JSON.parse(db.getMeta('git_tips') ?? '[]') as Note[]) this.#due.add(note)
+    for (const note of JSON.parse(db.getMeta('git_tips') ?? '[]') as (number | Note)[]) this.#due.add(note)
     const switched = (): void => {
       if (this.#isOn && !this.#wasOn) for (const ino of tree.rows.conflicts.keys()) this.#due.add(ino)
       this.#wasOn = this.#isOn
@@ -124,7 +124,7 @@ export class RefKeeper {
     const before = this.#due.size
     for (const [dir, names] of dentries) {
       const folder = folders.of(dir)
-      if (!folder || !/^(refs\/|$)/.test(folder.path)) continue
+      if (!folder || !/^((logs\/)?refs\/|$)/.test(folder.path)) continue
       for (const [key, former] of names) {
         const entry = tree.rows.named(dir, Buffer.from(key, 'latin1'))
         const file = entry && entry.ino !== former?.ino ? tree.get(entry.ino) : undefined
@@ -154,7 +154,8 @@ export class RefKeeper {
     const { tree } = this.#host
     const name = tree.openName(key, sealed)
     const path = folderPath + name.toString('latin1')
-    if (!holdsTips(path) || isConflictName(name)) return
+    if (isConflictName(name)) return void this.#due.add(file.ino)
+    if (!holdsTips(path) || folderPath.startsWith('logs/')) return
     const note = { dir, key: key.toString('hex'), name: sealed.toString('hex') }
     const lock = inodeBelow(tree, gitDir, `${path}.lock`)
     if (lock && Math.floor(lock.ino / INO_HIGH) === this.#host.replica.journal.incarnation)
@@ -186,8 +187,8 @@ export class RefKeeper {
   }
 
   #saveNotes(): void {
-    const { db, replica } = this.#host
-    const text = JSON.stringify([...this.#due].filter((one) => typeof one !== 'number'))
+    const { db, replica, tree } = this.#host
+    const text = JSON.stringify([...this.#due].filter((one) => typeof one !== 'number' || !tree.rows.conflicts.has(one)))
     if (text === (db.getMeta('git_tips') ?? '[]')) return
     db.setMeta('git_tips', text)
     replica.journal.touched('derived')
@@ -259,7 +260,7 @@ export class RefKeeper {
   #versionOf(due: number | Note, file: Inode, folderPath: string): Version | undefined {
     const { tree } = this.#host
     if (typeof due === 'number') {
-      const path = file.nlink > 0 && tree.rows.conflicts.has(due) ? pathOfCopy(tree, folderPath, file) : ''
+      const path = file.nlink > 0 && hasConflictName(tree, file) ? pathOfCopy(tree, folderPath, file) : ''
       return holdsTips(path) ? { file, path, isCopy: true } : undefined
     }
     const path =

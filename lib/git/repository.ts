@@ -1,13 +1,13 @@
 /**
  * Gives the commits that a merge has displaced in one git directory a ref again (docs/internals/merging.md, "Git").
  *
- * It never replaces a file, so it cannot overwrite a ref that git is writing. The names that it chooses depend only on
+ * It never replaces a ref, so it cannot overwrite a ref that git is writing. The names that it chooses depend only on
  * the tree, so two devices that do this at once make the same changes.
  */
 import { slicer, type Clock, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import type { ReadEngine } from '../file/read.js'
-import { plainName } from '../tree/conflict-name.js'
+import { isConflictName, plainName } from '../tree/conflict-name.js'
 import { authorOf, type Inode } from '../tree/inode.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 import type { Posix } from '../vfs/posix.js'
@@ -16,6 +16,7 @@ import { hasLeft, movesIn, packedRefsIn, tipIn, type Move } from './formats.js'
 import { readText } from './read-whole.js'
 
 export const PACKED_REFS = 'packed-refs'
+const SHALLOW = 'shallow'
 const STASH = 'refs/stash'
 const LOGS = 'logs/'
 const RENAME_NOREPLACE = 1
@@ -42,13 +43,18 @@ export interface Version {
   readonly isCopy: boolean
 }
 
+/** The name counts, because a copy that a merge has brought back after its removal is not registered as one. */
+export function hasConflictName(tree: Tree, file: Inode): boolean {
+  return isConflictName(Buffer.from(nameOf(tree, file), 'latin1'))
+}
+
 export function pathOfCopy(tree: Tree, folderPath: string, copy: Inode): string {
   return folderPath + plainName(Buffer.from(nameOf(tree, copy), 'latin1')).toString('latin1')
 }
 
-/** Whether a file of a git directory holds tips. Git ignores lock files and hidden files. */
+/** Whether a file of a git directory holds tips, or the ends of a shallow history. Git ignores lock files and hidden files. */
 export function holdsTips(path: string): boolean {
-  return /^(packed-refs$|(logs\/)?(HEAD$|refs\/))/.test(path) && !/\.lock$|\/\./.test(path)
+  return /^(packed-refs$|shallow$|(logs\/)?(HEAD$|refs\/))/.test(path) && !/\.lock$|\/\./.test(path)
 }
 
 export class Repository {
@@ -58,7 +64,7 @@ export class Repository {
   readonly #commonDir: Inode
   readonly #versions: readonly Version[]
   readonly #moves = new Map<string, Move[]>()
-  #packed: { of: Inode | undefined; tips: Map<string, string> } | undefined
+  #packed: { of: Inode | undefined; tips: Map<string, string>; folders: Set<string> } | undefined
 
   constructor(host: RepositoryHost, gitDir: Inode, versions: readonly Version[]) {
     this.#host = host
@@ -79,19 +85,47 @@ export class Repository {
   async #tidyRefs(version: Version): Promise<void> {
     const { file, path, onlyRef, isCopy } = version
     const text = await readText(this.#host.reader, file)
-    if (path === PACKED_REFS) {
+    if (path === SHALLOW) {
+      await this.#addShallow(text)
+    } else if (path === PACKED_REFS) {
       const tips = packedRefsIn(text)
       if (!tips) return
-      const current = isCopy ? await this.#packedTips() : undefined
+      if (onlyRef) await this.#separate(onlyRef)
+      const current = isCopy ? (await this.#packedRefs()).tips : undefined
       const differing = [...tips].filter(([ref, tip]) => (onlyRef ?? ref) === ref && current?.get(ref) !== tip)
       await this.#keepAll(differing, file)
     } else {
       const tip = tipIn(text)
       const name = tip && (await this.#nameFor(path, tip, file))
-      if (name && isCopy && name !== path) return this.#move(file, this.#dirOf(name), name)
+      if (name && isCopy && name !== path) return this.#rename(this.#stillCopy(file), this.#dirOf(name), name)
       if (name) await this.#keepAll([[path, tip]], file)
     }
-    if (isCopy) await this.#remove(file)
+    if (isCopy) await this.#remove(this.#stillCopy(file))
+  }
+
+  /** Git looks for the parents of every commit that this file does not list, so it needs the lines of both versions. */
+  async #addShallow(text: string): Promise<void> {
+    const { tree, reader } = this.#host
+    const current = inodeBelow(tree, this.#commonDir, SHALLOW)
+    const lines = new Set((await readText(reader, current)).split('\n'))
+    const missing = text.split('\n').filter((line) => tipIn(line) && !lines.has(line))
+    if (missing.length === 0) return
+    const all = [...lines, ...missing].filter((line) => line !== '').sort()
+    const lock = await this.#write(`${SHALLOW}.lock`, all.join('\n'))
+    if (inodeBelow(tree, this.#commonDir, SHALLOW) === current) return this.#rename(lock, this.#commonDir, SHALLOW, 0)
+    await this.#remove(lock)
+    check('EBUSY')
+  }
+
+  /** Renames a loose ref that a packed one leaves no room for. */
+  async #separate(ref: string): Promise<void> {
+    const loose = this.#at(ref)
+    const tip = loose?.isFile && (await this.#clashes(ref)) && tipIn(await readText(this.#host.reader, loose))
+    if (!tip) return
+    this.#refuseLocked(ref)
+    const name = this.#marked(flattened(ref), loose, tip.slice(0, 7))
+    await this.#moveLog(ref, name)
+    await this.#rename(loose, this.#dirOf(name), name)
   }
 
   /** Git complains about the name of a reflog's copy. Under a valid name, its entries expire as usual. */
@@ -103,7 +137,7 @@ export class Repository {
     }
     const id = tree.globalId(file)
     const mark = `${id.toString('hex', 0, 2)}${id.readUIntLE(16, 6).toString(16)}`
-    await this.#move(file, this.#gitDir, this.#marked(path, file, mark))
+    await this.#rename(this.#stillCopy(file), this.#gitDir, this.#marked(path, file, mark))
   }
 
   /**
@@ -116,6 +150,7 @@ export class Repository {
       hasWritten = false
       for (const [ref, tip] of tips) {
         const name = await this.#nameFor(ref, tip, source)
+        if (name && (await this.#clashes(ref))) await this.#moveLog(ref, name)
         if (name) await this.#write(name, tip)
         hasWritten ||= name !== undefined
         await pause()
@@ -134,9 +169,10 @@ export class Repository {
     if (ref === STASH ? moves.some(({ to }) => to === tip) : hasLeft(moves, tip)) return undefined
     // The stash and a detached HEAD become branches.
     const home = ref.split('/').length > 2 ? ref : `refs/heads/${ref.replace('refs/', '')}`
-    const marked = this.#marked(this.#isBelowFile(home) ? flattened(home) : home, source, tip.slice(0, 7))
+    const clashes = await this.#clashes(home)
+    const marked = this.#marked(clashes ? flattened(home) : home, source, tip.slice(0, 7))
     if (this.#at(marked) || (await this.#packedTip(marked))) return undefined
-    const isFree = home === ref && !loose && !this.#isBelowFile(ref)
+    const isFree = home === ref && !loose && !clashes
     return isFree && (current === undefined || hasLeft(moves, current)) ? ref : marked
   }
 
@@ -161,22 +197,23 @@ export class Repository {
     return inodeBelow(this.#host.tree, this.#dirOf(ref), ref)
   }
 
-  /** The branch `a` leaves no room for `a/b`. */
-  #isBelowFile(ref: string): boolean {
-    for (let slash = ref.indexOf('/'); slash > 0; slash = ref.indexOf('/', slash + 1))
-      if (this.#at(ref.slice(0, slash))?.isDir === false) return true
-    return false
+  /** The branches `a` and `a/b` leave no room for each other. */
+  async #clashes(ref: string): Promise<boolean> {
+    const { tips, folders } = await this.#packedRefs()
+    return folders.has(ref) || foldersOf(ref).some((path) => tips.has(path) || this.#at(path)?.isDir === false)
   }
 
-  async #packedTips(): Promise<Map<string, string>> {
+  async #packedRefs(): Promise<{ tips: Map<string, string>; folders: Set<string> }> {
     const of = inodeBelow(this.#host.tree, this.#commonDir, PACKED_REFS)
-    if (!this.#packed || this.#packed.of !== of)
-      this.#packed = { of, tips: packedRefsIn(await readText(this.#host.reader, of)) ?? new Map() }
-    return this.#packed.tips
+    if (!this.#packed || this.#packed.of !== of) {
+      const tips = packedRefsIn(await readText(this.#host.reader, of)) ?? new Map<string, string>()
+      this.#packed = { of, tips, folders: new Set([...tips.keys()].flatMap(foldersOf)) }
+    }
+    return this.#packed
   }
 
   async #packedTip(ref: string): Promise<string | undefined> {
-    return (await this.#packedTips()).get(ref)
+    return (await this.#packedRefs()).tips.get(ref)
   }
 
   /** The moves in a ref's log and in its copies. For the stash, only the entries that `git stash list` shows. */
@@ -192,38 +229,50 @@ export class Repository {
 
   // --- changing ---------------------------------------------------------------
 
-  async #write(ref: string, tip: string): Promise<void> {
+  async #write(ref: string, text: string): Promise<Inode> {
     const { posix, clock } = this.#host
     const [dir, name] = await this.#placeFor(this.#dirOf(ref), ref)
     this.#refuseLocked(ref)
-    const content = { data: Buffer.from(`${tip}\n`), xattrs: [], mtime: clock.now() }
-    this.#created(dir, name, posix.makeWhole(dir.ino, name, dir, content) ?? 'EBUSY')
+    const content = { data: Buffer.from(`${text}\n`), xattrs: [], mtime: clock.now() }
+    return this.#created(dir, name, posix.makeWhole(dir.ino, name, dir, content) ?? 'EBUSY')
   }
 
-  async #move(copy: Inode, top: Inode, path: string): Promise<void> {
-    const { posix } = this.#host
+  /** The log of a ref that has given way would be in the way of the other ref's log. */
+  async #moveLog(ref: string, newRef: string): Promise<void> {
+    const log = inodeBelow(this.#host.tree, this.#dirOf(ref), LOGS + ref)
+    if (log?.isFile) await this.#rename(log, this.#dirOf(newRef), LOGS + newRef)
+  }
+
+  async #rename(file: Inode, top: Inode, path: string, flags = RENAME_NOREPLACE): Promise<void> {
+    const { tree, posix } = this.#host
+    const formerName = nameOf(tree, file)
     const [dir, name] = await this.#placeFor(top, path)
-    const [from, oldName] = this.#placeOf(copy)
-    check(await posix.rename(from, oldName, dir.ino, name, RENAME_NOREPLACE))
+    const [from, oldName] = this.#placeOf(file, formerName)
+    check(await posix.rename(from, oldName, dir.ino, name, flags))
     posix.watchers.tell(null, (watcher) => watcher.entryChanged(from, oldName))
     posix.watchers.tell(null, (watcher) => watcher.entryChanged(dir.ino, name))
-    posix.watchers.events.moved(from, oldName, dir.ino, name, copy.ino, undefined)
+    posix.watchers.events.moved(from, oldName, dir.ino, name, file.ino, undefined)
   }
 
-  async #remove(copy: Inode): Promise<void> {
-    const { posix } = this.#host
-    const [dir, name] = this.#placeOf(copy)
+  async #remove(file: Inode): Promise<void> {
+    const { tree, posix } = this.#host
+    const [dir, name] = this.#placeOf(file, nameOf(tree, file))
     check(await posix.unlink(dir, name, false))
     posix.watchers.tell(null, (watcher) => watcher.entryChanged(dir, name))
-    posix.watchers.events.removed(dir, name, copy.ino, false)
+    posix.watchers.events.removed(dir, name, file.ino, false)
   }
 
-  /** Throws EBUSY if the file is no conflict copy any more, or if a previous version is shown under its name. */
-  #placeOf(copy: Inode): [dir: number, name: Buffer] {
-    const { tree, posix } = this.#host
-    const name = Buffer.from(nameOf(tree, copy), 'latin1')
-    if (!tree.rows.conflicts.has(copy.ino) || posix.lookup(copy.parent, name) !== copy) check('EBUSY')
-    return [copy.parent, name]
+  /** Throws EBUSY if another device has tidied up the copy meanwhile. */
+  #stillCopy(copy: Inode): Inode {
+    if (!hasConflictName(this.#host.tree, copy)) check('EBUSY')
+    return copy
+  }
+
+  /** Throws EBUSY if the file has lost that name, or if a previous version is shown under it. */
+  #placeOf(file: Inode, expected: string): [dir: number, name: Buffer] {
+    const name = Buffer.from(expected, 'latin1')
+    if (this.#host.posix.lookup(file.parent, name) !== file) check('EBUSY')
+    return [file.parent, name]
   }
 
   /** Creates the missing folders of a path, each with the owner and permissions of its parent. */
@@ -244,6 +293,11 @@ export class Repository {
     watchers.events.created(dir.ino, name, made)
     return made
   }
+}
+
+/** For `refs/heads/a/b`: `refs`, `refs/heads` and `refs/heads/a`. */
+function foldersOf(ref: string): string[] {
+  return [...ref.matchAll(/\//g)].map(({ index }) => ref.slice(0, index))
 }
 
 function flattened(ref: string): string {

@@ -58,6 +58,8 @@ export class Tree {
   shared = false
   /** Told of a new create or rename once nothing can refuse it, and before the work on names; the inode of a create is there. */
   readonly accepted = new Signal<[op: Op]>()
+  /** A copy of the key that a create needs after `accepted`, whose listeners may look up other names. */
+  readonly #createdKey = Buffer.alloc(16)
 
   constructor(host: TreeHost) {
     this.rows = host.rows
@@ -236,7 +238,8 @@ export class Tree {
     const parent = this.rows.get(op.parent)
     if (!parent || parent.nlink === 0) return 'ENOENT'
     if (!parent.isDir) return 'ENOTDIR'
-    const key = this.#sealer.nameKey(this.globalId(parent), op.name)
+    const key = this.#createdKey
+    key.set(this.#sealer.nameKey(this.globalId(parent), op.name))
     if (this.rows.dentry(parent.ino, key) !== 0) return 'EEXIST'
     const dir = (op.mode & S_IFMT) === S_IFDIR
     if (dir && parent.nlink >= MAX_LINKS) return 'EMLINK'

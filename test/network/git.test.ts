@@ -107,6 +107,38 @@ test('stashes, detached commits, work trees and bare repositories keep their com
   await checkHealthy(t, lap, ['desk', 'lap'], 'bare')
 })
 
+test('objects that one device has reused survive the gc of another', SLOW, async (t) => {
+  const loose = 'echo loose | git hash-object -w --stdin'
+  const packed = 'echo packed | git hash-object -w --stdin | git pack-objects -q .git/objects/pack/pack; git prune-packed'
+  const { desk, lap, meet } = await repository(t, `${loose}; ${packed}; touch -d '1 month ago' .git/objects/*/*`)
+  await git(lap, 'commit loose')
+  await git(desk, 'git gc -q')
+  await git(lap, 'commit packed')
+  await meet()
+  await checkHealthy(t, desk, ['loose', 'packed'])
+})
+
+test('a shallow clone that both devices have fetched into stays usable', SLOW, async (t) => {
+  const origin = 'for b in a b; do git checkout -qb $b main; commit ${b}1; commit ${b}2; done; git checkout -q main'
+  const clone = 'git clone -q --template= --depth 1 file://$PWD ../clone'
+  const { desk, lap, meet } = await repository(t, `${origin}; ${clone}`)
+  await git(desk, 'git fetch -q --depth 1 ../repo a:a', 'clone')
+  await git(lap, 'git fetch -q --depth 1 ../repo b:b', 'clone')
+  await meet()
+  await checkHealthy(t, lap, ['a2', 'b2'], 'clone')
+})
+
+test('the branches a and a/b both survive, packed or not', SLOW, async (t) => {
+  const { desk, lap, meet } = await repository(t)
+  const make = (names: string[]) =>
+    names.map((name) => `git branch ${name} $(git commit-tree -p main -m ${name} main:)`).join('; ')
+  await git(lap, `${make(['c/x', 'd'])}; git pack-refs --all; ${make(['a/x', 'b'])}`)
+  await git(desk, `${make(['a', 'b/x', 'c', 'd/x'])}; git pack-refs --all`)
+  await meet()
+  await git(desk, "for b in $(git branch --format='%(refname)'); do git update-ref $b $(git commit-tree -p $b -m next main:); done")
+  await checkHealthy(t, desk, ['a', 'a/x', 'b', 'b/x', 'c', 'c/x', 'd', 'd/x'])
+})
+
 test('a tip that arrives while git holds the lock is kept, also across a restart', SLOW, async (t) => {
   const { devices, desk, lap, meet } = await repository(t)
   await git(lap, 'commit lap')
