@@ -109,8 +109,7 @@ export class Border {
   /** Creates a folder that matches a pattern. It is local unless git tracks files in it. */
   async mkdir(dir: number, given: Buffer, mode: number, umask: number, caller: Caller): Promise<Attr | Errno> {
     const name = Buffer.from(given)
-    const { tracked } = this.#drive.local
-    if (tracked.isInWorkTree(dir) && (await tracked.isTracked({ dir, name }, isGit(caller))))
+    if (await this.#drive.local.tracked.isTracked({ dir, name }, isGit(caller)))
       return this.#shared.mkdir(dir, name, mode, umask, caller)
     if (inodeAt(this.#drive, { dir, name })) return E.EEXIST
     return this.#inHolder(dir, async (holder) => {

@@ -2,7 +2,6 @@
 import { Backups } from '../backup/backups.js'
 import { Cache } from '../cache/cache.js'
 import { RefKeeper } from '../git/ref-keeper.js'
-import { UsedObjects } from '../git/used-objects.js'
 import { FormerAvailability } from '../history/former-availability.js'
 import { FormerContent } from '../history/former-content.js'
 import { HistoryBudget } from '../history/history-budget.js'
@@ -128,7 +127,6 @@ export function openUpkeep(
   const historyBudget = life.own('intake', new HistoryBudget({ ...below, collector, cache }))
   const gitRefs = life.own('intake', new RefKeeper(below))
   below.inbox.applied.on((_arrived, changes) => gitRefs.received(changes))
-  life.own('intake', new UsedObjects(below))
 
   space.roomMaker.bind({
     // History goes last: the others give up nothing that cannot be fetched again.

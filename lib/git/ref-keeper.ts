@@ -6,6 +6,7 @@
  * the transaction that applies the change:
  *
  * - One device has packed a ref while another has written it. The ref's own file then hides the packed tip.
+ * - Another device has pruned objects (pruned-objects.ts).
  * - A tip has arrived while git holds the ref's lock here. Git is about to overwrite it unseen.
  */
 import { slicer } from '../clock.js'
@@ -20,18 +21,27 @@ import { INO_HIGH, type Inode } from '../tree/inode.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
 import { GitFolders, inodeBelow, type GitFolder } from './directories.js'
-import { hasConflictName, holdsTips, PACKED_REFS, pathOfCopy, Repository, type RepositoryHost, type Version } from './repository.js'
+import { formerPlace, isObject, PrunedObjects } from './pruned-objects.js'
+import {
+  hasConflictName,
+  holdsTips,
+  PACKED_REFS,
+  pathOfCopy,
+  Repository,
+  type RepositoryHost,
+  type Version,
+} from './repository.js'
 
 /** The changes of one merge arrive in batches, and the later ones may make a tip outdated. */
 const GATHER_MS = 50
 const MAX_GATHER_MS = 5000
-const LONGEST_RETRY_MS = 30_000
+const LONGEST_RETRY_MS = 5000
 
 export interface RefKeeperHost extends RepositoryHost {
   readonly db: Database
   readonly tasks: Tasks
   readonly keys: { readonly canWrite: boolean }
-  readonly replica: Pick<Replica, 'applier' | 'engine' | 'journal' | 'settings' | 'isEnded'>
+  readonly replica: Pick<Replica, 'applier' | 'engine' | 'journal' | 'log' | 'tree' | 'settings' | 'isEnded'>
   readonly connection: { readonly network: { peers(): PeerStatus[] } | null }
 }
 
@@ -49,7 +59,7 @@ type Due = Version & { readonly due: number | Note }
 
 export class RefKeeper {
   readonly #host: RefKeeperHost
-  /** Conflict copies by inode number, and notes. */
+  /** Conflict copies and pruned objects by inode number, and notes. */
   readonly #due = new Set<number | Note>()
   /** The files that a resync has created or renamed. They count as concurrent with all others. */
   readonly #reapplied = new Set<number>()
@@ -131,6 +141,11 @@ export class RefKeeper {
         if (file?.isFile) this.#arrived(folder, dir, Buffer.from(key, 'latin1'), entry!.name, file)
       }
     }
+    const pruned = new PrunedObjects(this.#host.replica, folders)
+    for (const [ino, was] of inodes) {
+      const file = was?.nlink ? tree.get(ino) : undefined
+      if (file && pruned.mayBeNeeded(file)) this.#due.add(ino)
+    }
     if (this.#due.size > before) this.#saveNotes()
     for (const ino of tree.rows.conflicts.size > 0 ? inodes.keys() : [])
       if (tree.rows.conflicts.has(ino) && folders.of(tree.get(ino)?.parent ?? 0)) this.#due.add(ino)
@@ -188,7 +203,9 @@ export class RefKeeper {
 
   #saveNotes(): void {
     const { db, replica, tree } = this.#host
-    const text = JSON.stringify([...this.#due].filter((one) => typeof one !== 'number' || !tree.rows.conflicts.has(one)))
+    const text = JSON.stringify(
+      [...this.#due].filter((one) => typeof one !== 'number' || !tree.rows.conflicts.has(one)),
+    )
     if (text === (db.getMeta('git_tips') ?? '[]')) return
     db.setMeta('git_tips', text)
     replica.journal.touched('derived')
@@ -247,7 +264,7 @@ export class RefKeeper {
     for (const due of [...this.#due]) {
       if (!this.#mayWork) break
       const file = tree.get(typeof due === 'number' ? due : due.file)
-      const folder = file?.isFile && new GitFolders(tree).of(typeof due === 'number' ? file.parent : due.dir)
+      const folder = file?.isFile && this.#placeOf(due, file)
       const version = folder && this.#versionOf(due, file, folder.path)
       if (!version) this.#due.delete(due)
       else if (found.has(folder.gitDir)) found.get(folder.gitDir)!.push({ ...version, due })
@@ -257,10 +274,19 @@ export class RefKeeper {
     return found
   }
 
+  /** The folder of a copy or a note, or the former path of a removed file. */
+  #placeOf(due: number | Note, file: Inode): GitFolder | undefined {
+    const { tree } = this.#host
+    const folders = new GitFolders(tree)
+    if (typeof due !== 'number') return folders.of(due.dir)
+    return file.nlink > 0 ? folders.of(file.parent) : formerPlace(tree, folders, due)
+  }
+
   #versionOf(due: number | Note, file: Inode, folderPath: string): Version | undefined {
     const { tree } = this.#host
     if (typeof due === 'number') {
-      const path = file.nlink > 0 && hasConflictName(tree, file) ? pathOfCopy(tree, folderPath, file) : ''
+      if (file.nlink === 0) return isObject(folderPath) ? { file, path: folderPath, isCopy: false } : undefined
+      const path = hasConflictName(tree, file) ? pathOfCopy(tree, folderPath, file) : ''
       return holdsTips(path) ? { file, path, isCopy: true } : undefined
     }
     const path =

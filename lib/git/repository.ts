@@ -7,12 +7,15 @@
 import { slicer, type Clock, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import type { ReadEngine } from '../file/read.js'
+import type { LocalChunk } from '../log/ops.js'
+import { wholeContent } from '../tree/clone-content.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
 import { authorOf, type Inode } from '../tree/inode.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 import type { Posix } from '../vfs/posix.js'
 import { inodeBelow, nameOf } from './directories.js'
 import { hasLeft, movesIn, packedRefsIn, tipIn, type Move } from './formats.js'
+import { isObject } from './pruned-objects.js'
 import { readText } from './read-whole.js'
 
 export const PACKED_REFS = 'packed-refs'
@@ -77,8 +80,10 @@ export class Repository {
   /** Throws a DfsError if it has to be repeated later, because content is missing or git holds a lock. */
   async tidy(): Promise<void> {
     const isLog = ({ path }: Version): boolean => path.startsWith(LOGS)
+    const pause = slicer(8, this.#host.timers)
+    for (const version of this.#versions) if (isObject(version.path)) await this.#bringBack(version).then(pause)
     // The reflogs come last, because they tell which of the other versions are outdated.
-    for (const version of this.#versions) if (!isLog(version)) await this.#tidyRefs(version)
+    for (const version of this.#versions) if (!isLog(version) && !isObject(version.path)) await this.#tidyRefs(version)
     for (const version of this.#versions) if (isLog(version)) await this.#tidyLog(version)
   }
 
@@ -237,6 +242,30 @@ export class Repository {
     return this.#created(dir, name, posix.makeWhole(dir.ino, name, dir, content) ?? 'EBUSY')
   }
 
+  /** The new file has the present time, so that `git gc` spares it for two weeks even if nothing refers to it yet. */
+  async #bringBack({ file, path }: Version): Promise<void> {
+    const { tree, posix, clock } = this.#host
+    if (inodeBelow(tree, this.#gitDir, path)) return
+    const [dir, name] = await this.#placeFor(this.#gitDir, path)
+    if (!tree.get(file.ino)) return
+    const copy = posix.makeUnlinked(dir.ino, file.mode, 0, file)
+    if (typeof copy === 'string') return check(copy)
+    try {
+      const chunk = (num: number): LocalChunk => ({ ...tree.rows.chunks.identity(num)!, num, seg: 0, off: 0 })
+      const content = {
+        size: file.size,
+        extents: tree.rows.allExtents(file.ino),
+        mtime: clock.now(),
+        ctime: clock.now(),
+      }
+      for (const op of wholeContent({ ...content, ino: copy.ino, base: () => copy.version, chunk }))
+        check(posix.content(op) as Outcome)
+      this.#created(dir, name, await posix.link(copy.ino, dir.ino, name))
+    } finally {
+      if (copy.nlink === 0) posix.forget(copy.ino)
+    }
+  }
+
   /** The log of a ref that has given way would be in the way of the other ref's log. */
   async #moveLog(ref: string, newRef: string): Promise<void> {
     const log = inodeBelow(this.#host.tree, this.#dirOf(ref), LOGS + ref)
@@ -288,7 +317,7 @@ export class Repository {
 
   #created(dir: Inode, name: Buffer, made: Inode | Outcome): Inode {
     const { watchers } = this.#host.posix
-    if (typeof made === 'string') throw fail(made || 'EIO', 'cannot create a ref')
+    if (typeof made === 'string') throw fail(made || 'EIO', 'cannot create a file in a git directory')
     watchers.tell(null, (watcher) => watcher.entryChanged(dir.ino, name))
     watchers.events.created(dir.ino, name, made)
     return made

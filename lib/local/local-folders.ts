@@ -82,7 +82,8 @@ export class LocalFolders<D extends LocalDrive> {
     this.patterns = new Patterns(host)
     this.tracked = new TrackedFolders(host, {
       isInUse: () => this.opened !== undefined || !this.patterns.isEmpty,
-      mayBeLocal: (place) => this.patterns.matches(place) || this.opened?.anchors.at(place) !== undefined,
+      isLocalHere: (place) => this.opened?.anchors.at(place) !== undefined,
+      matchesPattern: (place) => this.patterns.matches(place),
     })
   }
 

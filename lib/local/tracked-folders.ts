@@ -31,7 +31,14 @@ export interface TrackedFoldersHost extends WorkTreesHost {
 export interface LocalRules {
   /** Whether any folder can be local, here or on another device. */
   isInUse(): boolean
-  mayBeLocal(place: Place): boolean
+  isLocalHere(place: Place): boolean
+  matchesPattern(place: Place): boolean
+}
+
+/** A tracked folder that is local. `hidesShared`: the tracked files are in a shared folder behind it. */
+interface Split {
+  path: string
+  hidesShared: boolean
 }
 
 export class TrackedFolders {
@@ -40,7 +47,7 @@ export class TrackedFolders {
   readonly #workTrees: WorkTrees
   /** The git directories whose index has changed since it was last found to be safe. */
   readonly #watched: Set<number>
-  readonly #split: Survey<string[]>
+  readonly #split: Survey<Split[]>
 
   constructor(host: TrackedFoldersHost, rules: LocalRules) {
     const { db, tree, inbox, timers } = host
@@ -58,18 +65,16 @@ export class TrackedFolders {
     })
   }
 
-  isInWorkTree(dir: number): boolean {
-    return this.#host.settings.knowsGit && this.#workTrees.around(dir) !== undefined
-  }
-
   /**
-   * Whether git tracks files in the folder at `place`. A checkout writes the index last, so a folder that git itself is
-   * creating counts too. `isByGit` is undefined if the creating program is not known.
+   * Whether git tracks files in the folder at `place`. Any folder that git itself is creating counts too, because a
+   * checkout writes the index last, and a new repository cannot be recognized yet. `isByGit` is undefined if the creating
+   * program is not known.
    */
   async isTracked({ dir, name }: Place, isByGit: boolean | undefined): Promise<boolean> {
-    const workTree = this.#host.settings.knowsGit ? this.#workTrees.around(dir) : undefined
-    if (!workTree || isByGit) return workTree !== undefined
-    const gitDir = await this.#workTrees.gitDirOf(workTree.top).catch(unreadable)
+    if (!this.#host.settings.knowsGit) return false
+    if (isByGit) return true
+    const workTree = this.#workTrees.around(dir)
+    const gitDir = workTree && (await this.#workTrees.gitDirOf(workTree.top).catch(unreadable))
     if (!gitDir) return false
     if (isByGit === undefined && inodeBelow(this.#host.tree, gitDir, 'index.lock')) return true
     const folders = await this.#workTrees.trackedFolders(gitDir).catch(unreadable)
@@ -78,11 +83,20 @@ export class TrackedFolders {
 
   /** For the status: the tracked folders that are local, on this device or presumably on another. */
   async warnings(): Promise<string[]> {
-    const paths = this.#watched.size > 0 && this.#host.settings.knowsGit ? await this.#split.get(STATUS_MS) : undefined
-    if (!paths?.length) return []
+    const found = this.#watched.size > 0 && this.#host.settings.knowsGit ? await this.#split.get(STATUS_MS) : undefined
+    const warning = (hidesShared: boolean, problem: string): string[] => {
+      const paths = (found ?? []).filter((one) => one.hidesShared === hidesShared).map(({ path }) => path)
+      return paths.length > 0 ? [`git tracks files in ${listOf(paths)}, ${problem}`] : []
+    }
     return [
-      `git tracks files in ${listOf(paths)}, which the shared drive does not have, ` +
-        'so `git commit -a` on another device would delete them; run `dfs local share PATH` on the device that has the folder',
+      ...warning(
+        false,
+        'which the shared drive does not have, so `git commit -a` on another device would delete them; run `dfs local share PATH` on the device that has the folder',
+      ),
+      ...warning(
+        true,
+        'which a local folder hides on this device, so `git commit -a` here would delete them; rename the local folder',
+      ),
     ]
   }
 
@@ -102,9 +116,9 @@ export class TrackedFolders {
     journal.touched('derived')
   }
 
-  async #findSplit(): Promise<string[]> {
+  async #findSplit(): Promise<Split[]> {
     const { tree } = this.#host
-    const split: string[] = []
+    const split: Split[] = []
     for (const ino of [...this.#watched]) {
       const gitDir = tree.get(ino)
       const index = gitDir && tree.lookup(gitDir, INDEX)
@@ -117,11 +131,11 @@ export class TrackedFolders {
     return split
   }
 
-  async #splitIn(gitDir: Inode): Promise<string[]> {
+  async #splitIn(gitDir: Inode): Promise<Split[]> {
     const { tree } = this.#host
     const top = await this.#workTrees.topOf(gitDir)
     if (!top) return []
-    const split: string[] = []
+    const split: Split[] = []
     const pause = slicer()
     for (const path of await this.#workTrees.trackedFolders(gitDir)) {
       const slash = path.lastIndexOf('/')
@@ -129,8 +143,10 @@ export class TrackedFolders {
         inodeBelow(tree, top, path.slice(0, slash + 1)),
         Buffer.from(path.slice(slash + 1), 'latin1'),
       ]
-      if (dir?.isDir && tree.lookup(dir, name) === 0 && this.#rules.mayBeLocal({ dir: dir.ino, name }))
-        split.push(`${tree.dirPath(dir).replace(/\/$/, '')}/${name.toString()}`)
+      const place = dir?.isDir && { dir: dir.ino, name }
+      const isShared = dir?.isDir === true && tree.lookup(dir, name) !== 0
+      if (place && (this.#rules.isLocalHere(place) || (!isShared && this.#rules.matchesPattern(place))))
+        split.push({ path: `${tree.dirPath(dir).replace(/\/$/, '')}/${name.toString()}`, hidesShared: isShared })
       await pause()
     }
     return split

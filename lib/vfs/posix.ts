@@ -34,7 +34,6 @@ import { copyExtents, nextData, seekExtents } from './extent-calls.js'
 import { freshAttributes, opsIntroducing, type Owner } from './new-inodes.js'
 import type { OpenViews, StandIns } from './posix-ports.js'
 import type { Tasks } from '../faults/tasks.js'
-import { Signal } from '../util/signal.js'
 
 export type Result<T> = T | DfsErrorCode
 export type Soon<T> = T | Promise<T>
@@ -91,8 +90,6 @@ export class Posix {
   redundant: { received(changes: ChangeSet): void; closed(ino: number): void } | null = null
   readonly watchers: Watchers
   readonly systemFolder: SystemFolder
-  /** A program has set the modification time of an inode. */
-  readonly timeSet = new Signal<[inode: Inode]>()
   readonly #p: PosixHost
   readonly copies: OpenCopies
   /** Asked before an unlinked inode is reaped: whether somebody still knows it. */
@@ -362,7 +359,6 @@ export class Posix {
       if (change.size !== undefined) return inode
     }
     return after(this.#submitAttributes(op), () => {
-      if (op.mtime) this.timeSet.emit(inode)
       if (change.mode === undefined || !(inode.flags & HAS_XATTRS || inode.decided?.xattrs.size)) return inode
       const acl = tree.getXattr(inode, ACL_ACCESS)
       if (!acl) return inode

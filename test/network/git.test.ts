@@ -107,15 +107,18 @@ test('stashes, detached commits, work trees and bare repositories keep their com
   await checkHealthy(t, lap, ['desk', 'lap'], 'bare')
 })
 
-test('objects that one device has reused survive the gc of another', SLOW, async (t) => {
-  const loose = 'echo loose | git hash-object -w --stdin'
-  const packed = 'echo packed | git hash-object -w --stdin | git pack-objects -q .git/objects/pack/pack; git prune-packed'
-  const { desk, lap, meet } = await repository(t, `${loose}; ${packed}; touch -d '1 month ago' .git/objects/*/*`)
-  await git(lap, 'commit loose')
-  await git(desk, 'git gc -q')
+test('objects that one device needs survive the gc of another', SLOW, async (t) => {
+  const packed =
+    'echo packed | git hash-object -w --stdin | git pack-objects -q .git/objects/pack/pack; git prune-packed'
+  const old = 'git checkout -qb old; commit old; git checkout -q main'
+  const { desk, lap, meet } = await repository(t, `${packed}; ${old}`)
+  await git(lap, 'git checkout -q old; commit continued')
+  await git(desk, 'git branch -qD old; git reflog expire --expire=now --all; git gc -q --prune=now')
   await git(lap, 'commit packed')
   await meet()
-  await checkHealthy(t, desk, ['loose', 'packed'])
+  await checkHealthy(t, desk, ['old', 'continued', 'packed'])
+  await meet()
+  t.is(await git(lap, 'git count-objects'), '0 objects, 0 kilobytes', 'a gc that has seen everything stays done')
 })
 
 test('a shallow clone that both devices have fetched into stays usable', SLOW, async (t) => {
@@ -135,7 +138,10 @@ test('the branches a and a/b both survive, packed or not', SLOW, async (t) => {
   await git(lap, `${make(['c/x', 'd'])}; git pack-refs --all; ${make(['a/x', 'b'])}`)
   await git(desk, `${make(['a', 'b/x', 'c', 'd/x'])}; git pack-refs --all`)
   await meet()
-  await git(desk, "for b in $(git branch --format='%(refname)'); do git update-ref $b $(git commit-tree -p $b -m next main:); done")
+  await git(
+    desk,
+    "for b in $(git branch --format='%(refname)'); do git update-ref $b $(git commit-tree -p $b -m next main:); done",
+  )
   await checkHealthy(t, desk, ['a', 'a/x', 'b', 'b/x', 'c', 'c/x', 'd', 'd/x'])
 })
 
@@ -186,9 +192,13 @@ test('with the setting off, the copies stay and are listed', SLOW, async (t) => 
 test('local folders do not split a repository', SLOW, async (t) => {
   const { desk, lap, meet } = await repository(t, 'mkdir -p dist/sub; commit dist/sub/main.js')
   await meet()
-  await desk.drive.addLocalPatterns(['dist', 'objects', 'heads', 'build', 'node_modules'])
+  await desk.drive.addLocalPatterns(['dist', 'objects', 'hooks', 'heads', 'build', 'node_modules'])
   const locals = async () => (await desk.drive.localFolders()).folders.map(({ path }) => path.toString())
-  await git(desk, 'git clone -q repo clone; git init -q --bare bare; git -C repo worktree add -q ../tree', '.')
+  await git(
+    desk,
+    'git clone -q repo clone; git init -q --bare bare; git clone -q --bare repo copy; git -C repo worktree add -q ../tree',
+    '.',
+  )
   await git(desk, 'git update-index --index-version 4', 'clone')
   for (const dir of ['repo', 'clone', 'tree']) await git(desk, 'rm -r dist; mkdir dist; git checkout -q dist', dir)
   await git(desk, 'mkdir node_modules build; echo 1 >build/out')
@@ -207,4 +217,13 @@ test('local folders do not split a repository', SLOW, async (t) => {
   await desk.drive.shareLocal('/repo/build')
   await meet()
   for (const device of [desk, lap]) await until('the warning is gone', async () => !(await warns(device)))
+
+  await git(lap, 'git update-index --add --cacheinfo 100644,$(git rev-parse main:first),node_modules/tracked')
+  await git(lap, 'git checkout -q node_modules')
+  await meet()
+  await until('the status warns of the hidden file', async () =>
+    (await desk.drive.status()).warnings!.some((text) =>
+      text.includes('/repo/node_modules, which a local folder hides'),
+    ),
+  )
 })
