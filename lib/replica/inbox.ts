@@ -83,6 +83,10 @@ export class Inbox {
 
   constructor(host: InboxHost) {
     this.#p = host
+    // An entry that is waiting already may need more of a log that has just been ended.
+    host.replica.fencing.added.on(() => {
+      for (const { entries } of this.#batches) for (const { arrived } of entries) this.#raise(arrived.inc, arrived.context)
+    })
   }
 
   /**
@@ -193,6 +197,13 @@ export class Inbox {
       tasks.fail('receiving', error)
       throw error
     }
+  }
+
+  /** The devices whose next entry builds on entries of a removed device that do not count. They have to resync. */
+  builtOnRemoved(): Buffer[] {
+    const { removedLogs } = this.#p.replica
+    const isBlocked = ({ arrived }: Waiting): boolean => arrived.context.some(([inc, seq]) => seq > removedLogs.endAt(inc))
+    return this.#batches.flatMap(({ entries: [next] }) => (next && isBlocked(next) ? [next.name.device] : []))
   }
 
   /** What somebody has given and was not applied yet is not taken from there. */

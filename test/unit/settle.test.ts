@@ -36,6 +36,22 @@ test('what has become final at once can be let go of in parts', (t) => {
   compareAll([...devices])
 })
 
+test('a statement that arrives late is stated in turn, because it precedes ops', (t) => {
+  const [a, b] = [new TestDevice(1, 1000), new TestDevice(2, 1000)]
+  t.teardown(() => [a, b].forEach((d) => d.close()))
+  const owes = () => b.engine.owesStatement(1, 0)
+  a.commit(true)
+  b.clockMs += 1000
+  b.make('file')
+  b.pull(a)
+  t.ok(owes())
+  b.commit(true)
+  a.pull(b)
+  a.commit(true)
+  b.pull(a)
+  t.absent(owes(), 'but not one that follows all ops')
+})
+
 test('ops that may yet change their places are remembered without the content of files', async (t) => {
   const drive = await Drive.create(join(scratchDir(t), 'store'))
   t.teardown(() => drive.close(), { order: -1, force: true })

@@ -377,13 +377,13 @@ export class CausalEngine implements DriveEngine, LocalOps {
     const { rows } = tree
     const news = new Map<PlacedEntry, { ops: Op[]; context: Vector }>()
     for (const a of batch) {
-      // Statements are not stated in turn.
-      if (a.ops.length > 0 && this.#owed++ === 0) this.#owedSinceMs = nowMs
       const context: Vector = new Map(this.#seen.get(a.inc) ?? [])
       for (const [inc, seq] of a.context) context.set(inc, Math.max(seq, context.get(inc) ?? 0))
       if (a.seq > 1) context.set(a.inc, a.seq - 1)
       const entry: PlacedEntry = { key: this.timeline.keyOf(a.clockMs, context), id: this.#host.incarnationId(a.inc), inc: a.inc, seq: a.seq, first: a.first, count: a.ops.length }
       this.timeline.insert(entry)
+      // Statements are not stated in turn, unless the ops after them could not become final otherwise.
+      if ((entry.count > 0 || this.timeline.hasOpsAfter(entry)) && this.#owed++ === 0) this.#owedSinceMs = nowMs
       this.#applied.set(a.inc, a.seq)
       this.#seen.set(a.inc, context)
       placed.setSeen(a.inc, this.timeline.finalOps(a.inc), encodeVector(context))

@@ -63,6 +63,11 @@ export class Timeline {
   /** Those with entries in the tail. */
   incarnations(): IterableIterator<number> { return this.#byInc.keys() }
 
+  hasOpsAfter(entry: PlacedEntry): boolean {
+    const index = this.after(entry)
+    return [...this.#byInc.keys()].some((inc) => this.firstFrom(inc, index))
+  }
+
   /** The first entry of an incarnation with ops at `index` of the tail or behind it. */
   firstFrom(inc: number, index: number): PlacedEntry | undefined {
     const at = this.tail[index]

@@ -19,6 +19,7 @@ import type { Database } from '../../store/index/database.js'
 import { Reader, Writer } from '../../util/codec.js'
 import type { Log } from '../../log/log.js'
 import { encodeAside, decodeAside, type AsideOp } from '../../log/ops.js'
+import { Signal } from '../../util/signal.js'
 import type { RemovedLogs } from './removed-logs.js'
 
 interface Statement { by: number; bySeq: number; op: AsideOp }
@@ -54,6 +55,8 @@ export class Fencing {
   /** Entries that others had before they knew need so much. */
   readonly #raised = new Map<number, number>()
   readonly #decided = new Set<number>()
+  /** Emitted when ops that end logs have been applied. */
+  readonly added = new Signal()
 
   /** Before a transaction is open. */
   constructor(db: Database, log: Log, order: Seen, removed: Pick<RemovedLogs, 'endAt' | 'hasRejected'>) {
@@ -80,6 +83,7 @@ export class Fencing {
       insert.run(by, bySeq, n, w.take())
       this.#note({ by, bySeq, op })
     })
+    this.added.emit()
   }
 
   #note(s: Statement): void {
