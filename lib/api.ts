@@ -12,6 +12,7 @@
 
 import type { BackupsApi, BackupStatus } from './api/backups.js'
 import type { OnProgress, Path } from './api/basics.js'
+import type { FsckOptions, TreeComparison, TreeDifference } from './api/comparison.js'
 import type { FaultStatus } from './api/faults.js'
 import type { GcOptions, HistoryStatus } from './api/history.js'
 import type { InvitationsApi } from './api/invitations.js'
@@ -25,6 +26,7 @@ import type { RestoreDetails } from './api/trash.js'
 
 export type * from './api/backups.js'
 export type * from './api/basics.js'
+export type * from './api/comparison.js'
 export type * from './api/faults.js'
 export type * from './api/history.js'
 export type * from './api/invitations.js'
@@ -146,7 +148,7 @@ export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
   /** Later versions may add codes. */
   code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
-    | 'resyncing' | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'removed' | 'paused' | 'diverged' | 'suspended'
+    | 'resyncing' | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'removed' | 'paused' | 'diverged' | 'suspended' | 'trees-differ'
   /** A few words. */
   title: string
   text: string
@@ -164,6 +166,8 @@ export interface DriveStatus {
   faults?: FaultStatus
   /** The number of conflict copies. Absent on a storage device, and from an older daemon. */
   conflicts?: number
+  /** The devices whose trees differed from this one's when they were last compared. Absent if there are none. */
+  treeDifferences?: TreeDifference[]
   membership?: MembershipStatus | undefined
   pid: number
   /** The drive's id (z-base-32 of its authority's public key) and name. */
@@ -392,7 +396,7 @@ export interface NetworkStatus {
 }
 
 export interface FsckProblem {
-  /** Stable word: 'chunk-damaged', 'chunk-missing', 'nlink', 'orphan', 'cycle', 'refs', 'extent', 'history', 'log-chain', 'index', 'snapshot-damaged'. */
+  /** Stable word: 'chunk-damaged', 'chunk-missing', 'nlink', 'orphan', 'cycle', 'refs', 'extent', 'history', 'log-chain', 'index', 'snapshot-damaged', 'tree-differs'. */
   kind: string
   /** The file it concerns, where one is known. */
   path?: string
@@ -400,7 +404,11 @@ export interface FsckProblem {
   /** Whether fsck mended it (with `repair`). */
   mended: boolean
 }
-export interface FsckReport { inodes: number; dentries: number; extents: number; chunks: number; entries: number; bytesRead: number; problems: FsckProblem[] }
+export interface FsckReport {
+  inodes: number; dentries: number; extents: number; chunks: number; entries: number; bytesRead: number; problems: FsckProblem[]
+  /** With `compare`: one for each other device that can read the drive. */
+  comparisons?: TreeComparison[]
+}
 /** A pass of the scrub over all that is here. */
 export interface ScrubPass {
   /** Milliseconds since 1970. */
@@ -693,8 +701,7 @@ export interface DriveApi extends BackupsApi, InvitationsApi, KeysApi, LocalApi,
    * stands in the way; EINVAL if nothing is kept; EROFS.
    */
   restore(path: Path, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport>
-  /** `data`: read and verify every chunk too, not the index alone. `repair`: mend what can be mended. */
-  fsck(options: { data?: boolean; repair?: boolean }, onProgress?: OnProgress): Promise<FsckReport>
+  fsck(options: FsckOptions, onProgress?: OnProgress): Promise<FsckReport>
   /** Verifies all that is here; goes on with the pass that is under way (`restart`: begins another), then waits for what is damaged to be mended. Ends with what `onProgress` throws. */
   scrub(options: { restart?: boolean }, onProgress?: OnProgress): Promise<ScrubReport>
   /** Bytes a second for the scrub in the background; 0: off. Remembered on this device. */

@@ -9,7 +9,7 @@ import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, Drive
   GcOptions, GcReport, HandOverOptions, Keep, KeyCheck, NamedFiles, MoveOrderOptions, OnlyHere, OnProgress, Path, RecordAnswer, RecordRequest, SettingStatus, VersionLog } from './api.js'
 import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
 import type { Conversion, ConvertOptions, LocalFolder, LocalPatterns } from './api/local.js'
-import type { SyncOptions } from './api.js'
+import type { FsckOptions, SyncOptions } from './api.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
@@ -24,7 +24,8 @@ import { enrollGuest, enrollInvited } from './invite/enroll.js'
 import { Invitations } from './invite/invitations.js'
 import { LocalFolders } from './local/local-folders.js'
 import { checkKey } from './membership/key-checks.js'
-import { fsck } from './maintenance/fsck.js'
+import { TreeChecks } from './maintenance/comparison/tree-checks.js'
+import { fsck, withComparisons } from './maintenance/fsck.js'
 import { fsOf, type DriveFs } from './node-fs/drive-fs.js'
 import { deviceKey } from './placement/drive-placement.js'
 import { chunksOfFile } from './placement/file-chunks.js'
@@ -61,6 +62,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   readonly fs: DriveFs = fsOf(this)
   /** What the network needs of the drive. */
   readonly swarmHost: SwarmHost
+  readonly treeChecks: TreeChecks
   /** Where it is mounted; kept by whoever mounts. */
   readonly mountpoints: { dir: string; driver: string }[] = []
   /** The folders that stay on this device. */
@@ -115,7 +117,8 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     Object.defineProperties(this, Object.getOwnPropertyDescriptors(parts))
     this.#options = options
     this.#departure = new Departure(parts)
-    this.swarmHost = swarmHostOf(parts, this.#departure)
+    this.treeChecks = parts.life.own('intake', new TreeChecks(parts))
+    this.swarmHost = swarmHostOf(parts, this.#departure, { treeChecks: this.treeChecks })
     const { keys, device, timers, clock, connection, notices } = parts
     this.#invitations = parts.life.own('intake', new Invitations({ keys, device, timers, clock, connection, notices, membership: parts.membership, enrollInvited: (...given) => enrollInvited(this, ...given) }))
     const faultLog = parts.tasks.log
@@ -235,7 +238,15 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   async versions(path: Path, options: { limit?: number; recursive?: boolean } = {}): Promise<VersionLog> { return this.retention.versions(Buffer.from(path), options.limit, this.order.placeOf, options.recursive) }
 
-  async fsck(options: { data?: boolean; repair?: boolean } = {}, onProgress?: OnProgress): Promise<FsckReport> { return this.local.fsck(await fsck(this, options, onProgress), options, onProgress) }
+  async fsck({ compare = false, ...options }: FsckOptions = {}, onProgress?: OnProgress): Promise<FsckReport> {
+    const { network } = this
+    if (compare && !network?.compareTrees) throw fail('USAGE', 'comparing needs a connection to other devices; run dfs mount or dfs serve first')
+    const report = await this.local.fsck(await fsck(this, options, onProgress), options, onProgress)
+    if (!compare) return report
+    // The check may have repaired the tree.
+    this.treeChecks.forgetDigest()
+    return withComparisons(report, await network!.compareTrees!(options.repair === true, onProgress))
+  }
 
   setCache(bytes: number | null): Promise<void> { return this.cache.setLimit(bytes) }
 

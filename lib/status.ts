@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { DeviceStatus, FileCopies, PeerStatus, DriveStatus, QuorumStatus } from './api.js'
+import type { DeviceStatus, FileCopies, PeerStatus, DriveStatus, QuorumStatus, TreeDifference } from './api.js'
 import type { Clock, Timers } from './clock.js'
 import type { DriveKeys } from './keys/derive.js'
 import type { Device } from './keys/device.js'
@@ -133,6 +133,8 @@ interface StatusHost extends DeviceList {
 export interface DriveStatusHost extends StatusHost {
   /** Absent where a device has no mounts. */
   readonly local?: { status(): Promise<DriveStatus['local']>; readonly tracked: { warnings(): Promise<string[]> } }
+  /** Absent in the simulator. */
+  readonly treeChecks?: { differences(): TreeDifference[] }
   readonly keys: DriveKeys
   readonly engine: Pick<LogFollower, 'unsettled'> & Pick<OrderEngine, 'settled'> & Pick<DriveEngine, 'ownLog' | 'answersSoon'>
   readonly order: Pick<OrderServices, 'name' | 'voter'>
@@ -140,6 +142,7 @@ export interface DriveStatusHost extends StatusHost {
   readonly timers: Timers
   readonly files: Pick<Files, 'dirtyBytes' | 'dirtyFiles'>
   readonly replica: Replica
+  readonly inbox: { builtOnRemoved(): Buffer[] }
   readonly mountpoints: readonly { dir: string; driver: string }[]
   readonly cache: Pick<Cache, 'limitBytes' | 'usedBytes' | 'pins'>
   readonly placement: Pick<DrivePlacement, 'status' | 'safety' | 'copies'>
@@ -281,6 +284,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const { copyNote } = d.replica
   const history = d.historyBudget.status()
   const backupCopyMs = d.backupJobs.copyOfMs
+  const treeDifferences = d.treeChecks?.differences() ?? []
   const status: DriveStatus = {
     ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0),
     warnings: [...(copyNote ? [copyNote] : []), ...problems, ...faultWarnings(common.faults, d.clock.nowMs()), ...historyWarnings(history, d.clock.nowMs())],
@@ -289,6 +293,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     backupCopyMs,
     ...(local && { local, dirtyBytes: counts.dirtyBytes + local.dirtyBytes }),
     conflicts,
+    ...(treeDifferences.length > 0 && { treeDifferences }),
     suggestions: suggestionsFor(d),
     order: d.order.name,
     mountpoints: d.mountpoints.map((m) => ({ ...m })),
@@ -305,6 +310,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     lacksPinned: status.cache.pins > 0 && pauseReason(d) !== undefined && d.repair.repairProgress.missing().chunks > 0,
     resync: d.network?.resync ?? (d.replica.isEnded ? 'waiting' : undefined),
     awaitsAcceptance: awaitsAcceptance(d),
+    builtOnRemoved: d.inbox.builtOnRemoved().map(encodeZ32),
     isReceiving: appliedEntries(d) !== applied || isBehind(d),
     refused: d.replica.members.writers().filter(({ device }) => d.replica.roster.hasEnded(device)).map(({ device }) => encodeZ32(device)),
     isShortOfRoom: d.journal.isShortOfRoom, lacksQuorum: d.keys.canWrite && !d.engine.answersSoon && !d.tasks.isSuspended('receiving'), hasDiverged: d.warnings.has(DIVERGED), hasProblem: problems.length > 0 || d.replica.isAnother || d.membership.isolation.outsiders.length > 0,

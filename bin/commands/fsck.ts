@@ -1,36 +1,51 @@
 import type { Command } from 'commander'
-import type { FsckReport } from '../../lib/api.js'
+import type { FsckOptions, FsckReport, TreeComparison } from '../../lib/api.js'
+import { fail } from '../../lib/errors.js'
 import { run, type GlobalOptions } from '../context.js'
 import { EXIT } from '../exit-codes.js'
 import { formatBytes, progressLine, visible, writeJson, writeLine } from '../output.js'
 
-type Options = GlobalOptions & { data?: boolean; repair?: boolean; json?: boolean }
+type Options = GlobalOptions & FsckOptions & { json?: boolean }
+
+function comparisonText({ result, name, reason }: TreeComparison): string {
+  switch (result) {
+    case 'same': return `${name} has the same tree.`
+    case 'skipped': return `${name} was not compared: ${reason}.`
+    case 'repaired': return `${name} now has the tree of this device. If it had other versions, they are in a folder "recovered (conflict, ...)" at the top of the drive.`
+    case 'different': return reason ? `${name} was not repaired: ${reason}.` : `${name} has a different tree. Run \`dfs fsck --compare --repair\` on the device whose files are right.`
+  }
+}
 
 export function define(command: Command): void {
   command
     .description(`Checks this device's store for damage: the folder tree, the log of changes, and that all data is
 where the index says it is. Lists the damaged files. You can run it while the drive is mounted.
-Exits with code 5 if it finds damage that it has not repaired.`)
+Exits with code 5 if it finds damage that it has not repaired, and with code 1 if --compare had to skip
+a device.`)
     .option('--data', 'also read and verify all file contents')
-    .option('--repair', 'repair the problems that can be repaired')
+    .option('--compare', 'also compare the tree with those of the other devices')
+    .option('--repair', "repair the problems that can be repaired; with --compare, give the others this device's tree")
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
   dfs fsck
   dfs fsck --data
+  dfs fsck --compare
   dfs fsck --json | jq -r '.problems[].path'`)
-    .action(({ data = false, repair = false, json = false }: Options) => run(command, async (context) => {
+    .action(({ data = false, repair = false, compare = false, json = false }: Options) => run(command, async (context) => {
       const drive = await context.drive()
       const progress = progressLine(context.quiet)
       let report: FsckReport
       try {
-        report = await drive.fsck({ data, repair }, (p) => {
+        report = await drive.fsck({ data, repair, ...(compare && { compare }) }, (p) => {
           context.signal.throwIfAborted()
           progress.update(p)
         })
       } finally {
         progress.end()
       }
+      const { comparisons = [] } = report
+      if (compare && !report.comparisons) throw fail('EOPNOTSUPP', 'the daemon runs an older version of dfs, which cannot compare trees; restart it')
       const left = report.problems.filter((p) => !p.mended).length
       if (json) await writeJson(report)
       else {
@@ -40,8 +55,10 @@ Examples:
         const { inodes, chunks, entries, bytesRead } = report
         context.say(`Checked ${inodes} inodes, ${chunks} chunks, ${entries} log entries${data ? `, ${formatBytes(bytesRead)} read` : ''}: ` +
           (report.problems.length === 0 ? 'no problems found' : `${report.problems.length} ${report.problems.length === 1 ? 'problem' : 'problems'} found, ${report.problems.length - left} repaired`))
+        for (const comparison of comparisons) await writeLine(visible(comparisonText(comparison)))
+        if (compare && comparisons.length === 0) context.say('No other device can read the drive, so there is nothing to compare.')
       }
-      if (left > 0 && repair && !json) context.say('Other devices may still have a good copy of damaged data. Connect them, then run `dfs repair`.')
-      return left > 0 ? EXIT.damaged : EXIT.ok
+      if (repair && !json && report.problems.some((p) => !p.mended && p.kind !== 'tree-differs')) context.say('Other devices may still have a good copy of damaged data. Connect them, then run `dfs repair`.')
+      return left > 0 ? EXIT.damaged : comparisons.some(({ result }) => result === 'skipped') ? EXIT.failure : EXIT.ok
     }))
 }

@@ -12,6 +12,7 @@ export type Task =
   | 'events'
   | 'thumbnails'
   | 'git'
+  | 'comparing'
 
 export interface Fault {
   atMs: number

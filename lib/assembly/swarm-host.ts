@@ -66,11 +66,11 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
   }
 }
 
-/** `tuning` is for the simulator. */
+/** The simulator passes no `treeChecks`, and is the only one to pass the other options. */
 export function swarmHostOf(
   parts: Parts,
   restarts: Restarts,
-  tuning: Pick<ReaderHost, 'random' | 'freshMs' | 'meshShape'> = {},
+  options: Pick<ReaderHost, 'treeChecks' | 'random' | 'freshMs' | 'meshShape'> = {},
 ): ReaderHost {
   const { files, source, arrivals, receipts, cache, ownShare, fleet, reports, factors, repair, order } = parts
   const { delegations, follower, voter } = order
@@ -91,7 +91,7 @@ export function swarmHostOf(
       follower,
       voter,
       deadChunks: (ids, withoutHistory) => deadChunks(parts, ids, withoutHistory),
-      ...tuning,
+      ...options,
     },
     restarts,
   )

@@ -327,7 +327,7 @@ export const DRIVE_CALLS = {
     access: 'write-drive',
     isKeyless: true,
     params: [
-      options({ data: flag, repair: flag }),
+      options({ data: flag, repair: flag, compare: flag }),
       cancelling('the check was canceled', (args) => args.repair === true),
     ],
     rest: { summary: 'Check the consistency of the drive' },

@@ -19,6 +19,7 @@ export const TASKS: Record<Task, { title: string; changesDrive: boolean }> = {
   events: { title: 'sending change notifications', changesDrive: false },
   thumbnails: { title: 'making thumbnails', changesDrive: false },
   git: { title: 'turning conflicts in git repositories into branches', changesDrive: true },
+  comparing: { title: 'comparing trees with other devices', changesDrive: false },
 }
 const NAMES = Object.keys(TASKS) as Task[]
 

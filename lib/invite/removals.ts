@@ -194,10 +194,18 @@ function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: r
     .filter(({ role, device: id }) => role === 'guest' && !removed.some(({ key }) => encodeZ32(key) === id))
     .filter(({ keyKind }) => removed.some(({ kind, role }) => kind === 'key' && role === keyKind))
     .map(({ name }) => name)
+  const wrote = removed.some(({ kind, role }) => kind !== 'key' && role === 'full') && replica.engine.ownLog
+  const sending = namesOf(others.filter(({ key }) => peerOf(key)?.owedFromPeer))
+  const mayHaveMore = wrote && !host.membership.isolation.isActive ? [...absent, ...sending] : []
   const about = (names: string[], text: string): string[] =>
     names.length > 0 ? [`${listOf(names, names.length)}: ${text}`] : []
   return [
     ...about(absent, 'not connected. A device goes on trusting the removed one until it has connected to a member.'),
+    ...about(
+      mayHaveMore,
+      'may have changes from the removed device that this one lacks. The removal discards them, even files that were saved ' +
+        'before the loss. To keep them, first run dfs here and there until dfs status says "Up to date".',
+    ),
     ...(absent.length > 0 && keysOf(removed).has(hex(host.keys.driveId))
       ? [
           'If a device has joined through one of those and is not listed here, it loses its membership. To keep it, sync first.',

@@ -49,7 +49,7 @@ function isOnlyHere(host: DoubtfulFilesHost, was: Inode): boolean {
 }
 
 /** Finds or creates the counterpart of a former folder. It has the same permissions, which protect the files in it. */
-function folderFor(host: DoubtfulFilesHost, ino: number, dirs: Map<number, number>): number {
+export function folderFor(host: DoubtfulFilesHost, ino: number, dirs: Map<number, number>): number {
   if (dirs.has(ino)) return dirs.get(ino)!
   const { old, replica } = host
   const { tree, clock, journal, deviceName } = replica

@@ -26,6 +26,7 @@ import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } fr
 import { SNAPSHOT_XATTR, SystemFolder } from '../tree/system-folder.js'
 import type { Outcome, Tree, TreeSealer } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
+import { differingNames, keepDifferingFiles } from './differing-files.js'
 import { keepDoubtfulFiles } from './doubtful-files.js'
 import { FormerIndex } from './former-index.js'
 import { keepGuarding } from './guarded-databases.js'
@@ -34,6 +35,9 @@ import { UnsharedChanges } from './unshared-changes.js'
 import { undoRejected } from './rejected-ops.js'
 import { UnsharedHistory } from './unshared-history.js'
 import { CommonVersions } from './common-versions.js'
+
+/** Added to an inode number, it notes the copy that a repair has made. */
+const REPAIR_COPY = 2 ** 52
 
 interface Name { parent: number; name: Buffer; op: number }
 interface Move { ino: number; from: Name; to: { parent: number; name: Buffer }; isParked: boolean }
@@ -66,11 +70,13 @@ class Rebase {
   readonly #made = new Map<number, { ino: number; isWhole: boolean }>()
   readonly #noteMade
   readonly #mayAppend: boolean
+  readonly #keys: DriveKeys
   #ops = 0
 
   constructor(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer, mayAppend: boolean) {
     this.#m = replica
     this.#device = device
+    this.#keys = keys
     this.#mayAppend = mayAppend
     this.#old = new FormerIndex(old, replica, keys, sealer, device)
     this.#changes = new UnsharedChanges(this.#old, replica)
@@ -84,6 +90,7 @@ class Rebase {
 
   run(): number {
     this.#m.roster.endFormer(this.#old.log.incarnations.filter((_, i) => this.#old.log.deviceOf(i).equals(this.#device)))
+    const differing = this.#old.db.getMeta('repair_from') ? differingNames({ old: this.#old, replica: this.#m }, this.#keys) : []
     if (this.#old.hasOverlookedLogs) keepDoubtfulFiles({
       old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
       isCopied: () => false, copy: (was, parent, name, op) => void this.#make(was, parent, name, -op),
@@ -133,6 +140,10 @@ class Rebase {
       old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
       isCopied: (was) => this.#made.get(was.ino)?.isWhole === true, copy: (was, parent, name) => void this.#make(was, parent, name),
     }, (op) => this.#old.isUnproven(op))
+    keepDifferingFiles({
+      old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
+      isCopied: (was) => this.#made.get(was.ino)?.isWhole === true, copy: (was, parent, name) => void this.#make(was, parent, name, was.ino + REPAIR_COPY),
+    }, differing)
     this.#keepSnapshotTimes()
     this.#history.keep()
     this.#m.journal.commit()

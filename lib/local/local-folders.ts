@@ -142,7 +142,7 @@ export class LocalFolders<D extends LocalDrive> {
     const opened = await this.open().catch((cause: Error) => cause)
     if (opened instanceof Error)
       return { ...report, problems: [...report.problems, { kind: 'index', detail: opened.message, mended: false }] }
-    const { problems, ...counts } = await opened.local.fsck(options, onProgress)
+    const { problems, comparisons: _none, ...counts } = await opened.local.fsck(options, onProgress)
     const named = problems.map(({ path, detail, ...problem }) => ({
       ...problem,
       ...(path !== undefined && { path: opened.anchors.shownPath(path) }),

@@ -4,7 +4,7 @@
  * chunk lies where the index says; with `data`, that every sealed byte is what
  * was sealed. Problems name the paths that they concern.
  */
-import type { FsckProblem, FsckReport, OnProgress } from '../api.js'
+import type { FsckProblem, FsckReport, OnProgress, TreeComparison } from '../api.js'
 import { pathsOfChunks, pathsOfInodes } from './affected-paths.js'
 import { checkChunks, checkLogs, type StoreParts } from './check-store.js'
 import { understood } from '../errors.js'
@@ -63,6 +63,19 @@ export async function fsck(drive: FsckParts, options: { data?: boolean; repair?:
   }
   if (options.repair) await journal.durable()
   return { inodes: index.rows.inode, dentries: index.rows.dentry, extents: index.rows.extent, chunks, entries, bytesRead, problems }
+}
+
+/** Adds a problem for each path that differs. */
+export function withComparisons(report: FsckReport, comparisons: TreeComparison[]): FsckReport {
+  const problems = comparisons.flatMap(({ result, name, paths, hasMore }): FsckProblem[] => {
+    const problem = { kind: 'tree-differs', mended: result === 'repaired' }
+    const isPartial = hasMore || (paths.length === 0 && (result === 'different' || result === 'repaired'))
+    return [
+      ...paths.map((path) => ({ ...problem, path, detail: `differs on ${name}` })),
+      ...(isPartial ? [{ ...problem, detail: `paths that are not listed differ on ${name}` }] : []),
+    ]
+  })
+  return { ...report, problems: [...report.problems, ...problems], comparisons }
 }
 
 /** Mends what can be, as it is at this moment: all in one turn of the loop, for nothing may change in between. Gives what it has mended. */

@@ -98,6 +98,10 @@ export class ServedNetwork implements DriveNetwork {
     return this.#swarm.indirect()
   }
 
+  compareTrees(...given: Parameters<Swarm['compareTrees']>): ReturnType<Swarm['compareTrees']> {
+    return this.#swarm.compareTrees(...given)
+  }
+
   linkAll(): void {
     this.#swarm.linkAll()
   }

@@ -7,6 +7,8 @@ export interface ResyncFacts {
   resync?: 'receiving' | 'waiting' | undefined
   /** The devices whose logs have been refused, and that have not resynced yet. */
   refused?: readonly string[]
+  /** The devices whose changes build on those that a removed device made after its removal. */
+  builtOnRemoved?: readonly string[]
   /** As in placement/acceptance.ts. */
   awaitsAcceptance?: boolean
 }
@@ -18,6 +20,7 @@ const namesOf = (devices: readonly DeviceStatus[]): string => listOf(devices.map
 export function* resyncFindings(facts: ResyncFacts & { devices: readonly DeviceStatus[] }): Generator<Finding> {
   const writers = facts.devices.filter((d) => d.role === 'full' && !d.isThisDevice && !d.isDiscarded)
   const refused = writers.filter((d) => facts.refused?.includes(d.device) && !d.isConnected && !d.isAway)
+  const blocked = writers.filter((d) => facts.builtOnRemoved?.includes(d.device) && !d.isConnected)
   const another = `another full device${writers.length > 0 ? ` (${namesOf(writers)})` : ''}`
   if (facts.resync === 'receiving')
     yield {
@@ -41,6 +44,14 @@ export function* resyncFindings(facts: ResyncFacts & { devices: readonly DeviceS
       title: 'Not accepted yet',
       text: 'No other full device has accepted the changes of this one yet. Until then, they can be lost with this device.',
       advice: `Let ${another} connect to the storage device. ${IF_GONE}`,
+    }
+  else if (blocked.length > 0)
+    yield {
+      level: 'warning',
+      code: 'resyncing',
+      title: 'Waiting for a resync',
+      text: `The latest changes of ${namesOf(blocked)} build on those of a removed device, and will arrive only after a resync there.`,
+      advice: 'Run dfs here and there at the same time, once.',
     }
   else if (refused.length > 0)
     yield {

@@ -171,6 +171,14 @@ function* faults(situation: Situation): Generator<Finding> {
       'Diverged',
       'This device and another one have different histories, and cannot sync: see the warning below.',
     )
+  for (const { name, paths, hasMore } of status.treeDifferences ?? [])
+    yield finding(
+      'danger',
+      'trees-differ',
+      'Devices differ',
+      `This device and ${name} have the same changes, but different files${paths.length > 0 ? `: ${listOf(paths)}` : ''}${hasMore ? ', among others' : ''}.`,
+      'Run `dfs fsck --compare` to list them, and add `--repair` on the device whose files are right.',
+    )
   if (status.traffic?.pausedBy)
     yield finding('warning', 'paused', 'Paused', `${pauseText(status.traffic)}.`, 'Run `dfs resume` to continue.')
   if (backend?.trouble)

@@ -6,7 +6,7 @@
  * Owns its store as a Drive does; `close` may be called twice.
  */
 import { join } from 'node:path'
-import type { DeviceStatus, DriveApi, DriveStatus, FsckReport, GcOptions, GcReport, KeyCheck, OnProgress, SyncOptions } from '../api.js'
+import type { DeviceStatus, DriveApi, DriveStatus, FsckOptions, FsckReport, GcOptions, GcReport, KeyCheck, OnProgress, SyncOptions } from '../api.js'
 import { withDeviceCalls } from '../assembly/device-calls.js'
 import { lifetimeOf, openDisk } from '../assembly/disk.js'
 import { systemPlatform } from '../assembly/platform.js'
@@ -99,7 +99,8 @@ export class StoragePeer extends withDeviceCalls(Unreadable) implements DriveApi
   async key(kind: 'full' | 'read-only' | 'storage', { isOriginal = false } = {}): Promise<string> { return isOriginal ? this.keys.capability(kind, null) : issueKey(this, kind, this.clock.nowMs()) }
 
   /** Entries: chain and signatures. Chunks: that their bytes are there, with `data` that they are what the id names, and the snapshot what was signed; `repair` has fetched again what is not. */
-  async fsck({ data = false, repair = false }: { data?: boolean; repair?: boolean } = {}, onProgress?: OnProgress): Promise<FsckReport> {
+  async fsck({ data = false, repair = false, compare = false }: FsckOptions = {}, onProgress?: OnProgress): Promise<FsckReport> {
+    if (compare) throw fail('KEY_KIND', 'a storage device has no tree to compare')
     const report: FsckReport = { inodes: 0, dentries: 0, extents: 0, chunks: 0, entries: 0, bytesRead: 0, problems: [] }
     report.entries = await checkLogs(this.log, report.problems, { onProgress })
     if (data && !await this.kept.isSnapshotSound()) {

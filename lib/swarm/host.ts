@@ -26,7 +26,8 @@ import type { Delegations } from '../vfs/locks/delegations.js'
 import type { Receipts } from './receipts.js'
 import type { KeptSide } from './snapshots/kept-side.js'
 import type { SnapshotHolder } from './snapshots/keeper.js'
-import type { NetworkStatus, PeerStatus } from '../api.js'
+import type { NetworkStatus, OnProgress, PeerStatus, TreeComparison } from '../api.js'
+import type { TreeChecks } from '../maintenance/comparison/tree-checks.js'
 import type { Arrived } from '../order/engine.js'
 import type { Link, MeetingPlace } from './net/link.js'
 import type { Signal } from '../util/signal.js'
@@ -46,6 +47,7 @@ export interface DriveNetwork {
   status(): Promise<NetworkStatus | undefined>
   /** As AnewWatch.state. */
   readonly resync?: 'receiving' | 'waiting' | undefined
+  compareTrees?(repair: boolean, onProgress?: OnProgress): Promise<TreeComparison[]>
   /** Tried from now on, until it is closed. */
   dial(addresses: readonly string[]): void
   /** A device was enrolled here: kept, and told to everybody. */
@@ -131,6 +133,8 @@ interface ReaderParts {
   readonly mayBeginResync: boolean
   /** Its store goes on as another device, with a key of its own: the session ends with it. */
   becomeAnother(why: string): void
+  /** Absent in the simulator, which has no threads. */
+  readonly treeChecks?: TreeChecks
   /** Of a device whose programs lock files that others merge. */
   readonly delegations?: Delegations
   /** Of a device that follows a quorum. `isFlowing`: new entries of the shared log come from there. */

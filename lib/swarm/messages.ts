@@ -240,6 +240,9 @@ export const MAX_RELAY_KEYS = 16
 /** To a storage device: these chunks of the entries that follow belong to small files (chunks/small-content.ts). */
 export interface SmallChunks { type: 'smallChunks'; ids: Buffer[] }
 
+/** A question or an answer about a tree (comparison/sealed-calls.ts). */
+export interface Compare { type: 'compare'; sealed: Buffer }
+
 /** The last message on a link. */
 export interface Bye { type: 'bye'; reason: ByeReason }
 
@@ -258,7 +261,7 @@ export interface Factors { type: 'factors'; buckets: { bucket: number; chunks: {
 
 export type PlacementMessage = PlanMessage | ReportMessage | AskFactors | Factors
 export type ReleaseMessage = AskReleases | Releases
-export type PeerMessage = Status | Records | RelayFor | SmallChunks | Bye
+export type PeerMessage = Status | Records | RelayFor | SmallChunks | Compare | Bye
 export type Message = StreamMessage | LockMessage | MeshMessage | SyncMessage | SnapshotMessage | ChunkMessage | CustodyMessage | PlacementMessage | ReleaseMessage | PeerMessage
 
 /** Map key of an id or a log's name. */

@@ -10,8 +10,10 @@
  * What others know of our own log, of forks, and of whether we have to begin anew
  * is watched beside it (lost-tail.ts, fork-watch.ts, resync-watch.ts).
  */
-import type { PeerStatus } from '../api.js'
-import { isDfsError } from '../errors.js'
+import type { OnProgress, PeerStatus, TreeComparison } from '../api.js'
+import { compareAll } from './comparison/compare-all.js'
+import { TreeComparer } from './comparison/tree-comparer.js'
+import { fail, isDfsError } from '../errors.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { certify, type Certificate } from '../keys/certificate.js'
 import { Audit } from '../placement/audit.js'
@@ -96,6 +98,7 @@ export class Peers {
   readonly #factors: FactorLink
   readonly #streams: Streams | undefined
   readonly #ends: LogEnds
+  readonly #comparer: TreeComparer | undefined
   /** They end subscriptions. */
   readonly #stops: ((() => void) | undefined)[] = []
   /** What a person should know: a lying peer, a fork. */
@@ -200,6 +203,10 @@ export class Peers {
         return p && { name: p.certificate?.name ?? p.hello.name, role: p.certificate?.role, rttMs: p.link.rttMs }
       },
     }) : undefined
+    this.#comparer = drive.role === 'reader' && drive.treeChecks ? new TreeComparer({
+      drive, checks: drive.treeChecks, peers: this.#peers, isWriter: (peer) => this.#anew.isWriter(peer), send: (peer, m) => this.#send(peer, m, 'bulk'),
+      isInSync: (peer) => Object.values(this.#sync.owed(peer)).every((entries) => entries === 0),
+    }) : undefined
     const { features } = drive
     // They would take for a lie what comes next.
     this.#stops.push(features?.changed.on(() => { for (const { link, hello } of [...this.#peers.values()]) if (features.refuses(link.peer, hello)) link.close(TOO_OLD) }))
@@ -233,6 +240,16 @@ export class Peers {
     })
   }
 
+  async compareTrees(repair: boolean, onProgress?: OnProgress): Promise<TreeComparison[]> {
+    const [drive, comparer] = [this.#drive, this.#comparer]
+    if (drive.role !== 'reader' || !comparer) return []
+    const report: OnProgress = (progress) => {
+      if (this.#isClosed) throw fail('EINTR', 'the drive was closed during the comparison')
+      onProgress?.(progress)
+    }
+    return compareAll({ drive, comparer, mesh: this.mesh, kindOf: (peer) => this.#peers.get(peer)?.hello.kind }, repair, report)
+  }
+
   /** A certificate that was made here: everybody is told. */
   announce(certificate: Buffer): void { this.#certificates([certificate], '') }
 
@@ -255,6 +272,7 @@ export class Peers {
     this.#audit?.close()
     for (const peer of this.#peers.keys()) this.#drive.receipts?.down(peer)
     this.#garbageCollector.close()
+    this.#comparer?.close()
     this.#snapshots.close()
     this.chunks.close()
     this.#streams?.close()
@@ -306,6 +324,7 @@ export class Peers {
     this.chunks.peerUp(peer)
     this.#gossip?.up(peer)
     this.invitations.up(peer)
+    this.#comparer?.up(peer)
     this.#mayGive(peer)
     if (hello.takesStreams) this.#streams?.up(peer)
   }
@@ -340,6 +359,7 @@ export class Peers {
     this.#gossip?.bulletins.down(peer)
     this.#streams?.down(peer)
     this.invitations.down(peer)
+    this.#comparer?.down(peer)
     this.#drive.delegations?.down(peer)
     // What it could not show to be written upon our history, nobody can show any more.
     if (giver) this.#drive.inbox.abandon?.(giver)
@@ -433,6 +453,7 @@ export class Peers {
       case 'report':
         if (this.#drive.reports?.take(m.report, peer) === false) this.#lying(peer, 'it forwarded a report without a valid signature')
         return
+      case 'compare': return this.#comparer?.received(peer, m) ? undefined : this.#lying(peer, NO_MESSAGE)
       case 'relayFor': return this.invitations.received(peer, m)
       case 'records': return this.#gate.received(link, bytes)
       case 'bye': link.close('the other device is shutting down')
@@ -607,6 +628,7 @@ export class Peers {
     this.chunks.tick()
     this.#gossip?.tick()
     this.#factors.tick()
+    this.#comparer?.tick()
     this.#pace()
     return this.#drive.replica.localLog?.isCatchingUp === true || this.#anew.taking !== null || this.chunks.isBusy
   }

@@ -79,6 +79,8 @@ export class Swarm {
 
   get resync(): Peers['resync'] { return this.#peers.resync }
 
+  compareTrees(...given: Parameters<Peers['compareTrees']>): ReturnType<Peers['compareTrees']> { return this.#peers.compareTrees(...given) }
+
   linkAll(): void { this.#peers.mesh.reachAll() }
 
   /** A certificate that was made here: everybody is told. */

@@ -124,5 +124,13 @@ export class Inode {
   }
 }
 
+/** The id by which all devices know an inode. `incarnation` is the id of the log that numbered it. */
+export function globalIdOf(incarnation: Buffer, ino: number): Buffer {
+  const id = Buffer.alloc(24)
+  incarnation.copy(id)
+  id.writeUIntLE(ino % INO_HIGH, 16, 6)
+  return id
+}
+
 /** Local index of the incarnation that wrote what the inode holds. */
 export function authorOf(inode: Inode): number { return Math.floor((inode.version || inode.ino) / INO_HIGH) }

@@ -17,7 +17,7 @@ import { WHATEVER } from '../log/ops.js'
 import type { AuthorOp, ChunkRef, ContentOp, CreateOp, LinkOp, Op, RenameOp, SetAttrOp, UnlinkOp, XattrOp } from '../log/ops.js'
 import type { Time } from '../clock.js'
 import { increment } from '../util/short-bytes.js'
-import { HAS_XATTRS, Inode, INO_HIGH, NEVER_LINKED, ROOT_INO, S_IFDIR, S_IFMT, WAS_APPENDED_TO } from './inode.js'
+import { globalIdOf, HAS_XATTRS, Inode, INO_HIGH, NEVER_LINKED, ROOT_INO, S_IFDIR, S_IFMT, WAS_APPENDED_TO } from './inode.js'
 import type { Rows } from './rows.js'
 import type { Grave } from './undo-record.js'
 import { Signal } from '../util/signal.js'
@@ -170,10 +170,7 @@ export class Tree {
   }
 
   #globalIdOf(ino: number): Buffer {
-    const id = Buffer.alloc(24)
-    this.#incarnationId(Math.floor(ino / INO_HIGH)).copy(id)
-    id.writeUIntLE(ino % INO_HIGH, 16, 6)
-    return id
+    return globalIdOf(this.#incarnationId(Math.floor(ino / INO_HIGH)), ino)
   }
 
   /** The path of a directory from the root; for messages. */

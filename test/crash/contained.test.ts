@@ -57,6 +57,7 @@ const PROVOKE: Record<Exclude<Task, 'receiving'>, (a: TestDevice, b: TestDevice)
   },
   events: (a) => writeTo(a),
   git: (a) => writeTo(a),
+  comparing: (a) => a.dfs(['fsck', '--compare']),
   thumbnails: async (_, b) => (await fetch(`http://${(await b.status()).http}/files/a.png?thumbnail=small`)).text(),
 }
 

@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import type { Assert } from 'brittle'
 import type { DeviceStatus, DriveStatus } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
+import { checkAgreement } from './agreement.js'
 import { DFS, dfs, isAlive, isMounted, kill, processesOf } from './mount.js'
 import { must, run, type Ran, type RunOptions } from './run.js'
 import { until } from './until.js'
@@ -120,7 +121,7 @@ export class TestDevice {
     for (const pid of processesOf(this.store)) kill(pid)
     while (isMounted(this.dir) && ((await run('umount', ['-l', this.dir])).code === 0 || (await run('fusermount3', ['-uz', this.dir])).code === 0));
     await until('the processes are gone', () => processesOf(this.store).length === 0)
-    rmSync(this.scratch, { recursive: true, force: true })
+    await checkAgreement(this.store).finally(() => rmSync(this.scratch, { recursive: true, force: true }))
   }
 }
 

@@ -29,6 +29,7 @@ const PLACES: Record<string, [string, string, string, ((args: unknown[]) => bool
   events: ['mount/events/event-queue', 'EventQueue', 'add'],
   thumbnails: ['lib/gateway/thumbnails/cache', 'ThumbnailCache', 'get'],
   git: ['lib/git/directories', 'GitFolders', 'of', () => activity.current === 'git'],
+  comparing: ['lib/maintenance/comparison/tree-checks', 'TreeChecks', 'digest'],
   reopen: ['lib/drive', 'Drive', 'reopen'],
 }
 

@@ -8,6 +8,7 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Client } from '../../lib/client/client.js'
+import { checkAgreement } from './agreement.js'
 import { DFS, isAlive, isMounted, kill, memoryOf, processesOf } from './mount.js'
 import type { Lan } from './namespaces.js'
 import { must, run, sleep, type Ran } from './run.js'
@@ -162,7 +163,9 @@ export class Member {
 const members = new Set<Member>()
 
 export async function closeMembers(): Promise<void> {
-  await Promise.allSettled([...members].map((m) => m.close()))
+  const closing = [...members]
+  await Promise.allSettled(closing.map((m) => m.close()))
+  for (const { store } of closing) await checkAgreement(store)
 }
 
 export async function shaOf(path: string): Promise<string> {

@@ -12,6 +12,7 @@ import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import { ServedNetwork } from '../../lib/service/network.js'
 import { operationsOf } from '../../mount/router.js'
 import { mountKernel } from '../../mount/kernel/mount.js'
+import { checkAgreement } from './agreement.js'
 import { mountpoint } from './memmount.js'
 import { must, run, type Ran } from './run.js'
 import { scratchDir } from './scratch.js'
@@ -67,7 +68,7 @@ export class MountedDevice {
     readonly store: string,
     readonly dir: string,
   ) {
-    t.teardown(() => this.stop(), { force: true, order: -2 })
+    t.teardown(() => this.stop().then(() => checkAgreement(store)), { force: true, order: -2 })
   }
 
   async start(): Promise<void> {

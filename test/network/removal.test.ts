@@ -49,7 +49,11 @@ test('a device that was away drops what the thief sent it, and keeps its own wor
   await sameTree(bert, thief)
 
   const refused = await anna.dfs(['devices', 'remove', 'thief'])
-  t.ok(refused.code === 2 && /original full key.*bert: not connected.*add --yes/s.test(refused.stderr), refused.stderr)
+  t.ok(
+    refused.code === 2 &&
+      /original full key.*bert: not connected.*bert: may have changes.*discards.*add --yes/s.test(refused.stderr),
+    refused.stderr,
+  )
   const { removed, key, uninformed } = await anna.json<Removed>('devices', 'remove', 'thief', '--yes')
   t.alike([removed.map(({ isKey }) => isKey), key?.length, uninformed.length], [[false, true, true, true], 109, 1])
   await anna.mount()
@@ -70,6 +74,32 @@ test('a device that was away drops what the thief sent it, and keeps its own wor
     const { code, stdout, stderr } = await thief.dfs(command.split(' '))
     t.ok((code !== 0 || command === 'peers') && /removed/.test(stdout + stderr) && !/firewall/.test(stdout), command)
   }
+})
+
+test('the remover says whose changes wait for a resync that a storage device cannot serve', SLOW, async (t) => {
+  const [anna, box] = ['anna', 'box'].map((name) => new TestDevice(t, name, LOOPBACK))
+  await anna.mount()
+  const [bert, thief] = [await mounted(t, anna, 'bert'), await mounted(t, anna, 'thief')]
+  await joinDrive(anna, box, 'storage')
+  await box.ok('serve', '--peer', await bert.address())
+  await until('the box is a guest', async () => (await anna.devices()).some(({ name }) => name === 'box'))
+  await anna.ok('devices', 'add', 'box', '--role', 'storage')
+  await anna.ok('sync', '--wait')
+  await anna.unmount()
+  writeFileSync(thief.path('ransom'), 'pay')
+  await hasFile(bert, 'ransom', 'pay')
+  await thief.unmount()
+  writeFileSync(bert.path('work'), 'work')
+  await bert.ok('sync', '--acks', '1')
+  await bert.unmount()
+  await anna.ok('devices', 'remove', 'thief', '--yes')
+  await anna.mount('--peer', await box.address())
+  await statusOf(anna, 'names bert', ({ verdict }) =>
+    [verdict!, ...verdict!.others].some(({ text }) =>
+      text.includes('changes of bert build on those of a removed device'),
+    ),
+  )
+  t.absent(existsSync(anna.path('ransom')))
 })
 
 test('after a removal, paper keys of each role work through a storage device alone', SLOW, async (t) => {

@@ -47,6 +47,7 @@ export const FEATURES = {
   /** These never begin either. */
   relay: 'relaying invitations, and resyncing through a storage device',
   small: 'sending small files to a storage device during a pause',
+  compare: 'comparing trees',
 } as const
 
 export type Feature = keyof typeof FEATURES
@@ -63,6 +64,7 @@ const ON_DEMAND: readonly Feature[] = [
   'mesh',
   'relay',
   'small',
+  'compare',
 ]
 
 /** Interval between checks of the membership. */

@@ -142,6 +142,10 @@ export interface Meta {
   git_tips: string
   /** JSON: the git directories that lib/local/tracked-folders.ts watches. */
   git_indexes: string
+  /** The results of comparing trees (lib/maintenance/comparison/tree-checks.ts), sealed JSON. */
+  comparisons: Buffer
+  /** The key, in hex, of the device whose tree is to replace this one. */
+  repair_from: string
 }
 
 /**

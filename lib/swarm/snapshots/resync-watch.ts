@@ -40,6 +40,7 @@ export interface AnewWatchParts {
  *
  *   rejected   this device has entries of a removed device that do not count: a writer without any
  *   clone      its store was copied, and nobody counts on what it has said: any writer, or a storage device
+ *   repair     the user has told it to take the tree of a device: that one, or any writer once it is gone
  *   forked     it gives way to another history of a log: a writer with that history
  *   ended      others have ended its log: one of those
  *   lacking    no peer has the entry after `seq`: a writer that is past it
@@ -48,7 +49,7 @@ export interface AnewWatchParts {
  * An enrolled storage device whose snapshot ends this device's log will do for every reason. Its word alone gives the
  * reason 'other', so that a lie does not keep this device from the writers.
  */
-type Reason = { kind: 'rejected' | 'clone' | 'forked' | 'ended' | 'other' } | { kind: 'lacking'; log: LogName; seq: number }
+type Reason = { kind: 'rejected' | 'clone' | 'repair' | 'forked' | 'ended' | 'other' } | { kind: 'lacking'; log: LogName; seq: number }
 
 /** A resync is due. `lacking` is set if a missing entry is the cause that the text names. */
 interface Need { text: string; lacking?: { log: LogName; seq: number } | undefined }
@@ -172,6 +173,7 @@ export class AnewWatch {
   #reasonFor({ lacking }: Need): Reason {
     if (this.#mustDropRejected()) return { kind: 'rejected' }
     if (this.#p.drive.replica.isAnother) return { kind: 'clone' }
+    if (this.#repairSource !== undefined) return { kind: 'repair' }
     if (this.#apartFrom()) return { kind: 'forked' }
     if ([...this.#p.peers.keys()].some((peer) => this.#goesOnWithoutUs(peer))) return { kind: 'ended' }
     return lacking ? { kind: 'lacking', ...lacking } : { kind: 'other' }
@@ -206,6 +208,7 @@ export class AnewWatch {
     switch (reason.kind) {
       case 'rejected': return this.#hasNoRejected(peer)
       case 'clone': return this.isWriter(peer) || this.#p.peers.get(peer)!.hello.kind === 'storage'
+      case 'repair': return this.isWriter(peer) && (this.#repairSource ?? peer) === peer
       case 'forked': return this.isWriter(peer) && this.#others.has(peer)
       case 'ended': return this.#goesOnWithoutUs(peer)
       case 'lacking': return this.isWriter(peer) && this.#p.holds(peer, reason.log, reason.seq + 1)
@@ -227,6 +230,12 @@ export class AnewWatch {
     if (!keys.canWrite) return !own || isOfMore(view, own) === true
     if (!own || !replica.roster?.hasEnded(link.peer)) return true
     return isOfMore(view, own) ?? Buffer.compare(link.peer, device.publicKey) < 0
+  }
+
+  /** The connected device whose tree is to replace ours. */
+  get #repairSource(): Peer | undefined {
+    const source = this.#p.drive.treeChecks?.repairSource
+    return source !== undefined && this.isWriter(source) ? source : undefined
   }
 
   /** Somebody with the other history who can give it. */
@@ -257,6 +266,8 @@ export class AnewWatch {
     if (this.#mustDropRejected()) return { text: 'this device has received changes from a removed device after its removal' }
     const must = replica.mustBeginAnew
     if (must !== undefined) return { text: must }
+    const source = this.#repairSource
+    if (source !== undefined) return { text: `a repair was started on ${this.#p.peers.get(source)!.certificate!.name}` }
     const apart = this.#apartFrom()
     if (apart && replica.mayGiveWay) {
       const [peer, log] = apart

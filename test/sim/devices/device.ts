@@ -43,6 +43,7 @@ import { Membership } from '../../../lib/membership/membership.js'
 import { JoiningLinks, joinerCertificate, joinerHello, type Joiner } from '../../../lib/join/joining-links.js'
 import { certify } from '../../../lib/keys/certificate.js'
 import type { KeyKind } from '../../../lib/keys/capability.js'
+import { watchTree } from './tree-watch.js'
 
 /** Sealed bytes of each log that are kept: little, so that logs are truncated. */
 export const KEEP_LOG_BYTES = 4096
@@ -197,6 +198,7 @@ export class SimDevice {
       return world.submitted(this, op, () => submitNow(op))
     }
     journal.entryClosed.on((e) => world.entryMade(this, e))
+    watchTree(this, replica)
     const stand = world.isPlaced && !drive ? new SimPlacing(this, parts, simple) : undefined
     const placement: Placed | undefined = stand ?? drive
     const random = () => world.random()

@@ -12,6 +12,7 @@ import { Liar } from './liar.js'
 import { Programs } from './programs.js'
 import { seeded } from '../network.js'
 import { worldOf, type Variation } from './variation.js'
+import { checkDigest } from './tree-watch.js'
 import type { World } from './world.js'
 import { timelineOf } from '../../helpers/timeline.js'
 
@@ -391,6 +392,7 @@ function checkChains(world: World): void {
 function check(world: World, isOpen: boolean): void {
   const [first, ...others] = world.honest as [SimDevice, ...SimDevice[]]
   for (const d of others) compare(world, first, d)
+  for (const d of world.honest) checkDigest(d, d.s.replica)
   for (const d of world.honest) {
     const found = findings(d)
     if (found.length > 0) world.violated(`the tree of ${d.name} is not sound: ${found.slice(0, 3).join('; ')}`)

@@ -64,7 +64,10 @@ export async function checkTrees(household: Household, folder: string, journal: 
 
 export async function checkStores(household: Household, journal: Journal): Promise<void> {
   for (const member of household.all) {
-    const { problems } = await ask(member, (drive) => drive.fsck({ data: true }))
+    const compare = member === household.writers[0]
+    const { problems, comparisons = [] } = await ask(member, (drive) => drive.fsck({ data: true, compare }))
+    for (const { name, result, reason } of comparisons)
+      if (result === 'skipped') journal.fault(`${name} cannot be compared: ${reason}`)
     if (problems.length > 0) journal.fault(`fsck on ${member.name}: ${JSON.stringify(problems.slice(0, 3))}`)
   }
 }

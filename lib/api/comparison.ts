@@ -1,0 +1,26 @@
+/** The results of comparing the trees of two devices (docs/reference/comparing.md). */
+
+/** Another device that has a different tree, although both have applied the same changes. */
+export interface TreeDifference {
+  device: string
+  name: string
+  /** The paths that differ, or that only one of the devices has. */
+  paths: string[]
+  /** More paths differ than are listed. */
+  hasMore: boolean
+}
+
+export interface TreeComparison extends TreeDifference {
+  result: 'same' | 'different' | 'repaired' | 'skipped'
+  /** Why the device was skipped, or could not be repaired. */
+  reason?: string
+}
+
+export interface FsckOptions {
+  /** Also reads and verifies every chunk. */
+  data?: boolean
+  /** Repairs what can be repaired. With `compare`, the devices that differ take the tree of this one. */
+  repair?: boolean
+  /** Also compares the tree with those of the connected devices. */
+  compare?: boolean
+}
