@@ -166,9 +166,17 @@ export class GarbageCollector {
     if (at !== this.#stuck.at) this.#stuck = { at, sinceMs: nowMs, retries: 0 }
     if (at === '' || nowMs - this.#stuck.sinceMs < Backoff.delayMs(STUCK_MS, MAX_STUCK_MS, this.#stuck.retries)) return
     this.#stuck = { at, sinceMs: nowMs, retries: this.#stuck.retries + 1 }
-    this.#running = this.#p.tasks.track('gc', () => this.#markDead(rows, false, true)).catch((e: Error) => {
+    this.#running = this.#p.tasks.track('gc', () => this.#markLacked(rows)).catch((e: Error) => {
       if (!this.#isClosed && !journal.stopped) process.emitWarning(`cannot check whether missing chunks are still needed: ${e.message}`)
     }).finally(() => { this.#running = null })
+  }
+
+  /** Asks about `first`, and about further lacked chunks for as long as some turn out to be dead. */
+  async #markLacked(first: { num: number; id: Buffer }[]): Promise<void> {
+    const { chunks, lacked } = this.#p
+    for (let rows = first; rows.length > 0 && await this.#markDead(rows, false, true); rows = lacked(SENT_IDS.value)) {
+      if (rows.length < SENT_IDS.value || rows.every(({ num }) => chunks.identity(num)?.isNeeded)) return
+    }
   }
 
   /** Asks about these. False: nobody answered. */

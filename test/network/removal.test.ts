@@ -81,9 +81,9 @@ test('the remover says whose changes wait for a resync that a storage device can
   await anna.mount()
   const [bert, thief] = [await mounted(t, anna, 'bert'), await mounted(t, anna, 'thief')]
   await joinDrive(anna, box, 'storage')
-  await box.ok('serve', '--peer', await bert.address())
+  box.start('serve', '--peer', await bert.address())
   await until('the box is a guest', async () => (await anna.devices()).some(({ name }) => name === 'box'))
-  await anna.ok('devices', 'add', 'box', '--role', 'storage')
+  await anna.ok('devices', 'add', (await box.status()).device, '--role', 'storage')
   await anna.ok('sync', '--wait')
   await anna.unmount()
   writeFileSync(thief.path('ransom'), 'pay')

@@ -15,9 +15,10 @@ import { GarbageCollector } from '../../lib/storage-peer/garbage-collector.js'
 import { signEntry } from '../../lib/seal/entry.js'
 import { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import type { SwarmHost } from '../../lib/swarm/host.js'
-import type { Peer, ReleaseMessage } from '../../lib/swarm/messages.js'
+import { SENT_IDS, type Peer, type ReleaseMessage } from '../../lib/swarm/messages.js'
 import { ReleaseLink } from '../../lib/swarm/unreferenced-query.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 import { Tasks } from '../../lib/faults/tasks.js'
 
 const report = () => ({ chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 })
@@ -175,6 +176,11 @@ test('what is lacked for a while is asked about before its turn: nobody waits fo
   t.is(told.marks, 1)
   await entry([dead])
   t.is(s.chunks.lacking(10).length, 2, 'and what is named again is lacked again')
+
+  await entry(Array.from({ length: 2.5 * SENT_IDS.value }, () => randomBytes(32)))
+  garbageCollector.ask = async (ids) => ({ logs: [{ ...name, seq: 3 }], ids })
+  for (const seconds of [3, 12]) await after(seconds)
+  await until('more than fit into one question are given up together', () => s.chunks.lacking(1).length === 0)
 })
 
 test('only devices with the full key are asked, each in turn; what others say, and what was not asked about, counts for nothing', async (t) => {

@@ -15,6 +15,8 @@ import type { World } from './world.js'
 /** The interval doubles after this many rounds, because some scenarios run for hours. */
 const ROUNDS = 40
 const FIRST_INTERVAL_MS = 777
+/** Most seeds have these findings, which say nothing about whether a device has everything. */
+const CHORES = new Set(['conflicts', 'not-enrolled'])
 
 interface Parts extends Pick<Disk, 'db' | 'chunks'> {
   log: Log
@@ -44,10 +46,13 @@ function ask(node: SimNode, parts: Parts, status: () => Promise<DriveStatus>): v
   const { world, live } = node
   status().then(
     ({ verdict }) => {
-      if (node.live !== live || verdict?.code !== 'up-to-date') return
+      const findings = [verdict!, ...verdict!.others]
+      const isSafe = findings.some(({ level }) => level === 'safe')
+      if (node.live !== live || !isSafe || findings.some(({ level, code }) => level !== 'safe' && !CHORES.has(code)))
+        return
       world.count('said "Up to date"')
       const lack = lackedEntry(node, parts) ?? lackedContent(parts)
-      if (lack) world.fail(`${node.name} says "${verdict.text}", but lacks ${lack}`)
+      if (lack) world.fail(`${node.name} says "${verdict!.text}", but lacks ${lack}`)
     },
     (error: Error) => node.live === live && world.broken(node, error),
   )

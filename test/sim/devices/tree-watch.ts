@@ -33,5 +33,5 @@ export function checkDigest({ world, name, keys }: SimDevice, replica: Replica):
   if (!first) return void known.set(state, { by: name, items })
   world.counts['trees compared'] = (world.counts['trees compared'] ?? 0) + 1
   if (Buffer.compare(first.items, items) !== 0)
-    world.fail(`${name} and ${first.by} have applied the same entries, but their digests differ`)
+    world.fail(`${name} and ${first.by} have different trees after the same entries`)
 }
