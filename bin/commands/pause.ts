@@ -13,7 +13,7 @@ export function define(command: Command): void {
     .description(
       `Stops this device from transferring file contents in the background: to and from other devices,
 back ends and backups. Names still sync, and programs on any device can still read any file.
-Files that you write meanwhile exist only on this device.
+Files that you write meanwhile exist only on this device, except small ones.
 
 The pause survives a restart. It lasts until you run \`dfs resume\`, or for the time given with --for.`,
     )

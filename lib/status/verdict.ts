@@ -81,7 +81,8 @@ function copiesAndChores(situation: Situation): (Finding | undefined)[] {
     return [finding('warning', 'backup-copy', 'Copy of a backup', `Read-only: ${backupCopyNote(backupCopyMs)}.`)]
   const copies = keyKind === 'storage' ? storing(situation) : [arrival(situation), redundancy(situation)]
   // The others may have dropped what a removed device has sent them.
-  const told = situation.status.membership?.removed ? copies.filter((one) => one?.level !== 'safe') : copies
+  const isStillTrue = (one: Finding | undefined): boolean => one?.level !== 'safe' && one?.code !== 'not-enrolled'
+  const told = situation.status.membership?.removed ? copies.filter(isStillTrue) : copies
   return [...backupFindings(backups), ...told, ...chores(situation)]
 }
 
@@ -134,7 +135,9 @@ function* faults(situation: Situation): Generator<Finding> {
       'Removed',
       `${membership.removed.by} has removed this device from the drive, so it no longer syncs.` +
         (onlyHere?.files ? ` It has not sent ${plural(onlyHere.files, 'file')}.` : ''),
-      'Copy out the files that you need, then run `dfs invite` on another device and join with a new store. If a stolen device did this, remove it with `dfs devices remove`.',
+      status.keyKind === 'storage'
+        ? 'To use it again, run `dfs invite --storage` on another device and join with a new store.'
+        : 'Copy out the files that you need, then run `dfs invite` on another device and join with a new store. If a stolen device did this, remove it with `dfs devices remove`.',
     )
   if (lost)
     yield finding(

@@ -30,5 +30,6 @@ test('any bytes can be read as an index', (t) => {
     const index = Buffer.concat([Buffer.from('DIRC'), Buffer.from([0, 0, 0, version, 255, 255, 255, 255, ...body])])
     return [...pathsInIndex(index, 20)].length <= body.length / 62
   })
-  t.execution(() => fc.assert(check))
+  fc.assert(check)
+  t.pass()
 })

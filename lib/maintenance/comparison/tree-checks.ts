@@ -170,7 +170,9 @@ export class TreeChecks {
   #load(): [string, Result][] {
     const sealed = this.#host.db.getMeta('comparisons')
     try {
-      return sealed ? JSON.parse(this.#sealer.openValue('meta', SEAL_CONTEXT, sealed).toString()) : []
+      return sealed
+        ? (JSON.parse(this.#sealer.openValue('meta', SEAL_CONTEXT, sealed).toString()) as [string, Result][])
+        : []
     } catch {
       return []
     }

@@ -12,6 +12,8 @@ import { LOCAL_FOLDER } from './repository.js'
 export type Locks = 'connected' | 'local' | 'default'
 
 const SYNC_ATTEMPT_MS = 5000
+/** With small knobs, the box fetches one chunk at a time, and it learns of dead ones only once they are final. */
+const SETTLE_MS = 300_000
 /** Reads of content that is out of reach fail soon, so that the programs go on. */
 const MOUNT_ARGS = ['-o', 'timeout=2']
 
@@ -120,23 +122,28 @@ export class Household {
   /** Waits until every device has all changes and both mounts have the same listing. No program may be running. */
   async settle(): Promise<void> {
     await this.connected()
-    await until('both mounts list the same, and all devices have synced', async () => {
-      await this.#setAsideFormerDevices()
-      const before = await this.#commonListing()
-      if (before === undefined) return false
-      await Promise.all(
-        this.writers.map((member) =>
-          ask(member, async (drive) => {
-            const deadlineMs = performance.now() + SYNC_ATTEMPT_MS
-            await drive.waitPlaced(({ phase }) => {
-              if (performance.now() > deadlineMs) throw new Error(`dfs sync --wait on ${member.name} is still ${phase}`)
-            })
-          }),
-        ),
-      )
-      await sleep(500)
-      return before === (await this.#commonListing())
-    })
+    await until(
+      'both mounts list the same, and all devices have synced',
+      async () => {
+        await this.#setAsideFormerDevices()
+        const before = await this.#commonListing()
+        if (before === undefined) return false
+        await Promise.all(
+          this.writers.map((member) =>
+            ask(member, async (drive) => {
+              const deadlineMs = performance.now() + SYNC_ATTEMPT_MS
+              await drive.waitPlaced(({ phase }) => {
+                if (performance.now() > deadlineMs)
+                  throw new Error(`dfs sync --wait on ${member.name} is still ${phase}`)
+              })
+            }),
+          ),
+        )
+        await sleep(500)
+        return before === (await this.#commonListing())
+      },
+      { limitMs: SETTLE_MS },
+    )
   }
 
   async close(): Promise<void> {

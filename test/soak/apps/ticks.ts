@@ -2,7 +2,7 @@
  * Tracks which saves have reached a device. A writer creates a numbered directory before and after each save. Changes
  * arrive in order, so the highest number that a device has shows how far it has followed that writer.
  */
-import type { DriveApi } from '../../../lib/api.js'
+import type { DriveApi, PeerStatus } from '../../../lib/api.js'
 import type { Member } from '../../helpers/member.js'
 import { ask } from './household.js'
 import type { Clock, Span } from './ledger.js'
@@ -21,16 +21,20 @@ export class Ticks {
   /** Runs a save between two ticks. Throws, without running it, if the daemon does not answer. */
   async around<T>(member: Member, save: () => Promise<T>): Promise<[T, Span]> {
     const writer = `${member.name}.${this.#restores.get(member) ?? 0}`
-    const [tick, before] = await ask(member, async (drive) => {
+    const [tick, clockBefore, peers] = await ask(member, async (drive) => {
       // The first tick closes this writer's previous save, in case a kill has lost the tick that followed it.
       await this.#tick(drive, writer)
       const clock = await clockOf(drive)
-      return [await this.#tick(drive, writer), clock] as const
+      return [await this.#tick(drive, writer), clock, await drive.peers()] as const
     })
     const result = await save()
+    let before = clockBefore
     // If the daemon has died, assume that every save begun so far may have reached it.
     const after = await ask(member, async (drive) => {
       const clock = await clockOf(drive)
+      // A device that has just connected brings the contents of earlier saves, which the program may not have seen.
+      const isNew = ({ device }: PeerStatus): boolean => !peers.some((known) => known.device === device)
+      if ((await drive.peers()).some(isNew)) before = new Map()
       await this.#tick(drive, writer)
       return clock
     }).catch(() => new Map(this.#latest))
