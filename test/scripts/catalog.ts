@@ -51,6 +51,7 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     placement: { file: 'soak/placement', about: 'daemons that lose two of their number', threads: 32 },
     plans: { file: 'sim/placement/command', about: 'a simulation of placement plans' },
     self: { file: 'posix/self', about: 'building dfs on a mount' },
+    sizes: { file: 'soak/sizes', about: 'large files, logs, databases, folders and merges on three daemons' },
     stress: { file: 'network/stress', about: 'random work on two connected devices' },
   },
 }
