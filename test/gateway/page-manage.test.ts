@@ -180,7 +180,7 @@ test('devices are invited, renamed, paused and removed; a login ends', LONG, asy
   t.alike(await other.page.context().cookies(), [])
 
   await act(page, label, 'Remove')
-  await page.getByText('It has these keys').waitFor()
+  await page.getByText('These are removed with it').waitFor()
   t.alike(await complaints(page), [], 'a removal')
   await button(page, 'Remove device').click()
   t.ok((await page.getByLabel('New key', { exact: true }).inputValue()).length > 50)

@@ -141,7 +141,7 @@ test('written on both while apart: the same on both after, both versions there, 
   t.is((await a.dfs(['conflicts', 'resolve', '/mine.txt'])).code, 2, 'no side named')
   await a.ok('conflicts', 'resolve', '/mine.txt', '--keep', 'mine')
   await a.ok('conflicts', 'resolve', conflicted.find((c) => c.with?.path === '/theirs.txt')!.path, '--keep', 'theirs')
-  t.is(await a.ok('conflicts', 'resolve', '/both.txt', '--keep', 'both'), 'Resolved. Kept /both.txt, /both (2).txt\n')
+  t.is(await a.ok('conflicts', 'resolve', '/both.txt', '--keep', 'both'), 'Resolved. Kept /both.txt and /both (2).txt\n')
   await fs.rm(a.path((await fs.readdir(a.dir)).find((n) => n.startsWith('plain (conflict'))!))
   await until('it is settled on both', async () => {
     const list = await Promise.all([a, b].map(async (d) => (await d.json<ConflictsJson>('conflicts')).conflicts.length))

@@ -182,7 +182,6 @@ test('what a killed daemon has told others of can be read', { skip: !HAS_ETCD, t
   const content = (n: number) => Buffer.alloc(60_000 + n, `content ${n} `)
   let n = 0
   for (let round = 0; round < 3; round++) {
-    const address = await a.address()
     const { pid } = await a.status()
     let isDead = false
     setTimeout(
@@ -197,7 +196,8 @@ test('what a killed daemon has told others of can be read', { skip: !HAS_ETCD, t
         /* the daemon has been killed */
       })
     }
-    await a.ok('mount', '--port', address.split(':')[1], a.dir)
+    // The supervisor may be faster. Either way, the daemon listens on its former port.
+    await a.mount()
     for (const device of [a, b]) {
       await until('all that has a length has its content', () =>
         readdirSync(device.dir).every((name) => {
