@@ -107,10 +107,12 @@ export class PathApi {
     if (inode && spec.exclusive) throw error('EEXIST', path)
     if (!inode) {
       if (!spec.create) throw error('ENOENT', path)
-      const made = await this.posix.make(found.parent.ino, found.name, S_IFREG | (mode & 0o7777), 0, this.#owner())
+      // Nothing may run before the file is open, or the journal would commit its name without its content.
+      const making = this.posix.make(found.parent.ino, found.name, S_IFREG | (mode & 0o7777), 0, this.#owner())
+      const made = making instanceof Promise ? await making : making
       // Somebody else has made it meanwhile.
       if (made === 'EEXIST' && !spec.exclusive) return this.open(path, flags, mode)
-      inode = await this.#want(made, path)
+      inode = typeof made === 'string' ? await this.#want(made, path) : made
       this.#created(found, inode)
     }
     if (inode.isDir) throw error('EISDIR', path)

@@ -149,7 +149,7 @@ test('devices are invited, renamed, paused and removed; a login ends', LONG, asy
 
   await button(page, 'Pause').click()
   await page.getByRole('menuitem', { name: 'For 1 hour' }).click()
-  await page.getByText('Transfers are paused until').waitFor()
+  await page.getByText(/^Transfers are paused until/).waitFor()
   await page.getByLabel('Upload limit').fill('fast')
   await button(page, 'Save').click()
   await page.getByText('“fast” is not a positive number.').waitFor()

@@ -176,7 +176,8 @@ export class TreeComparer {
       this.#note(peer, paths && { paths, hasMore: question.hasMore === true })
       return {}
     }
-    if (question.for === 'buckets' && (checks.state === undefined || checks.repairSource === peer)) return { isResyncing: true }
+    if (question.for === 'buckets' && (checks.state === undefined || checks.repairSource === peer))
+      return { isResyncing: true }
     const digest = await checks.digest(String(question.state))
     if (question.for === 'buckets') return digest ? { buckets: Buffer.from(digest.buckets).toString('base64') } : {}
     if (!digest) throw fail('EBUSY', 'its tree has changed meanwhile')
