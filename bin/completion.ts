@@ -30,12 +30,13 @@ function valueKind(option: Option): 'folders' | 'files' | 'words' | 'none' {
 }
 
 function bash(globals: readonly Option[], commands: readonly CommandWords[]): string {
-  const values = unique([...globals, ...commands.flatMap((c) => c.options)].filter((o) => valueKind(o) !== 'none'))
+  // Two commands may give one option different values.
+  const values = [...commands, { name: '*', options: globals }].flatMap(({ name, options }) => options.filter((o) => valueKind(o) !== 'none').map((o) => [name, o] as const))
   const action = { folders: 'compgen -d -- "$cur"', files: 'compgen -f -- "$cur"' }
-  const valueCase = values.map((o) => {
+  const valueCase = values.map(([name, o]) => {
     const kind = valueKind(o)
     const generate = kind === 'folders' || kind === 'files' ? action[kind] : `compgen -W '${(o.argChoices ?? []).join(' ')}' -- "$cur"`
-    return `    ${flags(o).join('|')}) mapfile -t COMPREPLY < <(${generate}); return ;;`
+    return `    ${flags(o).map((flag) => `${name}:${flag}`).join('|')}) mapfile -t COMPREPLY < <(${generate}); return ;;`
   })
   const optionCase = commands.map((c) => `      ${c.name}) words='${[...c.options, ...globals].map((o) => o.long ?? o.short).join(' ')} --help' ;;`)
   const fileCase = commands.flatMap(({ name }) => (HOST_FILES[name] ? [`    ${name}) mapfile -t COMPREPLY < <(${action[HOST_FILES[name]]}) ;;`] : []))
@@ -43,9 +44,6 @@ function bash(globals: readonly Option[], commands: readonly CommandWords[]): st
 _dfs() {
   local cur=\${COMP_WORDS[COMP_CWORD]} prev=\${COMP_WORDS[COMP_CWORD-1]} command= words= i
   compopt -o filenames 2>/dev/null
-  case $prev in
-${valueCase.join('\n')}
-  esac
   for ((i = 1; i < COMP_CWORD; i++)); do
     case \${COMP_WORDS[i]} in
       ${globals.filter((o) => o.required).flatMap(flags).join('|')}) ((i++)) ;;
@@ -53,6 +51,9 @@ ${valueCase.join('\n')}
       *) command=\${COMP_WORDS[i]}; break ;;
     esac
   done
+  case $command:$prev in
+${valueCase.join('\n')}
+  esac
   if [[ -z $command ]]; then
     words='${[...commands.map((c) => c.name), ...globals.map((o) => o.long)].join(' ')} --help'
     mapfile -t COMPREPLY < <(compgen -W "$words" -- "$cur")
@@ -126,8 +127,4 @@ function fish(globals: readonly Option[], commands: readonly CommandWords[]): st
 
 function quoteFish(text: string): string {
   return text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")
-}
-
-function unique(options: Option[]): Option[] {
-  return [...new Map(options.map((o) => [o.flags, o])).values()]
 }

@@ -102,10 +102,12 @@ test('a write to a full disk gets the space of what was deleted while another wr
 })
 
 test('a failed attempt to make room does not hide garbage that appears after a successful round', async (t) => {
-  const { collector, remove, duringNextRound, storedMiB } = await setUp(t)
-  duringNextRound(() => Promise.reject(fail('ENOSPC', 'the disk is full')))
+  const { drive, collector, remove, storedMiB } = await setUp(t)
+  const sealHeads = drive.store.sealHeads.bind(drive.store)
+  drive.store.sealHeads = () => Promise.reject(fail('ENOSPC', 'the disk is full'))
   t.is(await collector.makeRoom(), false)
   t.is(collector.makeRoom(), undefined, 'the same attempt is not repeated')
+  drive.store.sealHeads = sealHeads
   await collector.run()
   await remove('/late')
   t.is(await collector.makeRoom(), true)
