@@ -9,7 +9,7 @@ import { ValueSealer } from '../../seal/value.js'
 import { within } from '../../util/wait.js'
 import type { Peer } from '../messages.js'
 
-/** An answer may need a digest, which takes about half a minute for a million names on an idle machine. */
+/** An answer may need a digest, which reads the whole tree at a low priority. */
 const ANSWER_MS = 600_000
 
 /** A JSON object from another device. Check each field before using it. */
