@@ -42,8 +42,9 @@ import { listConflicts, resolveConflict } from './vfs/conflicts.js'
 import { text } from './vfs/path-api.js'
 import { issueKey, keyIdentifier } from './membership/member-keys.js'
 import { rejoinDevices } from './backup/rejoin.js'
+import { recoverFiles } from './invite/recover-files.js'
 import { planRemoval, removeDevice } from './invite/removals.js'
-import type { MemberName, RemovalPlan, RemoveOptions } from './api/members.js'
+import type { MemberName, RecoveredFiles, RemovalPlan, RemoveOptions } from './api/members.js'
 
 export type { CreateOptions }
 export { ENGINES } from './order/engines.js'
@@ -159,6 +160,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   planRemoval(id: string, options?: RemoveOptions): Promise<RemovalPlan> { return planRemoval(this, id, options) }
 
+  recoverFiles(device: string, onProgress?: OnProgress): Promise<RecoveredFiles> { return recoverFiles(this, device, onProgress) }
   rejoinDevices(onProgress?: OnProgress): Promise<{ snapshot: string }> { return rejoinDevices(this, onProgress) }
   removeDevice(id: string, options?: RemoveOptions): Promise<MemberName[]> { return removeDevice(this, id, options) }
 

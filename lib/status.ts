@@ -310,6 +310,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     lacksPinned: status.cache.pins > 0 && pauseReason(d) !== undefined && d.repair.repairProgress.missing().chunks > 0,
     resync: d.network?.resync ?? (d.replica.isEnded ? 'waiting' : undefined),
     awaitsAcceptance: awaitsAcceptance(d),
+    unrecovered: d.network?.late?.list().filter(({ hasFiles, isRecovered }) => hasFiles && !isRecovered).map(({ device, name }) => ({ device: encodeZ32(device), name })) ?? [],
     builtOnRemoved: d.inbox.builtOnRemoved().map(encodeZ32),
     isReceiving: appliedEntries(d) !== applied || isBehind(d),
     refused: d.replica.members.writers().filter(({ device }) => d.replica.roster.hasEnded(device)).map(({ device }) => encodeZ32(device)),

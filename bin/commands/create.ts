@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { backendOption, readBackend } from '../backend-option.js'
 import { settingText } from '../amounts.js'
-import { defaultLocks } from '../default-locks.js'
+import { mergeDefaults } from '../merge-defaults.js'
 import { writeJson } from '../output.js'
 import { decodeText } from '../../lib/util/text.js'
 
@@ -56,7 +56,8 @@ Examples:
       const drive = await Drive.create(store, {
         ...(options.name !== undefined && { name: options.name }),
         ...(order !== undefined && { order }),
-        ...(options.locks === undefined ? await defaultLocks(order) : { locks: options.locks }),
+        ...await mergeDefaults(order),
+        ...(options.locks !== undefined && { locks: options.locks }),
         retention: settingText('retention', options.retention ?? 'auto'),
         ...(passphrase && { passphrase }),
         ...(replication !== undefined && { replication }),

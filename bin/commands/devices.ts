@@ -54,6 +54,7 @@ Actions:
   drain DEVICE         move its data to other devices before you retire it
   aside DEVICE         stop waiting for a device that is gone, or will be away for a long time
   remove DEVICE        lock out a lost or stolen device, or a key, for good
+  recover DEVICE       copy the last files of a removed device from a storage device into a folder
   follow ID            take the side of that device, after devices have removed each other
   rejoin               on a restored device: save it in a snapshot, and sync with the earlier devices
 
@@ -78,10 +79,11 @@ Examples:
         return list(devices)
       }
       if (action === 'set' || action === 'drain') return change(context, action, device, options)
+      if (action === 'recover') return recover(context, device, options)
       if (action === 'rejoin') return rejoin(context, device, options)
       if (action === 'aside') return setAside(context, device, options)
       if (action === 'remove' || action === 'follow') return changeMembers(context, action, device, options)
-      if (action !== 'add') throw usage(`unknown action '${action}'; use add, rename, set, drain, aside, remove, follow or rejoin, or no action to list the devices`)
+      if (action !== 'add') throw usage(`unknown action '${action}'; use add, rename, set, drain, aside, remove, recover, follow or rejoin, or no action to list the devices`)
       refuse(options, ['role', 'name'])
       if (device === undefined || options.role === undefined) throw usage('dfs devices add requires a device and a role: dfs devices add DEVICE --role read-only|storage')
       const drive = await context.drive()
@@ -160,6 +162,12 @@ async function changeMembers(context: Context, action: 'remove' | 'follow', devi
   await (await context.drive()).followDevice(device.toLowerCase())
   if (options.json) return writeJson({ device })
   context.say('This device now has the same members as that one.')
+}
+
+async function recover(context: Context, device: string | undefined, options: Options): Promise<void> {
+  refuse(options, [])
+  if (device === undefined) throw usage('dfs devices recover requires the name or id of a removed device')
+  return (await import('../recover-files.js')).recoverFiles(context, device, options)
 }
 
 async function rejoin(context: Context, device: string | undefined, options: Options): Promise<void> {

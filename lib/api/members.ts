@@ -36,6 +36,19 @@ export interface RemoveOptions {
   keep?: string[]
 }
 
+/** The result of `recoverFiles`. Each list has the number of files, and the first of their original paths. */
+export interface RecoveredFiles {
+  /** The new folder, or null if there was nothing to copy. */
+  folder: string | null
+  files: number
+  /** Not copied, because no connected device has all of their content. */
+  incomplete: { files: number; paths: string[] }
+  /** Copied, although the version that the removed device had edited is gone. */
+  mixed: { files: number; paths: string[] }
+  /** The storage device has only the latest of the changes. */
+  hasGap: boolean
+}
+
 /** Present in the status from the first removal on. */
 export interface MembershipStatus {
   /** The number of removals so far. */
@@ -55,6 +68,12 @@ export interface MembersApi {
    * full key. With strong order, it throws EBUSY if there is no quorum or none would be left, unless it is forced.
    */
   removeDevice(id: string, options?: RemoveOptions): Promise<MemberName[]>
+  /**
+   * Copies the files that a removed device has sent to a storage device, and that its removal has dropped, into a new
+   * folder. `device` is its name, or the beginning of its id. Throws ENOENT if no connected storage device has any of its
+   * changes, and KEY_KIND without the full key.
+   */
+  recoverFiles(device: string, onProgress?: OnProgress): Promise<RecoveredFiles>
   /** After members have removed each other: takes the side of the given device. ENOENT if it is not on another side. */
   followDevice(id: string): Promise<void>
   /**

@@ -37,11 +37,18 @@ export interface CreateOptions extends Pick<AssemblyOptions, 'sequencer' | 'asid
   locks?: string
   /** The setting `retention`. By default it is not set, and no history is kept. */
   retention?: string
+  /** The setting `late-files`. By default it is not set, which means 'drop'. */
+  lateFiles?: string
   /** Internal: the store of the local folders uses the log of its drive. */
   faultLog?: FaultLog
 }
 
-const FIRST_SETTINGS = ['replication', 'locks', 'retention'] as const
+const FIRST_SETTINGS = [
+  ['replication', 'replication'],
+  ['locks', 'locks'],
+  ['retention', 'retention'],
+  ['lateFiles', 'late-files'],
+] as const
 
 /** Throws STORE_EXISTS, STORE_LOCKED, or USAGE for an unknown order or a bad setting. */
 export async function createDrive(storeDir: string, options: CreateOptions): Promise<Parts> {
@@ -53,8 +60,8 @@ export async function createDrive(storeDir: string, options: CreateOptions): Pro
     gid = process.getgid?.() ?? 0,
   } = options
   checkOrder(order)
-  const settings = FIRST_SETTINGS.flatMap((setting) =>
-    options[setting] === undefined ? [] : { setting, value: options[setting] },
+  const settings = FIRST_SETTINGS.flatMap(([option, setting]) =>
+    options[option] === undefined ? [] : { setting, value: options[option] },
   )
   for (const { setting, value } of settings) SETTINGS[setting].normal(value)
   checkNewSettings(

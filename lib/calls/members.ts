@@ -9,6 +9,7 @@ export const MEMBER_CALLS = {
   memberKeys: { access: 'owner', isKeyless: true, survivesReopen: true, params: [] },
   planRemoval: { access: 'owner', survivesReopen: true, params: [...removal] },
   removeDevice: { access: 'owner', params: [...removal] },
+  recoverFiles: { access: 'owner', changesTree: true, params: [arg('device', text), progress] },
   followDevice: { access: 'owner', isKeyless: true, params: [arg('id', text)] },
   rejoinDevices: { access: 'owner', changesTree: true, params: [progress] },
 } satisfies Record<string, Call>

@@ -6,7 +6,7 @@ import { invitationKey, type MemberKeysHost } from '../membership/member-keys.js
 import { ROLES } from '../membership/record.js'
 import type { Members } from '../replica/members/members.js'
 import type { DriveNetwork } from '../swarm/host.js'
-import type { Feature } from '../replica/members/features.js'
+import { KNOWN, type Feature } from '../replica/members/features.js'
 import type { Settings } from '../tree/settings.js'
 
 /** Every version of dfs that can take an invitation knows these. */
@@ -31,11 +31,21 @@ export interface EnrollHost extends MemberKeysHost {
   sync(): Promise<void>
 }
 
-/** Enrolls a new device durably, and returns the key string for it. Throws KEY_KIND, EEXIST, and errors of the disk. */
-export async function enrollInvited(host: EnrollHost, device: Buffer, role: KeyKind, name: string): Promise<string> {
+/**
+ * Enrolls a new device durably, and returns the key string for it. `stated` are the features that it says it knows.
+ * Throws KEY_KIND, EEXIST, and errors of the disk.
+ */
+export async function enrollInvited(
+  host: EnrollHost,
+  device: Buffer,
+  role: KeyKind,
+  name: string,
+  stated?: readonly string[],
+): Promise<string> {
   await enroll(host, device, role, name, [])
   // It says so itself after its first start. Until then it would pass for an older version.
-  if (role !== 'storage' && host.engine.answersSoon) host.settings.setKnown(device, FEATURES_OF_INVITED)
+  const features = stated ? KNOWN.filter((feature) => stated.includes(feature)) : FEATURES_OF_INVITED
+  if ((stated || role !== 'storage') && host.engine.answersSoon) host.settings.setKnown(device, features)
   return invitationKey(host, role)
 }
 

@@ -22,7 +22,7 @@ export interface InviterHost {
   readonly timers: Timers
   readonly clock: Pick<Clock, 'nowMs'>
   /** Enrolls the device durably, and returns the key string to hand over to it. */
-  enrollInvited(device: Buffer, role: InvitedRole, name: string): Promise<string>
+  enrollInvited(device: Buffer, role: InvitedRole, name: string, features?: readonly string[]): Promise<string>
   /** This device's public key in hex, and where it listens. */
   whereabouts(): Promise<Omit<MessageOf<'grant'>, 'type' | 'key'>>
 }
@@ -110,7 +110,7 @@ export class Inviter {
     this.#expiry.close()
     const device = fromHex(request.device)
     try {
-      const key = await this.#host.enrollInvited(device, this.#role, request.name)
+      const key = await this.#host.enrollInvited(device, this.#role, request.name, request.features)
       conversation.send({ type: 'grant', key, ...whereabouts })
     } catch (error) {
       this.#ended = 'failed'

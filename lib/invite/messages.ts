@@ -33,7 +33,8 @@ export type Message =
   | { type: 'start'; point: string }
   | { type: 'answer'; point: string; role: InvitedRole; tag: string }
   | { type: 'proof'; tag: string }
-  | { type: 'request'; device: string; name: string }
+  /** `features` are those that the joiner's version of dfs knows. */
+  | { type: 'request'; device: string; name: string; features?: readonly string[] }
   /** `device` is the inviter's public key. It listens on `port` at each of `hosts`. `isolation` is its Isolation.tag. */
   | { type: 'grant'; key: string; device: string; port: number; hosts: string[]; isolation?: string }
   | { type: 'done' }
@@ -56,13 +57,14 @@ const isName: Check = (value) =>
   isText(value) && Buffer.byteLength(value) <= MAX_DEVICE_NAME_BYTES && !value.includes('\0')
 const isPort: Check = (value) => typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= 65535
 const isTag: Check = (value) => value === undefined || (isText(value) && value.length <= 2 * MAX_TAG_BYTES)
+const isFeatures: Check = (value) => value === undefined || (Array.isArray(value) && value.every(isText))
 const isHosts: Check = (value) => Array.isArray(value) && value.length <= MAX_TOLD_ADDRESSES && value.every(isText)
 
 const FIELDS: { [Type in Message['type']]: Record<Exclude<keyof MessageOf<Type>, 'type'>, Check> } = {
   start: { point: isHex(POINT_BYTES) },
   answer: { point: isHex(POINT_BYTES), role: isOneOf(ROLES), tag: isHex(TAG_BYTES) },
   proof: { tag: isHex(TAG_BYTES) },
-  request: { device: isHex(KEY_BYTES), name: isName },
+  request: { device: isHex(KEY_BYTES), name: isName, features: isFeatures },
   grant: { key: isText, device: isHex(KEY_BYTES), port: isPort, hosts: isHosts, isolation: isTag },
   done: {},
   refusal: { reason: isOneOf(REASONS) },

@@ -17,6 +17,11 @@ import { listOf } from '../status/wording.js'
 import type { Tiering } from '../store/backends/tiering.js'
 import type { DriveNetwork } from '../swarm/host.js'
 
+const HAS_MORE = 'may have changes from the removed device that this one lacks.'
+const DISCARDS =
+  'The removal discards them, even files that were saved before the loss. To keep them, first run dfs here and there ' +
+  'until dfs status says "Up to date".'
+
 export interface RemovalHost {
   readonly keys: DriveKeys
   readonly device: { readonly publicKey: Buffer }
@@ -181,9 +186,8 @@ function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: r
   const others = staying.filter(({ key, kind }) => kind !== 'key' && !key.equals(device.publicKey))
   const namesOf = (members: readonly Member[]): string[] => members.map((member) => described(host, member).name)
   const connected = new Set([...peers, ...(network?.indirect() ?? [])].map((one) => one.device))
-  const absent = namesOf(
-    others.filter(({ key }) => !connected.has(encodeZ32(key)) && !replica.settings.isDiscarded(key)),
-  )
+  const isAbsent = ({ key }: Member): boolean => !connected.has(encodeZ32(key)) && !replica.settings.isDiscarded(key)
+  const absent = namesOf(others.filter(isAbsent))
   const tooOld = namesOf(
     others.filter(({ key, role }) => {
       const features = peerOf(key)?.features ?? (role === 'storage' ? ['removal'] : replica.settings.known(key))
@@ -195,17 +199,22 @@ function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: r
     .filter(({ keyKind }) => removed.some(({ kind, role }) => kind === 'key' && role === keyKind))
     .map(({ name }) => name)
   const wrote = removed.some(({ kind, role }) => kind !== 'key' && role === 'full') && replica.engine.ownLog
-  const sending = namesOf(others.filter(({ key }) => peerOf(key)?.owedFromPeer))
-  const mayHaveMore = wrote && !host.membership.isolation.isActive ? [...absent, ...sending] : []
+  const mayHaveMore = (role: Member['role']): string[] =>
+    wrote && !host.membership.isolation.isActive
+      ? namesOf(others.filter((one) => one.role === role && (isAbsent(one) || peerOf(one.key)?.owedFromPeer)))
+      : []
   const about = (names: string[], text: string): string[] =>
     names.length > 0 ? [`${listOf(names, names.length)}: ${text}`] : []
   return [
     ...about(absent, 'not connected. A device goes on trusting the removed one until it has connected to a member.'),
+    ...about(mayHaveMore('storage'), `${HAS_MORE} You can get those files later, with dfs devices recover.`),
     ...about(
-      mayHaveMore,
-      'may have changes from the removed device that this one lacks. The removal discards them, even files that were saved ' +
-        'before the loss. To keep them, first run dfs here and there until dfs status says "Up to date".',
+      mayHaveMore('full'),
+      replica.settings.get('late-files') === 'keep'
+        ? `${HAS_MORE} It will move those files into a folder named recovered.`
+        : `${HAS_MORE} ${DISCARDS} Or have them moved into a folder, with dfs config set late-files keep.`,
     ),
+    ...about(mayHaveMore('read-only'), `${HAS_MORE} ${DISCARDS}`),
     ...(absent.length > 0 && keysOf(removed).has(hex(host.keys.driveId))
       ? [
           'If a device has joined through one of those and is not listed here, it loses its membership. To keep it, sync first.',

@@ -3,7 +3,8 @@
  * them, but their author may also have lost them in a restore. They are copied into a folder of their own, so that they
  * are neither lost nor back in the place from which somebody has removed them.
  *
- * The same goes for the files of a device that has lost its membership without anybody having chosen to remove it.
+ * The same goes for the files of a device that has lost its membership without anybody having chosen to remove it, and
+ * with the setting `late-files` for those of any removed device.
  */
 import type { Op } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'

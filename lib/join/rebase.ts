@@ -91,10 +91,11 @@ class Rebase {
   run(): number {
     this.#m.roster.endFormer(this.#old.log.incarnations.filter((_, i) => this.#old.log.deviceOf(i).equals(this.#device)))
     const differing = this.#old.db.getMeta('repair_from') ? differingNames({ old: this.#old, replica: this.#m }, this.#keys) : []
-    if (this.#old.hasOverlookedLogs) keepDoubtfulFiles({
+    const keepsAll = this.#m.settings.get('late-files') === 'keep'
+    if (keepsAll ? this.#old.hasRemovedLogs : this.#old.hasOverlookedLogs) keepDoubtfulFiles({
       old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
       isCopied: () => false, copy: (was, parent, name, op) => void this.#make(was, parent, name, -op),
-    }, this.#old.isOverlooked)
+    }, keepsAll ? this.#old.isRejected : this.#old.isOverlooked)
     undoRejected(this.#old)
     this.#changes.gather()
     this.#common.dropReapplied()

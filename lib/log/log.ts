@@ -262,11 +262,11 @@ export class Log {
     return this.#sealer.verify(signed.subarray(0, at), signed.subarray(at), device)
   }
 
-  /** Verifies and decodes one entry. */
-  open(signed: Buffer, sealed: Buffer, device: Buffer): { header: EntryHeader; ops: Op[] } {
+  /** Verifies and decodes one entry. `numberOf` gives the index under which the inodes of an incarnation are numbered. */
+  open(signed: Buffer, sealed: Buffer, device: Buffer, numberOf?: (id: Buffer) => number): { header: EntryHeader; ops: Op[] } {
     const header = headerIn(signed)
     this.#verify(signed, sealed, header, device)
-    return { header, ops: this.#decode(header, sealed) }
+    return { header, ops: this.#decode(header, sealed, numberOf) }
   }
 
   #verify(signed: Buffer, sealed: Buffer, header: EntryHeader, device: Buffer): void {
@@ -277,9 +277,9 @@ export class Log {
     if (!hashOf(sealed).equals(header.opsHash)) throw fail('EIO', `log entry ${header.seq}: the operations are damaged`)
   }
 
-  #decode(header: EntryHeader, sealed: Buffer): Op[] {
+  #decode(header: EntryHeader, sealed: Buffer, numberOf = (id: Buffer): number => this.find(id)): Op[] {
     const r = new Reader(this.#sealer.openOps(sealed, entryAad(header.drive, header.incarnation, header.seq)))
-    const table = header.incarnations.map((id) => this.find(id))
+    const table = header.incarnations.map((id) => numberOf(id))
     const codec: InodeCodec = {
       outgoing: () => { throw new Error('reading') },
       incoming: (i) => {

@@ -102,6 +102,10 @@ export class ServedNetwork implements DriveNetwork {
     return this.#swarm.compareTrees(...given)
   }
 
+  get late(): Swarm['late'] {
+    return this.#swarm.late
+  }
+
   linkAll(): void {
     this.#swarm.linkAll()
   }

@@ -34,6 +34,8 @@ export interface VerdictFacts extends ResyncFacts {
   isReceiving?: boolean
   /** Pinned data is missing, and a pause keeps it from being requested. */
   lacksPinned?: boolean
+  /** The removed devices that have left files on a storage device. */
+  unrecovered?: readonly { device: string; name: string }[]
 }
 
 /** The facts, and the other enrolled devices that the drive still counts on. */
@@ -466,7 +468,7 @@ function storing(situation: Situation): Finding[] {
 }
 
 /** Things that the user has to do, although no data is at risk because of them. */
-function* chores({ status, daemon, others }: Situation): Generator<Finding> {
+function* chores({ status, daemon, others, unrecovered = [] }: Situation): Generator<Finding> {
   const { conflicts, peers, keyKind } = status
   if (daemon === 'stopped' && others.length > 0)
     yield finding(
@@ -485,6 +487,14 @@ function* chores({ status, daemon, others }: Situation): Generator<Finding> {
       'Device not enrolled',
       `The ${kind ? 'storage device' : 'device'} ${name} has joined but is not enrolled, so its copies do not count.`,
       `${keyKind === 'full' ? 'If it is yours, run' : 'On a device with the full key run'} ${enrollCommand(device, kind ?? 'storage|read-only')}.`,
+    )
+  for (const { name, device } of unrecovered)
+    yield finding(
+      'warning',
+      'late-files',
+      'Files of a removed device',
+      `A storage device has files from ${name} that are not on the drive, because they had not arrived when ${name} was removed.`,
+      `Run \`dfs devices recover ${device.slice(0, ID_CHARS)}\` to copy them into a folder.`,
     )
   if (conflicts)
     yield finding(

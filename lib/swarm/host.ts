@@ -23,6 +23,7 @@ import type { Arrivals } from './chunks/received-chunks.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { FactorTable } from '../placement/factor-table.js'
 import type { Delegations } from '../vfs/locks/delegations.js'
+import type { LateEntries } from './log-sync/late-entries.js'
 import type { Receipts } from './receipts.js'
 import type { KeptSide } from './snapshots/kept-side.js'
 import type { SnapshotHolder } from './snapshots/keeper.js'
@@ -47,6 +48,8 @@ export interface DriveNetwork {
   status(): Promise<NetworkStatus | undefined>
   /** As AnewWatch.state. */
   readonly resync?: 'receiving' | 'waiting' | undefined
+  /** The changes of removed devices that storage devices have. */
+  readonly late?: LateEntries | undefined
   compareTrees?(repair: boolean, onProgress?: OnProgress): Promise<TreeComparison[]>
   /** Tried from now on, until it is closed. */
   dial(addresses: readonly string[]): void
@@ -121,7 +124,7 @@ interface CommonHost extends ChunkTrafficHost {
 }
 
 interface ReaderParts {
-  readonly settings: Pick<Settings, 'get' | 'pauseAllowanceBytes'>
+  readonly settings: Pick<Settings, 'get' | 'ofDevice' | 'pauseAllowanceBytes'>
   /** Who is too old for what has begun in the drive. */
   readonly features: Pick<Features, 'refuses' | 'changed'>
   /** Whether a file that has a name has this chunk. */

@@ -19,6 +19,7 @@ import { certify, type Certificate } from '../keys/certificate.js'
 import { Audit } from '../placement/audit.js'
 import { CutOff } from './cut-off.js'
 import { DurableLogs } from './log-sync/durable-logs.js'
+import { LateEntries } from './log-sync/late-entries.js'
 import { LogEnds } from './log-sync/log-ends.js'
 import { AnewWatch } from './snapshots/resync-watch.js'
 import { ChunkSwarm } from './chunks/chunk-swarm.js'
@@ -98,6 +99,7 @@ export class Peers {
   readonly #factors: FactorLink
   readonly #streams: Streams | undefined
   readonly #ends: LogEnds
+  readonly late: LateEntries | undefined
   readonly #comparer: TreeComparer | undefined
   /** They end subscriptions. */
   readonly #stops: ((() => void) | undefined)[] = []
@@ -207,6 +209,10 @@ export class Peers {
       drive, checks: drive.treeChecks, peers: this.#peers, isWriter: (peer) => this.#anew.isWriter(peer), send: (peer, m) => this.#send(peer, m, 'bulk'),
       isInSync: (peer) => Object.values(this.#sync.owed(peer)).every((entries) => entries === 0),
     }) : undefined
+    this.late = drive.role === 'reader' ? new LateEntries({
+      drive, chunks: this.chunks, peers: this.#peers, send: (peer, m) => this.#send(peer, m, 'bulk'),
+      storageOffers: () => this.#sync.offers((peer) => this.#peers.get(peer)?.certificate?.role === 'storage'),
+    }) : undefined
     const { features } = drive
     // They would take for a lie what comes next.
     this.#stops.push(features?.changed.on(() => { for (const { link, hello } of [...this.#peers.values()]) if (features.refuses(link.peer, hello)) link.close(TOO_OLD) }))
@@ -271,6 +277,7 @@ export class Peers {
     this.#gossip?.close()
     this.#audit?.close()
     for (const peer of this.#peers.keys()) this.#drive.receipts?.down(peer)
+    for (const peer of this.#peers.keys()) this.late?.down(peer)
     this.#garbageCollector.close()
     this.#comparer?.close()
     this.#snapshots.close()
@@ -360,6 +367,7 @@ export class Peers {
     this.#streams?.down(peer)
     this.invitations.down(peer)
     this.#comparer?.down(peer)
+    this.late?.down(peer)
     this.#drive.delegations?.down(peer)
     // What it could not show to be written upon our history, nobody can show any more.
     if (giver) this.#drive.inbox.abandon?.(giver)
@@ -407,6 +415,7 @@ export class Peers {
       case 'advances': return this.#lying(peer, NO_MESSAGE)
       case 'bulletinOffer': case 'wantBulletins': case 'bulletin': return (m.kind === 'links' ? this.mesh : this.#gossip?.bulletins)?.message(peer, m)
       case 'have': case 'wantEntries': case 'entries': case 'entryPart': case 'noEntries': case 'certificates': case 'forked':
+        if ((m.type === 'entries' || m.type === 'entryPart' || m.type === 'noEntries') && this.late?.received(peer, m)) return
         if (m.type === 'entries') this.#twins.shown(m, m.entries)
         if (m.type === 'entries' && this.mesh.isCrowd) {
           this.#inflow.arrived(m.device)
@@ -629,6 +638,7 @@ export class Peers {
     this.#gossip?.tick()
     this.#factors.tick()
     this.#comparer?.tick()
+    this.late?.tick()
     this.#pace()
     return this.#drive.replica.localLog?.isCatchingUp === true || this.#anew.taking !== null || this.chunks.isBusy
   }

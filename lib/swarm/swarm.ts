@@ -53,6 +53,8 @@ export class Swarm {
 
   get chunks(): ChunkSwarm { return this.#peers.chunks }
 
+  get late(): Peers['late'] { return this.#peers.late }
+
   get counts(): Peers['counts'] { return this.#peers.counts }
 
   /** USAGE if the port cannot be had. */

@@ -109,6 +109,14 @@ export const SETTINGS = {
       return text
     },
   },
+  'late-files': {
+    about: 'what a device does with the files that it has received from a removed device, and that the removing device lacked: "keep" them in a folder named recovered, or "drop" them',
+    default: 'drop',
+    normal: (text) => {
+      if (text !== 'keep' && text !== 'drop') throw fail('USAGE', `late-files expects "keep" or "drop", not "${text}"`)
+      return text
+    },
+  },
   'pause-allowance': {
     about: 'how much content of small files a device still fetches in an hour while it or their writer is paused, such as 10M, or 0 for none',
     default: '10M',
@@ -151,6 +159,8 @@ export const DEVICE_FIELDS = {
   },
   /** The ids of the devices whose store this one is a copy of, separated by spaces. */
   'copy-of': (text: string) => text,
+  /** Of a removed device: how much of its late changes `dfs devices recover` has copied (LateChanges.position). */
+  recovered: (text: string) => text,
   /** The kind of key that it has, if that is stronger than its role. */
   'key-kind': (text: string) => text,
   /** It was silent for too long: nobody counts on it. */

@@ -103,6 +103,7 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   planRemoval: (c) => c.planRemoval('id'),
   removeDevice: (c) => c.removeDevice('id', { isForced: true }),
   rejoinDevices: (c) => c.rejoinDevices(),
+  recoverFiles: (c) => c.recoverFiles('laptop'),
   followDevice: (c) => c.followDevice('id'),
   soleFiles: (c) => c.soleFiles(),
   mount: (c) => c.mount({ dir: '/m', driver: 'kernel', options: ['ro'] }),

@@ -51,7 +51,9 @@ test('a device that was away drops what the thief sent it, and keeps its own wor
   const refused = await anna.dfs(['devices', 'remove', 'thief'])
   t.ok(
     refused.code === 2 &&
-      /original full key.*bert: not connected.*bert: may have changes.*discards.*add --yes/s.test(refused.stderr),
+      /original full key.*bert: not connected.*bert: may have changes.*folder named recovered.*add --yes/s.test(
+        refused.stderr,
+      ),
     refused.stderr,
   )
   const { removed, key, uninformed } = await anna.json<Removed>('devices', 'remove', 'thief', '--yes')
@@ -61,7 +63,9 @@ test('a device that was away drops what the thief sent it, and keeps its own wor
   await hasFile(bert, 'secret', 'new')
   await hasFile(anna, 'work', 'only on bert')
   await sameTree(anna, bert)
-  t.alike(readdirSync(bert.dir).sort(), ['changed', 'kept', 'secret', 'work'])
+  const [recovered] = readdirSync(bert.dir).filter((name) => name.startsWith('recovered (conflict, bert'))
+  t.alike(readdirSync(bert.dir).sort(), ['changed', 'kept', recovered, 'secret', 'work'])
+  t.alike(readdirSync(anna.path(recovered)).sort(), ['changed', 'ransom'])
   t.is(readFileSync(bert.path('changed'), 'utf8'), 'changed')
   await statusOf(bert, 'is up to date', ({ verdict }) => verdict?.code === 'up-to-date')
 

@@ -14,6 +14,7 @@ import type { Arrived } from '../../order/engine.js'
 import { chunkId, sealedLength } from '../../seal/chunk.js'
 import type { Holders } from '../../cache/cache.js'
 import type { ChunkFetcher } from '../../maintenance/repair-progress.js'
+import { Signal } from '../../util/signal.js'
 import { delay } from '../../util/wait.js'
 import { Confirmer, proofOf, type Audited } from './confirm-copies.js'
 import { Possession, type CustodyEffect } from './possession.js'
@@ -58,6 +59,8 @@ interface Waiter { resolve: (sealed: Buffer) => void; reject: (e: Error) => void
 export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   readonly isVerified = true
   readonly isKept = true
+  /** A peer has said whether it holds these chunks. */
+  readonly answered = new Signal<[peer: Peer, ids: Buffer[], isHeld: boolean]>()
   readonly #drive: SwarmHost
   readonly #stopHearing: () => void
   readonly #stopReviving: () => void
@@ -501,6 +504,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
         case 'holds':
           for (const id of e.ids) this.#known.add(e.peer, id)
           this.#confirmer.said(e.peer, e.ids, e.copies)
+          this.answered.emit(e.peer, e.ids, true)
           this.#drive.receipts?.chunks(e.peer, e.ids)
           if (this.#crowd.announced(e.peer, e.ids)) this.#hurrySmall()
           this.#do(this.#exchange.peerHolds(this.#now(), e.peer, e.ids))
@@ -508,6 +512,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
         case 'lacks':
           for (const id of e.ids) this.#known.remove(e.peer, id)
           this.#confirmer.said(e.peer, e.ids, 'none')
+          this.answered.emit(e.peer, e.ids, false)
           this.#drive.receipts?.lacks(e.ids, e.peer)
           break
         case 'proof': this.#confirmer.answered(e.peer, e.id, e.mac); break

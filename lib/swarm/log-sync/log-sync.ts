@@ -271,6 +271,11 @@ export class LogSync {
   /** Whether a peer has said that it holds a log up to `seq`. */
   holds(peer: Peer, name: LogName, seq: number): boolean { return (this.#intake.claims.find(name)?.claims.get(peer)?.seq ?? 0) >= seq }
 
+  /** The entries that some peers say they can send, including those after the end of a log. */
+  offers(isAsked: (peer: Peer) => boolean): { peer: Peer; log: LogName; from: number; to: number }[] {
+    return [...this.#intake.claims.all()].flatMap(({ name, claims }) => [...claims].flatMap(([peer, { first, seq }]) => (isAsked(peer) ? { peer, log: name, from: first, to: seq } : [])))
+  }
+
   /** Connected peers that hold each of these logs durably up to there. */
   haveAll(heads: readonly LogHead[]): Peer[] { return [...this.#peers.keys()].filter((peer) => heads.every((head) => this.holds(peer, head, head.seq))) }
 

@@ -102,6 +102,7 @@ class Removal {
     for (const name of NAMES.slice(1, count)) world.add(name).boot()
     const keeper = world.chance(0.4) ? new SimKeeper(world, 'sue') : undefined
     const [first] = world.devices
+    if (world.chance(0.5)) first.s.replica.settings.set('late-files', 'keep')
     if (keeper) {
       world.keepers.push(keeper)
       keeper.boot()

@@ -1,0 +1,104 @@
+/** The files that a lost device had saved to other devices only, after its removal. */
+import test from 'brittle'
+import { randomBytes } from 'node:crypto'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import type { RecoveredFiles } from '../../lib/api.js'
+import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
+import { must } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
+
+const SLOW = { timeout: 240_000 }
+const LOOPBACK = { NODE_HOST: '127.0.0.1' }
+const SUMS = 'find . -type f -size +0 -print0 | sort -z | xargs -0 cksum; find . -type l -printf "%p %l\\n"'
+
+const sh = (dir: string, script: string) => must('bash', ['-ec', `cd "$0"; ${script}`, dir])
+
+async function findings(device: TestDevice) {
+  const { verdict } = await device.status()
+  return [verdict!, ...verdict!.others]
+}
+
+test('files that only a storage device has are reported, and recovered on request', SLOW, async (t) => {
+  const [desk, lap, box] = ['desk', 'lap', 'box'].map((name) => new TestDevice(t, name, LOOPBACK))
+  await desk.mount()
+  await sh(desk.dir, 'mkdir -p work/a; cd work; head -c 3000000 /dev/urandom >a/image; seq 9 | tee log saved >../both')
+  await joinDrive(desk, lap)
+  await lap.mount()
+  await joinDrive(desk, box, 'storage')
+  box.start('serve', '--peer', await lap.address())
+  await until('the box is a guest', async () => (await desk.devices()).some(({ name }) => name === 'box'))
+  await desk.ok('devices', 'add', (await box.status()).device, '--role', 'storage')
+  await sameTree(desk, lap)
+  await desk.ok('sync', '--wait')
+  await desk.unmount()
+
+  await sh(
+    lap.path('work'),
+    `printf edit | dd of=a/image bs=1 seek=1500000 conv=notrunc status=none; truncate -s 2500000 a/image; mv a b
+     echo more >>log; echo new >tmp; mv tmp saved; ln -s log link; echo gone >gone; sync gone; rm gone
+     head -c 5000000 /dev/urandom >thesis; mkdir many; for n in {1..300}; do echo $n >many/$n; done
+     git init -q; git add log; git -c user.name=a -c user.email=a@example.com commit -qm first
+     printf X | dd of=../both conv=notrunc status=none`,
+  )
+  const expected = await sh(lap.path('work'), SUMS)
+  await lap.ok('sync', '--acks', '1')
+  await box.ok('pause')
+  writeFileSync(lap.path('unsent'), randomBytes(20 << 20))
+  await lap.ok('sync')
+  await until('the box knows of the last file', async () => (await box.status()).chunks.owed > 0)
+  await lap.crash()
+  await box.ok('resume')
+
+  const removal = await desk.dfs(['devices', 'remove', 'lap', '--yes'])
+  t.ok(/box: may have changes.*dfs devices recover/.test(removal.stderr), removal.stderr)
+  t.ok((await desk.dfs(['devices', 'recover', 'lap'])).stderr.includes('mount first'))
+  await desk.mount('--peer', await box.address())
+  writeFileSync(desk.path('both'), 'changed on desk')
+  const { advice } = await until('desk reports the files', async () =>
+    (await findings(desk)).find(({ code }) => code === 'late-files'),
+  )
+  t.alike(readdirSync(desk.dir).sort(), ['both', 'work'], 'nothing arrives unasked')
+  t.ok((await desk.dfs(['devices', 'recover', 'box'])).stderr.includes('no connected storage device has'))
+
+  const { folder, incomplete, mixed, hasGap } = await desk.json<RecoveredFiles>(
+    ...advice!.split('`')[1].split(' ').slice(1),
+  )
+  t.alike([incomplete.paths, mixed.paths, hasGap], [['/unsent'], ['/both'], false])
+  t.is(await sh(desk.path(folder!, 'work'), SUMS), expected)
+  t.alike([readFileSync(desk.path('both'), 'utf8'), existsSync(desk.path('work/thesis'))], ['changed on desk', false])
+  await until('desk is up to date', async () => (await findings(desk))[0].code === 'up-to-date')
+  await box.ok('stop')
+  t.is(await sh(desk.path(folder!, 'work'), SUMS), expected, 'desk has downloaded the content')
+  t.is((await desk.dfs(['fsck'])).code, 0)
+})
+
+test('with late-files set to drop, a device keeps no file of the removed one', SLOW, async (t) => {
+  const [desk, lap, lost] = ['desk', 'lap', 'lost'].map((name) => new TestDevice(t, name, LOOPBACK))
+  await desk.mount()
+  await desk.ok('config', 'set', 'late-files', 'drop')
+  for (const device of [lap, lost]) {
+    await joinDrive(desk, device)
+    await device.mount()
+  }
+  await sameTree(desk, lap, lost)
+  await desk.unmount()
+  writeFileSync(lost.path('late'), 'late')
+  await sameTree(lap, lost)
+  const removal = await desk.dfs(['devices', 'remove', 'lost', '--yes'])
+  t.ok(/lap: may have changes.*discards.*late-files keep/.test(removal.stderr), removal.stderr)
+  await desk.mount()
+  writeFileSync(desk.path('new'), 'new')
+  await sameTree(desk, lap)
+  t.alike(readdirSync(lap.dir), ['new'])
+})
+
+test('an invited device that has never started does not weaken a removal', SLOW, async (t) => {
+  const [desk, lost, fresh] = ['desk', 'lost', 'fresh'].map((name) => new TestDevice(t, name, LOOPBACK))
+  await desk.mount()
+  for (const device of [lost, fresh]) {
+    const { words } = await desk.json<{ words: string }>('invite', '--no-wait')
+    await device.ok('join', words, '--peer', await desk.address())
+  }
+  const { stderr } = await desk.dfs(['devices', 'remove', 'lost', '--yes'])
+  t.absent(stderr.includes('do not yet hold'), stderr)
+})
