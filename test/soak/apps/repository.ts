@@ -16,6 +16,9 @@ const CREATE = `git init -q --template= -b main "$1"; cd "$1"
   git commit -qm start; git branch side`
 /** As git advises after a crash. */
 const UNLOCK = `find .git \\( -name '*.lock' -o -name gc.pid -o -name packed-refs.new \\) -delete`
+/** `git stash` ends with a reset to the HEAD that it has read. As on a local disk, that drops a commit made meanwhile. */
+const RESET_AWAY = `awk '/reset: moving to HEAD$/ && $1 != $2 { print $1 }' .git/logs/HEAD* |
+  xargs -r git log --no-walk --format=%s`
 const SYNC = 'sync "$1/.git"'
 const OWN_TREE = `[ -e "../tree-$4" ] || git worktree add -f -B "topic-$4" "../tree-$4" main; cd "../tree-$4"
   git rebase --quit 2>/dev/null || true; git checkout -qf "topic-$4"`
@@ -73,7 +76,7 @@ export class Repository implements App {
       const { code, stdout, stderr } = await git(`git ${command}`)
       if (code !== 0) faults.push(`git ${command} fails: ${`${stderr}${stdout}`.trim().slice(0, 1000)}`)
     }
-    const { stdout: subjects } = await git('git log --all --format=%s; git stash list')
+    const { stdout: subjects } = await git(`git log --all --format=%s; git stash list; ${RESET_AWAY}`)
     for (const tag of this.#owed) if (!subjects.includes(tag)) faults.push(`${tag} no ref leads to its commit`)
     return { checked: this.#owed.length, faults }
   }
