@@ -15,12 +15,14 @@ const WATCHER = new URL('../../bench/loop-watch.js', import.meta.url).href
 export interface Measured {
   step: string
   wallSec: number
-  /** Of all three daemons. */
-  cpuSec: number
+  /** Of the daemons of desk, lap and box. */
+  cpuSec: number[]
   /** The most that one daemon has had since it started. */
   peakBytes: number
   /** The longest turn of a mount's event loop, without waiting for a CPU. */
   stallMs: number
+  /** Where that turn spent its time, if BENCH_WATCH_STACKS is set. */
+  stacks: string[]
 }
 
 export class Rig {
@@ -30,7 +32,10 @@ export class Rig {
   readonly #teardowns: (() => unknown)[] = []
   /** The process ids of the running daemons. */
   readonly #pids = new Map<TestDevice, number>()
-  readonly #cpu = new CpuMeter(() => [...this.#pids.keys()].flatMap(({ store }) => processesOf(store)))
+  readonly #meters: CpuMeter[]
+  /** A daemon that is starting cannot be stopped yet, so `close` waits for this. */
+  #starting: Promise<unknown> = Promise.resolve()
+  #closed: Promise<void> | undefined
 
   constructor(readonly report: (measured: Measured) => void) {
     const owner = { teardown: (end: () => unknown) => void this.#teardowns.push(end) }
@@ -38,9 +43,11 @@ export class Rig {
       (name) => new TestDevice(owner, name, { DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1' }),
     )
     ;[this.desk, this.lap, this.box] = devices
+    this.#meters = devices.map(({ store }) => new CpuMeter(() => processesOf(store)))
+    const options = `${process.env.NODE_OPTIONS ?? ''} --import ${WATCHER}`
     for (const device of [this.desk, this.lap]) {
       mkdirSync(watchDirOf(device))
-      Object.assign(device.env, { NODE_OPTIONS: `--import ${WATCHER}`, BENCH_WATCH_DIR: watchDirOf(device) })
+      Object.assign(device.env, { NODE_OPTIONS: options, BENCH_WATCH_DIR: watchDirOf(device) })
     }
   }
 
@@ -59,8 +66,9 @@ export class Rig {
     for (const device of devices) {
       const addresses = await Promise.all([...this.#pids.keys()].map((other) => other.address()))
       const peers = addresses.flatMap((address) => ['--peer', address])
+      if (this.#closed) throw new Error('interrupted')
       if (device === this.box) await serve(device, peers)
-      else await this.dfs(device, 'mount', ...peers, device.dir)
+      else await (this.#starting = this.dfs(device, 'mount', ...peers, device.dir))
       this.#pids.set(device, (await device.status()).pid)
     }
   }
@@ -120,18 +128,25 @@ export class Rig {
     const mounts = [...this.#pids].filter(([device]) => device !== this.box)
     for (const [, pid] of mounts) process.kill(pid, 'SIGUSR2')
     await sleep(100)
-    this.#cpu.take()
+    const takeCpu = (): number[] => this.#meters.map((meter) => meter.take())
+    takeCpu()
     const startMs = performance.now()
     await work()
-    const [wallSec, cpuSec] = [(performance.now() - startMs) / 1000, this.#cpu.take()]
+    const [wallSec, cpuSec] = [(performance.now() - startMs) / 1000, takeCpu()]
     for (const [{ name }, pid] of this.#pids) if (!isAlive(pid)) throw new Error(`${step}: the daemon of ${name} ended`)
     const stalls = await Promise.all(mounts.map(([device, pid]) => longestStall(device, pid)))
     const peakBytes = Math.max(...[...this.#pids.values()].map((pid) => memoryOf(pid).peak))
-    this.report({ step, wallSec, cpuSec, peakBytes, stallMs: Math.max(...stalls) })
+    const [{ stallMs, stacks }] = stalls.sort((a, b) => b.stallMs - a.stallMs)
+    this.report({ step, wallSec, cpuSec, peakBytes, stallMs, stacks })
   }
 
-  async close(): Promise<void> {
-    this.#cpu.close()
+  close(): Promise<void> {
+    return (this.#closed ??= this.#close())
+  }
+
+  async #close(): Promise<void> {
+    for (const meter of this.#meters) meter.close()
+    await Promise.allSettled([this.#starting])
     const ends = await Promise.allSettled(this.#teardowns.splice(0).map(async (end) => end()))
     for (const end of ends) if (end.status === 'rejected') throw end.reason
   }
@@ -144,11 +159,13 @@ async function serve(device: TestDevice, args: string[]): Promise<void> {
 
 const watchDirOf = ({ scratch }: TestDevice): string => join(scratch, 'watch')
 
-async function longestStall(device: TestDevice, pid: number): Promise<number> {
+async function longestStall(device: TestDevice, pid: number): Promise<Watched> {
   const dir = watchDirOf(device)
   process.kill(pid, 'SIGUSR2')
-  const name = await until('the watch is written', () => readdirSync(dir).find((one) => one.endsWith('.json')))
-  const { stallMs } = JSON.parse(readFileSync(join(dir, name), 'utf8')) as Watched
+  const name = await until('the watch is written', () => readdirSync(dir).find((one) => one.endsWith('.json')), {
+    limitMs: LIMIT_MS,
+  })
+  const watched = JSON.parse(readFileSync(join(dir, name), 'utf8')) as Watched
   rmSync(join(dir, name))
-  return stallMs
+  return watched
 }
