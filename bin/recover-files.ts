@@ -18,5 +18,6 @@ export async function recoverFiles(context: Context, device: string, { json }: {
     context.notice(`other devices have since changed or deleted ${listFiles(mixed)}, so the copy may mix two versions`)
   if (incomplete.files > 0)
     context.notice(`skipped ${listFiles(incomplete)}, because no connected device has all of the content`)
-  if (hasGap) context.notice('the storage device has only the latest of those changes, so files may be missing')
+  if (hasGap)
+    context.notice('the storage device lacks some of those changes, or they are invalid, so files may be missing')
 }

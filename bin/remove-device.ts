@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DeviceStatus, DriveApi, MemberName, RemovalPlan } from '../lib/api.js'
 import { FORMER_MEMBERS } from '../lib/api/members.js'
+import { isDfsError } from '../lib/errors.js'
 import { replacementKey } from '../lib/invite/replacement-key.js'
 import { listFiles } from '../lib/placement/last-copy.js'
 import { askYesOrNo, canAsk } from './ask.js'
@@ -72,7 +73,14 @@ async function planOf(drive: DriveApi, id: string, { force, keep, only }: Remove
 
 async function findMember(drive: DriveApi, given: string): Promise<string> {
   const keys = (await drive.memberKeys()).map(asDevice)
-  return (await findDevice({ devices: async () => [...(await drive.devices()), ...keys] }, given)).id
+  try {
+    return (await findDevice({ devices: async () => [...(await drive.devices()), ...keys] }, given)).id
+  } catch (error) {
+    // A stolen device that has removed itself is not listed.
+    const plan = isDfsError(error, 'ENOENT') && (await drive.planRemoval(given, { isForced: true }).catch(() => {}))
+    if (!plan || given === FORMER_MEMBERS) throw error
+    return plan.removed[0].id
+  }
 }
 
 function asDevice({ id, name, role }: MemberName): DeviceStatus {

@@ -45,7 +45,7 @@ export interface RecoveredFiles {
   incomplete: { files: number; paths: string[] }
   /** Copied, although the version that the removed device had edited is gone. */
   mixed: { files: number; paths: string[] }
-  /** The storage device has only the latest of the changes. */
+  /** Some of the changes are missing on the storage device, or are invalid. */
   hasGap: boolean
 }
 

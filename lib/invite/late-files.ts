@@ -50,18 +50,22 @@ export class LateFiles {
     )
   }
 
-  /** The names from the root to the file. A file or folder whose name is unknown gets one. */
-  pathOf(file: LateFile): Buffer[] {
-    const names: Buffer[] = []
-    const passed = new Set<number>()
-    for (let at = file; at.ino !== ROOT_INO;) {
-      const place = passed.has(at.ino) ? undefined : at.places?.[0]
-      names.push(place?.name ?? Buffer.from(`unnamed-${at.ino}`))
-      if (!place) break
+  /**
+   * The file and the folders above it, each with its name. It ends below the root, at a folder that is not known, or
+   * where a thief has made the folders contain each other.
+   */
+  *upwards(file: LateFile): Generator<{ ino: number; name: Buffer }> {
+    const passed = new Set([ROOT_INO])
+    for (let at = file; !passed.has(at.ino);) {
+      const place = at.places?.[0]
+      yield { ino: at.ino, name: place?.name ?? Buffer.from(`unnamed-${at.ino}`) }
       passed.add(at.ino)
-      at = this.#file(place.parent)
+      if (place) at = this.#file(place.parent)
     }
-    return names.reverse()
+  }
+
+  pathOf(file: LateFile): string {
+    return [...this.upwards(file)].reduce((path, { name }) => `/${name.toString()}${path}`, '')
   }
 
   apply(op: Op): void {

@@ -4,6 +4,7 @@ import type { RecoveredFiles } from '../api/members.js'
 import { slicer, type Clock } from '../clock.js'
 import { fail } from '../errors.js'
 import { encodeZ32 } from '../keys/zbase32.js'
+import { MAX_FILE_BYTES } from '../limits.js'
 import type { ChunkRef } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
@@ -50,11 +51,11 @@ export async function recoverFiles(
   }
   const { written } = files
   const isMissing = await missingAmong(replica, late, written)
-  const incomplete = new Set(written.filter((file) => chunksOf(file).some(isMissing)))
+  const incomplete = new Set(written.filter((file) => !isValid(file) || chunksOf(file).some(isMissing)))
   const complete = written.filter((file) => !incomplete.has(file))
   const folder = new RecoveredFolder(host, changes.name)
   for (const [index, file] of complete.entries()) {
-    await folder.add(file, files.pathOf(file))
+    await folder.add(file, files.upwards(file))
     await pause()
     onProgress?.({ phase: 'recovering files', done: index + 1, total: complete.length, unit: 'files' })
   }
@@ -63,14 +64,14 @@ export async function recoverFiles(
   late.fetchMissing()
   const named = (some: LateFile[]): NamedFiles => ({
     files: some.length,
-    paths: some.slice(0, MAX_PATHS).map((file) => `/${files.pathOf(file).join('/')}`),
+    paths: some.slice(0, MAX_PATHS).map((file) => files.pathOf(file)),
   })
   return {
     folder: folder.path,
     files: complete.length,
     incomplete: named([...incomplete]),
     mixed: named(complete.filter(({ isMixed }) => isMixed)),
-    hasGap: changes.hasGap,
+    hasGap: changes.hasGap(),
   }
 }
 
@@ -83,6 +84,10 @@ function changesOf(late: LateEntries, given: string): LateChanges {
   if (found.length === 0)
     throw fail('ENOENT', `no connected storage device has changes that were dropped with the removal of ${given}`)
   return found[0]
+}
+
+function isValid({ content, target }: LateFile): boolean {
+  return target ? target.length > 0 && !target.includes(0) : content!.size <= MAX_FILE_BYTES
 }
 
 function chunksOf({ content }: LateFile): ChunkRef[] {
@@ -116,20 +121,21 @@ class RecoveredFolder {
   path: string | null = null
   readonly #host: RecoveryHost
   readonly #deviceName: string
-  /** By path in latin1. */
-  readonly #dirs = new Map<string, Inode>()
+  /** By the number of the original folder. */
+  readonly #dirs = new Map<number, Inode>()
+  readonly #pause = slicer()
 
   constructor(host: RecoveryHost, deviceName: string) {
     this.#host = host
     this.#deviceName = deviceName
   }
 
-  async add(file: LateFile, path: Buffer[]): Promise<void> {
+  async add(file: LateFile, upwards: Iterable<{ ino: number; name: Buffer }>): Promise<void> {
     const { posix, clock } = this.#host
     const { content, target } = file
-    const dir = await this.#dir(path.slice(0, -1))
+    const [dir, name] = await this.#placeFor(upwards)
     const mode = (target ? S_IFLNK : S_IFREG) | (file.mode & 0o777)
-    const made = await this.#make(dir, this.#freeName(dir, path.at(-1)!), mode, file)
+    const made = await this.#make(dir, this.#freeName(dir, name), mode, file)
     if (target || !content) return
     const ctime = clock.now()
     const ops = wholeContent({
@@ -145,20 +151,29 @@ class RecoveredFolder {
     posix.watchers.flushed(made)
   }
 
-  async #dir(path: Buffer[]): Promise<Inode> {
+  /** Creates the folders that are missing. */
+  async #placeFor(upwards: Iterable<{ ino: number; name: Buffer }>): Promise<[dir: Inode, name: Buffer]> {
     const root = this.#host.replica.tree.get(ROOT_INO)!
-    let dir = this.#dirs.get('')
+    const missing: { ino: number; name: Buffer }[] = []
+    let dir = this.#dirs.get(ROOT_INO)
     if (!dir) {
       const name = this.#conflictName(root, Buffer.from('recovered'))
-      this.#dirs.set('', (dir = await this.#make(root, name, S_IFDIR | 0o700, root)))
+      this.#dirs.set(ROOT_INO, (dir = await this.#make(root, name, S_IFDIR | 0o700, root)))
       this.path = `/${name.toString()}`
     }
-    for (const name of path) {
-      const key: string = `${dir.ino}/${name.toString('latin1')}`
-      dir = this.#dirs.get(key) ?? (await this.#make(dir, this.#freeName(dir, name), S_IFDIR | 0o755, root))
-      this.#dirs.set(key, dir)
+    for (const step of upwards) {
+      const known = missing.length > 0 ? this.#dirs.get(step.ino) : undefined
+      if (known) {
+        dir = known
+        break
+      }
+      missing.push(step)
     }
-    return dir
+    for (const { ino, name } of missing.slice(1).reverse()) {
+      this.#dirs.set(ino, (dir = await this.#make(dir, this.#freeName(dir, name), S_IFDIR | 0o755, root)))
+      await this.#pause()
+    }
+    return [dir, missing[0].name]
   }
 
   async #make(dir: Inode, name: Buffer, mode: number, like: Pick<LateFile, 'uid' | 'gid' | 'target'>): Promise<Inode> {

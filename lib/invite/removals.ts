@@ -16,7 +16,9 @@ import type { Replica } from '../replica/replica.js'
 import { listOf } from '../status/wording.js'
 import type { Tiering } from '../store/backends/tiering.js'
 import type { DriveNetwork } from '../swarm/host.js'
+import { isSameName } from '../util/typed-name.js'
 
+const MIN_ID_CHARS = 4
 const HAS_MORE = 'may have changes from the removed device that this one lacks.'
 const DISCARDS =
   'The removal discards them, even files that were saved before the loss. To keep them, first run dfs here and there ' +
@@ -100,10 +102,11 @@ function targetsOf(host: RemovalHost, id: string, options: RemoveOptions): Membe
   if (!keys.canWrite) throw fail('KEY_KIND', 'removing a device requires a device with the full key')
   replica.journal.check()
   if (id === FORMER_MEMBERS) return formerMembers(host)
-  const target = memberOf(host, deviceKey(id))
+  const former = formerDevice(host, id)
+  const target = former ?? memberOf(host, deviceKey(id))
   if (target.key.equals(device.publicKey))
     throw fail('EINVAL', 'a device cannot remove itself; run dfs discard here, or remove it on another device')
-  if (replica.removedLogs.hasRejected && !membership.isRemoved && !options.isForced)
+  if (replica.removedLogs.hasRejectedBesides(former?.key) && !membership.isRemoved && !options.isForced)
     throw fail(
       'EBUSY',
       'this device has changes that a removed device made after its removal, and another removal would accept them; ' +
@@ -118,6 +121,20 @@ function targetsOf(host: RemovalHost, id: string, options: RemoveOptions): Membe
     )
   const going = isCopyOfThis ? [] : originals.filter(({ key }) => !options.keep?.includes(encodeZ32(key)))
   return [target, ...going].map((member) => withKeyKind(host, member))
+}
+
+/**
+ * A thief can remove its own device and leave its keys valid. Such a device can be removed again, as long as any member
+ * would go with it. It is in no list, so `given` may also be its name or the beginning of its id.
+ */
+function formerDevice({ membership }: RemovalHost, given: string): Member | undefined {
+  const isGiven = ({ key, name }: Member): boolean =>
+    isSameName(name, given) || (given.length >= MIN_ID_CHARS && encodeZ32(key).startsWith(given))
+  const isUnfinished = (one: Member): boolean =>
+    membership.isRemoved ||
+    membership.standing.removalOf(one.key)!.author.equals(one.key) ||
+    membership.plan({ removed: [one] }).removed.length > 1
+  return membership.formerDevices().filter(isGiven).find(isUnfinished)
 }
 
 /** The devices come first. */

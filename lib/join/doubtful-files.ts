@@ -10,7 +10,7 @@ import type { Op } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import { conflictName } from '../tree/conflict-name.js'
-import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { ROOT_INO, S_IFDIR, type Inode } from '../tree/inode.js'
 import type { Outcome } from '../tree/tree.js'
 import type { FormerIndex } from './former-index.js'
 
@@ -19,6 +19,8 @@ const ACCESS_ACL = Buffer.from('system.posix_acl_access')
 export interface DoubtfulFilesHost {
   old: FormerIndex
   replica: Replica
+  /** A thief may have changed the permissions, so only the owner of the drive can open the folder. */
+  isPrivate?: boolean
   submit(op: Op): Outcome
   isCopied(was: Inode): boolean
   /** `op` has written the file, or has created it if it has no content. */
@@ -51,22 +53,36 @@ function isOnlyHere(host: DoubtfulFilesHost, was: Inode): boolean {
 
 /** Finds or creates the counterpart of a former folder. It has the same permissions, which protect the files in it. */
 export function folderFor(host: DoubtfulFilesHost, ino: number, dirs: Map<number, number>): number {
-  if (dirs.has(ino)) return dirs.get(ino)!
+  const { tree } = host.old
+  const missing = new Map<number, Buffer>()
+  let above = ino
+  while (!dirs.has(above) && !missing.has(above)) {
+    const place = above === ROOT_INO ? undefined : tree.rows.findName(tree.get(above)!.parent, above)
+    if (!place) break
+    missing.set(above, tree.openName(place.key, place.name))
+    above = place.parent
+  }
+  if (!dirs.has(above)) dirs.set(above, makeFolder(host, above, ROOT_INO, undefined))
+  let folder = dirs.get(above)!
+  for (const [was, name] of [...missing].reverse()) dirs.set(was, (folder = makeFolder(host, was, folder, name)))
+  return folder
+}
+
+/** Without `given`, it makes the top folder. */
+function makeFolder(host: DoubtfulFilesHost, ino: number, parent: number, given: Buffer | undefined): number {
   const { old, replica } = host
   const { tree, clock, journal, deviceName } = replica
   const was = old.tree.get(ino)!
-  const place = ino === ROOT_INO ? undefined : old.tree.rows.findName(was.parent, ino)
-  const parent = place ? folderFor(host, place.parent, dirs) : ROOT_INO
   const time = clock.now()
   const at = (name: Buffer): Inode | undefined => tree.get(tree.lookup(tree.get(parent)!, name))
   const isTaken = (name: Buffer): boolean => at(name)?.isDir === false
-  let name = place ? old.tree.openName(place.key, place.name) : Buffer.from('recovered')
-  if (!place || isTaken(name)) name = conflictName(name, deviceName, time.sec, isTaken)
-  const { mode, uid, gid } = was
+  const name =
+    given && !isTaken(given) ? given : conflictName(given ?? Buffer.from('recovered'), deviceName, time.sec, isTaken)
+  const isPrivate = host.isPrivate && !given
+  const { mode, uid, gid } = isPrivate ? { ...tree.get(ROOT_INO)!, mode: S_IFDIR | 0o700 } : was
   if (!at(name)) host.submit({ type: 'create', parent, name, ino: journal.newIno(), mode, uid, gid, rdev: 0, time })
   const folder = at(name)
-  const acl = old.tree.getXattr(was, ACCESS_ACL)
+  const acl = isPrivate ? undefined : old.tree.getXattr(was, ACCESS_ACL)
   if (folder && acl) host.submit({ type: 'xattr', ino: folder.ino, name: ACCESS_ACL, value: acl, ctime: time })
-  dirs.set(ino, folder?.ino ?? parent)
-  return dirs.get(ino)!
+  return folder?.ino ?? parent
 }

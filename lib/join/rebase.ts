@@ -94,7 +94,7 @@ class Rebase {
     const keepsAll = this.#m.settings.get('late-files') === 'keep'
     if (keepsAll ? this.#old.hasRemovedLogs : this.#old.hasOverlookedLogs) keepDoubtfulFiles({
       old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
-      isCopied: () => false, copy: (was, parent, name, op) => void this.#make(was, parent, name, -op),
+      isPrivate: true, isCopied: () => false, copy: (was, parent, name, op) => this.#makeRejected(was, parent, name, op),
     }, keepsAll ? this.#old.isRejected : this.#old.isOverlooked)
     undoRejected(this.#old)
     this.#changes.gather()
@@ -381,6 +381,12 @@ class Rebase {
     if (copy && !this.#old.isEqual(was, inode)) this.#write(was, ino, copy.content)
     this.#note(key, ino, true)
     return ino
+  }
+
+  /** A thief must not be able to plant a setuid program. */
+  #makeRejected(was: Inode, parent: number, name: Buffer, op: number): void {
+    const ino = this.#make(was, parent, name, -op)
+    if (ino !== undefined && was.mode & 0o6000) this.#submit({ type: 'setattr', ino, mode: was.mode & 0o777, ctime: this.#m.clock.now() })
   }
 
   #create(was: Inode, parent: number, name: Buffer, key = was.ino): number | undefined {

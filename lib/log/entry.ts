@@ -77,6 +77,7 @@ export function decodeHeader(bytes: Buffer): EntryHeader {
   if (version !== ENTRY_VERSION) throw fail('EIO', `log entry: unknown version ${version}`)
   const drive = r.fixed(32), incarnation = r.fixed(16)
   const seq = r.uint()
+  if (seq >= 2 ** 48) throw fail('EIO', 'log entry: the sequence number is out of range')
   const previous = r.fixed(32)
   const clockMs = r.uint(), firstOp = r.uint(), opCount = r.uint()
   const incarnations: Buffer[] = []

@@ -2,6 +2,7 @@
 import type { MembershipStatus } from '../api/members.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Membership } from './membership.js'
+import type { Member } from './record.js'
 
 /** A removal that was voided is reported for this long. */
 const VOIDED_MS = 14 * 86_400_000
@@ -34,6 +35,19 @@ function isolationWarnings({ isolation: { isRejoining, outsiders }, isRemoved }:
   ]
 }
 
+/** dfs never lets a device remove itself, and always removes the original keys with a full device. */
+function falseRemovals(membership: Membership): string[] {
+  const { standing, digest, isRemoved } = membership
+  const isFalse = ({ key }: Member): boolean => standing.isOpen || standing.removalOf(key)!.author.equals(key)
+  return (digest && !isRemoved ? membership.formerDevices().filter(isFalse) : []).map(({ key, name }) => {
+    const id = encodeZ32(key).slice(0, ID_CHARS)
+    return (
+      `the device ${name} (${id}) seems to have removed itself, and its keys may still be valid. ` +
+      `Run \`dfs devices remove ${id}\` to lock it out`
+    )
+  })
+}
+
 export function membershipWarnings(membership: Membership, nowMs: number): string[] {
   const rivals = membership.rivals.map(({ device, name }) => {
     const id = encodeZ32(device).slice(0, ID_CHARS)
@@ -51,6 +65,7 @@ export function membershipWarnings(membership: Membership, nowMs: number): strin
     ...isolationWarnings(membership),
     ...(membership.sealsPrivately ? [SEALS_PRIVATELY] : []),
     ...rivals,
+    ...falseRemovals(membership),
   ]
   if (returned.length === 0) return warnings
   const names = [...new Set(returned)].join(', ')

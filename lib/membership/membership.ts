@@ -160,6 +160,13 @@ export class Membership {
     return membersIn(this.#standing, () => [...originalKeys(this.#p.keys), ...this.#certified()])
   }
 
+  /** The full devices that other devices have removed, as their certificates describe them. */
+  formerDevices(): Member[] {
+    const isRemovedElsewhere = (key: Buffer): boolean =>
+      this.#standing.removalOf(key)?.author.equals(this.#p.device.publicKey) === false
+    return this.#certified().filter(({ key, role }) => role === 'full' && isRemovedElsewhere(key))
+  }
+
   /** What a removal would do. Throws like `change`. */
   plan(change: Change & Removal): Plan {
     const plan = planRemoval(this.#situation(), change, (one) => {

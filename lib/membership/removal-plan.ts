@@ -120,7 +120,15 @@ class Planner {
     const kept = keep && new Set([self.key, ...keep].map(hex))
     const described = targets.map((one) => ({ ...one, kind: this.#members.get(hex(one.key))?.kind ?? one.kind }))
     const suspects = this.#withKnown(described, kept)
-    const vouched = this.#vouched(suspects)
+    // A thief can remove its own device, so that the keys and members which belong to it seem to be somebody else's.
+    const former = this.#removedBy(suspects)
+    for (const id of [...former.values()].flatMap(({ key }) =>
+      this.#knownBy(key)
+        .filter((one) => this.#isKey(one))
+        .map(hex),
+    ))
+      if (this.#members.has(id) && !kept?.has(id)) suspects.set(id, this.#members.get(id)!)
+    const vouched = this.#vouched(new Map([...suspects, ...former]))
     const others = [...this.#members.values()].filter(({ key }) => !suspects.has(hex(key)))
     const unvouched = others.filter(({ key }) => !vouched.has(hex(key)))
     const dropped = kept ? others.filter(({ key }) => !kept.has(hex(key))) : unvouched
@@ -129,6 +137,18 @@ class Planner {
     if (lost) throw fail('EINVAL', `the ${lost.name} cannot stay, because a member that is removed has it`)
     const staying = others.filter(({ key }) => !removed.has(hex(key))).map((one) => vouched.get(hex(one.key)) ?? one)
     return { counting, staying, removed: [...removed.values()], unvouched }
+  }
+
+  /** The former full devices that the suspects have removed, directly or through each other. */
+  #removedBy(suspects: ReadonlyMap<string, Member>): Map<string, Member> {
+    const former = new Map<string, Member>()
+    for (const { author, removed } of this.#situation.counting.toReversed()) {
+      for (const id of suspects.has(hex(author)) || former.has(hex(author)) ? keysOf(removed) : []) {
+        const member = this.#certified.get(id) ?? this.#enrollments.get(id)?.member
+        if (member && !this.#members.has(id) && ROLES[this.#rankOf(member)] === 'full') former.set(id, member)
+      }
+    }
+    return former
   }
 
   /** The present and former members for which somebody other than the suspects vouches, as that member describes them. */

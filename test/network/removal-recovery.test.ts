@@ -2,9 +2,12 @@
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import type { RecoveredFiles } from '../../lib/api.js'
+import type { MemberName, RecoveredFiles } from '../../lib/api.js'
+import { Drive } from '../../lib/drive.js'
+import type { Device } from '../../lib/keys/device.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { must } from '../helpers/run.js'
+import { listing, Thief } from '../helpers/thief.js'
 import { until } from '../helpers/until.js'
 
 const SLOW = { timeout: 240_000 }
@@ -90,6 +93,32 @@ test('with late-files set to drop, a device keeps no file of the removed one', S
   writeFileSync(desk.path('new'), 'new')
   await sameTree(desk, lap)
   t.alike(readdirSync(lap.dir), ['new'])
+})
+
+test('a device that has removed itself is reported, and can be removed by its name', SLOW, async (t) => {
+  const [desk, lost] = ['desk', 'lost'].map((name) => new TestDevice(t, name, LOOPBACK))
+  await desk.mount()
+  await joinDrive(desk, lost)
+  await lost.mount()
+  writeFileSync(lost.path('earlier'), 'earlier')
+  await sameTree(desk, lost)
+  for (const device of [lost, desk]) await device.unmount()
+  const [victim, stolen] = await Promise.all([desk, lost].map(({ store }) => Drive.open(store)))
+  const thief = new Thief(stolen.keys, stolen.device as Device)
+  const grants = victim.membership.members().flatMap((one) => (one.name === 'lost' ? [] : listing(one.key, one)))
+  thief.offer(victim.membership, [thief.sign({ grants, removed: [listing(thief.key)] })])
+  victim.journal.touched()
+  await Promise.all([victim.close(), stolen.close()])
+
+  await desk.mount()
+  t.ok((await desk.status()).warnings.some((text) => text.includes('seems to have removed itself')))
+  const { removed } = await desk.json<{ removed: MemberName[] }>('devices', 'remove', 'lost', '--yes')
+  t.alike(
+    removed.map(({ isKey }) => isKey),
+    [false, true, true, true],
+  )
+  t.alike([(await desk.status()).warnings, readdirSync(desk.dir)], [[], ['earlier']])
+  t.ok((await desk.dfs(['devices', 'remove', 'lost', '--yes'])).stderr.includes('no device has the name'))
 })
 
 test('an invited device that has never started does not weaken a removal', SLOW, async (t) => {

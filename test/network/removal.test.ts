@@ -1,6 +1,6 @@
 /** `dfs devices remove` and recovery from paper, with real daemons and mounts. */
 import test, { type Assert } from 'brittle'
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import type { DriveStatus, MemberName } from '../../lib/api.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { IS_LONG } from '../helpers/long.js'
@@ -46,7 +46,9 @@ test('a device that was away drops what the thief sent it, and keeps its own wor
   await hasFile(thief, 'work', 'only on bert')
   for (const name of ['kept', 'work']) rmSync(thief.path(name))
   for (const name of ['changed', 'ransom']) writeFileSync(thief.path(name), 'pay')
+  chmodSync(thief.path('ransom'), 0o4755)
   await sameTree(bert, thief)
+  await until('bert has the mode', () => statSync(bert.path('ransom')).mode & 0o4000)
 
   const refused = await anna.dfs(['devices', 'remove', 'thief'])
   t.ok(
@@ -66,6 +68,10 @@ test('a device that was away drops what the thief sent it, and keeps its own wor
   const [recovered] = readdirSync(bert.dir).filter((name) => name.startsWith('recovered (conflict, bert'))
   t.alike(readdirSync(bert.dir).sort(), ['changed', 'kept', recovered, 'secret', 'work'])
   t.alike(readdirSync(anna.path(recovered)).sort(), ['changed', 'ransom'])
+  t.alike(
+    [recovered, `${recovered}/ransom`].map((path) => statSync(anna.path(path)).mode & 0o7777),
+    [0o700, 0o755],
+  )
   t.is(readFileSync(bert.path('changed'), 'utf8'), 'changed')
   await statusOf(bert, 'is up to date', ({ verdict }) => verdict?.code === 'up-to-date')
 

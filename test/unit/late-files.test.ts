@@ -59,7 +59,7 @@ test('folders that contain each other, and files without a name, still get a pat
   files.apply({ ...made, parent: 100, name: Buffer.from('c'), ino: 102, mode: S_IFREG })
   for (const ino of [102, 103, ROOT_INO]) files.apply(writing(ino, {}))
   t.alike(
-    files.written.map((file) => files.pathOf(file).join('/')),
-    ['unnamed-100/b/a/c', 'unnamed-103'],
+    files.written.map((file) => files.pathOf(file)),
+    ['/b/a/c', '/unnamed-103'],
   )
 })

@@ -7,6 +7,7 @@ import { Epoch } from '../../lib/keys/epochs.js'
 import { MAX_MEMBERSHIP_RECORDS } from '../../lib/limits.js'
 import { carry } from '../../lib/membership/epoch-secrets.js'
 import { issueKey } from '../../lib/membership/member-keys.js'
+import { membershipWarnings } from '../../lib/membership/membership-status.js'
 import { gossip, Stores, type MemberStore } from '../helpers/members.js'
 import { listing, Thief } from '../helpers/thief.js'
 import { random } from '../helpers/tree.js'
@@ -126,6 +127,36 @@ test('what the target has signed neither adds to the list, nor hides from it, no
     ['ada full', 'box storage', 'cyd full'],
   )
   t.alike([thief.opens(current(ada)), ada.membership.standing.endOf(incarnation)], [false, undefined])
+})
+
+test('a thief who removes its own device keeps neither its key nor the members that it has added', (t) => {
+  for (const [remover, target] of [
+    ['fay', 'fay'],
+    ['puppet', 'fay'],
+    ['puppet', 'puppet'],
+  ] as const) {
+    const stores = new Stores(t)
+    const { ada } = driveOf(stores)
+    ada.remove('bob')
+    const fay = stores.add('fay', issueKey(ada, 'full', 0))
+    gossip(ada, fay)
+    ada.meet(fay)
+    const thief = new Thief(fay.keys, fay.device)
+    const [puppet, other] = [thief.newPuppet(), thief.newPuppet()]
+    const grants = [listing(puppet.publicKey), listing(other.publicKey, { name: 'other' })]
+    thief.offer(ada.membership, [thief.sign({ grants }, ada.membership.records)])
+    const author = remover === 'fay' ? fay.device : puppet
+    thief.offer(ada.membership, [thief.sign({ removed: [listing(fay.key)] }, ada.membership.records, author)])
+    t.ok(thief.opens(current(ada)))
+    t.is(membershipWarnings(ada.membership, 0).length, Number(remover === 'fay'))
+
+    const isTarget = ({ name }: { name: string }) => name === target
+    ada.membership.change({
+      removed: [...ada.membership.formerDevices(), ...ada.membership.members()].filter(isTarget),
+    })
+    thief.hear(ada.membership.records)
+    t.alike([ada.names, thief.opens(current(ada)), membershipWarnings(ada.membership, 0)], ['ada', false, []])
+  }
 })
 
 test('only the confirmed members stay, also if another arrives after the question', (t) => {

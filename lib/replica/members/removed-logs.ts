@@ -44,6 +44,10 @@ export class RemovedLogs {
     return this.#rejectedLogs().length > 0
   }
 
+  hasRejectedBesides(device: Buffer | undefined): boolean {
+    return this.#rejectedLogs().some((inc) => !device?.equals(this.#log.deviceOf(inc)))
+  }
+
   /**
    * Two devices that remove others at the same time may each have taken late entries from the other's target. Neither can
    * then resync from the other, so the one with the smaller key accepts what it has. `hasRejected` tells whether a device

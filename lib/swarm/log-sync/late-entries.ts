@@ -4,6 +4,7 @@
  */
 import { fail, isDfsError } from '../../errors.js'
 import { encodeZ32 } from '../../keys/zbase32.js'
+import { headerOf } from '../../log/entry.js'
 import type { LogName } from '../../log/log.js'
 import { INO_HIGH, type Op } from '../../log/ops.js'
 import { within } from '../../util/wait.js'
@@ -36,8 +37,8 @@ export interface LateChanges {
   isRecovered: boolean
   /** Whether some of them are known to write a file. Most late entries are mere acknowledgments. */
   hasFiles: boolean
-  /** The storage device has dropped the first of them. */
-  hasGap: boolean
+  /** Whether the storage device has dropped the first of them, or `ops` has ended at an invalid one. */
+  hasGap(): boolean
   /** Throws EIO if the storage device does not send them. */
   ops(): AsyncIterable<Op>
 }
@@ -64,10 +65,11 @@ export class LateEntries {
   readonly #requests = new Map<number, Request>()
   #nextRequest = FIRST_REQUEST
   /** How far each log has been searched for files. */
-  readonly #searches = new Map<string, { to: number; hasFiles: boolean }>()
+  readonly #searches = new Map<string, { to: number; hasFiles: boolean; retryAtMs?: number }>()
+  /** The logs in which an entry could not be opened. */
+  readonly #invalid = new Set<string>()
   readonly #unknownLogs = new Map<string, number>()
   #isSearching = false
-  #retryAtMs = 0
 
   constructor(host: LateEntriesHost) {
     this.#host = host
@@ -86,7 +88,8 @@ export class LateEntries {
         position,
         isRecovered: position <= Number(settings.ofDevice(device, 'recovered') ?? 0),
         hasFiles: own.some(({ log }) => this.#searches.get(logKey(log))?.hasFiles),
-        hasGap: own.some(({ log, from }) => from > replica.removedLogs.endOf(log) + 1),
+        hasGap: () =>
+          own.some(({ log, from }) => from > replica.removedLogs.endOf(log) + 1 || this.#invalid.has(logKey(log))),
         ops: () => this.#opsOf(own),
       }
     })
@@ -110,17 +113,17 @@ export class LateEntries {
 
   tick(): void {
     const { timers, tasks } = this.#host.drive
-    if (this.#isSearching || timers.nowMs() < this.#retryAtMs) return
+    if (this.#isSearching) return
     const offer = this.#offers().find(({ log, to }) => {
       const search = this.#searches.get(logKey(log))
-      return !search || (!search.hasFiles && search.to < to)
+      return !search || (!search.hasFiles && search.to < to && timers.nowMs() >= (search.retryAtMs ?? 0))
     })
     if (!offer) return
     this.#isSearching = true
     this.#search(offer)
       .catch((error: unknown) => {
-        this.#retryAtMs = timers.nowMs() + ANSWER_MS
-        if (!isDfsError(error)) tasks.fail('receiving', error)
+        this.#searches.set(logKey(offer.log), { to: 0, hasFiles: false, retryAtMs: timers.nowMs() + ANSWER_MS })
+        tasks.failRequest(error, { changesDrive: false })
       })
       .finally(() => (this.#isSearching = false))
   }
@@ -147,11 +150,12 @@ export class LateEntries {
 
   /** The longest offer of each log. The log that the removal has cut comes before those that began later. */
   #offers(): Offer[] {
-    const { replica, membership, keys, follower } = this.#host.drive
+    const { replica, members, membership, keys, follower } = this.#host.drive
     const { removedLogs } = replica
     if (!membership.digest || !keys.canWrite || follower || membership.isRemoved || removedLogs.hasRejected) return []
     const longest = new Map<string, Offer>()
     for (const offer of this.#host.storageOffers()) {
+      if (members.author(offer.log.device)?.role !== 'full') continue
       const from = Math.max(offer.from, removedLogs.endOf(offer.log) + 1)
       if (offer.to >= from && offer.to > (longest.get(logKey(offer.log))?.to ?? 0))
         longest.set(logKey(offer.log), { ...offer, from })
@@ -169,16 +173,30 @@ export class LateEntries {
   }
 
   async *#opsOf(offers: readonly Offer[]): AsyncGenerator<Op> {
-    const { log, keys } = this.#host.drive
-    for (const offer of offers) {
-      for (let seq = offer.from; seq <= offer.to;) {
-        for (const { signed, sealed } of await this.#entries({ ...offer, from: seq }, MAX_ENTRIES_BYTES)) {
-          const { header, ops } = log.open(signed, sealed, offer.log.device, (id) => this.#numberOf(id))
-          const isOfLog = header.drive.equals(keys.driveId) && header.incarnation.equals(offer.log.incarnation)
-          if (!isOfLog || header.seq !== seq++) throw fail('EIO', 'the storage device has sent the wrong log entries')
-          yield* ops
-        }
+    for (const offer of offers) yield* this.#opsIn(offer)
+  }
+
+  /** Ends at an invalid entry, so that a thief cannot make the earlier ones unreadable. */
+  async *#opsIn(offer: Offer): AsyncGenerator<Op> {
+    for (let seq = offer.from; seq <= offer.to;) {
+      for (const entry of await this.#entries({ ...offer, from: seq }, MAX_ENTRIES_BYTES)) {
+        const ops = this.#open(offer.log, seq++, entry)
+        if (!ops) return void this.#invalid.add(logKey(offer.log))
+        yield* ops
       }
+    }
+  }
+
+  #open(name: LogName, seq: number, { signed, sealed }: SignedEntry): Op[] | undefined {
+    const { log, keys } = this.#host.drive
+    const header = headerOf(signed)
+    if (header?.seq !== seq || !header.drive.equals(keys.driveId) || !header.incarnation.equals(name.incarnation))
+      return undefined
+    try {
+      return log.open(signed, sealed, name.device, (id) => this.#numberOf(id)).ops
+    } catch (error) {
+      if (isDfsError(error)) return undefined
+      throw error
     }
   }
 
