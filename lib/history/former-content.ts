@@ -38,7 +38,16 @@ import { encodeZ32 } from '../keys/zbase32.js'
 import { filesBelow } from '../tree/walk.js'
 import { finishedJournals } from './finished-journals.js'
 import { renamedIn, ReplacedNames } from './replaced-names.js'
-import { createStandIn, fixedAt, hasNewContent, hasOnlyGrown, isJournaled, namesOf, type Source } from './stand-in.js'
+import {
+  createStandIn,
+  fixedAt,
+  hasNewContent,
+  hasOnlyGrown,
+  isJournaled,
+  isTooFragmented,
+  namesOf,
+  type Source,
+} from './stand-in.js'
 import { EMPTIED_MS, SOON_MS, TrackedFile } from './tracked-file.js'
 import { unsettledChanges } from './unsettled-changes.js'
 import type { Tasks } from '../faults/tasks.js'
@@ -176,6 +185,8 @@ export class FormerContent implements ReplacedFiles {
       const known = this.#tracked.get(ino)
       if (known) this.#changedAgain(file, known, hasGrown ? undefined : old)
       else if (old.size === 0 || file.version === old.version || !changes.ranges.has(ino)) continue
+      // Watching such a file would cost a pass over all of its extents for each change.
+      else if (isTooFragmented(tree, file, old.size)) continue
       else if (!hasGrown) this.#track(ino, { kind: 'version', ...former, version: old.version }, file.version)
       // Do not track a file whose former content is still arriving. Checking its last byte is enough to tell.
       else if (this.#isHere(ino, old.size - 1)) this.#track(ino, { kind: 'prefix', ...former }, file.version)

@@ -32,11 +32,16 @@ export function fixedAt(source: Source, version: number): Source {
   return source.kind === 'prefix' ? { ...source, kind: 'version', version } : source
 }
 
+/** Whether the first `size` bytes of a file have far too many extents for a stand-in, even if a change has just split some. */
+export function isTooFragmented({ rows }: Tree, file: Inode, size: number): boolean {
+  return rows.hasMoreExtentsThan(file.ino, 2 * MAX_EXTENTS, size)
+}
+
 /** Creates an unnamed inode with the former content of `inode`, unless that is unknown, incomplete or too large. */
 export function createStandIn(replica: Replica, inode: Inode, source: Source): Inode | undefined {
   const { chunks } = replica.tree.rows
   const then = contentOf(replica, source)
-  const isMissing = (e: Extent) => (chunks.get(e.chunk)?.seg ?? ELSEWHERE) === ELSEWHERE || chunks.bad.has(e.chunk)
+  const isMissing = (e: Extent) => (chunks.placeOf(e.chunk)?.seg ?? ELSEWHERE) === ELSEWHERE || chunks.bad.has(e.chunk)
   if (!then || then.size === 0 || then.extents.length > MAX_EXTENTS || then.extents.some(isMissing)) return undefined
   return cloneUnlinked(replica, inode, then)
 }

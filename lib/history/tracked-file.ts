@@ -1,7 +1,5 @@
 /** The state of a file that another device has changed, while its new content arrives (see former-content.ts). */
 import type { Timers } from '../clock.js'
-import { knob } from '../knobs.js'
-import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Inode } from '../tree/inode.js'
 import type { Rows } from '../tree/rows.js'
 import type { Tree } from '../tree/tree.js'
@@ -13,8 +11,6 @@ export const SOON_MS = 2000
 export const EMPTIED_MS = 10_000
 /** A former version larger than this is probably rewritten in several log entries. */
 const PIECEMEAL_BYTES = 1 << 20
-/** Extents that are read in one query. */
-const LOOK_EXTENTS = knob('tracked-file.LOOK_EXTENTS', 4096)
 
 export class TrackedFile {
   source: Source
@@ -72,20 +68,10 @@ export class TrackedFile {
   isWhole(rows: Rows, inode: Inode): boolean {
     if (this.isCutShort) return false
     // Content tends to arrive in order, so the search resumes where it ended. The part before may have changed since.
-    const missing = firstMissing(rows, inode, this.#hereTo, Infinity) ?? firstMissing(rows, inode, 0, this.#hereTo)
+    const missing =
+      rows.firstMissing(inode.ino, this.#hereTo, Infinity) ?? rows.firstMissing(inode.ino, 0, this.#hereTo)
     if (missing !== undefined && missing > this.#hereTo) this.movedMs = this.#timers.nowMs()
     this.#hereTo = missing ?? 0
     return missing === undefined
   }
-}
-
-/** The offset of the first extent in [from, to) whose chunk is damaged or not on this device. */
-function firstMissing(rows: Rows, inode: Inode, from: number, to: number): number | undefined {
-  for (let at = from; at < to;) {
-    const extents = rows.extents(inode.ino, at, to, LOOK_EXTENTS.value)
-    const missing = extents.find((e) => e.seg === ELSEWHERE || rows.chunks.bad.has(e.chunk))
-    if (missing || extents.length < LOOK_EXTENTS.value) return missing?.off
-    at = extents.at(-1)!.off + extents.at(-1)!.len
-  }
-  return undefined
 }

@@ -122,7 +122,7 @@ export class SealedReplica {
   /** A chunk came: what it has in it. False: no chunk has so many sealed bytes, and nobody can read it. */
   learn(num: number, sealedBytes: number): boolean {
     const { chunks } = this.#p
-    if (this.journal.stopped || !chunks.get(num)) return false
+    if (this.journal.stopped || !chunks.placeOf(num)) return false
     const length = plainLength(sealedBytes)
     if (length === undefined) chunks.remove(num)
     else chunks.setLength(num, length)

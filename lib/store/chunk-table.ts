@@ -14,7 +14,7 @@ import { DamagedChunks } from './damaged-chunks.js'
 import { PAGE_BYTES } from './index/connect.js'
 import type { Database, Statement } from './index/database.js'
 import { MANY_ROWS, ManyRows } from './index/many-rows.js'
-import { byDelta, SpareChunks } from './spare-chunks.js'
+import { byDelta, IS_SPARE, SpareChunks } from './spare-chunks.js'
 import { Signal } from '../util/signal.js'
 
 /** In place of a segment: the chunk is known, and its bytes must be fetched (file/fetch.ts). */
@@ -50,6 +50,8 @@ const INDEX_EARLY_CHUNKS = knob('chunk-table.INDEX_EARLY_CHUNKS', 50_000)
 
 /** Hashes of which it is remembered that no chunk has them: those of all flushes under way. */
 const MAX_ABSENT = knob('chunk-table.MAX_ABSENT', 16_384)
+/** Ids whose numbers are remembered. A chunk that is being transferred is looked up several times within moments. */
+const MAX_FOUND = knob('chunk-table.MAX_FOUND', 4096)
 /** The numbers in a JSON array. */
 const LISTED = '(SELECT value FROM json_each(?))'
 
@@ -68,6 +70,8 @@ export class ChunkTable {
   readonly #deltas = new Map<number, number>()
   /** No row has one of these as its h48. */
   readonly #absent = new Set<number>()
+  /** Numbers by id in latin1. */
+  readonly #found = new Map<string, number>()
   readonly #watches = new Set<Set<number>>()
   readonly #holds = new Set<(num: number) => boolean>()
   readonly #byH: Statement
@@ -82,7 +86,9 @@ export class ChunkTable {
   readonly #remove: Statement
   readonly #removeInline: Statement
   readonly #move: Statement
-  readonly #unusedLength: Statement
+  readonly #place: Statement
+  readonly #use: Statement
+  readonly #setLength: Statement
 
   constructor(db: Database) {
     const sql = db.sql
@@ -107,7 +113,9 @@ export class ChunkTable {
     this.#remove = sql.prepare('DELETE FROM chunk WHERE num = ?')
     this.#removeInline = sql.prepare('DELETE FROM chunk_inline WHERE num = ?')
     this.#move = sql.prepare('UPDATE chunk SET seg = ?, off = ? WHERE num = ?')
-    this.#unusedLength = sql.prepare('SELECT len FROM chunk WHERE num = ? AND refs = 0').pluck()
+    this.#place = sql.prepare('SELECT len, seg, off FROM chunk WHERE num = ?').raw(true) as Statement
+    this.#use = sql.prepare(`SELECT len, seg, refs, ${IS_SPARE} FROM chunk WHERE num = ?`).raw(true) as Statement
+    this.#setLength = sql.prepare('UPDATE chunk SET len = ? WHERE num = ?')
   }
 
   /** Number of the chunk whose plaintext has the keyed hash `h`; 0 if there is none. */
@@ -135,7 +143,7 @@ export class ChunkTable {
   /** Makes chunks findable by their id, and those that are elsewhere countable: what a drive of several devices needs. */
   indexIds(): void {
     this.#makeIndexes()
-    this.#byId ??= this.#db.sql.prepare('SELECT num, id FROM chunk WHERE substr(id,1,8) = ?').raw(true) as Statement
+    this.#byId ??= this.#db.sql.prepare('SELECT num FROM chunk WHERE substr(id,1,8) = substr(?,1,8) AND id = ?').pluck()
   }
 
   #makeIndexes(): void {
@@ -144,8 +152,14 @@ export class ChunkTable {
 
   /** Number of the chunk with this id; 0 if it is not known. After indexIds. */
   findById(id: Buffer): number {
-    for (const row of (this.#byId?.all(id.subarray(0, 8)) ?? []) as [number, Buffer][]) if (row[1].equals(id)) return row[0]
-    return 0
+    const key = id.toString('latin1')
+    const known = this.#found.get(key)
+    if (known !== undefined) return known
+    const num = this.#byId?.get(id, id) as number | undefined
+    if (num === undefined) return 0
+    if (this.#found.size >= MAX_FOUND.value) this.#found.clear()
+    this.#found.set(key, num)
+    return num
   }
 
   /** Whether the chunk with this id is not needed, or it is not known. After indexIds; before, of none can it be said. */
@@ -207,9 +221,15 @@ export class ChunkTable {
     return row && { num, len: row[0], seg: row[1], off: row[2], h: row[3] }
   }
 
+  /** As `get`, without the hash, which takes most of the time. */
+  placeOf(num: number): Pick<ChunkRow, 'len' | 'seg' | 'off'> | undefined {
+    const row = this.#place.get(num) as [number, number, number] | undefined
+    return row && { len: row[0], seg: row[1], off: row[2] }
+  }
+
   /** Whether the sealed bytes of a chunk can be expected where the row says. */
   isThere(num: number, store: { holds(segment: number, offset: number, length: number): boolean }): boolean {
-    const row = this.get(num)
+    const row = this.placeOf(num)
     if (!row || this.bad.has(num)) return false
     return row.seg === 0 || store.holds(row.seg, row.off, sealedLength(row.len))
   }
@@ -338,10 +358,11 @@ export class ChunkTable {
   /** The same sealed bytes lie elsewhere in the store now (compaction, from inline into a segment), damaged or not. */
   relocate(num: number, seg: number, off: number): void {
     this.moved.emit()
-    this.spare.across(num, () => this.#move.run(seg, off, num))
-    const unusedLength = seg > 0 ? this.#unusedLength.get(num) as number | undefined : undefined
-    if (unusedLength !== undefined) this.useChanged.emit(seg, unusedLength, false, num)
-    this.#removeInline.run(num)
+    const [len, from, refs, isSpare] = (this.#use.get(num) ?? []) as number[]
+    this.#move.run(seg, off, num)
+    if (isSpare) this.spare.moved(len!, from!, seg)
+    if (seg > 0 && refs === 0) this.useChanged.emit(seg, len!, false, num)
+    if (from === 0 || seg === 0) this.#removeInline.run(num)
     if (this.bad.has(num)) return
     if (seg !== ELSEWHERE) this.ownShare?.came(num)
     else if (this.ownShare) {
@@ -364,13 +385,14 @@ export class ChunkTable {
 
   /** Its plaintext bytes, where they were not known (0): on a device that cannot read. */
   setLength(num: number, len: number): void {
-    this.#db.sql.prepare('UPDATE chunk SET len = ? WHERE num = ?').run(len, num)
+    this.#setLength.run(len, num)
   }
 
   remove(num: number): void {
     this.ownShare?.came(num)
     this.bad.delete(num)
     this.#remove.run(num)
+    if (this.#found.size > 0) this.#found.clear()
     this.#removeInline.run(num)
     this.removed.emit(num)
   }

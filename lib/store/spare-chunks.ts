@@ -78,14 +78,12 @@ export class SpareChunks {
     if (after.elsewhere < before.elsewhere) this.revived.emit()
   }
 
-  /** Runs `move`, which stores or evicts a chunk. */
-  across(num: number, move: () => void): void {
-    if (!this.isInUse || !this.#totals) return move()
-    const before = this.#sumListed.get(`[${num}]`) as Totals
-    move()
-    const after = this.#sumListed.get(`[${num}]`) as Totals
-    this.#totals.bytes += after.bytes - before.bytes
-    this.#totals.elsewhere += after.elsewhere - before.elsewhere
+  /** A spare chunk of `len` bytes has moved from one segment to another. A negative one means that it is elsewhere. */
+  moved(len: number, from: number, to: number): void {
+    if (!this.isInUse || !this.#totals) return
+    const arrived = Number(to >= 0) - Number(from >= 0)
+    this.#totals.bytes += arrived * len
+    this.#totals.elsewhere -= arrived
   }
 
   /** Sets `past` of every chunk to the number of rows that the query `counted` returns for it in the column `chunk`. */

@@ -1,5 +1,6 @@
 /** Looks up the extents of files for reads, and caches recent results. */
 import { knob } from '../knobs.js'
+import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Database, Statement } from '../store/index/database.js'
 import { RecentMap } from '../util/recent-map.js'
 import { firstEndingAfter } from '../util/search.js'
@@ -55,6 +56,8 @@ export class ReadExtents {
   readonly #firsts: Statement
   readonly #range: Statement
   readonly #one: Statement
+  readonly #nth: Statement
+  readonly #absent: Statement
 
   /** `isReaped`: whether a file is gone, even if it still has rows. */
   constructor(db: Database, isReaped: (ino: number) => boolean) {
@@ -63,6 +66,10 @@ export class ReadExtents {
     // With a bare parameter as the limit, SQLite recompiles the statement on each run.
     this.#range = q(`SELECT ${COLUMNS} WHERE ${OVERLAPPING} ORDER BY e.off LIMIT ?+0`)
     this.#one = q(`SELECT ${COLUMNS} WHERE e.ino=? AND e.off<=? ORDER BY e.off DESC LIMIT 1`)
+    this.#nth = q('SELECT 1 FROM extent WHERE ino=? AND off<? LIMIT 1 OFFSET ?+0')
+    this.#absent = q(`SELECT e.off FROM extent e CROSS JOIN chunk c ON c.num=e.chunk
+      WHERE ${OVERLAPPING} AND e.off+e.len>? AND (c.seg=${ELSEWHERE} OR c.num IN (SELECT value FROM json_each(?)))
+      ORDER BY e.off LIMIT 1`)
     // One large number in a row would make V8 keep all of its numbers as floats.
     this.#firsts =
       q(`SELECT json_group_array(json_array(e.ino%${GROUP_INODES},e.len,e.chunk,e.coff,c.len,c.seg,c.off)), unhex(group_concat(hex(c.h),''))
@@ -112,6 +119,18 @@ export class ReadExtents {
       this.#windows.set(ino, { from, to, list })
     }
     return list.slice()
+  }
+
+  /** Whether more than `count` extents begin before `to`. It reads no more than that many. */
+  hasMoreThan(ino: number, count: number, to: number): boolean {
+    return to > count && this.#nth.get(ino, to, count) !== undefined
+  }
+
+  /** The offset of the first extent in [from, to) whose chunk is not on this device, or is one of the `damaged`. */
+  firstMissing(ino: number, from: number, to: number, damaged: Iterable<number>): number | undefined {
+    if (from >= to || this.#isReaped(ino)) return undefined
+    const row = this.#absent.get(ino, ino, from, from, bound(to), from, JSON.stringify([...damaged]))
+    return (row as [number] | undefined)?.[0]
   }
 
   #missed(group: number): void {

@@ -405,6 +405,11 @@ export class Rows {
   /** Extents that overlap [from, to), with their chunks; at most `limit`. */
   extents(ino: number, from: number, to: number, limit?: number): ReadExtent[] { return this.#reads.within(ino, from, to, limit) }
 
+  hasMoreExtentsThan(ino: number, count: number, to: number): boolean { return this.#reads.hasMoreThan(ino, count, to) }
+
+  /** The offset of the first extent in [from, to) whose chunk is damaged or not on this device. */
+  firstMissing(ino: number, from: number, to: number): number | undefined { return this.#reads.firstMissing(ino, from, to, this.chunks.bad) }
+
   /** All extents of a file. */
   allExtents(ino: number): Extent[] { return this.extentsBetween(ino, 0, Number.MAX_SAFE_INTEGER) }
 

@@ -111,7 +111,7 @@ test('a device that has removed itself is reported, and can be removed by its na
   await Promise.all([victim.close(), stolen.close()])
 
   await desk.mount()
-  t.ok((await desk.status()).warnings.some((text) => text.includes('seems to have removed itself')))
+  t.ok((await desk.status()).warnings!.some((text) => text.includes('seems to have removed itself')))
   const { removed } = await desk.json<{ removed: MemberName[] }>('devices', 'remove', 'lost', '--yes')
   t.alike(
     removed.map(({ isKey }) => isKey),

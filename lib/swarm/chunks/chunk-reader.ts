@@ -11,6 +11,9 @@ import { ChunkServer, type ServeEffect } from './chunk-server.js'
 import type { ChunkTraffic } from './chunk-traffic.js'
 import { chunkHead } from '../wire.js'
 
+/** The network's thread reads and sends small chunks much faster if it gets many together. */
+const TURN_CHUNKS = 128
+
 export interface GivingLinks {
   send(peer: Peer, m: Message, priority: 'now' | 'bulk'): void
   sendFile(peer: Peer, head: Uint8Array, file: { path: string; offset: number; length: number }): void
@@ -22,6 +25,8 @@ export class Giving {
   readonly #links: GivingLinks
   readonly #server: ChunkServer
   readonly #foundBad: () => void
+  /** Chunks that were given to the links as ranges of files in this turn of the event loop. */
+  #sentInTurn = 0
   #isClosed = false
 
   /** `foundBad` is told when one that was to be given is damaged. */
@@ -32,7 +37,7 @@ export class Giving {
       queuedBytes: (peer) => links.queuedBytes(peer),
       traffic: {
         mayServe: (peer, rank, reading) => traffic.mayServe(peer, rank, reading), isUploadLimited: (peer) => traffic.isUploadLimited(peer),
-        serving: (peer, rank, id) => traffic.serving(peer, rank, () => sealedLength(drive.chunks.get(drive.chunks.findById(id))?.len ?? 0)),
+        serving: (peer, rank, id) => traffic.serving(peer, rank, () => sealedLength(drive.chunks.placeOf(drive.chunks.findById(id))?.len ?? 0)),
       },
     })
     this.#foundBad = foundBad
@@ -70,7 +75,7 @@ export class Giving {
   async read(id: Buffer): Promise<Buffer | undefined> {
     const { chunks, store } = this.#drive
     const num = chunks.findById(id)
-    const row = num > 0 ? chunks.get(num) : undefined
+    const row = num > 0 ? chunks.placeOf(num) : undefined
     if (!row || row.seg === ELSEWHERE) return undefined
     let sealed: Buffer | undefined
     try { sealed = row.seg === 0 ? chunks.inlineData(num) : await store.read(row.seg, row.off, sealedLength(row.len)) } catch (error) {
@@ -90,17 +95,19 @@ export class Giving {
   close(): void { this.#isClosed = true }
 
   #give(effects: ServeEffect[]): void {
+    const sent = this.#sentInTurn
     for (const e of effects) {
       if (e.type === 'send') this.#links.send(e.peer, e.message, e.priority)
       else this.#serve(e.peer, Buffer.from(e.id), e.priority)
     }
+    if (this.#sentInTurn > sent && this.#sentInTurn < TURN_CHUNKS) this.drained(effects[0]!.peer)
   }
 
   #serve(peer: Peer, id: Buffer, priority: 'now' | 'bulk'): void {
     this.counted(id)
     const { chunks, store } = this.#drive
     const num = chunks.findById(id)
-    const row = num > 0 && !chunks.bad.has(num) ? chunks.get(num) : undefined
+    const row = num > 0 && !chunks.bad.has(num) ? chunks.placeOf(num) : undefined
     if (!row || row.seg <= 0 || priority === 'now' || !store.isHere(row.seg)) {
       void this.#serveBytes(peer, id, priority)
       return
@@ -109,7 +116,11 @@ export class Giving {
     // Counted where it waits: in the link. It may be there before this turn is over, and be wanted again.
     this.#links.sendFile(peer, chunkHead(id), { path: store.pathOf(row.seg), offset: row.off, length })
     this.#server.sent(peer, id, length)
-    this.#drive.timers.soon(() => { if (!this.#isClosed) this.drained(peer) })
+    if (this.#sentInTurn++ > 0) return
+    this.#drive.timers.soon(() => {
+      this.#sentInTurn = 0
+      if (!this.#isClosed) this.drained(peer)
+    })
   }
 
   async #serveBytes(peer: Peer, id: Buffer, priority: 'now' | 'bulk'): Promise<void> {

@@ -30,6 +30,7 @@ import type { NewChunk } from './spreading.js'
 import { KnownHolders } from './known-holders.js'
 import { keyOf, SENT_IDS, type Chunk, type ChunkMessage, type CustodyMessage, type Entries, type Peer, type SmallChunks, type Status, type Urgency } from '../messages.js'
 import { Missing } from './missing.js'
+import { RequestBatches } from './request-batches.js'
 import { SmallContent } from './small-content.js'
 import { SmallFirst } from './small-first.js'
 import { ELSEWHERE } from '../../store/chunk-table.js'
@@ -67,6 +68,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   readonly #stopFetching: (() => void) | undefined
   readonly #links: ChunkLinks
   readonly #exchange: ChunkExchange
+  readonly #requests: RequestBatches
   readonly #giving: Giving
   readonly #traffic: ChunkTraffic
   readonly #missing: Missing
@@ -95,6 +97,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   constructor(drive: SwarmHost, links: ChunkLinks) {
     this.#drive = drive
     this.#links = links
+    this.#requests = new RequestBatches((peer, m) => { if (!this.#isClosed) links.send(peer, m, 'now') })
     this.#traffic = new ChunkTraffic(drive, links, { wake: () => this.#wake(), changed: () => { this.statusChanged(); this.#pauseChanged() } })
     this.#exchange = new ChunkExchange({
       traffic: this.#traffic,
@@ -190,7 +193,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     if (this.#storing.has(keyOf(id))) return false
     const { chunks, cache, ownShare } = this.#drive
     const num = chunks.findById(id)
-    if (num === 0 || chunks.get(num)?.seg !== ELSEWHERE) return false
+    if (num === 0 || chunks.placeOf(num)?.seg !== ELSEWHERE) return false
     if (cache?.pins?.hasChunk(num)) return true
     return ownShare?.plan ? ownShare.plan.isMine(id) : cache?.keepsEverything ?? true
   }
@@ -205,7 +208,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   #wanted(id: Buffer): WantedChunk {
     const { chunks } = this.#drive
     const num = chunks.findById(id)
-    const len = num > 0 ? chunks.get(num)?.len : undefined
+    const len = num > 0 ? chunks.placeOf(num)?.len : undefined
     return len === undefined ? { id } : { id, sealedBytes: sealedLength(len) }
   }
 
@@ -240,6 +243,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   peerDown(peer: Peer): void {
     this.#peers.delete(peer)
+    this.#requests.drop(peer)
     this.#traffic.peerDown(peer)
     this.#confirmer.peerDown(peer)
     this.#ask(this.#possession.peerDown(peer))
@@ -535,7 +539,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   #act(e: ExchangeEffect): void {
     switch (e.type) {
-      case 'send': this.#links.send(e.peer, e.message, e.priority); break
+      case 'send': this.#requests.send(e.peer, e.message); break
       case 'verify': this.#do(this.#exchange.verified(this.#now(), e.token, chunkId(e.sealed).equals(e.id))); break
       case 'arrived':
         this.#confirmer.gave(e.peer, e.id)

@@ -109,7 +109,7 @@ export class Arrivals {
       if (journal.stopped) return
       const here: number[] = []
       fresh.forEach(({ num }, i) => {
-        const now = chunks.get(num)
+        const now = chunks.placeOf(num)
         if (!now || (now.seg !== ELSEWHERE && !chunks.bad.has(num))) return
         chunks.move(num, places[i]!.segment, places[i]!.offset)
         chunks.stored.emit(num)

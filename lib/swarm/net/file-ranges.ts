@@ -15,6 +15,7 @@ import { BlockPool, PAGE_BYTES, pageEnd } from '../../util/block-pool.js'
 
 const MAX_OPEN = 16
 const KEPT_MS = 2000
+const NEAR_BYTES = 64 * 1024
 const DIRECT_BYTES = 64 * 1024
 /** A page for the head, the longest chunk, and what is read before and behind it up to whole pages. */
 const BLOCK_BYTES = 1280 * 1024
@@ -33,6 +34,8 @@ export interface FileRange { bytes: Uint8Array; release(): void }
 export class FileRanges {
   readonly #kept = new Map<string, Kept>()
   readonly #blocks = new BlockPool(BLOCK_BYTES, BLOCKS)
+  /** The latest read for a small range, until it has begun. */
+  #reading: { path: string; offset: number; bytes: Promise<Uint8Array> } | undefined
   /** False once a file system did not take direct reads. */
   #isDirect = constants.O_DIRECT !== undefined
 
@@ -58,12 +61,27 @@ export class FileRanges {
   async #buffered(head: Uint8Array, path: string, offset: number, length: number): Promise<FileRange> {
     const bytes = Buffer.allocUnsafeSlow(head.length + length)
     bytes.set(head)
-    await this.#fill(path, false, bytes.subarray(head.length), offset, length)
+    const near = length <= NEAR_BYTES / 8 ? await this.#near(path, offset, length) : undefined
+    if (near?.length === length) bytes.set(near, head.length)
+    else await this.#fill(path, false, bytes.subarray(head.length), offset, length)
     return { bytes, release: () => {} }
   }
 
-  /** At least `length` bytes of `into`. */
-  async #fill(path: string, isDirect: boolean, into: Uint8Array, offset: number, length: number): Promise<void> {
+  /** Small ranges that are asked for together usually follow each other, and then share one read. The result may be short. */
+  async #near(path: string, offset: number, length: number): Promise<Uint8Array> {
+    let last = this.#reading
+    if (last?.path !== path || offset < last.offset || offset + length > last.offset + NEAR_BYTES) {
+      // A range that is asked for later may have been written only after this read.
+      queueMicrotask(() => { this.#reading = undefined })
+      const into = Buffer.allocUnsafeSlow(NEAR_BYTES)
+      const bytes = this.#fill(path, false, into, offset, length).then((filled) => into.subarray(0, filled))
+      last = this.#reading = { path, offset, bytes }
+    }
+    return (await last.bytes).subarray(offset - last.offset, offset - last.offset + length)
+  }
+
+  /** At least `length` bytes of `into`. Returns how many. */
+  async #fill(path: string, isDirect: boolean, into: Uint8Array, offset: number, length: number): Promise<number> {
     const key = isDirect ? `direct ${path}` : path
     let kept = this.#kept.get(key)
     if (!kept) {
@@ -75,12 +93,14 @@ export class FileRanges {
     kept.usedMs = performance.now()
     try {
       const fd = await kept.fd
-      for (let at = 0; at < length;) {
+      let at = 0
+      while (at < length) {
         const { bytesRead } = await readFile(fd, into, at, into.length - at, offset + at)
         at += bytesRead
         // A direct read must go on at a page, and ends within one only at the end of the file.
         if (bytesRead === 0 || (isDirect && at < length && at % PAGE_BYTES !== 0)) throw fail('EIO', 'the range extends past the end of the file')
       }
+      return at
     } finally {
       kept.users--
       if (this.#kept.size > MAX_OPEN) this.tidy(0)

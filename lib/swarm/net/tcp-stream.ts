@@ -32,6 +32,7 @@ const { crypto_secretstream_xchacha20poly1305_HEADERBYTES: HEADER_BYTES } = sodi
 const STREAM_ID_BYTES = 32
 /** Buffers for frames, kept for the next ones. */
 const MAX_SPARE = 12
+const SMALL_FRAME_BYTES = 16 * 1024
 const TAG = Buffer.alloc(1)
 
 type State = 'gate' | 'diverted' | 'noise' | 'header' | 'open' | 'closed'
@@ -285,6 +286,11 @@ export class TcpStream extends EventEmitter {
     if (this.#state === 'closed') return true
     const { packet: plain, frame } = this.#pool.take(packet)
     sodium.crypto_secretstream_xchacha20poly1305_push(this.#push, frame.subarray(LENGTH_BYTES), plain, null, sodium.crypto_secretstream_xchacha20poly1305_TAG_MESSAGE)
+    // The small frames of one turn share a system call.
+    if (frame.length < SMALL_FRAME_BYTES && this.#socket!.writableCorked === 0) {
+      this.#socket!.cork()
+      process.nextTick(() => this.#socket!.uncork())
+    }
     return this.#socket!.write(frame, this.#pool.isSpare(frame) ? () => this.#sent(frame) : undefined)
   }
 
@@ -300,6 +306,7 @@ export class TcpStream extends EventEmitter {
     this.#state = 'closed'
     this.#pool.clear()
     this.#fail(error ?? new Error('the connection ended in the handshake'))
+    this.#socket?.uncork()
     this.#socket?.destroy()
     if (error) this.emit('error', error)
   }

@@ -33,8 +33,8 @@ export interface Needs {
   isWhole?: boolean
 }
 
-/** Simulated devices have no git repositories, and never pause. */
-type Drawn = Exclude<SettingName, 'git' | 'pause-allowance'>
+/** Simulated devices have no git repositories, and never pause. The removal scenario draws `late-files` itself. */
+type Drawn = Exclude<SettingName, 'git' | 'pause-allowance' | 'late-files'>
 
 const VALUES: Record<Drawn, string[]> = {
   retention: ['auto', 'auto', '0', '3s', '20s', '30d'],

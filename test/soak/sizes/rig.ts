@@ -10,6 +10,8 @@ import { must, sleep } from '../../helpers/run.js'
 import { until } from '../../helpers/until.js'
 
 export const LIMIT_MS = 20 * 60_000
+/** Passed on to the daemons, for example to profile them. */
+const { NODE_OPTIONS = '' } = process.env
 const WATCHER = new URL('../../bench/loop-watch.js', import.meta.url).href
 
 export interface Measured {
@@ -40,11 +42,11 @@ export class Rig {
   constructor(readonly report: (measured: Measured) => void) {
     const owner = { teardown: (end: () => unknown) => void this.#teardowns.push(end) }
     const devices = ['desk', 'lap', 'box'].map(
-      (name) => new TestDevice(owner, name, { DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1' }),
+      (name) => new TestDevice(owner, name, { DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', NODE_OPTIONS }),
     )
     ;[this.desk, this.lap, this.box] = devices
     this.#meters = devices.map(({ store }) => new CpuMeter(() => processesOf(store)))
-    const options = `${process.env.NODE_OPTIONS ?? ''} --import ${WATCHER}`
+    const options = `${NODE_OPTIONS} --import ${WATCHER}`
     for (const device of [this.desk, this.lap]) {
       mkdirSync(watchDirOf(device))
       Object.assign(device.env, { NODE_OPTIONS: options, BENCH_WATCH_DIR: watchDirOf(device) })
@@ -113,7 +115,13 @@ export class Rig {
       return peers.length === 2 && peers.every(({ owedFromPeer, owedToPeer }) => owedFromPeer + owedToPeer === 0)
     }
     for (const device of [this.desk, this.lap, this.desk]) {
-      await until(`${device.name} has all changes`, () => isIdle(device), { limitMs: LIMIT_MS, everyMs: 500 })
+      const startMs = performance.now()
+      // Each question starts a process, which takes CPU time from the daemons.
+      while (!(await isIdle(device))) {
+        const waitedMs = performance.now() - startMs
+        if (waitedMs > LIMIT_MS) throw new Error(`${device.name} does not get all changes`)
+        await sleep(Math.min(5000, 300 + waitedMs / 4))
+      }
       await this.dfs(device, 'sync', '--wait')
     }
   }
