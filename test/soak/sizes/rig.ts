@@ -34,7 +34,6 @@ export class Rig {
   readonly #teardowns: (() => unknown)[] = []
   /** The process ids of the running daemons. */
   readonly #pids = new Map<TestDevice, number>()
-  readonly #meters: CpuMeter[]
   /** A daemon that is starting cannot be stopped yet, so `close` waits for this. */
   #starting: Promise<unknown> = Promise.resolve()
   #closed: Promise<void> | undefined
@@ -45,7 +44,6 @@ export class Rig {
       (name) => new TestDevice(owner, name, { DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', NODE_OPTIONS }),
     )
     ;[this.desk, this.lap, this.box] = devices
-    this.#meters = devices.map(({ store }) => new CpuMeter(() => processesOf(store)))
     const options = `${NODE_OPTIONS} --import ${WATCHER}`
     for (const device of [this.desk, this.lap]) {
       mkdirSync(watchDirOf(device))
@@ -136,10 +134,11 @@ export class Rig {
     const mounts = [...this.#pids].filter(([device]) => device !== this.box)
     for (const [, pid] of mounts) process.kill(pid, 'SIGUSR2')
     await sleep(100)
-    const takeCpu = (): number[] => this.#meters.map((meter) => meter.take())
+    const meters = [this.desk, this.lap, this.box].map(({ store }) => new CpuMeter(() => processesOf(store)))
+    const takeCpu = (): number[] => meters.map((meter) => meter.take())
     takeCpu()
     const startMs = performance.now()
-    await work()
+    await work().finally(() => meters.forEach((meter) => meter.close()))
     const [wallSec, cpuSec] = [(performance.now() - startMs) / 1000, takeCpu()]
     for (const [{ name }, pid] of this.#pids) if (!isAlive(pid)) throw new Error(`${step}: the daemon of ${name} ended`)
     const stalls = await Promise.all(mounts.map(([device, pid]) => longestStall(device, pid)))
@@ -153,7 +152,6 @@ export class Rig {
   }
 
   async #close(): Promise<void> {
-    for (const meter of this.#meters) meter.close()
     await Promise.allSettled([this.#starting])
     const ends = await Promise.allSettled(this.#teardowns.splice(0).map(async (end) => end()))
     for (const end of ends) if (end.status === 'rejected') throw end.reason
