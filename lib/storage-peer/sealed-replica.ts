@@ -102,7 +102,7 @@ export class SealedReplica {
       },
     })
     this.inbox.entryKept.on((bytes) => { this.#sinceBytes += bytes })
-    this.side = new KeptSide(p.db, log)
+    this.side = new KeptSide(p.db, log, () => this.#head?.logs.some((l) => l.seq > this.removedLogs.endOf(l)) ?? false)
     const signed = this.#snapshots.head
     if (signed) this.#head = readHead(signed, p.driveId)
     this.#sinceBytes = this.#bytesSince()

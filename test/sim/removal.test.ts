@@ -26,6 +26,11 @@ test('with the boxes of release 9a4394ee, the thief obtains a secret', async (t)
   await t.exception(run, /the thief can decrypt/)
 })
 
+test('the owner does not resync from a snapshot that was made on the side of the thief', async (t) => {
+  t.timeout(900_000)
+  t.ok((await runRemoval(168)).synced > 0)
+})
+
 // Each of these seeds has lost a durable write or ended with different trees.
 test('seeds that have found faults', async (t) => {
   t.timeout(900_000)

@@ -11,9 +11,12 @@ import { readView, writeView } from '../hello.js'
 export class KeptSide {
   readonly #db: Database
   readonly #log: Log
+  readonly #hasRejected: () => boolean
   #view: DeviceView | undefined
 
-  constructor(db: Database, log: Log) {
+  /** `hasRejected`: the snapshot includes changes of a removed device that do not count. Nobody may resync from it then. */
+  constructor(db: Database, log: Log, hasRejected: () => boolean) {
+    this.#hasRejected = hasRejected
     this.#db = db
     this.#log = log
     const bytes = db.getMeta('snapshot_view')
@@ -21,7 +24,7 @@ export class KeptSide {
   }
 
   get view(): DeviceView | undefined {
-    return this.#view
+    return this.#hasRejected() ? undefined : this.#view
   }
 
   /** Call it in the transaction that replaces or drops the snapshot. */
@@ -34,12 +37,12 @@ export class KeptSide {
 
   /** Whether a full device knows of an ended log that the snapshot does not show. */
   lags({ ended }: DeviceView): boolean {
-    return ended.some((id) => !has(this.#view, id))
+    return ended.some((id) => !has(this.view, id))
   }
 
   /** Whether a full device has to resync from this snapshot. It must not replace it first. */
   leavesBehind(device: Buffer, theirs: DeviceView): boolean {
-    const ours = this.#view
+    const ours = this.view
     if (!ours || !this.#ends(ours, device, theirs)) return false
     return !this.#ends(theirs, ours.first, ours) || isOfMore(theirs, ours) !== true
   }
