@@ -25,7 +25,7 @@ import { Invitations } from './invite/invitations.js'
 import { LocalFolders } from './local/local-folders.js'
 import { checkKey } from './membership/key-checks.js'
 import { TreeChecks } from './maintenance/comparison/tree-checks.js'
-import { fsck, withComparisons } from './maintenance/fsck.js'
+import { fsck, hasDamagedTree, withComparisons } from './maintenance/fsck.js'
 import { fsOf, type DriveFs } from './node-fs/drive-fs.js'
 import { deviceKey } from './placement/drive-placement.js'
 import { chunksOfFile } from './placement/file-chunks.js'
@@ -243,11 +243,13 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   async fsck({ compare = false, ...options }: FsckOptions = {}, onProgress?: OnProgress): Promise<FsckReport> {
     const { network } = this
     if (compare && !network?.compareTrees) throw fail('USAGE', 'comparing needs a connection to other devices; run dfs mount or dfs serve first')
-    const report = await this.local.fsck(await fsck(this, options, onProgress), options, onProgress)
+    const own = await fsck(this, options, onProgress)
+    const repair = options.repair === true && (hasDamagedTree(own) ? 'refused' : true)
+    const report = await this.local.fsck(own, options, onProgress)
     if (!compare) return report
     // The check may have repaired the tree.
     this.treeChecks.forgetDigest()
-    return withComparisons(report, await network!.compareTrees!(options.repair === true, onProgress))
+    return withComparisons(report, await network!.compareTrees!(repair, onProgress))
   }
 
   setCache(bytes: number | null): Promise<void> { return this.cache.setLimit(bytes) }

@@ -32,11 +32,13 @@ export function differingNames(
 
 export function keepDifferingFiles(host: DoubtfulFilesHost, names: readonly FormerName[]): void {
   const { tree } = host.old
+  const hasTarget = host.old.db.sql.prepare('SELECT 1 FROM symlink WHERE ino = ?')
   const dirs = new Map<number, number>()
   for (const { parent, key } of names) {
     const entry = tree.rows.named(parent, key)
     const was = entry && tree.get(entry.ino)
-    if (!was || host.isCopied(was)) continue
+    // A symlink that has lost its target has nothing to save.
+    if (!was || host.isCopied(was) || (was.isLink && hasTarget.get(was.ino) === undefined)) continue
     if (was.isDir) folderFor(host, was.ino, dirs)
     else host.copy(was, folderFor(host, parent, dirs), tree.openName(key, entry.name), entry.op)
   }

@@ -278,7 +278,7 @@ export class FormerIndex {
           e.off === o.off &&
           e.len === o.len &&
           e.coff === o.coff &&
-          this.chunks.identity(e.chunk)!.h.equals(this.#replica.tree.rows.chunks.identity(o.chunk)!.h)
+          this.chunks.identity(e.chunk)?.h.equals(this.#replica.tree.rows.chunks.identity(o.chunk)!.h) === true
         )
       })
     )

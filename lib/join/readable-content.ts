@@ -40,7 +40,8 @@ export class ReadableContent {
    */
   #withoutAbsentLines(was: Inode): Content {
     const { rows } = this.#old.tree
-    const extents = rows.allExtents(was.ino)
+    // A repair also copies from a damaged index.
+    const extents = rows.allExtents(was.ino).filter(({ chunk }) => this.#old.chunks.placeOf(chunk))
     const isAbsent = ({ chunk }: Extent): boolean => this.#old.chunks.get(chunk)!.seg === ELSEWHERE
     const absent = rows.appended.of(was.ino).filter(({ off, len }) => slice(extents, off, off + len).some(isAbsent))
     const kept: Extent[][] = []

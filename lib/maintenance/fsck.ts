@@ -65,6 +65,11 @@ export async function fsck(drive: FsckParts, options: { data?: boolean; repair?:
   return { inodes: index.rows.inode, dentries: index.rows.dentry, extents: index.rows.extent, chunks, entries, bytesRead, problems }
 }
 
+/** Whether the tree's rows do not fit together, so that no other device should take them over. */
+export function hasDamagedTree({ problems }: FsckReport): boolean {
+  return problems.some(({ kind, mended }) => !mended && ['index', 'nlink', 'orphan', 'cycle', 'extent', 'chunk-missing'].includes(kind))
+}
+
 /** Adds a problem for each path that differs. */
 export function withComparisons(report: FsckReport, comparisons: TreeComparison[]): FsckReport {
   const problems = comparisons.flatMap(({ result, name, paths, hasMore }): FsckProblem[] => {

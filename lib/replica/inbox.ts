@@ -62,6 +62,8 @@ export interface Giver {
   took(log: Name, seq: number): void
   /** Whether it has a log that far. */
   holds(log: Name, seq: number): boolean
+  /** Whether the drive has removed a member, and no connected device could serve a resync. */
+  lacksResync?(): boolean
 }
 
 /** An entry that was opened. */
@@ -149,6 +151,12 @@ export class Inbox {
       }
       // The giver may be a storage device, which cannot tell.
       if (isInEpoch?.(entries[i]!.sealed, ops) === false || replica.removedLogs.keyChanges.contradict(name.incarnation, header.seq, entries[i]!.signed)) {
+        then = 'later'
+        break
+      }
+      // Its author may have been on a thief's side. It then has to resync from this device, whose log must go on for that.
+      const endsOwnLog = (op: Op): boolean => op.type === 'aside' && op.logs.some(({ id }) => id.equals(log.incarnationId(journal.incarnation)))
+      if (ops.some(endsOwnLog) && by?.lacksResync?.()) {
         then = 'later'
         break
       }

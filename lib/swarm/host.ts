@@ -50,7 +50,8 @@ export interface DriveNetwork {
   readonly resync?: 'receiving' | 'waiting' | undefined
   /** The changes of removed devices that storage devices have. */
   readonly late?: LateEntries | undefined
-  compareTrees?(repair: boolean, onProgress?: OnProgress): Promise<TreeComparison[]>
+  /** `repair` is 'refused' if the user has asked for it, but this device's own tree is damaged. */
+  compareTrees?(repair: boolean | 'refused', onProgress?: OnProgress): Promise<TreeComparison[]>
   /** Tried from now on, until it is closed. */
   dial(addresses: readonly string[]): void
   /** A device was enrolled here: kept, and told to everybody. */

@@ -171,3 +171,30 @@ test('a repair gives all devices one tree, and both versions survive', SLOW, asy
     t.is((await device.status()).treeDifferences, undefined)
   }
 })
+
+test('a damaged device repairs no other, and is itself repaired', SLOW, async (t) => {
+  const [anna, bert] = ['anna', 'bert'].map((name) => new TestDevice(t, name))
+  await anna.mount()
+  await joinDrive(anna, bert)
+  await bert.mount()
+  await must('sh', ['-ec', 'mkdir thesis; echo one >thesis/intro; ln -s thesis link; echo 123456 >file'], {
+    cwd: anna.dir,
+  })
+  const tree = await sameTree(anna, bert)
+  await anna.unmount()
+  mayDiffer(anna.store)
+  const index = new Sqlite(join(anna.store, 'index.db'))
+  index.exec(`DELETE FROM dentry WHERE ino IN (SELECT ino FROM inode WHERE mode & 61440 = 16384); DELETE FROM symlink;
+    DELETE FROM chunk WHERE len = 7`)
+  index.close()
+  await anna.mount()
+  await until('both are connected', async () => (await anna.status()).peers.length === 1)
+
+  const refused = await anna.dfs(['fsck', '--compare', '--repair'])
+  t.ok(refused.code === 5 && refused.stdout.includes('own index is damaged'), refused.stdout)
+  t.is(await bert.tree(), tree)
+  const { comparisons } = await bert.json<FsckReport>('fsck', '--compare', '--repair')
+  t.is(comparisons![0].result, 'repaired')
+  await sameTree(anna, bert)
+  t.alike([readFileSync(anna.path('link/intro'), 'utf8'), (await anna.dfs(['fsck'])).code], ['one\n', 0])
+})

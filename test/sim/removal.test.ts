@@ -26,9 +26,9 @@ test('with the boxes of release 9a4394ee, the thief obtains a secret', async (t)
   await t.exception(run, /the thief can decrypt/)
 })
 
-test('the owner does not resync from a snapshot that was made on the side of the thief', async (t) => {
+test('neither a snapshot nor an entry from the side of the thief makes the owner resync', async (t) => {
   t.timeout(900_000)
-  t.ok((await runRemoval(168)).synced > 0)
+  for (const seed of [168, 198]) t.ok((await runRemoval(seed)).synced > 0, `seed ${seed}`)
 })
 
 // Each of these seeds has lost a durable write or ended with different trees.

@@ -15,6 +15,7 @@ const QUIET_MS = 60_000
 /** How long a device may stay away while it reopens its drive after a repair. */
 const REOPEN_MS = 300_000
 const RETRY_MS = 250
+const DAMAGED = "this device's own index is damaged; run the repair on a device where dfs fsck finds no problems"
 const NO_PATHS: Differing = { paths: [], hasMore: false }
 
 export interface CompareAllHost {
@@ -27,7 +28,7 @@ export interface CompareAllHost {
 
 export async function compareAll(
   host: CompareAllHost,
-  repair: boolean,
+  repair: boolean | 'refused',
   onProgress?: OnProgress,
 ): Promise<TreeComparison[]> {
   const { members, device: self, replica } = host.drive
@@ -41,7 +42,9 @@ export async function compareAll(
     const report = (phase: string) => (): void =>
       onProgress?.({ phase: `${phase} ${name}`, done: results.length, total: others.length, unit: 'devices' })
     const found = await compare(host, peer, report('comparing with'), QUIET_MS)
-    const repaired = repair && found.result === 'different' ? await repairPeer(host, peer, report('repairing')) : {}
+    let repaired: Partial<Found> = {}
+    if (repair && found.result === 'different')
+      repaired = repair === 'refused' ? { reason: DAMAGED } : await repairPeer(host, peer, report('repairing'))
     results.push({ device: encodeZ32(device), name, ...found, ...repaired })
   }
   return results
