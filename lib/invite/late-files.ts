@@ -98,8 +98,11 @@ export class LateFiles {
     const tree = this.#tree
     const inode = tree.get(ino)
     const { mode, uid, gid } = inode ?? { ...tree.get(ROOT_INO)!, mode: S_IFREG | 0o600 }
-    const entry = inode && tree.rows.findName(inode.parent, ino)
-    const places = entry ? [{ parent: entry.parent, name: tree.openName(entry.key, entry.name) }] : undefined
+    // The history keeps the last name of a file that has been deleted or replaced since.
+    const entry = inode && (inode.nlink > 0 ? tree.rows.findName(inode.parent, ino) : tree.rows.orphan(ino))
+    const places = entry?.name.length
+      ? [{ parent: entry.parent, name: tree.openName(entry.key, entry.name) }]
+      : undefined
     const file: LateFile = { ino, places, mode, uid, gid }
     this.#files.set(ino, file)
     return file
@@ -140,7 +143,7 @@ export class LateFiles {
   #baseOf(file: LateFile, op: ContentOp): { size: number; runs: Run[] } {
     const { rows } = this.#tree
     const inode = this.#tree.get(file.ino)
-    file.isMixed = !inode || (inode.version !== op.base && !op.appends)
+    file.isMixed = inode?.version !== op.base
     if (!inode?.isFile || op.cut === 0) return { size: 0, runs: [] }
     const runs = rows.allExtents(inode.ino).map((extent) => ({ ...extent, chunk: rows.chunks.identity(extent.chunk)! }))
     return { size: inode.size, runs }

@@ -19,8 +19,8 @@ const ACCESS_ACL = Buffer.from('system.posix_acl_access')
 export interface DoubtfulFilesHost {
   old: FormerIndex
   replica: Replica
-  /** A thief may have changed the permissions, so only the owner of the drive can open the folder. */
-  isPrivate?: boolean
+  /** The ops are by a removed device. It may have changed permissions, so only the drive's owner can open the folder. */
+  areRejected?: boolean
   submit(op: Op): Outcome
   isCopied(was: Inode): boolean
   /** `op` has written the file, or has created it if it has no content. */
@@ -33,14 +33,26 @@ const NAMES = 'SELECT dentry.parent, key, name, ino, iif(version, version, abs(o
 export function keepDoubtfulFiles(host: DoubtfulFilesHost, isDoubtful: (op: number) => boolean): void {
   const { old } = host
   const rows: Row[] = []
-  for (const row of old.db.sql.prepare(NAMES).raw(true).iterate() as Iterable<Row>) {
-    if (isDoubtful(row[4])) rows.push(row)
+  const beneath = host.areRejected ? doubtfulBeneathAppends(old, isDoubtful) : new Map<number, number>()
+  for (const [parent, key, name, ino, last] of old.db.sql.prepare(NAMES).raw(true).iterate() as Iterable<Row>) {
+    const op = isDoubtful(last) ? last : beneath.get(ino)
+    if (op !== undefined) rows.push([parent, key, name, ino, op])
   }
   const dirs = new Map<number, number>()
   for (const [parent, key, name, ino, op] of rows) {
     const was = old.tree.get(ino)!
     if (isOnlyHere(host, was)) host.copy(was, folderFor(host, parent, dirs), old.tree.openName(key, name), op)
   }
+}
+
+/** A resync reapplies only the lines that this device has appended to a file. Returns a doubtful op for each inode. */
+function doubtfulBeneathAppends({ db }: FormerIndex, isDoubtful: (op: number) => boolean): Map<number, number> {
+  const found = new Map<number, number>()
+  for (const [ino, ...ops] of db.sql.prepare('SELECT ino, op, root FROM appended').raw(true).all() as number[][]) {
+    const op = ops.find(isDoubtful)
+    if (op !== undefined) found.set(ino, op)
+  }
+  return found
 }
 
 function isOnlyHere(host: DoubtfulFilesHost, was: Inode): boolean {
@@ -78,7 +90,7 @@ function makeFolder(host: DoubtfulFilesHost, ino: number, parent: number, given:
   const isTaken = (name: Buffer): boolean => at(name)?.isDir === false
   const name =
     given && !isTaken(given) ? given : conflictName(given ?? Buffer.from('recovered'), deviceName, time.sec, isTaken)
-  const isPrivate = host.isPrivate && !given
+  const isPrivate = host.areRejected && !given
   const { mode, uid, gid } = isPrivate ? { ...tree.get(ROOT_INO)!, mode: S_IFDIR | 0o700 } : was
   if (!at(name)) host.submit({ type: 'create', parent, name, ino: journal.newIno(), mode, uid, gid, rdev: 0, time })
   const folder = at(name)

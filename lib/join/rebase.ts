@@ -94,7 +94,7 @@ class Rebase {
     const keepsAll = this.#m.settings.get('late-files') === 'keep'
     if (keepsAll ? this.#old.hasRemovedLogs : this.#old.hasOverlookedLogs) keepDoubtfulFiles({
       old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
-      isPrivate: true, isCopied: () => false, copy: (was, parent, name, op) => this.#makeRejected(was, parent, name, op),
+      areRejected: true, isCopied: () => false, copy: (was, parent, name, op) => this.#makeRejected(was, parent, name, op),
     }, keepsAll ? this.#old.isRejected : this.#old.isOverlooked)
     undoRejected(this.#old)
     this.#changes.gather()

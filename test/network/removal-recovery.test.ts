@@ -24,7 +24,10 @@ async function findings(device: TestDevice) {
 test('files that only a storage device has are reported, and recovered on request', SLOW, async (t) => {
   const [desk, lap, box] = ['desk', 'lap', 'box'].map((name) => new TestDevice(t, name, LOOPBACK))
   await desk.mount()
-  await sh(desk.dir, 'mkdir -p work/a; cd work; head -c 3000000 /dev/urandom >a/image; seq 9 | tee log saved >../both')
+  await sh(
+    desk.dir,
+    'mkdir -p work/a; cd work; head -c 3000000 /dev/urandom >a/image; seq 9 | tee log saved ../replaced >../both',
+  )
   await joinDrive(desk, lap)
   await lap.mount()
   await joinDrive(desk, box, 'storage')
@@ -41,7 +44,7 @@ test('files that only a storage device has are reported, and recovered on reques
      echo more >>log; echo new >tmp; mv tmp saved; ln -s log link; echo gone >gone; sync gone; rm gone
      head -c 5000000 /dev/urandom >thesis; mkdir many; for n in {1..300}; do echo $n >many/$n; done
      git init -q; git add log; git -c user.name=a -c user.email=a@example.com commit -qm first
-     printf X | dd of=../both conv=notrunc status=none`,
+     printf X | dd of=../both conv=notrunc status=none; echo late >>../replaced`,
   )
   const expected = await sh(lap.path('work'), SUMS)
   await lap.ok('sync', '--acks', '1')
@@ -57,10 +60,11 @@ test('files that only a storage device has are reported, and recovered on reques
   t.ok((await desk.dfs(['devices', 'recover', 'lap'])).stderr.includes('mount first'))
   await desk.mount('--peer', await box.address())
   writeFileSync(desk.path('both'), 'changed on desk')
+  await sh(desk.dir, 'echo new >new; mv new replaced')
   const { advice } = await until('desk reports the files', async () =>
     (await findings(desk)).find(({ code }) => code === 'late-files'),
   )
-  t.alike(readdirSync(desk.dir).sort(), ['both', 'work'], 'nothing arrives unasked')
+  t.alike(readdirSync(desk.dir).sort(), ['both', 'replaced', 'work'], 'nothing arrives unasked')
   t.ok((await desk.dfs(['devices', 'recover', 'box'])).stderr.includes('no connected storage device has'))
 
   const { folder, incomplete, mixed, hasGap } = await desk.json<RecoveredFiles>(
@@ -68,6 +72,7 @@ test('files that only a storage device has are reported, and recovered on reques
   )
   t.alike([incomplete.paths, mixed.paths, hasGap], [['/unsent'], ['/both'], false])
   t.is(await sh(desk.path(folder!, 'work'), SUMS), expected)
+  t.is(await sh(desk.path(folder!), 'tail -n 2 replaced'), '9\nlate\n')
   t.alike([readFileSync(desk.path('both'), 'utf8'), existsSync(desk.path('work/thesis'))], ['changed on desk', false])
   await until('desk is up to date', async () => (await findings(desk))[0].code === 'up-to-date')
   await box.ok('stop')

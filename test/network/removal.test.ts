@@ -1,6 +1,15 @@
 /** `dfs devices remove` and recovery from paper, with real daemons and mounts. */
 import test, { type Assert } from 'brittle'
-import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  chmodSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import type { DriveStatus, MemberName } from '../../lib/api.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { IS_LONG } from '../helpers/long.js'
@@ -38,7 +47,7 @@ test('a device that was away drops what the thief sent it, and keeps its own wor
   const anna = new TestDevice(t, 'anna', LOOPBACK)
   await anna.mount()
   const [bert, thief] = [await mounted(t, anna, 'bert'), await mounted(t, anna, 'thief')]
-  for (const name of ['kept', 'changed']) writeFileSync(thief.path(name), name)
+  for (const name of ['kept', 'changed', 'log']) writeFileSync(thief.path(name), name === 'log' ? 'first\n' : name)
   await sameTree(anna, bert, thief)
   await anna.unmount()
 
@@ -46,6 +55,9 @@ test('a device that was away drops what the thief sent it, and keeps its own wor
   await hasFile(thief, 'work', 'only on bert')
   for (const name of ['kept', 'work']) rmSync(thief.path(name))
   for (const name of ['changed', 'ransom']) writeFileSync(thief.path(name), 'pay')
+  appendFileSync(thief.path('log'), 'late\n')
+  await hasFile(bert, 'log', 'first\nlate\n')
+  appendFileSync(bert.path('log'), 'own\n')
   chmodSync(thief.path('ransom'), 0o4755)
   await sameTree(bert, thief)
   await until('bert has the mode', () => statSync(bert.path('ransom')).mode & 0o4000)
@@ -66,8 +78,12 @@ test('a device that was away drops what the thief sent it, and keeps its own wor
   await hasFile(anna, 'work', 'only on bert')
   await sameTree(anna, bert)
   const [recovered] = readdirSync(bert.dir).filter((name) => name.startsWith('recovered (conflict, bert'))
-  t.alike(readdirSync(bert.dir).sort(), ['changed', 'kept', recovered, 'secret', 'work'])
-  t.alike(readdirSync(anna.path(recovered)).sort(), ['changed', 'ransom'])
+  t.alike(readdirSync(bert.dir).sort(), ['changed', 'kept', 'log', recovered, 'secret', 'work'])
+  t.alike(readdirSync(anna.path(recovered)).sort(), ['changed', 'log', 'ransom'])
+  t.alike(
+    ['log', `${recovered}/log`].map((path) => readFileSync(anna.path(path), 'utf8')),
+    ['first\nown\n', 'first\nlate\nown\n'],
+  )
   t.alike(
     [recovered, `${recovered}/ransom`].map((path) => statSync(anna.path(path)).mode & 0o7777),
     [0o700, 0o755],
