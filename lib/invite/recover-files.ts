@@ -9,7 +9,7 @@ import type { ChunkRef } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { DriveNetwork } from '../swarm/host.js'
-import type { LateChanges, LateEntries } from '../swarm/log-sync/late-entries.js'
+import type { LateChanges, LateSource } from '../swarm/log-sync/late-changes.js'
 import { keyOf } from '../swarm/messages.js'
 import { wholeContent } from '../tree/clone-content.js'
 import { conflictName } from '../tree/conflict-name.js'
@@ -75,7 +75,7 @@ export async function recoverFiles(
   }
 }
 
-function changesOf(late: LateEntries, given: string): LateChanges {
+function changesOf(late: LateSource, given: string): LateChanges {
   const hasId = (device: Buffer): boolean =>
     given.length >= MIN_ID_CHARS && encodeZ32(device).startsWith(given.toLowerCase())
   const found = late.list().filter(({ device, name }) => hasId(device) || isSameName(name, given))
@@ -97,7 +97,7 @@ function chunksOf({ content }: LateFile): ChunkRef[] {
 /** A chunk is missing if it is not here, no connected device has it, and no file of the drive refers to it. */
 async function missingAmong(
   { tree }: Replica,
-  late: LateEntries,
+  late: LateSource,
   files: readonly LateFile[],
 ): Promise<(chunk: ChunkRef) => boolean> {
   const { chunks } = tree.rows

@@ -23,7 +23,7 @@ import type { Arrivals } from './chunks/received-chunks.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { FactorTable } from '../placement/factor-table.js'
 import type { Delegations } from '../vfs/locks/delegations.js'
-import type { LateEntries } from './log-sync/late-entries.js'
+import type { LateSource } from './log-sync/late-changes.js'
 import type { Receipts } from './receipts.js'
 import type { KeptSide } from './snapshots/kept-side.js'
 import type { SnapshotHolder } from './snapshots/keeper.js'
@@ -49,7 +49,7 @@ export interface DriveNetwork {
   /** As AnewWatch.state. */
   readonly resync?: 'receiving' | 'waiting' | undefined
   /** The changes of removed devices that storage devices have. */
-  readonly late?: LateEntries | undefined
+  readonly late?: LateSource | undefined
   /** `repair` is 'refused' if the user has asked for it, but this device's own tree is damaged. */
   compareTrees?(repair: boolean | 'refused', onProgress?: OnProgress): Promise<TreeComparison[]>
   /** Tried from now on, until it is closed. */

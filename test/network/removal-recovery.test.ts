@@ -4,7 +4,6 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import type { MemberName, RecoveredFiles } from '../../lib/api.js'
 import { Drive } from '../../lib/drive.js'
-import type { Device } from '../../lib/keys/device.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { must } from '../helpers/run.js'
 import { listing, Thief } from '../helpers/thief.js'
@@ -109,7 +108,7 @@ test('a device that has removed itself is reported, and can be removed by its na
   await sameTree(desk, lost)
   for (const device of [lost, desk]) await device.unmount()
   const [victim, stolen] = await Promise.all([desk, lost].map(({ store }) => Drive.open(store)))
-  const thief = new Thief(stolen.keys, stolen.device as Device)
+  const thief = new Thief(stolen.keys, stolen.device)
   const grants = victim.membership.members().flatMap((one) => (one.name === 'lost' ? [] : listing(one.key, one)))
   thief.offer(victim.membership, [thief.sign({ grants, removed: [listing(thief.key)] })])
   victim.journal.touched()

@@ -12,6 +12,7 @@ import type { ChunkSwarm } from '../chunks/chunk-swarm.js'
 import type { ReaderHost } from '../host.js'
 import { keyOf, logKey, MAX_ENTRY_BYTES, MAX_ENTRIES_BYTES, SENT_IDS } from '../messages.js'
 import type { Entries, EntryPart, NoEntries, Peer, SignedEntry, WantEntries } from '../messages.js'
+import type { LateChanges, LateSource } from './late-changes.js'
 
 const ANSWER_MS = 60_000
 /** The log sync numbers its requests from 1, and never gets this far. */
@@ -25,22 +26,6 @@ export interface Offer {
   log: LogName
   from: number
   to: number
-}
-
-/** What the connected storage devices have of one removed device. */
-export interface LateChanges {
-  device: Buffer
-  name: string
-  /** Grows with every further entry. */
-  position: number
-  /** Whether a device has copied their files up to this position. */
-  isRecovered: boolean
-  /** Whether some of them are known to write a file. Most late entries are mere acknowledgments. */
-  hasFiles: boolean
-  /** Whether the storage device has dropped the first of them, or `ops` has ended at an invalid one. */
-  hasGap(): boolean
-  /** Throws EIO if the storage device does not send them. */
-  ops(): AsyncIterable<Op>
 }
 
 export interface LateEntriesHost {
@@ -60,7 +45,7 @@ interface Request {
   end(answer: SignedEntry[] | NoEntries | undefined): void
 }
 
-export class LateEntries {
+export class LateEntries implements LateSource {
   readonly #host: LateEntriesHost
   readonly #requests = new Map<number, Request>()
   #nextRequest = FIRST_REQUEST
@@ -95,7 +80,6 @@ export class LateEntries {
     })
   }
 
-  /** Returns those of the chunks that a connected device has, by `keyOf`. Throws EIO if one does not answer. */
   async held(ids: readonly Buffer[]): Promise<Set<string>> {
     const held = new Set<string>()
     for (const peer of [...this.#host.peers.keys()]) {
@@ -106,7 +90,6 @@ export class LateEntries {
     return held
   }
 
-  /** Starts the download of the chunks that recovered files refer to. */
   fetchMissing(): void {
     this.#host.chunks.moreMissing()
   }
