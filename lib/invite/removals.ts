@@ -19,6 +19,7 @@ import type { DriveNetwork } from '../swarm/host.js'
 import { isSameName } from '../util/typed-name.js'
 
 const MIN_ID_CHARS = 4
+const ID_CHARS = 52
 const HAS_MORE = 'may have changes from the removed device that this one lacks.'
 const DISCARDS =
   'The removal discards them, even files that were saved before the loss. To keep them, first run dfs here and there ' +
@@ -128,8 +129,10 @@ function targetsOf(host: RemovalHost, id: string, options: RemoveOptions): Membe
  * would go with it. It is in no list, so `given` may also be its name or the beginning of its id.
  */
 function formerDevice({ membership }: RemovalHost, given: string): Member | undefined {
+  // A thief could give a device the id of another as its name.
+  const mayBeName = given.length < ID_CHARS
   const isGiven = ({ key, name }: Member): boolean =>
-    isSameName(name, given) || (given.length >= MIN_ID_CHARS && encodeZ32(key).startsWith(given))
+    (mayBeName && isSameName(name, given)) || (given.length >= MIN_ID_CHARS && encodeZ32(key).startsWith(given))
   const isUnfinished = (one: Member): boolean =>
     membership.isRemoved ||
     membership.standing.removalOf(one.key)!.author.equals(one.key) ||

@@ -18,6 +18,8 @@ import { ROOT_INO } from '../tree/inode.js'
 /** Paths named for one damaged chunk, and files in all. */
 const MAX_PATHS = 20
 const MAX_FILES = 100_000
+/** The kinds of problems that another device would inherit in a resync. */
+const TREE_PROBLEMS = new Set(['index', 'nlink', 'orphan', 'cycle', 'extent', 'chunk-missing'])
 
 /** The parts of a drive that it looks at. */
 export interface FsckParts extends StoreParts {
@@ -67,7 +69,7 @@ export async function fsck(drive: FsckParts, options: { data?: boolean; repair?:
 
 /** Whether the tree's rows do not fit together, so that no other device should take them over. */
 export function hasDamagedTree({ problems }: FsckReport): boolean {
-  return problems.some(({ kind, mended }) => !mended && ['index', 'nlink', 'orphan', 'cycle', 'extent', 'chunk-missing'].includes(kind))
+  return problems.some(({ kind, mended }) => !mended && TREE_PROBLEMS.has(kind))
 }
 
 /** Adds a problem for each path that differs. */

@@ -63,7 +63,7 @@ export interface Giver {
   /** Whether it has a log that far. */
   holds(log: Name, seq: number): boolean
   /** Whether the drive has removed a member, and no connected device could serve a resync. */
-  lacksResync?(): boolean
+  mustKeepOwnLog?(): boolean
 }
 
 /** An entry that was opened. */
@@ -156,7 +156,7 @@ export class Inbox {
       }
       // Its author may have been on a thief's side. It then has to resync from this device, whose log must go on for that.
       const endsOwnLog = (op: Op): boolean => op.type === 'aside' && op.logs.some(({ id }) => id.equals(log.incarnationId(journal.incarnation)))
-      if (ops.some(endsOwnLog) && by?.lacksResync?.()) {
+      if (ops.some(endsOwnLog) && by?.mustKeepOwnLog?.()) {
         then = 'later'
         break
       }

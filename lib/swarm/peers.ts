@@ -310,7 +310,7 @@ export class Peers {
     if (hello.kind === 'storage' && !this.#drive.journal.stopped) this.#drive.share()
     const giver: Giver = {
       agrees: (log, seq) => this.#sync.agrees(peer, log, seq), took: (log, seq) => this.#sync.took(peer, log, seq), holds: (log, seq) => this.#sync.holds(peer, log, seq),
-      lacksResync: () => this.#drive.membership.digest !== undefined && ![...this.#peers.keys()].some((one) => this.#anew.isWriter(one)),
+      mustKeepOwnLog: () => this.#drive.membership.digest !== undefined && !this.#anew.hasWriter,
     }
     this.#peers.set(peer, { link, hello, certificate: this.#drive.members.get(link.peer), giver, numbers: new LogNumbers() })
     link.onMessage = (bytes) => this.#onMessage(peer, link, bytes)

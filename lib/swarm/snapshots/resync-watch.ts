@@ -82,11 +82,11 @@ export class AnewWatch {
   get state(): 'receiving' | 'waiting' | undefined {
     if (this.#taking) return this.isServed ? 'receiving' : 'waiting'
     const { drive } = this.#p
-    if (drive.role !== 'reader' || drive.membership.isRemoved || this.#hasWriter) return undefined
+    if (drive.role !== 'reader' || drive.membership.isRemoved || this.hasWriter) return undefined
     return drive.replica.removedLogs.hasRejected || this.#stuck.size > 0 || (!drive.follower && this.#p.isStuckAtStorage()) || this.#keeperWithoutUs() ? 'waiting' : undefined
   }
 
-  get #hasWriter(): boolean { return [...this.#p.peers.keys()].some((peer) => this.isWriter(peer)) }
+  get hasWriter(): boolean { return [...this.#p.peers.keys()].some((peer) => this.isWriter(peer)) }
 
   /** As `#goesOnWithoutUs`, for the maker of a storage device's snapshot. */
   #keepsWithoutUs(peer: Peer): boolean {
@@ -100,7 +100,7 @@ export class AnewWatch {
 
   /** A writer knows better. */
   #keeperWithoutUs(): Peer | undefined {
-    return this.#hasWriter ? undefined : [...this.#p.peers.keys()].find((peer) => this.#keepsWithoutUs(peer))
+    return this.hasWriter ? undefined : [...this.#p.peers.keys()].find((peer) => this.#keepsWithoutUs(peer))
   }
 
   /** Whether a connected peer can give the metadata that replaces ours. */
@@ -281,7 +281,7 @@ export class AnewWatch {
   /** What nothing here proves. `stuck`: a log of which what comes next is nowhere. */
   #wordOfOthers(stuck: LogName | undefined): string | undefined {
     const { replica, members, keys, timers } = this.#p.drive
-    if (stuck && this.#hasWriter) return `this device was offline for so long that the other devices have discarded changes that it still needs (from ${members.get(stuck.device)?.name ?? 'a device'})`
+    if (stuck && this.hasWriter) return `this device was offline for so long that the other devices have discarded changes that it still needs (from ${members.get(stuck.device)?.name ?? 'a device'})`
     if (this.#keeperWithoutUs()) return "the other devices have continued without this device's recent changes"
     for (const [peer, { link, certificate }] of this.#p.peers) {
       if (!this.#goesOnWithoutUs(peer)) continue
