@@ -20,6 +20,8 @@ export class OutsideWatch {
   /** The first one is asked. They are kept here, because the DHT forgets all nodes during an outage. */
   #witnesses: Address[]
   #seen: { way: string; as: string } | undefined
+  /** The host in the last answer, or else the first that the DHT learned. The DHT's own follows a move unnoticed. */
+  #host: string | null = null
   #responses = 0
   #silentRounds = 0
 
@@ -29,6 +31,7 @@ export class OutsideWatch {
     // The public bootstrap nodes are written as ADDRESS@NAME.
     const nodes = dht.bootstrapNodes.map(({ host, port }) => ({ host: host.split('@')[0], port }))
     this.#witnesses = nodes.filter(({ host }) => isIPv4(host))
+    dht.on('nat-update', () => (this.#host ??= dht.host))
     this.#alarm.every(ASK_MS, () => void this.ask())
   }
 
@@ -53,7 +56,8 @@ export class OutsideWatch {
     else if (witness && this.isSilent) this.#witnesses = [...this.#witnesses.slice(1), witness]
     // After a change of witness, only the host can be compared.
     const hasMoved =
-      answer && (before?.way === way ? before.as !== this.#seen!.as : answer.to.host !== (dht.host ?? answer.to.host))
+      answer && (before?.way === way ? before.as !== this.#seen!.as : answer.to.host !== (this.#host ?? answer.to.host))
+    if (answer) this.#host = answer.to.host
     if (this.#alarm.isSet && (hasMoved || (wasSilent && !this.isSilent))) this.#onMoved()
   }
 
