@@ -221,6 +221,22 @@ static void overwrite_files(void) {
   print_rate(count / (now() - start));
 }
 
+/* As an editor saves: a temporary file replaces one of a hundred documents. */
+static void save_files(void) {
+  char temporary[PATH_MAX], path[PATH_MAX], *data = random_bytes(count * PAGE);
+  double start = now();
+  for (long i = 0; i < count; i++) {
+    file_path(temporary, ".tmp-", i);
+    file_path(path, "file-", i % 100);
+    int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL, 0644);
+    if (fd < 0) die(temporary);
+    write_all(fd, data + i * PAGE, PAGE);
+    if (fsync(fd) || close(fd) || rename(temporary, path)) die(path);
+  }
+  settle();
+  print_rate(count / (now() - start));
+}
+
 /* For the cost of metadata alone. */
 static void create_empty(void) {
   char path[PATH_MAX];
@@ -305,7 +321,7 @@ static void unlink_files(void) {
 static const struct { const char *name; void (*run)(void); } phases[] = {
   {"big-write", big_write}, {"big-read", big_read}, {"random-read", random_read}, {"random-overwrite", random_overwrite},
   {"append-fsync", append_fsync}, {"fsync-latency", fsync_latency}, {"create", create_files}, {"overwrite", overwrite_files}, {"create-empty", create_empty}, {"scan-stat", scan_stat},
-  {"stat-warm", stat_warm}, {"open-read", open_read}, {"rename", rename_files}, {"unlink", unlink_files}, {"settle", settle},
+  {"stat-warm", stat_warm}, {"open-read", open_read}, {"rename", rename_files}, {"unlink", unlink_files}, {"save", save_files}, {"settle", settle},
 };
 
 int main(int argc, char **argv) {

@@ -2,10 +2,10 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { makeMount } from '../helpers/mount.js'
+import { processesOf } from '../helpers/mount.js'
 import { hasProgram } from '../helpers/programs.js'
-import { compile, must, REPOSITORY, sleep } from '../helpers/run.js'
+import { compile, must, sleep } from '../helpers/run.js'
+import { DFS_TARGETS, dfsTarget } from './dfs-target.js'
 
 export interface Target {
   name: string
@@ -13,6 +13,12 @@ export interface Target {
   dir: string
   /** The daemon's process id, where it can be profiled. */
   pid?: number
+  /** The processes whose CPU time is reported: the writer's, and then the receiver's. */
+  daemons?: number[]
+  /** Waits until the daemons are no longer busy, so that another target can be measured. */
+  catchUp?(): Promise<void>
+  /** Waits until the daemons have done the work that they deferred. */
+  rest?(): Promise<void>
   /** Does now what it would do when it is idle, which is while other targets are measured. */
   tidy?(): Promise<void>
   close(): Promise<void>
@@ -23,28 +29,18 @@ export async function openTarget(name: string, parent: string, profileDir?: stri
   const [label, folder] = name.split('=') as [string, string | undefined]
   if (folder) return directory(label, resolve(folder))
   if (name === 'ext4' || name === 'plain') return directory(name, parent)
-  if (name === 'dfs') return dfsMount(parent, profileDir)
+  if (DFS_TARGETS.includes(name)) return dfsTarget(name, parent, profileDir)
   if (name === 'gocryptfs') return gocryptfs(parent)
   if (name === 'limit') return limit(parent)
-  throw new Error(`no target '${name}': ext4, dfs, gocryptfs, limit, or NAME=DIR`)
+  throw new Error(`no target '${name}': ext4, ${DFS_TARGETS.join(', ')}, gocryptfs, limit, or NAME=DIR`)
 }
 
 /** Targets of a plain run: gocryptfs where it is installed. */
-export const defaultTargets = (): string[] => ['ext4', 'dfs', ...(hasProgram('gocryptfs') ? ['gocryptfs'] : []), 'limit']
+export const defaultTargets = (): string[] => ['ext4', ...DFS_TARGETS, ...(hasProgram('gocryptfs') ? ['gocryptfs'] : [])]
 
 function directory(name: string, parent: string): Target {
   const dir = mkdtempSync(join(parent, 'dfs-bench-'))
   return { name, dir, close: async () => rmSync(dir, { recursive: true, force: true }) }
-}
-
-async function dfsMount(parent: string, profileDir: string | undefined): Promise<Target> {
-  const profiler = pathToFileURL(join(REPOSITORY, 'dist/test/bench/profiler.js')).href
-  const mount = await makeMount({ parent, ...(profileDir ? { env: { NODE_OPTIONS: `--import ${profiler}`, BENCH_PROFILE_DIR: profileDir } } : {}) })
-  const tidy = async (): Promise<void> => {
-    const { code, stderr } = await mount.dfs('gc')
-    if (code !== 0) throw new Error(`dfs gc: ${stderr}`)
-  }
-  return { name: 'dfs', dir: mount.dir, pid: await mount.pid(), tidy, close: () => mount.close() }
 }
 
 async function gocryptfs(parent: string): Promise<Target> {
@@ -56,7 +52,7 @@ async function gocryptfs(parent: string): Promise<Target> {
   // The cost of the password is no part of any phase.
   await must('gocryptfs', ['-init', '-q', '-scryptn', '10', '-passfile', password, cipher])
   await must('gocryptfs', ['-q', '-passfile', password, cipher, dir])
-  return mounted('gocryptfs', dir, scratch)
+  return { ...mounted('gocryptfs', dir, scratch), daemons: processesOf(cipher) }
 }
 
 async function limit(parent: string): Promise<Target> {

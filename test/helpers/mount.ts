@@ -41,6 +41,8 @@ export interface TestMount {
 }
 
 export interface MountOptions {
+  /** Runs before the first mount, for example to join a drive. */
+  prepare?(store: string): Promise<void>
   /** Further arguments of `dfs mount`. */
   args?: string[]
   /** For the daemon. */
@@ -70,6 +72,7 @@ export async function makeMount(options: MountOptions = {}): Promise<TestMount> 
   if (standIn) return new StandIn(standIn)
   const mount = new DfsMount(options)
   try {
+    await options.prepare?.(mount.store)
     await mount.mount()
   } catch (e) {
     await mount.close()
