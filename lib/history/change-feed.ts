@@ -40,6 +40,7 @@ export async function* readChanges(host: FeedHost, wanted: Wanted): AsyncGenerat
     if (change.tMs >= history.fromMs) yield change
     await pause()
   }
+  history.flush()
   const filter = wanted === 'all' ? '' : `AND was <> 0 AND (gone = 1 OR how = ${HOW.indexOf('unlink')})`
   const select = db.sql
     .prepare(

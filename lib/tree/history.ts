@@ -23,6 +23,7 @@ import type { Database, Statement } from '../store/index/database.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import { RecentMap } from '../util/recent-map.js'
 import { CLOCK_TOLERANCE_MS, EntryArrivals, type ArrivedEntry } from './arrivals.js'
+import { UnwrittenHistory, type HistoryRow as Row } from './history-rows.js'
 import type { Rows } from './rows.js'
 import { Settings } from './settings.js'
 import { StepClock, type Evidence, type Recorded } from './step-clock.js'
@@ -91,7 +92,7 @@ export interface HistoryParts {
   db: Database
   chunks: ChunkTable
   nowMs(): number
-  rows: Pick<Rows, 'retired' | 'flush' | 'isOrphan'>
+  rows: Pick<Rows, 'retired' | 'flush' | 'flushing' | 'isOrphan'>
   settings: Pick<Settings, 'retentionMs' | 'isRetentionAuto' | 'purgeMark'>
   /** Rows were changed outside of an op. */
   touched(): void
@@ -99,7 +100,6 @@ export interface HistoryParts {
   gone(ino: number): void
 }
 
-type Row = [n: number, ino: number, what: number, how: number, op: number, t: number, since: number, after: number, version: number, size: number, mtime: number, mtimeNs: number, key: Buffer | null, name: Buffer | null, was: number, gone: number]
 interface Last {
   n: number; what: Step['what']; op: number; tMs: number; after: number; size: number; version: number; isMoved: boolean
 }
@@ -124,7 +124,7 @@ export class History {
   /** Rows up to this one are as coarse as they get. */
   #coarse = 0
   #rowCount: number | undefined
-  readonly #insert: Statement
+  readonly #unwritten: UnwrittenHistory
   readonly #insertExtent: Statement
   readonly #last: Statement
   readonly #grow: Statement
@@ -144,9 +144,10 @@ export class History {
     this.#arrivals = new EntryArrivals(parts.db)
     const p = (text: string) => parts.db.sql.prepare(text) as unknown as Statement
     const q = (text: string) => parts.db.sql.prepare(text).raw(true) as unknown as Statement
-    this.#insert = p('INSERT INTO history VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)')
+    this.#unwritten = new UnwrittenHistory(parts.db)
+    parts.rows.flushing.on(() => this.flush())
     this.#insertExtent = p('INSERT OR IGNORE INTO history_extent VALUES (?,?,?,?,?)')
-    this.#last = q('SELECT n,what,op,t,after,size,version,how FROM history WHERE ino=? AND n>=? AND n<? ORDER BY n DESC LIMIT 1')
+    this.#last = q('SELECT n,ino,what,how,op,t,since,after,version,size FROM history WHERE ino=? AND n>=? AND n<? ORDER BY n DESC LIMIT 1')
     this.#grow = p('UPDATE history SET after=? WHERE n=?')
     this.#retime = p(`UPDATE history SET t=?, ${MARK_MOVED} WHERE n>=? AND n<?`)
     this.#delete = p('DELETE FROM history WHERE n=?')
@@ -161,6 +162,9 @@ export class History {
     this.reload()
   }
 
+  /** Writes the newest rows. Call it, or Rows.flush, before a query of the table. */
+  flush(): void { this.#unwritten.flush() }
+
   retentionMs(): number { return this.#p.settings.retentionMs }
 
   /** Whether it gives way when space is short (lib/history/history-budget.ts). */
@@ -168,6 +172,7 @@ export class History {
 
   /** At open, and after the tables were filled from outside (a snapshot). */
   reload(): void {
+    this.flush()
     const { db } = this.#p
     const max = (db.sql.prepare('SELECT max(n) AS n FROM history').get() as { n: number | null }).n
     this.#isEmpty = max === null
@@ -182,6 +187,7 @@ export class History {
   }
 
   #resetClock(): void {
+    this.flush()
     const recent = this.#from.all(Math.max(this.#first, this.#next - BATCH_ROWS.value) - 1, BATCH_ROWS.value) as Row[]
     this.#clock = new StepClock(Math.max(...recent.map((row) => row[5])))
   }
@@ -273,6 +279,7 @@ export class History {
     const latestMs = Math.max(this.#clock.latestMs, this.#isOn ? this.#fromMs : -Infinity)
     if (latestMs <= nowMs + (this.#isEmpty ? CLOCK_TOLERANCE_MS : MAX_AHEAD_MS)) return
     if (nowMs < UNSET_BEFORE_MS && latestMs >= UNSET_BEFORE_MS) return
+    this.flush()
     const shiftMs = latestMs - nowMs + 1
     const earlierMs = db.sql.prepare('SELECT max(t) FROM history WHERE t <= ?').pluck().get(nowMs) as number | null
     const times = db.sql.prepare('SELECT DISTINCT t FROM history WHERE t > ? ORDER BY t').pluck().all(nowMs) as number[]
@@ -313,18 +320,23 @@ export class History {
       }
       const to = this.#next
       if (tMs !== naturalMs) for (let n = from; n < to; n++) this.#naturalMs.set(n, naturalMs)
-      return steps.length > 0 ? { tMs, move: (toMs) => void this.#retime.run(toMs, from, to) } : undefined
+      return steps.length > 0 ? { tMs, move: (toMs) => this.#move(from, to, toMs) } : undefined
     })
     // By identity: an op may come to an offset twice.
     for (const im of record) if (im.t === 'extent' && im.old && !kept.has(im.old)) chunks.ref(im.old.chunk, -1)
+  }
+
+  #move(from: number, to: number, toMs: number): void {
+    this.flush()
+    this.#retime.run(toMs, from, to)
   }
 
   #add(s: Exclude<Step, ContentStep>, nowMs: number): void {
     this.#isEmpty = false
     this.#count(1)
     if (s.what === 'name' && s.isGone && this.#p.rows.isOrphan(s.was)) this.#p.rows.retired.add(s.was)
-    if (s.what === 'birth') this.#insert.run(this.#next++, s.ino, 0, HOW.indexOf(s.how), s.op, s.tMs, nowMs, s.after, 0, 0, 0, 0, null, null, 0, 0)
-    else this.#insert.run(this.#next++, s.ino, 2, HOW.indexOf(s.how), s.op, s.tMs, nowMs, 0, 0, 0, 0, 0, s.key, s.name, s.was, s.isGone ? 1 : 0)
+    if (s.what === 'birth') this.#unwritten.add(this.#next++, s.ino, 0, HOW.indexOf(s.how), s.op, s.tMs, nowMs, s.after, 0, 0, 0, 0, null, null, 0, 0)
+    else this.#unwritten.add(this.#next++, s.ino, 2, HOW.indexOf(s.how), s.op, s.tMs, nowMs, 0, 0, 0, 0, 0, s.key, s.name, s.was, s.isGone ? 1 : 0)
   }
 
   /** Gives the extents that it has taken over. */
@@ -332,14 +344,14 @@ export class History {
     const last = this.#lastOf(s.ino, Infinity)
     const lastMs = last && (this.#naturalMs.get(last.n) ?? (last.isMoved ? -Infinity : last.tMs))
     if (last && isBurst({ ...last, tMs: lastMs! }, { ...s, tMs: naturalMs }, this.grain.burstMs)) {
-      this.#grow.run(s.after, last.n)
+      if (!this.#unwritten.grow(last.n, s.after)) this.#grow.run(s.after, last.n)
       return this.#addExtents(last, s.extents)
     }
     this.#isEmpty = false
     this.#count(1)
     const n = this.#next++
     const how = s.tMs === naturalMs ? 0 : MOVED
-    this.#insert.run(n, s.ino, 1, how, s.op, s.tMs, nowMs, s.after, s.version, s.size, s.mtime, s.mtimeNs, null, null, 0, 0)
+    this.#unwritten.add(n, s.ino, 1, how, s.op, s.tMs, nowMs, s.after, s.version, s.size, s.mtime, s.mtimeNs, null, null, 0, 0)
     return this.#addExtents({ n, what: 'content', size: s.size }, s.extents)
   }
 
@@ -356,20 +368,22 @@ export class History {
 
   /** The last birth or content before row `n`; of files. */
   #lastOf(ino: number, n: number): Last | undefined {
-    const r = this.#last.get(ino, this.#first, Math.min(n, Number.MAX_SAFE_INTEGER)) as number[] | undefined
-    const isMoved = r?.[1] === 1 && r[7] === MOVED
-    return r && { n: r[0], what: WHAT[r[1]]!, op: r[2], tMs: r[3], after: r[4], size: r[5], version: r[6], isMoved }
+    if (n !== Infinity) this.flush()
+    const r = this.#unwritten.lastOf(ino) ?? this.#last.get(ino, this.#first, Math.min(n, Number.MAX_SAFE_INTEGER)) as Row | undefined
+    if (!r || r[0] < this.#first) return undefined
+    return { n: r[0], what: WHAT[r[2]]!, op: r[4], tMs: r[5], after: r[7], size: r[9], version: r[8], isMoved: r[2] === 1 && r[3] === MOVED }
   }
 
   /** Whether an inode without a name is kept for what it was. */
   holds(ino: number): boolean {
-    return !this.#isEmpty && this.#holds.get(ino) !== undefined
+    return !this.#isEmpty && (this.#unwritten.holds(ino) || this.#holds.get(ino) !== undefined)
   }
 
   // --- looking ------------------------------------------------------------
 
   /** What has happened to a file, or to the names in a directory, in order. */
   stepsOf(ino: number): Step[] {
+    this.flush()
     if (this.#isEmpty) return []
     return (this.#of.all(ino, this.#first) as Row[]).map((r) => this.#stepOf(r))
   }
@@ -379,17 +393,20 @@ export class History {
 
   /** The last `limit` rows before row `n`, the last first: by number, and without the extents of what a file held. */
   before(ino: number, n: number, limit: number): [n: number, step: Step][] {
+    this.flush()
     if (this.#isEmpty) return []
     return (this.#before.all(ino, this.#first, n, limit) as Row[]).map((r) => [r[0], this.#stepOf(r, false)])
   }
 
   /** The names that the op of a step has changed. */
   siblings(s: NameStep): NameStep[] {
+    this.flush()
     return (this.#around.all(s.n! - OP_ROWS, s.n! + OP_ROWS) as Row[]).filter((r) => r[4] === s.op && r[0] >= this.#first).map((r) => this.#stepOf(r)).filter((o) => o.what === 'name')
   }
 
   /** Undefined: it began before what is kept. */
   birthOf(ino: number): (Step & { what: 'birth' }) | undefined {
+    this.flush()
     const row = this.#isEmpty ? undefined : this.#birth.get(ino, this.#first) as Row | undefined
     const s = row && WHAT[row[2]] === 'birth' ? this.#stepOf(row) : undefined
     return s?.what === 'birth' ? s : undefined
@@ -417,6 +434,7 @@ export class History {
    * no. True: there may be more to do.
    */
   sweep(isOver: () => boolean): boolean {
+    this.flush()
     this.isOn()
     this.#followClock()
     if (this.#isEmpty) return false
@@ -477,6 +495,7 @@ export class History {
   // --- cutting the automatic history short --------------------------------
 
   get rowCount(): number {
+    this.flush()
     return (this.#rowCount ??= this.#p.db.sql.prepare('SELECT count(*) FROM history').pluck().get() as number)
   }
 
@@ -514,6 +533,7 @@ export class History {
   }
 
   #droppable(sparedSinceMs: number): Row[] {
+    this.flush()
     const rows = this.#from.all(0, OP_ROWS) as Row[]
     const end = rows.findIndex(([n, , , , , , since, , , , , , , , , isGone]) => isGone && n >= this.#first && since > sparedSinceMs)
     return end < 0 ? rows : rows.slice(0, end)
@@ -521,11 +541,13 @@ export class History {
 
   /** A batch of the rows after row `n`. */
   holdings(n: number): Holding[] {
+    this.flush()
     return this.#p.db.sql.prepare(HOLDINGS).all(Math.max(n, this.#first - 1), BATCH_ROWS.value) as Holding[]
   }
 
   /** Drops the content of a row before its time, with all earlier versions of that file. */
   evict({ n, ino, kind, tMs }: Holding, reason: CutReason): void {
+    this.flush()
     const { db, rows, gone } = this.#p
     if (kind !== 'overwritten') {
       // The row keeps the inode's number, so that a restore of that time fails instead of leaving the file out.

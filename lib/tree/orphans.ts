@@ -7,11 +7,12 @@ import type { Database, Statement } from '../store/index/database.js'
 import type { Grave } from './undo-record.js'
 
 /** Maximum number of cached orphans, besides those whose rows are not written yet. */
-const CACHE_ORPHANS = knob('orphans.CACHE_ORPHANS', 65536)
+const CACHE_ORPHANS = knob('orphans.CACHE_ORPHANS', 4096)
 
 export class Orphans {
-  /** Unnamed inodes, and whether the orphan table has the row. */
+  /** Unnamed inodes, and whether the orphan table has a row for them. */
   readonly #orphans = new Map<number, { grave: Grave; stored: boolean }>()
+  readonly #unwritten = new Set<number>()
   /** Some orphans are only in the table, and not in `#orphans`. */
   #moreOrphans = false
   readonly #anyOrphan: Statement
@@ -27,6 +28,7 @@ export class Orphans {
   }
 
   reload(): void {
+    this.#unwritten.clear()
     this.#orphans.clear()
     this.#moreOrphans = this.#anyOrphan.get() !== undefined
   }
@@ -39,21 +41,24 @@ export class Orphans {
   }
 
   set(ino: number, grave: Grave): void {
-    this.#orphans.set(ino, { grave, stored: false })
+    this.#orphans.set(ino, { grave, stored: this.#orphans.get(ino)?.stored ?? false })
+    this.#unwritten.add(ino)
   }
 
   /** `ino` must be an orphan. */
   delete(ino: number): void {
     if (this.#moreOrphans || this.#orphans.get(ino)!.stored) this.#delOrphan.run(ino)
     this.#orphans.delete(ino)
+    this.#unwritten.delete(ino)
   }
 
   flush(): void {
-    for (const [ino, o] of this.#orphans) {
-      if (o.stored) continue
+    for (const ino of this.#unwritten) {
+      const o = this.#orphans.get(ino)!
       this.#putOrphan.run(ino, o.grave.parent, o.grave.key, o.grave.name, o.grave.op)
       o.stored = true
     }
+    this.#unwritten.clear()
     if (this.#orphans.size > CACHE_ORPHANS.value) {
       this.#orphans.clear()
       this.#moreOrphans = true
