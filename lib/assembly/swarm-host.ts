@@ -60,7 +60,10 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
     isInGitDirectory: (ino) =>
       replica.settings.knowsGit && new GitFolders(replica.tree).of(replica.tree.get(ino)?.parent ?? 0) !== undefined,
     share: () => replica.share(),
-    snapshot: (withChunks) => replica.snapshot(withChunks),
+    snapshot: async (withChunks) => {
+      if (replica.engine.isSettling) await replica.finishSettling()
+      return replica.snapshot(withChunks)
+    },
     beginResync: (links, onNotice) => restarts.beginResync(links, onNotice),
     becomeAnother: (why) => restarts.becomeAnother(why),
   }

@@ -237,6 +237,7 @@ export class BackupRun {
   async #copySnapshot(setId: string, content: SetContent, parts: StoredObject[]): Promise<SetHead> {
     const { db, replica, journal } = this.#host
     const { target, onProgress } = this.#options
+    await replica.finishSettling()
     // Nothing may run between these four steps, so that they all see the same state.
     journal.end()
     const fingerprint = this.#fingerprint()

@@ -65,6 +65,10 @@ export interface LogFollower {
   finalSeq(inc: number): number
   /** Entries that all devices have keep their places from now on. `members`: the logs of each device that may write. Gives how many did. */
   settle(members: number[][], maxOps?: number): number
+  /** Whether `settle` has to be called again before the tables are fit for a merge or a snapshot. */
+  readonly isSettling?: boolean
+  /** Forgets what it can read from the tables again. */
+  releaseCache?(): void
   /** The entry at `index` of those that may yet change their places: its ops, each with its id and record, and its key. Undefined: there is none. */
   unsettled(index: number): { key: number; ops: { op: Op; id: number; record: UndoRecord }[] } | undefined
   /** Between the first and the last of them. */
@@ -188,7 +192,7 @@ export interface EngineHost {
   head(inc: number): number
   chunkNumber(ref: ChunkRef): number
   getMeta(key: MetaKey): unknown
-  setMeta(key: MetaKey, value: number | string): void
+  setMeta(key: MetaKey, value: number | string | Buffer): void
   /** An inode whose removal can not be taken back any more. */
   gone(ino: number): void
   /** Keeps what final ops have taken away, if it is to be kept. */

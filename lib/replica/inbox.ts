@@ -240,6 +240,8 @@ export class Inbox {
       // A turn for others who have something that belongs with it.
       await nextTurn(this.#p.timers)
       while (!this.#p.replica.journal.stopped) {
+        if (this.#p.replica.engine.isSettling) await this.#p.replica.finishSettling()
+        if (this.#p.replica.journal.stopped) return
         const slice = this.#next()
         for (const b of [...this.#batches]) if (b.entries.length === 0 && slice.length === 0) this.#end(b)
         if (slice.length === 0) return

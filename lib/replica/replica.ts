@@ -49,6 +49,7 @@ import { Settings } from '../tree/settings.js'
 import type { CommitRoom } from '../log/commit-size.js'
 import { Port } from '../util/port.js'
 import { Signal } from '../util/signal.js'
+import { nextTurn } from '../util/wait.js'
 import { ALWAYS_FINAL } from './finality.js'
 import { Roster } from './members/roster.js'
 import { RemovedLogs } from './members/removed-logs.js'
@@ -117,6 +118,7 @@ export class Replica {
   /** The last entry of our log that another device is known to hold. */
   #sure: { incarnation: Buffer; seq: number } | undefined
   readonly #settling: Alarm
+  readonly #nextSlice: Alarm
   readonly #droppedAttributes: DroppedAttributes
   readonly settings: Settings
   readonly roster: Roster
@@ -127,6 +129,7 @@ export class Replica {
   constructor(p: ReplicaParts) {
     this.#p = p
     this.#settling = new Alarm(p.timers)
+    this.#nextSlice = new Alarm(p.timers)
     const { db, keys, device } = p
     this.#predatesSharing = db.getMeta('predates_sharing') === 1
     const entries = new EntrySealer(keys)
@@ -333,7 +336,7 @@ export class Replica {
       if (this.#p.keys.canWrite && !this.localLog.isHeld && engine.answersSoon && !engine.defersUpkeep) this.#noteOriginals()
       if (hasSay && engine.owesStatement(STATE_AFTER_ENTRIES.value, this.#p.timers.nowMs() - (this.finality.to.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)) && !this.finality.to.statesLater()) journal.state()
       // A device that comes back makes much final at once.
-      if (this.#finalizeSome()) this.#p.timers.soon(() => { if (this.#settling.isSet) this.#settle() })
+      if (this.#finalizeSome() && !this.#nextSlice.isSet) this.#nextSlice.soon(() => { if (this.#settling.isSet) this.#settle() })
     } catch (e) {
       journal.stop(e as Error)
     }
@@ -350,9 +353,14 @@ export class Replica {
     }
   }
 
+  /** Call it before a merge or a snapshot, which would otherwise work off all entries that have just become final in one turn. */
+  async finishSettling(): Promise<void> {
+    while (this.engine.isSettling && this.#settling.isSet && !this.journal.stopped && this.#finalizeSome()) await nextTurn(this.#p.timers)
+  }
+
   /** Returns whether any change has become final. */
   #finalizeSome(): boolean {
-    if (!this.finality.to.mayBeFinal() || !this.#p.tasks.run('history', () => this.engine.settle(this.roster.awaited(), SETTLE_OPS.value))) return false
+    if (!(this.engine.isSettling || this.finality.to.mayBeFinal()) || !this.#p.tasks.run('history', () => this.engine.settle(this.roster.awaited(), SETTLE_OPS.value))) return false
     for (const inc of this.log.heads().keys()) this.#dropFinalEntries(inc)
     this.journal.touched()
     return true
@@ -474,6 +482,7 @@ export class Replica {
     const { keys, device, db, clock } = this.#p
     if (!keys.canWrite) throw fail('KEY_KIND', 'creating a snapshot requires the full key')
     this.share()
+    if (this.engine.isSettling) this.engine.settle([])
     this.journal.commit()
     const source = new SnapshotSource(db.reader(), this.settings.hasBegun('hashes'))
     try {

@@ -75,3 +75,29 @@ test('ops that may yet change their places are remembered without the content of
     'and nowhere else',
   )
 })
+
+test('concurrent entries become final together, and are let go of in parts, also across a restart', (t) => {
+  const devices = [new TestDevice(1, 1000), new TestDevice(2, 5000)]
+  t.teardown(() => devices.forEach((d) => d.close()))
+  const [a, b] = devices
+  for (let entry = 0; entry < 20; entry++) {
+    for (const d of devices) {
+      for (let i = 0; i < 10; i++) d.make(`f${d.inc}-${entry}-${i}`)
+      d.commit()
+    }
+  }
+  exchangeAll(devices)
+  for (const d of devices) d.commit(true)
+  exchangeAll(devices)
+  b.engine.settle([[1], [2]])
+  t.is(a.engine.settle([[1], [2]], 50), 5)
+  const final = a.engine.final()
+  t.ok(final.get(1)! >= 20 && final.get(2)! >= 20, 'no entry is admitted that has not seen them all')
+  a.engine.reload()
+  t.alike(a.engine.final(), final)
+  t.is(a.engine.settle([[1], [2], [3]], 50), 5, 'a new member does not take that back')
+  b.make('later')
+  a.pull(b)
+  t.absent(a.engine.isSettling, 'a merge finishes it first')
+  compareAll(devices)
+})

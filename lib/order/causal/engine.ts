@@ -26,7 +26,7 @@ import type { ChunkRef } from '../../log/ops.js'
 import type { Arrived, Closed, DriveEngine, EngineHost, LocalOps } from '../engine.js'
 import type { PlacedLogs, Places } from './places.js'
 import { PlacedRecords } from './placed-records.js'
-import { stable } from './stability.js'
+import { firstWith, stable } from './stability.js'
 import { TailOps } from './tail-ops.js'
 import { compare, Timeline } from './timeline.js'
 import { EntryApplier, recording } from './entry-applier.js'
@@ -51,6 +51,11 @@ export class CausalEngine implements DriveEngine, LocalOps {
   /** Entries of others with ops since our last; those of an earlier session since the beginning of this one. */
   #owed = 0
   #owedSinceMs = 0
+  /**
+   * The entries at the start of the tail that are final, but still have their undo records. Concurrent entries become final
+   * together, however many they are, and are then worked off in slices. No entry is merged meanwhile.
+   */
+  #settling = 0
   /** Last entry applied of each incarnation. */
   readonly #applied: Vector = new Map()
   /** What the last entry of each incarnation had seen. */
@@ -110,6 +115,9 @@ export class CausalEngine implements DriveEngine, LocalOps {
       this.#applied.set(s.inc, this.#host.head(s.inc))
     }
     this.timeline.fill(this.#inPlace(placed.all()))
+    const final = this.#host.getMeta('settling_to') as Buffer | undefined
+    const finalSeqs = final && decodeVector(final)
+    this.#settling = this.timeline.tail.findLastIndex((e) => e.seq <= (finalSeqs?.get(e.inc) ?? 0)) + 1
     this.#owed = this.#unstated()
     this.#kept.clear()
     this.#tailOps.clear()
@@ -342,8 +350,11 @@ export class CausalEngine implements DriveEngine, LocalOps {
   final(): Vector {
     const final: Vector = new Map()
     for (const inc of this.#applied.keys()) final.set(inc, this.finalSeq(inc))
+    for (const e of this.timeline.tail.slice(0, this.#settling)) final.set(e.inc, e.seq)
     return final
   }
+
+  get isSettling(): boolean { return this.#settling > 0 }
 
   /** What our own last entry says that is here, itself among it; empty before the first. */
   stated(): Vector {
@@ -372,6 +383,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     if (!this.#shared) throw new Error('invariant: entries from other devices on a drive that is not shared')
     // Only our own batch: the entries themselves may be in the transaction already, and must not be committed before they are applied.
     if (this.#batch.length > 0) this.#host.commit()
+    if (this.isSettling) this.settle([])
     const { tree } = this.#host
     const placed = this.#placed
     const { rows } = tree
@@ -422,15 +434,18 @@ export class CausalEngine implements DriveEngine, LocalOps {
 
   /**
    * `members`: the incarnations of each device that may write. What all of them
-   * have stated to have keeps its place: its undo records go. Gives the number of entries: those with the first `maxOps` ops or so,
-   * if they can go without the rest.
+   * have stated to have keeps its place: its undo records go. Gives the number of entries: those with the first `maxOps` ops or so.
    */
   settle(members: number[][], maxOps = Infinity): number {
     const { tail } = this.timeline
     const places = this.#places
     const limit = places?.finalHeight(members.map((incs) => this.#statedBy(incs)))
-    const n = stable({ timeline: this.timeline, contextOf: (e) => this.#kept.contextOf(e), seen: (inc) => this.#seen.get(inc) }, members, maxOps, limit)
-    if (n === 0) return 0
+    const final = this.#settling || stable({ timeline: this.timeline, contextOf: (e) => this.#kept.contextOf(e), seen: (inc) => this.#seen.get(inc) }, members, maxOps, limit)
+    if (final === 0) return 0
+    // A chain's entries become final with their blocks.
+    const n = places ? final : firstWith(tail, final, maxOps)
+    if (n < final && !this.isSettling) this.#host.setMeta('settling_to', encodeVector(new Map(tail.slice(0, final).map((e) => [e.inc, e.seq]))))
+    this.#settling = final - n
     this.#applier.revision++
     const { tree, history } = this.#host
     const placed = this.#placed
@@ -451,9 +466,10 @@ export class CausalEngine implements DriveEngine, LocalOps {
       placed.remove(e)
       this.#kept.letGo(e)
     }
-    this.#applier.footprints.forget(new Set(tail.slice(0, n)))
+    this.#applier.footprints.forget(tail.slice(0, n))
     for (const e of this.timeline.settle(n)) placed.setSeen(e.inc, this.timeline.finalOps(e.inc), encodeVector(this.#seen.get(e.inc)!))
-    this.#tailOps.settled()
+    if (!this.isSettling) this.#tailOps.settled()
+    history?.flush()
     this.#host.setMeta('base_key', this.timeline.baseKey)
     if (places) places.settle(Math.min(limit!, (tail[0]?.height ?? Infinity) - 1))
     for (const ino of graves) {
@@ -506,6 +522,8 @@ export class CausalEngine implements DriveEngine, LocalOps {
     if (!this.#shared) return true
     return this.isFinal(grave.op) && this.isFinal(inode.version)
   }
+
+  releaseCache(): void { this.#kept.clear() }
 
   async close(): Promise<void> {}
 }

@@ -37,6 +37,8 @@ import { compare } from './timeline.js'
 
 /** In all maps together; 60 to 100 bytes each. */
 const MAX_NOTED = knob('footprints.MAX_NOTED', 600_000)
+/** A pass over the notes visits at most so many for each op that has become final. */
+const NOTES_PER_FINAL_OP = 16
 
 /** What an op has to do with. */
 export interface Visitor {
@@ -63,6 +65,9 @@ export class Footprints {
   /** Entries that changed names of a directory, in order. */
   readonly #lists = new Map<number, PlacedEntry[]>()
   #listed = 0
+  /** Final entries whose notes have not been dropped yet, and their ops. */
+  #final = new Set<PlacedEntry>()
+  #finalOps = 0
   readonly #tree: Names
   /** The last that looked up a chain of parents, or changed one. */
   #chains: PlacedEntry | undefined
@@ -130,8 +135,10 @@ export class Footprints {
       if (isLast && (this.#tree.movesDirectory(ops[i]!) || !isPlain(ops[i]!, records[i]!, this.#tree))) this.#chains = e
       for (const im of records[i]!) if (im.t === 'names') this.#list(e, im.ino)
     }
-    if (this.#whole.size + this.#within.size + this.#names.size + this.#listed > MAX_NOTED.value) this.reset(tailEnd)
+    if (this.#size > MAX_NOTED.value) this.reset(tailEnd)
   }
+
+  get #size(): number { return this.#whole.size + this.#within.size + this.#names.size + this.#listed }
 
   #list(e: PlacedEntry, dir: number): void {
     const list = this.#lists.get(dir)
@@ -150,8 +157,16 @@ export class Footprints {
     for (let i = firstAfter(list, e); i < list.length; i++) yield list[i]!
   }
 
-  /** What is final can not come after anything. */
-  forget(final: ReadonlySet<PlacedEntry>): void {
+  /** `entries` have become final. Their notes do no harm, and are dropped once that is worth a pass over all notes. */
+  forget(entries: readonly PlacedEntry[]): void {
+    const final = this.#final
+    for (const e of entries) {
+      final.add(e)
+      this.#finalOps += e.count + 1
+    }
+    if (this.#finalOps * NOTES_PER_FINAL_OP < this.#size) return
+    this.#final = new Set()
+    this.#finalOps = 0
     if (this.#chains && final.has(this.#chains)) this.#chains = undefined
     for (const map of [this.#whole, this.#within, this.#names] as Map<unknown, PlacedEntry>[]) for (const [k, e] of map) if (final.has(e)) map.delete(k)
     for (const [dir, list] of this.#lists) {

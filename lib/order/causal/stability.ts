@@ -21,9 +21,15 @@ export function stable(p: StabilityParts, members: readonly number[][], maxOps: 
   let n = 0
   while (n < tail.length && (limit === undefined || (tail[n].height ?? Infinity) <= limit) && isStated(tail[n])) n++
   n = seenByRest(p, n)
+  const part = firstWith(tail, n, maxOps)
+  return part < n ? seenByRest(p, part) || n : n
+}
+
+/** Returns how many of the first `n` entries it takes to reach `maxOps` ops. */
+export function firstWith(tail: readonly PlacedEntry[], n: number, maxOps: number): number {
   let [part, ops] = [0, 0]
   while (part < n && ops < maxOps) ops += tail[part++].count
-  return part < n ? seenByRest(p, part) || n : n
+  return part
 }
 
 /**

@@ -147,6 +147,7 @@ export class Database {
   readonly sql: Db
   readonly path: string
   #walFd = -1
+  #getMeta: Statement | undefined
   #setMeta: Statement | undefined
   #shmFd = -1
   #keptWalBytes = WAL_BYTES
@@ -280,7 +281,8 @@ export class Database {
   }
 
   getMeta<Key extends MetaKey>(key: Key): MetaValue<Key> | undefined {
-    return (this.sql.prepare('SELECT value FROM meta WHERE key = ?').get(key) as { value: MetaValue<Key> } | undefined)?.value
+    this.#getMeta ??= this.sql.prepare('SELECT value FROM meta WHERE key = ?')
+    return (this.#getMeta.get(key) as { value: MetaValue<Key> } | undefined)?.value
   }
 
   setMeta(key: MetaKey, value: string | number | Buffer): void {

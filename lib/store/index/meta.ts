@@ -38,6 +38,8 @@ export interface Meta {
   shared: number
   /** The greatest key of a final entry. On a quorum drive, the position of the last call. */
   base_key: number
+  /** A version vector. The entries up to it are final, even if the table `placed` still has some of them. */
+  settling_to: Buffer
   /** The end of this device's log when the drive was first shared. */
   shared_seq: number
   /** 1: the store was restored to a state from before the drive was shared. */

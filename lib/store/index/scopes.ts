@@ -29,7 +29,7 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
   ...all('index', 'incarnation', 'redo_session', 'redo_writes', 'recovered', 'shared_seq', 'predates_sharing'),
   ...all('index', 'history_cut', 'history_cut_for_space', 'factor_dirs', 'lacking_plan', 'checked_anew_at'),
   ...all('index', 'anew', 'another', 'formerly', 'trusts_removed', 'from_rejoin', 'snapshot_view'),
-  ...all('index', 'git_tips', 'git_indexes', 'comparisons', 'repair_from'),
+  ...all('index', 'git_tips', 'git_indexes', 'comparisons', 'repair_from', 'settling_to'),
 }
 
 /** lib/replica/snapshot/tables.ts sends the `drive` tables, and lib/join/resync.ts carries the `device` tables. */
