@@ -78,6 +78,8 @@ export class KernelView {
     this.#raised = raised
     this.#watcher = {
       happened: raised && ((events) => raised.add(events)),
+      // With strong order, requests that are still waiting depend on the notifications too.
+      knows: (ino) => hasStrongOrder || this.#nodes(ino).some((node) => this.#knows(node)),
       rebound: (was, is) => {
         if (this.renames && !this.#drive.tree.get(was)?.isDir) this.renames.rebound(was, is)
       },

@@ -280,7 +280,10 @@ export class DrivePlacement {
     for (let n = 0; ; n++) {
       replica.journal.check()
       this.#p.membership.refuseIfRemoved('sync')
+      const askedMs = timers.nowMs()
       const awaited = waiting.devices(lost.byGroup)
+      // With many missing chunks, asking would otherwise take much of the time that fetching them needs.
+      const pauseMs = Math.max(WAIT_MS, Math.min(1000, 20 * (timers.nowMs() - askedMs)))
       if (awaited.length === 0) {
         // That answer may rest on an earlier one, which a device that has connected since makes wrong.
         lost = await this.copies.lost()
@@ -296,7 +299,7 @@ export class DrivePlacement {
       if (n % OWED_EVERY === OWED_EVERY - 1) lost = await this.#lost.get(WAIT_MS) ?? NOTHING_LOST
       const names = awaited.map((peer) => `${this.#nameOf(peer)}${this.reports.of(peer)?.isFull ? ' (full)' : this.#isHeldByPause(peer) ? ' (paused)' : ''}`)
       onProgress?.({ phase: `still to copy; waiting for ${names.join(', ')}`, done: owed, total: 0, unit: 'bytes' })
-      await delay(timers, WAIT_MS)
+      await delay(timers, pauseMs)
     }
     if (lost.files > 0) throw lostError(lost)
     if (this.copies.remaining().some((d) => d.isLeaving)) await checkDrained(this.copies)

@@ -6,6 +6,7 @@
  * Whoever is connected passes it on, so that it is known of devices that are
  * elsewhere, or gone. docs/internals/protocol.md has the bytes.
  */
+import type { ChunkTable } from '../store/chunk-table.js'
 import sodium from 'sodium-native'
 import { fail } from '../errors.js'
 import { MAX_FACTORS, MAX_LACKS, MAX_REPORT_BYTES, PLACEMENT_GROUPS } from '../limits.js'
@@ -70,14 +71,14 @@ export function isStoring({ lacks, whole }: Pick<Report, 'lacks' | 'whole'>): bo
 /** As much is looked up by group. */
 const MAX_TOLD_APART = 10_000
 
-export function lackOfAll(chunks: { readonly lackedCount: number; lacking(limit: number): { id: Buffer; len: number }[] }): LackOfAll {
-  const some = chunks.lacking(MAX_TOLD_APART)
+export function lackOfAll(chunks: Pick<ChunkTable, 'lackedCount' | 'lacking' | 'countLacking'>): LackOfAll {
+  const some = chunks.countLacking(MAX_TOLD_APART)
   const byGroup = new Map<number, Lack>()
-  if (some.length === MAX_TOLD_APART) {
-    const count = Math.max(chunks.lackedCount, some.length)
-    return { byGroup: byGroup.set(0, { chunks: count, bytes: Math.round(some.reduce((sum, { len }) => sum + len, 0) / some.length * count) }), isExact: false }
+  if (some.chunks === MAX_TOLD_APART) {
+    const count = Math.max(chunks.lackedCount, some.chunks)
+    return { byGroup: byGroup.set(0, { chunks: count, bytes: Math.round(some.bytes / some.chunks * count) }), isExact: false }
   }
-  for (const { id, len } of some) {
+  for (const { id, len } of chunks.lacking(MAX_TOLD_APART)) {
     const group = groupOf(id)
     const { chunks: n, bytes } = byGroup.get(group) ?? { chunks: 0, bytes: 0 }
     byGroup.set(group, { chunks: n + 1, bytes: bytes + len })

@@ -37,7 +37,7 @@ export interface ReportsHost {
   isMember(device: Buffer): boolean
   /** The logs as they are now: the last entry of each, by its incarnation (as latin1). */
   logs(): Map<string, number>
-  readonly chunks: Pick<ChunkTable, 'lackedCount' | 'lacking' | 'spare'>
+  readonly chunks: Pick<ChunkTable, 'lackedCount' | 'lacking' | 'countLacking' | 'spare'>
   /** Without a plan this device means to hold everything, and knows of all that there is. */
   keepsEverything(): boolean
   /** It can take no more. */

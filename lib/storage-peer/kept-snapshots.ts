@@ -18,7 +18,7 @@ export class SealedSnapshots {
   readonly #get: Statement
   readonly #nextOf: Statement
   readonly #drop: Statement
-  #whole: { num: number; head: Buffer } | null
+  #whole: { num: number; head: Buffer; named?: number } | null
   #coming: { num: number; pieces: number } | null = null
   #next: number
   /** How many are given each of them just now. */
@@ -42,10 +42,13 @@ export class SealedSnapshots {
 
   /** Pieces of it whose chunks are known. */
   get named(): number {
-    return this.#whole ? (this.#db.sql.prepare('SELECT named FROM snapshot WHERE num = ?').get(this.#whole.num) as { named: number }).named : 0
+    return this.#whole ? this.#whole.named ??= (this.#db.sql.prepare('SELECT named FROM snapshot WHERE num = ?').get(this.#whole.num) as { named: number }).named : 0
   }
 
-  set named(pieces: number) { this.#db.sql.prepare('UPDATE snapshot SET named = ? WHERE num = ?').run(pieces, this.#whole!.num) }
+  set named(pieces: number) {
+    this.#db.sql.prepare('UPDATE snapshot SET named = ? WHERE num = ?').run(pieces, this.#whole!.num)
+    this.#whole!.named = pieces
+  }
 
   /** Pieces so far of the one that comes. */
   get coming(): number { return this.#coming?.pieces ?? 0 }

@@ -15,6 +15,7 @@ import { PAGE_BYTES } from './index/connect.js'
 import type { Database, Statement } from './index/database.js'
 import { MANY_ROWS, ManyRows } from './index/many-rows.js'
 import { byDelta, IS_SPARE, SpareChunks } from './spare-chunks.js'
+import { RecentMap } from '../util/recent-map.js'
 import { Signal } from '../util/signal.js'
 
 /** In place of a segment: the chunk is known, and its bytes must be fetched (file/fetch.ts). */
@@ -51,7 +52,7 @@ const INDEX_EARLY_CHUNKS = knob('chunk-table.INDEX_EARLY_CHUNKS', 50_000)
 /** Hashes of which it is remembered that no chunk has them: those of all flushes under way. */
 const MAX_ABSENT = knob('chunk-table.MAX_ABSENT', 16_384)
 /** Ids whose numbers are remembered. A chunk that is being transferred is looked up several times within moments. */
-const MAX_FOUND = knob('chunk-table.MAX_FOUND', 4096)
+const MAX_FOUND = knob('chunk-table.MAX_FOUND', 8192)
 /** The numbers in a JSON array. */
 const LISTED = '(SELECT value FROM json_each(?))'
 
@@ -71,7 +72,7 @@ export class ChunkTable {
   /** No row has one of these as its h48. */
   readonly #absent = new Set<number>()
   /** Numbers by id in latin1. */
-  readonly #found = new Map<string, number>()
+  readonly #found = new RecentMap<string, number>(MAX_FOUND.value)
   readonly #watches = new Set<Set<number>>()
   readonly #holds = new Set<(num: number) => boolean>()
   readonly #byH: Statement
@@ -157,7 +158,6 @@ export class ChunkTable {
     if (known !== undefined) return known
     const num = this.#byId?.get(id, id) as number | undefined
     if (num === undefined) return 0
-    if (this.#found.size >= MAX_FOUND.value) this.#found.clear()
     this.#found.set(key, num)
     return num
   }
@@ -171,7 +171,7 @@ export class ChunkTable {
 
   /** Chunks from `num` on that are not here. */
   elsewhere(num: number, limit: number): { num: number; id: Buffer; len: number; isNeeded: boolean }[] {
-    this.#elsewhere ??= this.#db.sql.prepare(`SELECT num, id, len, refs > past FROM chunk WHERE seg = ${ELSEWHERE} AND num > ? ORDER BY num LIMIT ?`).raw(true) as Statement
+    this.#elsewhere ??= this.#db.sql.prepare(`SELECT num, id, len, refs > past FROM chunk WHERE seg = ${ELSEWHERE} AND num > ? ORDER BY num LIMIT ?+0`).raw(true) as Statement
     return (this.#elsewhere.all(num, limit) as [number, Buffer, number, number][]).map((r) => ({ num: r[0], id: r[1], len: r[2], isNeeded: r[3] === 1 }))
   }
 
@@ -216,6 +216,13 @@ export class ChunkTable {
     return [...rows, ...this.damaged().slice(0, limit - rows.length).map((num) => this.identity(num)!)]
   }
 
+  /** The number and size of the chunks that `lacking` would return. Reading their ids takes ten times as long. */
+  countLacking(limit: number): { chunks: number; bytes: number } {
+    const [chunks, bytes] = this.#db.sql.prepare(`SELECT count(*), total(len) FROM (SELECT len FROM chunk WHERE seg = ${ELSEWHERE} AND refs > past LIMIT ?+0)`).raw(true).get(limit) as [number, number]
+    const damaged = this.damaged().slice(0, limit - chunks)
+    return { chunks: chunks + damaged.length, bytes: damaged.reduce((sum, num) => sum + this.placeOf(num)!.len, bytes) }
+  }
+
   get(num: number): ChunkRow | undefined {
     const row = this.#byNum.get(num) as [number, number, number, Buffer] | undefined
     return row && { num, len: row[0], seg: row[1], off: row[2], h: row[3] }
@@ -252,6 +259,7 @@ export class ChunkTable {
     const h48 = chunk.h.readUIntBE(0, 6)
     this.#absent.delete(h48)
     this.#insert.insert([num, h48, chunk.len, 1, chunk.seg, chunk.off, chunk.id, chunk.h])
+    if (this.#byId) this.#found.set(chunk.id.toString('latin1'), num)
     if (chunk.data) this.#keepInline(num, chunk.data)
     else if (chunk.seg > 0) this.stored.emit(num)
     else if (chunk.seg === ELSEWHERE) this.ownShare?.named(num, chunk.id)
@@ -392,7 +400,7 @@ export class ChunkTable {
     this.ownShare?.came(num)
     this.bad.delete(num)
     this.#remove.run(num)
-    if (this.#found.size > 0) this.#found.clear()
+    this.#found.clear()
     this.#removeInline.run(num)
     this.removed.emit(num)
   }

@@ -36,6 +36,11 @@ export class RecentMap<K, V> {
     return (this.#old.size > 0 && this.#old.delete(key)) || isYoung
   }
 
+  clear(): void {
+    if (this.#young.size > 0) this.#young.clear()
+    if (this.#old.size > 0) this.#old.clear()
+  }
+
   /** A key that was set again may appear twice, with its current value first. */
   *[Symbol.iterator](): IterableIterator<[K, V]> {
     yield* this.#young

@@ -29,6 +29,8 @@ export interface Watcher {
   flushed?(inode: Inode): void
   /** Describes the changes for programs that watch folders. Called after the other notifications about them. */
   happened?: ((events: readonly TreeEvent[]) => void) | undefined
+  /** If present, the watcher needs to hear only of these inodes, and of the entries of these directories. */
+  knows?(ino: number): boolean
   /** The drive is being closed. */
   ended?(): void
   /** Resolves once the watcher has processed all notifications so far. */
@@ -105,12 +107,13 @@ export class Watchers {
     if (this.#all.size === 0) return
     const { tree } = this.#host
     const { rows } = tree
-    const rebindings: Rebinding[] | undefined = [...this.#all].some((w) => w.happened) ? [] : undefined
+    const concerned = [...this.#all].filter((w) => this.#concerns(w, changes))
+    const rebindings: Rebinding[] | undefined = concerned.some((w) => w.happened) ? [] : undefined
     for (const [ino, old] of changes.inodes) {
       const to = old ? rows.resolve(ino) : ino
       if (to !== ino) this.tell(null, (w) => w.merged?.(ino, to))
     }
-    for (const [parent, names] of changes.dentries) {
+    for (const [parent, names] of concerned.length > 0 ? changes.dentries : []) {
       for (const [k, old] of names) {
         const key = Buffer.from(k, 'latin1')
         const now = rows.named(parent, key)
@@ -139,6 +142,16 @@ export class Watchers {
       else if (!isSame(old, seen(now))) this.tell(null, (w) => w.inodeChanged(ino, -1, 0))
     }
     if (rebindings) this.#report(null, () => remoteEvents(tree, changes, rebindings))
+  }
+
+  #concerns(watcher: Watcher, changes: ChangeSet): boolean {
+    if (!watcher.knows) return true
+    for (const dir of changes.dentries.keys()) if (watcher.knows(dir)) return true
+    for (const ino of changes.inodes.keys()) {
+      const now = this.#host.tree.get(ino)
+      if (watcher.knows(ino) || (now && (now.ino !== ino || watcher.knows(now.parent)))) return true
+    }
+    return false
   }
 
   #report(by: Watcher | null, describe: () => readonly TreeEvent[]): void {

@@ -36,8 +36,14 @@ function requestAt(ino: number, w: Uint32Array, body: number): { request: LockRe
   return { request, type: w[body + 8] }
 }
 
+/** Every close of a written file names an owner, which is mostly the same as the last time. */
+let lastOwner = { low: -1, high: -1, text: '' }
+
 function ownerAt(w: Uint32Array, i: number): string {
-  return [w[i + 1], w[i]].map((word) => word.toString(16).padStart(8, '0')).join('')
+  if (w[i] === lastOwner.low && w[i + 1] === lastOwner.high) return lastOwner.text
+  const text = [w[i + 1], w[i]].map((word) => word.toString(16).padStart(8, '0')).join('')
+  lastOwner = { low: w[i], high: w[i + 1], text }
+  return text
 }
 
 /** For each file handle, the owners that have locked ranges through it. */

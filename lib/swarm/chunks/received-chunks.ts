@@ -17,6 +17,8 @@ const BATCH_BYTES = knob('received-chunks.BATCH_BYTES', 4 << 20, 1024)
 const MAX_BATCHES = 2
 /** What comes singly waits so long for more. */
 const GATHER_MS = 2
+/** Each batch costs two syncs and a commit. After one of so many chunks, but few bytes, the next is gathered for longer. */
+const FLOOD = { chunks: 12, bytes: 1 << 20, gatherMs: 30 }
 
 export interface ArrivalsHost {
   readonly chunks: ChunkTable
@@ -37,6 +39,7 @@ export class Arrivals {
   #waiting: Waiting[] = []
   #bytes = 0
   #waitingBytes = 0
+  #floodUntilMs = 0
   #working: Promise<void> | null = null
   #isClosed = false
   /** There was no room. */
@@ -68,11 +71,12 @@ export class Arrivals {
         await Promise.race(batches)
         continue
       }
-      if (this.#waitingBytes < BATCH_BYTES.value && !this.#isClosed) await delay(this.#p.timers, GATHER_MS)
+      if (this.#waitingBytes < BATCH_BYTES.value && !this.#isClosed) await delay(this.#p.timers, this.#p.timers.nowMs() < this.#floodUntilMs ? FLOOD.gatherMs : GATHER_MS)
       let bytes = 0
       let n = 0
       while (n < this.#waiting.length && (n === 0 || bytes + this.#waiting[n]!.sealed.length <= BATCH_BYTES.value)) bytes += this.#waiting[n++]!.sealed.length
       this.#waitingBytes -= bytes
+      this.#floodUntilMs = n >= FLOOD.chunks && bytes < FLOOD.bytes ? this.#p.timers.nowMs() + 2 * FLOOD.gatherMs : 0
       const batch = this.#batch(this.#waiting.splice(0, n), bytes).finally(() => batches.delete(batch))
       batches.add(batch)
     }
