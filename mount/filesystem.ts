@@ -398,7 +398,7 @@ export class Filesystem implements Operations {
   }
 
   fsyncdir(_ino: number, signal: Interrupt): Reply<0> {
-    return this.#synced(signal, (wish) => this.#drive.posix.sync(wish))
+    return this.#synced(signal, (wish) => this.#drive.posix.syncFolder(wish))
   }
 
   /** What waits for this device alone is seen through. */

@@ -1,10 +1,12 @@
 /** The content layer: open files, flushing, reading, and the POSIX calls on top of them. */
+import { fail } from '../errors.js'
 import { SourceSlot, type ChunkSource } from '../file/fetch.js'
 import { Files } from '../file/files.js'
 import { FlushEngine } from '../file/flush.js'
-import { opOfWrite } from '../file/lost-writes.js'
+import { opOfAppends, opOfWrite } from '../file/lost-writes.js'
 import { NamedContent } from '../file/named-content.js'
 import { ReadEngine } from '../file/read.js'
+import { SyncedAppends } from '../file/synced-appends.js'
 import { UnflushedFiles } from '../file/unflushed-files.js'
 import { READ_DEADLINE_MS } from '../limits.js'
 import { ChunkSealer } from '../seal/chunk.js'
@@ -78,7 +80,7 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
     posix: { content: (op) => posix.content(op) },
   })
   const named = new NamedContent({ space, engine, replica, flusher })
-  files.connect(flusher, named)
+  files.connect(flusher, named, new SyncedAppends({ flusher, journal, space, timers }))
   const posix: Posix = new Posix({
     tasks: below.tasks,
     keys,
@@ -140,5 +142,10 @@ export function recover(parts: Disk & Metadata & Content): void {
       redoPath,
       (op, id) => replica.redo(op, id),
       (write) => opOfWrite(parts, write),
+      (write) => {
+        const op = opOfAppends(parts, write)
+        const outcome = op && replica.engine.ownLog!.submitNow(op)
+        if (outcome) throw fail('STORE_DAMAGED', `the redo file ${redoPath} does not match the index (${outcome})`)
+      },
     )
 }

@@ -61,6 +61,21 @@ export interface NamedFiles {
   forget(file: OpenFile): void
 }
 
+/** On a drive with other devices, the appends that only the redo file has (synced-appends.ts). */
+export interface JournaledAppends {
+  /** The one file that has such appends. */
+  readonly file: OpenFile | undefined
+  /** Asked at each fsync: whether the file's unflushed data may go to the redo file instead of the tree. */
+  mayJournal(file: OpenFile): boolean
+  journaled(file: OpenFile): void
+  /** Whether another append may become part of the same op. */
+  mayAdd(data: Uint8Array): boolean
+  /** A flush has taken the file's data. */
+  taken(file: OpenFile): void
+  /** Brings them into the tree. */
+  submit(): void
+}
+
 export interface FilesHost {
   readonly clock: Clock
   readonly timers: Timers
@@ -90,6 +105,7 @@ export class Files {
   /** All that programs wrote to the file is in the tree. */
   readonly flushed = new Signal<[inode: Inode]>()
   named: NamedFiles | null = null
+  appends: JournaledAppends | null = null
 
   constructor(o: FilesHost) {
     this.#host = o
@@ -102,10 +118,11 @@ export class Files {
 
   get flusher(): Flusher { return this.#flusher }
 
-  /** Call it once, before the first write. Both parts are built later, because they work on these files. */
-  connect(flusher: Flusher, named: NamedFiles | null = null): void {
+  /** Call it once, before the first write. These parts are built later, because they work on these files. */
+  connect(flusher: Flusher, named: NamedFiles | null = null, appends: JournaledAppends | null = null): void {
     this.#flusher = flusher
     this.named = named
+    this.appends = appends
   }
 
   /** Others may have made a file longer than is known here: who sets its size says where to cut in any case. */
@@ -180,6 +197,9 @@ export class Files {
         return this.#write(inode, at, copy)
       })
     }
+    const { appends } = this
+    // Without room, a flush would begin in the middle of this write.
+    if (appends?.file?.inode === inode && !(this.#hasRoom(appends.file, data.length) && appends.mayAdd(data))) appends.submit()
     const file = this.#change(inode, at === undefined && this.#host.engine.isShared ? 'append' : 'write')
     const time = this.#clock.now()
     if (answer && this.#hasRoom(file, data.length)) answer()
@@ -282,13 +302,14 @@ export class Files {
 
   /** What the redo file lacks of the file's writes, small enough to go there as it is; undefined: it has to go into the tree. */
   toJournal(file: OpenFile): JournaledWrite | undefined {
-    return this.isLive || this.#host.engine.isShared ? undefined : unjournaledOf(file)
+    return (this.#host.engine.isShared ? this.appends?.mayJournal(file) : !this.isLive) ? unjournaledOf(file) : undefined
   }
 
   /** The redo file has it, in this record. */
   journaled(file: OpenFile, record: number): void {
     file.unjournaled = []
     file.journaledTo = record
+    if (this.#host.engine.isShared) this.appends?.journaled(file)
   }
 
   /**
@@ -352,6 +373,7 @@ export class Files {
 
   /** A flush is taking the fresh state of `file`. */
   taken(file: OpenFile): void {
+    this.appends?.taken(file)
     file.cut = Infinity
     file.resized = false
     file.appendedAt = undefined

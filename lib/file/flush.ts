@@ -141,6 +141,8 @@ export class FlushEngine implements Flusher {
 
   start(files: OpenFile[]): FileFlush[] {
     if (this.#host.engine.rules.keepsWriteOrder) return this.#startInOrder(files)
+    const { appends } = this.#files
+    if (appends?.file && files.includes(appends.file)) appends.submit()
     const flushes: Flush[] = []
     for (const file of files) {
       if (!file.isFresh) continue

@@ -28,6 +28,11 @@ function lengthOfLines(ranges: readonly DirtyRange<FileFlush>[]): number | undef
   return last === NEWLINE ? length : undefined
 }
 
+/** Whether the data ends a line and has no NUL byte. */
+export function areLines(data: Uint8Array): boolean {
+  return data.at(-1) === NEWLINE && !data.includes(0)
+}
+
 /** Whether all unflushed data of the file consists of appended lines. */
 export function hasOnlyLines(file: OpenFile): boolean {
   return file.isOnlyAppended && lengthOfLines(file.dirty.ranges) !== undefined
@@ -49,11 +54,11 @@ export class Lines {
     const length = lengthOfLines(ranges)
     if (length === undefined) return false
     this.#lineEnds.set(file, end + length)
-    return isAtLineStart || this.#endsLine(file.inode, end)
+    return isAtLineStart || this.endsLine(file.inode, end)
   }
 
   /** Also true if the last byte is not available locally, because an append never waits for another device. */
-  #endsLine(inode: Inode, end: number): boolean {
+  endsLine(inode: Inode, end: number): boolean {
     if (end === 0) return true
     const extents = this.#host.tree.rows.extents(inode.ino, end - 1, end)
     if (extents.some((e) => e.seg === ELSEWHERE)) return true

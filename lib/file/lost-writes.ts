@@ -1,8 +1,9 @@
 /** Turns writes into ops after a crash, if fsync had acknowledged them but they had not reached the tree. */
 import type { JournaledWrite } from '../log/journaled-writes.js'
-import type { ContentOp } from '../log/ops.js'
+import { writtenAt, type ContentOp } from '../log/ops.js'
 import type { Rows } from '../tree/rows.js'
 import type { FlushEngine } from './flush.js'
+import { areLines, Lines, type LinesHost } from './lines.js'
 
 /** Returns undefined if the file has been deleted. */
 export function opOfWrite(
@@ -22,4 +23,19 @@ export function opOfWrite(
     mtime,
     ctime,
   }
+}
+
+/** The op that a flush of these appends would have made. Returns undefined if the file has been deleted. */
+export function opOfAppends(
+  host: LinesHost & { flusher: Pick<FlushEngine, 'sealInline'>; replica: { mayAppend(): boolean } },
+  write: JournaledWrite,
+): ContentOp | undefined {
+  const data = Buffer.concat(write.pieces.map((piece) => piece.data))
+  const written = opOfWrite(host, { ...write, pieces: [{ off: 0, data }] })
+  if (!written) return undefined
+  const op: ContentOp = { ...written, size: data.length, appends: true }
+  const inode = host.tree.rows.get(write.ino)!
+  if (!areLines(data) || !new Lines(host).endsLine(inode, inode.size))
+    return { ...writtenAt(op, inode.size), isRaw: true }
+  return host.replica.mayAppend() ? op : writtenAt(op, inode.size)
 }

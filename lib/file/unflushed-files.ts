@@ -11,7 +11,7 @@ import type { FlushEngine } from './flush.js'
 import type { NamedContent } from './named-content.js'
 
 export interface UnflushedFilesHost {
-  readonly files: Pick<Files, 'find' | 'flushAll'>
+  readonly files: Pick<Files, 'find' | 'flushAll' | 'appends'>
   readonly flusher: Pick<FlushEngine, 'inline' | 'submitWritten'>
   readonly named: Pick<NamedContent, 'isEmpty' | 'submit'>
   readonly timers: Pick<Timers, 'nowMs'>
@@ -48,8 +48,12 @@ export class UnflushedFiles implements PendingContent {
   get isOwed(): boolean {
     return !this.#p.named.isEmpty
   }
+  get hasSyncedAppends(): boolean {
+    return this.#p.files.appends?.file !== undefined
+  }
   submitOwed(): void {
     this.#p.named.submit()
+    this.#p.files.appends?.submit()
   }
   submitWritten(): Promise<void> | undefined {
     return this.#p.flusher.submitWritten()

@@ -208,7 +208,7 @@ export class Journal {
 
   /** Before the batch is written anywhere. */
   takeOwed(): void {
-    if (!this.pending.to.isOwed) return
+    if (!this.pending.to.isOwed && !this.pending.to.hasSyncedAppends) return
     const isTogether = this.#isTogether
     this.#isTogether = true
     try { this.pending.to.submitOwed() } catch (e) {
@@ -217,6 +217,7 @@ export class Journal {
     } finally {
       this.#isTogether = isTogether
     }
+    this.check()
   }
 
   #endIfFull(): void {
@@ -371,7 +372,7 @@ export class Journal {
       const seq = this.#batch.count > 0 || this.#isForced ? this.#writeEntry() : 0
       this.#cut(this.#making.clear())
       this.#setCounters.run(this.incarnation, this.#nextOp, this.#nextIno)
-      if (!this.#held) this.#redo.note()
+      if (!this.#held) this.#redo.note(this.#mayBeBehind())
       this.#commit.run()
       this.#begin.run()
       this.#changed = false
@@ -439,9 +440,9 @@ export class Journal {
   /**
    * Once, before anything else: applies what the redo file at `path` has and the index has not, and uses the file from
    * then on. `apply` applies an op of our own with its id; `written` makes the op of a write that had none, if its file is
-   * there. STORE_DAMAGED if one is refused that was not.
+   * there, and `appended` submits one for appends on a drive with other devices. STORE_DAMAGED if one is refused that was not.
    */
-  recover(path: string, apply: (op: Op, id: number) => string, written: (write: JournaledWrite) => Op | undefined): void {
+  recover(path: string, apply: (op: Op, id: number) => string, written: (write: JournaledWrite) => Op | undefined, appended: (write: JournaledWrite) => void): void {
     const from = this.#nextOp
     const lost = this.#redo.lost(path, from)
     if (!lost) return
@@ -458,6 +459,9 @@ export class Journal {
       const op = written(write)
       if (op) redo(op)
     }
+    // In one commit with the note that they are recovered: after another crash, they must not be appended again.
+    this.#isTogether = true
+    try { lost.appends.forEach(appended) } finally { this.#isTogether = false }
     if (this.#nextOp === from) return
     this.#redo.recovered(lost.last)
     noteRecovered(this.#db, { incarnation: this.incarnation, from, to: this.#nextOp - 1 })

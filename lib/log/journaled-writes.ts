@@ -26,6 +26,8 @@ export interface Covered {
 interface State {
   last: number
   still: [ino: number, after: number][]
+  /** The writes after `last` are appends, whatever their offsets. A drive with other devices journals no others. */
+  appends?: true
 }
 
 export class JournaledWrites {
@@ -71,9 +73,9 @@ export class JournaledWrites {
     return done
   }
 
-  state(last: number): string {
+  state(last: number, areAppends = false): string {
     const state: State = { last, still: [...this.#files].map(([ino, { upTo }]) => [ino, upTo]) }
-    return JSON.stringify(state)
+    return JSON.stringify(areAppends ? { ...state, appends: true } : state)
   }
 }
 
@@ -82,12 +84,14 @@ export class LostWrites {
   /** The last record before the index's latest commit. */
   readonly last: number
   readonly #still: ReadonlyMap<number, number>
+  readonly #appendsAfter: number
   #writes: { write: JournaledWrite; number: number }[] = []
 
   /** `state` is the result of JournaledWrites.state at that commit. */
   constructor(state: string | undefined) {
-    const { last, still } = state ? (JSON.parse(state) as State) : { last: 0, still: [] }
+    const { last, still, appends }: State = state ? (JSON.parse(state) as State) : { last: 0, still: [] }
     this.last = last
+    this.#appendsAfter = appends ? last : Infinity
     this.#still = new Map(still)
   }
 
@@ -99,7 +103,19 @@ export class LostWrites {
     this.#writes = this.#writes.filter(({ write, number }) => write.ino !== ino || number > upTo)
   }
 
+  /** The writes that belong at their offsets. */
   get all(): JournaledWrite[] {
-    return this.#writes.map(({ write }) => write)
+    return this.#writes.filter(({ number }) => number <= this.#appendsAfter).map(({ write }) => write)
+  }
+
+  /** For each file, one write with all pieces that belong at its end. */
+  get appends(): JournaledWrite[] {
+    const files = new Map<number, JournaledWrite>()
+    for (const { write } of this.#writes.filter(({ number }) => number > this.#appendsAfter)) {
+      const pieces = files.get(write.ino)?.pieces ?? []
+      pieces.push(...write.pieces)
+      files.set(write.ino, { ...write, pieces })
+    }
+    return [...files.values()]
   }
 }

@@ -8,6 +8,9 @@ export interface PendingContent {
   flushAll(): Promise<void>
   /** Whether the open batch gives a name to a file whose content is not submitted yet. */
   readonly isOwed: boolean
+  /** Whether the redo file has appends that must reach other devices no later than the open batch. */
+  readonly hasSyncedAppends: boolean
+  /** Submits both. */
   submitOwed(): void
   /**
    * With strong order: submits everything that programs have written so far. Undefined if nothing is left to submit.
@@ -20,6 +23,7 @@ export const NO_PENDING_CONTENT: PendingContent = {
   flush: () => {},
   flushAll: async () => {},
   isOwed: false,
+  hasSyncedAppends: false,
   submitOwed: () => {},
   submitWritten: () => undefined,
 }

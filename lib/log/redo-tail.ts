@@ -24,6 +24,7 @@ export interface OpenBatch extends Pick<Batch, 'opCount' | 'table'> {
 export interface Lost {
   ops: Op[]
   writes: JournaledWrite[]
+  appends: JournaledWrite[]
   last: number
 }
 
@@ -120,9 +121,9 @@ export class RedoTail {
   }
 
   /** Stores in the index which records are still needed. Call this within the transaction of a commit. */
-  note(): void {
+  note(isShared: boolean): void {
     if (this.#file === null && this.#last === 0) return
-    const state = this.writes.state(this.#last)
+    const state = this.writes.state(this.#last, isShared)
     if (state !== this.#state) this.#db.setMeta('redo_writes', state)
     this.#state = state
     this.committedTo = this.writes.doneTo(this.#last)
@@ -172,7 +173,7 @@ export class RedoTail {
       for (const write of record.writes) writes.add(write, record.number)
       if (record.firstOp === next) ops.push(...record.ops)
     }
-    return { ops, writes: writes.all, last }
+    return { ops, writes: writes.all, appends: writes.appends, last }
   }
 
   /** Notes that the next commit covers all records up to `last`. */

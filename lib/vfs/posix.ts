@@ -81,7 +81,7 @@ export interface PosixHost extends OpenCopiesHost, SyncHost {
   readonly receipts: { isKept(id: Buffer): boolean }
   /** For content that is sealed on the spot. */
   readonly flusher: Pick<FlushEngine, 'sealInline'>
-  readonly replica: Pick<Replica, 'applier' | 'applyLocal' | 'localLog' | 'mayAppend'>
+  readonly replica: Pick<Replica, 'applier' | 'applyLocal' | 'history' | 'localLog' | 'mayAppend'>
 }
 
 export class Posix {
@@ -223,6 +223,8 @@ export class Posix {
     const ready = this.#beforeChange(found, 'shrinks')
     if (ready) return this.#later(ready, name, (copy) => this.unlink(parentIno, copy, dir))
     const { engine, clock } = this.#p
+    // The history keeps the file. Flushing it once it has no name would make the next fsync a commit.
+    if (this.#p.journal.writes.has(found.ino) && this.#p.replica.history.isOn()) void this.#p.files.leaveJournal(found.ino, RENAME_INLINE_BYTES)
     // Where a quorum decides, what has the name by then goes.
     const ino = engine.rules.namesBindInodes ? found.ino : 0
     const outcome = engine.submit({ type: 'unlink', parent: parentIno, name: copyOf(name), ino, dir, time: clock.now() })
@@ -460,6 +462,9 @@ export class Posix {
   /** The whole drive. */
   sync(wish?: AckOptions): Promise<void> { return this.#syncs.drive(wish) }
 
+  /** The whole drive, for the fsync of a folder. */
+  syncFolder(wish?: AckOptions): Promise<void> { return this.#syncs.folder(wish) }
+
   /** All ops so far, without the content that files have beyond them. */
   syncNames(): Promise<void> { return this.#syncs.names() }
 
@@ -482,7 +487,11 @@ export class Posix {
     // A flush needs no check, because the file was opened for writing.
     if (!inode.pending) this.systemFolder.refuseFrozen(inode)
     const outcome = this.views?.written(inode, op)
-    if (outcome !== undefined) return outcome
+    if (outcome !== undefined) {
+      // The data has gone to a view, by an op that the redo file may never hear of.
+      this.#p.journal.writes.drop(op.ino)
+      return outcome
+    }
     // One that waits goes to the end that the file has then.
     if (op.appends && !replica.localLog.isHeld && !(engine.isShared && replica.mayAppend())) op = writtenAt(op, (inode.pending ?? inode).size)
     this.#p.replicatedSync.wrote(op)
@@ -519,6 +528,7 @@ export class Posix {
     this.#writable(inode, other)
     if (index === 'grows') this.#p.space.takeMeta()
     else if (index === 'changes') this.#p.space.takeChange()
+    this.#p.files.appends?.submit()
     standIns?.adopt(inode.ino)
     if (other) standIns?.adopt(other.ino)
     return undefined

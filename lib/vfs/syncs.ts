@@ -9,8 +9,10 @@ import { UNKNOWN_AFTER_MS } from '../order/quorum/proposer.js'
 import type { Inode } from '../tree/inode.js'
 import type { AckOptions, ReplicatedSync } from './replicated-sync.js'
 
-/** An fsync of up to this many bytes takes the fast path. */
-const FSYNC_INLINE_BYTES = 8 << 10
+/** An fsync of up to this many bytes takes the fast path. That is enough for a small transaction of a database. */
+const FSYNC_INLINE_BYTES = 32 << 10
+/** The fsync of a folder takes it if the bytes are in this many files at most. */
+const FEW_FILES = 4
 /** With more than this waiting for the disk, a sync is not expected to be quick. */
 const ALONE_BYTES = 4 << 20
 
@@ -98,6 +100,15 @@ export class Syncs {
   /** Syncs the whole drive. */
   drive(wish?: AckOptions): Promise<void> {
     return this.#inTime(this.#drive(wish))
+  }
+
+  /** As `drive`, for the fsync of a folder. Databases do that in each transaction, with little data to flush. */
+  async folder(wish?: AckOptions): Promise<void> {
+    const { files, engine } = this.#p
+    if (engine.ownLog && files.dirtyBytes <= FSYNC_INLINE_BYTES && files.freshFiles.size <= FEW_FILES) {
+      for (const file of [...files.freshFiles]) if (file.isFresh) files.flusher.inline(file, FSYNC_INLINE_BYTES)
+    }
+    return this.drive(wish)
   }
 
   /** Adds a timeout: content waits for the quorum indefinitely, but the caller of a sync must not. */

@@ -98,6 +98,7 @@ export class ViewTree {
 
   /** The content that the tree has, without unflushed writes. */
   snapshot(inode: Inode, withExtents = false): Snapshot {
+    this.#host.files.appends?.submit()
     const { size, mtime, mtimeNs } = inode.pending ?? inode
     const extents = withExtents ? this.#host.replica.tree.rows.allExtents(inode.ino) : undefined
     return {

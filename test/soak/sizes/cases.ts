@@ -37,16 +37,20 @@ for n in range(${scaled(50_000)}):
 }
 
 const log: Case = async (rig, scaled) => {
-  const [lines, more] = [scaled(500_000), 100]
+  const [parts, more] = [5, 100]
+  const lines = parts * scaled(100_000)
+  // Syncing the folder gives each line its own extent, as in a log that grows slowly. Syncs of the file are combined.
   const append = (device: TestDevice, count: number): Promise<string> =>
     rig.sh(
       device,
       python(`fd = os.open('app.log', os.O_WRONLY | os.O_APPEND | os.O_CREAT)
+folder = os.open('.', os.O_RDONLY)
 for n in range(${count}):
     os.write(fd, b'${device.name} has handled request %d\\n' % n)
-    os.fdatasync(fd)`),
+    os.fsync(folder)`),
     )
-  await rig.step('append', () => append(rig.desk, lines))
+  for (let part = 1; part <= parts; part++)
+    await rig.step(`append, part ${part}`, () => append(rig.desk, lines / parts))
   await rig.step('sync', () => rig.sync())
   await rig.step('read on both', () => expectSame(rig, 'cksum app.log'))
   await rig.apart('append', (device) => append(device, more))
