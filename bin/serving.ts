@@ -18,6 +18,8 @@ import { busyWatch } from '../lib/service/busy.js'
 import { Daemon, type Mounter, type SideServer } from '../lib/service/daemon.js'
 import { LOCKED_TIMEOUT_MS, RETRY_INTERVAL_MS, type Order } from '../lib/service/launch.js'
 import { DaemonLog } from '../lib/service/log.js'
+import { releaseAtRest, thisProcess } from '../lib/service/memory-at-rest.js'
+import { systemTimers } from '../lib/clock.js'
 import { ServedNetwork } from '../lib/service/network.js'
 import { notifierOf, SILENT } from '../lib/service/systemd/notify.js'
 import { onlooker } from '../lib/service/onlooker.js'
@@ -203,12 +205,18 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
     starter.started({ created })
     notifier.ready(status())
     setInterval(() => notifier.status(status()), STATUS_MS).unref()
+    releaseAtRest(systemTimers, thisProcess(() => releaseCaches(current), (error) => log.fault('releasing memory', error)))
   } catch (error) {
     starter.failed(error)
     await daemon.shutdown('startup failed', error, { staysCovered: former !== undefined })
   }
   startupEnded()
   return daemon.closed.then(() => true, () => false).finally(() => shown?.progress.end())
+}
+
+function releaseCaches(drive: Drive | StoragePeer): void {
+  drive.db.releaseCache()
+  if (drive instanceof Drive) drive.engine.releaseCache?.()
 }
 
 /** The snapshot of a storage device may be old. Waits for the later changes, so that the first mount does not look empty. */
