@@ -110,3 +110,25 @@ test(
     t.absent(/disconnected the device/.test(a.log + b.log), 'nobody is accused')
   },
 )
+
+test(
+  'an older copy that meets its original only through another device becomes a device of its own',
+  LONG,
+  async (t) => {
+    const parent = scratchDir(t)
+    const [a, b, c] = [await member(t, 'a', parent), await member(t, 'b', parent), await member(t, 'c', parent)]
+    await b.mount()
+    await a.join(await b.key(), '--peer', b.address)
+    await a.mount('--peer', b.address)
+    await log(a, 'log', 'before')
+    await a.unmount()
+    await must('cp', ['-a', a.store, c.store])
+    await a.mount('--peer', b.address)
+    await log(a, 'log', 'after')
+    await untilEqual([a, b], ['after'])
+    await c.mount('--peer', b.address)
+    await until('they are two devices', async () => (await a.status()).device !== (await c.status()).device)
+    await untilEqual([a, b, c], ['before, after'])
+    t.is(await linesOf(b), 'log: before, after')
+  },
+)

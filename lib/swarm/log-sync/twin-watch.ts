@@ -19,6 +19,8 @@ import type { LogName } from '../../log/log.js'
  * count as those of an earlier run.
  */
 const JUMP_MS = 10_000
+/** A twin's new log that appears so soon after ours is its answer to ours. */
+const RENEWED_MS = 120_000
 
 export interface TwinWatchParts {
   drive: Pick<SwarmHost, 'timers' | 'device' | 'log' | 'journal' | 'becomeAnother'> & {
@@ -31,10 +33,13 @@ export class TwinWatch {
   /** Wall-clock time since which this device has run without interruption. */
   #sinceMs: number
   #last: { wallMs: number; steadyMs: number }
+  /** The log that this device writes, and when it began if that was during this run. */
+  #own: { inc: number; beganMs: number }
 
   constructor(parts: TwinWatchParts) {
     this.#p = parts
     this.#last = this.#now()
+    this.#own = { inc: parts.drive.journal.incarnation, beganMs: -Infinity }
     this.#sinceMs = this.#last.wallMs
   }
 
@@ -48,6 +53,8 @@ export class TwinWatch {
     if (Math.abs(now.wallMs - this.#last.wallMs - (now.steadyMs - this.#last.steadyMs)) > JUMP_MS)
       this.#sinceMs = now.wallMs
     this.#last = now
+    const inc = this.#p.drive.journal.incarnation
+    if (inc !== this.#own.inc) this.#own = { inc, beganMs: now.steadyMs }
   }
 
   /** Checks entries of a log that a peer has sent. Returns true if a twin wrote them. */
@@ -55,10 +62,11 @@ export class TwinWatch {
     const { drive } = this.#p
     const { log, journal, device } = drive
     if (!name.device.equals(device.publicKey) || !drive.replica.localLog) return false
-    // A log that began after ours belongs to a twin that has noticed a problem itself.
-    const inc = log.find(name.incarnation)
-    if (inc < 0 || inc > journal.incarnation) return false
+    // A log that began after ours belongs to a twin that has noticed a problem itself. If we have just done the same,
+    // the two would go on taking each other's new logs for lost entries.
     this.tick()
+    const inc = log.find(name.incarnation)
+    if ((inc < 0 || inc > journal.incarnation) && this.#last.steadyMs - this.#own.beganMs > RENEWED_MS) return false
     const isLive = entries.some(({ signed }) => {
       const header = headerOf(signed)
       if (!header || header.clockMs <= this.#sinceMs || header.clockMs > this.#last.wallMs + JUMP_MS) return false
