@@ -127,3 +127,19 @@ test('the names of an inode are found without a scan, also in a store of an olde
     t.ok(/^SEARCH .* dentry_ino \(ino=\?/.test(detail), detail)
   }
 })
+
+test('the notes of late entries make room, so that two large imports merge without reapplying one', (t) => {
+  t.teardown(turnKnobs(exactly({ 'footprints.MAX_NOTED': 600 })))
+  const devices = [new TestDevice(1, 1000), new TestDevice(2, 9000)]
+  t.teardown(() => devices.forEach((device) => device.close()))
+  for (const device of devices) {
+    for (let i = 1; i <= 240; i++) {
+      device.make(`${device.inc}-${i}`)
+      if (i % 10 === 0) device.commit()
+    }
+  }
+  while (devices[1].pull(devices[0], 1) > 0);
+  t.is(devices[1].engine.redone, 0)
+  exchangeAll(devices)
+  compareAll(devices)
+})

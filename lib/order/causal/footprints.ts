@@ -37,6 +37,8 @@ import { compare } from './timeline.js'
 
 /** In all maps together; 60 to 100 bytes each. */
 const MAX_NOTED = knob('footprints.MAX_NOTED', 600_000)
+/** If more remains after dropping the earlier notes, all go: another pass would be due too soon. */
+const FULL_SHARE = 0.9
 /** A pass over the notes visits at most so many for each op that has become final. */
 const NOTES_PER_FINAL_OP = 16
 
@@ -135,7 +137,11 @@ export class Footprints {
       if (isLast && (this.#tree.movesDirectory(ops[i]!) || !isPlain(ops[i]!, records[i]!, this.#tree))) this.#chains = e
       for (const im of records[i]!) if (im.t === 'names') this.#list(e, im.ino)
     }
-    if (this.#size > MAX_NOTED.value) this.reset(tailEnd)
+    if (this.#size <= MAX_NOTED.value) return
+    // Late entries arrive in order, so the next ones need only the notes of what comes after this one.
+    if (this.reaches(e)) this.#floor = e
+    this.#drop((noted) => !this.reaches(noted))
+    if (this.#size > MAX_NOTED.value * FULL_SHARE) this.reset(tailEnd)
   }
 
   get #size(): number { return this.#whole.size + this.#within.size + this.#names.size + this.#listed }
@@ -167,10 +173,14 @@ export class Footprints {
     if (this.#finalOps * NOTES_PER_FINAL_OP < this.#size) return
     this.#final = new Set()
     this.#finalOps = 0
-    if (this.#chains && final.has(this.#chains)) this.#chains = undefined
-    for (const map of [this.#whole, this.#within, this.#names] as Map<unknown, PlacedEntry>[]) for (const [k, e] of map) if (final.has(e)) map.delete(k)
+    this.#drop((e) => final.has(e))
+  }
+
+  #drop(isDropped: (e: PlacedEntry) => boolean): void {
+    if (this.#chains && isDropped(this.#chains)) this.#chains = undefined
+    for (const map of [this.#whole, this.#within, this.#names] as Map<unknown, PlacedEntry>[]) for (const [k, e] of map) if (isDropped(e)) map.delete(k)
     for (const [dir, list] of this.#lists) {
-      const left = list.filter((e) => !final.has(e))
+      const left = list.filter((e) => !isDropped(e))
       this.#listed -= list.length - left.length
       if (left.length > 0) this.#lists.set(dir, left)
       else this.#lists.delete(dir)
