@@ -1,6 +1,6 @@
 /** Chunk exchange, one step at a time: what the simulation would show only by chance. */
 import test from 'brittle'
-import { ChunkExchange, type ExchangeEffect } from '../../lib/swarm/chunks/chunk-exchange.js'
+import { ChunkExchange, MAX_EXCHANGE_BYTES, type ExchangeEffect } from '../../lib/swarm/chunks/chunk-exchange.js'
 import { ChunkServer, MAX_QUEUED, type ServeEffect } from '../../lib/swarm/chunks/chunk-server.js'
 
 const host = { nextMissing: () => [], likelyHolders: () => [] }
@@ -194,4 +194,22 @@ test('a peer that was disconnected for sending unrequested chunks is asked again
   x.peerDown(2, 'p')
   x.peerUp(3, 'p', true)
   t.alike(kinds(x.want(4, { id }, 'reader', Infinity)), ['send'])
+})
+
+test('many small chunks of unknown length are requested at once, and large ones among them stay within the limit', (t) => {
+  const x = new ChunkExchange(host)
+  const want = (all: Buffer[]) => x.wantAll(0, all.map((one) => ({ id: one, urgency: 'pin' })), Infinity)
+  x.peerUp(0, 'p', true)
+  for (const one of ids(100)) {
+    want([one])
+    x.verified(0, token(x.message(0, 'p', { type: 'chunk', id: one, sealed: Buffer.alloc(100) })), true)
+    x.taken(0, one)
+  }
+  const large = ids(100, 100)
+  want(large)
+  t.is(x.peerState('p')!.asks, 100)
+  const sealed = Buffer.alloc(1 << 20)
+  for (const one of large) x.message(0, 'p', { type: 'chunk', id: one, sealed })
+  t.ok(x.bytes.asked + x.bytes.verifying <= MAX_EXCHANGE_BYTES)
+  t.ok(large.every((one) => x.isWanted(one)), 'those that did not fit are still wanted')
 })

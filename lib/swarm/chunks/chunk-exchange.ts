@@ -51,6 +51,8 @@ const SILENT_MS = 30_000
 const AVOID_MS = 30_000
 /** Chunks with wrong bytes: one may be a damaged disk. More, and nothing is asked of the peer any more. */
 const MAX_WRONG = 3
+/** While the latest chunks were this small on average, the next ones are not expected to be of the greatest length. */
+const SMALL_AVERAGE_BYTES = 16 << 10
 /** Peers of which wrong bytes are remembered. */
 const MAX_LIARS = 1024
 /** A peer of which nothing is known is taken for so much slower: who has the chunk for certain comes first. */
@@ -84,7 +86,7 @@ export interface ChunkHost {
   /** Peers that should hold the chunk, by placement or by what they said; empty if nothing is known. */
   likelyHolders(id: Buffer): Iterable<Peer>
   /** Pauses and limits. Absent: there are none. */
-  traffic?: Pick<ChunkTraffic, 'excludes' | 'mayAsk' | 'asked' | 'isSlowed'>
+  traffic?: Pick<ChunkTraffic, 'excludes' | 'mayAsk' | 'asked' | 'isSlowed'> & { readonly isDownloadLimited?: boolean }
 }
 
 export type ExchangeEffect =
@@ -339,8 +341,8 @@ export class ChunkExchange {
       want.notBefore.set(peer, Infinity)
       return this.#lies(peer, m.id, `it sent ${m.sealed.length} bytes instead of ${want.roomBytes}`)
     }
-    // A late one has no room of its own.
-    if (!ask && this.#heldBytes + m.sealed.length > MAX_EXCHANGE_BYTES) return
+    // A late one has no room of its own, and one of unknown length may have too little. It is requested again.
+    if ((!ask || m.sealed.length > want.roomBytes) && this.#heldBytes + m.sealed.length > MAX_EXCHANGE_BYTES) return
     const token = want.token = this.#nextToken++
     this.#verifying.set(token, { want, peer, sealed: m.sealed })
     this.#verifyingBytes += m.sealed.length
@@ -398,10 +400,16 @@ export class ChunkExchange {
   // --- wants ---
 
   #add(chunk: WantedChunk, rank: Rank, deadlineMs: number): Want {
-    const room = Math.min(chunk.sealedBytes || MAX_SEALED_CHUNK_BYTES, MAX_SEALED_CHUNK_BYTES)
+    const room = Math.min(chunk.sealedBytes || this.#unknownRoomBytes, MAX_SEALED_CHUNK_BYTES)
     const want = this.#wants.add(chunk.id, rank, deadlineMs, room, Boolean(chunk.sealedBytes))
     for (const peer of this.#host.likelyHolders(chunk.id)) if (this.#peers.has(peer)) want.holders.add(peer)
     return want
+  }
+
+  /** A storage device knows no lengths. With room for the longest chunk each, it would fetch 15 small files per round trip. */
+  get #unknownRoomBytes(): number {
+    const areSmall = this.#averageBytes < SMALL_AVERAGE_BYTES && !this.#host.traffic?.isDownloadLimited
+    return areSmall ? CHUNK_AVERAGE_BYTES : MAX_SEALED_CHUNK_BYTES
   }
 
   #hurry(want: Want, rank: Rank): void {

@@ -138,6 +138,10 @@ export class ChunkTraffic {
     return this.#isOver(waitMs)
   }
 
+  get isDownloadLimited(): boolean {
+    return this.#asked.bytesPerS > 0
+  }
+
   /** Charges a request. A negative amount corrects an earlier charge. */
   asked(peer: Peer, rank: Rank, bytes: number): void {
     if (!this.#rules || !this.#covers(this.#rules.down, peer)) return

@@ -21,7 +21,7 @@ export interface Want {
   rank: Rank
   /** Infinity: none. */
   deadlineMs: number
-  /** Room to keep for it: its length if that is known, the longest otherwise. */
+  /** Room to keep for it: its length if that is known, an estimate otherwise. */
   readonly roomBytes: number
   readonly isLengthKnown: boolean
   state: 'waiting' | 'parked' | 'asked' | 'verifying'
