@@ -16,6 +16,7 @@ import type { StoragePeer } from '../lib/storage-peer/storage-peer.js'
 import { openStore } from '../lib/open-store.js'
 import { busyWatch } from '../lib/service/busy.js'
 import { Daemon, type Mounter, type SideServer } from '../lib/service/daemon.js'
+import { limitHeapsOfThreads } from '../lib/service/heap-flags.js'
 import { LOCKED_TIMEOUT_MS, RETRY_INTERVAL_MS, type Order } from '../lib/service/launch.js'
 import { DaemonLog } from '../lib/service/log.js'
 import { releaseAtRest, thisProcess } from '../lib/service/memory-at-rest.js'
@@ -60,6 +61,7 @@ const STATUS_MS = 60_000
 
 /** Until it ends, and the store is free: true if all went well. Throws what kept the store from being opened; the starter is told the rest. */
 export async function serve(order: Order, starter: Starter): Promise<boolean> {
+  limitHeapsOfThreads()
   preload()
   // A core dump would write keys and decrypted data to the disk.
   writeNote('/proc/self/coredump_filter', '0')

@@ -31,9 +31,9 @@ export class FormerAvailability {
     const { chunks, receipts, replica } = this.#host
     const { hasSetAside } = replica.roster
     const doubtful = nums.flatMap((num) => {
-      const known = chunks.identity(num)
-      const isAbsent = chunks.get(num)?.seg === ELSEWHERE || chunks.bad.has(num)
-      return known && (!known.isNeeded || hasSetAside) && isAbsent ? { num, id: known.id } : []
+      const isAbsent = chunks.placeOf(num)?.seg === ELSEWHERE || chunks.bad.has(num)
+      const known = isAbsent && chunks.identity(num)
+      return known && (!known.isNeeded || hasSetAside) ? { num, id: known.id } : []
     })
     const missing = new Set<number>()
     for (let from = 0; from < doubtful.length; from += BATCH_CHUNKS.value) {

@@ -37,3 +37,8 @@ export function setHeapFlags(): void {
   if (!process.execArgv.some((arg) => arg.startsWith(STABLE_HEAP_FLAG.replace(/\d+$/, '')))) return
   for (const flag of knownFlags(HEAP_FLAGS.slice(1))) if (!process.execArgv.includes(flag)) setFlagsFromString(flag)
 }
+
+/** V8 reads this size when it creates a heap, so threads that start from now on get less than the main thread. */
+export function limitHeapsOfThreads(): void {
+  if (process.execArgv.includes(STABLE_HEAP_FLAG)) setFlagsFromString('--max-semi-space-size=4')
+}
