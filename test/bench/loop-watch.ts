@@ -21,7 +21,8 @@ export interface Watched {
   stacks: string[]
 }
 
-const TICK_MS = 2
+/** The resolution. A coarser one costs the daemon less. */
+const TICK_MS = Number(process.env.BENCH_WATCH_TICK_MS ?? 2)
 const LONG_MS = 50
 const STACK_DEPTH = 14
 const STACKS_SHOWN = 4

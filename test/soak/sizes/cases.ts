@@ -39,7 +39,7 @@ for n in range(${scaled(50_000)}):
 const log: Case = async (rig, scaled) => {
   const [parts, more] = [5, 100]
   const lines = parts * scaled(100_000)
-  // Syncing the folder gives each line its own extent, as in a log that grows slowly. Syncs of the file are combined.
+  // Quick appends are combined. Syncing the folder ends an extent, as a pause does in a log that grows slowly.
   const append = (device: TestDevice, count: number): Promise<string> =>
     rig.sh(
       device,
@@ -47,7 +47,7 @@ const log: Case = async (rig, scaled) => {
 folder = os.open('.', os.O_RDONLY)
 for n in range(${count}):
     os.write(fd, b'${device.name} has handled request %d\\n' % n)
-    os.fsync(folder)`),
+    os.fdatasync(fd if n % 10 else folder)`),
     )
   for (let part = 1; part <= parts; part++)
     await rig.step(`append, part ${part}`, () => append(rig.desk, lines / parts))

@@ -47,7 +47,11 @@ export class Rig {
     const options = `${NODE_OPTIONS} --import ${WATCHER}`
     for (const device of [this.desk, this.lap]) {
       mkdirSync(watchDirOf(device))
-      Object.assign(device.env, { NODE_OPTIONS: options, BENCH_WATCH_DIR: watchDirOf(device) })
+      Object.assign(device.env, {
+        NODE_OPTIONS: options,
+        BENCH_WATCH_DIR: watchDirOf(device),
+        BENCH_WATCH_TICK_MS: '20',
+      })
     }
   }
 
@@ -134,7 +138,9 @@ export class Rig {
     const mounts = [...this.#pids].filter(([device]) => device !== this.box)
     for (const [, pid] of mounts) process.kill(pid, 'SIGUSR2')
     await sleep(100)
-    const meters = [this.desk, this.lap, this.box].map(({ store }) => new CpuMeter(() => processesOf(store)))
+    const meters = [this.desk, this.lap, this.box]
+      .map(({ store }) => processesOf(store))
+      .map((pids) => new CpuMeter(() => pids))
     const takeCpu = (): number[] => meters.map((meter) => meter.take())
     takeCpu()
     const startMs = performance.now()
