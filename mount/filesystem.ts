@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { AckOptions } from '../lib/vfs/replicated-sync.js'
+import { TRANSACTION_BYTES } from '../lib/vfs/syncs.js'
 import type { Drive } from '../lib/drive.js'
 import type { DfsErrorCode } from '../lib/errors.js'
 import { fail } from '../lib/errors.js'
@@ -394,7 +395,7 @@ export class Filesystem implements Operations {
   fsync(ino: number, fh: number, _dataOnly: boolean, signal: Interrupt): Reply<0> {
     const inode = this.#handles.file(fh)?.inode ?? this.#inode(ino)
     if (!inode) return E.ENOENT
-    return this.#synced(signal, (wish) => this.#drive.posix.fsync(inode, wish))
+    return this.#synced(signal, (wish) => this.#drive.posix.fsync(inode, wish, TRANSACTION_BYTES))
   }
 
   fsyncdir(_ino: number, signal: Interrupt): Reply<0> {

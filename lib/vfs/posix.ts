@@ -457,7 +457,7 @@ export class Posix {
   }
 
   /** Everything written to `inode` so far survives power loss when it resolves; with `wish`, on other devices too. */
-  fsync(inode: Inode, wish?: AckOptions): Promise<void> { return this.#syncs.file(inode, wish) }
+  fsync(inode: Inode, wish?: AckOptions, inlineBytes?: number): Promise<void> { return this.#syncs.file(inode, wish, inlineBytes) }
 
   /** The whole drive. */
   sync(wish?: AckOptions): Promise<void> { return this.#syncs.drive(wish) }

@@ -9,8 +9,10 @@ import { UNKNOWN_AFTER_MS } from '../order/quorum/proposer.js'
 import type { Inode } from '../tree/inode.js'
 import type { AckOptions, ReplicatedSync } from './replicated-sync.js'
 
-/** An fsync of up to this many bytes takes the fast path. That is enough for a small transaction of a database. */
-const FSYNC_INLINE_BYTES = 32 << 10
+/** An fsync of up to this many bytes takes the fast path. */
+const FSYNC_INLINE_BYTES = 8 << 10
+/** The same on a mount: enough for a small transaction of a database. */
+export const TRANSACTION_BYTES = 32 << 10
 /** The fsync of a folder takes it if the bytes are in this many files at most. */
 const FEW_FILES = 4
 /** With more than this waiting for the disk, a sync is not expected to be quick. */
@@ -35,11 +37,11 @@ export class Syncs {
   }
 
   /** Resolves once all writes to `inode` so far survive a power loss. With `wish`, also waits for other devices. */
-  file(inode: Inode, wish?: AckOptions): Promise<void> {
-    return this.#inTime(this.#file(inode, wish))
+  file(inode: Inode, wish?: AckOptions, inlineBytes = FSYNC_INLINE_BYTES): Promise<void> {
+    return this.#inTime(this.#file(inode, wish, inlineBytes))
   }
 
-  #file(inode: Inode, wish?: AckOptions): Promise<void> {
+  #file(inode: Inode, wish: AckOptions | undefined, inlineBytes: number): Promise<void> {
     const { files, replicatedSync } = this.#p
     const file = files.find(inode.ino)
     if (wish)
@@ -52,7 +54,7 @@ export class Syncs {
     const isAlone = this.#isAlone(inode.ino)
     const journaled = inode.nlink > 0 ? this.#journal(file, isAlone) : undefined
     if (journaled) return journaled
-    const wait = files.flushSmall(file, FSYNC_INLINE_BYTES)
+    const wait = files.flushSmall(file, inlineBytes)
     const done = wait ? wait.then(() => this.#durable()) : this.#durable(isAlone)
     return done.then(() => throwOnce(file))
   }
@@ -105,8 +107,8 @@ export class Syncs {
   /** As `drive`, for the fsync of a folder. Databases do that in each transaction, with little data to flush. */
   async folder(wish?: AckOptions): Promise<void> {
     const { files, engine } = this.#p
-    if (engine.ownLog && files.dirtyBytes <= FSYNC_INLINE_BYTES && files.freshFiles.size <= FEW_FILES) {
-      for (const file of [...files.freshFiles]) if (file.isFresh) files.flusher.inline(file, FSYNC_INLINE_BYTES)
+    if (engine.ownLog && files.dirtyBytes <= TRANSACTION_BYTES && files.freshFiles.size <= FEW_FILES) {
+      for (const file of [...files.freshFiles]) if (file.isFresh) files.flusher.inline(file, TRANSACTION_BYTES)
     }
     return this.drive(wish)
   }
