@@ -183,6 +183,8 @@ test('what a killed daemon has told others of can be read', { skip: !HAS_ETCD, t
   let n = 0
   for (let round = 0; round < 3; round++) {
     const { pid } = await a.status()
+    // On a busy machine, a new daemon may need longer for its first file than it has until the kill.
+    await until('the daemon writes', () => writeFile(a.path(`file ${++n}`), content(n)).then(() => true))
     let isDead = false
     setTimeout(
       () => {
