@@ -4,7 +4,7 @@
  * time when the device knew of the logs; one that the plan has given to it since then begins anew.
  */
 import type { OwnShare } from './own-share.js'
-import { isToldApart, isWhole, NO_PLAN, type Lack, type LackOfAll, type Report } from './report.js'
+import { isStoring, isToldApart, isWhole, NO_PLAN, type Lack, type LackOfAll, type Report } from './report.js'
 import type { Reports } from './reports.js'
 
 export interface AwaitedParts {
@@ -15,6 +15,7 @@ export interface AwaitedParts {
   /** Other devices that are waited for although no plan gives them a share, in hex; without a plan, what this one lacks of everything, if it is to keep that. */
   others(): string[]
   lacksOfAll(): LackOfAll | undefined
+  isStorageDevice(peer: string): boolean
 }
 
 /** Groups that were not whole yet in any report by this plan. */
@@ -57,6 +58,8 @@ export class Awaited {
     const { reports } = this.#p
     const report = reports.of(peer)
     if (!report || !reports.knows(peer, this.#logs) || (plan && !report.plan.equals(plan))) return true
+    // A storage device reports nothing as missing until it has read a snapshot's list of chunks.
+    if (report.plan.equals(NO_PLAN) && !isStoring(report) && this.#p.isStorageDevice(peer)) return true
     if (isToldApart(report)) return this.#lacks(peer, report.plan, report.lacks, lost)
     return report.plan.equals(NO_PLAN) ? lacksMore(report.lacks, lost) : this.#lacksOtherGroups(peer, report, lost)
   }

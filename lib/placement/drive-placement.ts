@@ -116,6 +116,7 @@ export class DrivePlacement {
     this.progress = new ReplicationProgress({
       log, chunks, ownShare, reports: this.reports, self, timers, keepsEverything: () => p.cache.keepsEverything,
       others: () => this.#awaitedWithoutShare(),
+      isStorageDevice: (peer) => p.replica.members.get(Buffer.from(peer, 'hex'))?.role === 'storage',
     })
     this.copies = new KnownCopies(p, this)
     this.departures = new Departures(p, this)

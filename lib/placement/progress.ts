@@ -30,6 +30,7 @@ export interface RepairParts {
   timers: Timers
   /** As AwaitedParts.others. */
   others(): string[]
+  isStorageDevice(peer: string): boolean
   keepsEverything(): boolean
 }
 
@@ -115,7 +116,7 @@ export class ReplicationProgress {
   awaited(): Awaited {
     const { ownShare, reports, self, others, chunks, keepsEverything } = this.#p
     return new Awaited({
-      ownShare, reports, others, self: self.toString('hex'),
+      ownShare, reports, others, self: self.toString('hex'), isStorageDevice: this.#p.isStorageDevice,
       lacksOfAll: () => (others().length > 0 && keepsEverything() ? lackOfAll(chunks) : undefined),
     }, this.#p.log.headsById())
   }

@@ -48,6 +48,8 @@ export class SealedShare {
     }))
     this.factors = new FactorTable(db)
     this.factors.changed.on((id) => ownShare.refactored(id))
+    // Entries can arrive before the snapshot. A report must not cover them while older chunks are still unknown.
+    let coveredLogs = new Map<string, number>()
     this.reports = new Reports({
       table: new ReportTable(db),
       driveId: keys.driveId,
@@ -59,7 +61,7 @@ export class SealedShare {
       isFull,
       touched,
       isMember: (key) => members.get(key) !== undefined,
-      logs: () => log.headsById(),
+      logs: () => (kept.knowsAllChunks ? (coveredLogs = log.headsById()) : coveredLogs),
       keepsEverything: () => kept.knowsAllChunks,
       usedBytes: () => [...store.usage().values()].reduce((sum, bytes) => sum + bytes, 0),
       settle: () => journal.settle(),

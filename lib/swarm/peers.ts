@@ -625,7 +625,7 @@ export class Peers {
     if (this.#anew.taking && !this.#anew.isServed) void this.mesh.reachWriters()
     this.mesh.tick()
     const { keepsEverything } = this.#drive
-    if (keepsEverything !== this.#keepsEverything) this.chunks.statusChanged()
+    if (keepsEverything !== this.#keepsEverything) this.chunks.planChanged()
     this.#keepsEverything = keepsEverything
     this.#do(this.#sync.tick(this.#now()))
     for (const peer of this.#sync.unsure) {

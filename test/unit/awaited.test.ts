@@ -25,7 +25,7 @@ function setUp(withPlan = true) {
       },
       knows: (peer, logs) => (state.reports.get(peer)?.seq ?? 0) >= logs.get('log')!,
     },
-    self, others: () => [second, third], lacksOfAll: () => ({ byGroup: lackOf(state.lacked), isExact: state.isExact }),
+    self, others: () => [second, third], isStorageDevice: (peer) => peer === third, lacksOfAll: () => ({ byGroup: lackOf(state.lacked), isExact: state.isExact }),
   }, new Map([['log', 5]]))
   return { state, say, devices: () => awaited.devices().sort() }
 }
@@ -89,5 +89,13 @@ test('what is too much to be told by group is awaited until it is told', (t) => 
   t.alike(devices(), sorted(self, second))
   say(second, 8, [9])
   state.lacked = []
+  t.alike(devices(), [])
+})
+
+test('a storage device is awaited until it knows which chunks exist', (t) => {
+  const { say, devices } = setUp(false)
+  for (const peer of [second, third]) say(peer, 5, [], undefined, false)
+  t.alike(devices(), [third], 'the same report from a device with a cache is final')
+  say(third, 5, [])
   t.alike(devices(), [])
 })

@@ -414,7 +414,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     return this.#confirmer.confirm(chunks, copies)
   }
 
-  /** There is another plan, or it has been laid over all chunks. */
+  /** There is another plan, it has been laid over all chunks, or this device has begun to keep everything. */
   planChanged(): void {
     this.statusChanged()
     this.moreMissing()
