@@ -11,6 +11,7 @@
  */
 import b4a from 'b4a'
 import type SecretStream from '@hyperswarm/secret-stream'
+import { randomInt } from 'node:crypto'
 import { isIPv4 } from 'node:net'
 import { systemTimers } from '../../clock.js'
 import { MAX_CONNECTIONS, MAX_DHT_HANDSHAKES, MAX_DHT_HANDSHAKES_PER_S } from '../../limits.js'
@@ -58,6 +59,11 @@ export interface DhtOptions {
   tuning(): DhtTuning
   /** With a public address, the node may store and serve the records of other users of the DHT. */
   isServer: boolean
+  /**
+   * This machine has changed networks, so the node takes a new port. The last packets of its predecessor have opened the
+   * usual one in the new network's NAT. The node would take that for a public address, and never punch a hole.
+   */
+  hasMoved: boolean
   /** What the node has found out about its network no longer holds. */
   onMoved(): void
   /** Whether a device (its key in hex) is reached through others, and is not to be dialed. */
@@ -93,7 +99,7 @@ export class Dht {
     const { device, topic, proofKey, bootstrap, host, meeting, relays } = options
     const circle = options.circle()
     const user = relayUser(circle?.proofKey ?? proofKey)
-    this.#dht = new PatchedDht({ keyPair: user, randomPunchInterval: PUNCH_INTERVAL_MS, ...(!options.isServer && { ephemeral: true }), ...(bootstrap && { bootstrap }), ...(host !== undefined && isIPv4(host) && { host }) })
+    this.#dht = new PatchedDht({ keyPair: user, randomPunchInterval: PUNCH_INTERVAL_MS, ...(options.hasMoved && { port: randomInt(49152, 65530) }), ...(!options.isServer && { ephemeral: true }), ...(bootstrap && { bootstrap }), ...(host !== undefined && isIPv4(host) && { host }) })
     const isPaused = this.#dht.isPaused = () => options.tuning().isPaused
     this.#relay = new Relay(this.#dht, user.publicKey, () => options.tuning().guests)
     this.#watch = new OutsideWatch(this.#dht, options.onMoved)

@@ -76,6 +76,7 @@ class Network implements ConnOwner {
   #dhtRestart = Promise.resolve()
   /** The DHT's node has to be replaced. */
   #isDhtStale = false
+  #hasMoved = false
   /** Some routers give each packet another address. */
   readonly #outsideMoves = new Allowance(6, 1 / 1800)
   #uplink = uplinkState()
@@ -439,6 +440,7 @@ class Network implements ConnOwner {
     for (const conn of this.#board.conns) if (conn.state === 'ready' || conn.state === 'active') void conn.probe()
     this.#dialer.retry()
     const uplink = uplinkState()
+    this.#hasMoved ||= uplink !== this.#uplink
     if (uplink !== this.#uplink || sleptMs >= LATE_MS) this.#renewDht()
     else if (!isNew) this.#dht?.retry()
     this.#uplink = uplink
@@ -461,6 +463,7 @@ class Network implements ConnOwner {
       isSpared: (peer) => this.#spared.has(peer),
       tuning: () => this.#tuning,
       isServer: servesDht,
+      hasMoved: this.#hasMoved,
       onMoved: () => this.#movedOutside(),
       relays: () => [...this.#numbers.keys()].filter((conn) => this.#place(conn).via !== 'relayed' && !this.#isStranger(conn.peer)).map((conn) => conn.peer),
       onStream: (stream, guard, origin) => this.#connect(stream, guard, { transport: 'udx', ...origin }),
