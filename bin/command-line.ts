@@ -23,6 +23,7 @@ const program = new Command('dfs')
   .option('--store <dir>', 'the folder that holds this device\'s data (default: DFS_STORE, or ~/.local/share/dfs)')
   .option('--node <url>', 'use a remote device through its HTTP server, with the token in DFS_TOKEN (default: DFS_NODE)')
   .option('--passphrase-file <file>', 'read the passphrase from this file, or - for standard input (default: DFS_PASSPHRASE_FILE)')
+  .option('--passphrase-command <command>', 'run this shell command to get the passphrase (default: DFS_PASSPHRASE_COMMAND)')
   .option('-q, --quiet', 'print only errors and requested output')
   .configureHelp({ showGlobalOptions: true, helpWidth: Math.min(process.stdout.columns ?? 100, 100), commandDescription: (command) => flowing(command.description()) })
   .configureOutput({ outputError: (text, write) => write(usageLine(text)) })
@@ -56,6 +57,7 @@ Environment variables, which can also be set in a .env file in the current folde
   DFS_BOOTSTRAP         the addresses of a private DHT
 
 Environment variables that are never read from a .env file:
+  DFS_PASSPHRASE_COMMAND  the default for --passphrase-command
   DFS_NODE              the default for --node
   DFS_TOKEN             the access token for that remote device
   DFS_FINGERPRINT       the fingerprint of its certificate, if it uses --tls`)

@@ -1,5 +1,6 @@
 /** What every command needs: its settings, the drive by whichever way, and an orderly end. */
 import type { Command } from 'commander'
+import { realpath } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DriveApi, OnProgress, Path } from '../lib/api.js'
 import { Client } from '../lib/client/client.js'
@@ -14,6 +15,7 @@ import { pathOf } from './arguments.js'
 import { exit } from './exit.js'
 import { checkStore, refuseNode, storeCommands } from './here.js'
 import { ADVICE, EXIT, exitCodeOf } from './exit-codes.js'
+import { storeOfPaths } from './other-drives.js'
 import { aboutStore } from './own-store.js'
 import { isOutputAwaited, progressLine, visible } from './output.js'
 import { pathError } from './path-errors.js'
@@ -167,7 +169,8 @@ export class Context {
 
   async #readPassphrase(): Promise<Buffer> {
     const { readPassphrase } = await import('../lib/keys/passphrase.js')
-    const path = this.config.passphraseFile
+    const { passphraseFile: path, passphraseCommand: command } = this.config
+    if (command) return readPassphrase({ from: 'command', command })
     if (path === '-') return readPassphrase({ from: 'stdin' })
     if (path) return readPassphrase({ from: 'file', path })
     return readPassphrase({ from: 'prompt', prompt: `Passphrase for ${this.config.store}: ` })
@@ -175,7 +178,7 @@ export class Context {
 
   /** For a new drive: undefined if none is wanted. A file given is a wish. */
   async newPassphrase(isWanted: boolean): Promise<Buffer | undefined> {
-    if (this.config.passphraseFile) return this.passphrase()
+    if (this.config.passphraseFile || this.config.passphraseCommand) return this.passphrase()
     if (!isWanted) return undefined
     const { readPassphrase } = await import('../lib/keys/passphrase.js')
     return readPassphrase({ from: 'prompt', prompt: 'New passphrase: ', confirm: true })
@@ -256,6 +259,7 @@ export async function run(command: Command, work: (context: Context) => Promise<
     context = new Context(command.optsWithGlobals<GlobalOptions>(), storeCommands(command))
     if (!context.quiet) context.config.notices.forEach((text) => context!.notice(text))
     refuseNode(command, context.config)
+    await selectStore(command, context.config)
     checkStore(command, context.config)
     if (command.name() === 'serve' || command.opts<{ foreground?: boolean }>().foreground) context.stays()
     const interrupted = watchSignals(context)
@@ -280,6 +284,13 @@ export async function run(command: Command, work: (context: Context) => Promise<
   // All is done and closed: from now on a signal ends the process at once.
   context?.leaveSignals()
   await end(code, context?.signal.aborted || !isOutputAwaited())
+}
+
+/** Unless the user has chosen a store, paths on the mount of another drive do. */
+async function selectStore(command: Command, config: Config): Promise<void> {
+  if (config.storeFrom !== 'default' || config.node) return
+  const store = await storeOfPaths(command)
+  if (store !== undefined && store !== await realpath(config.store).catch(() => '')) Object.assign(config, { store, storeFrom: 'option' })
 }
 
 function report(error: unknown, context: Context | undefined): number {

@@ -28,6 +28,7 @@ const HERE = new Set([
   'cluster',
   'verify',
   'doctor',
+  'alerts',
 ])
 /** Commands that use no drive, regardless of the environment. */
 const WITHOUT_DRIVE = new Set(['bootstrap', 'completion', 'cluster', 'verify'])

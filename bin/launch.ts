@@ -130,7 +130,7 @@ async function tellRunning(client: Client, { peer = [], port, bootstrap, discove
 }
 
 /** The first start of a store that was joined: takes in what the drive is, from a device that has it. */
-async function finishJoin(context: Context): Promise<void> {
+export async function finishJoin(context: Context): Promise<void> {
   const { store, network } = context.config
   const join = await import('../lib/join/join.js')
   const { swarmOptions } = await import('../lib/service/network.js')

@@ -11,10 +11,10 @@ export function leaveProgress(
   isQuiet: boolean,
   write: (text: string) => unknown = (text) => process.stderr.write(text),
   isTerminal = process.stderr.isTTY,
-): ProgressLine {
+): Omit<ProgressLine, 'clear'> {
   if (isQuiet) return progressLine(true)
   let phase: string | undefined
-  let line: ProgressLine | undefined
+  let line: Omit<ProgressLine, 'clear'> | undefined
   let isOver = false
   return {
     isShown: true,
@@ -35,7 +35,7 @@ export function leaveProgress(
   }
 }
 
-function lines(write: (text: string) => unknown): ProgressLine {
+function lines(write: (text: string) => unknown): Omit<ProgressLine, 'clear'> {
   const startMs = performance.now()
   let waitMs = FIRST_MS
   let nextMs = startMs + waitMs
@@ -58,7 +58,7 @@ function lines(write: (text: string) => unknown): ProgressLine {
 export function foreground(
   write: (text: string) => unknown,
   isTerminal: boolean,
-): { line(text: string): void; progress: ProgressLine } {
+): { line(text: string): void; progress: Omit<ProgressLine, 'clear'> } {
   let isShown = false
   const progress = leaveProgress(
     false,

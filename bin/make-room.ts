@@ -10,7 +10,7 @@ import { fail, isDfsError, type DfsError } from '../lib/errors.js'
 import { serviceOf } from '../lib/service/systemd/units.js'
 import type { Context } from './context.js'
 import { ended, leaving } from './leave.js'
-import { shellWord } from './shell-word.js'
+import { shellWord } from '../lib/util/shell-word.js'
 
 export interface Room {
   /** The former mount points of the drive that was moved aside. */

@@ -9,7 +9,7 @@ import { addon } from '../lib/util/addon.js'
 import { packageRoot } from '../lib/util/installation.js'
 import { mountpointOf } from '../mount/kernel/mountpoint.js'
 import { parseMountOptions } from '../mount/options.js'
-import { shellWord } from './shell-word.js'
+import { shellWord } from '../lib/util/shell-word.js'
 
 const USE_WEBDAV = 'start dfs serve and run dfs webdav on to open the drive in a file manager'
 const USE_OWN_FOLDER = 'choose a folder of your own, such as ~/drive'

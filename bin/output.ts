@@ -6,6 +6,7 @@ const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 const PROGRESS_INTERVAL_MS = 100
 /** Quick work shows none. */
 const PROGRESS_DELAY_MS = 500
+const BAR_CHARS = 16
 
 export function formatBytes(bytes: number): string {
   let unit = 0
@@ -60,13 +61,15 @@ export interface ProgressLine {
   /** Whether anybody may see it. */
   readonly isShown: boolean
   readonly update: OnProgress
+  /** Makes room for a message. The next update shows the line again. */
+  clear(): void
   /** Clears the line; nothing is shown after. */
   end(): void
 }
 
 /** On standard error if that is a terminal, else nothing. `write`: to a terminal, whatever standard error is. */
-export function progressLine(isQuiet: boolean, write?: (text: string) => unknown): ProgressLine {
-  if (isQuiet || !(write ?? process.stderr.isTTY)) return { isShown: false, update() {}, end() {} }
+export function progressLine(isQuiet: boolean, write?: (text: string) => unknown, { hasBar = false } = {}): ProgressLine {
+  if (isQuiet || !(write ?? process.stderr.isTTY)) return { isShown: false, update() {}, clear() {}, end() {} }
   const out = write ?? ((text: string) => process.stderr.write(text))
   const startMs = performance.now()
   let shownMs = 0
@@ -80,7 +83,11 @@ export function progressLine(isQuiet: boolean, write?: (text: string) => unknown
       shownMs = nowMs
       isVisible = true
       const width = process.stderr.columns || 80
-      out(`\r\x1b[K${formatProgress(progress, (nowMs - startMs) / 1000).slice(0, width - 1)}`)
+      const bar = hasBar && progress.total > 0 ? `[${'#'.repeat(BAR_CHARS * Math.min(1, progress.done / progress.total)).padEnd(BAR_CHARS)}] ` : ''
+      out(`\r\x1b[K${(bar + formatProgress(progress, (nowMs - startMs) / 1000)).slice(0, width - 1)}`)
+    },
+    clear() {
+      if (isVisible) out('\r\x1b[K')
     },
     end() {
       isOver = true

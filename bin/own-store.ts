@@ -2,7 +2,7 @@
  * Adds the current store to the commands that a message suggests: with `--store S`, `dfs key` becomes `dfs --store S
  * key`. Messages come from all parts of dfs, and most parts do not know how the command was called.
  */
-import { shellWord } from './shell-word.js'
+import { shellWord } from '../lib/util/shell-word.js'
 
 /** Matches `dfs ` before a command, except in a usage message and in quotes, which name another store's mount. */
 function beforeCommand(commands: readonly string[]): RegExp {

@@ -14,6 +14,8 @@ import { CATCH_UP_MS } from '../lib/replica/local-log.js'
 import { within } from '../lib/util/wait.js'
 import type { StoragePeer } from '../lib/storage-peer/storage-peer.js'
 import { openStore } from '../lib/open-store.js'
+import { alertOfFailure } from '../lib/alerts/channels.js'
+import { Alerts } from '../lib/service/alerts.js'
 import { busyWatch } from '../lib/service/busy.js'
 import { Daemon, type Mounter, type SideServer } from '../lib/service/daemon.js'
 import { limitHeapsOfThreads } from '../lib/service/heap-flags.js'
@@ -90,6 +92,7 @@ async function restart({ mount: _, cache: __, ...order }: Order, supervision: Su
       break
     }
   }
+  await alertOfFailure(order.store)
   return false
 }
 
@@ -119,7 +122,9 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
   const relayedTo = socketAddress(httpSocketPath(order.store)).path
   rmSync(relayedTo, { force: true })
   const notifier = notifierOf(process.env, (error) => log.fault('notifying the service manager', error)) ?? SILENT
+  const alerts = new Alerts(drive)
   const watch = (opened: Drive | StoragePeer) => {
+    alerts.watch(opened)
     opened.onStop = (error) => {
       const fault = opened.tasks.log.faults.at(-1)
       const isContained = fault?.cause === 'bug' && fault.tasks.length > 0
@@ -171,6 +176,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
       return server
     },
     onHttpOff: (kind) => { if (kind === 'http') links.turnedOff() },
+    alerts: (isTest) => alerts.report(isTest),
     warnings: () => links.warnings,
     onMounts: () => notifier.status(status()),
     // During startup, not everything of the former daemon is running yet.
@@ -213,7 +219,10 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
     await daemon.shutdown('startup failed', error, { staysCovered: former !== undefined })
   }
   startupEnded()
-  return daemon.closed.then(() => true, () => false).finally(() => shown?.progress.end())
+  return daemon.closed.then(() => true, async () => {
+    if (isUp || succession.isRestart) await alertOfFailure(order.store)
+    return false
+  }).finally(() => shown?.progress.end())
 }
 
 function releaseCaches(drive: Drive | StoragePeer): void {

@@ -17,6 +17,7 @@ import { distinctNames, type NameOf } from './device-names.js'
 import { formerText } from './former.js'
 import { historyText } from './history-text.js'
 import { localText } from './local-text.js'
+import type { MountedDrive } from './other-drives.js'
 import { formatBytes, formatProgress, visible } from './output.js'
 import { formatAge } from './table.js'
 import { limitsText, meteredText } from './traffic-text.js'
@@ -28,6 +29,7 @@ type Row = readonly [label: string, value: string | false | null | undefined]
 export interface StatusStyle {
   isRunning: boolean
   isVerbose: boolean
+  otherDrives?: readonly MountedDrive[] | undefined
   /** Adapts the commands in a piece of advice to the store that the user has named. */
   hint: (text: string) => string
 }
@@ -51,7 +53,7 @@ const PINNED: Record<Locality['pinned'], string> = { no: 'no', itself: 'yes', be
 export function formatStatus(
   status: DriveStatus & { verdict: Verdict },
   devices: readonly DeviceStatus[],
-  { isRunning, isVerbose, hint }: StatusStyle,
+  { isRunning, isVerbose, hint, otherDrives = [] }: StatusStyle,
 ): string {
   const { verdict, warnings = [], suggestions = [] } = status
   const lines = ({ text, advice }: Finding): string[] => (advice === undefined ? [text] : [text, `  ${hint(advice)}`])
@@ -63,7 +65,13 @@ export function formatStatus(
   const nameOf = distinctNames(devices)
   const blocks = [
     head.map((line) => visible(line)).join('\n'),
-    formatRows(summary(status, devices, nameOf, hint)),
+    formatRows([
+      ...summary(status, devices, nameOf, hint),
+      ...listRows(
+        'Other drives',
+        otherDrives.map(({ store, mountpoints }) => `${mountpoints.join(', ')} (--store ${store})`),
+      ),
+    ]),
     ...(isVerbose ? [formatRows(identity(status, isRunning, nameOf)), formatRows(storage(status))] : []),
   ]
   return blocks.join('\n\n')

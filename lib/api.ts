@@ -14,10 +14,12 @@ import type { BackupsApi, BackupStatus } from './api/backups.js'
 import type { OnProgress, Path } from './api/basics.js'
 import type { FsckOptions, TreeComparison, TreeDifference } from './api/comparison.js'
 import type { FaultStatus } from './api/faults.js'
+import type { FillingApi } from './api/filling.js'
 import type { GcOptions, HistoryStatus } from './api/history.js'
 import type { InvitationsApi } from './api/invitations.js'
 import type { KeysApi } from './api/keys.js'
 import type { MembersApi, MembershipStatus } from './api/members.js'
+import type { MergingApi } from './api/merging.js'
 import type { LocalApi, LocalStatus } from './api/local.js'
 import type { SnapshotsApi } from './api/snapshots.js'
 import type { TrafficApi, TrafficStatus } from './api/traffic.js'
@@ -28,10 +30,12 @@ export type * from './api/backups.js'
 export type * from './api/basics.js'
 export type * from './api/comparison.js'
 export type * from './api/faults.js'
+export type * from './api/filling.js'
 export type * from './api/history.js'
 export type * from './api/invitations.js'
 export type * from './api/keys.js'
 export type * from './api/members.js'
+export type * from './api/merging.js'
 export type * from './api/local.js'
 export type * from './api/snapshots.js'
 export type * from './api/traffic.js'
@@ -179,6 +183,8 @@ export interface DriveStatus {
   store: string
   order: string
   keyKind: 'full' | 'read-only' | 'storage'
+  /** Whether a copy of a full key has been checked. Absent on a storage device, and from an older daemon. */
+  isKeyChecked?: boolean
   mountpoints: { dir: string; driver: string }[]
   /** HOST:PORT where the daemon serves HTTP; null: it does not. */
   http?: string | null
@@ -607,7 +613,7 @@ export interface RestoreOptions {
 /** `files`: written or made. `unchanged`: were as they had been. */
 export interface RestoreReport extends RestoreDetails { files: number; directories: number; bytes: number; unchanged: number }
 
-export interface DriveApi extends BackupsApi, InvitationsApi, KeysApi, LocalApi, MembersApi, SnapshotsApi, TrafficApi, TrashApi {
+export interface DriveApi extends BackupsApi, FillingApi, InvitationsApi, KeysApi, LocalApi, MembersApi, MergingApi, SnapshotsApi, TrafficApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */
   told?(): Promise<void>
   stat(path: Path): Promise<Stats>

@@ -19,7 +19,7 @@ const VARIABLES = ['DFS_STORE', 'DFS_PASSPHRASE_FILE', 'DFS_BOOTSTRAP', 'DFS_DIS
 /** These from the environment alone: a `.env` file may be somebody else's, and a passphrase is never taken from either. */
 const NOT_FROM_FILE: Record<string, string> = {
   DFS_NODE: 'it can only be set in the environment', DFS_TOKEN: 'it can only be set in the environment',
-  DFS_ETCD: 'it can only be set in the environment',
+  DFS_ETCD: 'it can only be set in the environment', DFS_PASSPHRASE_COMMAND: 'it can only be set in the environment',
   DFS_PASSPHRASE: 'other programs could read it; put the passphrase in a file and set DFS_PASSPHRASE_FILE',
 }
 /** The store of a folder whose `.env` names a node. */
@@ -41,6 +41,8 @@ export interface Config {
   keyFile?: string
   /** Absolute path, or '-' for standard input. */
   passphraseFile?: string
+  /** A shell command that prints the passphrase. Never set together with `passphraseFile`. */
+  passphraseCommand?: string
   /** NODE_ID: what this device is called in a drive that it makes; the host's name where absent. */
   deviceName?: string
   /** REPLICATION_FACTOR: copies of each chunk in a drive that is made here. */
@@ -74,6 +76,7 @@ export interface ConfigOptions {
   store?: string
   node?: string
   passphraseFile?: string
+  passphraseCommand?: string
   peer?: string[]
   port?: string
   bootstrap?: string
@@ -108,6 +111,7 @@ export function loadConfig({ options = {}, env = process.env, cwd = process.cwd(
   if (store?.value === '') throw fail('USAGE', '--store requires a folder, but its value is empty')
   const passphrase = pick(options.passphraseFile, 'DFS_PASSPHRASE_FILE')
   if (passphrase?.value === '') throw fail('USAGE', '--passphrase-file requires a file name, but its value is empty')
+  const passphraseCommand = passphraseCommandIn(options, env, passphrase?.from)
   const node = nodeIn(options, env)
   const deviceName = pick(undefined, 'NODE_ID')
   const replication = pick(undefined, 'REPLICATION_FACTOR')
@@ -128,7 +132,7 @@ export function loadConfig({ options = {}, env = process.env, cwd = process.cwd(
     isDefaultKept: !store && !folderStore && namesNode(file),
     ...(keyFile && { keyFile: resolve(cwd, expandHome(keyFile.value, env)) }),
     ...(node && { node }),
-    ...(passphrase ? { passphraseFile: passphrase.value === '-' ? '-' : resolve(cwd, expandHome(passphrase.value, env)) } : credential(env)),
+    ...(passphraseCommand ? { passphraseCommand } : passphrase ? { passphraseFile: passphrase.value === '-' ? '-' : resolve(cwd, expandHome(passphrase.value, env)) } : credential(env)),
     ...(deviceName && { deviceName: deviceName.value }),
     ...(replication && { replication: replication.value }),
     ...(http && { http: http.value }),
@@ -149,6 +153,15 @@ function nodeIn({ node, store }: ConfigOptions, { DFS_NODE, DFS_TOKEN, DFS_FINGE
   if (node !== undefined && store !== undefined) throw fail('USAGE', 'use either --node or --store, not both')
   const url = node ?? (store === undefined ? DFS_NODE : undefined)
   return url ? { url, ...(DFS_TOKEN && { token: DFS_TOKEN }), ...(DFS_FINGERPRINT && { fingerprint: DFS_FINGERPRINT }), from: node === undefined ? 'environment' : 'option' } : undefined
+}
+
+/** An option overrides a variable, whether it gives a file or a command. */
+function passphraseCommandIn({ passphraseCommand: option }: ConfigOptions, env: NodeJS.ProcessEnv, fileFrom: string | undefined): string | undefined {
+  if (option === '') throw fail('USAGE', '--passphrase-command requires a command, but its value is empty')
+  if (option !== undefined && fileFrom === 'option') throw fail('USAGE', 'use either --passphrase-file or --passphrase-command, not both')
+  if (option !== undefined || fileFrom === 'option') return option
+  if (env.DFS_PASSPHRASE_COMMAND && fileFrom === 'environment') throw fail('USAGE', 'set either DFS_PASSPHRASE_FILE or DFS_PASSPHRASE_COMMAND, not both')
+  return env.DFS_PASSPHRASE_COMMAND
 }
 
 function namesNode({ NODE_ID, NODE_PORT }: EnvFile): boolean { return Boolean(NODE_ID && NODE_PORT) }
@@ -245,7 +258,7 @@ export function parseLines(text: string, env: NodeJS.ProcessEnv): EnvLines {
 
 /** Variables that nothing reads, named almost as one of ours. */
 function mistyped(env: NodeJS.ProcessEnv): string[] {
-  const names = [...VARIABLES, 'DFS_NODE', 'DFS_TOKEN', 'DFS_ETCD']
+  const names = [...VARIABLES, 'DFS_NODE', 'DFS_TOKEN', 'DFS_ETCD', 'DFS_PASSPHRASE_COMMAND']
   return Object.keys(env).flatMap((name) => {
     if (name === 'DFS_PASSPHRASE') return [`${name} is ignored: ${NOT_FROM_FILE[name]}`]
     const meant = names.includes(name) ? undefined : likely(name, names)

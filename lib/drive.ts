@@ -18,6 +18,8 @@ import { lifetimeOf, openDisk } from './assembly/disk.js'
 import { systemPlatform } from './assembly/platform.js'
 import { swarmHostOf } from './assembly/swarm-host.js'
 import { UpkeepApi } from './assembly/upkeep-api.js'
+import type { OfferedPart } from './api/filling.js'
+import { ContentFiller } from './cache/content-filler.js'
 import type { Clock } from './clock.js'
 import { fail } from './errors.js'
 import { enrollGuest, enrollInvited } from './invite/enroll.js'
@@ -37,6 +39,8 @@ import { Database } from './store/index/database.js'
 import { keepNearestTimes } from './store/index/times.js'
 import { type OpenDirectoryOptions, type StoreDirectory, isStore, openDirectory } from './store/segments/directory.js'
 import type { SwarmHost } from './swarm/host.js'
+import type { MergePreview } from './api/merging.js'
+import { mergeConflict, previewMerge } from './text-merge/merge-conflict.js'
 import { ROOT_INO } from './tree/inode.js'
 import { listConflicts, resolveConflict } from './vfs/conflicts.js'
 import { text } from './vfs/path-api.js'
@@ -71,6 +75,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   readonly #departure: Departure
   readonly #invitations: Invitations
   readonly #options: OpenOptions
+  readonly #filler = new ContentFiller(this, (path) => this.fileAt(path))
   /** Called once when the drive has all metadata anew, or becomes another device: it goes on so when it was closed and opened again. */
   onResync: () => void = () => {}
 
@@ -238,6 +243,10 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   resolveConflict(path: Path, keep: Keep): Promise<Buffer[]> { return resolveConflict(this.paths, this, Buffer.from(path), keep) }
 
+  previewMerge(path: Path): Promise<MergePreview> { return previewMerge(this, path) }
+
+  mergeConflict(path: Path, options: { token: string; from?: Path }): Promise<Buffer[]> { return mergeConflict(this, path, options) }
+
   async versions(path: Path, options: { limit?: number; recursive?: boolean } = {}): Promise<VersionLog> { return this.retention.versions(Buffer.from(path), options.limit, this.order.placeOf, options.recursive) }
 
   async fsck({ compare = false, ...options }: FsckOptions = {}, onProgress?: OnProgress): Promise<FsckReport> {
@@ -251,6 +260,10 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     this.treeChecks.forgetDigest()
     return withComparisons(report, await network!.compareTrees!(repair, onProgress))
   }
+
+  offerContent(parts: OfferedPart[], data: Buffer): Promise<number[]> { return this.#filler.offer(parts, data) }
+
+  async holdDownloads(forMs: number): Promise<void> { this.trafficRules.holdDownloads(forMs) }
 
   setCache(bytes: number | null): Promise<void> { return this.cache.setLimit(bytes) }
 
@@ -267,6 +280,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     if (this.keys.canWrite) await this.posix.sync()
     if (purgeHistory) await this.retention.purge()
     await this.replica.finalize()
+    this.conflictBases.sweep({ isAll: purgeHistory })
     await this.retention.sweep()
     if (!keepHistory) await this.historyBudget.free()
     return this.local.gc(await this.collector.run(onProgress), onProgress)

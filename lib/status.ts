@@ -7,7 +7,7 @@ import type { Clock, Timers } from './clock.js'
 import type { DriveKeys } from './keys/derive.js'
 import type { Device } from './keys/device.js'
 import { keyIdentifier } from './membership/member-keys.js'
-import { keyReminders, type KeyRecordHost } from './membership/key-checks.js'
+import { isKeyChecked, keyReminders, type KeyRecordHost } from './membership/key-checks.js'
 import { decodeZ32, encodeZ32 } from './keys/zbase32.js'
 import type { Log } from './log/log.js'
 import type { Files } from './file/files.js'
@@ -295,6 +295,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     conflicts,
     ...(treeDifferences.length > 0 && { treeDifferences }),
     suggestions: suggestionsFor(d),
+    isKeyChecked: isKeyChecked(keyIdentifier(d), d),
     order: d.order.name,
     mountpoints: d.mountpoints.map((m) => ({ ...m })),
     cache: { limitBytes: d.cache.limitBytes, usedBytes: d.cache.usedBytes, pins: d.cache.pins.count },

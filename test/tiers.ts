@@ -43,7 +43,7 @@ const OTHER_TIER = new Set([
   // Not quick: they start processes or mounts.
   ...within('unit', 'aws-settings backends cli completion copy env-file etcd-client examples file-commands grown'),
   ...within('unit', 'journaled-writes launch-command other-version package path-argument private-interfaces'),
-  ...within('unit', 'commands-page runner segments service without-addon'),
+  ...within('unit', 'commands-page runner segments service three-way updating without-addon'),
   // Quick tier.
   ...within('order', 'address chain linearizable lock-table proposer submission-order'),
   ...within('sim', 'agreement chain fork own-log snapshot'),

@@ -71,9 +71,9 @@ Examples:
             if (command.getOptionValueSource(name) === 'cli' && !actions.includes(action ?? 'status'))
               throw usage(`--${name === 'mount' ? 'no-mount' : name} applies only to dfs cluster ${actions.join(', ')}`)
           }
-          const { store, passphraseFile } = command.optsWithGlobals<GlobalOptions>()
-          if (store !== undefined || passphraseFile !== undefined)
-            throw usage('--store and --passphrase-file do not apply to a cluster; choose its folder with --dir')
+          const { store, passphraseFile, passphraseCommand } = command.optsWithGlobals<GlobalOptions>()
+          if (store !== undefined || (passphraseFile ?? passphraseCommand) !== undefined)
+            throw usage('--store and passphrases do not apply to a cluster; choose its folder with --dir')
           return act(context, action ?? 'status', number, options)
         },
         { onInterrupt: 'command' },

@@ -5,7 +5,7 @@ import { run, usage, type GlobalOptions } from '../context.js'
 import { namesIn, type NameOf } from '../device-names.js'
 import { formatBytes, pathFields, printable, visible, write, writeJson, writeLine } from '../output.js'
 
-interface Options extends GlobalOptions { json?: boolean; keep?: Keep }
+interface Options extends GlobalOptions { json?: boolean; keep?: Keep; merge?: boolean; tool?: string; yes?: boolean }
 
 export function define(command: Command): void {
   command
@@ -20,18 +20,30 @@ wrote; if it wrote both or neither, that is the file with the original name. \`-
 the other version. The version that you keep gets the original name, and the other is deleted.
 \`--keep both\` renames the conflict copy to \`name (2).ext\`.
 
+For a text file, \`dfs conflicts diff PATH\` shows the differences, and \`--merge\` combines the edits
+of both devices unless they overlap. \`--tool\` runs a program with three files: your version, the
+last common version, and the other version. Save the result in the middle one.
+
 Conflicts inside a git directory need no attention, and are not listed.`)
     .addOption(new Option('--keep <side>', 'with resolve: the version to keep').choices(['mine', 'theirs', 'both']))
+    .option('--merge', 'with resolve: show the merged text, and save it')
+    .option('--tool <command>', 'with resolve: merge by hand with a program such as meld or vimdiff')
+    .option('-y, --yes', 'with --merge: do not ask for confirmation')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
   dfs conflicts
+  dfs conflicts diff /notes.md
+  dfs conflicts resolve /notes.md --merge
+  dfs conflicts resolve /notes.md --tool meld
   dfs conflicts resolve /report.odt --keep mine
   dfs conflicts resolve /photos --keep both
   dfs conflicts resolve '/a (conflict, desk, 2026-05-01).txt' --keep both`)
     .action((action: string | undefined, path: string | undefined, options: Options) => run(command, async (context) => {
-      if (action === undefined) {
-        if (options.keep !== undefined) throw usage('--keep applies only to dfs conflicts resolve PATH')
+      const ways = (['keep', 'merge', 'tool'] as const).filter((way) => options[way] !== undefined)
+      if (action !== 'resolve' && ways.length > 0) throw usage(`--${ways[0]} applies only to dfs conflicts resolve PATH`)
+      if (options.yes && !options.merge) throw usage('--yes requires --merge')
+      if (action === undefined || (action === 'list' && path === undefined)) {
         const drive = await context.drive()
         const conflicts = await drive.conflicts()
         if (options.json) return writeJson({ conflicts: conflicts.map((c) => ({ ...fields(c.aside), with: c.plain && fields(c.plain) })) })
@@ -40,14 +52,21 @@ Examples:
         for (const c of conflicts) await show(c, nameOf)
         return
       }
-      if (action !== 'resolve') throw usage(`unknown action '${action}'; use dfs conflicts, or dfs conflicts resolve PATH --keep SIDE`)
-      if (path === undefined || options.keep === undefined) throw usage('dfs conflicts resolve requires a path and --keep: dfs conflicts resolve PATH --keep mine|theirs|both')
+      const merging = () => import('../merge-text.js')
+      if (action === 'diff') {
+        if (path === undefined) throw usage('dfs conflicts diff requires a path')
+        return (await merging()).showDifference(context, await context.path(path), options.json)
+      }
+      if (action !== 'resolve') throw usage(`unknown action '${action}'; use dfs conflicts, dfs conflicts diff PATH, or dfs conflicts resolve PATH --keep SIDE`)
+      if (path === undefined || ways.length !== 1 || options.tool === '') throw usage('dfs conflicts resolve requires a path and --keep mine|theirs|both, --merge or --tool COMMAND')
       const drive = await context.drive()
-      const left = await drive.resolveConflict(await context.path(path), options.keep)
+      const meant = await context.path(path)
+      const left = options.keep ? await drive.resolveConflict(meant, options.keep)
+        : options.tool ? await (await merging()).mergeWithTool(context, meant, options.tool) : await (await merging()).mergeLines(context, meant, options)
       await drive.sync()
       if (options.json) return writeJson({ left: left.map(pathFields) })
       context.say(`Resolved. Kept ${listOf(left.map((p) => visible(p)))}`)
-    }))
+    }, { onInterrupt: options.tool ? 'command' : 'end' }))
 }
 
 function fields({ path, mtimeMs, ...rest }: ConflictSide) {

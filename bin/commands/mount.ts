@@ -1,5 +1,6 @@
 import { rmdir } from 'node:fs/promises'
 import { Option, type Command } from 'commander'
+import { readSettings } from '../../lib/alerts/channels.js'
 import { Client } from '../../lib/client/client.js'
 import { fail } from '../../lib/errors.js'
 import type { MountRequest } from '../../lib/client/mounting.js'
@@ -18,7 +19,7 @@ import { requireMountSupport } from '../mount-checks.js'
 import { addNetworkOptions } from '../network-options.js'
 import { writeJson } from '../output.js'
 import { freeFolder, freeStore } from '../recover.js'
-import { shellWord } from '../shell-word.js'
+import { shellWord } from '../../lib/util/shell-word.js'
 import { isSupervisionOn } from '../supervision.js'
 import { pathPastAutofs } from '../../mount/kernel/automount.js'
 
@@ -136,6 +137,9 @@ async function tell(context: Context, { dir, options, ...request }: MountRequest
   context.say(already ? `The drive is already mounted on ${dir}.` : `Mounted on ${dir}.`)
   if (created) context.say(`To unmount it, run \`dfs unmount ${shellWord(Buffer.from(dir))}\`.`)
   if (!already) await warnOfAcks(context, options)
+  if (!already && (process.env.WAYLAND_DISPLAY || process.env.DISPLAY) && Object.keys(readSettings(store)).length === 0) {
+    context.say('To be notified of conflicts and other problems, run `dfs alerts desktop on`.')
+  }
   if (!created) return
   context.say('')
   context.say('Run `dfs key` to see the key of the drive, and keep a copy in a safe place.')

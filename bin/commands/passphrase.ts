@@ -53,7 +53,12 @@ async function change(context: Context, options: Options, globals: GlobalOptions
   const hadPassphrase = await isKeyFileSealed(path)
   if (hadPassphrase && passphraseFile === '-' && newPassphraseFile === '-')
     throw usage('cannot read both passphrases from standard input; put one of them in a file')
-  if (!hadPassphrase && !remove && globals.passphraseFile !== undefined && newPassphraseFile === undefined)
+  if (
+    !hadPassphrase &&
+    !remove &&
+    (globals.passphraseFile ?? globals.passphraseCommand) !== undefined &&
+    newPassphraseFile === undefined
+  )
     throw usage('--passphrase-file gives the current passphrase, and this store has none; use --new-passphrase-file')
 
   process.umask(0o077)
@@ -100,11 +105,14 @@ async function tellOutdatedFiles(
 ): Promise<void> {
   const unit = unitOfStore(context.config.store)
   const used = unit && passphraseOfUnit(unit.text)
+  const hasCommand = unit?.text.includes('DFS_PASSPHRASE_COMMAND=')
+  if (chosen && (hasCommand || context.config.passphraseCommand))
+    context.notice('make sure that your passphrase command prints the new passphrase before the next start')
   if (unit && !chosen && used) {
     context.notice(
       `the service ${unit.name} still reads ${used.file}; run dfs service install again before you delete that file`,
     )
-  } else if (unit && chosen) {
+  } else if (unit && chosen && !hasCommand) {
     const until = `the service ${unit.name} cannot start again until you`
     if (!used)
       context.notice(

@@ -8,9 +8,10 @@ import { pathOf } from '../arguments.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { hostXattrs, putsXattr } from '../xattrs.js'
 import { progressLine, writeJson } from '../output.js'
-import { shellWord } from '../shell-word.js'
+import { shellWord } from '../../lib/util/shell-word.js'
+import type { UpdateWishes } from '../update.js'
 
-type Options = GlobalOptions & { recursive?: boolean; json?: boolean }
+type Options = GlobalOptions & UpdateWishes & { recursive?: boolean }
 
 const SLASH = 0x2f
 /** More would be no line that a person copies. */
@@ -26,26 +27,42 @@ input. The drive does not need to be mounted.
 Preserves permissions, times, ACLs, extended attributes, symlinks, hard links and sparse files,
 and also owners when run as root. Each file or new folder appears only when it is complete, so
 Ctrl-C leaves no partial files. When the command returns, the data is safely on this device's
-disk. On a terminal, it then prints the command that copies the files back.`)
+disk. On a terminal, it then prints the command that copies the files back.
+
+With --update or --move, the command continues where it stopped when you run it again, and a SOURCE
+that ends with a slash stands for the contents of that folder. If the drive has a file already, this
+device takes its contents from the source instead of downloading them.`)
     .option('-r, --recursive', 'copy folders and their contents')
+    .option('-u, --update', 'copy only new and changed files, and skip those that are newer in the drive')
+    .option('--move', 'remove each source once its copy is on disk and verified; replaces files only with --update')
+    .option('--dry-run', 'with --update or --move: list what would be copied, and change nothing')
+    .option('--force', 'with --move: accept an unchecked key, and a source on a network or FUSE file system')
     .option('--json', 'print a summary as one JSON object')
     .addHelpText('after', `
 Examples:
   dfs put report.pdf /
   dfs put -r photos /2024
+  dfs put -r --move ~/Sync.old/ /
   tar c src | dfs put - /backup.tar`)
     .action((args: string[], options: Options) => run(command, async (context) => {
       const sources = args.slice(0, -1)
       if (sources.length === 0) throw usage(`${command.name()} requires a source and a target; see dfs ${command.name()} --help`)
       if (sources.includes('-') && sources.length > 1) throw usage('cannot combine standard input (-) with other sources')
+      const isUpdate = options.update || options.move
+      if (options.dryRun && !isUpdate) throw usage('--dry-run requires --update or --move')
+      if (options.force && !options.move) throw usage('--force requires --move')
+      if (isUpdate && sources[0] === '-') throw usage('cannot use --update or --move with standard input')
+      const copying = {
+        isRecursive: options.recursive ?? false, keepOwners: process.geteuid?.() === 0, modeMask: 0o7777, signal: context.signal,
+        keepsXattr: putsXattr, onXattrsLost: (why: string) => context.notice(`${why}; skipping this attribute and others like it`),
+      }
+      if (isUpdate) return (await import('../update.js')).updateDrive(context, sources.map(pathOf), args.at(-1)!, options, copying)
       const drive = await context.drive()
       const target = await context.target(args.at(-1)!)
       const progress = progressLine(context.quiet)
       const host = new HostFiles(hostXattrs())
       const copier: Copier = new Copier(host, drive, {
-        isRecursive: options.recursive ?? false, keepOwners: process.geteuid?.() === 0, modeMask: 0o7777,
-        signal: context.signal, onProgress: (p) => onProgress(p), onSkip: (path, why) => context.warn(`${path.toString()} ${why}; skipped`),
-        keepsXattr: putsXattr, onXattrsLost: (why) => context.notice(`${why}; skipping this attribute and others like it`),
+        ...copying, onProgress: (p) => onProgress(p), onSkip: (path, why) => context.warn(`${path.toString()} ${why}; skipped`),
       })
       // Only who sees it needs to know how much there is.
       const onProgress = progress.isShown && sources[0] !== '-' ? ofWhole(measure(host, sources.map(pathOf), context.signal), copier.report, progress.update) : progress.update

@@ -9,6 +9,7 @@ import { namesIn } from '../device-names.js'
 import { storeCommands } from '../here.js'
 import { formatStats, statsFields } from '../listing.js'
 import { whyUnseen } from '../local-text.js'
+import { mountedDrives } from '../other-drives.js'
 import { pathFields, writeJson, writeLine, visible } from '../output.js'
 import { aboutStore } from '../own-store.js'
 import { formatPath, formatStatus } from '../status-text.js'
@@ -39,10 +40,11 @@ Examples:
       const [status, devices] = await Promise.all([drive.status(), drive.devices()])
       const isRunning = drive instanceof Client
       const verdict = status.verdict ?? await verdictOfOlder(drive, status)
-      if (options.json) return writeJson({ ...status, verdict, daemon: isRunning })
       const { store, storeFrom, node } = context.config
+      const otherDrives = storeFrom === 'default' && !node ? await mountedDrives(status.pid) : undefined
+      if (options.json) return writeJson({ ...status, verdict, daemon: isRunning, otherDrives })
       const hint = (text: string): string => storeFrom === 'option' && !node ? aboutStore(text, store, storeCommands(command)) : text
-      return writeLine(formatStatus({ ...status, verdict }, devices, { isRunning, isVerbose: options.verbose ?? false, hint }))
+      return writeLine(formatStatus({ ...status, verdict }, devices, { isRunning, isVerbose: options.verbose ?? false, hint, otherDrives }))
     }))
 }
 
@@ -51,6 +53,9 @@ async function open(context: Context): Promise<DriveApi> {
   try {
     return await context.drive()
   } catch (error) {
+    if (isDfsError(error, 'STORE_MISSING') && context.config.storeFrom === 'default' && process.stderr.isTTY) {
+      for (const { store, mountpoints } of await mountedDrives()) context.notice(`another drive is mounted on ${mountpoints.join(', ')}; select it with --store ${store}`)
+    }
     if (!isDfsError(error, 'STORE_LOCKED')) throw error
     const stored = (await import('../doctor/stored.js')).readStored(context.config.store)
     if (typeof stored === 'string' || !stored.isJoining) throw error

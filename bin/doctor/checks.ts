@@ -8,13 +8,15 @@ import { codeOf, failed, ok, skipped, WAIT_MS, warning, type Outcome } from './c
 import { checkClock, checkVersions } from './devices.js'
 import { checkStore } from './disk.js'
 import { checkFuse, fuseFacts } from './fuse.js'
+import { checkIndexers } from './indexers.js'
 import { checkDevices, checkDht, checkListening, checkRemoved, probeDevices, probeDht, probePort } from './network.js'
 import { readStored, type Stored } from './stored.js'
 import { FaultLog } from '../../lib/faults/fault-log.js'
 import { faultWarnings, suspensionFindings } from '../../lib/status/fault-text.js'
 import { StateFile } from '../../lib/client/daemon-state.js'
 
-export type CheckName = 'fuse' | 'store' | 'daemon' | 'clock' | 'port' | 'dht' | 'devices' | 'versions' | 'faults'
+export type CheckName =
+  'fuse' | 'store' | 'daemon' | 'clock' | 'port' | 'dht' | 'devices' | 'versions' | 'faults' | 'indexers'
 export type Check = Outcome & { name: CheckName }
 
 type Daemon =
@@ -62,6 +64,7 @@ export async function runChecks({ store, network: config }: Config): Promise<Che
       ? checkVersions(running.status, running.devices)
       : skipped('This check requires a running daemon.'),
     faults: disk ? checkFaults(store, nowMs) : skipped('The disk of the store does not respond.'),
+    indexers: await checkIndexers(running?.status),
   }
   return Object.entries(outcomes).map(([name, outcome]) => ({ name: name as CheckName, ...outcome }))
 }

@@ -13,6 +13,8 @@ export type Task =
   | 'thumbnails'
   | 'git'
   | 'comparing'
+  | 'merge-bases'
+  | 'alerts'
 
 export interface Fault {
   atMs: number

@@ -18,6 +18,7 @@ import { HandOver } from '../placement/hand-over.js'
 import { SoleCopies } from '../placement/sole-copies.js'
 import { Tiering } from '../store/backends/tiering.js'
 import { firstToMakeRoom } from '../store/room-maker.js'
+import { ConflictBases } from '../text-merge/conflict-bases.js'
 import { PathApi } from '../vfs/path-api.js'
 import { SyncWishes } from '../vfs/sync-wishes.js'
 import type { Content } from './content.js'
@@ -48,6 +49,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly pastFolders: PastFolders
   readonly namedSnapshots: NamedSnapshots
   readonly gitRefs: RefKeeper
+  readonly conflictBases: ConflictBases
   /** Which chunks should be on this device. */
   owed(): Owed
   /** Removes the temporary files that a killed session has left. */
@@ -127,6 +129,8 @@ export function openUpkeep(
   const historyBudget = life.own('intake', new HistoryBudget({ ...below, collector, cache }))
   const gitRefs = life.own('intake', new RefKeeper(below))
   below.inbox.applied.on((_arrived, changes) => gitRefs.received(changes))
+  const conflictBases = life.own('intake', new ConflictBases(below))
+  below.inbox.applied.on((_arrived, changes) => conflictBases.received(changes))
 
   space.roomMaker.bind({
     // History goes last: the others give up nothing that cannot be fetched again.
@@ -140,13 +144,16 @@ export function openUpkeep(
   replica.finality.bind({
     statesSoon: () => collector.isMuchRemoved,
     statesLater: () => cache.pins.open.isAwaiting,
-    mayBeFinal: () => former.mayBeFinal(),
+    mayBeFinal: () => {
+      conflictBases.capture()
+      return former.mayBeFinal()
+    },
   })
   // If the order does not merge content, a name refers only to the decided version.
   if (engine.rules.mergesContent) posix.standIns = former
   reader.prefetcher.policy.bind({
     isOn: () => replica.settings.get('prefetch') !== 'off',
-    isPaused: () => below.trafficRules.isPaused,
+    isPaused: () => below.trafficRules.holdsDownloads,
     roomBytes: () => cache.roomBytes,
   })
   reader.chunkUsed.on((chunk) => cache.used(chunk))
@@ -174,6 +181,7 @@ export function openUpkeep(
     pastFolders,
     namedSnapshots,
     gitRefs,
+    conflictBases,
     owed,
     clearLeftovers,
   }

@@ -82,6 +82,14 @@ export function texts(maxChars = Infinity): Field<string[]> {
   return checked('a list of strings', isValid, { type: 'array', items: text.schema })
 }
 
+export function listOf<T>(item: Field<T>): Field<T[]> {
+  const list = checked('a list', (value): value is unknown[] => Array.isArray(value))
+  return {
+    pack: (values, request) => values.map((value) => item.pack?.(value!, request) ?? value),
+    unpack: (value, ...rest) => list.unpack(value, ...rest).map((one) => item.unpack(one, ...rest)),
+  }
+}
+
 export function oneOf<const T extends string>(...words: T[]): Field<T> {
   const isValid = (value: unknown): value is T => words.some((word) => word === value)
   return checked(`one of ${words.join(', ')}`, isValid, { enum: words })

@@ -36,10 +36,12 @@ import {
   type Args,
   type Field,
 } from './fields.js'
+import { FILLING_CALLS, paths } from './filling.js'
 import { INVITATION_CALLS } from './invitations.js'
 import { KEY_CALLS } from './keys.js'
 import { LOCAL_CALLS } from './local.js'
 import { MEMBER_CALLS } from './members.js'
+import { MERGING_CALLS } from './merging.js'
 import { abortSignal, cancelling, dir, entry, followed, path, progress } from './params.js'
 import { recordRequest } from './record-request.js'
 import * as results from './results.js'
@@ -171,6 +173,7 @@ export const DRIVE_CALLS = {
   ...LOCAL_CALLS,
   ...BACKUP_CALLS,
   ...INVITATION_CALLS,
+  ...MERGING_CALLS,
   conflicts: {
     access: 'read-drive',
     params: [],
@@ -186,6 +189,7 @@ export const DRIVE_CALLS = {
   },
 
   // Content on this device
+  ...FILLING_CALLS,
   locality: {
     access: 'read-folder',
     params: [path],
@@ -442,6 +446,7 @@ export const OTHER_CALLS = {
     // The handler checks the files against the payload.
     params: [path, arg('files', { unpack: (files) => files }), arg('data', payload)],
   },
+  digestFiles: { access: 'owner', params: [paths, abortSignal] },
   copy: {
     access: 'write-folder',
     params: [arg('from', followed), arg('to', followed), abortSignal],
@@ -468,6 +473,8 @@ export const OTHER_CALLS = {
     params: [arg('dir', text), leaveOptions],
     result: results.departure,
   },
+  mountpoints: { access: 'owner', survivesReopen: true, params: [] },
+  alerts: { access: 'owner', survivesReopen: true, params: [options({ isTest: flag })] },
   unmounted: { access: 'owner', survivesReopen: true, params: [arg('dir', text)] },
   stop: { access: 'owner', survivesReopen: true, params: [leaveOptions], result: results.departure },
   http: { access: 'owner', survivesReopen: true, params: [options(server)] },

@@ -7,12 +7,13 @@
  */
 import type { Socket } from 'node:net'
 import type { Dirent, DriveApi, DriveStatus, FileHandle, OnProgress, Path, Progress, Watch } from '../api.js'
+import type { AlertsReport } from '../alerts/alert.js'
 import { packParams, type Call } from '../calls/call.js'
 import type { Outgoing } from '../calls/fields.js'
 import { plain, type DirectoryBatch } from '../calls/results.js'
 import { CALLS, CONTROL_CALLS, DRIVE_CALLS, type CallName, type MethodsWith } from '../calls/table.js'
 import { socketPath } from '../config.js'
-import { type DfsError, fail } from '../errors.js'
+import { type DfsError, fail, isDfsError } from '../errors.js'
 import { knob } from '../knobs.js'
 import type { LeaveOptions, MountRequest, UnmountAnswer } from './mounting.js'
 import { connect, type Connection } from './connection.js'
@@ -26,6 +27,7 @@ import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
 import { connectNode, type NodeAddress } from './node.js'
 import { RemoteFile } from './remote-file.js'
 import { RemoteWatches } from './remote-watches.js'
+import type { Digest, DigestsFiles } from '../transfer/digest.js'
 import type { SmallFile, TakesFiles } from '../transfer/small-files.js'
 import { compareProgram } from '../util/program.js'
 
@@ -45,7 +47,7 @@ interface Waiting {
 type Forwarded = Exclude<MethodsWith<Call>, MethodsWith<{ access: 'process' }> | 'opendir' | 'open' | 'status' | 'watch'>
 export interface Client extends Pick<Required<DriveApi>, Forwarded> {}
 
-export class Client implements DriveApi, TakesFiles {
+export class Client implements DriveApi, TakesFiles, DigestsFiles {
   /** The daemon's process id. */
   readonly pid: number
   /** Resolves when the connection has ended, for whatever reason. A daemon that stops ends it last, with its store free. */
@@ -140,6 +142,10 @@ export class Client implements DriveApi, TakesFiles {
     return true
   }
 
+  async digestFiles(paths: Path[], signal: AbortSignal): Promise<Digest[] | undefined> {
+    return this.#node === undefined ? this.#ifKnown('digestFiles', paths, signal) : undefined
+  }
+
   async status(): Promise<DriveStatus> {
     const status = await this.#invoke<DriveStatus & { program?: string }>('status')
     if (this.#node === undefined) return compareProgram(status)
@@ -168,6 +174,15 @@ export class Client implements DriveApi, TakesFiles {
     return this.#invoke('unmount', dir, { ...options, notices: options.onNotice !== undefined })
   }
 
+  async mountpoints(): Promise<string[]> {
+    return await this.#ifKnown<string[]>('mountpoints') ?? (await this.status()).mountpoints.map(({ dir }) => dir)
+  }
+
+  /** Makes the daemon read the settings of its alerts again. With `isTest`, it sends one. */
+  alerts(options: { isTest?: boolean } = {}): Promise<AlertsReport> {
+    return this.#invoke('alerts', options)
+  }
+
   /** Resolves when `dir` is mounted no more. */
   async unmounted(dir: string): Promise<void> {
     await this.#invoke('unmounted', dir)
@@ -190,6 +205,16 @@ export class Client implements DriveApi, TakesFiles {
   get servesUploadLinks(): boolean { return this.#calls >= 4 }
 
   // --- calls ----------------------------------------------------------------
+
+  /** Undefined if the daemon is too old for the call. */
+  async #ifKnown<T>(name: CallName, ...params: unknown[]): Promise<T | undefined> {
+    try {
+      return await this.#invoke<T>(name, ...params)
+    } catch (error) {
+      if (isDfsError(error, 'EOPNOTSUPP')) return undefined
+      throw error
+    }
+  }
 
   /** Makes a call with the parameters of its row in the call table. */
   async #invoke<T>(name: CallName, ...params: unknown[]): Promise<T> {

@@ -20,6 +20,8 @@ export const TASKS: Record<Task, { title: string; changesDrive: boolean }> = {
   thumbnails: { title: 'making thumbnails', changesDrive: false },
   git: { title: 'turning conflicts in git repositories into branches', changesDrive: true },
   comparing: { title: 'comparing trees with other devices', changesDrive: false },
+  'merge-bases': { title: 'finding the common versions of conflicts', changesDrive: false },
+  alerts: { title: 'sending alerts', changesDrive: false },
 }
 const NAMES = Object.keys(TASKS) as Task[]
 

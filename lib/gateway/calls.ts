@@ -35,6 +35,7 @@ const HANDLERS: Handlers = {
   copy: ({ drive }, from, to, signal) => copyWithin(drive, Buffer.from(from), Buffer.from(to), { signal }),
   forgetPeer: async ({ drive }, address) => ({ wasKnown: await drive.forgetPeer(address) }),
   resolveConflict: async ({ drive }, path, keep) => (await drive.resolveConflict(path, keep)).map(pathFields),
+  mergeConflict: async ({ drive }, ...params) => (await drive.mergeConflict(...params)).map(pathFields),
   trash: async ({ drive }, ...params) => trashAnswer(await drive.trash(...params)),
   undelete: async ({ drive }, ...params) => undeleteAnswer(await drive.undelete(...params)),
   snapshots: async ({ drive }) => (await drive.snapshots()).map(snapshotFields),

@@ -70,6 +70,13 @@ export class Retention {
     return (isRecursive ? listVersionsBelow : listVersions)({ tree, log, device, history, past, timers, placeOf, db, engine, journal }, path, limit)
   }
 
+  /** The time that the history gives to an op, which has changed one of these files or folders. */
+  async timeOf(op: number, inos: number[]): Promise<number | undefined> {
+    const past = this.#past()
+    while (!this.#isClosed && !past.sync(timeSlice(SLICE_MS, this.#p.timers))) await turn()
+    return this.#isClosed ? undefined : inos.flatMap((ino) => past.stepsOf(ino)).find((step) => step.op === op)?.tMs
+  }
+
   /** As DriveApi.restore. */
   restore(path: Buffer, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> {
     return restore(this.#p.paths, this.#restoreParts(), path, options, onProgress)

@@ -1,10 +1,12 @@
 /**
- * Where a passphrase comes from: a terminal (not echoed), a file, or stdin.
+ * Where a passphrase comes from: a terminal (not echoed), a file, a command, or stdin.
  * Never argv or the environment's value: both can be seen by others.
  */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { openSync } from 'node:fs'
 import { open } from 'node:fs/promises'
-import { ReadStream } from 'node:tty'
+import { isatty, ReadStream } from 'node:tty'
 import { codeOf, fail } from '../errors.js'
 import { MAX_PASSPHRASE_BYTES } from '../limits.js'
 import { decodeText } from '../util/text.js'
@@ -15,6 +17,8 @@ export type PassphraseSource =
   | { from: 'prompt'; prompt?: string; confirm?: boolean; option?: string }
   /** The file's content without one newline at its end. */
   | { from: 'file'; path: string }
+  /** The first line that a shell command prints. */
+  | { from: 'command'; command: string }
   /** The first line of stdin. */
   | { from: 'stdin' }
 
@@ -25,6 +29,7 @@ export type PassphraseSource =
 export async function readPassphrase(source: PassphraseSource): Promise<Buffer> {
   switch (source.from) {
     case 'file': return check(await fromFile(source.path))
+    case 'command': return check(await fromCommand(source.command))
     case 'stdin': return check(await firstLine(process.stdin))
     case 'prompt': {
       const first = check(await ask(source.prompt ?? 'Passphrase: ', { option: source.option }))
@@ -59,7 +64,16 @@ async function fromFile(path: string): Promise<Buffer> {
   }
 }
 
-async function firstLine(stream: NodeJS.ReadableStream): Promise<Buffer> {
+/** Its standard input is not ours, which may carry a key or a file, unless that is a terminal. */
+async function fromCommand(command: string): Promise<Buffer> {
+  const child = spawn('/bin/sh', ['-c', command], { stdio: [isatty(0) ? 'inherit' : 'ignore', 'pipe', 'inherit'] })
+  const output = firstLine(child.stdout.iterator({ destroyOnReturn: false })).finally(() => child.stdout.resume())
+  const [line, [code, signal]] = await Promise.all([output, once(child, 'exit') as Promise<[number | null, string | null]>])
+  if (code === 0) return line
+  throw fail('PASSPHRASE_NEEDED', `the passphrase command ended with ${signal ?? `exit code ${code}`}; check that it prints the passphrase when you run it yourself`)
+}
+
+async function firstLine(stream: AsyncIterable<unknown>): Promise<Buffer> {
   const chunks: Buffer[] = []
   let length = 0
   for await (const part of stream) {

@@ -88,6 +88,10 @@ export class Patterns {
   }
 }
 
+export function matchesAny(patterns: readonly string[], name: Buffer): boolean {
+  return patterns.some((pattern) => isMatch([...pattern], [...name.toString()]))
+}
+
 /** Drops what means nothing more in a .gitignore or .stignore file. Shells also complete a folder with a slash. */
 function normalized(pattern: string): string {
   return pattern.trim().replace(/^(\*\*\/)+(?=.)|(?<=.)\/$/g, '')

@@ -34,7 +34,11 @@ export async function checkKey(text: string, identifier: KeyIdentifier, host?: K
 
 /** The suggestion for the status, if one is due. Only a device that can record a check shows it. */
 export function keyReminders(identifier: KeyIdentifier, host: Pick<KeyRecordHost, 'keys' | 'settings'>): string[] {
-  return host.keys.canWrite && !host.settings.checkedKeys.some((id) => identifier.isKeyValid(id)) ? [REMINDER] : []
+  return host.keys.canWrite && !isKeyChecked(identifier, host) ? [REMINDER] : []
+}
+
+export function isKeyChecked(identifier: KeyIdentifier, { settings }: Pick<KeyRecordHost, 'settings'>): boolean {
+  return settings.checkedKeys.some((id) => identifier.isKeyValid(id))
 }
 
 /** Returns the reason if the check cannot be recorded. */

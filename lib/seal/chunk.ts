@@ -75,6 +75,7 @@ export function chunkId(sealed: Buffer): Buffer {
 }
 
 export class ChunkSealer {
+  #keys!: WorkerKeys
   #key!: Buffer
   #later!: { id: Uint8Array; key: Buffer }[]
   #hasher!: InstanceType<typeof blakeHash.Blake3Hasher>
@@ -93,6 +94,7 @@ export class ChunkSealer {
 
   /** Call it when the epochs have changed. */
   setKeys(keys: WorkerKeys): void {
+    this.#keys = keys
     this.#key = viewOf(keys.contentKey)
     this.#later = keys.later.map(({ id, contentKey }) => ({ id, key: viewOf(contentKey) }))
     this.#hasher = blakeHash.Blake3Hasher.newKeyed(viewOf((keys.later.at(-1) ?? keys).contentHashKey))
@@ -116,6 +118,16 @@ export class ChunkSealer {
     const h = digestOf(this.#hasher)
     if (this.#later.length > 0) h.set(this.#later.at(-1)!.id, EPOCH_AT)
     return h
+  }
+
+  /** Whether `h` is the hash of `plain`, in the epoch that `h` names. */
+  hasHash(plain: Buffer, h: Buffer): boolean {
+    const epoch = this.#keys.later.find(({ id }) => hasEpochId(h, EPOCH_AT, id))
+    const hasher = blakeHash.Blake3Hasher.newKeyed(viewOf((epoch ?? this.#keys).contentHashKey))
+    hasher.update(plain)
+    const found = digestOf(hasher)
+    if (epoch) found.set(epoch.id, EPOCH_AT)
+    return found.equals(h)
   }
 
   /**

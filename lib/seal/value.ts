@@ -11,7 +11,7 @@ import type { EpochKey } from '../keys/epochs.js'
 import { openRandom, sealRandom } from './random-nonce.js'
 
 /** Stored in the associated data: numbers are part of the format. */
-const PURPOSES = { symlink: 1, 'xattr-name': 2, 'xattr-value': 3, meta: 4, comparison: 5 } as const
+const PURPOSES = { symlink: 1, 'xattr-name': 2, 'xattr-value': 3, meta: 4, comparison: 5, 'merge-base': 6 } as const
 export type ValuePurpose = keyof typeof PURPOSES
 
 export class ValueSealer {

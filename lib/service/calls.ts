@@ -2,6 +2,7 @@
  * Runs the calls of the control protocol, as the call table defines them. One Session a connection: it owns the files
  * and directories that its client opened, and closes them when the client goes away.
  */
+import type { AlertsReport } from '../alerts/alert.js'
 import { fail } from '../errors.js'
 import type { Dirent, DriveApi, DriveStatus, FileHandle, Path, Watch } from '../api.js'
 import { dispatch, type Call, type ParamsOf } from '../calls/call.js'
@@ -11,6 +12,7 @@ import { CONTROL_CALLS, OTHER_CALLS, type CallName, type Rows } from '../calls/t
 import { SERVERS, type HttpAnswer, type HttpRequest } from '../client/http-request.js'
 import type { MountAnswer, LeaveOptions, MountRequest, UnmountAnswer } from '../client/mounting.js'
 import { allDataFrom, MAX_BATCH_ENTRIES, MAX_HANDLES, MAX_PAYLOAD_BYTES, unpackFiles } from '../client/protocol.js'
+import { digestFiles } from '../transfer/digest.js'
 import { makeSmallFiles } from '../transfer/small-files.js'
 import { SessionWatches } from './session-watches.js'
 
@@ -27,6 +29,9 @@ export interface ServiceApi {
   unmounted(dir: string): Promise<void>
   /** Of the drive, with what the daemon knows of itself. */
   status(): Promise<DriveStatus>
+  /** These two are absent where only tokens are served. */
+  mountpoints?(): { dir: string }[]
+  alerts?(isTest: boolean): Promise<AlertsReport> | undefined
   http(request: HttpRequest): Promise<HttpAnswer>
   stop(options: { lazy: boolean } & LeaveOptions): Promise<Pick<UnmountAnswer, 'onlyHere'>>
 }
@@ -183,6 +188,7 @@ const HANDLERS: Partial<Handlers> & Pick<Handlers, Exclude<keyof typeof OTHER_CA
     if (await session.release(handle)) await session.drive.told?.()
   },
   makeFiles: ({ drive }, path, files, data) => makeSmallFiles(drive, path, unpackFiles(files, data)),
+  digestFiles: ({ drive }, paths, signal) => digestFiles(drive, paths, signal),
   temporary: (session, path) => session.temporary(path),
   async rm(session, path, options) {
     await session.drive.rm(path, options)
@@ -195,6 +201,8 @@ const HANDLERS: Partial<Handlers> & Pick<Handlers, Exclude<keyof typeof OTHER_CA
   status: ({ service }) => service.status(),
   mount: ({ service }, request) => service.mount(request),
   unmount: ({ service }, dir, { notices: _, ...options }) => service.unmount(dir, options),
+  mountpoints: async ({ service }) => service.mountpoints?.().map(({ dir }) => dir),
+  alerts: async ({ service }, { isTest }) => service.alerts?.(isTest),
   unmounted: ({ service }, dir) => service.unmounted(dir),
   stop: ({ service }, { notices: _, ...options }) => service.stop(options),
   http: ({ service }, request) => service.http(request),

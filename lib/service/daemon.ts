@@ -12,6 +12,7 @@
  * that comes meanwhile keeps it running.
  */
 import type { DriveApi, DriveStatus, OnProgress } from '../api.js'
+import type { AlertsReport } from '../alerts/alert.js'
 import { fail } from '../errors.js'
 import { verdictInDaemon } from '../status/verdict.js'
 import { within } from '../util/wait.js'
@@ -54,6 +55,7 @@ export interface DaemonOptions {
   onProgress?: OnProgress
   /** A call has failed unexpectedly. By default, that is only logged. */
   onFault?: (what: string, error: unknown) => void
+  alerts?: (isTest: boolean) => Promise<AlertsReport>
   /** Further warnings for the status. */
   warnings?: () => string[]
   /** Something was mounted or unmounted. */
@@ -134,6 +136,10 @@ export class Daemon implements ServiceApi {
 
   mountpoints(): { dir: string; driver: string }[] {
     return this.#mounts.places
+  }
+
+  alerts(isTest: boolean): Promise<AlertsReport> | undefined {
+    return this.#options.alerts?.(isTest)
   }
 
   warnings(): string[] {

@@ -53,6 +53,7 @@ export class TrafficRules implements TrafficApi {
   readonly commits = new Port<Commits>({ stopped: null, touched: () => {}, durable: async () => {} })
   readonly #host: TrafficHost
   readonly #ticker: Alarm
+  readonly #hold: Alarm
   #saved: Saved
   #watch: MeteredWatch | undefined
   #pausedBy: TrafficStatus['pausedBy'] = null
@@ -61,6 +62,7 @@ export class TrafficRules implements TrafficApi {
   constructor(host: TrafficHost) {
     this.#host = host
     this.#ticker = new Alarm(host.timers)
+    this.#hold = new Alarm(host.timers)
     const text = host.db.getMeta('traffic')
     this.#saved = { ...DEFAULTS, ...(JSON.parse(text ?? '{}') as Partial<Saved>) }
     this.#apply()
@@ -69,6 +71,18 @@ export class TrafficRules implements TrafficApi {
   /** Background transfers must wait, because the user has paused them or the connection is metered. */
   get isPaused(): boolean {
     return this.#pausedBy !== null
+  }
+
+  /** Downloads in the background must wait, because of a pause or because the store is being filled from local files. */
+  get holdsDownloads(): boolean {
+    return this.isPaused || this.#hold.isSet
+  }
+
+  /** See FillingApi.holdDownloads. */
+  holdDownloads(forMs: number): void {
+    if (forMs > 0) this.#hold.after(forMs, () => this.#apply())
+    else this.#hold.cancel()
+    this.#apply()
   }
 
   /** The error for work that cannot be done during a pause. `what` completes "cannot ...". */
@@ -126,6 +140,7 @@ export class TrafficRules implements TrafficApi {
   /** May be called twice. */
   close(): void {
     this.#ticker.close()
+    this.#hold.close()
     this.#watch?.close()
   }
 
@@ -171,7 +186,7 @@ export class TrafficRules implements TrafficApi {
     const mayBeMetered = this.#watch?.state === 'metered' || this.#watch?.state === 'asking'
     this.#pausedBy = isByUser ? 'user' : mayBeMetered && !isMeteredAllowed ? 'metered' : null
 
-    const summary = [this.isPaused, upBytesPerS, downBytesPerS, limitsLan].join()
+    const summary = [this.isPaused, this.holdsDownloads, upBytesPerS, downBytesPerS, limitsLan].join()
     if (summary === this.#announced) return
     this.#announced = summary
     this.changed.emit()

@@ -116,6 +116,41 @@ export class Copier {
     return this.report
   }
 
+  /** Copies files and symlinks into a temporary folder, each under the last name of its `to`. Hard links are not kept. */
+  async copyEach<T extends { source: Path; stats: Stats; to: Path }>(files: readonly T[], folder: Path, onError: (file: T, error: unknown) => void): Promise<void> {
+    const sideBySide = new Group(this.#slots)
+    const gatherer = this.#to instanceof HostFiles ? undefined : new Gatherer(this.#to, folder)
+    const copy = async (file: T): Promise<void> => {
+      const name = nameOf(file.to)
+      try {
+        if (!(await this.#gather(gatherer, file.source, name, file.stats))) await this.#make(file.source, { ...file.stats, nlink: 1 }, join(folder, name))
+      } catch (error) {
+        if (gatherer?.hasFailed) throw error
+        // A file system that ignores case has another file there.
+        if (!isDfsError(error, 'EEXIST')) await this.#to.rm(join(folder, name), { force: true }).catch(() => {})
+        onError(file, error)
+      }
+    }
+    try {
+      for (const file of files) await (file.stats.size >= SMALL_BYTES ? copy(file) : sideBySide.start(() => copy(file)))
+    } finally {
+      await sideBySide.settled()
+    }
+    sideBySide.check()
+    await gatherer?.take()?.()
+  }
+
+  /** Advances the progress by a file that needs no copy. */
+  countAsDone(source: Path, bytes: number): void {
+    this.report.files++
+    this.#count(bytes, source)
+  }
+
+  /** Whether `to` has the extended attributes that a copy of `source` would get. */
+  async hasXattrsOf(source: Path, stats: Stats, to: Path): Promise<boolean> {
+    return stats.type === 'symlink' || stats.hasXattrs === false || hasSameXattrs(this.#from, source, this.#to, to, this.#options.keepsXattr)
+  }
+
   /** Into the place of whatever is at `to`, atomically, or into the directory that is there. */
   async #one(source: Path, stats: Stats, to: Path): Promise<void> {
     this.#check()
@@ -145,7 +180,7 @@ export class Copier {
     }
     // Bits that are not copied stay as they are, such as set-group-id on a shared folder.
     const ownBits = there.mode & 0o7777 & ~this.#options.modeMask
-    await this.#attributes(source, stats, to, ownBits).catch((error: unknown) => {
+    await this.copyAttributes(source, stats, to, ownBits).catch((error: unknown) => {
       // A folder that belongs to another user can be writable, although its attributes are not.
       if (!isDfsError(error, 'EPERM')) throw error
     })
@@ -183,12 +218,12 @@ export class Copier {
         this.#options.onSkip(source, `is a ${stats.type}`)
         return false
     }
-    await this.#attributes(source, stats, to)
+    await this.copyAttributes(source, stats, to)
     return true
   }
 
   /** Gives `to` the owner, extended attributes, mode and times of `source`. `ownBits` are added to the mode. */
-  async #attributes(source: Path, stats: Stats, to: Path, ownBits = 0): Promise<void> {
+  async copyAttributes(source: Path, stats: Stats, to: Path, ownBits = 0): Promise<void> {
     if (this.#options.keepOwners) await this.#to.chown(to, stats.uid, stats.gid)
     // While it may be written, and before chmod, which must have the last word where an ACL says something of the mode.
     if (stats.type !== 'symlink' && stats.hasXattrs !== false) await this.#xattrs(source, to)
@@ -329,6 +364,16 @@ export async function destinations(from: Pick<Files, 'stat'> | undefined, to: Pi
   return [{ source: source!.path, to: withoutSlashes(target) }]
 }
 
+/** Whether `copy` has the extended attributes of `source` that `counts` selects. */
+export async function hasSameXattrs(from: Files, source: Path, to: Files, copy: Path, counts: (name: string) => boolean): Promise<boolean> {
+  for (const name of await from.listXattrs(source)) {
+    if (!counts(name.toString('latin1'))) continue
+    const value = await to.getXattr(copy, name).catch(() => undefined)
+    if (!value?.equals(await from.getXattr(source, name))) return false
+  }
+  return true
+}
+
 /** Tells a file that may be copied under another of its names already. */
 export function linkKey({ type, nlink, dev, ino }: Stats & { dev?: number }): string | undefined {
   return type === 'file' && nlink > 1 ? `${dev ?? 0}:${ino}` : undefined
@@ -342,7 +387,7 @@ function withoutSlashes(path: Path): Path {
 }
 
 /** The last component. EINVAL if there is none ('/', '.', '..'). */
-function nameOf(path: Path): Buffer {
+export function nameOf(path: Path): Buffer {
   const bytes = bytesOf(withoutSlashes(path))
   const name = bytes.subarray(bytes.lastIndexOf(47) + 1)
   const text = name.toString('latin1')
@@ -350,7 +395,7 @@ function nameOf(path: Path): Buffer {
   return name
 }
 
-function checked(name: Dirent['name'], directory: Path): Buffer {
+export function checked(name: Dirent['name'], directory: Path): Buffer {
   const text = name.toString('latin1')
   if (text === '' || text === '.' || text === '..' || text.includes('/') || text.includes('\0')) {
     throw fail('EINVAL', `${directory.toString()} contains an invalid file name`)

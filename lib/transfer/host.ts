@@ -93,10 +93,16 @@ export class HostFiles implements Files {
 
   /** Whether a file is as empty as its size says: those of the kernel are not. */
   isEmpty(path: Path): boolean {
+    return this.readNow(path, 0) !== undefined
+  }
+
+  /** The content of a small file, without waiting for another thread. Undefined unless it has `size` bytes. */
+  readNow(path: Path, size: number): Buffer | undefined {
     return namedNow(path, () => {
       const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
       try {
-        return readSync(fd, Buffer.alloc(1)) === 0
+        const buffer = Buffer.allocUnsafe(size + 1)
+        return readSync(fd, buffer) === size ? buffer.subarray(0, size) : undefined
       } finally {
         closeSync(fd)
       }

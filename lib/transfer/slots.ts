@@ -55,3 +55,20 @@ export class Group {
     if (this.#failure) throw this.#failure.error
   }
 }
+
+/** Works on up to `most` items at a time. Throws the first error, once the work that has begun is over. */
+export async function forEachAtOnce<T>(
+  items: Iterable<T>,
+  most: number,
+  work: (item: T) => Promise<unknown>,
+): Promise<void> {
+  const left = [...items].reverse()
+  const workers = Array.from({ length: Math.min(most, left.length) }, async () => {
+    try {
+      while (left.length > 0) await work(left.pop()!)
+    } finally {
+      left.length = 0
+    }
+  })
+  for (const result of await Promise.allSettled(workers)) if (result.status === 'rejected') throw result.reason
+}

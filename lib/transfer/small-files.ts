@@ -68,6 +68,8 @@ async function makeSmallFile(
 export class Gatherer {
   readonly #to: Makes & Partial<TakesFiles>
   readonly #directory: Path
+  /** A batch could not be created, so any of its files may be missing. */
+  hasFailed = false
   #files: SmallFile[] = []
   #bytes = 0
   #nameBytes = 0
@@ -93,8 +95,13 @@ export class Gatherer {
     this.#bytes = this.#nameBytes = 0
     if (files.length === 0) return undefined
     return async () => {
-      const isMade = await this.#to.makeFiles?.(this.#directory, files)
-      if (!isMade) await makeSmallFiles(this.#to, this.#directory, files)
+      try {
+        const isMade = await this.#to.makeFiles?.(this.#directory, files)
+        if (!isMade) await makeSmallFiles(this.#to, this.#directory, files)
+      } catch (error) {
+        this.hasFailed = true
+        throw error
+      }
     }
   }
 }

@@ -3,7 +3,7 @@ import type { DataRange, FileHandle } from '../api.js'
 import { blocksFrom, blocksOf } from './content.js'
 
 /** Aligned zeros of at least this length become a hole. */
-const HOLE_BYTES = 64 * 1024
+export const HOLE_BYTES = 64 * 1024
 const ZEROS = Buffer.alloc(HOLE_BYTES)
 /** Reading a smaller file is faster than asking for its holes. */
 const SEEK_FROM_BYTES = 1024 * 1024
@@ -32,7 +32,10 @@ export async function copyContent(
 }
 
 /** The blocks of a file that may hold data, in order. The last one ends where the file does, and may be empty. */
-async function* dataBlocksOf(file: FileHandle, sizeHint: number): AsyncGenerator<{ offset: number; block: Buffer }> {
+export async function* dataBlocksOf(
+  file: FileHandle,
+  sizeHint: number,
+): AsyncGenerator<{ offset: number; block: Buffer }> {
   let offset = 0
   if (sizeHint < SEEK_FROM_BYTES || !file.nextData) {
     for await (const block of blocksOf(file, sizeHint)) {

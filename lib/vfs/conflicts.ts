@@ -142,6 +142,16 @@ export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buff
   return left
 }
 
+/** The one conflict of which `path` is a side. Both sides exist. Throws ENOENT and EEXIST. */
+export function conflictAt(p: ConflictParts, given: Buffer): Conflict {
+  const path = normal(given)
+  const found = conflictsAt(p, path).flat().filter(({ aside, plain }) => aside.path.equals(path) || plain?.path.equals(path))
+  if (found.length === 0) throw fail('ENOENT', `${text(given)} is not part of a conflict; list the conflicts with dfs conflicts`)
+  if (found.length > 1) throw fail('EEXIST', `${text(given)} has several conflict copies; specify one of them: ${found.map((c) => text(c.aside.path)).join(', ')}`)
+  if (!found[0]!.plain) throw fail('ENOENT', `the file that ${text(given)} conflicted with no longer exists`)
+  return found[0]!
+}
+
 /** The conflicts that a path stands for, grouped by the file that they compete with. Those inside a copy come before that copy. */
 function conflictsAt(p: ConflictParts, path: Buffer): Conflict[][] {
   const all = listConflicts(p, { isAll: true })
@@ -185,7 +195,7 @@ async function moveWithJournals(api: PathApi, { path, type }: ConflictSide, to: 
   await api.rename(path, to)
 }
 
-function keepsAside({ aside, plain }: Conflict, keep: 'mine' | 'theirs'): boolean {
+export function keepsAside({ aside, plain }: Conflict, keep: 'mine' | 'theirs'): boolean {
   const isAsideMine = aside.isThisDevice && !plain!.isThisDevice
   return (keep === 'mine') === isAsideMine
 }

@@ -58,6 +58,8 @@ const PROVOKE: Record<Exclude<Task, 'receiving'>, (a: TestDevice, b: TestDevice)
   events: (a) => writeTo(a),
   git: (a) => writeTo(a),
   comparing: (a) => a.dfs(['fsck', '--compare']),
+  'merge-bases': (a) => writeTo(a, 'disputed'),
+  alerts: (a) => writeTo(a),
   thumbnails: async (_, b) => (await fetch(`http://${(await b.status()).http}/files/a.png?thumbnail=small`)).text(),
 }
 
@@ -65,6 +67,14 @@ for (const task of Object.keys(PROVOKE) as (keyof typeof PROVOKE)[]) {
   test(`the task ${task} is suspended if it keeps failing`, SLOW, async (t) => {
     const { a, b } = await pair(t, { mount: task === 'prefetching' ? ['--cache', '64M'] : [] })
     if (task === 'backups') await b.ok('backup', 'add', 'usb', join(b.scratch, 'usb'))
+    if (task === 'alerts') await b.ok('alerts', 'command', 'true')
+    if (task === 'merge-bases') {
+      await b.unmount()
+      await b.dfs(['put', '-', '/disputed'], { input: 'by bert' })
+      await writeTo(a, 'disputed')
+      await b.mount()
+      await sameTree(a, b)
+    }
     if (task === 'thumbnails') {
       await fs.copyFile(join(REPOSITORY, 'docs/page.png'), b.path('a.png'))
       await b.ok('http', 'on', '127.0.0.1:0')

@@ -17,6 +17,7 @@ export type Checks = [
   Provides<Json<Api.DeviceStatus>, Page.Device>,
   Provides<Json<Api.VersionLog>, Page.VersionLog>,
   Provides<Json<Api.Conflict>, Page.Conflict>,
+  Provides<Json<Api.MergePreview>, Page.MergePreview>,
   Provides<Json<Api.SettingStatus>, Page.Setting>,
   Provides<Json<Api.ChainMember>, Page.Member>,
   Provides<Json<Api.Progress>, Page.Progress>,

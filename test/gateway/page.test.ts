@@ -122,6 +122,19 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   await button(page, 'Undo').last().click()
   await until('both are back', () => readdirSync(anna.dir).filter((name) => name.startsWith('to ada')).length === 2)
 
+  // Merging.
+  writeFileSync(anna.path('list.txt'), 'one\ntwo\nthree\n')
+  await until('bert has the list', () => readFileSync(bert.path('list.txt'), 'utf8').includes('three'))
+  await bert.unmount()
+  await bert.dfs(['put', '-', '/list.txt'], { input: '<b>ONE</b>\ntwo\nthree\n' })
+  writeFileSync(anna.path('list.txt'), 'one\ntwo\nTHREE\n')
+  await bert.mount()
+  await page.locator('.conflict', { hasText: 'list.txt' }).getByRole('button', { name: 'Merge' }).click()
+  await page.getByRole('dialog').locator('ins', { hasText: '<b>ONE</b>' }).waitFor()
+  t.alike(await complaints(page), [], 'a merged text')
+  await button(page, 'Save merged version').click()
+  await until('it is merged', () => readFileSync(bert.path('list.txt'), 'utf8') === '<b>ONE</b>\ntwo\nTHREE\n')
+
   // Links.
   await go(page, 'Files')
   await pick(page, 'trip')

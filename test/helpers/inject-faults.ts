@@ -30,6 +30,8 @@ const PLACES: Record<string, [string, string, string, ((args: unknown[]) => bool
   thumbnails: ['lib/gateway/thumbnails/cache', 'ThumbnailCache', 'get'],
   git: ['lib/git/directories', 'GitFolders', 'of', () => activity.current === 'git'],
   comparing: ['lib/maintenance/comparison/tree-checks', 'TreeChecks', 'digest'],
+  'merge-bases': ['lib/text-merge/common-ancestor', 'CommonAncestors', 'isConcurrent'],
+  alerts: ['lib/alerts/mass-changes', 'MassChanges', 'received'],
   reopen: ['lib/drive', 'Drive', 'reopen'],
 }
 

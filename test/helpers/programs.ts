@@ -13,6 +13,7 @@ const PACKAGES = {
   chromium: 'chromium',
   curl: 'curl',
   'dbus-daemon': 'dbus',
+  dunst: 'dunst',
   etcd: 'etcd-server',
   ffmpeg: 'ffmpeg',
   fusermount3: 'fuse3',
@@ -31,6 +32,7 @@ const PACKAGES = {
   'mount.davfs': 'davfs2',
   nft: 'nftables',
   nginx: 'nginx-light',
+  'notify-send': 'libnotify-bin',
   npm: 'npm',
   nsenter: 'util-linux',
   openssl: 'openssl',
@@ -55,6 +57,7 @@ const PACKAGES = {
   unshare: 'util-linux',
   vim: 'vim',
   wrk: 'wrk',
+  Xvfb: 'xvfb',
   xz: 'xz-utils',
 }
 

@@ -1,6 +1,6 @@
 /** Runs the command line on a pseudo-terminal, and answers its prompts. */
 import { spawn } from 'node:child_process'
-import { shellWord } from '../../bin/shell-word.js'
+import { shellWord } from '../../lib/util/shell-word.js'
 import type { TestDevice } from './devices.js'
 import { need } from './programs.js'
 import { until } from './until.js'

@@ -2,7 +2,7 @@
 import test from 'brittle'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { shellWord } from '../../bin/shell-word.js'
+import { shellWord } from '../../lib/util/shell-word.js'
 import { DFS, makeCli } from '../helpers/cli.js'
 import { need } from '../helpers/programs.js'
 import { must } from '../helpers/run.js'

@@ -57,7 +57,7 @@ export interface Half {
 }
 
 export function Pair({ left, right }: { left: Half; right?: Half }): JSX.Element {
-  const [parts, set] = useState<{ value: string; added?: boolean; removed?: boolean }[]>()
+  const [parts, set] = useState<Part[]>()
   useEffect(() => {
     let isOver = false
     set(undefined)
@@ -75,24 +75,7 @@ export function Pair({ left, right }: { left: Half; right?: Half }): JSX.Element
     }
   }, [left.file.url, right?.file.url])
   if (right && parts && parts.some(({ added, removed }) => added || removed)) {
-    return (
-      <div class="preview text difference" tabIndex={0} role="region" aria-label="Differences">
-        <p class="quiet">
-          <del>Only in: {left.title}</del> <ins>Only in: {right.title}</ins>
-        </p>
-        <pre>
-          {parts.map(({ value, added, removed }, i) =>
-            added ? (
-              <ins key={i}>{value}</ins>
-            ) : removed ? (
-              <del key={i}>{value}</del>
-            ) : (
-              <span key={i}>{shortened(value)}</span>
-            ),
-          )}
-        </pre>
-      </div>
-    )
+    return <Differences parts={parts} removed={`Only in: ${left.title}`} added={`Only in: ${right.title}`} />
   }
   return (
     <div class="pair">
@@ -105,6 +88,33 @@ export function Pair({ left, right }: { left: Half; right?: Half }): JSX.Element
           <Preview file={file} />
         </figure>
       ))}
+    </div>
+  )
+}
+
+export interface Part {
+  value: string
+  added?: boolean
+  removed?: boolean
+}
+
+export function Differences({ parts, ...legend }: { parts: Part[]; removed: string; added: string }): JSX.Element {
+  return (
+    <div class="preview text difference" tabIndex={0} role="region" aria-label="Differences">
+      <p class="quiet">
+        <del>{legend.removed}</del> <ins>{legend.added}</ins>
+      </p>
+      <pre>
+        {parts.map(({ value, added, removed }, i) =>
+          added ? (
+            <ins key={i}>{value}</ins>
+          ) : removed ? (
+            <del key={i}>{value}</del>
+          ) : (
+            <span key={i}>{shortened(value)}</span>
+          ),
+        )}
+      </pre>
     </div>
   )
 }

@@ -8,6 +8,7 @@ import { authorOf } from './device-names.js'
 import { bytes, exactly } from './format.js'
 import { Icon } from './icons.js'
 import { mayLose } from './losing.js'
+import { Merge } from './merge.js'
 import { attempt, notify } from './notices.js'
 import { folderTextOf, nameOf, pathArg, placeOfPath, urlOf } from './places.js'
 import type { Conflict, Session, Side } from './types.js'
@@ -46,14 +47,15 @@ function Choice({
   onChanged(): void
 }): JSX.Element {
   const [isOpen, open] = useState(false)
+  const [isMerging, setMerging] = useState(false)
   const place = placeOfPath(plain ?? aside)
   const name = nameOf(place)
   const sides = [plain, aside].filter((side) => side !== null)
-  const settle = (keep: 'both' | 'mine' | 'theirs', said: string): void =>
+  const settle = (how: { keep: 'both' | 'mine' | 'theirs' } | { token: string }, said: string): void =>
     attempt(async () => {
-      if (keep !== 'both' && !(await mayLose('Delete the other version'))) return
+      if ('keep' in how && how.keep !== 'both' && !(await mayLose('Delete the other version'))) return
       const atMs = Date.now()
-      await call('resolveConflict', { ...pathArg(placeOfPath(aside)), keep })
+      await call('keep' in how ? 'resolveConflict' : 'mergeConflict', { ...pathArg(placeOfPath(aside)), ...how })
       onChanged()
       notify(said, async () => {
         await bringBack(
@@ -66,7 +68,7 @@ function Choice({
   // "Mine" is the side that this device wrote, or else the side with the plain name.
   const mine = plain && aside.isThisDevice && !plain.isThisDevice ? aside : (plain ?? aside)
   const keepOnly = (side: Side): void =>
-    settle(side === mine ? 'mine' : 'theirs', `Kept the version of “${name}” from ${authorOf(side)}.`)
+    settle({ keep: side === mine ? 'mine' : 'theirs' }, `Kept the version of “${name}” from ${authorOf(side)}.`)
   const half = (side: Side): Half => ({
     title: `${authorOf(side)}, ${exactly(side.mtimeMs)}`,
     file: { name, size: side.size, mtimeMs: side.mtimeMs, url: urlOf(placeOfPath(side)) },
@@ -101,7 +103,11 @@ function Choice({
       )}
       <p class="actions">
         {session.mayWrite && (
-          <button type="button" class="primary" onClick={() => settle('both', `Kept both versions of “${name}”.`)}>
+          <button
+            type="button"
+            class="primary"
+            onClick={() => settle({ keep: 'both' }, `Kept both versions of “${name}”.`)}
+          >
             Keep both
           </button>
         )}
@@ -110,7 +116,23 @@ function Choice({
             {isOpen ? 'Hide comparison' : 'Compare'}
           </button>
         )}
+        {session.mayWrite && plain?.type === 'file' && aside.type === 'file' && (
+          <button type="button" onClick={() => setMerging(true)}>
+            Merge
+          </button>
+        )}
       </p>
+      {isMerging && (
+        <Merge
+          name={name}
+          copy={aside}
+          onClose={() => setMerging(false)}
+          onSave={(token) => {
+            setMerging(false)
+            settle({ token }, `Merged the versions of “${name}”.`)
+          }}
+        />
+      )}
     </article>
   )
 }

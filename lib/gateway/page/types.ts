@@ -120,6 +120,12 @@ export interface Conflict {
   aside: Side
   plain: Side | null
 }
+export interface MergePreview {
+  base: string | null
+  merged: string | null
+  obstacle: string | null
+  token: string
+}
 export interface Share {
   id: string
   path: string

@@ -64,9 +64,11 @@ export async function planInstall(options: InstallOptions): Promise<Plan> {
   const text = unitText({
     scope, store, kind, limits,
     command: [process.execPath, STABLE_HEAP_FLAG, options.script, `--store=${store}`, 'serve', '--no-fork', ...serveArguments(options, mount, kind)],
+    afterStop: [process.execPath, options.script, `--store=${store}`, 'alerts', 'service-ended'],
     environment: {
       UV_THREADPOOL_SIZE: POOL_THREADS,
       ...(scope === 'user' && passphrase && { DFS_PASSPHRASE_FILE: passphrase.file }),
+      ...(!passphrase && config.passphraseCommand && { DFS_PASSPHRASE_COMMAND: config.passphraseCommand }),
     },
     ...(user !== undefined && { user }),
     ...(mount !== undefined && { mount }),
@@ -101,8 +103,9 @@ async function passphraseOf({ config, scope, encryptedPassphrase }: InstallOptio
     if (!existsSync(file)) throw fail('PASSPHRASE_NEEDED', `${file} does not exist; create it with systemd-creds encrypt --name=passphrase - ${file}`)
     return { file, isEncrypted: true }
   }
+  if (config.passphraseCommand !== undefined) return undefined
   if (passphraseFile === undefined || passphraseFile === '-') {
-    throw fail('PASSPHRASE_NEEDED', `the drive has a passphrase, and a service cannot prompt for it; save it in a file that only you can read (chmod 600) and use --passphrase-file FILE${scope === 'system' ? ', or encrypt it with systemd-creds and use --passphrase-credential FILE' : ''}`)
+    throw fail('PASSPHRASE_NEEDED', `the drive has a passphrase, and a service cannot prompt for it; save it in a file that only you can read (chmod 600) and use --passphrase-file FILE, or read it from a keyring with --passphrase-command${scope === 'system' ? ', or encrypt it with systemd-creds and use --passphrase-credential FILE' : ''}`)
   }
   return { file: passphraseFile, isEncrypted: false }
 }

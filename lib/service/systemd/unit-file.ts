@@ -23,6 +23,8 @@ export interface UnitOptions {
   store: string
   /** The program and all its arguments, as they are to arrive. */
   command: readonly string[]
+  /** Runs whenever the daemon has ended, with the reason in SERVICE_RESULT. */
+  afterStop?: readonly string[]
   environment: Readonly<Record<string, string>>
   /** Whom a system unit runs as; root where absent. */
   user?: string
@@ -77,13 +79,15 @@ export function unitText(options: UnitOptions): string {
     ...(isSystem && user !== undefined ? [`User=${user}`] : []),
     // ':' leaves $ alone.
     `ExecStart=${execWords(command)}`,
+    ...(options.afterStop ? [`ExecStopPost=${execWords(options.afterStop, '-')}`] : []),
     ...Object.entries(environment).map(([name, value]) => `Environment=${word(`${name}=${value}`)}`),
     ...(passphrase ? [`LoadCredential${passphrase.isEncrypted ? 'Encrypted' : ''}=${PASSPHRASE_CREDENTIAL}:${specifiers(restOfLine(passphrase.file))}`] : []),
     'WorkingDirectory=/',
     'UMask=0077',
     'Restart=on-failure',
     'RestartSec=5',
-    `RestartPreventExitStatus=${LASTING_EXITS.join(' ')}`,
+    // A keyring may still be locked at the first attempt.
+    `RestartPreventExitStatus=${LASTING_EXITS.filter((code) => code !== 6 || !environment['DFS_PASSPHRASE_COMMAND']).join(' ')}`,
     // A large store after a crash, or a drive that was joined and whose devices are away.
     'TimeoutStartSec=infinity',
     `TimeoutStopSec=${STOP_MS / 60_000}min`,
@@ -186,10 +190,10 @@ export function unitName({ store, isDefault, chosen }: { store: string; isDefaul
 }
 
 /** The command line of ExecStart=. USAGE if systemd would not run a program of that name. */
-export function execWords([program, ...args]: readonly string[]): string {
+export function execWords([program, ...args]: readonly string[], prefix = ''): string {
   // eslint-disable-next-line no-control-regex
   if (/["'\\\u0000-\u001f\u007f]/.test(program!)) throw fail('USAGE', `systemd cannot run a program with quotes or backslashes in its path: '${plain(program!)}'; move it to a different folder`)
-  return [word(`:${program}`), ...args.map(word)].join(' ')
+  return [word(`${prefix}:${program}`), ...args.map(word)].join(' ')
 }
 
 /** One word of a list, so that systemd takes it as it is. */

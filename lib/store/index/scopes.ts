@@ -43,7 +43,7 @@ export const TABLE_SCOPE = {
   ...all('device', 'chunk_inline', 'chunk_bad', 'pin', 'pinned_name', 'backend', 'object', 'membership', 'fork'),
 
   ...all('index', 'counter', 'retired', 'arrival', 'former', 'chunk_use', 'lacking', 'factor_dir', 'chunk_factor'),
-  ...all('index', 'report', 'heard', 'met', 'rescued'),
+  ...all('index', 'report', 'heard', 'met', 'rescued', 'conflict_base'),
   // A resync reads these in the former index, to find the changes that it must reapply.
   ...all('index', 'parted', 'in_common', 'dropped_attribute', 'guarded'),
   // Only a storage device has these, and it keeps its index.

@@ -39,7 +39,7 @@ export interface TrafficLinks {
 export interface ChunkTrafficHost {
   readonly timers: Timers
   /** Absent: this device is never paused or limited. */
-  readonly trafficRules?: Pick<TrafficRules, 'isPaused' | 'up' | 'down' | 'changed'>
+  readonly trafficRules?: Pick<TrafficRules, 'isPaused' | 'holdsDownloads' | 'up' | 'down' | 'changed'>
 }
 
 interface PeerState {
@@ -121,7 +121,7 @@ export class ChunkTraffic {
 
   /** Whether a pause rules the peer out as a source of chunks of this rank. */
   excludes(peer: Peer, rank: Rank): boolean {
-    return rank >= RANK.pin && (this.#rules?.isPaused === true || this.#peers.get(peer)?.told?.isPaused !== false)
+    return rank >= RANK.pin && (this.#rules?.holdsDownloads === true || this.#peers.get(peer)?.told?.isPaused !== false)
   }
 
   /** Whether a pause rules out any peer for background work. */

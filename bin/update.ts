@@ -1,0 +1,185 @@
+/** `dfs put --move`, and `--update` for `put` and `get`. */
+import { statfsSync } from 'node:fs'
+import type { DriveApi, Path } from '../lib/api.js'
+import { fail, isDfsError } from '../lib/errors.js'
+import { matchesAny } from '../lib/local/patterns.js'
+import { plural } from '../lib/status/wording.js'
+import { Comparer } from '../lib/transfer/comparer.js'
+import { nameOf, type CopyOptions } from '../lib/transfer/copy.js'
+import { HostFiles } from '../lib/transfer/host.js'
+import { checkLocalPath, checkRemovable, realPath, syncToolOf } from '../lib/transfer/local-checks.js'
+import { measure, progressOf } from '../lib/transfer/measure.js'
+import type { Pair, Skip } from '../lib/transfer/pairs.js'
+import { SourceRemover } from '../lib/transfer/source-remover.js'
+import { Updater, type UpdateOptions } from '../lib/transfer/updater.js'
+import { usage, type Context } from './context.js'
+import { comparable } from './local-text.js'
+import { formatBytes, pathFields, progressLine, visible, writeJson, writeLine } from './output.js'
+import { hostXattrs } from './xattrs.js'
+
+/** Downloads continue this long after the command has been killed. */
+const HOLD_MS = 60_000
+const AGAIN = 'run the same command again to continue'
+
+export interface UpdateWishes {
+  update?: boolean
+  move?: boolean
+  dryRun?: boolean
+  force?: boolean
+  json?: boolean
+}
+type Copying = Omit<CopyOptions, 'onProgress' | 'onSkip'>
+type Named = { path: Path; name: Path }
+
+export async function updateDrive(
+  context: Context,
+  sources: Path[],
+  target: string,
+  wishes: UpdateWishes,
+  copy: Copying,
+): Promise<void> {
+  const { store, node } = context.config
+  const { move = false, force = false, dryRun } = wishes
+  const roots = sources.map(realPath)
+  for (const root of roots) {
+    await checkLocalPath(root, { store, isSource: true })
+    if (move) await checkRemovable(root, force)
+  }
+  const drive = await joinedDrive(context)
+  const release = node || dryRun ? undefined : await holdDownloads(drive)
+  try {
+    const status = release || move ? await drive.status() : undefined
+    if (move && !force && !dryRun && !status!.isKeyChecked)
+      throw usage(
+        'after the move, you may need the key to get your files back; save a copy of it and run dfs key --check, or add --force',
+      )
+    const host = new HostFiles(hostXattrs())
+    const sync = (): Promise<void> => drive.sync()
+    const comparer = new Comparer({
+      host,
+      drive,
+      signal: context.signal,
+      fills: Boolean(release && status!.chunks.owed),
+    })
+    const { patterns, folders } = await localFolders(context, drive)
+    const excludes = (folder: Pair, names: readonly Buffer[]): Skip | undefined => {
+      const path = comparable(folder.to)
+      if (folders.has(path) || (!folder.there && !path.includes('.git/') && matchesAny(patterns, nameOf(folder.to))))
+        return { reason: 'local', text: 'it would be a local folder; copy it through the mount' }
+      const text = move ? syncToolOf(folder.source, names) : undefined
+      return text === undefined ? undefined : { reason: 'synced', text }
+    }
+    const freeBytes = (): number => statfsSync(store).bavail * statfsSync(store).bsize
+    const remover = move ? new SourceRemover({ host, drive, comparer, roots, sync }) : undefined
+    const parts = { from: host, to: drive, sync, comparer, remover, excludes, freeBytes: node ? undefined : freeBytes }
+    const named = sources.map((path) => ({ path, name: path }))
+    await perform(context, { sources: named, target: await context.target(target), copy }, wishes, parts)
+  } finally {
+    await release?.()
+  }
+}
+
+export async function updateLocal(
+  context: Context,
+  sources: Named[],
+  target: Path,
+  wishes: UpdateWishes,
+  copy: Copying,
+): Promise<void> {
+  await checkLocalPath(realPath(target), { store: context.config.store, isSource: false })
+  const drive = await context.drive()
+  for (const folder of (await localFolders(context, drive)).folders) {
+    if (sources.some(({ path }) => folder.startsWith(comparable(path).replace(/\/?$/, '/'))))
+      context.notice(`${Buffer.from(folder, 'latin1').toString()} is a local folder, and is not copied`)
+  }
+  await perform(context, { sources, target, copy }, wishes, { from: drive, to: new HostFiles(hostXattrs()) })
+}
+
+/** A device that has just joined gets the metadata here, and so has downloaded no content when the copy begins. */
+async function joinedDrive(context: Context): Promise<DriveApi> {
+  try {
+    return await context.drive()
+  } catch (error) {
+    if (!isDfsError(error, 'STORE_JOINING')) throw error
+    await (await import('./launch.js')).finishJoin(context)
+    return context.drive()
+  }
+}
+
+/** Returns the function that ends the hold, or undefined if the daemon is too old. */
+async function holdDownloads(drive: DriveApi): Promise<(() => Promise<void>) | undefined> {
+  try {
+    await drive.holdDownloads(HOLD_MS)
+  } catch (error) {
+    if (isDfsError(error, 'EOPNOTSUPP')) return undefined
+    throw error
+  }
+  const renewal = setInterval(() => void drive.holdDownloads(HOLD_MS).catch(() => {}), HOLD_MS / 4)
+  return () => {
+    clearInterval(renewal)
+    return drive.holdDownloads(0).catch(() => {})
+  }
+}
+
+async function localFolders(
+  { config }: Context,
+  drive: DriveApi,
+): Promise<{ patterns: string[]; folders: Set<string> }> {
+  const { patterns, folders } = await drive.localFolders().catch((error: unknown) => {
+    if (config.node || isDfsError(error, 'EOPNOTSUPP')) return { patterns: [], folders: [] }
+    throw error
+  })
+  return { patterns, folders: new Set(folders.filter((one) => !one.isOrphaned).map(({ path }) => comparable(path))) }
+}
+
+async function perform(
+  context: Context,
+  { sources, target, copy }: { sources: Named[]; target: Path; copy: Copying },
+  { update = false, move, dryRun, json }: UpdateWishes,
+  parts: Omit<UpdateOptions, 'copy' | 'replaces' | 'onSkip'>,
+): Promise<void> {
+  const progress = progressLine(context.quiet || dryRun === true, undefined, { hasBar: true })
+  const total = progress.isShown
+    ? await measure(
+        parts.from,
+        sources.map(({ path }) => path),
+        context.signal,
+      )
+    : undefined
+  const [skips, planned]: object[][] = [[], []]
+  const plan = async (path: Path): Promise<void> =>
+    json ? void planned.push(pathFields(path)) : writeLine(visible(path))
+  const updater: Updater = new Updater({
+    ...parts,
+    replaces: update,
+    dryRun: dryRun ? plan : undefined,
+    copy: { ...copy, onProgress: ({ phase }) => progress.update(progressOf(phase, updater.copier.report, total)) },
+    onSkip(path, { reason, text }) {
+      if (json) skips.push({ ...pathFields(path), reason })
+      progress.clear()
+      const line = `${move ? 'kept' : 'skipped'} ${path.toString()}: ${text}`
+      if (!move && (reason === 'newer' || reason === 'local')) context.notice(line)
+      else context.warn(line)
+    },
+  })
+  try {
+    await updater.run(sources, target)
+    await parts.sync?.()
+  } catch (error) {
+    if (isDfsError(error, 'EINTR')) throw fail('EINTR', `interrupted; ${AGAIN}`)
+    if (!isDfsError(error, 'ENOSPC')) throw error
+    throw fail('ENOSPC', `the disk is full; make room for the largest remaining file, then ${AGAIN}`, error)
+  } finally {
+    progress.end()
+  }
+  const { files, symlinks, bytes, unchanged, skipped } = updater.report
+  const removed = parts.remover?.removed
+  if (json) return writeJson({ ...updater.report, removed, skips, ...(dryRun && { planned }) })
+  const counts = [
+    `${dryRun ? 'Would copy' : 'Copied'} ${plural(files + symlinks, 'file')} (${formatBytes(bytes)})`,
+    `${unchanged} ${dryRun && move ? 'to compare' : 'already there'}`,
+    ...(move && !dryRun ? [`${removed} removed from the source`] : []),
+    `${skipped} ${move ? 'kept' : 'skipped'}`,
+  ]
+  context.say(`${counts.join(', ')}.`)
+}

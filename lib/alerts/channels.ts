@@ -1,0 +1,95 @@
+/**
+ * Where a device sends its alerts. The settings are a file in the store, and no API call changes them, because they name a
+ * program to run. They need no passphrase, so that a daemon that cannot start can still be reported.
+ */
+import { spawn } from 'node:child_process'
+import { existsSync, renameSync, writeFileSync } from 'node:fs'
+import { hostname } from 'node:os'
+import { join } from 'node:path'
+import { codeOf } from '../errors.js'
+import { readNote, writeNote } from '../util/note-file.js'
+import { orElse } from '../util/processes.js'
+import type { Alert, Channel } from './alert.js'
+
+const SETTINGS = 'alerts.json'
+const TIMEOUT_MS = 30_000
+const FAILURE_EVERY_MS = 86_400_000
+
+export interface AlertSettings {
+  /** Absent until the user has decided. */
+  desktop?: boolean
+  /** The program and its arguments. */
+  command?: string[] | undefined
+}
+
+export function readSettings(store: string): AlertSettings {
+  return orElse({}, () => ({ ...(JSON.parse(readNote(join(store, SETTINGS))) as AlertSettings) }))
+}
+
+export function changeSettings(store: string, change: AlertSettings): void {
+  const path = join(store, SETTINGS)
+  writeFileSync(`${path}.new`, JSON.stringify({ ...readSettings(store), ...change }), { mode: 0o600, flush: true })
+  renameSync(`${path}.new`, path)
+}
+
+export function channelsOf({ desktop, command }: AlertSettings): Channel[] {
+  return [...(desktop ? ['desktop' as const] : []), ...(command?.length ? ['command' as const] : [])]
+}
+
+/** Returns why the alert could not be delivered, or null. */
+export function deliver(
+  alert: Alert,
+  channel: Channel,
+  origin: { store: string; device: string },
+): Promise<string | null> {
+  if (channel === 'command')
+    return run(readSettings(origin.store).command ?? [], `${JSON.stringify({ ...alert, ...origin })}\n`)
+  // notify-send expands backslashes in the body, and notification daemons interpret markup.
+  const escapes: Record<string, string> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '\\': '\\\\' }
+  const body = `${alert.text}\n${alert.advice ?? ''}`.trim().replace(/[&<>\\]/g, (one) => escapes[one])
+  const urgency = alert.level === 'danger' ? 'critical' : 'normal'
+  // A daemon that was started at boot has no session in its environment.
+  const runtime = `/run/user/${process.geteuid?.()}`
+  const env = { ...(existsSync(runtime) && { XDG_RUNTIME_DIR: runtime }), ...process.env, LC_ALL: 'C.UTF-8' }
+  return run(['notify-send', '--app-name=dfs', `--urgency=${urgency}`, '--', `dfs: ${alert.title}`, body], '', env)
+}
+
+/** Reports that the daemon has failed, at most once a day. */
+export async function alertOfFailure(store: string): Promise<void> {
+  const [stamp, atMs, channels] = [join(store, 'alerts.failed'), Date.now(), channelsOf(readSettings(store))]
+  if (channels.length === 0 || Math.abs(atMs - Number(readNote(stamp))) < FAILURE_EVERY_MS) return
+  writeNote(stamp, String(atMs), 16)
+  const text = 'The daemon has failed, and may not be running.'
+  const alert: Alert = {
+    state: 'begun',
+    code: 'failed',
+    level: 'danger',
+    title: 'Not syncing',
+    text,
+    advice: 'Run `dfs doctor`.',
+    atMs,
+  }
+  await Promise.all(channels.map((channel) => deliver(alert, channel, { store, device: hostname() })))
+}
+
+function run(command: string[], input: string, env = process.env): Promise<string | null> {
+  return new Promise<string | null>((resolve, reject) => {
+    // spawn waits until the program has been loaded, which would never happen if it lies on our own mount.
+    const child = spawn('/bin/sh', ['-c', 'exec "$@"', 'dfs', ...command], {
+      env,
+      cwd: '/',
+      detached: true,
+      stdio: ['pipe', 'ignore', 'ignore'],
+    })
+    const timer = setTimeout(() => {
+      orElse(false, () => process.kill(-child.pid!, 'SIGKILL'))
+      resolve(`${command[0]} did not finish within ${TIMEOUT_MS / 1000} s`)
+    }, TIMEOUT_MS).unref()
+    child.on('error', reject).on('exit', (code, signal) => {
+      clearTimeout(timer)
+      const how = code === 127 ? 'was not found' : `ended with ${signal ?? `exit code ${code}`}`
+      resolve(code === 0 ? null : `${command[0]} ${how}`)
+    })
+    child.stdin.on('error', () => {}).end(input)
+  }).catch((error: unknown) => `cannot run ${command[0]} (${codeOf(error)})`)
+}

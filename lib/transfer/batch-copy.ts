@@ -1,0 +1,119 @@
+/**
+ * Copies one batch of an update. Everything is built in temporary folders, made durable, and then renamed into place, so
+ * that even a crash leaves no partial file under a real name.
+ */
+import type { Path, Stats } from '../api.js'
+import { fail, ifThere, isDfsError } from '../errors.js'
+import { nameOf, type Copier } from './copy.js'
+import { HostFiles, join, type Files } from './host.js'
+import { isSkipped, skipFor, type Pair } from './pairs.js'
+import { forEachAtOnce } from './slots.js'
+
+const AT_ONCE = 16
+const OWNER_BITS = 0o700
+
+export interface Destination {
+  to: Files
+  copier: Copier
+  /** Absent for local files, whose source remains. */
+  sync?: (() => Promise<void>) | undefined
+}
+
+export class BatchCopy {
+  readonly #destination: Destination
+  /** The temporary paths of the pairs. */
+  readonly #built = new Map<Pair, Path>()
+  /** The temporary folder in each folder that exists already. */
+  readonly #temporaries = new Map<Pair | undefined, Path>()
+
+  constructor(destination: Destination) {
+    this.#destination = destination
+  }
+
+  /**
+   * Copies the pairs, in which each folder precedes its contents, and marks those that fail as skipped. `links` has the
+   * pairs that become hard links to the copy of another.
+   */
+  async run(pairs: readonly Pair[], links: ReadonlyMap<Pair, Pair>): Promise<void> {
+    const { to, sync } = this.#destination
+    const folders = pairs.filter(({ stats }) => stats.type === 'directory')
+    try {
+      await this.#build(pairs, links)
+      // A local folder must stay writable until it has been renamed.
+      if (!(to instanceof HostFiles)) await this.#setAttributes(folders.splice(0))
+      await sync?.()
+      const tops = pairs.filter(({ parent }) => !parent || !this.#built.has(parent))
+      await eachPair(tops, (pair) => this.#place(pair))
+      this.#built.clear()
+    } finally {
+      for (const path of this.#temporaries.values()) await to.rm(path, { recursive: true, force: true }).catch(() => {})
+    }
+    await this.#setAttributes(folders)
+    for (const parent of this.#temporaries.keys()) if (parent) await this.#restore(parent)
+  }
+
+  async #build(pairs: readonly Pair[], links: ReadonlyMap<Pair, Pair>): Promise<void> {
+    const { to, copier } = this.#destination
+    const byFolder = new Map<Path, Pair[]>()
+    const prepare = async (pair: Pair): Promise<void> => {
+      const folder = (pair.parent && this.#built.get(pair.parent)) ?? (await this.#temporaryFor(pair))
+      this.#built.set(pair, join(folder, nameOf(pair.to)))
+      if (!byFolder.has(folder)) byFolder.set(folder, [])
+      if (pair.stats.type === 'directory') await to.mkdir(this.#built.get(pair)!, { mode: OWNER_BITS })
+      else if (!links.has(pair)) byFolder.get(folder)!.push(pair)
+    }
+    for (const pair of pairs) if (!isSkipped(pair)) await prepare(pair).catch((error) => skipFor(pair, error))
+    await forEachAtOnce(byFolder, AT_ONCE, ([folder, files]) => copier.copyEach(files, folder, skipFor))
+    await eachPair([...links.keys()], async (pair) => {
+      const first = links.get(pair)!
+      if (isSkipped(first)) throw fail('EIO', `it is a hard link to ${first.source.toString()}, which was skipped`)
+      await to.link(this.#built.get(first) ?? first.to, this.#built.get(pair)!)
+    })
+  }
+
+  async #temporaryFor({ parent, to: path }: Pair): Promise<Path> {
+    const { to } = this.#destination
+    if (!this.#temporaries.has(parent)) {
+      if (parent && this.#isReadOnly(parent)) await to.chmod(parent.to, OWNER_BITS | (parent.stats.mode & 0o77))
+      const temporary = await to.temporary(path)
+      await to.mkdir(temporary, { mode: OWNER_BITS })
+      this.#temporaries.set(parent, temporary)
+    }
+    return this.#temporaries.get(parent)!
+  }
+
+  #isReadOnly({ stats }: Pair): boolean {
+    return this.#destination.to instanceof HostFiles && (stats.mode & OWNER_BITS) !== OWNER_BITS
+  }
+
+  async #place(pair: Pair): Promise<void> {
+    const { to } = this.#destination
+    const versionOf = (stats: Stats | undefined): string => [stats?.type, stats?.size, stats?.mtimeMs].join()
+    if (versionOf(await ifThere(to.lstat(pair.to))) !== versionOf(pair.there))
+      throw fail('EEXIST', 'the destination has changed during the copy')
+    await to.rename(this.#built.get(pair)!, pair.to)
+  }
+
+  #setAttributes(folders: readonly Pair[]): Promise<void> {
+    const { copier } = this.#destination
+    return eachPair(folders, (pair) => copier.copyAttributes(pair.source, pair.stats, this.#built.get(pair) ?? pair.to))
+  }
+
+  /** Undoes what adding files has done to the attributes of a folder. Another user's folder refuses that. */
+  async #restore(folder: Pair): Promise<void> {
+    const { to, copier } = this.#destination
+    const { source, stats } = folder
+    try {
+      if (this.#isReadOnly(folder)) await copier.copyAttributes(source, stats, folder.to)
+      else await to.utimes(folder.to, stats.atimeMs, stats.mtimeMs)
+    } catch (error) {
+      if (!isDfsError(error, 'EPERM')) throw error
+    }
+  }
+}
+
+/** Works on the pairs that have not been given up, and gives up those for which that fails. */
+export function eachPair(pairs: readonly Pair[], work: (pair: Pair) => Promise<unknown>): Promise<void> {
+  const left = pairs.filter((pair) => !isSkipped(pair))
+  return forEachAtOnce(left, AT_ONCE, (pair) => work(pair).catch((error: unknown) => skipFor(pair, error)))
+}

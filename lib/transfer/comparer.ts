@@ -1,0 +1,134 @@
+/** Compares local files with files in the drive. Content that the store lacks is first taken from the local files. */
+import type { DriveApi, OfferedPart, Path } from '../api.js'
+import { fail } from '../errors.js'
+import { ContentHasher, digestFiles, type Digest, type DigestsFiles } from './digest.js'
+import type { HostFiles } from './host.js'
+import { skipFor, type Pair } from './pairs.js'
+import { Group, Slots } from './slots.js'
+import { dataBlocksOf } from './sparse.js'
+
+/** These keep a call within the limits of client/protocol.ts, even if each byte of a path has to be escaped. */
+const CALL = { bytes: 256 << 10, pathBytes: 4096, paths: 128 }
+/** The daemon answers an offer when its chunks are on the disk, and stores those of many offers together. */
+const OFFERS_AT_ONCE = 32
+const SMALL_BYTES = 64 << 10
+
+export interface ComparerParts {
+  host: HostFiles
+  drive: DriveApi & Partial<DigestsFiles>
+  signal: AbortSignal
+  /** Whether the store lacks any content, and accepts offers. */
+  fills: boolean
+}
+
+export class Comparer {
+  readonly #p: ComparerParts
+
+  constructor(parts: ComparerParts) {
+    this.#p = parts
+  }
+
+  /** Reads both sides of each pair, and returns the pairs that are equal. Those that cannot be read are given up. */
+  async equal(pairs: readonly Pair[]): Promise<Set<Pair>> {
+    const { drive, signal } = this.#p
+    const equal = new Set<Pair>()
+    for (const group of inCalls(pairs)) {
+      const paths = group.map(({ to }) => to)
+      const [copies, sources] = await Promise.all([
+        Promise.resolve(drive.digestFiles?.(paths, signal)).then((all) => all ?? digestFiles(drive, paths, signal)),
+        // The call has to be sent before this process begins to read.
+        new Promise(setImmediate).then(() => this.#digestSources(group)),
+      ])
+      this.#check()
+      for (const [i, pair] of group.entries()) {
+        if (sources[i] === null) pair.skip ??= { reason: 'error', text: 'it cannot be read' }
+        else if (copies[i] === null)
+          pair.skip = { reason: 'error', text: 'the copy cannot be read; connect to a device that has it' }
+        else if (copies[i] === sources[i]) equal.add(pair)
+      }
+    }
+    return equal
+  }
+
+  async #digestSources(pairs: readonly Pair[]): Promise<Digest[]> {
+    const { host, signal } = this.#p
+    const digests: Digest[] = []
+    for (const pair of pairs) {
+      const small = this.#readSmall(pair)
+      digests.push(
+        small ? new ContentHasher().add(0, small).digest() : (await digestFiles(host, [pair.source], signal))[0],
+      )
+    }
+    return digests
+  }
+
+  #readSmall(pair: Pair): Buffer | undefined {
+    try {
+      return pair.stats.size > SMALL_BYTES ? undefined : this.#p.host.readNow(pair.source, pair.stats.size)
+    } catch (error) {
+      return void skipFor(pair, error)
+    }
+  }
+
+  /** Offers the sources to the store. Returns the pairs that have turned out to differ. */
+  async fill(pairs: readonly Pair[]): Promise<Set<Pair>> {
+    const differing = new Set<Pair>()
+    const calls = new Group(new Slots(OFFERS_AT_ONCE))
+    const next: { pair: Pair; part: OfferedPart; data: Buffer }[] = []
+    const send = async (parts: typeof next): Promise<void> => {
+      const data = Buffer.concat(parts.map((one) => one.data))
+      for (const i of await this.#p.drive.offerContent(
+        parts.map(({ part }) => part),
+        data,
+      ))
+        differing.add(parts[i].pair)
+    }
+    for (const group of this.#p.fills ? inCalls(pairs) : []) {
+      for (const pair of group) {
+        for await (const { offset, data } of this.#piecesOf(pair)) {
+          if (differing.has(pair)) break
+          if (next.reduce((bytes, { part }) => bytes + part.length, data.length) > CALL.bytes)
+            await calls.start(() => send(next.splice(0)))
+          next.push({ pair, part: { path: pair.to, offset, length: data.length }, data })
+        }
+      }
+      if (next.length > 0) await calls.start(() => send(next.splice(0)))
+    }
+    await calls.settled()
+    calls.check()
+    return differing
+  }
+
+  async *#piecesOf(pair: Pair): AsyncGenerator<{ offset: number; data: Buffer }> {
+    const { host, drive } = this.#p
+    const small = this.#readSmall(pair)
+    if (small) return yield { offset: 0, data: small }
+    try {
+      if ((await drive.locality(pair.to)).bytesElsewhere === 0) return
+      const file = await host.open(pair.source)
+      try {
+        for await (const { offset, block } of dataBlocksOf(file, pair.stats.size)) {
+          this.#check()
+          for (let at = 0; at < block.length; at += CALL.bytes)
+            yield { offset: offset + at, data: block.subarray(at, at + CALL.bytes) }
+        }
+      } finally {
+        await file.close()
+      }
+    } catch (error) {
+      skipFor(pair, error)
+    }
+  }
+
+  #check(): void {
+    if (this.#p.signal.aborted) throw fail('EINTR', 'interrupted')
+  }
+}
+
+function* inCalls<T extends { to: Path }>(all: readonly T[]): Generator<T[]> {
+  for (let start = 0, end = 0; start < all.length; start = end) {
+    for (let bytes = 0; end < all.length && end - start < CALL.paths && bytes < CALL.pathBytes; end++)
+      bytes += Buffer.byteLength(all[end].to)
+    yield all.slice(start, end)
+  }
+}

@@ -1,0 +1,96 @@
+/** Walks a tree together with its copy, for `--update` and `--move`. */
+import type { Path, Stats } from '../api.js'
+import { isDfsError, type DfsError, type DfsErrorCode } from '../errors.js'
+import { TEMPORARY } from '../tree/system-folder.js'
+import { checked } from './copy.js'
+import { HostFiles, join, type Files } from './host.js'
+
+const OF_ONE_FILE = new Set<DfsErrorCode>([
+  ...(['EACCES', 'EPERM', 'ENOENT', 'EEXIST', 'EIO', 'EINVAL', 'EFBIG', 'ELOOP', 'EOPNOTSUPP'] as const),
+  ...(['EISDIR', 'ENOTDIR', 'ENOTEMPTY', 'ENAMETOOLONG'] as const),
+])
+/** Node sets times to the microsecond. */
+const SAME_MS = 0.002
+/** exFAT, older Unix file systems and FAT round times down to these steps. */
+const TIME_STEPS_MS = [10, 1000, 2000]
+
+export interface Pair {
+  readonly source: Path
+  readonly stats: Stats & { dev?: number }
+  readonly to: Path
+  /** What the walk found at `to`. */
+  readonly there: Stats | undefined
+  /** Absent for a source that the user has named. */
+  readonly parent?: Pair
+  /** Set once the pair has been given up. */
+  skip?: Skip
+}
+
+export interface Skip {
+  reason: 'newer' | 'differs' | 'type' | 'special' | 'local' | 'in-use' | 'attributes' | 'synced' | 'error'
+  text: string
+}
+
+/** Gives a pair up because of an error. Throws the error if it concerns the whole copy, as a full disk does. */
+export function skipFor(pair: Pair, error: unknown): void {
+  if (!isDfsError(error) || !OF_ONE_FILE.has(error.code)) throw error
+  pair.skip ??= { reason: 'error', text: withoutPath(error) }
+}
+
+function withoutPath({ message }: DfsError): string {
+  return message.replace(/^\S*\/.*?: /s, '')
+}
+
+/** Whether the pair, or a folder above it, has been given up. */
+export function isSkipped(pair: Pair | undefined): boolean {
+  return pair !== undefined && (pair.skip !== undefined || isSkipped(pair.parent))
+}
+
+export function hasSameTime({ stats: { mtimeMs }, there }: Pair): boolean {
+  const rounded = TIME_STEPS_MS.map((stepMs) => Math.floor(mtimeMs / stepMs) * stepMs)
+  return there !== undefined && [mtimeMs, ...rounded].some((ms) => Math.abs(ms - there.mtimeMs) < SAME_MS)
+}
+
+export interface Walk {
+  from: Files
+  to: Files
+  /** Why a folder is to be left out, given the names in it. */
+  excludes?: ((folder: Pair, names: readonly Buffer[]) => Skip | undefined) | undefined
+}
+
+/** Yields each folder before its contents. Symlinks are followed on neither side. */
+export async function* pairsFrom(walk: Walk, pair: Pair): AsyncGenerator<Pair> {
+  const { stats, there } = pair
+  let children: Pair[] = []
+  if (!['file', 'directory', 'symlink'].includes(stats.type))
+    pair.skip = { reason: 'special', text: `it is a ${stats.type}` }
+  else if (there && (there.type === 'directory') !== (stats.type === 'directory'))
+    pair.skip = { reason: 'type', text: `the destination is a ${there.type}` }
+  else if (stats.type === 'directory')
+    children = await childrenOf(walk, pair).catch((error: unknown) => (skipFor(pair, error), []))
+  yield pair
+  for (const child of children) if (!isSkipped(pair)) yield* pairsFrom(walk, child)
+}
+
+async function childrenOf({ from, to, excludes }: Walk, parent: Pair): Promise<Pair[]> {
+  const [sources, copies] = await Promise.all([list(from, parent.source), parent.there && list(to, parent.to)])
+  // Asking for a temporary name removes those that a killed copy has left.
+  if (to instanceof HostFiles && [...(copies?.keys() ?? [])].some((name) => name.startsWith(TEMPORARY)))
+    await to.temporary(join(parent.to, TEMPORARY))
+  const keys = [...sources.keys()].filter((name) => !name.startsWith(TEMPORARY))
+  const names = keys.map((name) => checked(Buffer.from(name, 'latin1'), parent.source))
+  parent.skip = excludes?.(parent, names)
+  return names.map((name, i) => ({
+    source: join(parent.source, name),
+    stats: sources.get(keys[i])!,
+    to: join(parent.to, name),
+    there: copies?.get(keys[i]),
+    parent,
+  }))
+}
+
+async function list(files: Files, folder: Path): Promise<Map<string, Stats>> {
+  const entries = new Map<string, Stats>()
+  for await (const { name, stats } of files.opendir(folder)) entries.set(name.toString('latin1'), stats)
+  return entries
+}

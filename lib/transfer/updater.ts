@@ -1,0 +1,198 @@
+/**
+ * Brings a copy of a tree up to date, in batches (docs/reference/moving.md). It keeps no state: the difference between the
+ * two trees is what remains to be done.
+ */
+import type { Path } from '../api.js'
+import { fail, ifThere, isDfsError } from '../errors.js'
+import { knob } from '../knobs.js'
+import { BatchCopy, eachPair, type Destination } from './batch-copy.js'
+import type { Comparer } from './comparer.js'
+import { Copier, destinations, linkKey, type CopyOptions, type CopyReport } from './copy.js'
+import { hasSameTime, isSkipped, pairsFrom, type Pair, type Skip, type Walk } from './pairs.js'
+import type { SourceRemover } from './source-remover.js'
+
+/** Each may need a temporary folder, and a connection can have 1,024 of these. */
+const BATCH_PAIRS = knob('updater.BATCH_PAIRS', 1000)
+const BATCH_BYTES = knob('updater.BATCH_BYTES', 256 << 20)
+/** A batch may fill this share of the free space. */
+const FREE_SHARE = 1 / 4
+
+export interface UpdateOptions extends Walk, Pick<Destination, 'sync'> {
+  copy: Omit<CopyOptions, 'onSkip'>
+  /** Whether an older destination is replaced. */
+  replaces: boolean
+  /** Changes nothing, and reports each path that would be copied. */
+  dryRun?: ((source: Path) => Promise<void>) | undefined
+  /** Present if the destination is a drive. */
+  comparer?: Comparer
+  /** Present for a move. */
+  remover?: SourceRemover | undefined
+  freeBytes?: (() => number) | undefined
+  onSkip(source: Path, skip: Skip): void
+}
+
+export interface UpdateReport extends CopyReport {
+  /** Files and symlinks that the destination had already. */
+  unchanged: number
+}
+
+export class Updater {
+  readonly report: UpdateReport = { files: 0, directories: 0, symlinks: 0, bytes: 0, skipped: 0, unchanged: 0 }
+  readonly #options: UpdateOptions
+  /** Its report is the progress: it also counts the files that need no copy. */
+  readonly copier: Copier
+  /** The first name of each source that has several. */
+  readonly #linked = new Map<string, Pair>()
+
+  constructor(options: UpdateOptions) {
+    this.#options = options
+    this.copier = new Copier(options.from, options.to, { ...options.copy, onSkip: () => {} })
+  }
+
+  /** A source whose name ends with a slash stands for the contents of that folder. Otherwise as `Copier.copy`. */
+  async run(sources: readonly { path: Path; name: Path }[], target: Path): Promise<UpdateReport> {
+    const { remover, freeBytes, dryRun } = this.#options
+    const limit = (): number => Math.min(BATCH_BYTES.value, (freeBytes?.() ?? Infinity) * FREE_SHARE)
+    for (const top of await this.#tops(sources, target)) {
+      const there = await ifThere(top.isContents ? this.#options.to.stat(top.to) : this.#options.to.lstat(top.to))
+      const batch: Pair[] = []
+      let roomBytes = limit()
+      for await (const pair of pairsFrom(this.#options, { ...top, there })) {
+        const bytes = pair.stats.type === 'file' ? pair.stats.size : 0
+        if (batch.length >= BATCH_PAIRS.value || bytes > roomBytes) {
+          await this.#batch(batch.splice(0))
+          roomBytes = limit()
+        }
+        batch.push(pair)
+        roomBytes -= bytes
+      }
+      await this.#batch(batch)
+    }
+    if (remover && !dryRun) this.#tellSkipped(await remover.finish())
+    return this.report
+  }
+
+  async #tops(
+    sources: readonly { path: Path; name: Path }[],
+    target: Path,
+  ): Promise<(Omit<Pair, 'there'> & { isContents: boolean })[]> {
+    const { from, to, copy, remover } = this.#options
+    if (sources.length > 1 && (await ifThere(to.stat(target)))?.type !== 'directory')
+      throw fail('ENOTDIR', `${target.toString()} is not a folder; with several sources, the target must be a folder`)
+    const tops = []
+    for (const { path, name } of sources) {
+      const isContents = /(^|\/)\.{0,2}$/.test(name.toString())
+      const stats = await (isContents || !(copy.isRecursive || remover) ? from.stat(path) : from.lstat(path))
+      if (stats.type === 'directory' && !copy.isRecursive)
+        throw fail('EISDIR', `${name.toString()} is a folder; use -r to copy it`)
+      // If the folder became the target, a second run would copy it into that target.
+      if (stats.type === 'directory' && !isContents && !(await ifThere(to.stat(target))))
+        throw fail(
+          'ENOENT',
+          `${target.toString()}: no such folder; create it first, or write ${name.toString()}/ to give the copy that name`,
+        )
+      const place = isContents ? target : (await destinations(from, to, [{ path, name }], target))[0].to
+      tops.push({ source: path, stats, to: place, isContents })
+    }
+    return tops
+  }
+
+  async #batch(pairs: readonly Pair[]): Promise<void> {
+    const { to, sync, copy, remover, dryRun } = this.#options
+    if (copy.signal.aborted) throw fail('EINTR', 'interrupted')
+    remover?.skipUnfit(pairs)
+    const { equal, compared } = await this.#findEqual(pairs.filter(({ there }) => there))
+    for (const pair of pairs) if (pair.there && !equal.has(pair)) pair.skip ??= this.#whyKept(pair)
+    const due = pairs.filter((pair) => !equal.has(pair) && !isSkipped(pair))
+    const links = this.#findLinks([...equal], due)
+    if (dryRun) for (const { source } of due) await dryRun(source)
+    else {
+      if (this.#options.replaces) await eachPair([...equal], (pair) => this.#refreshAttributes(pair))
+      if (due.length > 0) await new BatchCopy({ to, sync, copier: this.copier }).run(due, links)
+    }
+    for (const pair of pairs) this.#count(pair, equal.has(pair), links.has(pair))
+    this.#tellSkipped(pairs)
+    if (remover && !dryRun)
+      this.#tellSkipped(
+        await remover.remove(
+          pairs.filter((pair) => !isSkipped(pair)),
+          compared,
+        ),
+      )
+  }
+
+  /** The pairs that need no copy, and those of them whose contents were read to find that out. */
+  async #findEqual(pairs: readonly Pair[]): Promise<{ equal: Set<Pair>; compared: Set<Pair> }> {
+    const { from, to, comparer, remover, dryRun } = this.#options
+    const equal = new Set<Pair>()
+    const files: Pair[] = []
+    await eachPair(pairs, async (pair) => {
+      const { type, size } = pair.stats
+      if (type !== pair.there!.type) return
+      if (type === 'file') return size === pair.there!.size && files.push(pair)
+      if (type === 'directory' || (await from.readlink(pair.source)).equals(await to.readlink(pair.to))) equal.add(pair)
+    })
+    const differing = dryRun ? undefined : await comparer?.fill(files)
+    const alike = files.filter((pair) => !pair.skip && !differing?.has(pair))
+    const isTrusted = (pair: Pair): boolean => (remover ? dryRun !== undefined : hasSameTime(pair))
+    const compared = (!dryRun && (await comparer?.equal(alike.filter((pair) => !isTrusted(pair))))) || new Set<Pair>()
+    for (const pair of alike) if (isTrusted(pair) || compared.has(pair)) equal.add(pair)
+    return { equal, compared }
+  }
+
+  #whyKept(pair: Pair): Skip | undefined {
+    const isSameTime = hasSameTime(pair)
+    // With equal times, nothing tells which version is the later one. A local copy may have been cut short by a crash.
+    if (!this.#options.replaces || (isSameTime && this.#options.comparer))
+      return { reason: 'differs', text: 'the drive has a different version' }
+    const isNewer = !isSameTime && pair.there!.mtimeMs > pair.stats.mtimeMs
+    return isNewer ? { reason: 'newer', text: 'the destination is newer' } : undefined
+  }
+
+  #findLinks(equal: readonly Pair[], due: readonly Pair[]): Map<Pair, Pair> {
+    const links = new Map<Pair, Pair>()
+    for (const [i, pair] of [...equal, ...due].entries()) {
+      const key = linkKey(pair.stats)
+      if (key === undefined) continue
+      const first = this.#linked.get(key)
+      if (!first || isSkipped(first) || first.stats.mtimeMs !== pair.stats.mtimeMs) this.#linked.set(key, pair)
+      else if (i >= equal.length) links.set(pair, first)
+    }
+    return links
+  }
+
+  async #refreshAttributes(pair: Pair): Promise<void> {
+    const { modeMask, keepOwners } = this.#options.copy
+    const { source, stats, to } = pair
+    const there = pair.there!
+    if (stats.type !== 'directory' && !hasSameTime(pair) && there.mtimeMs > stats.mtimeMs) return
+    const isCurrent =
+      hasSameTime(pair) &&
+      ((stats.mode ^ there.mode) & modeMask) === 0 &&
+      (!keepOwners || (stats.uid === there.uid && stats.gid === there.gid)) &&
+      (await this.copier.hasXattrsOf(source, stats, to))
+    if (isCurrent) return
+    const ownBits = stats.type === 'directory' ? there.mode & 0o7777 & ~modeMask : 0
+    await this.copier.copyAttributes(source, stats, to, ownBits).catch((error: unknown) => {
+      if (!isDfsError(error, 'EPERM')) throw error
+    })
+  }
+
+  #count(pair: Pair, isEqual: boolean, isLink: boolean): void {
+    const { report } = this
+    const { type, size } = pair.stats
+    if (type === 'file' && (isEqual || isLink || pair.skip)) this.copier.countAsDone(pair.source, isLink ? 0 : size)
+    if (isSkipped(pair)) return
+    if (isEqual) report.unchanged += Number(type !== 'directory')
+    else report[type === 'file' ? 'files' : type === 'symlink' ? 'symlinks' : 'directories']++
+    if (type === 'file' && !isEqual && !isLink) report.bytes += size
+  }
+
+  #tellSkipped(pairs: readonly Pair[]): void {
+    for (const { source, skip } of pairs) {
+      if (!skip) continue
+      this.report.skipped++
+      this.#options.onSkip(source, skip)
+    }
+  }
+}

@@ -1,0 +1,119 @@
+import test, { type Assert } from 'brittle'
+import { promises as fs, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Drive } from '../../lib/drive.js'
+import { sameTree, twoDevices } from '../helpers/devices.js'
+import { Group } from '../helpers/group.js'
+import { filesIn, get, put, Saver, WAYS } from '../helpers/saving.js'
+import { codeOf } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
+
+const SLOW = { timeout: 240_000 }
+const [BASE, ANNA, BERT, MERGED] = ['a\nb\nc\n', 'anna\nb\nc\n', 'a\nb\nbert\n', 'anna\nb\nbert\n']
+
+const merge = async (drive: Drive, path = '/f') => drive.mergeConflict(path, await drive.previewMerge(path))
+
+async function inConflict(t: Assert, ofBert: string | Buffer = BERT) {
+  const group = await Group.of(t, ['anna', 'bert'])
+  await group.write((a) => put(a, '/f', BASE).then(() => a.chmod('/f', 0o750)))
+  await group.write(
+    (a) => put(a, '/f', ANNA),
+    (b) => put(b, '/f', ofBert),
+  )
+  return group
+}
+
+for (const saves of [1, 3]) {
+  test(`after ${saves} saves in any two ways, the base is the common version or absent`, SLOW, async (t) => {
+    const group = await Group.of(t, ['anna', 'bert', 'cleo'])
+    const ways = Object.keys(WAYS)
+    const pairs = ways.flatMap((one) => ways.map((other) => [one, other])).filter((_, i) => saves === 1 || i % 5 === 0)
+    const dirOf = (pair: string[]) => `/${pair.join(' + ')}`
+    await group.write(async (a) => {
+      for (const pair of pairs) await a.mkdir(dirOf(pair)).then(() => put(a, `${dirOf(pair)}/f`, 'older\n'))
+      await a.sync()
+      for (const pair of pairs) await put(a, `${dirOf(pair)}/f`, BASE)
+    })
+    const saveAll = (side: number, text: string) => async (drive: Drive) => {
+      for (let n = 0; n < saves; n++, await drive.sync()) {
+        for (const pair of pairs) {
+          await drive.rm(`${dirOf(pair)}/f~`, { force: true })
+          for (const step of WAYS[pair[side]]) await step(new Saver(drive, dirOf(pair), `${text}${n}\n`))
+        }
+      }
+    }
+    await group.write(saveAll(0, ANNA), saveAll(1, BERT))
+    for (const drive of group.drives) {
+      const paths = (await drive.conflicts()).filter(({ plain }) => String(plain?.path).endsWith('/f'))
+      const found = []
+      for (const { aside } of paths) found.push([String(aside.path), (await drive.previewMerge(aside.path)).base])
+      t.alike(
+        found.filter(([, base]) => base !== null && base !== BASE),
+        [],
+      )
+      const absent = found.filter(([, base]) => base === null)
+      t.ok(
+        found.length > 0.9 * pairs.length && absent.length < 0.1 * found.length,
+        `${absent.length} of ${found.length} are absent`,
+      )
+    }
+  })
+}
+
+test('two devices that both merge while they are apart end with one file', SLOW, async (t) => {
+  const group = await inConflict(t)
+  await group.write(merge, merge)
+  for (const drive of group.drives) {
+    await until('no copy is left', async () => (await drive.conflicts()).length === 0)
+    t.alike(await filesIn(drive, '/'), { f: MERGED })
+    t.is((await drive.stat('/f')).mode & 0o777, 0o750)
+  }
+})
+
+test('a merge refuses a file that has changed since its preview, or is open for writing', SLOW, async (t) => {
+  const [a] = (await inConflict(t)).drives
+  const preview = await a.previewMerge('/f')
+  await put(a, '/f', `${BERT}more\n`)
+  t.is(await codeOf(() => a.mergeConflict('/f', preview)), 'EBUSY')
+  const open = await a.open('/f', 'r+')
+  t.is(await codeOf(() => merge(a)), 'EBUSY')
+  await open.close()
+  await merge(a)
+  t.is(await get(a, '/f'), `${MERGED}more\n`)
+})
+
+test('binary files, and files that both devices created, are not merged', SLOW, async (t) => {
+  const group = await inConflict(t, Buffer.from('a\0b'))
+  await group.write(
+    (a) => put(a, '/new', ANNA),
+    (b) => put(b, '/new', BERT),
+  )
+  const [a] = group.drives
+  t.is((await a.previewMerge('/new')).base, null)
+  for (const path of ['/f', '/new']) t.is(await codeOf(() => merge(a, path)), 'EINVAL')
+  t.is((await a.conflicts()).length, 2)
+})
+
+test('diff, --merge and --tool work after a restart', SLOW, async (t) => {
+  const [a, b] = await twoDevices(t)
+  const long = Array.from({ length: 5000 }, (_, i) => `line ${i}\n`).join('')
+  for (const name of ['f', 'g']) await fs.writeFile(a.path(name), long + BASE)
+  await sameTree(a, b)
+  await b.unmount()
+  for (const name of ['f', 'g']) {
+    await fs.writeFile(a.path(name), long + ANNA)
+    await b.dfs(['put', '-', `/${name}`], { input: long + BERT })
+  }
+  await b.mount()
+  await sameTree(a, b)
+  await b.unmount()
+  await b.mount()
+  t.ok(/^\+anna\n b\n-bert$/m.test(await b.ok('conflicts', 'diff', '/f')))
+  t.ok((await b.ok('conflicts', 'resolve', '/f', '--merge')).includes('+anna'))
+  for (const tool of ['false', 'true']) t.is((await b.dfs(['conflicts', 'resolve', '/g', '--tool', tool])).code, 1)
+  writeFileSync(join(b.scratch, 'tool'), 'merged=$(diff3 -m "$@") && echo "$merged" > "$2"')
+  await b.ok('conflicts', 'resolve', '/g', '--tool', 'sh tool')
+  await sameTree(a, b)
+  t.alike((await fs.readdir(a.dir)).sort(), ['f', 'g'])
+  for (const name of ['f', 'g']) t.ok((await fs.readFile(a.path(name), 'utf8')) === long + MERGED)
+})

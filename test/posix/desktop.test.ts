@@ -1,0 +1,57 @@
+/** dfs among the other things on a user's machine: further drives, a keyring, and a desktop search. */
+import test from 'brittle'
+import { spawn } from 'node:child_process'
+import { existsSync, promises as fs } from 'node:fs'
+import { join } from 'node:path'
+import { checkIndexers } from '../../bin/doctor/indexers.js'
+import type { DriveStatus } from '../../lib/api.js'
+import { makeCli } from '../helpers/cli.js'
+import { TestDevice } from '../helpers/devices.js'
+import { scratchDir } from '../helpers/scratch.js'
+
+const SLOW = { timeout: 120_000 }
+
+test('a path on another mount selects that drive, unless a store was chosen', SLOW, async (t) => {
+  const [cli, work] = [makeCli(t), new TestDevice(t, 'work')]
+  const byDefault = (args: string[], cwd = cli.dir) => cli.dfs(args, { cwd, env: { DFS_STORE: '' } })
+  await byDefault(['create'])
+  await work.mount()
+  await fs.writeFile(work.path('plan'), 'the plan')
+  t.is((await byDefault(['cat', work.path('plan')])).stdout, 'the plan')
+  t.is((await byDefault(['cat', 'plan'], work.dir)).stdout, 'the plan')
+  t.ok((await byDefault(['status'])).stdout.includes(work.dir))
+  t.not((await byDefault(['mv', work.path('plan'), '/moved'])).code, 0, 'mixed paths are ambiguous')
+  await cli.ok('create')
+  t.not((await cli.dfs(['rm', work.path('plan')])).code, 0)
+  t.alike(await fs.readdir(work.dir), ['plan'])
+})
+
+test('the passphrase comes from a command, but never from one in .env', SLOW, async (t) => {
+  const a = new TestDevice(t, 'anna')
+  await a.ok('--passphrase-command', 'printf "open sesame\\nuser: anna\\n"', 'create')
+  for (const command of ['echo wrong', 'echo open sesame; false'])
+    t.is((await a.dfs(['--passphrase-command', command, 'ls'])).code, 6)
+  await fs.writeFile(join(a.scratch, '.env'), 'DFS_PASSPHRASE_COMMAND="touch ran; echo open sesame"\n')
+  t.is((await a.dfs(['ls'])).code, 6)
+  t.absent(existsSync(join(a.scratch, 'ran')))
+  a.env.DFS_PASSPHRASE_COMMAND = 'printf "open sesame"'
+  await a.mount()
+  t.alike(await fs.readdir(a.dir), [])
+})
+
+test('the doctor warns of a running indexer only if it would download files', async (t) => {
+  const dir = scratchDir(t)
+  process.env.RECOLL_CONFDIR = dir
+  await fs.symlink('/bin/sleep', join(dir, 'recollindex'))
+  const indexer = spawn(join(dir, 'recollindex'), ['60'])
+  t.teardown(() => indexer.kill(), { force: true })
+  const warns = async (limitBytes: number | null, config: string) => {
+    await fs.writeFile(join(dir, 'recoll.conf'), config)
+    const status = { cache: { limitBytes }, mountpoints: [{ dir: '/data/my drive' }] } as DriveStatus
+    return JSON.stringify(await checkIndexers(status)).includes('skippedPaths')
+  }
+  t.ok(await warns(1 << 30, 'topdirs = /data'))
+  t.absent(await warns(null, 'topdirs = /data'))
+  t.absent(await warns(1 << 30, 'topdirs = /other'))
+  t.absent(await warns(1 << 30, 'topdirs = /data\nskippedPaths = /tmp "/data/my drive"'))
+})

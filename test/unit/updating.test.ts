@@ -1,0 +1,66 @@
+/** The rules of `--update` and `--move`. crash/moving tests them with kills, a small disk and a second device. */
+import test, { type Assert } from 'brittle'
+import { closeSync, openSync } from 'node:fs'
+import { join } from 'node:path'
+import { makeCli } from '../helpers/cli.js'
+import { shell } from '../helpers/run.js'
+
+const SLOW = { timeout: 120_000 }
+
+async function withSource(t: Assert) {
+  const cli = makeCli(t)
+  const sh = (script: string) => shell(script, { cwd: cli.dir })
+  await cli.ok('create')
+  await cli.serve()
+  await sh('mkdir -p src/d && for f in a b d/c; do echo $f > src/$f; touch -d 2020-01-01 src/$f; done')
+  const report = async (...args: string[]) => {
+    const { code, stdout } = await cli.dfs([...args, '-r', '--json'])
+    const { files, skips } = JSON.parse(stdout) as { files: number; skips: { path: string; reason: string }[] }
+    return [code, files, ...skips.map(({ path, reason }) => `${path} ${reason}`).sort()]
+  }
+  return { cli, sh, report }
+}
+
+test('--update copies what has changed, skips newer files and deletes nothing', SLOW, async (t) => {
+  const { sh, report } = await withSource(t)
+  t.alike(await report('put', '-u', '--dry-run', 'src/', '/'), [0, 3])
+  t.alike(await report('put', '-u', 'src/', '/'), [0, 3])
+  t.alike(await report('get', '-u', '/', 'out'), [0, 3])
+  await sh('echo changed > src/a; echo mine | tee out/extra > out/b; chmod 600 src/d/c; rm src/b')
+  t.alike(await report('put', '-u', 'src/', '/'), [0, 1])
+  t.alike(await report('get', '-u', '/', 'out'), [0, 1, '/b newer'])
+  t.is(await sh('cd out; cat a b extra; stat -c %a d/c'), 'changed\nmine\nmine\n600\n')
+})
+
+test('get --update does not write through a symlink in the copy', SLOW, async (t) => {
+  const { sh, report } = await withSource(t)
+  await report('put', '-u', 'src/', '/')
+  await sh('mkdir out elsewhere; ln -s ../elsewhere out/d')
+  t.alike(await report('get', '-u', '/', 'out'), [1, 2, '/d type'])
+  t.is(await sh('ls elsewhere'), '')
+})
+
+test('--move keeps what differs, is special or is being written', SLOW, async (t) => {
+  const { cli, sh, report } = await withSource(t)
+  await report('put', '-u', 'src/', '/')
+  await sh('echo A > src/a; touch -r src/b src/a; mkfifo src/pipe; mkdir -p src/synced/.stfolder')
+  const log = openSync(join(cli.dir, 'src/log'), 'a')
+  t.teardown(() => closeSync(log))
+  const kept = ['src/a differs', 'src/log in-use', 'src/pipe special', 'src/synced synced']
+  t.alike(await report('put', '--move', '--force', 'src/', '/'), [1, 0, ...kept])
+  t.is(await sh('ls src'), 'a\nlog\npipe\nsynced\n')
+  t.is(await cli.ok('cat', '/a'), 'a\n')
+})
+
+test('--move needs a checked key, and refuses the store and the folders of other tools', SLOW, async (t) => {
+  const { cli, sh } = await withSource(t)
+  const refusal = async (source: string) => (await cli.fails('put', '-r', '--move', source, '/'))[1]
+  t.ok(/dfs key --check/.test(await refusal('src')))
+  await cli.dfs(['key', '--check'], { input: (await cli.dfs(['key'])).stdout })
+  t.ok(/overlaps with the store/.test(await refusal('.')))
+  await sh('mkdir src/.stfolder')
+  t.ok(/Syncthing/.test(await refusal('src/d')))
+  await sh('rmdir src/.stfolder')
+  await cli.ok('put', '-r', '--move', 'src', '/')
+  t.is(await sh('ls'), 'store\n')
+})
