@@ -48,6 +48,7 @@ const FLOORS = [
   'storage-peer',
   'join',
   'backup',
+  'mailbox',
   'invite',
   'local',
   'assembly',

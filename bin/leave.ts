@@ -124,7 +124,7 @@ function processOf(pid: number): { started: string; hasEnded: boolean } | undefi
 /** Prints one line about the data that only this device has, if there is any. */
 export function tellOnlyHere(context: Context, onlyHere: OnlyHere | undefined): void {
   if (!onlyHere) return
-  const { files, bytes, paths, changes, connected, paused } = onlyHere
+  const { files, bytes, paths, changes, connected, paused, postedTo } = onlyHere
   const names = paths
     .slice(0, 3)
     .map((path) => visible(path))
@@ -136,6 +136,10 @@ export function tellOnlyHere(context: Context, onlyHere: OnlyHere | undefined): 
   if (paused)
     return context.say(
       `Only this device has ${what}, because transfers are paused${paused === 'here' ? '' : ' on the other devices'}. To finish syncing, run dfs resume${paused === 'here' ? '' : ' there'}, and mount the drive again or run dfs serve.`,
+    )
+  if (postedTo)
+    return context.say(
+      `Only this device has ${what}. ${postedTo.length > 0 ? `The others can collect that from the mailbox ${visible(postedTo.join(' or '))}` : 'Not all of that is in a mailbox yet; run dfs mailbox sync'}.`,
     )
   const why = connected > 0 ? 'the transfer to other devices did not finish in time' : 'no other device is connected'
   context.say(

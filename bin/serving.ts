@@ -134,7 +134,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
     opened.tasks.log.added.on(logFault)
     if (opened.journal.stopped) opened.onStop(opened.journal.stopped)
     opened.onNotice = onNotice
-    if (opened instanceof Drive) opened.backupJobs.schedule()
+    if (opened instanceof Drive) for (const jobs of [opened.backupJobs, opened.mailboxJobs]) jobs.schedule()
     if (opened instanceof Drive) opened.onResync = () => void daemon.renew('received the metadata from the other devices; reopening the store')
   }
   const mounterFor = (opened: Drive | StoragePeer) => (order.refuseMounts ? REFUSING : mounterOf(opened))

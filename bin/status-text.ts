@@ -10,6 +10,7 @@ import type {
   QuorumStatus,
   Verdict,
 } from '../lib/api.js'
+import { mailboxLines } from '../lib/status/mailbox-text.js'
 import { SERVER_TITLES, SERVERS } from '../lib/client/http-request.js'
 import { formatSpan, listOf, plural } from '../lib/status/wording.js'
 import { discovery, VIA } from './commands/peers.js'
@@ -154,6 +155,12 @@ function summary(s: DriveStatus, devices: readonly DeviceStatus[], nameOf: NameO
     ],
     ['History', s.history && historyText(s.history)],
     ['Old data', former && hint(former)],
+    ...(s.mailboxes ?? []).flatMap((one) =>
+      listRows(
+        'Mailbox',
+        mailboxLines(one, Date.now()).map((line, i) => visible(i === 0 ? `${one.name}: ${line}` : line)),
+      ),
+    ),
     ...listRows('Backups', (s.backups ?? []).map(backupText)),
   ]
 }

@@ -11,6 +11,7 @@
  */
 
 import type { BackupsApi, BackupStatus } from './api/backups.js'
+import type { MailboxesApi, MailboxStatus } from './api/mailboxes.js'
 import type { OnProgress, Path } from './api/basics.js'
 import type { FsckOptions, TreeComparison, TreeDifference } from './api/comparison.js'
 import type { FaultStatus } from './api/faults.js'
@@ -27,6 +28,7 @@ import type { TrashApi } from './api/trash.js'
 import type { RestoreDetails } from './api/trash.js'
 
 export type * from './api/backups.js'
+export type * from './api/mailboxes.js'
 export type * from './api/basics.js'
 export type * from './api/comparison.js'
 export type * from './api/faults.js'
@@ -152,7 +154,7 @@ export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
   /** Later versions may add codes. */
   code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
-    | 'resyncing' | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'removed' | 'paused' | 'diverged' | 'suspended' | 'trees-differ' | 'late-files'
+    | 'resyncing' | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'mailbox' | 'removed' | 'paused' | 'diverged' | 'suspended' | 'trees-differ' | 'late-files'
   /** A few words. */
   title: string
   text: string
@@ -242,6 +244,8 @@ export interface DriveStatus {
   former?: { bytes: number; waitsFor: { name: string; lastSeenMs: number | null }[]; retentionMs: number } | undefined
   /** The backups of this device. Absent on a storage device. */
   backups?: BackupStatus[]
+  /** Absent if this device has none. */
+  mailboxes?: MailboxStatus[]
   /** Absent if this device has no local folders. Of the other figures, only `dirtyBytes` includes them. */
   local?: LocalStatus
   /** The store is a read-only copy of the backup from this time. */
@@ -475,6 +479,8 @@ export interface OnlyHere {
   connected: number
   /** The transfer did not finish because this device is paused, or all that could take it are. */
   paused?: 'here' | 'there'
+  /** On a device with mailboxes: the names of those to which all of it has been posted. */
+  postedTo?: string[]
 }
 /** `stallMs`: gives up when nothing has moved for so long, default 5,000; `limitMs`: in any case, default none; `signal`: at once. */
 export interface HandOverOptions { limitMs?: number; stallMs?: number; signal?: AbortSignal }
@@ -613,7 +619,7 @@ export interface RestoreOptions {
 /** `files`: written or made. `unchanged`: were as they had been. */
 export interface RestoreReport extends RestoreDetails { files: number; directories: number; bytes: number; unchanged: number }
 
-export interface DriveApi extends BackupsApi, FillingApi, InvitationsApi, KeysApi, LocalApi, MembersApi, MergingApi, SnapshotsApi, TrafficApi, TrashApi {
+export interface DriveApi extends BackupsApi, FillingApi, InvitationsApi, KeysApi, LocalApi, MailboxesApi, MembersApi, MergingApi, SnapshotsApi, TrafficApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */
   told?(): Promise<void>
   stat(path: Path): Promise<Stats>

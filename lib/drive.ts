@@ -187,7 +187,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     if (await this.gitRefs.flush()) await this.placement.wait(onProgress)
   }
 
-  handOver(options?: HandOverOptions, onProgress?: OnProgress): Promise<OnlyHere> { return this.leaving.run(options, onProgress) }
+  handOver(options?: HandOverOptions, onProgress?: OnProgress): Promise<OnlyHere> { return this.mailboxJobs.handOver(this.leaving.run(options, onProgress), options, onProgress) }
 
   // --- settings, and what the order offers ----------------------------------
 

@@ -59,7 +59,7 @@ export interface DeviceList {
   readonly log: Log
   readonly members: Members
   readonly membership: Membership
-  readonly reports: Pick<Reports, 'stageOf'>
+  readonly reports: Pick<Reports, 'stageOf' | 'of'>
   readonly network?: Pick<DriveNetwork, 'indirect'> | null
   /** `asides`: absent on a device that cannot read who was set aside. */
   readonly replica: Pick<Replica, 'forks'> & Partial<Pick<Replica, 'fencing'>>
@@ -76,13 +76,15 @@ export function listDevices(d: DeviceList, peers: PeerStatus[]): DeviceStatus[] 
     const device = encodeZ32(d.log.deviceOf(inc))
     wrote.set(device, Math.max(wrote.get(device) ?? 0, d.log.lastClockMs(inc)))
   }
+  // An idle device shows only through its reports that it is still using a mailbox.
+  const reportedMs = (device: string): number => d.db.getMeta('mailboxes') ? Math.min(d.clock.nowMs(), d.reports.of(decodeZ32(device).toString('hex'))?.clockMs ?? 0) : 0
   const one = (device: string, name: string, role: DeviceStatus['role']): DeviceStatus => {
     const isHere = device === own || connected.has(device) || indirect.has(device)
     const isDiscarded = device !== own && d.reports.stageOf(decodeZ32(device).toString('hex')) === 'left'
     return {
       device, name, role, isThisDevice: device === own, isConnected: isHere && device !== own, ...(indirect.has(device) && { isIndirect: true as const }),
       isAway: isDiscarded || (d.replica.fencing?.isAway(decodeZ32(device)) ?? false), ...(isDiscarded && { isDiscarded }),
-      lastSeenMs: isHere ? d.clock.nowMs() : Math.max(seen.get(device) ?? 0, wrote.get(device) ?? 0) || null,
+      lastSeenMs: isHere ? d.clock.nowMs() : Math.max(seen.get(device) ?? 0, wrote.get(device) ?? 0, reportedMs(device)) || null,
     }
   }
   const members = d.members.all().map((c) => one(encodeZ32(c.device), c.name, c.role))
@@ -149,6 +151,7 @@ export interface DriveStatusHost extends StatusHost {
   readonly soles: Pick<SoleCopies, 'status'>
   readonly features: Pick<Features, 'begun'>
   readonly backupJobs: { list(): NonNullable<DriveStatus['backups']>; readonly copyOfMs: number | undefined }
+  readonly mailboxJobs: { list(): NonNullable<DriveStatus['mailboxes']> }
   readonly historyBudget: { status(): DriveStatus['history'] }
   readonly fleet: Fleet
   readonly ownShare: OwnShare
@@ -279,6 +282,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const head = d.log.head(d.replica.writtenLog)
   const common = await commonStatus(d, d.order.voter)
   const backups = d.backupJobs.list()
+  const mailboxes = d.mailboxJobs.list()
   const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : []), ...(d.replica.removedLogs.hasRejected && !d.membership.isRemoved ? [HAS_REJECTED] : []), ...backupWarnings(backups), ...(local?.isDamaged ? [LOCAL_DAMAGED] : []), ...split]
   // This note and the one about history stay for long, so they do not count as problems.
   const { copyNote } = d.replica
@@ -290,6 +294,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     warnings: [...(copyNote ? [copyNote] : []), ...problems, ...faultWarnings(common.faults, d.clock.nowMs()), ...historyWarnings(history, d.clock.nowMs())],
     history,
     backups,
+    ...(mailboxes.length > 0 && { mailboxes }),
     backupCopyMs,
     ...(local && { local, dirtyBytes: counts.dirtyBytes + local.dirtyBytes }),
     conflicts,

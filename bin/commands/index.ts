@@ -30,6 +30,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   { name: 'create', arguments: '', group: 'settings', summary: 'create a drive without mounting it', load: () => import('./create.js') },
   { name: 'config', arguments: '[action] [name] [value]', group: 'settings', summary: 'show or change the settings of the drive', load: () => import('./config.js') },
   { name: 'alerts', arguments: '[action] [words...]', group: 'settings', summary: 'be notified of conflicts, damage and other problems', load: () => import('./alerts.js') },
+  { name: 'mailbox', arguments: '[action] [name] [target]', group: 'settings', summary: 'sync through a bucket, a folder or a USB disk', load: () => import('./mailbox.js') },
   { name: 'pin', arguments: '<paths...>', group: 'settings', summary: 'keep files on this device for offline use', load: () => import('./pin.js') },
   { name: 'unpin', arguments: '<paths...>', group: 'settings', summary: 'remove a pin', load: () => import('./unpin.js') },
   { name: 'evict', arguments: '<paths...>', group: 'settings', summary: 'free space by removing local copies of files', load: () => import('./evict.js') },

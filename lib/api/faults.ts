@@ -8,6 +8,7 @@ export type Task =
   | 'gc'
   | 'scrub'
   | 'backups'
+  | 'mailboxes'
   | 'prefetching'
   | 'events'
   | 'thumbnails'

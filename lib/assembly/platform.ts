@@ -9,6 +9,7 @@ import type { Journal } from '../log/journal.js'
 import type { ScrubParts } from '../maintenance/scrub.js'
 import { Verifier } from '../maintenance/verifier.js'
 import { SealPool } from '../seal/pool.js'
+import type { Backend } from '../store/backends/backend.js'
 import type { Database } from '../store/index/database.js'
 import { replacedIndex } from '../store/index/restored-backup.js'
 import { Space, type SpaceParts } from '../store/space.js'
@@ -19,6 +20,8 @@ export interface Platform {
   readonly timers: Timers
   /** Undefined if there is no redo file, so that every sync is a commit. */
   readonly redoPath: string | undefined
+  /** Replaces the target of every mailbox. */
+  readonly mailboxBackend?: Backend | undefined
   makeFaultLog(): FaultLog
   makeSpace(parts: SpaceParts): Space
   makeSealPool(keys: DriveKeys): SealPool

@@ -18,6 +18,7 @@ import type {
   OnProgress,
   Path,
 } from '../api.js'
+import type { AddMailboxOptions, MailboxReport, MailboxStatus } from '../api/mailboxes.js'
 import { PathApi } from '../vfs/path-api.js'
 import type { Parts } from './assemble.js'
 
@@ -27,6 +28,23 @@ export class UpkeepApi extends PathApi {
   declare readonly pastFolders: Parts['pastFolders']
   declare readonly namedSnapshots: Parts['namedSnapshots']
   declare readonly backupJobs: Parts['backupJobs']
+  declare readonly mailboxJobs: Parts['mailboxJobs']
+
+  async mailboxes(): Promise<MailboxStatus[]> {
+    return this.mailboxJobs.list()
+  }
+
+  addMailbox(name: string, options: AddMailboxOptions): Promise<void> {
+    return this.mailboxJobs.add(name, options)
+  }
+
+  removeMailbox(name: string): Promise<{ isCleared: boolean }> {
+    return this.mailboxJobs.remove(name)
+  }
+
+  syncMailbox(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<MailboxReport> {
+    return this.mailboxJobs.sync(name, onProgress, signal)
+  }
 
   trash(path?: Path, options?: TrashOptions): Promise<TrashListing> {
     return this.trashCan.trash(path, options)

@@ -9,6 +9,7 @@ import { PastFolders } from '../history/past-folders.js'
 import { Retention } from '../history/retention.js'
 import { NamedSnapshots } from '../history/snapshots/named-snapshots.js'
 import { Trash } from '../history/trash.js'
+import { Mailboxes } from '../mailbox/mailboxes.js'
 import { Collector } from '../maintenance/gc.js'
 import type { Owed } from '../maintenance/missing-chunks.js'
 import { Repair } from '../maintenance/repair.js'
@@ -45,6 +46,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly retention: Retention
   readonly historyBudget: HistoryBudget
   readonly backupJobs: Backups
+  readonly mailboxJobs: Mailboxes
   readonly trashCan: Trash
   readonly pastFolders: PastFolders
   readonly namedSnapshots: NamedSnapshots
@@ -123,6 +125,8 @@ export function openUpkeep(
   const past = { ...below, paths, content: new FormerAvailability(below) }
   const retention = life.own('intake', new Retention({ ...past, collector }))
   const backupJobs = life.own('intake', new Backups({ ...below, collector }))
+  const mailboxJobs = life.own('intake', new Mailboxes({ ...below, reports, owed }))
+  below.source.mailboxes.bind(mailboxJobs)
   const trashCan = new Trash(past)
   const pastFolders = life.own('intake', new PastFolders(below))
   const namedSnapshots = life.own('intake', new NamedSnapshots({ ...below, paths }))
@@ -177,6 +181,7 @@ export function openUpkeep(
     retention,
     historyBudget,
     backupJobs,
+    mailboxJobs,
     trashCan,
     pastFolders,
     namedSnapshots,

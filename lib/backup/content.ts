@@ -8,6 +8,7 @@ import type { Database } from '../store/index/database.js'
 import type { Bits } from '../util/bits.js'
 import { ChunkReader, type ChunkPlace, type ChunkReaderHost, type Shortage } from './chunk-reader.js'
 import type { NeededChunks } from './needed-chunks.js'
+import { newPackName } from './layout.js'
 import { PackWriter, readList } from './pack.js'
 import { prefetch } from './prefetch.js'
 import type { Target } from './target.js'
@@ -48,7 +49,7 @@ export class SetContent {
     this.#host = host
     this.#options = options
     this.stored = stored
-    this.#writer = new PackWriter(options.target, options.setNumber)
+    this.#writer = new PackWriter(options.target, () => newPackName(options.setNumber))
   }
 
   /** The packs that were written for the set. */

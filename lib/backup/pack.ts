@@ -11,14 +11,13 @@ import { knob } from '../knobs.js'
 import { chunkId } from '../seal/chunk.js'
 import { RANDOM_NONCE_OVERHEAD_BYTES } from '../seal/random-nonce.js'
 import type { StoredObject } from '../store/backends/backend.js'
-import { newPackName } from './layout.js'
 import type { Target } from './target.js'
 
 /** Large enough to make the cost of a request negligible, and small enough to keep a few in memory. */
 export const PACK_BYTES = 16 << 20
 const MAX_PACK_CHUNKS = 16_384
 /** The number of chunks after which this device begins the next pack. */
-const PACK_CHUNKS = knob('pack.PACK_CHUNKS', MAX_PACK_CHUNKS)
+export const PACK_CHUNKS = knob('pack.PACK_CHUNKS', MAX_PACK_CHUNKS)
 const LENGTH_BYTES = 4
 const ID_BYTES = 32
 const ENTRY_BYTES = ID_BYTES + LENGTH_BYTES
@@ -39,7 +38,7 @@ export class PackWriter {
   /** The packs that are stored. */
   readonly written: StoredObject[] = []
   readonly #target: Target
-  readonly #setNumber: number
+  readonly #newName: () => string
   readonly #list = Buffer.allocUnsafeSlow(MAX_PACK_CHUNKS * ENTRY_BYTES)
   /** Each resolves to its buffer, which can then be used again. */
   readonly #uploads: Promise<Buffer>[] = []
@@ -48,9 +47,9 @@ export class PackWriter {
   #bytes = 0
   #count = 0
 
-  constructor(target: Target, setNumber: number) {
+  constructor(target: Target, newName: () => string) {
     this.#target = target
-    this.#setNumber = setNumber
+    this.#newName = newName
   }
 
   async add(id: Buffer, sealed: Buffer): Promise<void> {
@@ -80,7 +79,7 @@ export class PackWriter {
   #upload(): void {
     const pack = this.#pack
     if (!pack) return
-    const name = newPackName(this.#setNumber)
+    const name = this.#newName()
     const list = this.#target.seal(name, this.#list.subarray(0, this.#count * ENTRY_BYTES))
     const listAt = pack.writeUInt32LE(0, this.#bytes)
     const end = pack.writeUInt32LE(list.length, listAt + list.copy(pack, listAt))

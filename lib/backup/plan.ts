@@ -33,14 +33,18 @@ export interface BackupPlan extends Pick<BackupStatus, 'name' | 'address' | 'eve
   missingSets?: number
 }
 
+export function checkName(what: string, name: string): void {
+  if (!/^[\p{L}\p{N}][\p{L}\p{M}\p{N}._-]{0,63}$/u.test(name))
+    throw fail('USAGE', `invalid ${what} name '${name.slice(0, 100)}'; use up to 64 letters, digits, dots and dashes`)
+}
+
 /** Applies the defaults. Throws USAGE for invalid options. */
 export function checkedOptions(
   name: string,
   options: AddBackupOptions,
 ): Pick<BackupPlan, 'name' | 'address' | 'everyMs' | 'keep' | 'checkEveryMs'> {
   const { everyMs = DAY_MS, checkEveryMs = 7 * DAY_MS, keepDaily, keepWeekly, keepMonthly, keepAll } = options
-  if (!/^[\p{L}\p{N}][\p{L}\p{M}\p{N}._-]{0,63}$/u.test(name))
-    throw fail('USAGE', `invalid backup name '${name.slice(0, 100)}'; use up to 64 letters, digits, dots and dashes`)
+  checkName('backup', name)
   if ([everyMs, checkEveryMs].some((ms) => ms !== null && !(Number.isSafeInteger(ms) && ms >= MINUTE_MS)))
     throw fail('USAGE', 'the interval of a backup must be at least one minute')
   const counts = [keepDaily, keepWeekly, keepMonthly].filter((count) => count !== undefined)

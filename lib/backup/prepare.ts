@@ -15,11 +15,16 @@ const PROBE = 'probe'
  * Throws unless `folder` can be a target, and returns notices for the user. Only its last component may be missing:
  * otherwise its disk is probably not mounted.
  */
-export async function checkFolder(folder: string, storeDir: string, signal?: AbortSignal): Promise<string[]> {
+export async function checkFolder(
+  folder: string,
+  storeDir: string,
+  signal?: AbortSignal,
+  noun?: string,
+): Promise<string[]> {
   try {
     return await withFolder(folder, signal, (fs) => inspectFolder(fs, folder, storeDir))
   } catch (error) {
-    throw error instanceof BackendError ? unavailable(folder, error) : error
+    throw error instanceof BackendError ? unavailable(folder, error, noun) : error
   }
 }
 

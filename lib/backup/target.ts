@@ -40,6 +40,8 @@ export interface TargetOptions {
   limits?: Limits
   /** Reads treat an archived object like a missing one, instead of failing. */
   skipsArchived?: boolean
+  /** Set for a mailbox. `tag` keeps isolated devices apart, and `backend` replaces the address in the simulator. */
+  mailbox?: { tag: Buffer; backend?: Backend | undefined }
 }
 
 export class Target {
@@ -60,14 +62,18 @@ export class Target {
     this.shown = shownAddress(options.address)
     this.signal = options.signal
     const hash = Buffer.alloc(32)
-    sodium.crypto_generichash(hash, Buffer.from('dfs backup prefix'), options.keys.storageSecret)
+    const { mailbox } = options
+    const label = mailbox
+      ? Buffer.concat([Buffer.from('dfs mailbox prefix'), mailbox.tag])
+      : Buffer.from('dfs backup prefix')
+    sodium.crypto_generichash(hash, label, options.keys.storageSecret)
     this.prefix = `${hash.toString('hex', 0, PREFIX_BYTES)}/`
   }
 
   /** Calls `work` with the opened target, and closes it. Throws USAGE for an invalid address. */
   static async use<T>(options: TargetOptions, work: (target: Target) => Promise<T>): Promise<T> {
     const address = parseAddress(options.address)
-    const backend = await (await loadModule(address)).open(address, options.credentials)
+    const backend = options.mailbox?.backend ?? (await (await loadModule(address)).open(address, options.credentials))
     try {
       return await work(new Target(backend, options))
     } finally {
@@ -85,14 +91,18 @@ export class Target {
     return this.#request(async (backend) => backend.begin?.(this.signal))
   }
 
-  list(): Promise<Inventory> {
+  async list(): Promise<Inventory> {
+    return new Inventory(await this.listObjects())
+  }
+
+  listObjects(): Promise<StoredObject[]> {
     return this.#request(async (backend) => {
       const objects: StoredObject[] = []
       for await (const { name, bytes } of backend.list(this.prefix, this.signal)) {
         this.signal.throwIfAborted()
         objects.push({ name: name.slice(this.prefix.length), bytes })
       }
-      return new Inventory(objects)
+      return objects
     })
   }
 
@@ -155,8 +165,8 @@ export class Target {
   }
 
   /** See Backend.removeUnfinished. */
-  removeUnfinished(): Promise<void> {
-    return this.#request(async (backend) => backend.removeUnfinished?.(this.prefix, this.signal))
+  removeUnfinished(folder = ''): Promise<void> {
+    return this.#request(async (backend) => backend.removeUnfinished?.(this.prefix + folder, this.signal))
   }
 
   /** Seals a record. It can be opened only as a part of the object `name`. */
@@ -205,22 +215,25 @@ export class Target {
   }
 
   #explain(error: Error): DfsError {
-    const target = `the backup target ${this.shown}`
+    const { mailbox } = this.#options
+    const noun = mailbox ? 'mailbox' : 'backup target'
+    const target = `the ${noun} ${this.shown}`
     const fault = faultOf(error)
-    if (fault === 'full') return fail('ENOSPC', `${target} is full; free some space there, or keep fewer sets`, error)
+    if (fault === 'full')
+      return fail('ENOSPC', `${target} is full; free some space there${mailbox ? '' : ', or keep fewer sets'}`, error)
     if (isArchived(error))
       return fail('EIO', `${target} has archived some of its objects; ask the provider to restore them first`, error)
     if (fault === 'denied')
       return fail('EACCES', `${target} denied access (${error.message}); check its permissions or credentials`, error)
-    return unavailable(this.shown, error)
+    return unavailable(this.shown, error, noun)
   }
 }
 
 /** The error for a target that cannot be reached. */
-export function unavailable(shown: string, error: Error): DfsError {
+export function unavailable(shown: string, error: Error, noun = 'backup target'): DfsError {
   return fail(
     'EIO',
-    `cannot use the backup target ${shown} (${error.message}); check that it is connected and available`,
+    `cannot use the ${noun} ${shown} (${error.message}); check that it is connected and available`,
     error,
   )
 }

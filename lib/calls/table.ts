@@ -41,6 +41,7 @@ import { INVITATION_CALLS } from './invitations.js'
 import { KEY_CALLS } from './keys.js'
 import { LOCAL_CALLS } from './local.js'
 import { MEMBER_CALLS } from './members.js'
+import { MAILBOX_CALLS } from './mailboxes.js'
 import { MERGING_CALLS } from './merging.js'
 import { abortSignal, cancelling, dir, entry, followed, path, progress } from './params.js'
 import { recordRequest } from './record-request.js'
@@ -172,6 +173,7 @@ export const DRIVE_CALLS = {
   ...SNAPSHOT_CALLS,
   ...LOCAL_CALLS,
   ...BACKUP_CALLS,
+  ...MAILBOX_CALLS,
   ...INVITATION_CALLS,
   ...MERGING_CALLS,
   conflicts: {

@@ -14,6 +14,7 @@ export const TASKS: Record<Task, { title: string; changesDrive: boolean }> = {
   'previous-versions': { title: 'showing previous versions until new data arrives', changesDrive: true },
   gc: { title: 'garbage collection', changesDrive: true },
   scrub: { title: 'scrubbing', changesDrive: false },
+  mailboxes: { title: 'using mailboxes', changesDrive: false },
   backups: { title: 'running backups', changesDrive: false },
   prefetching: { title: 'prefetching', changesDrive: false },
   events: { title: 'sending change notifications', changesDrive: false },

@@ -9,6 +9,7 @@
  */
 import { fail } from '../errors.js'
 import { chunkId } from '../seal/chunk.js'
+import { Port } from '../util/port.js'
 import { asError } from './files.js'
 
 /** What a fetch is for; 'reader': a program waits for it now. */
@@ -34,6 +35,8 @@ export interface ChunkSource {
 /** A source that comes and goes with the network. */
 export class SourceSlot implements ChunkSource {
   provider: ChunkSource | null
+  /** Starts a verified read in each mailbox that may have a chunk. */
+  readonly mailboxes = new Port({ fetch: (_id: Buffer, _signal: AbortSignal): Promise<Buffer>[] => [] })
 
   constructor(provider: ChunkSource | null) {
     this.provider = provider
@@ -43,6 +46,14 @@ export class SourceSlot implements ChunkSource {
   get isKept(): boolean { return this.provider?.isKept ?? false }
 
   fetch(id: Buffer, how: { urgency: Urgency; signal: AbortSignal }): Promise<Buffer> {
+    const reads = this.mailboxes.to.fetch(id, how.signal)
+    if (reads.length === 0) return this.#fromProvider(id, how)
+    const done = new AbortController()
+    const fromProvider = this.#fromProvider(id, { ...how, signal: AbortSignal.any([how.signal, done.signal]) })
+    return Promise.any([fromProvider, ...reads]).catch(() => fromProvider).finally(() => done.abort(OVER))
+  }
+
+  #fromProvider(id: Buffer, how: { urgency: Urgency; signal: AbortSignal }): Promise<Buffer> {
     return this.provider ? this.provider.fetch(id, how) : Promise.reject(fail('EIO', 'the data is on other devices, and this device is not connected'))
   }
 }

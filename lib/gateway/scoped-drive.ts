@@ -43,6 +43,10 @@ export function scopedTo(drive: DriveApi, { folder }: Confinement, also?: string
       check(path)
       yield* drive.opendir(path, options)
     },
+    async offerContent(parts, data) {
+      for (const { path } of parts) check(path)
+      return drive.offerContent(parts, data)
+    },
     onChange(path, changed) {
       check(path)
       return drive.onChange(path, changed)

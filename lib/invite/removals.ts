@@ -35,6 +35,7 @@ export interface RemovalHost {
   readonly order: Pick<OrderServices, 'checkRemoval' | 'remove'>
   readonly tiering: Pick<Tiering, 'status'>
   readonly backupJobs: Pick<Backups, 'list'>
+  readonly mailboxJobs: { list(): { address: string }[] }
   readonly network: Pick<DriveNetwork, 'peers' | 'indirect'> | null
 }
 
@@ -245,12 +246,15 @@ function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: r
   ]
 }
 
-function credentialNotices({ tiering, backupJobs }: RemovalHost, removed: readonly Member[]): string[] {
+function credentialNotices({ tiering, backupJobs, mailboxJobs }: RemovalHost, removed: readonly Member[]): string[] {
   if (deviceKeysOf(removed).length === 0) return []
-  const addresses = [tiering.status()?.address, ...backupJobs.list().map(({ address }) => address)]
+  const addresses = [
+    tiering.status()?.address,
+    ...[...backupJobs.list(), ...mailboxJobs.list()].map(({ address }) => address),
+  ]
   const known = addresses.filter((address) => typeof address === 'string' && !address.startsWith('/'))
   return [
-    'Replace the other credentials that were on the device: access keys of back ends and backups' +
+    'Replace the other credentials that were on the device: access keys of back ends, backups and mailboxes' +
       `${known.length > 0 ? ` (this device uses ${known.join(', ')})` : ''}, tokens for other devices, and passwords in the drive's files.`,
   ]
 }

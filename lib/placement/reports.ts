@@ -156,28 +156,45 @@ export class Reports {
 
   /** Says what is here if it has changed. `crowd`: the number of devices that are present, if they are many. */
   tick(crowd = 0): void {
-    const { clock, timers, ownShare } = this.#p
+    const { timers } = this.#p
     const nowMs = timers.nowMs()
     if (nowMs >= this.#flushAtMs) this.flush()
-    if (this.#making || nowMs < this.#nextAtMs || (ownShare.plan && (!ownShare.isLaid || this.#p.isAboutToOffer?.()))) return
+    if (this.#making || nowMs < this.#nextAtMs || this.#isUnsure) return
     const state = this.#stateNow()
     const logs = [...this.#p.logs()].join(' ')
     this.#pauseAfter(nowMs)
     if (state === this.#state && (logs === this.#logs || nowMs - this.#madeAtMs < LOGS_MS)) return
     if (crowd > 0 && nowMs - this.#madeAtMs < crowd * MS_PER_DEVICE[this.#isLacking ? 'lacking' : 'whole']) return
     this.#making = true
-    const made = this.#make(Math.max(Math.floor(clock.nowMs()), this.#lastMs + 1))
+    const made = this.#makeNext()
     this.#pauseAfter(nowMs)
     this.#p.settle().then(() => {
       this.#making = false
       this.#state = state
       this.#logs = logs
       this.#madeAtMs = nowMs
-      this.#lastMs = made.clockMs
-      const bytes = writeReport(made, this.#p.driveId, this.#p.device.secretKey)
-      this.#keep(made.device.toString('hex'), made, bytes)
-      this.received.emit(bytes, '')
+      this.#publish(made)
     }, () => { /* stopped; every caller learns from check() */ })
+  }
+
+  /** Signs a report at once. Undefined while this device does not know its share. */
+  async renew(): Promise<Buffer | undefined> {
+    if (this.#isUnsure) return undefined
+    const made = this.#makeNext()
+    this.changed()
+    await this.#p.settle()
+    return this.#publish(made)
+  }
+
+  get #isUnsure(): boolean { return Boolean(this.#p.ownShare.plan && (!this.#p.ownShare.isLaid || this.#p.isAboutToOffer?.())) }
+
+  #makeNext(): Report { return this.#make(this.#lastMs = Math.max(Math.floor(this.#p.clock.nowMs()), this.#lastMs + 1)) }
+
+  #publish(made: Report): Buffer {
+    const bytes = writeReport(made, this.#p.driveId, this.#p.device.secretKey)
+    this.#keep(made.device.toString('hex'), made, bytes)
+    this.received.emit(bytes, '')
+    return bytes
   }
 
   get #isLacking(): boolean {

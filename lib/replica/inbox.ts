@@ -227,6 +227,9 @@ export class Inbox {
     b.done()
   }
 
+  /** Resolves when nothing more can be applied for now. */
+  async idle(): Promise<void> { await this.#working?.catch(() => {}) }
+
   /** Something may be ready that was not (a snapshot, entries that came by another way). */
   kick(): void { this.#work() }
 

@@ -331,15 +331,23 @@ export class Replica {
       this.#noteSure()
       // What it says counts no more.
       if (this.isEnded || this.#isGivenUp) return
-      const hasSay = this.#p.keys.canWrite && engine.ownLog && !this.localLog.isHeld && !this.#p.membership.isRemoved
-      if (hasSay) this.roster.review()
+      if (this.#hasSay) this.roster.review()
       if (this.#p.keys.canWrite && !this.localLog.isHeld && engine.answersSoon && !engine.defersUpkeep) this.#noteOriginals()
-      if (hasSay && engine.owesStatement(STATE_AFTER_ENTRIES.value, this.#p.timers.nowMs() - (this.finality.to.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)) && !this.finality.to.statesLater()) journal.state()
+      this.acknowledge(this.finality.to.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)
       // A device that comes back makes much final at once.
       if (this.#finalizeSome() && !this.#nextSlice.isSet) this.#nextSlice.soon(() => { if (this.#settling.isSet) this.#settle() })
     } catch (e) {
       journal.stop(e as Error)
     }
+  }
+
+  get #hasSay(): boolean {
+    return this.#p.keys.canWrite && this.engine.ownLog !== undefined && !this.localLog.isHeld && !this.#p.membership.isRemoved && !this.isEnded && !this.#isGivenUp
+  }
+
+  /** Writes an entry that states what this device has, if others have been waiting for that for `afterMs`. */
+  acknowledge(afterMs = 0): void {
+    if (this.#hasSay && this.engine.owesStatement(STATE_AFTER_ENTRIES.value, this.#p.timers.nowMs() - afterMs) && !this.finality.to.statesLater()) this.journal.state()
   }
 
   /** Makes changes final now, as far as the other devices allow. A store that only short commands open never gets to it otherwise. */

@@ -7,6 +7,7 @@
  */
 import type { DeviceStatus, DriveStatus, Finding, Verdict } from '../api.js'
 import { backupCopyNote, backupFindings } from './backup-warnings.js'
+import { mailboxFindings } from './mailbox-text.js'
 import { pauseText } from './pause-text.js'
 import { formatSize, formatSpan, lastSeenText, listOf, plural } from './wording.js'
 import { resyncFindings, type ResyncFacts } from './resync-findings.js'
@@ -169,6 +170,7 @@ function* faults(situation: Situation): Generator<Finding> {
     )
   if (status.faults) yield* suspensionFindings(status.faults, situation.nowMs)
   if (!membership?.removed) yield* resyncFindings(situation)
+  if (!membership?.removed) yield* mailboxFindings(status.mailboxes ?? [], situation.nowMs)
   if (hasDiverged)
     yield finding(
       'warning',
@@ -509,7 +511,9 @@ function* chores({ status, daemon, others, unrecovered = [] }: Situation): Gener
 /** A stopped daemon and a removed device have their own findings, with advice. */
 function connectAdvice({ daemon, status }: Situation, absent: readonly DeviceStatus[]): string | undefined {
   if (daemon === 'stopped' || status.membership?.removed) return undefined
-  return `Start dfs on ${absent.length === 1 ? absent[0].name : 'one of them'}. If it is already running, run \`dfs doctor\`.`
+  const other = absent.length === 1 ? absent[0].name : 'one of them'
+  if (status.mailboxes) return `Let ${other} sync with the mailbox, which does not count as a copy itself.`
+  return `Start dfs on ${other}. If it is already running, run \`dfs doctor\`.`
 }
 
 function enrollCommand(device: string, role: string): string {

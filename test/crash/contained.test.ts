@@ -59,6 +59,7 @@ const PROVOKE: Record<Exclude<Task, 'receiving'>, (a: TestDevice, b: TestDevice)
   git: (a) => writeTo(a),
   comparing: (a) => a.dfs(['fsck', '--compare']),
   'merge-bases': (a) => writeTo(a, 'disputed'),
+  mailboxes: (_, b) => b.dfs(['mailbox', 'sync']),
   alerts: (a) => writeTo(a),
   thumbnails: async (_, b) => (await fetch(`http://${(await b.status()).http}/files/a.png?thumbnail=small`)).text(),
 }
@@ -67,6 +68,7 @@ for (const task of Object.keys(PROVOKE) as (keyof typeof PROVOKE)[]) {
   test(`the task ${task} is suspended if it keeps failing`, SLOW, async (t) => {
     const { a, b } = await pair(t, { mount: task === 'prefetching' ? ['--cache', '64M'] : [] })
     if (task === 'backups') await b.ok('backup', 'add', 'usb', join(b.scratch, 'usb'))
+    if (task === 'mailboxes') await b.ok('mailbox', 'add', 'usb', join(b.scratch, 'usb'))
     if (task === 'alerts') await b.ok('alerts', 'command', 'true')
     if (task === 'merge-bases') {
       await b.unmount()

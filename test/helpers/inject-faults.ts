@@ -32,6 +32,7 @@ const PLACES: Record<string, [string, string, string, ((args: unknown[]) => bool
   comparing: ['lib/maintenance/comparison/tree-checks', 'TreeChecks', 'digest'],
   'merge-bases': ['lib/text-merge/common-ancestor', 'CommonAncestors', 'isConcurrent'],
   alerts: ['lib/alerts/mass-changes', 'MassChanges', 'received'],
+  mailboxes: ['lib/mailbox/contents', 'Contents', 'survey'],
   reopen: ['lib/drive', 'Drive', 'reopen'],
 }
 

@@ -73,6 +73,10 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   backupSets: (c) => c.backupSets('usb'),
   runBackup: (c) => c.runBackup('usb', onProgress, signal),
   checkBackup: (c) => c.checkBackup('usb', { data: true }, onProgress, signal),
+  mailboxes: (c) => c.mailboxes(),
+  addMailbox: (c) => c.addMailbox('usb', { address: 'file:///usb', limitBytes: 7 }),
+  removeMailbox: (c) => c.removeMailbox('usb'),
+  syncMailbox: (c) => c.syncMailbox('usb', onProgress, signal),
   snapshots: (c) => c.snapshots(),
   createSnapshot: (c, path) => c.createSnapshot('one', { path }, onProgress),
   removeSnapshot: (c) => c.removeSnapshot('one'),
@@ -208,6 +212,7 @@ const RESULTS: Record<string, unknown> = {
 }
 const WITH_REPORT = 'status peers devices config restore fsck scrub mend gc pin evict locality chunksOf chain record'
 for (const name of ['addLocalPatterns', 'removeLocalPatterns', 'makeLocal', 'shareLocal']) RESULTS[name] = { name }
+for (const name of ['mailboxes', 'removeMailbox', 'syncMailbox']) RESULTS[name] = { name }
 const BACKUP_REPORTS = 'backups addBackup backupSets runBackup checkBackup'
 for (const name of [...WITH_REPORT.split(' '), ...BACKUP_REPORTS.split(' '), 'mount', 'http']) RESULTS[name] = { name }
 

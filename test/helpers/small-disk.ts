@@ -12,13 +12,14 @@ const image = async (dir: string, scratch: string, mib: number, ...mkfs: [string
   await writeFile(path, '')
   await truncate(path, mib << 20)
   await must(mkfs[0], [...mkfs.slice(1), path])
-  await must('mount', ['-o', 'loop', path, dir])
+  await must('mount', [...(mkfs[0] === 'mkfs.exfat' ? ['-t', 'exfat-fuse'] : []), '-o', 'loop', path, dir])
 }
 
 const DISKS = {
   tmpfs: (dir: string, _scratch: string, mib: number) =>
     must('mount', ['-t', 'tmpfs', '-o', `size=${mib}m`, 'tmpfs', dir]),
   ext4: (dir: string, scratch: string, mib: number) => image(dir, scratch, mib, 'mkfs.ext4', '-q', '-m', '0'),
+  exfat: (dir: string, scratch: string, mib: number) => image(dir, scratch, mib, 'mkfs.exfat'),
   btrfs: (dir: string, scratch: string, mib: number) => image(dir, scratch, mib, 'mkfs.btrfs', '-q'),
 }
 export type Disk = keyof typeof DISKS

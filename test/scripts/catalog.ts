@@ -13,6 +13,7 @@ const bench = (name: string, about: string): Script => ({ file: `bench/${name}`,
 export const CATALOG: Record<string, Record<string, Script>> = {
   bench: {
     local: bench('run', 'one mount, beside gocryptfs and a plain folder (the default)'),
+    mailbox: bench('mailbox', 'syncing through a folder, beside rclone'),
     backup: bench('backup', 'backup and restore, beside restic'),
     chain: bench('chain', 'a drive with a chain, beside one with causal order'),
     far: bench('far', 'reading from a distant device, beside sshfs'),

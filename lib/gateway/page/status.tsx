@@ -7,6 +7,7 @@ import { typed } from './dialog.js'
 import { ago, bytes, limitIn, number, plural, sentence } from './format.js'
 import { Icon } from './icons.js'
 import { lazy } from './loading.js'
+import { Mailboxes } from './mailboxes.js'
 import { attempt, notify } from './notices.js'
 import { safetyOf } from './safety.js'
 import type { Finding, Progress, Session, Setting, Status } from './types.js'
@@ -51,6 +52,7 @@ export function StatusView({ status, session }: { status: Status | undefined; se
         {bytes(status.cache.usedBytes)} and has {bytes(status.disk.freeBytes)} free.
       </p>
       {status.order === 'chain' && <Chain />}
+      {status.mailboxes && <Mailboxes mailboxes={status.mailboxes} mayWrite={session.mayWrite} />}
       <h2>Recent activity</h2>
       <Plots status={status} />
       {session.mayWrite && (

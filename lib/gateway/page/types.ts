@@ -48,7 +48,16 @@ export interface Finding {
 export interface Verdict extends Finding {
   others: Finding[]
 }
+export interface Mailbox {
+  name: string
+  lastSyncMs: number | null
+  failure: string | null
+  hasUnposted: boolean
+  waiting: { device: string; name: string; changes: number; bytes: number; sinceMs: number }[]
+  delays: string[]
+}
 export interface Status {
+  mailboxes?: Mailbox[]
   verdict?: Verdict | undefined
   conflicts?: number
   name: string

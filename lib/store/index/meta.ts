@@ -101,6 +101,8 @@ export interface Meta {
 
   /** The backups of this device (lib/backup/plan.ts), JSON. */
   backups: string
+  /** The mailboxes of this device (lib/mailbox/mailbox.ts), JSON. */
+  mailboxes: string
   /** 1: the store was restored from a backup, and the devices that the drive had then are not set aside yet. */
   from_backup: number
   /** The store is a read-only copy of the backup from this time (ms), and never uses the network. */

@@ -49,6 +49,7 @@ export function simPlatform(
     clock,
     timers,
     redoPath: undefined,
+    mailboxBackend: world.provider?.backend(timers),
     makeFaultLog: () =>
       new (class extends FaultLog {
         // The product would contain this fault, and the run would miss it.

@@ -22,6 +22,7 @@ import { halt, KEEP_LOG_BYTES, SimDevice, type SimNode } from './device.js'
 import type { Image, SimDisk } from './disk.js'
 import type { SimKeeper } from './keeper.js'
 import type { Liar } from './liar.js'
+import type { SimProvider } from './provider.js'
 import type { Graces } from './whole.js'
 
 const DAY_MS = 86_400_000
@@ -51,6 +52,8 @@ export class World {
   readonly liars = new Map<SimDevice, Liar>()
   /** Devices that never come back (`goes`); not looked at afterwards either. */
   readonly gone = new Set<SimDevice>()
+  /** The storage behind the devices' mailbox. */
+  provider: SimProvider | undefined
   isVerbose = false
   /** Programs get in each other's way more than they would. */
   isCrowded = false

@@ -1,0 +1,57 @@
+/** Syncing through a bucket or a folder: docs/reference/mailboxes.md. */
+import type { OnProgress } from './basics.js'
+
+export interface AddMailboxOptions {
+  /** A URL, as for a back end. */
+  address: string
+  credentials?: Readonly<Record<string, string>>
+  /** How much this device may store there. */
+  limitBytes?: number
+}
+
+/** What a device has not confirmed yet. */
+export interface MailboxWaiting {
+  device: string
+  name: string
+  changes: number
+  bytes: number
+  sinceMs: number
+  /** False if the device has not added this mailbox yet. */
+  isSubscribed: boolean
+}
+
+/** Except for `failure` and `hasUnposted`, this is the state at `lastSyncMs`. */
+export interface MailboxStatus {
+  name: string
+  address: string
+  limitBytes: number
+  /** The size of this device's objects. */
+  storedBytes: number
+  lastSyncMs: number | null
+  /** Why the last attempt failed. */
+  failure: string | null
+  /** This device has changed since then, and some device that uses the mailbox is not connected. */
+  hasUnposted: boolean
+  /** Some data did not fit. It follows when the other devices have collected the rest. */
+  isFull: boolean
+  waiting: MailboxWaiting[]
+  /** Why changes cannot pass until two devices connect directly. */
+  needsLink: string | null
+  /** Other reasons why changes are held up. */
+  delays: string[]
+}
+
+export interface MailboxReport extends MailboxStatus {
+  sentBytes: number
+  receivedBytes: number
+}
+
+export interface MailboxesApi {
+  mailboxes(): Promise<MailboxStatus[]>
+  /** Also changes the limit or the credentials of a mailbox. Throws KEY_KIND, EOPNOTSUPP unless the order is causal, and EEXIST. */
+  addMailbox(name: string, options: AddMailboxOptions): Promise<void>
+  /** `isCleared`: the target was reachable, and no longer has this device's data. Throws ENOENT. */
+  removeMailbox(name: string): Promise<{ isCleared: boolean }>
+  /** Collects and posts changes. Throws ENOENT, EBUSY during a pause, and the errors of the target. */
+  syncMailbox(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<MailboxReport>
+}

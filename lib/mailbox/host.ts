@@ -1,0 +1,47 @@
+import type { PeerStatus } from '../api.js'
+import type { ChunkReaderHost } from '../backup/chunk-reader.js'
+import type { Clock } from '../clock.js'
+import type { Tasks } from '../faults/tasks.js'
+import type { DriveKeys } from '../keys/derive.js'
+import type { Device } from '../keys/device.js'
+import type { Log } from '../log/log.js'
+import type { Owed } from '../maintenance/missing-chunks.js'
+import type { Membership } from '../membership/membership.js'
+import type { Reports } from '../placement/reports.js'
+import type { Inbox } from '../replica/inbox.js'
+import type { Features } from '../replica/members/features.js'
+import type { Replica } from '../replica/replica.js'
+import type { Backend } from '../store/backends/backend.js'
+import type { Database } from '../store/index/database.js'
+import type { Arrivals } from '../swarm/chunks/received-chunks.js'
+import type { DriveNetwork } from '../swarm/host.js'
+import type { TrafficRules } from '../traffic/traffic-rules.js'
+
+/** The parts of a device that its mailboxes use. */
+export type MailboxHost = ChunkReaderHost & {
+  readonly dir: string
+  readonly platform: { readonly mailboxBackend?: Backend | undefined }
+  readonly db: Database
+  readonly keys: DriveKeys
+  readonly device: Device
+  readonly clock: Clock
+  readonly tasks: Tasks
+  readonly log: Log
+  readonly replica: Replica
+  readonly membership: Membership
+  readonly features: Features
+  readonly inbox: Inbox
+  readonly arrivals: Arrivals
+  readonly reports: Reports
+  readonly trafficRules: TrafficRules
+  readonly order: { readonly name: string }
+  readonly posix: { sync(): Promise<void> }
+  readonly connection: { readonly network: DriveNetwork | null }
+  owed(): Owed
+}
+
+/** The ids of the devices that get this one's changes over the network. */
+export function linkedDevices({ connection: { network } }: MailboxHost): string[] {
+  const linked: Pick<PeerStatus, 'device'>[] = network ? [...network.peers(), ...network.indirect()] : []
+  return linked.map(({ device }) => device)
+}

@@ -1,0 +1,183 @@
+/** One mailbox of this device, and its rounds: docs/internals/protocol.md, "Mailboxes". */
+import { join } from 'node:path'
+import type { OnProgress } from '../api.js'
+import type { MailboxReport, MailboxStatus } from '../api/mailboxes.js'
+import { Target } from '../backup/target.js'
+import { fail } from '../errors.js'
+import { encodeZ32 } from '../keys/zbase32.js'
+import { chunkId } from '../seal/chunk.js'
+import { openCredentials } from '../store/backends/providers.js'
+import { Contents } from './contents.js'
+import { linkedDevices, type MailboxHost } from './host.js'
+import { obstacleIn, ownObstacle, type Obstacle } from './obstacles.js'
+import { sizeOf } from './pack-poster.js'
+import { entryCount } from './positions.js'
+import { Receiver } from './receiver.js'
+import { isOutdated, type Recipients } from './recipients.js'
+import { Sender, type SenderState } from './sender.js'
+
+/** A failed read may have been the provider's bad moment, so it is repeated after this time. */
+const REREAD_MS = 6 * 3_600_000
+
+/** The settings and the last state of a mailbox, as the index keeps them. */
+export interface MailboxPlan extends Omit<MailboxStatus, 'hasUnposted'>, SenderState {
+  /** Sealed like those of a back end, in base64. */
+  credentials: string
+  /** The number of entries that this device had when it last posted. */
+  postedEntries: number
+  /** A full device has been connected since `needsLink` was set. */
+  wasLinked?: boolean
+}
+
+export interface RoundOptions {
+  signal: AbortSignal
+  onProgress?: OnProgress | undefined
+  /** 'asked' tries again what has failed. 'leaving' only posts, and 'cut off' also does so for connected devices. */
+  reason: 'due' | 'asked' | 'leaving' | 'cut off'
+}
+
+export class Mailbox {
+  readonly plan: MailboxPlan
+  readonly #host: MailboxHost
+  readonly #recipients: Recipients
+  readonly #contents: Contents
+  readonly #receiver: Receiver
+  readonly #sender: Sender
+  #rereadAtMs = 0
+  /** Set while a round finds out which chunks the mailbox has. */
+  #surveying: Promise<unknown> | undefined
+
+  constructor(host: MailboxHost, recipients: Recipients, plan: MailboxPlan) {
+    this.plan = plan
+    this.#host = host
+    this.#recipients = recipients
+    this.#contents = new Contents(host)
+    this.#receiver = new Receiver(host, this.#contents)
+    this.#sender = new Sender(host, this.#contents, plan)
+  }
+
+  /** The ids of the devices that depend on this mailbox now. */
+  get unlinked(): string[] {
+    const linked = linkedDevices(this.#host)
+    return this.#recipients
+      .list(this.#contents.letters)
+      .map(({ device }) => device)
+      .filter((device) => !linked.includes(device))
+  }
+
+  get status(): MailboxStatus {
+    const { name, address, limitBytes, storedBytes, lastSyncMs, failure, isFull, needsLink, delays, postedEntries } =
+      this.plan
+    const { unlinked } = this
+    const waiting = this.plan.waiting.filter(({ device }) => unlinked.includes(device))
+    const hasUnposted = unlinked.length > 0 && postedEntries !== entryCount(this.#host.log)
+    return {
+      name,
+      address,
+      limitBytes,
+      storedBytes,
+      lastSyncMs,
+      failure,
+      hasUnposted,
+      isFull,
+      waiting,
+      needsLink,
+      delays,
+    }
+  }
+
+  use<T>(signal: AbortSignal, work: (target: Target) => Promise<T>): Promise<T> {
+    const { keys, dir, trafficRules: limits, membership, platform } = this.#host
+    const credentials = openCredentials(keys.backendKey, Buffer.from(this.plan.credentials, 'base64'))
+    const mailbox = { tag: membership.isolation.tag, backend: platform.mailboxBackend }
+    const scratchDir = join(dir, 'backup-scratch')
+    return Target.use(
+      { address: this.plan.address, credentials, keys, scratchDir, signal, limits, mailbox, skipsArchived: true },
+      work,
+    )
+  }
+
+  /** Runs rounds until all that fits is posted. Only one call may run at a time. */
+  sync(options: RoundOptions): Promise<MailboxReport> {
+    const { timers, clock, device } = this.#host
+    if (options.reason === 'asked' || timers.nowMs() >= this.#rereadAtMs) {
+      // After a restart, an idle device need not read its packs.
+      if (options.reason === 'asked' || this.#rereadAtMs > 0) this.plan.basis = undefined
+      this.#contents.damaged.clear()
+      this.#rereadAtMs = timers.nowMs() + REREAD_MS
+    }
+    return this.use(options.signal, async (target) => {
+      while (!(await this.#round(target, options)));
+      const storedBytes = sizeOf(this.#contents.of(device.publicKey))
+      Object.assign(this.plan, { storedBytes, lastSyncMs: Math.floor(clock.nowMs()), failure: null })
+      return { ...this.status, sentBytes: target.writtenBytes, receivedBytes: target.readBytes }
+    })
+  }
+
+  async #round(target: Target, { reason, onProgress }: RoundOptions): Promise<boolean> {
+    const host = this.#host
+    const collects = reason === 'due' || reason === 'asked'
+    await (this.#surveying = this.#survey(target)).finally(() => (this.#surveying = undefined))
+    host.membership.refuseIfRemoved('use a mailbox')
+    await this.#sender.postMembers(target)
+    const obstacles = await this.#readLetters(target, collects)
+    if (collects && !(await this.#receiver.takeChunks(target, onProgress)))
+      obstacles.push({ kind: 'delay', text: 'this device has no room for the files in the mailbox' })
+    const halt = ownObstacle(host) ?? obstacles.find(({ kind }) => kind === 'halt')?.text
+    this.plan.needsLink = halt ?? obstacles.find(({ kind }) => kind === 'link')?.text ?? null
+    this.plan.delays = obstacles.filter(({ kind }) => kind === 'delay').map(({ text }) => text)
+    if (halt) return true
+    const linked = reason === 'cut off' ? [] : linkedDevices(host)
+    const recipients = this.#recipients.list(this.#contents.letters).filter(({ device }) => !linked.includes(device))
+    const { isDone, entries } = await this.#sender.post(target, recipients, onProgress)
+    if (isDone) Object.assign(this.plan, { postedEntries: entries, wasLinked: false })
+    return isDone
+  }
+
+  async #survey(target: Target): Promise<void> {
+    await this.#contents.survey(target)
+    if (this.#host.chunks.lacking(1).length > 0) await this.#contents.indexPacks(target)
+  }
+
+  async #readLetters(target: Target, collects: boolean): Promise<Obstacle[]> {
+    const host = this.#host
+    const { members, fencing } = host.replica
+    const linked = linkedDevices(host)
+    const letters = members.writers().flatMap((sender) => {
+      const letter = this.#contents.letters.get(sender.device.toString('hex'))
+      if (!letter || letter.hasLeft) return []
+      const isOwn = sender.device.equals(host.device.publicKey)
+      // A link has settled whatever is wrong with such a letter.
+      const isSettled = isOwn
+        ? this.plan.wasLinked
+        : isOutdated(host, sender.device, letter) || linked.includes(encodeZ32(sender.device))
+      return { sender, letter, isOwn, isSettled, obstacle: obstacleIn(host, sender, letter) }
+    })
+    const isHalted = letters.some(({ obstacle, isSettled }) => obstacle?.kind === 'halt' && !isSettled)
+    const open = letters.filter(({ sender, isOwn, obstacle }) => !obstacle && !isOwn && !fencing.isAway(sender.device))
+    // The entries of one letter may have to wait for those of another.
+    for (const one of collects && !isHalted ? [...open, ...open] : [])
+      one.obstacle = await this.#receiver.takeEntries(target, one.sender, one.letter)
+    target.signal.throwIfAborted()
+    return letters.flatMap(({ sender, obstacle, isSettled }) => {
+      return !obstacle || isSettled || (obstacle.kind === 'delay' && fencing.isAway(sender.device)) ? [] : obstacle
+    })
+  }
+
+  /** Reads one chunk, for a program that cannot wait for its pack. Undefined if the mailbox does not have it. */
+  fetch(id: Buffer, signal: AbortSignal): Promise<Buffer> | undefined {
+    const absent = (): Promise<never> => Promise.reject(fail('EIO', 'the mailbox does not have the data'))
+    const key = id.toString('latin1')
+    const found = [...this.#contents.packs].findLast(([, index]) => index.has(key))
+    if (!found) return this.#surveying?.then(() => this.fetch(id, signal) ?? absent())
+    const { offset, length } = found[1].get(key)!
+    return this.use(signal, async (target) => {
+      const sealed = await target.read({ name: found[0], bytes: offset + length }, offset)
+      return sealed && chunkId(sealed).equals(id) ? sealed : absent()
+    })
+  }
+
+  leave(signal: AbortSignal): Promise<void> {
+    return this.use(signal, (target) => this.#contents.survey(target).then(() => this.#sender.leave(target)))
+  }
+}

@@ -1,0 +1,281 @@
+/** The mailboxes of one device: their settings, their schedule, and the calls of the API. */
+import { resolve } from 'node:path'
+import type { HandOverOptions, OnlyHere, OnProgress } from '../api.js'
+import type { AddMailboxOptions, MailboxReport, MailboxStatus } from '../api/mailboxes.js'
+import { checkName } from '../backup/plan.js'
+import { checkFolder } from '../backup/prepare.js'
+import { fail } from '../errors.js'
+import { encodeZ32 } from '../keys/zbase32.js'
+import { parseAddress, shownAddress } from '../store/backends/load.js'
+import { sealCredentials } from '../store/backends/providers.js'
+import { Alarm } from '../util/alarm.js'
+import { Backoff } from '../util/backoff.js'
+import { untilAborted } from '../util/until-aborted.js'
+import { folderOf } from './formats.js'
+import { linkedDevices, type MailboxHost } from './host.js'
+import { Mailbox, type MailboxPlan, type RoundOptions } from './mailbox.js'
+import { Recipients } from './recipients.js'
+
+const DEFAULT_LIMIT_BYTES = 4 * 2 ** 30
+const MIN_LIMIT_BYTES = 64 << 20
+const TICK_MS = 5000
+/** An idle round is one request, so this makes 240 a day. */
+const IDLE_MS = 6 * 60_000
+/** Changes are gathered for this long. */
+const CHANGED_MS = 30_000
+const REMOVE_MS = 30_000
+
+/** A mailbox, and when it is due. The times are by the wall clock, because timers stand still while a machine sleeps. */
+interface Slot {
+  mailbox: Mailbox
+  /** The running round, followed by those that wait for it. */
+  jobs: Map<AbortController, Promise<unknown>>
+  triedMs: number
+  failures: number
+  signs: string
+  changedMs?: number | undefined
+}
+
+export class Mailboxes {
+  readonly #host: MailboxHost
+  readonly #recipients: Recipients
+  readonly #slots = new Map<string, Slot>()
+  readonly #ticker: Alarm
+  #isScheduled = false
+  #isClosed = false
+
+  constructor(host: MailboxHost) {
+    this.#host = host
+    this.#recipients = new Recipients(host)
+    this.#ticker = new Alarm(host.timers)
+    for (const plan of JSON.parse(host.db.getMeta('mailboxes') ?? '[]') as MailboxPlan[]) this.#open(plan)
+    host.trafficRules.changed.on(() => {
+      if (host.trafficRules.isPaused)
+        void this.#cancel(this.#slots.values(), host.trafficRules.pausedError('use a mailbox'))
+    })
+  }
+
+  #open(plan: MailboxPlan): void {
+    const mailbox = new Mailbox(this.#host, this.#recipients, plan)
+    this.#slots.set(plan.name, { mailbox, jobs: new Map(), triedMs: -Infinity, failures: 0, signs: '' })
+  }
+
+  /** Runs rounds when they are due, from now on. Only a daemon calls it. */
+  schedule(): void {
+    this.#isScheduled = true
+    if (this.#slots.size === 0) return this.#ticker.cancel()
+    const tick = (): void => this.#host.tasks.run('mailboxes', () => this.#tick())
+    this.#ticker.every(TICK_MS, tick)
+    tick()
+  }
+
+  /** May be called twice. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#ticker.close()
+    await this.#cancel(this.#slots.values(), fail('EINTR', 'the drive is closing'))
+  }
+
+  list(): MailboxStatus[] {
+    return [...this.#slots.values()].map(({ mailbox }) => mailbox.status)
+  }
+
+  /** See MailboxesApi.addMailbox. */
+  async add(name: string, options: AddMailboxOptions): Promise<void> {
+    const { keys, order, dir, device, replica, journal, membership } = this.#host
+    const known = this.#slots.get(name)?.mailbox.plan
+    const { limitBytes = known?.limitBytes ?? DEFAULT_LIMIT_BYTES } = options
+    const address = parseAddress(options.address).href
+    checkName('mailbox', name)
+    if (!keys.canWrite) throw fail('KEY_KIND', 'a mailbox requires a device with the full key')
+    membership.refuseIfRemoved('use a mailbox')
+    if (order.name !== 'causal')
+      throw fail(
+        'EOPNOTSUPP',
+        'a drive with strong order or a chain cannot use a mailbox; its devices must be connected',
+      )
+    if (!(limitBytes >= MIN_LIMIT_BYTES)) throw fail('USAGE', 'the limit of a mailbox must be at least 64M')
+    const other = this.list().find((one) => (one.name === name) !== (one.address === address))
+    if (other)
+      throw fail('EEXIST', `the mailbox ${other.name} already uses ${shownAddress(other.address)}; remove it first`)
+    if (address.startsWith('file:')) await checkFolder(resolve(shownAddress(address)), dir, undefined, 'mailbox')
+    const credentials = sealCredentials(keys.backendKey, options.credentials ?? {}).toString('base64')
+    const state = {
+      storedBytes: 0,
+      lastSyncMs: null,
+      isFull: false,
+      waiting: [],
+      needsLink: null,
+      delays: [],
+      postedEntries: 0,
+    }
+    const plan = { ...state, ...known, name, address, credentials, limitBytes, failure: null }
+    await new Mailbox(this.#host, this.#recipients, plan).use(new AbortController().signal, async (target) => {
+      const probe = `${folderOf(device.publicKey)}probe`
+      await target.begin()
+      await target.put(probe, Buffer.from('probe'))
+      await target.remove(probe)
+      await target.listObjects()
+    })
+    await this.#cancel(
+      this.#slots.has(name) ? [this.#slotOf(name)] : [],
+      fail('EINTR', `the mailbox ${name} was changed`),
+    )
+    journal.check()
+    replica.share()
+    this.#open(plan)
+    await this.#settingsChanged()
+  }
+
+  /** See MailboxesApi.removeMailbox. */
+  async remove(name: string): Promise<{ isCleared: boolean }> {
+    const slot = this.#slotOf(name)
+    this.#slots.delete(name)
+    await this.#settingsChanged()
+    await this.#cancel([slot], fail('EINTR', `the mailbox ${name} was removed`))
+    return {
+      isCleared: await slot.mailbox.leave(AbortSignal.timeout(REMOVE_MS)).then(
+        () => true,
+        () => false,
+      ),
+    }
+  }
+
+  /** See MailboxesApi.syncMailbox. */
+  async sync(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<MailboxReport> {
+    const slot = this.#slotOf(name)
+    await this.#host.posix.sync()
+    return this.#run(slot, { reason: 'asked', onProgress, signal })
+  }
+
+  /** Posts pending changes before the daemon ends, after the handover to connected devices and within the same time limit. */
+  async handOver(
+    overLinks: Promise<OnlyHere>,
+    { limitMs, signal }: HandOverOptions = {},
+    onProgress?: OnProgress,
+  ): Promise<OnlyHere> {
+    const { timers, tasks } = this.#host
+    if (this.#slots.size === 0 || tasks.isSuspended('mailboxes')) return overLinks
+    const timeUp = new AbortController()
+    const stop = limitMs === undefined ? undefined : timers.after(limitMs, () => timeUp.abort())
+    const options = { onProgress, signal: AbortSignal.any([timeUp.signal, signal ?? []].flat()) }
+    try {
+      const left = await overLinks
+      const reason = left.connected > 0 && left.files + left.changes > 0 ? 'cut off' : 'leaving'
+      const posting = [...this.#slots.values()].map((slot) =>
+        this.#postPending(slot, { ...options, reason }).catch(() => []),
+      )
+      return { ...left, postedTo: (await Promise.all(posting)).flat() }
+    } finally {
+      stop?.()
+    }
+  }
+
+  /** Returns the name of the mailbox if it has everything. */
+  async #postPending(slot: Slot, options: RoundOptions): Promise<string[]> {
+    const { mailbox, jobs, signs } = slot
+    const isCutOff = options.reason === 'cut off'
+    if (!isCutOff && mailbox.unlinked.length === 0) return []
+    if (isCutOff || jobs.size > 0 || mailbox.status.hasUnposted || signs !== this.#signsOf(mailbox)) {
+      void this.#cancel([slot], fail('EINTR', 'the daemon is stopping'))
+      await this.#run(slot, options)
+    }
+    return mailbox.plan.isFull || mailbox.plan.needsLink ? [] : [mailbox.plan.name]
+  }
+
+  /** See Mailbox.fetch. */
+  fetch(id: Buffer, signal: AbortSignal): Promise<Buffer>[] {
+    return [...this.#slots.values()].flatMap(({ mailbox }) => mailbox.fetch(id, signal) ?? [])
+  }
+
+  #tick(): void {
+    const { clock, journal, trafficRules, replica } = this.#host
+    if (journal.stopped || trafficRules.isPaused) return
+    const [nowMs, linked] = [clock.nowMs(), linkedDevices(this.#host)]
+    const hasWriter = replica.members.writers().some(({ device }) => linked.includes(encodeZ32(device)))
+    for (const slot of this.#slots.values()) {
+      const { mailbox, jobs, failures, triedMs } = slot
+      if (hasWriter && mailbox.plan.needsLink) {
+        Object.assign(mailbox.plan, { needsLink: null, wasLinked: true })
+        this.#save()
+      }
+      if (mailbox.status.hasUnposted || slot.signs !== this.#signsOf(mailbox)) slot.changedMs ??= nowMs
+      const waitMs = failures > 0 ? Backoff.delayMs(CHANGED_MS, IDLE_MS, failures - 1) : IDLE_MS
+      const hasNews =
+        failures === 0 && !mailbox.plan.needsLink && Math.abs(nowMs - (slot.changedMs ?? nowMs)) >= CHANGED_MS
+      // The plan records a failure.
+      if (jobs.size === 0 && (hasNews || Math.abs(nowMs - triedMs) >= waitMs))
+        this.#run(slot, { reason: 'due' }).catch(() => {})
+    }
+  }
+
+  /** Changes when there may be something to post or to remove, other than new entries. */
+  #signsOf({ unlinked }: Mailbox): string {
+    const { membership, chunks } = this.#host
+    return [membership.digest?.toString('hex'), ...unlinked, unlinked.length > 0 && chunks.lackedCount].join()
+  }
+
+  async #run(slot: Slot, options: Partial<RoundOptions> & Pick<RoundOptions, 'reason'>): Promise<MailboxReport> {
+    if (this.#isClosed) throw fail('EINTR', 'the drive is closing')
+    const abort = new AbortController()
+    const cancel = (): void => abort.abort(fail('EINTR', 'interrupted; the next sync continues from here'))
+    if (options.signal?.aborted) cancel()
+    options.signal?.addEventListener('abort', cancel)
+    const earlier = untilAborted(abort.signal, Promise.all(slot.jobs.values()))
+    const working = earlier.then(() => this.#attempt(slot, { ...options, signal: abort.signal }))
+    slot.jobs.set(
+      abort,
+      working.catch(() => {}),
+    )
+    return working.finally(() => {
+      slot.jobs.delete(abort)
+      options.signal?.removeEventListener('abort', cancel)
+    })
+  }
+
+  async #attempt(slot: Slot, options: RoundOptions): Promise<MailboxReport> {
+    const { trafficRules, tasks, clock } = this.#host
+    const { mailbox } = slot
+    const sync = (): Promise<MailboxReport> => mailbox.sync(options).finally(() => options.signal.throwIfAborted())
+    await trafficRules.checkRunning('use a mailbox')
+    try {
+      const report = await tasks.track('mailboxes', sync)
+      Object.assign(slot, { failures: 0, triedMs: clock.nowMs(), signs: this.#signsOf(mailbox), changedMs: undefined })
+      return report
+    } catch (error) {
+      // An interrupted round stays due.
+      slot.triedMs = -Infinity
+      options.signal.throwIfAborted()
+      Object.assign(slot, { failures: slot.failures + 1, triedMs: clock.nowMs() })
+      mailbox.plan.failure = (error as Error).message
+      throw error
+    } finally {
+      this.#save()
+    }
+  }
+
+  #slotOf(name: string): Slot {
+    const slot = this.#slots.get(name)
+    if (!slot) throw fail('ENOENT', `this device has no mailbox named '${name}'; list its mailboxes with dfs mailbox`)
+    return slot
+  }
+
+  #save(): void {
+    const { db, journal } = this.#host
+    if (journal.stopped || this.#isClosed) return
+    db.setMeta('mailboxes', JSON.stringify([...this.#slots.values()].map(({ mailbox }) => mailbox.plan)))
+    journal.touched('derived')
+  }
+
+  async #settingsChanged(): Promise<void> {
+    this.#save()
+    await this.#host.journal.settle()
+    if (this.#isScheduled) this.schedule()
+  }
+
+  async #cancel(slots: Iterable<Slot>, why: Error): Promise<void> {
+    const jobs = [...slots].flatMap((slot) => [...slot.jobs])
+    for (const [abort] of jobs) abort.abort(why)
+    await Promise.all(jobs.map(([, ended]) => ended))
+  }
+}

@@ -1,0 +1,44 @@
+/** Decides whether entries may pass between this device and the sender of a letter. A link does this in its handshake. */
+import type { Certificate } from '../keys/certificate.js'
+import { KNOWN, type Feature } from '../replica/members/features.js'
+import type { HeldLog } from '../swarm/messages.js'
+import type { Letter } from './formats.js'
+import type { MailboxHost } from './host.js'
+import { differs, lacks } from './positions.js'
+
+/** 'halt' and 'link' need a direct connection. With 'halt', this device must not post or collect anything. */
+export interface Obstacle {
+  kind: 'halt' | 'link' | 'delay'
+  text: string
+}
+
+/** Why this device must resync before it exchanges entries with anybody. */
+export function ownObstacle({ replica, membership }: MailboxHost): string | undefined {
+  if (membership.sealsPrivately || membership.isAwaited)
+    return 'this device does not share its current key with the others'
+  if (replica.removedLogs.hasRejected) return 'this device has changes that a removed device made after its removal'
+  return replica.mustBeginAnew ?? (replica.isGivenUp ? 'this device has to resync' : undefined)
+}
+
+export function obstacleIn(host: MailboxHost, { device, name }: Certificate, letter: Letter): Obstacle | undefined {
+  const { replica, log, journal, membership, features } = host
+  const { heads, hello, begun } = letter
+  const isOwn = (head: Pick<HeldLog, 'device'>): boolean => head.device.equals(host.device.publicKey)
+  const isOpen = (head: HeldLog): boolean => !replica.fencing.isEnded(log.find(head.incarnation))
+  if (heads.some((head) => isOwn(head) && isOpen(head) && (lacks(replica, head) || differs(log, head))))
+    return { kind: 'halt', text: 'this store is a copy, or was restored to an earlier state' }
+  if (isOwn({ device })) return undefined
+  if (hello.standing?.digest.toString('hex') !== membership.digest?.toString('hex'))
+    return { kind: 'delay', text: `${name} has yet to confirm the latest change of the drive's members` }
+  if (hello.view?.ended.some((id) => id.equals(log.incarnationId(journal.incarnation))))
+    return { kind: replica.fencing.isAway(device) ? 'link' : 'halt', text: `${name} has continued without this device` }
+  if (begun.some((feature) => !KNOWN.includes(feature as Feature)))
+    return { kind: 'delay', text: `the changes of ${name} need a newer version of dfs; upgrade it on this device` }
+  const tooOld = features.refuses(device, hello)
+  if (tooOld) return { kind: 'delay', text: tooOld }
+  if (heads.some((head) => differs(log, head)))
+    return { kind: 'link', text: `${name} has another history, because a store was copied or restored` }
+  if (heads.some((head) => lacks(replica, head, head.first - 1)))
+    return { kind: 'link', text: `${name} no longer has changes that this device lacks` }
+  return undefined
+}

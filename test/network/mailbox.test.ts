@@ -1,0 +1,161 @@
+/** The rules of a mailbox, on drives in this process. crash/mailbox has real daemons, and sim/mailbox a faulty provider. */
+import test, { type Assert } from 'brittle'
+import { randomBytes } from 'node:crypto'
+import { readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { Drive } from '../../lib/drive.js'
+import { openRandom } from '../../lib/seal/random-nonce.js'
+import { Group, names } from '../helpers/group.js'
+import { setKnobs } from '../helpers/knobs.js'
+import { bytesOf, get, put } from '../helpers/saving.js'
+import { codeOf, scratchDir } from '../helpers/scratch.js'
+import { smallDisk } from '../helpers/small-disk.js'
+
+const SLOW = { timeout: 240_000 }
+const LIMIT_BYTES = 64 << 20
+
+async function withMailbox(t: Assert, { devices = ['anna', 'bert'], parent = scratchDir(t) } = {}) {
+  const [group, dir] = [await Group.of(t, devices), join(parent, 'box')]
+  await group.apart()
+  for (const drive of group.drives)
+    await drive.addMailbox('box', { address: pathToFileURL(dir).href, limitBytes: LIMIT_BYTES })
+  const objects = (kind = /pack|entries/) =>
+    readdirSync(dir, { recursive: true, encoding: 'utf8' })
+      .filter((name) => kind.test(name))
+      .map((name) => join(dir, name))
+  return { group, drives: group.drives, dir, objects }
+}
+
+async function turns(...drives: Drive[]): Promise<void> {
+  for (const drive of drives) await drive.syncMailbox('box')
+}
+
+test('a file arrives on the first trip, and counts as a second copy only after the trip back', SLOW, async (t) => {
+  const {
+    drives: [a, b],
+    objects,
+  } = await withMailbox(t)
+  await put(a, '/secret-name', 'secret text '.repeat(10_000))
+  t.alike(
+    (await a.syncMailbox('box')).waiting.map(({ name }) => name),
+    ['bert'],
+  )
+  t.absent(objects(/letter|pack|entries/).some((path) => /secret|anna/.test(readFileSync(path, 'latin1'))))
+  t.is((await a.status()).verdict!.level, 'danger')
+  await turns(b, a, b, a, b)
+  t.is((await get(b, '/secret-name')).length, 120_000)
+  t.is((await a.status()).copies, 2)
+  t.alike(objects(), [])
+  t.is((await a.syncMailbox('box')).sentBytes, 0)
+})
+
+test('a file is readable while its content is still in the mailbox', SLOW, async (t) => {
+  const [a, b] = (await withMailbox(t)).drives
+  const content = randomBytes(1 << 20)
+  await put(a, '/f', content)
+  await b.holdDownloads(60_000)
+  await turns(a, b)
+  t.is((await b.locality('/f')).bytesHere, 0)
+  t.ok((await bytesOf(b, '/f')).equals(content))
+})
+
+for (const diskMiB of [undefined, 30]) {
+  const options = { ...SLOW, skip: diskMiB !== undefined && process.geteuid!() !== 0 }
+  test(
+    `small files go first, and one that exceeds the ${diskMiB ? 'disk' : 'limit'} takes several trips`,
+    options,
+    async (t) => {
+      const parent = diskMiB ? await smallDisk(t, 'tmpfs', diskMiB, () => {}) : undefined
+      const {
+        drives: [a, b],
+        objects,
+      } = await withMailbox(t, { parent })
+      const large = randomBytes(70 << 20)
+      await put(a, '/large', large)
+      t.ok((await a.syncMailbox('box')).isFull)
+      await put(a, '/small', randomBytes(500_000))
+      await turns(a, b)
+      t.ok(objects().reduce((sum, path) => sum + statSync(path).size, 0) <= LIMIT_BYTES)
+      t.is((await b.locality('/small')).bytesElsewhere, 0)
+      for (let trip = 0; trip < 6; trip++) await turns(a, b)
+      t.alike(objects(), [])
+      t.ok((await bytesOf(b, '/large')).equals(large))
+    },
+  )
+}
+
+test('a damaged pack is posted again, and many small objects are combined', SLOW, async (t) => {
+  setKnobs(t, { 'pack-poster.MAX_SMALL_OBJECTS': 3 })
+  const {
+    drives: [a, b],
+    objects,
+  } = await withMailbox(t)
+  for (let i = 0; i < 12; i++) await put(a, `/${i}`, randomBytes(20_000)).then(() => turns(a))
+  t.ok(objects().length <= 8)
+  for (const path of objects(/pack/)) writeFileSync(path, readFileSync(path).fill(0, 100, 200))
+  await turns(b)
+  t.ok((await b.locality('/')).bytesElsewhere > 0)
+  await turns(a, b)
+  t.is((await b.locality('/')).bytesHere, 12 * 20_000)
+})
+
+test('nothing is posted for a device that is connected, or that has removed the mailbox', SLOW, async (t) => {
+  const {
+    group,
+    drives: [a, b],
+    objects,
+  } = await withMailbox(t)
+  await turns(a, b)
+  await group.together()
+  await turns(a, b)
+  await put(a, '/f', randomBytes(100_000))
+  t.is((await a.syncMailbox('box')).sentBytes, 0)
+  await group.apart()
+  t.alike(await b.removeMailbox('box'), { isCleared: true })
+  await put(a, '/g', randomBytes(100_000))
+  await turns(a)
+  t.alike(objects(), [])
+})
+
+test('a removal travels through the mailbox, and the removed device opens nothing after it', SLOW, async (t) => {
+  const {
+    drives: [a, b, thief],
+    objects,
+  } = await withMailbox(t, { devices: ['anna', 'bert', 'thief'] })
+  const opened = () =>
+    objects(/letter|entries/).filter((path) => {
+      const name = Buffer.from(`dfs backup 1\0${path.split('/').slice(-2).join('/')}`)
+      try {
+        return openRandom({ epochs: thief.keys.epochs, purpose: 'snapshot' }, readFileSync(path), name)
+      } catch {
+        return false
+      }
+    })
+  await turns(a, b, thief, a, b, thief, a, b, thief, a, b)
+  t.ok(opened().length > 0)
+  await a.removeDevice((await thief.status()).device)
+  await put(thief, '/late', 'late')
+  await put(a, '/new', 'new')
+  await turns(thief, a, b)
+  t.is(await codeOf(() => turns(thief)), 'KEY_KIND')
+  t.alike(opened(), [])
+  await turns(a, b)
+  t.alike([await names(a), await get(b, '/new')], [['new'], 'new'])
+})
+
+test('a pause, an unplugged disk, and a drive with a chain get clear errors', SLOW, async (t) => {
+  const {
+    drives: [a],
+    dir,
+  } = await withMailbox(t)
+  await a.pause()
+  t.is(await codeOf(() => turns(a)), 'EBUSY')
+  await a.resume()
+  renameSync(dir, `${dir}.away`)
+  await t.exception(turns(a), /cannot use the mailbox .* is not mounted/)
+  t.ok((await a.status()).verdict!.others.concat((await a.status()).verdict!).some(({ code }) => code === 'mailbox'))
+  const chain = await Drive.create(join(scratchDir(t), 'store'), { order: 'chain' })
+  t.teardown(() => chain.close())
+  t.is(await codeOf(() => chain.addMailbox('box', { address: pathToFileURL(dir).href })), 'EOPNOTSUPP')
+})

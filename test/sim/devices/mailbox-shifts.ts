@@ -1,0 +1,225 @@
+/**
+ * The shifts of shifts.ts, with a faulty mailbox in place of the storage device. The devices meet when they join, and after
+ * that only if a status asks for it. In the end they have one tree, and the mailbox is empty.
+ */
+import { turn } from '../../../lib/clock.js'
+import type { MailboxPlan } from '../../../lib/mailbox/mailbox.js'
+import type { SimDevice } from './device.js'
+import { Programs } from './programs.js'
+import { SimProvider } from './provider.js'
+import { settle, type Options, type Result } from './scenario.js'
+import { VARIANTS } from './shifts.js'
+import { worldOf } from './variation.js'
+import type { World } from './world.js'
+
+const NAMES = ['ada', 'bob', 'cyd']
+const SHIFT_MS = 50_000
+/** A limit that a few files exceed. */
+const TINY_LIMIT_BYTES = 16 << 10
+const MAX_QUIET_ROUNDS = 12
+
+export async function runMailboxShifts(seed: number, options: Options = {}): Promise<Result> {
+  const world = worldOf(seed, options, { isWhole: true })
+  try {
+    await new MailboxShifts(world).run(VARIANTS[seed % VARIANTS.length])
+    const { events, counts, syncedWrites: synced } = world
+    return { seed, digest: world.digest(), events, counts, simulatedMs: world.net.nowMs, synced }
+  } finally {
+    world.close()
+  }
+}
+
+export class MailboxShifts {
+  readonly #world: World
+  readonly #programs: Programs
+  readonly #provider: SimProvider
+
+  constructor(world: World) {
+    this.#world = world
+    this.#programs = new Programs(world)
+    this.#provider = world.provider = new SimProvider(world.seed)
+    world.net.isDialed = () => false
+    world.onSought = () => {}
+    world.onBoot = ({ s }) => s.timers.soon(() => s.drive!.mailboxJobs.schedule())
+  }
+
+  async run(variant: (typeof VARIANTS)[number]): Promise<void> {
+    const world = this.#world
+    world.count(variant)
+    await this.populate(variant === 'removed' ? 3 : world.between(2, 3))
+    this.#provider.faultiness = world.pick([0, 0.01, 0.04])
+    await this.#rounds(2)
+    const one = world.pick(world.devices)
+    // Months pass in both of these, but only a device that is switched off for all of them may be set aside.
+    if (variant === 'switched off') await this.#months(world.devices.filter((other) => other !== one))
+    if (variant === 'working apart') await this.#months(world.devices)
+    if (variant === 'restored') await this.#restore(one)
+    if (variant === 'removed') await this.#remove(one)
+    await this.#rounds(world.between(1, 2))
+    this.#provider.faultiness = 0
+    const asking = await this.drain()
+    if (asking && (variant === 'joining' || variant === 'working apart')) world.violated(`a link is needed: ${asking}`)
+    if (asking) {
+      world.count('asked for a link')
+      await this.#link(world.honest, () => this.#pass(6 * SHIFT_MS))
+      await this.#rounds(1)
+      const again = await this.drain()
+      if (again) world.violated(`a second link is needed: ${again}`)
+    }
+    if (this.#inTransit.length > 0) world.violated(`the mailbox still has ${this.#inTransit.join(' ')}`)
+    for (const d of world.honest) d.boot()
+    await settle(world)
+  }
+
+  /** Each device meets the first one, which may have worked in between. */
+  async populate(count: number): Promise<void> {
+    const world = this.#world
+    const first = world.add(NAMES[0])
+    first.create()
+    for (const name of NAMES.slice(1, count)) {
+      await this.#work(first, 2000)
+      const d = world.add(name)
+      await this.#link([first, d], async () => {
+        if (!(await world.run(world.net.nowMs + 10 * SHIFT_MS, () => d.isMember)))
+          world.violated(`${name} has not joined`)
+        await this.#pass(world.pick([0, 500, 10_000]))
+      })
+      first.boot()
+    }
+    for (const d of world.devices) {
+      if (!d.isOn) d.boot()
+      const { mailboxJobs, db } = d.s.drive!
+      await this.#finish(mailboxJobs.add('box', { address: 'plugin:simulated' }))
+      await this.#finish(mailboxJobs.close())
+      const [plan] = JSON.parse(db.getMeta('mailboxes')!) as MailboxPlan[]
+      if (world.chance(0.3)) db.setMeta('mailboxes', JSON.stringify([{ ...plan, limitBytes: TINY_LIMIT_BYTES }]))
+      await this.#switchOff(d)
+    }
+  }
+
+  async #link(devices: SimDevice[], during: () => Promise<void>): Promise<void> {
+    const { net } = this.#world
+    for (const d of devices) if (!d.isOn) d.boot()
+    net.isDialed = () => true
+    const stop = net.every(700, () => net.connectAll())
+    await during()
+    stop()
+    net.isDialed = () => false
+    for (const d of devices) await this.#switchOff(d)
+  }
+
+  async #rounds(count: number, devices = this.#world.honest): Promise<void> {
+    const world = this.#world
+    for (let n = 0; n < count; n++) {
+      for (const d of devices) {
+        d.boot()
+        await this.#work(d, world.chance(0.3) ? world.between(200, 5000) : SHIFT_MS)
+        if (!d.live || world.chance(0.2)) await this.#crash(d, world.random())
+        else await this.#unmount(d, world.pick([300, 1000, 60_000, 60_000]))
+      }
+    }
+  }
+
+  async #unmount(d: SimDevice, limitMs: number): Promise<void> {
+    const { mailboxJobs, leaving } = d.s.drive!
+    await this.#finish(mailboxJobs.handOver(leaving.run(), { limitMs }))
+    await this.#switchOff(d)
+  }
+
+  /** Lets the devices take turns without working, until the mailbox stays as it is. Returns why a link is needed. */
+  async drain(): Promise<string | undefined> {
+    const world = this.#world
+    const state = () => [...this.#provider.objects.keys()].join()
+    for (let round = 0; round < MAX_QUIET_ROUNDS; round++) {
+      const before = state()
+      const reasons: string[] = []
+      for (const d of world.honest) {
+        d.boot()
+        await this.#pass(SHIFT_MS / 3)
+        const [status] = d.s.drive!.mailboxJobs.list()
+        world.trace(`${d.name} says ${JSON.stringify(status)}`)
+        if (status.needsLink) reasons.push(`${d.name}: ${status.needsLink}`)
+        await this.#unmount(d, 60_000)
+      }
+      if (state() === before) return reasons[0]
+    }
+    return world.violated('the devices keep posting')
+  }
+
+  get #inTransit(): string[] {
+    return [...this.#provider.objects.keys()].filter((name) => /pack|entries/.test(name))
+  }
+
+  async #months(devices: SimDevice[]): Promise<void> {
+    const { faultiness } = this.#provider
+    for (let month = 0; month < 4; month++) {
+      await this.#rounds(1, devices)
+      // A provider that fails for two months does get a device set aside.
+      this.#provider.faultiness = 0
+      for (const d of devices) {
+        d.boot()
+        await this.#finish(d.s.drive!.mailboxJobs.sync('box'))
+        await this.#switchOff(d)
+      }
+      this.#provider.faultiness = faultiness
+      this.#world.warp(19)
+    }
+    await this.#rounds(1, devices)
+  }
+
+  async #restore(d: SimDevice): Promise<void> {
+    const backup = d.disk.copy()
+    await this.#rounds(this.#world.between(1, 2))
+    d.putBack(backup)
+  }
+
+  /** The removed device may post, and the third device collect that, before the removal is posted. */
+  async #remove(d: SimDevice): Promise<void> {
+    const world = this.#world
+    const [owner, third] = world.devices.filter((other) => other !== d)
+    const { faultiness } = this.#provider
+    // The owner has to know everybody who stays.
+    this.#provider.faultiness = 0
+    await this.drain()
+    this.#provider.faultiness = faultiness
+    await this.#rounds(1)
+    owner.boot()
+    owner.s.replica.remove(owner.s.membership.members().filter(({ key }) => key.equals(d.publicKey)))
+    world.trace(`${owner.name} removes ${d.name}`)
+    world.removed(d)
+    await this.#unmount(owner, world.pick([0, 60_000]))
+    await this.#rounds(1, [d, third].slice(0, world.below(3)))
+  }
+
+  async #work(d: SimDevice, forMs: number): Promise<void> {
+    for (let part = 0; part < 4; part++) {
+      for (let n = this.#world.below(4); n > 0 && d.live; n--) this.#programs.step(d)
+      if (d.live && this.#world.chance(0.5)) this.#world.fsync(d)
+      await this.#pass(forMs / 4)
+    }
+  }
+
+  async #switchOff(d: SimDevice): Promise<void> {
+    d.live?.replica.journal.touched()
+    if (d.live) await this.#finish(d.s.replica.journal.settle())
+    await this.#crash(d, 1)
+  }
+
+  /** Work that yields to the real event loop would otherwise run on, and find its index closed. */
+  async #crash(d: SimDevice, keep: number): Promise<void> {
+    for (let i = 0; i < 1000; i++) await turn()
+    d.crash(keep)
+  }
+
+  async #finish<T>(work: Promise<T>): Promise<T> {
+    let isDone = false
+    void work.catch(() => {}).then(() => (isDone = true))
+    if (!(await this.#world.run(this.#world.net.nowMs + 10 * SHIFT_MS, () => isDone)))
+      this.#world.violated('a call hangs')
+    return work
+  }
+
+  async #pass(ms: number): Promise<void> {
+    await this.#world.run(this.#world.net.nowMs + ms)
+  }
+}

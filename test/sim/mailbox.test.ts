@@ -1,0 +1,29 @@
+/** Devices that sync through a faulty mailbox. More: npm run sim -- --shifts --mailbox. */
+import test from 'brittle'
+import { IS_LONG } from '../helpers/long.js'
+import { MailboxShifts, runMailboxShifts } from './devices/mailbox-shifts.js'
+import { VARIANTS } from './devices/shifts.js'
+import { PLAIN, worldOf } from './devices/variation.js'
+
+const SEEDS = VARIANTS.length * (IS_LONG ? 20 : 1)
+const IDLE_HOURS = IS_LONG ? 24 : 2
+
+test(`seeds 1 to ${SEEDS}: the devices end with one tree and an empty mailbox`, { timeout: 3_600_000 }, async (t) => {
+  let writes = 0
+  for (let seed = 1; seed <= SEEDS; seed++) writes += (await runMailboxShifts(seed)).synced
+  t.ok(writes > 5 * SEEDS, `${writes} durable writes have survived`)
+})
+
+test('an idle device makes at most 300 requests a day', { timeout: 600_000 }, async (t) => {
+  const world = worldOf(1, PLAIN, { isWhole: true })
+  t.teardown(() => world.close())
+  world.maxEvents = Infinity
+  const shifts = new MailboxShifts(world)
+  await shifts.populate(2)
+  await shifts.drain()
+  world.provider!.requests = 0
+  world.devices[0].boot()
+  await world.run(world.net.nowMs + IDLE_HOURS * 3_600_000)
+  const perDay = (world.provider!.requests * 24) / IDLE_HOURS
+  t.ok(perDay > 200 && perDay <= 300, `${perDay} requests`)
+})
