@@ -100,6 +100,14 @@ export class PackPoster {
       await writer.close()
       // Without room for letters, nothing would ever be confirmed.
       await this.#contents.remove(this.#target, writer.written.length > 1 ? writer.written.splice(-1) : [])
+      // Several packs are written at once, so a disk with little room may have taken none. Something has to travel.
+      const storedBytes = sizeOf(this.#contents.of(device.publicKey))
+      const lessBytes = Math.min(PACK_BYTES, progress.total / 2)
+      if (writer.written.length === 0 && lessBytes > storedBytes) {
+        this.isFull = false
+        this.#ownChunks -= groups.flat().length
+        await this.post(nums, { limitBytes: storedBytes + lessBytes }, onProgress)
+      }
       return (this.isFull = true)
     } finally {
       reader.close()

@@ -4,6 +4,7 @@
  */
 import type { Path, Stats } from '../api.js'
 import { fail, ifThere, isDfsError } from '../errors.js'
+import { ACL_DEFAULT, EMPTY_ACL } from '../tree/acl.js'
 import { nameOf, type Copier } from './copy.js'
 import { HostFiles, join, type Files } from './host.js'
 import { isSkipped, skipFor, type Pair } from './pairs.js'
@@ -78,6 +79,9 @@ export class BatchCopy {
       const temporary = await to.temporary(path)
       await to.mkdir(temporary, { mode: OWNER_BITS })
       this.#temporaries.set(parent, temporary)
+      // The copies must have the ACLs of their sources, and inherit none.
+      if ((await to.listXattrs(temporary)).some((name) => name.equals(ACL_DEFAULT)))
+        await to.setXattr(temporary, ACL_DEFAULT, EMPTY_ACL)
     }
     return this.#temporaries.get(parent)!
   }

@@ -8,6 +8,8 @@ export const ACL_ACCESS = Buffer.from('system.posix_acl_access')
 export const ACL_DEFAULT = Buffer.from('system.posix_acl_default')
 
 const VERSION = 2
+/** Setting an ACL without entries removes it, as in the kernel's posix_acl_from_xattr. */
+export const EMPTY_ACL = Buffer.of(VERSION, 0, 0, 0)
 const USER_OBJ = 0x01, GROUP_OBJ = 0x04, MASK = 0x10, OTHER = 0x20
 
 interface Entry { tag: number; perm: number; id: number }

@@ -24,7 +24,7 @@ import { watchPath } from './path-watch.js'
 import { beside, bytes, DOTDOT, error, split, text } from './paths.js'
 import { statsOf, typeOf } from './stats.js'
 import type { EventReporter } from './tree-events.js'
-import { ACL_ACCESS, ACL_DEFAULT } from '../tree/acl.js'
+import { ACL_ACCESS, ACL_DEFAULT, EMPTY_ACL } from '../tree/acl.js'
 import { startsWith } from '../util/short-bytes.js'
 
 export { beside, split, text } from './paths.js'
@@ -372,7 +372,7 @@ export class PathApi {
     if (name.length > MAX_XATTR_NAME_BYTES) throw error('ERANGE', path)
     if (value.length > MAX_XATTR_VALUE_BYTES) throw error('E2BIG', path)
     const inode = this.#inode(path, false)
-    await this.#ok(this.posix.setXattr(inode.ino, name, value, 0, false), path)
+    await this.#ok(this.posix.setXattr(inode.ino, name, name.equals(ACL_DEFAULT) && value.equals(EMPTY_ACL) ? null : value, 0, false), path)
     this.#changedAttributes(inode)
   }
 

@@ -43,7 +43,7 @@ if (process.argv[1].endsWith('moving-child.js')) {
       }
     }
   }
-  watch(drive, 'mkdir', 'makeFiles', 'sync', 'rename', 'rm')
+  watch(drive, 'mkdir', 'utimes', 'sync', 'rename', 'rm')
   watch(fs, 'unlinkSync', 'rmdirSync')
   syncBuiltinESMExports()
   await moveIn(drive, source)
