@@ -3,6 +3,7 @@
  * Dependencies are not bundled. Run by `npm run build`, after tsc.
  */
 import { build } from 'esbuild'
+import { spawnSync } from 'node:child_process'
 import { readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join, relative, resolve } from 'node:path'
@@ -119,6 +120,8 @@ const entries = [
   ['daemon-process', 'bin/daemon-process.js'],
   ...[...threads].map(([module, name]) => [name, module]),
 ]
-const made = new Set(['id', ...(await Promise.all(entries.map(([name, module]) => bundle(name, module)))).flat()])
+const made = new Set(['id', 'commit', ...(await Promise.all(entries.map(([name, module]) => bundle(name, module)))).flat()])
 writeFileSync(join(out, 'id'), id)
+// For `dfs doctor`. It is empty unless the sources are a clone.
+writeFileSync(join(out, 'commit'), spawnSync('git', ['--git-dir=.git', 'rev-parse', '--short', 'HEAD']).stdout ?? '')
 for (const name of readdirSync(out)) if (!made.has(name)) rmSync(join(out, name))

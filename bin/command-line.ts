@@ -10,6 +10,8 @@ import { COMMANDS } from './commands/index.js'
 import { GROUPS } from './commands/entry.js'
 import { EXIT, EXIT_TEXT } from './exit-codes.js'
 import { expandHomeOptions } from './home-options.js'
+import { shortHelp } from './short-help.js'
+import { respell } from './spellings.js'
 
 const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as { version: string }
 
@@ -78,8 +80,11 @@ process.stdout.on('error', () => {
 // Nobody is left to be told.
 process.stderr.on('error', () => {})
 try {
-  if (process.argv.length <= 2) program.help({ error: true })
-  await program.parseAsync()
+  if (process.argv.length <= 2) {
+    process.stderr.write(shortHelp())
+    process.exitCode = EXIT.usage
+  } else if (wanted === undefined && process.argv.some((word) => word === '-h' || word === '--help')) process.stdout.write(shortHelp())
+  else await program.parseAsync()
 } catch (error) {
   if (!(error instanceof CommanderError)) throw error
   process.exitCode = error.exitCode === 0 ? EXIT.ok : EXIT.usage
@@ -95,12 +100,12 @@ function usageLine(text: string): string {
   return `dfs: ${line}; see dfs${command} --help\n`
 }
 
-/** `dfs help ls` and `dfs version`, as other programs have them, are `dfs ls --help` and `dfs --version`. */
+/** `dfs help ls` and `dfs version`, as other programs have them, are `dfs ls --help` and `dfs --version`. `dfs help all` names no command, and so gets the full help. */
 function asOptions(args: string[]): string[] {
   const word = commandOf(args)
   const at = word === undefined ? -1 : args.indexOf(word)
   if (word === 'help') return [...args.slice(0, at), ...args.slice(at + 1), '--help']
-  return word === 'version' || (args.length === 1 && args[0] === '-v') ? ['--version'] : args
+  return word === 'version' || (args.length === 1 && args[0] === '-v') ? ['--version'] : respell(args, at)
 }
 
 /** What mount(8) asks, as a command. */

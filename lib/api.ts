@@ -343,6 +343,8 @@ export interface DeviceStatus {
   keepsData?: boolean
   /** Its dfs compared with this one, by the features that each supports. Absent: not known. */
   version?: 'same' | 'older' | 'newer'
+  /** The release that it runs, such as '1.0'. Absent if that is not known. */
+  release?: string
   /** Its clock was seen to be at least this far ahead of ours, or behind if negative. Absent: by less than two minutes, if at all. */
   clockSkewMs?: number
   /** What it offers (null: it has not said), where it stands, what part of everything it is to hold (null: without a plan), and what it has said of that. */

@@ -194,10 +194,11 @@ function fields({ lastSeenMs, ...rest }: DeviceStatus) {
 async function list(devices: DeviceStatus[]): Promise<void> {
   const isPlaced = devices.some((d) => d.placement?.share != null)
   await writeTable([
-    ['ID', 'NAME', 'ROLE', 'LAST SEEN', ...(isPlaced ? ['CAPACITY', 'ZONE', 'SHARE', 'STORED', 'TO RECEIVE'] : [])],
+    ['ID', 'NAME', 'ROLE', 'LAST SEEN', 'RELEASE', ...(isPlaced ? ['CAPACITY', 'ZONE', 'SHARE', 'STORED', 'TO RECEIVE'] : [])],
     ...devices.map((d) => [
       d.device.slice(0, SHOWN_CHARS), d.name, d.role,
       d.isDiscarded ? 'discarded' : `${seen(d)}${d.isAway ? ', set aside' : ''}${state(d)}`,
+      d.release ?? '?',
       ...(isPlaced && !d.isDiscarded ? placement(d) : []),
     ]),
   ])

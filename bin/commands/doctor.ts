@@ -4,6 +4,7 @@ import { release } from 'node:os'
 import { join } from 'node:path'
 import { plural } from '../../lib/status/wording.js'
 import { packageRoot } from '../../lib/util/installation.js'
+import { readNote } from '../../lib/util/note-file.js'
 import { run, type GlobalOptions } from '../context.js'
 import { runChecks, type Check, type CheckName } from '../doctor/checks.js'
 import { EXIT } from '../exit-codes.js'
@@ -66,6 +67,7 @@ Examples:
         const { version } = JSON.parse(readFileSync(join(packageRoot(), 'package.json'), 'utf8')) as { version: string }
         const system = {
           dfs: version,
+          commit: readNote(join(packageRoot(), 'dist/packed/commit')).trim() || 'unknown',
           node: process.versions.node,
           os: `${process.platform} ${release()}`,
           arch: process.arch,
@@ -78,7 +80,7 @@ Examples:
             : await writeReport(file && expandHome(file), config.store, system, checks)
         if (options.json) await writeJson({ isOk, system, checks, report })
         else {
-          const heading = `dfs ${system.dfs}, Node ${system.node}, ${system.os}, ${system.arch}`
+          const heading = `dfs ${system.dfs} (commit ${system.commit}), Node ${system.node}, ${system.os}, ${system.arch}`
           await writeLine([heading, '', ...checks.flatMap(linesOf), '', summaryOf(checks)].join('\n'))
           if (report) await writeLine(`Wrote the report to ${visible(report)}.`)
         }

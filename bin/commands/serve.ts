@@ -11,6 +11,7 @@ import { EXIT } from '../exit-codes.js'
 import { addServerOptions, corsOption, gatewayRequest, httpRequest, publicUrlIn, serverSettings, type ServerOptions } from '../http-options.js'
 import { tellNode } from '../node.js'
 import { addNetworkOptions } from '../network-options.js'
+import { tellActivity } from '../serve-activity.js'
 
 interface Options extends GlobalOptions, ServerOptions { cache?: string; mount?: string | false; options?: string[]; fork: boolean; http?: string | true; s3?: string | true; webdav?: string | true; s3PublicUrl?: string; webdavPublicUrl?: string }
 
@@ -66,6 +67,7 @@ async function serve(context: Context, options: Options): Promise<number> {
     context.say(`The daemon for ${config.store} is running (process ${reached.pid}).`)
     await tellNode(context, reached.created)
     if (options.tls) await tellFingerprint(context)
+    if (process.stdout.isTTY && !context.quiet) void tellActivity(context)
     return await waitForForeground(context, reached.child)
   } catch (error) {
     if (mount?.isNewFolder) await rmdir(mount.request.dir).catch(() => {})

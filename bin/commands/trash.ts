@@ -1,10 +1,12 @@
 import { InvalidArgumentError, type Command } from 'commander'
 import type { TrashEntry, TrashListing } from '../../lib/api/trash.js'
+import { ifThere } from '../../lib/errors.js'
 import { noteMinutes } from '../amounts.js'
 import { run, type Context, type GlobalOptions } from '../context.js'
 import { namesIn, type NameOf } from '../device-names.js'
 import { formatBytes, pathFields, printable, visible, write, writeJson } from '../output.js'
 import { formatTime, parseTime } from '../time.js'
+import { meansList } from '../spellings.js'
 
 interface Options extends GlobalOptions {
   json?: boolean
@@ -49,7 +51,10 @@ async function list(context: Context, path: string | undefined, options: Options
   if (until !== undefined) noteMinutes(context, '--until', until)
   const drive = await context.drive()
   const scope = path === undefined ? '/' : await context.path(path)
-  const listing = await drive.trash(scope, { all, limit, untilMs, signal: context.signal })
+  const reading = drive.trash(scope, { all, limit, untilMs, signal: context.signal })
+  if (!(await ifThere(reading))?.entries.length && (await meansList(context, path)))
+    return list(context, undefined, options)
+  const listing = await reading
   if (options.json) return writeJson(fields(listing))
   if (listing.fromMs === null) {
     return context.notice(

@@ -11,7 +11,7 @@ import { Signal } from '../util/signal.js'
 export const TASKS: Record<Task, { title: string; changesDrive: boolean }> = {
   receiving: { title: 'receiving changes from other devices', changesDrive: true },
   history: { title: 'maintenance of the history', changesDrive: true },
-  'previous-versions': { title: 'showing previous versions until new data arrives', changesDrive: true },
+  'previous-versions': { title: 'showing old contents until new data arrives', changesDrive: true },
   gc: { title: 'garbage collection', changesDrive: true },
   scrub: { title: 'scrubbing', changesDrive: false },
   mailboxes: { title: 'using mailboxes', changesDrive: false },

@@ -347,8 +347,8 @@ export class FormerContent implements ReplacedFiles {
     const author = tree.rows.author(authorOf(first)) || 'another device'
     const what =
       this.#shown.size === 1
-        ? `"${name}" shows a previous version`
-        : `${this.#shown.size} files, including "${name}", show a previous version`
+        ? `"${name}" shows its old contents`
+        : `${this.#shown.size} files, including "${name}", show their old contents`
     warnings.set('former', `${what} on this device: the newer data exists only on ${author}, which is not connected`)
   }
 

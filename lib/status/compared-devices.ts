@@ -20,10 +20,10 @@ interface ComparisonHost {
   readonly settings: Pick<Settings, 'known'>
 }
 
-/** Adds `version` and `clockSkewMs` where they are known. */
+/** Adds `release`, `version` and `clockSkewMs` where they are known. */
 export function comparedDevices(host: ComparisonHost, devices: DeviceStatus[], peers: PeerStatus[]): DeviceStatus[] {
   return devices.map((device) => {
-    if (device.isThisDevice) return device
+    if (device.isThisDevice) return { ...device, release: releaseOf(KNOWN) }
     const key = decodeZ32(device.device)
     const logs = [...host.log.heads().keys()].filter((inc) => host.log.deviceOf(inc).equals(key))
     const wroteMs = Math.max(0, ...logs.map((inc) => host.log.lastClockMs(inc)))
@@ -34,10 +34,15 @@ export function comparedDevices(host: ComparisonHost, devices: DeviceStatus[], p
     const skewMs = clockSkewMs(host, key, wroteMs)
     return {
       ...device,
-      ...(features && { version: versionOf(features) }),
+      ...(features && { release: releaseOf(features), version: versionOf(features) }),
       ...(Math.abs(skewMs) >= MIN_SKEW_MS && { clockSkewMs: Math.round(skewMs) }),
     }
   })
+}
+
+export function releaseOf(features: readonly string[]): string {
+  const releases = features.flatMap((name) => /^release-(\d+)-(\d+)$/.exec(name)?.slice(1).join('.') ?? [])
+  return releases.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })).at(-1) ?? '0.1'
 }
 
 function versionOf(features: readonly string[]): NonNullable<DeviceStatus['version']> {

@@ -11,6 +11,8 @@ import { withDeviceCalls } from '../assembly/device-calls.js'
 import { lifetimeOf, openDisk } from '../assembly/disk.js'
 import { systemPlatform } from '../assembly/platform.js'
 import { assembleStorage, type StorageParts } from '../assembly/storage.js'
+import { KNOWN } from '../replica/members/features.js'
+import { releaseOf } from '../status/compared-devices.js'
 import { listDevices, storagePeerStatus } from '../status.js'
 import { fail } from '../errors.js'
 import { decodeZ32 } from '../keys/zbase32.js'
@@ -82,9 +84,11 @@ export class StoragePeer extends withDeviceCalls(Unreadable) implements DriveApi
   status(): Promise<DriveStatus> { return storagePeerStatus(this, this.kept.head) }
 
   async devices(): Promise<DeviceStatus[]> {
-    return listDevices(this, await this.peers()).map((d) => {
+    const peers = await this.peers()
+    return listDevices(this, peers).map((d) => {
+      const features = d.isThisDevice ? KNOWN : peers.find(({ device }) => device === d.device)?.features
       const report = this.reports.of(decodeZ32(d.device).toString('hex'))
-      return { ...d, keepsData: d.isThisDevice || (report !== undefined && report.stage === undefined && isStoring(report)) }
+      return { ...d, ...(features && { release: releaseOf(features) }), keepsData: d.isThisDevice || (report !== undefined && report.stage === undefined && isStoring(report)) }
     })
   }
 

@@ -57,5 +57,5 @@ test('stop returns when the process has ended; help and version are commands, to
   t.absent(existsSync(`/proc/${daemon}`))
   t.is(await ok('help', 'ls'), await ok('ls', '--help'))
   t.is(await ok('version'), await ok('--version'))
-  t.ok((await dfs(['help'])).stdout.includes('Examples:'))
+  t.ok((await dfs(['help', 'all'])).stdout.includes('Examples:'))
 })

@@ -21,7 +21,9 @@ function brokenEarly(text: string): string | undefined {
 
 test('help teaches: every command has examples', LONG, async (t) => {
   const cli = makeCli(t)
-  const help = await cli.ok('--help')
+  const help = await cli.ok('help', 'all')
+  const short = (await cli.ok('--help')).split('\n')
+  t.ok(short.length <= 24 && short.every((line) => line.length <= 80), 'the short help fits on one screen')
   for (const { name } of COMMANDS) {
     t.ok(help.includes(`\n  ${name} `), `${name} is listed`)
     const own = await cli.ok(name, '--help')
@@ -30,6 +32,19 @@ test('help teaches: every command has examples', LONG, async (t) => {
   }
   t.ok(help.includes(EXIT_TEXT))
   t.is((await cli.ok('--version')).trim(), (JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8')) as { version: string }).version)
+})
+
+test('list and remove work in place of the words of each command', LONG, async (t) => {
+  const cli = makeCli(t)
+  await cli.ok('create')
+  await cli.ok('mkdir', '/gone')
+  await cli.ok('rm', '-r', '/gone')
+  t.ok(/RELEASE\n.* 1\.0$/m.test(await cli.ok('devices', 'list')))
+  t.ok((await cli.ok('trash', 'list')).includes('gone'))
+  t.is(await cli.ok('share', 'list', '--json'), await cli.ok('share', '--list', '--json'))
+  t.alike(await cli.fails('share', 'remove', '3f09ab'), await cli.fails('share', '--end', '3f09ab'))
+  await cli.dfs(['token', 'create', 'phone'])
+  t.ok((await cli.ok('token', 'remove', 'phone')).includes('phone'))
 })
 
 test('the reference names every command and exit code', (t) => {

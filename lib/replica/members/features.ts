@@ -48,6 +48,8 @@ export const FEATURES = {
   relay: 'relaying invitations, and resyncing through a storage device',
   small: 'sending small files to a storage device during a pause',
   compare: 'comparing trees',
+  /** Each release adds such a name, by which others recognize it. */
+  'release-1-0': 'release 1.0',
 } as const
 
 export type Feature = keyof typeof FEATURES
@@ -65,6 +67,7 @@ const ON_DEMAND: readonly Feature[] = [
   'relay',
   'small',
   'compare',
+  'release-1-0',
 ]
 
 /** Interval between checks of the membership. */
