@@ -88,6 +88,7 @@ export class Journal {
   #isForced = false
   /** More ops come that belong to those in the batch. */
   #isTogether = false
+  #maySplit = false
   readonly #timer: Alarm
   #stopped: Error | null = null
 
@@ -195,14 +196,24 @@ export class Journal {
     if (this.#isLive) this.#making.note(op)
     this.#change()
     if (!this.#isTogether) this.#endIfFull()
+    else if (this.#maySplit && this.#batch.bytes >= COMMIT_BYTES) this.#split()
+  }
+
+  /** Ends an entry that is full, without a commit. The redo file cannot follow that, so `together` commits the rest. */
+  #split(): void {
+    this.#writeEntry()
+    this.#isForced = true
+    this.#durability.changedWithoutOp()
   }
 
   /** What `work` appends comes into one commit. It must not wait. */
   together<T>(work: () => T): T {
-    this.#isTogether = true
+    if (this.#isTogether) return work()
+    this.#isTogether = this.#maySplit = true
     try { return work() } finally {
-      this.#isTogether = false
-      this.#endIfFull()
+      this.#isTogether = this.#maySplit = false
+      if (this.#isForced) this.commit()
+      else this.#endIfFull()
     }
   }
 

@@ -212,7 +212,8 @@ export class Posix {
     const op: Op = { type: 'link', ino: inode.ino, parent, name, time: this.#p.clock.now() }
     // No other op may come between these.
     this.#p.journal.takeOwed()
-    return this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => opsIntroducing(this.#p, inode, parent, name))
+    // The tree has the whole file at once. After a commit of only some of its ops, a crash would leave the others with less.
+    return this.#p.journal.together(() => this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => opsIntroducing(this.#p, inode, parent, name)))
   }
 
   unlink(parentIno: number, name: Buffer, dir: boolean): Soon<Outcome> {

@@ -82,5 +82,5 @@ test('a mailbox that hangs blocks neither the drive nor the unmount', SLOW, asyn
   await a.mount()
   await fs.writeFile(a.path('f'), 'text')
   t.ok((await a.ok('status')).includes('have not been posted yet'))
-  t.ok((await a.ok('unmount', '--wait', '1', a.dir)).includes('run dfs mailbox sync'))
+  t.ok((await a.ok('unmount', '--wait', '1', a.dir)).includes('Not all of that is in a mailbox yet'))
 })

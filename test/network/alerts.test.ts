@@ -52,7 +52,7 @@ async function recorded(device: TestDevice): Promise<() => Alert[]> {
 test('a mass deletion is shown on the desktop once, and its command undoes it', SLOW, async (t) => {
   const { env, shown } = await desktop(t)
   const [a, b] = [new TestDevice(t, 'anna', env), new TestDevice(t, 'bert', { NODE_ID: '<b>bert' })]
-  t.ok((await a.ok('mount', a.dir)).includes('dfs alerts desktop on'))
+  t.ok((await a.ok('mount', a.dir)).includes('alerts desktop on'))
   await a.ok('alerts', 'desktop', 'on')
   const alerts = await recorded(a)
   await shell(

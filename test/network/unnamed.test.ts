@@ -45,3 +45,22 @@ test('all that it holds and has comes with the name', { timeout: 60_000 }, async
   await until('it is changed', async () => (await read(b.drive, '/full')).equals(content))
   t.alike((await b.drive.fsck({ data: true })).problems, [])
 })
+
+for (const count of [XATTRS, 100]) {
+  test(`no commit has only a part of a file with ${count} large attributes`, { timeout: 60_000 }, async (t) => {
+    const a = await first(t)
+    const b = await joined(t, a)
+    const { posix, journal } = a.drive
+    const inode = posix.makeUnlinked(1, S_IFREG | 0o640, 0, OWNER)
+    if (typeof inode === 'string') throw new Error(inode)
+    // The larger file exceeds the size of an entry.
+    for (let i = 0; i < count; i++) await posix.setXattr(inode.ino, Buffer.from(`user.${i}`), randomBytes(45_000), 0, false)
+    const committed: number[] = []
+    const stop = journal.committed.on(() => committed.push(journal.nextOpCounter))
+    journal.maxOps = 2
+    void posix.introduce(inode, 1, Buffer.from('file'))
+    stop()
+    t.alike(committed, [journal.nextOpCounter])
+    await until('all of it arrives', async () => (await b.drive.listXattrs('/file')).length === count)
+  })
+}
