@@ -120,7 +120,11 @@ const entries = [
   ['daemon-process', 'bin/daemon-process.js'],
   ...[...threads].map(([module, name]) => [name, module]),
 ]
-const made = new Set(['id', 'commit', ...(await Promise.all(entries.map(([name, module]) => bundle(name, module)))).flat()])
+const made = new Set([
+  'id',
+  'commit',
+  ...(await Promise.all(entries.map(([name, module]) => bundle(name, module)))).flat(),
+])
 writeFileSync(join(out, 'id'), id)
 // For `dfs doctor`. It is empty unless the sources are a clone.
 writeFileSync(join(out, 'commit'), spawnSync('git', ['--git-dir=.git', 'rev-parse', '--short', 'HEAD']).stdout ?? '')

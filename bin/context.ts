@@ -15,7 +15,7 @@ import { pathOf } from './arguments.js'
 import { exit } from './exit.js'
 import { checkStore, refuseNode, storeCommands } from './here.js'
 import { ADVICE, EXIT, exitCodeOf } from './exit-codes.js'
-import { storeOfPaths } from './other-drives.js'
+import { pathsOf, storeOfPaths } from './other-drives.js'
 import { aboutStore } from './own-store.js'
 import { isOutputAwaited, progressLine, visible } from './output.js'
 import { pathError } from './path-errors.js'
@@ -259,7 +259,7 @@ export async function run(command: Command, work: (context: Context) => Promise<
     context = new Context(command.optsWithGlobals<GlobalOptions>(), storeCommands(command))
     if (!context.quiet) context.config.notices.forEach((text) => context!.notice(text))
     refuseNode(command, context.config)
-    await selectStore(command, context.config)
+    await selectStore(command, context)
     checkStore(command, context.config)
     if (command.name() === 'serve' || command.opts<{ foreground?: boolean }>().foreground) context.stays()
     const interrupted = watchSignals(context)
@@ -287,10 +287,14 @@ export async function run(command: Command, work: (context: Context) => Promise<
 }
 
 /** Unless the user has chosen a store, paths on the mount of another drive do. */
-async function selectStore(command: Command, config: Config): Promise<void> {
+async function selectStore(command: Command, context: Context): Promise<void> {
+  const { config } = context
   if (config.storeFrom !== 'default' || config.node) return
-  const store = await storeOfPaths(command)
-  if (store !== undefined && store !== await realpath(config.store).catch(() => '')) Object.assign(config, { store, storeFrom: 'option' })
+  const named = await storeOfPaths(pathsOf(command))
+  const store = named ?? (process.stderr.isTTY && !context.quiet ? await storeOfPaths(['.']) : undefined)
+  if (store === undefined || store === await realpath(config.store).catch(() => '')) return
+  if (named) Object.assign(config, { store, storeFrom: 'option' })
+  else context.notice(`using the default drive; for the drive of the current folder, add --store ${store}`)
 }
 
 function report(error: unknown, context: Context | undefined): number {

@@ -55,11 +55,10 @@ export async function mountedDrives(ownPid?: number): Promise<MountedDrive[]> {
 }
 
 /**
- * The store on whose mount all drive paths of the command lie. Mixed paths select none, because a path from the root could
+ * The store on whose mount all the paths lie. Mixed paths select none, because a path from the root could
  * then mean either drive.
  */
-export async function storeOfPaths(command: Command): Promise<string | undefined> {
-  const paths = pathsOf(command)
+export async function storeOfPaths(paths: readonly string[]): Promise<string | undefined> {
   const table = (paths.length > 0 && (await readMountTable())) || []
   if (!table.some(({ type }) => type === DFS)) return undefined
   const [device, ...others] = new Set(paths.map((path) => driveMountOf(table, path)?.device))
@@ -68,7 +67,12 @@ export async function storeOfPaths(command: Command): Promise<string | undefined
   return drives.find(({ mountpoints }) => mountpoints.some((dir) => mountAt(table, dir)?.device === device))?.store
 }
 
-function pathsOf(command: Command): string[] {
+/** Whether a path leads into a mounted drive, even if a symlink there leads out again. */
+export async function leadsIntoDrive(path: string): Promise<boolean> {
+  return driveMountOf((await readMountTable()) ?? [], path) !== undefined
+}
+
+export function pathsOf(command: Command): string[] {
   const [name, { args }] = [command.name(), command]
   if (name === 'config') return [command.opts<{ dir?: string }>().dir ?? []].flat()
   if (name === 'local') return ['make', 'share'].includes(args[0]) ? args.slice(1) : []

@@ -11,11 +11,10 @@ import {
 } from '../../lib/alerts/channels.js'
 import { fail } from '../../lib/errors.js'
 import { storeMissing } from '../../lib/service/launch.js'
-import { realPath } from '../../lib/transfer/local-checks.js'
-import { mountOf, readMountTable } from '../../lib/util/mount-table.js'
 import { orElse } from '../../lib/util/processes.js'
 import { shellWord } from '../../lib/util/shell-word.js'
 import { run, usage, type Context } from '../context.js'
+import { leadsIntoDrive } from '../other-drives.js'
 import { visible, writeJson, writeLine } from '../output.js'
 import { formatTime } from '../time.js'
 
@@ -71,8 +70,9 @@ async function commandIn(words: string[]): Promise<AlertSettings> {
   if (words.join() === 'off') return { command: undefined }
   const program = findProgram(words[0])
   if (!program) throw fail('ENOENT', `${words[0]} is not an executable program; give its arguments as separate words`)
-  if (mountOf((await readMountTable()) ?? [], realPath(program).toString('latin1'))?.type === 'fuse.dfs')
-    throw usage(`${program} is in a drive, where other devices could change it; copy it to a local folder`)
+  for (const path of [program, ...words.filter((word) => word.startsWith('/'))])
+    if (await leadsIntoDrive(path))
+      throw usage(`${path} is in a drive, where other devices could change it; copy it to a local folder`)
   return { command: [program, ...words.slice(1)] }
 }
 

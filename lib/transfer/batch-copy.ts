@@ -94,7 +94,7 @@ export class BatchCopy {
     const { to } = this.#destination
     const versionOf = (stats: Stats | undefined): string => [stats?.type, stats?.size, stats?.mtimeMs].join()
     if (versionOf(await ifThere(to.lstat(pair.to))) !== versionOf(pair.there))
-      throw fail('EEXIST', 'the destination has changed during the copy')
+      throw fail('EEXIST', 'the destination has changed during the copy, or has a name that differs only in case')
     await to.rename(this.#built.get(pair)!, pair.to)
   }
 

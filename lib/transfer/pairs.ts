@@ -24,7 +24,12 @@ export interface Pair {
   readonly parent?: Pair
   /** Set once the pair has been given up. */
   skip?: Skip
+  /** It belongs with other files (units.ts). A move removes these last, so that a resumed move sees all of them. */
+  isInUnit?: boolean | undefined
 }
+
+/** By name in Latin-1. */
+export type Listing = Map<string, Stats>
 
 export interface Skip {
   reason: 'newer' | 'differs' | 'type' | 'special' | 'local' | 'in-use' | 'attributes' | 'synced' | 'error'
@@ -56,6 +61,8 @@ export interface Walk {
   to: Files
   /** Why a folder is to be left out, given the names in it. */
   excludes?: ((folder: Pair, names: readonly Buffer[]) => Skip | undefined) | undefined
+  /** Sees both sides of each folder before its contents are yielded. */
+  review?: (folder: Pair, children: ReadonlyMap<string, Pair>, copies: Listing) => Promise<void>
 }
 
 /** Yields each folder before its contents. Symlinks are followed on neither side. */
@@ -72,7 +79,7 @@ export async function* pairsFrom(walk: Walk, pair: Pair): AsyncGenerator<Pair> {
   for (const child of children) if (!isSkipped(pair)) yield* pairsFrom(walk, child)
 }
 
-async function childrenOf({ from, to, excludes }: Walk, parent: Pair): Promise<Pair[]> {
+async function childrenOf({ from, to, excludes, review }: Walk, parent: Pair): Promise<Pair[]> {
   const [sources, copies] = await Promise.all([list(from, parent.source), parent.there && list(to, parent.to)])
   // Asking for a temporary name removes those that a killed copy has left.
   if (to instanceof HostFiles && [...(copies?.keys() ?? [])].some((name) => name.startsWith(TEMPORARY)))
@@ -80,16 +87,20 @@ async function childrenOf({ from, to, excludes }: Walk, parent: Pair): Promise<P
   const keys = [...sources.keys()].filter((name) => !name.startsWith(TEMPORARY))
   const names = keys.map((name) => checked(Buffer.from(name, 'latin1'), parent.source))
   parent.skip = excludes?.(parent, names)
-  return names.map((name, i) => ({
+  const children = names.map((name, i) => ({
     source: join(parent.source, name),
     stats: sources.get(keys[i])!,
     to: join(parent.to, name),
     there: copies?.get(keys[i]),
     parent,
+    isInUnit: parent.isInUnit,
   }))
+  if (!parent.skip)
+    await review?.(parent, new Map(children.map((child, i) => [keys[i], child])), copies ?? new Map<string, Stats>())
+  return children
 }
 
-async function list(files: Files, folder: Path): Promise<Map<string, Stats>> {
+export async function list(files: Files, folder: Path): Promise<Listing> {
   const entries = new Map<string, Stats>()
   for await (const { name, stats } of files.opendir(folder)) entries.set(name.toString('latin1'), stats)
   return entries

@@ -30,6 +30,7 @@ export class SourceRemover {
   readonly #folders: Path[] = []
   /** The names of a file are removed together, so that a resumed move still sees that they belong together. */
   readonly #linked = new Map<string, Pair[]>()
+  readonly #inUnits: Pair[] = []
   #written: ReadonlySet<string> | undefined
 
   constructor(parts: RemoverParts) {
@@ -46,6 +47,7 @@ export class SourceRemover {
   async remove(pairs: readonly Pair[], compared: ReadonlySet<Pair>): Promise<Pair[]> {
     const due = pairs.flatMap((pair) => {
       if (pair.stats.type === 'directory') return (this.#folders.push(pair.source), [])
+      if (pair.isInUnit) return (this.#inUnits.push(pair), [])
       const key = linkKey(pair.stats)
       if (key === undefined) return pair
       const names = this.#linked.get(key) ?? []
@@ -56,9 +58,9 @@ export class SourceRemover {
     return this.#removeFiles(due, compared)
   }
 
-  /** Removes the files that have further names outside of the sources, and then the empty folders. */
+  /** Removes the units, the files that have further names outside of the sources, and then the empty folders. */
   async finish(): Promise<Pair[]> {
-    const last = await this.#removeFiles([...this.#linked.values()].flat(), new Set())
+    const last = await this.#removeFiles([this.#inUnits, ...this.#linked.values()].flat(), new Set())
     for (const folder of this.#folders.reverse()) {
       try {
         if (!folder.toString().endsWith('/')) rmdirSync(folder)

@@ -10,6 +10,7 @@ import type { Comparer } from './comparer.js'
 import { Copier, destinations, linkKey, type CopyOptions, type CopyReport } from './copy.js'
 import { hasSameTime, isSkipped, pairsFrom, type Pair, type Skip, type Walk } from './pairs.js'
 import type { SourceRemover } from './source-remover.js'
+import { reviewUnits } from './units.js'
 
 /** Each may need a temporary folder, and a connection can have 1,024 of these. */
 const BATCH_PAIRS = knob('updater.BATCH_PAIRS', 1000)
@@ -57,7 +58,7 @@ export class Updater {
       const there = await ifThere(top.isContents ? this.#options.to.stat(top.to) : this.#options.to.lstat(top.to))
       const batch: Pair[] = []
       let roomBytes = limit()
-      for await (const pair of pairsFrom(this.#options, { ...top, there })) {
+      for await (const pair of pairsFrom({ ...this.#options, review: this.#review }, { ...top, there })) {
         const bytes = pair.stats.type === 'file' ? pair.stats.size : 0
         if (batch.length >= BATCH_PAIRS.value || bytes > roomBytes) {
           await this.#batch(batch.splice(0))
@@ -70,6 +71,19 @@ export class Updater {
     }
     if (remover && !dryRun) this.#tellSkipped(await remover.finish())
     return this.report
+  }
+
+  readonly #review: Walk['review'] = async (folder, children, copies) => {
+    const { from, to, replaces, remover, dryRun } = this.#options
+    // The files of a private folder must stay private.
+    if (folder.there && copies.size === 0 && children.size > 0 && !dryRun) await this.#refreshAttributes(folder)
+    const findEqual = async (pairs: readonly Pair[]): Promise<Set<Pair>> => (await this.#findEqual(pairs)).equal
+    await reviewUnits(
+      { from, to, replaces: replaces && !remover, isDryRun: Boolean(dryRun), findEqual },
+      folder,
+      children,
+      copies,
+    )
   }
 
   async #tops(
@@ -134,7 +148,8 @@ export class Updater {
     })
     const differing = dryRun ? undefined : await comparer?.fill(files)
     const alike = files.filter((pair) => !pair.skip && !differing?.has(pair))
-    const isTrusted = (pair: Pair): boolean => (remover ? dryRun !== undefined : hasSameTime(pair))
+    const isTrusted = (pair: Pair): boolean =>
+      remover && !dryRun ? false : hasSameTime(pair) || !this.#options.replaces
     const compared = (!dryRun && (await comparer?.equal(alike.filter((pair) => !isTrusted(pair))))) || new Set<Pair>()
     for (const pair of alike) if (isTrusted(pair) || compared.has(pair)) equal.add(pair)
     return { equal, compared }

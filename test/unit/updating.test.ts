@@ -3,6 +3,7 @@ import test, { type Assert } from 'brittle'
 import { closeSync, openSync } from 'node:fs'
 import { join } from 'node:path'
 import { makeCli } from '../helpers/cli.js'
+import { need } from '../helpers/programs.js'
 import { shell } from '../helpers/run.js'
 
 const SLOW = { timeout: 120_000 }
@@ -63,4 +64,34 @@ test('--move needs a checked key, and refuses the store and the folders of other
   await sh('rmdir src/.stfolder')
   await cli.ok('put', '-r', '--move', 'src', '/')
   t.is(await sh('ls'), 'store\n')
+})
+
+/** `old` has a loose ref and a write-ahead log. `new` has one more commit and row, in packed-refs and in the database. */
+const TWO_STATES = `
+  commit() { git -C $1 -c user.name=test -c user.email=test@example.org commit -qm commit --allow-empty; }
+  git init -q new && commit new
+  sqlite3 new/db 'PRAGMA journal_mode = wal; CREATE TABLE t(x); INSERT INTO t VALUES (1)' '.system cp -a new old'
+  find old -exec touch -d 2020-01-01 {} +
+  commit new && git -C new gc -q && sqlite3 new/db 'INSERT INTO t VALUES (2)'`
+const countsIn = (dir: string) => `git -C ${dir} rev-list --count HEAD; sqlite3 ${dir}/db 'SELECT count(*) FROM t'`
+
+test('--move does not mix an older repository or database into the drive', SLOW, async (t) => {
+  need('git', 'sqlite3')
+  const { sh, report } = await withSource(t)
+  await sh(`${TWO_STATES}; chmod 700 new`)
+  t.is((await report('put', '--move', '--force', 'new/', '/'))[0], 0)
+  t.is((await report('put', '--move', '--force', 'old/', '/'))[0], 1)
+  await report('get', '-u', '/', 'out')
+  t.is(await sh(`${countsIn('out')}; ${countsIn('old')}; stat -c %a out`), '2\n2\n1\n1\n700\n')
+})
+
+test('--update leaves no old ref or journal in effect', SLOW, async (t) => {
+  need('git', 'sqlite3')
+  const { sh, report } = await withSource(t)
+  await sh(TWO_STATES)
+  for (const source of ['old/', 'new/', 'old/']) {
+    await report('put', '-u', source, '/')
+    await report('get', '-u', '/', 'out')
+  }
+  t.is(await sh(countsIn('out')), '2\n2\n')
 })

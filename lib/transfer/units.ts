@@ -1,0 +1,125 @@
+/**
+ * Keeps together the files that make sense only together: a database and its journal, and the refs of a git repository. An
+ * old journal or loose ref overrides the newer data beside it, so a mixture of two copies loses changes.
+ */
+import type { Path, Stats } from '../api.js'
+import { JOURNALS } from '../tree/companions.js'
+import { join, type Files } from './host.js'
+import { hasSameTime, list, type Listing, type Pair, type Skip } from './pairs.js'
+import { dataBlocksOf } from './sparse.js'
+
+const GIT_STATE = ['HEAD', 'packed-refs', 'refs', 'reftable']
+
+export interface UnitRules {
+  from: Files
+  to: Files
+  /** Whether a unit replaces an older one. Otherwise both are kept. */
+  replaces: boolean
+  isDryRun: boolean
+  findEqual(pairs: readonly Pair[]): Promise<ReadonlySet<Pair>>
+}
+
+/** The files of a unit on both sides, by their paths below the folder. */
+interface Unit {
+  what: string
+  sources: Listing
+  copies: Listing
+  /** New names for those of the destination's extra files that would override the update. */
+  asides(extra: string[]): Promise<[from: string, to: string][]>
+}
+
+const below = (folder: Path, name: string): Path => join(folder, Buffer.from(name, 'latin1'))
+
+/** Gives up the folder, or some of its `children`, if copying them would mix two versions of a unit. */
+export async function reviewUnits(
+  rules: UnitRules,
+  folder: Pair,
+  children: ReadonlyMap<string, Pair>,
+  copies: Listing,
+): Promise<void> {
+  const sources: Listing = new Map([...children].map(([name, { stats }]) => [name, stats]))
+  const members = (names: string[]): Pair[] => names.flatMap((name) => children.get(name) ?? [])
+  if (['HEAD', 'refs', 'objects'].every((name) => sources.has(name))) {
+    for (const pair of members(GIT_STATE)) pair.isInUnit = true
+    if (folder.there) folder.skip = await settle(rules, folder, await repositoryIn(rules, folder, sources, copies))
+  }
+  for (const database of databasesIn([...sources, ...copies])) {
+    const names = ['', ...JOURNALS].map((suffix) => database + suffix)
+    const own = (all: Listing): Listing =>
+      new Map(names.flatMap((name) => (hasData(all.get(name)) ? [[name, all.get(name)!]] : [])))
+    const asides: Unit['asides'] = async (extra) =>
+      extra.filter((name) => name !== database).map((name) => [name, `${name}.stale`])
+    if (sources.get(database)?.type !== 'file') continue
+    const skip = await settle(rules, folder, { what: 'database', sources: own(sources), copies: own(copies), asides })
+    for (const pair of members([...names, `${database}-shm`])) Object.assign(pair, { isInUnit: true, skip })
+  }
+}
+
+const hasData = (stats: Stats | undefined): boolean => stats?.type === 'file' && stats.size > 0
+
+function databasesIn(files: [string, Stats][]): Set<string> {
+  const owners = ([name]: [string, Stats]): string[] =>
+    JOURNALS.filter((suffix) => name.endsWith(suffix)).map(({ length }) => name.slice(0, -length))
+  return new Set(files.filter(([, stats]) => hasData(stats)).flatMap(owners))
+}
+
+async function repositoryIn({ from, to }: UnitRules, folder: Pair, sources: Listing, copies: Listing): Promise<Unit> {
+  const stateOf = async (files: Files, path: Path, top: Listing): Promise<Listing> => {
+    const found = [...top].filter(([name]) => GIT_STATE.includes(name))
+    for (const [name, { type }] of found)
+      for (const [inner, stats] of type === 'directory' ? await list(files, below(path, name)) : [])
+        found.push([`${name}/${inner}`, stats])
+    return new Map(found.filter(([, { type }]) => type === 'file'))
+  }
+  const asides: Unit['asides'] = async (extra) => {
+    if (!hasData(sources.get('packed-refs'))) return []
+    const packed = new Set((await textOf(from, below(folder.source, 'packed-refs'))).match(/(?<= )refs\/.*/g))
+    return extra
+      .filter((name) => packed.has(name))
+      .map((name) => [name, `${name.replaceAll('/', '-').slice(-240)}.stale`])
+  }
+  return {
+    what: 'git repository',
+    sources: await stateOf(from, folder.source, sources),
+    copies: await stateOf(to, folder.to, copies),
+    asides,
+  }
+}
+
+async function textOf(files: Files, path: Path): Promise<string> {
+  const file = await files.open(path)
+  let text = ''
+  try {
+    for await (const { block } of dataBlocksOf(file, (await file.stat()).size)) text += block.toString('latin1')
+    return text
+  } finally {
+    await file.close()
+  }
+}
+
+/** Returns why the unit cannot be copied, or else prepares the destination for it. */
+async function settle(
+  rules: UnitRules,
+  folder: Pair,
+  { what, sources, copies, asides }: Unit,
+): Promise<Skip | undefined> {
+  const pairs = [...sources].map(([name, stats]): Pair => ({
+    source: below(folder.source, name),
+    stats,
+    to: below(folder.to, name),
+    there: copies.get(name),
+  }))
+  const [shared, extra] = [pairs.filter(({ there }) => there), [...copies.keys()].filter((name) => !sources.has(name))]
+  const equal = await rules.findEqual(shared)
+  // One side is a part of the other, as after an interruption.
+  if (equal.size === shared.length && (extra.length === 0 || shared.length === pairs.length)) return undefined
+  if (!rules.replaces) return { reason: 'differs', text: `the drive has a different version of this ${what}` }
+  const newestMs = pairs.reduce((ms, { stats }) => Math.max(ms, stats.mtimeMs), -Infinity)
+  const isNewer = (pair: Pair): boolean =>
+    !equal.has(pair) && !hasSameTime(pair) && pair.there!.mtimeMs > pair.stats.mtimeMs
+  if (shared.some(isNewer) || extra.some((name) => copies.get(name)!.mtimeMs > newestMs))
+    return { reason: 'newer', text: `the destination has a newer version of this ${what}` }
+  for (const [name, aside] of rules.isDryRun || extra.length === 0 ? [] : await asides(extra))
+    await rules.to.rename(below(folder.to, name), below(folder.to, aside))
+  return undefined
+}
