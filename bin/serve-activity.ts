@@ -13,7 +13,9 @@ export async function tellActivity(context: Context): Promise<void> {
   context.say('It syncs until you press Ctrl-C.')
   for (let told = ''; !context.signal.aborted;) {
     const startMs = performance.now()
-    const asking = Client.connect(context.config.store).then((client) => client?.status().finally(() => client.close()))
+    const asking = Client.connect(context.config.store).then((client) =>
+      client?.status().finally(() => void client.close()),
+    )
     // The daemon may be reopening its store, or stopping.
     const { verdict, peers = [] } = (await asking.catch(() => undefined)) ?? {}
     const links =

@@ -43,7 +43,7 @@ export async function cutBundle(
     const hash = seq === 0 ? Buffer.alloc(32) : log.hashAt(log.find(head.incarnation), seq)
     if (!hash) throw fail('EBUSY', 'the log has changed while it was being posted; try again')
     const rest = entriesOf(log, head, seq)
-    return { run: { ...head, seq, hash, entries: [] } as Run, rest, next: rest.next().value }
+    return { run: { ...head, seq, hash, entries: [] as SignedEntry[] }, rest, next: rest.next().value }
   })
   const isReady = ({ signed }: SignedEntry): boolean => {
     const { context, incarnations } = headerIn(signed)

@@ -102,7 +102,7 @@ export class Comparer {
   async *#piecesOf(pair: Pair): AsyncGenerator<{ offset: number; data: Buffer }> {
     const { host, drive } = this.#p
     const small = this.#readSmall(pair)
-    if (small) return yield { offset: 0, data: small }
+    if (small) return void (yield { offset: 0, data: small })
     try {
       if ((await drive.locality(pair.to)).bytesElsewhere === 0) return
       const file = await host.open(pair.source)
