@@ -85,7 +85,7 @@ export function texts(maxChars = Infinity): Field<string[]> {
 export function listOf<T>(item: Field<T>): Field<T[]> {
   const list = checked('a list', (value): value is unknown[] => Array.isArray(value))
   return {
-    pack: (values, request) => values.map((value) => item.pack?.(value!, request) ?? value),
+    pack: (values, request) => values.map((value) => item.pack?.(value, request) ?? value),
     unpack: (value, ...rest) => list.unpack(value, ...rest).map((one) => item.unpack(one, ...rest)),
   }
 }
