@@ -25,7 +25,7 @@ each device. The devices must have connected to each other once.
 The daemon uses its mailboxes by itself. \`dfs mailbox sync\` does so now, and returns when you can
 eject the disk. See docs/reference/mailboxes.md for the details.`,
     )
-    .option('--limit <size>', 'with add: how much this device may store in the mailbox (default: 4G)')
+    .option('--limit <size>', 'with add: how much this device may store in the mailbox, at least 64M (default: 4G)')
     .option('--json', 'with list or sync: print one JSON object')
     .addHelpText(
       'after',
@@ -61,7 +61,8 @@ Examples:
 async function add(context: Context, name: string, target: string, limit: string | undefined): Promise<void> {
   const limitBytes = limit === undefined ? undefined : parseSize('--limit', limit)
   const address = await readAddress(target, { isBackup: true })
-  await (await context.drive()).addMailbox(name, { ...address, limitBytes })
+  const { notices } = await (await context.drive()).addMailbox(name, { ...address, limitBytes })
+  for (const text of notices) context.notice(text)
   context.say(
     `Added the mailbox ${visible(name)}. Add it on your other devices too, and run \`dfs mailbox sync\` to use it now.`,
   )
@@ -93,7 +94,11 @@ async function sync(context: Context, only: string | undefined, isJson: boolean)
   const names = only === undefined ? (await drive.mailboxes()).map(({ name }) => name) : [only]
   if (names.length === 0) throw fail('ENOENT', 'this device has no mailboxes; add one with dfs mailbox add NAME TARGET')
   const mailboxes: MailboxReport[] = []
-  for (const name of names) {
+  const isOutdated = async (name: string): Promise<boolean> =>
+    (await drive.mailboxes()).some((one) => one.name === name && one.hasUnposted && !one.failure && !one.needsLink)
+  // The second pass posts what a later mailbox has brought.
+  for (const [i, name] of [...names, ...names.slice(0, -1)].entries()) {
+    if (i >= names.length && !(await isOutdated(name))) continue
     const progress = progressLine(context.quiet)
     try {
       const report = await drive.syncMailbox(name, progress.update, context.signal).finally(() => progress.end())

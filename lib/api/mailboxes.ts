@@ -49,7 +49,7 @@ export interface MailboxReport extends MailboxStatus {
 export interface MailboxesApi {
   mailboxes(): Promise<MailboxStatus[]>
   /** Also changes the limit or the credentials of a mailbox. Throws KEY_KIND, EOPNOTSUPP unless the order is causal, and EEXIST. */
-  addMailbox(name: string, options: AddMailboxOptions): Promise<void>
+  addMailbox(name: string, options: AddMailboxOptions): Promise<{ notices: string[] }>
   /** `isCleared`: the target was reachable, and no longer has this device's data. Throws ENOENT. */
   removeMailbox(name: string): Promise<{ isCleared: boolean }>
   /** Collects and posts changes. Throws ENOENT, EBUSY during a pause, and the errors of the target. */

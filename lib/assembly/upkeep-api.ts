@@ -34,7 +34,7 @@ export class UpkeepApi extends PathApi {
     return this.mailboxJobs.list()
   }
 
-  addMailbox(name: string, options: AddMailboxOptions): Promise<void> {
+  addMailbox(name: string, options: AddMailboxOptions): Promise<{ notices: string[] }> {
     return this.mailboxJobs.add(name, options)
   }
 

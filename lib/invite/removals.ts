@@ -4,6 +4,7 @@ import type { Backups } from '../backup/backups.js'
 import { fail } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { encodeZ32 } from '../keys/zbase32.js'
+import type { Mailboxes } from '../mailbox/mailboxes.js'
 import { nameOf } from '../membership/member-keys.js'
 import type { Membership } from '../membership/membership.js'
 import type { Member } from '../membership/record.js'
@@ -35,7 +36,7 @@ export interface RemovalHost {
   readonly order: Pick<OrderServices, 'checkRemoval' | 'remove'>
   readonly tiering: Pick<Tiering, 'status'>
   readonly backupJobs: Pick<Backups, 'list'>
-  readonly mailboxJobs: { list(): { address: string }[] }
+  readonly mailboxJobs: Pick<Mailboxes, 'list' | 'checkRemoval'>
   readonly network: Pick<DriveNetwork, 'peers' | 'indirect'> | null
 }
 
@@ -61,6 +62,7 @@ export async function planRemoval(host: RemovalHost, id: string, options: Remove
       ...deviceNotices(host, removed, staying),
       ...(outdated.length > 0 ? [`Warning: ${weakRemovalText(outdated)}.`] : []),
       ...orderNotices,
+      ...(deviceKeysOf(removed).length > 0 ? host.mailboxJobs.checkRemoval(options) : []),
       ...credentialNotices(host, removed),
     ],
   }
@@ -71,6 +73,7 @@ export async function removeDevice(host: RemovalHost, id: string, options: Remov
   const { removed, staying } = checked(host, id, options)
   const names = removed.map((member) => described(host, member))
   await order.checkRemoval(deviceKeysOf(removed), options)
+  if (deviceKeysOf(removed).length > 0) host.mailboxJobs.checkRemoval(options)
   const remove = (): void => {
     const confirmed = { keep: staying.map(({ key }) => key), isForOlder: recordUpgrade.outdated(staying).length > 0 }
     replica.remove(targetsOf(host, id, options), confirmed)

@@ -90,6 +90,7 @@ export class Contents {
       if (connection.network) connection.network.announce(certificate)
       else replica.members.add(certificate)
     }
+    for (const report of letter.departures) reports.take(report, key)
     const earlier = reports.of(key)
     if (letter.report.length > 0) reports.take(letter.report, key)
     // Reports are stored, so a replayed letter is no sign of life.
@@ -106,14 +107,18 @@ export class Contents {
       .sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /** The packs of all members. */
+  /** The packs of all members. Those of a removed one may have the only copy of a file from before its removal. */
   get listedPacks(): StoredObject[] {
-    return this.#host.replica.members.writers().flatMap(({ device }) => this.of(device, 'pack'))
+    const { members } = this.#host.replica
+    return [...members.writers(), ...members.removedWriters()].flatMap(({ device }) => this.of(device, 'pack'))
   }
 
   /** The objects that any member has failed to read. */
   get unusable(): Set<string> {
-    const letters = this.#host.replica.members.writers().map(({ device }) => this.letters.get(device.toString('hex')))
+    const others = this.#host.replica.members
+      .writers()
+      .filter(({ device }) => !device.equals(this.#host.device.publicKey))
+    const letters = others.map(({ device }) => this.letters.get(device.toString('hex')))
     return new Set([...this.damaged, ...letters.flatMap((letter) => letter?.damaged ?? [])])
   }
 

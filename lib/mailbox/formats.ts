@@ -55,6 +55,8 @@ export interface Letter {
   wants: Buffer[]
   /** The objects of other devices that it could not read. */
   damaged: string[]
+  /** The last reports of discarded devices. */
+  departures: Buffer[]
 }
 
 function writeList<T>(w: Writer, items: readonly T[], write: (item: T) => void): void {
@@ -89,6 +91,7 @@ export function writeLetter(letter: Letter): Buffer {
   for (const names of [letter.begun, letter.packs, letter.damaged]) writeList(w, names, bytes)
   writeList(w, letter.certificates, bytes)
   writeList(w, letter.wants, (id) => w.fixed(id))
+  writeList(w, letter.departures, bytes)
   return w.take()
 }
 
@@ -102,7 +105,20 @@ export function readLetter(r: Reader): Letter {
   const bundles = readList(r, () => ({ name: bytes().toString(), from: position(), to: position() }))
   const [begun, packs, damaged] = Array.from({ length: 3 }, () => readList(r, bytes).map(String))
   const [certificates, wants] = [readList(r, bytes), readList(r, () => r.fixed(32))]
-  return { clockMs, report, hello, hasLeft, heads, bundles, begun, packs, damaged, certificates, wants }
+  return {
+    clockMs,
+    report,
+    hello,
+    hasLeft,
+    heads,
+    bundles,
+    begun,
+    packs,
+    damaged,
+    certificates,
+    wants,
+    departures: readList(r, bytes),
+  }
 }
 
 export function writeRuns(runs: readonly Run[]): Buffer {

@@ -1,5 +1,6 @@
 import type { PeerStatus } from '../api.js'
 import type { ChunkReaderHost } from '../backup/chunk-reader.js'
+import type { Cache } from '../cache/cache.js'
 import type { Clock } from '../clock.js'
 import type { Tasks } from '../faults/tasks.js'
 import type { DriveKeys } from '../keys/derive.js'
@@ -32,6 +33,7 @@ export type MailboxHost = ChunkReaderHost & {
   readonly features: Features
   readonly inbox: Inbox
   readonly arrivals: Arrivals
+  readonly cache: Cache
   readonly reports: Reports
   readonly trafficRules: TrafficRules
   readonly order: { readonly name: string }

@@ -126,6 +126,7 @@ export class Mailbox {
     const halt = ownObstacle(host) ?? obstacles.find(({ kind }) => kind === 'halt')?.text
     this.plan.needsLink = halt ?? obstacles.find(({ kind }) => kind === 'link')?.text ?? null
     this.plan.delays = obstacles.filter(({ kind }) => kind === 'delay').map(({ text }) => text)
+    if (this.unlinked.length > 0) this.plan.delays.push(...this.#receiver.shortfalls())
     if (halt) return true
     const linked = reason === 'cut off' ? [] : linkedDevices(host)
     const recipients = this.#recipients.list(this.#contents.letters).filter(({ device }) => !linked.includes(device))
@@ -174,6 +175,16 @@ export class Mailbox {
     return this.use(signal, async (target) => {
       const sealed = await target.read({ name: found[0], bytes: offset + length }, offset)
       return sealed && chunkId(sealed).equals(id) ? sealed : absent()
+    })
+  }
+
+  /** Makes this device a recipient. An earlier letter of its own must first pass the checks of a round. */
+  announce(signal: AbortSignal): Promise<void> {
+    return this.use(signal, async (target) => {
+      const { device, membership } = this.#host
+      await this.#contents.survey(target)
+      const isNew = this.#contents.letters.get(device.publicKey.toString('hex'))?.hasLeft ?? true
+      if (isNew && !membership.isRemoved && !ownObstacle(this.#host)) await this.#sender.post(target, [])
     })
   }
 

@@ -23,7 +23,8 @@ const TICK_MS = 5000
 const IDLE_MS = 6 * 60_000
 /** Changes are gathered for this long. */
 const CHANGED_MS = 30_000
-const REMOVE_MS = 30_000
+/** The time for telling the others that this device has added or removed a mailbox. */
+const NOTIFY_MS = 30_000
 
 /** A mailbox, and when it is due. The times are by the wall clock, because timers stand still while a machine sleeps. */
 interface Slot {
@@ -81,7 +82,7 @@ export class Mailboxes {
   }
 
   /** See MailboxesApi.addMailbox. */
-  async add(name: string, options: AddMailboxOptions): Promise<void> {
+  async add(name: string, options: AddMailboxOptions): Promise<{ notices: string[] }> {
     const { keys, order, dir, device, replica, journal, membership } = this.#host
     const known = this.#slots.get(name)?.mailbox.plan
     const { limitBytes = known?.limitBytes ?? DEFAULT_LIMIT_BYTES } = options
@@ -98,7 +99,9 @@ export class Mailboxes {
     const other = this.list().find((one) => (one.name === name) !== (one.address === address))
     if (other)
       throw fail('EEXIST', `the mailbox ${other.name} already uses ${shownAddress(other.address)}; remove it first`)
-    if (address.startsWith('file:')) await checkFolder(resolve(shownAddress(address)), dir, undefined, 'mailbox')
+    const isBesideStore =
+      address.startsWith('file:') &&
+      (await checkFolder(resolve(shownAddress(address)), dir, undefined, 'mailbox')).length > 0
     const credentials = sealCredentials(keys.backendKey, options.credentials ?? {}).toString('base64')
     const state = {
       storedBytes: 0,
@@ -110,7 +113,8 @@ export class Mailboxes {
       postedEntries: 0,
     }
     const plan = { ...state, ...known, name, address, credentials, limitBytes, failure: null }
-    await new Mailbox(this.#host, this.#recipients, plan).use(new AbortController().signal, async (target) => {
+    const mailbox = new Mailbox(this.#host, this.#recipients, plan)
+    await mailbox.use(new AbortController().signal, async (target) => {
       const probe = `${folderOf(device.publicKey)}probe`
       await target.begin()
       await target.put(probe, Buffer.from('probe'))
@@ -123,8 +127,15 @@ export class Mailboxes {
     )
     journal.check()
     replica.share()
+    // If this fails, the first round announces the device.
+    if (!known) await mailbox.announce(AbortSignal.timeout(NOTIFY_MS)).catch(() => {})
     this.#open(plan)
     await this.#settingsChanged()
+    return {
+      notices: isBesideStore
+        ? [`${shownAddress(address)} is on the same file system as the store; is its disk mounted?`]
+        : [],
+    }
   }
 
   /** See MailboxesApi.removeMailbox. */
@@ -134,7 +145,7 @@ export class Mailboxes {
     await this.#settingsChanged()
     await this.#cancel([slot], fail('EINTR', `the mailbox ${name} was removed`))
     return {
-      isCleared: await slot.mailbox.leave(AbortSignal.timeout(REMOVE_MS)).then(
+      isCleared: await slot.mailbox.leave(AbortSignal.timeout(NOTIFY_MS)).then(
         () => true,
         () => false,
       ),
@@ -183,6 +194,20 @@ export class Mailboxes {
     return mailbox.plan.isFull || mailbox.plan.needsLink ? [] : [mailbox.plan.name]
   }
 
+  /**
+   * Throws EBUSY if removing a device may discard changes that the user has not had a chance to collect. It does not collect
+   * them itself, because they may be a thief's. Returns the warnings for the user.
+   */
+  checkRemoval({ isForced }: { isForced?: boolean | undefined }): string[] {
+    const nowMs = this.#host.clock.nowMs()
+    return this.list().map(({ name, lastSyncMs }) => {
+      const risk = `changes that the device has left in the mailbox ${name} will be lost`
+      if (!isForced && Math.abs(nowMs - (lastSyncMs ?? 0)) > 2 * IDLE_MS)
+        throw fail('EBUSY', `any ${risk}; collect them with dfs mailbox sync, or use --force`)
+      return `Warning: any ${risk}, unless you run dfs mailbox sync first.`
+    })
+  }
+
   /** See Mailbox.fetch. */
   fetch(id: Buffer, signal: AbortSignal): Promise<Buffer>[] {
     return [...this.#slots.values()].flatMap(({ mailbox }) => mailbox.fetch(id, signal) ?? [])
@@ -211,8 +236,13 @@ export class Mailboxes {
 
   /** Changes when there may be something to post or to remove, other than new entries. */
   #signsOf({ unlinked }: Mailbox): string {
-    const { membership, chunks } = this.#host
-    return [membership.digest?.toString('hex'), ...unlinked, unlinked.length > 0 && chunks.lackedCount].join()
+    const { membership, chunks, cache } = this.#host
+    return [
+      membership.digest?.toString('hex'),
+      cache.pins.count,
+      ...unlinked,
+      unlinked.length > 0 && chunks.lackedCount,
+    ].join()
   }
 
   async #run(slot: Slot, options: Partial<RoundOptions> & Pick<RoundOptions, 'reason'>): Promise<MailboxReport> {

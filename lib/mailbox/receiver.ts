@@ -5,8 +5,9 @@ import type { Target } from '../backup/target.js'
 import { slicer } from '../clock.js'
 import type { Certificate } from '../keys/certificate.js'
 import { knob } from '../knobs.js'
-import { listMissing } from '../maintenance/missing-chunks.js'
+import { countMissing, listMissing } from '../maintenance/missing-chunks.js'
 import { chunkId } from '../seal/chunk.js'
+import { formatSize } from '../status/wording.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import { deliverBundle } from './bundles.js'
 import type { Contents } from './contents.js'
@@ -106,6 +107,20 @@ export class Receiver {
       onProgress?.({ ...progress, done: (progress.done += sizeOf(needed)) })
     }
     return true
+  }
+
+  /** What has not arrived, although the round has succeeded. */
+  shortfalls(): string[] {
+    const { db, chunks, cache } = this.#host
+    chunks.flush()
+    const { bytes } = countMissing(db, this.#host.owed())
+    const isCacheFull = cache.usedBytes >= cache.roomBytes && chunks.lacking(1).length > 0
+    return [
+      this.#contents.damaged.size > 0 && 'some data in the mailbox cannot be read, and has to be posted again',
+      bytes > 0 && `${formatSize(bytes)} of file contents will come on a later trip`,
+      isCacheFull &&
+        'the cache is full, so new files may arrive only if you pin them; connect to another device to make room',
+    ].filter((text) => text !== false)
   }
 
   async #neededIn(name: string, wanted: ReadonlySet<number>): Promise<Needed[]> {

@@ -6,6 +6,7 @@ import type { OnProgress } from '../api.js'
 import type { MailboxStatus } from '../api/mailboxes.js'
 import type { Target } from '../backup/target.js'
 import { KNOWN } from '../replica/members/features.js'
+import { ELSEWHERE } from '../store/chunk-table.js'
 import type { HeldLog } from '../swarm/messages.js'
 import { blake3 } from '../util/blake3.js'
 import { BUNDLE_BYTES, cutBundle } from './bundles.js'
@@ -58,7 +59,7 @@ export class Sender {
 
   /** Posts the membership records, and removes the objects of devices that have been removed. */
   async postMembers(target: Target): Promise<void> {
-    const { membership, journal, replica } = this.#host
+    const { membership, journal, replica, chunks } = this.#host
     const [contents, state, digest, { records }] = [
       this.#contents,
       this.#state,
@@ -71,10 +72,15 @@ export class Sender {
       state.members = { digest, name: await contents.put(target, 'members', writeRecords(records)) }
     }
     const older = contents.of(this.#self, 'members').filter(({ name }) => name !== state.members!.name)
-    await contents.remove(target, [
-      ...older,
-      ...replica.members.removedWriters().flatMap(({ device }) => contents.of(device)),
-    ])
+    const isLacked = (id: string): boolean => {
+      const num = chunks.findById(Buffer.from(id, 'latin1'))
+      return chunks.placeOf(num)?.seg === ELSEWHERE && chunks.identity(num)!.isNeeded
+    }
+    const useless = replica.members
+      .removedWriters()
+      .flatMap(({ device }) => contents.of(device))
+      .filter(({ name }) => contents.damaged.has(name) || ![...(contents.packs.get(name)?.keys() ?? [])].some(isLacked))
+    await contents.remove(target, [...older, ...useless])
   }
 
   /** Unless `isDone`, large files remain for the next round. `entries` is the number of entries that were considered. */
@@ -156,7 +162,15 @@ export class Sender {
     const certificates = replica.members.certificates().sort(Buffer.compare)
     await journal.settle()
     const empty = { clockMs: 0, report: Buffer.alloc(0), hasLeft: false, bundles: [], packs: [], damaged: [] }
-    return { ...empty, hello, begun: features.begun, certificates, heads, wants }
+    return {
+      ...empty,
+      hello,
+      begun: features.begun,
+      certificates,
+      heads,
+      wants,
+      departures: this.#host.reports.departures(),
+    }
   }
 
   /** Adds the bundles to the draft. Returns false if some entries do not fit. */

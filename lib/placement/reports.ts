@@ -106,6 +106,8 @@ export class Reports {
 
   all(): Buffer[] { return [...this.#known.values()].map((k) => k.bytes) }
 
+  departures(): Buffer[] { return [...this.#known.values()].filter((k) => k.report.stage === 'left').map((k) => k.bytes).sort(Buffer.compare) }
+
   /** False: nobody has signed it, or not a device of the drive. */
   take(bytes: Buffer, from: string): boolean {
     let report: Report

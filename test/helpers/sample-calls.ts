@@ -212,7 +212,7 @@ const RESULTS: Record<string, unknown> = {
 }
 const WITH_REPORT = 'status peers devices config restore fsck scrub mend gc pin evict locality chunksOf chain record'
 for (const name of ['addLocalPatterns', 'removeLocalPatterns', 'makeLocal', 'shareLocal']) RESULTS[name] = { name }
-for (const name of ['mailboxes', 'removeMailbox', 'syncMailbox']) RESULTS[name] = { name }
+for (const name of ['mailboxes', 'addMailbox', 'removeMailbox', 'syncMailbox']) RESULTS[name] = { name }
 const BACKUP_REPORTS = 'backups addBackup backupSets runBackup checkBackup'
 for (const name of [...WITH_REPORT.split(' '), ...BACKUP_REPORTS.split(' '), 'mount', 'http']) RESULTS[name] = { name }
 

@@ -8,6 +8,7 @@ import { Drive } from '../../lib/drive.js'
 import { openRandom } from '../../lib/seal/random-nonce.js'
 import { Group, names } from '../helpers/group.js'
 import { setKnobs } from '../helpers/knobs.js'
+import { unpacked } from '../helpers/released.js'
 import { bytesOf, get, put } from '../helpers/saving.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { smallDisk } from '../helpers/small-disk.js'
@@ -78,7 +79,7 @@ for (const diskMiB of [undefined, 30]) {
       await turns(a, b)
       t.ok(objects().reduce((sum, path) => sum + statSync(path).size, 0) <= LIMIT_BYTES)
       t.is((await b.locality('/small')).bytesElsewhere, 0)
-      for (let trip = 0; trip < 6; trip++) await turns(a, b)
+      for (let trip = 0; trip < 20 && objects().length > 0; trip++) await turns(b, a)
       t.alike(objects(), [])
       t.ok((await bytesOf(b, '/large')).equals(large))
     },
@@ -95,7 +96,7 @@ test('a damaged pack is posted again, and many small objects are combined', SLOW
   t.ok(objects().length <= 8)
   for (const path of objects(/pack/)) writeFileSync(path, readFileSync(path).fill(0, 100, 200))
   await turns(b)
-  t.ok((await b.locality('/')).bytesElsewhere > 0)
+  t.ok(/cannot be read.*later trip/.test((await b.mailboxes())[0].delays.join()))
   await turns(a, b)
   t.is((await b.locality('/')).bytesHere, 12 * 20_000)
 })
@@ -132,9 +133,11 @@ test('a removal travels through the mailbox, and the removed device opens nothin
         return false
       }
     })
+  const { device } = await thief.status()
+  t.is(await codeOf(() => a.removeDevice(device)), 'EBUSY', 'its changes have to be collected first')
   await turns(a, b, thief, a, b, thief, a, b, thief, a, b)
   t.ok(opened().length > 0)
-  await a.removeDevice((await thief.status()).device)
+  await a.removeDevice(device)
   await put(thief, '/late', 'late')
   await put(a, '/new', 'new')
   await turns(thief, a, b)
@@ -142,6 +145,18 @@ test('a removal travels through the mailbox, and the removed device opens nothin
   t.alike(opened(), [])
   await turns(a, b)
   t.alike([await names(a), await get(b, '/new')], [['new'], 'new'])
+})
+
+test('a third device is awaited from when it adds the mailbox until it is discarded', SLOW, async (t) => {
+  const [a, b, c] = (await withMailbox(t, { devices: ['anna', 'bert', 'cleo'] })).drives
+  const awaited = async () => (await a.syncMailbox('box')).waiting.map(({ name }) => name)
+  await put(a, '/f', 'text')
+  await turns(a, b)
+  t.ok((await awaited()).includes('cleo'))
+  c.reports.setStage('left')
+  b.reports.take((await c.reports.renew())!, '')
+  await turns(b)
+  t.absent((await awaited()).includes('cleo'))
 })
 
 test('a pause, an unplugged disk, and a drive with a chain get clear errors', SLOW, async (t) => {
@@ -158,4 +173,13 @@ test('a pause, an unplugged disk, and a drive with a chain get clear errors', SL
   const chain = await Drive.create(join(scratchDir(t), 'store'), { order: 'chain' })
   t.teardown(() => chain.close())
   t.is(await codeOf(() => chain.addMailbox('box', { address: pathToFileURL(dir).href })), 'EOPNOTSUPP')
+})
+
+test('a mailbox of format 1 can be collected', SLOW, async (t) => {
+  const dir = await unpacked(t, 'mailbox-1', 'mailbox.tar.xz')
+  const bert = await Drive.open(join(dir, 'bert'))
+  t.teardown(() => bert.close())
+  await bert.addMailbox('box', { address: pathToFileURL(join(dir, 'usb')).href })
+  await turns(bert)
+  t.is(await get(bert, '/numbers'), Array.from({ length: 6000 }, (_, i) => `${i + 1}\n`).join(''))
 })
