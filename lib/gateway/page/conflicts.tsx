@@ -13,13 +13,21 @@ import { attempt, notify } from './notices.js'
 import { folderTextOf, nameOf, pathArg, placeOfPath, urlOf } from './places.js'
 import type { Conflict, Session, Side } from './types.js'
 
-export function Conflicts({ session, onChanged }: { session: Session; onChanged(): void }): JSX.Element {
+export function Conflicts({
+  session,
+  count,
+  onChanged,
+}: {
+  session: Session
+  count: number | undefined
+  onChanged(): void
+}): JSX.Element {
   const [all, set] = useState<Conflict[]>()
   const load = async (): Promise<void> => {
     set(await get(queryOf('conflicts')))
     onChanged()
   }
-  useEffect(() => attempt(load), [])
+  useEffect(() => attempt(load), [count])
   return (
     <main class="sheet" tabIndex={0}>
       <h1>Conflicts</h1>

@@ -79,7 +79,7 @@ export function Frame({ hash, session, onEnded }: FrameProps): JSX.Element {
     '#trash': <Trash session={session} />,
     '#devices': <Devices status={status} devices={devices} session={session} onChanged={refresh} />,
     '#backups': <Backups session={session} />,
-    '#conflicts': <Conflicts session={session} onChanged={refresh} />,
+    '#conflicts': <Conflicts session={session} count={status?.conflicts} onChanged={refresh} />,
     '#status': <StatusView status={status} session={session} />,
   }
   return (
