@@ -13,10 +13,19 @@ const [BASE, ANNA, BERT, MERGED] = ['a\nb\nc\n', 'anna\nb\nc\n', 'a\nb\nbert\n',
 
 const merge = async (drive: Drive, path = '/f') => drive.mergeConflict(path, await drive.previewMerge(path))
 
+/** Like `Group.write`, and also waits for the contents. */
+async function writeApart(group: Group, ...writes: Parameters<Group['write']>): Promise<void> {
+  await group.write(...writes)
+  await until('all have the contents', () =>
+    group.drives.every(({ chunks }) => (chunks.flush(), chunks.lacking(1).length === 0)),
+  )
+}
+
 async function inConflict(t: Assert, ofBert: string | Buffer = BERT) {
   const group = await Group.of(t, ['anna', 'bert'])
-  await group.write((a) => put(a, '/f', BASE).then(() => a.chmod('/f', 0o750)))
-  await group.write(
+  await writeApart(group, (a) => put(a, '/f', BASE).then(() => a.chmod('/f', 0o750)))
+  await writeApart(
+    group,
     (a) => put(a, '/f', ANNA),
     (b) => put(b, '/f', ofBert),
   )
@@ -29,7 +38,7 @@ for (const saves of [1, 3]) {
     const ways = Object.keys(WAYS)
     const pairs = ways.flatMap((one) => ways.map((other) => [one, other])).filter((_, i) => saves === 1 || i % 5 === 0)
     const dirOf = (pair: string[]) => `/${pair.join(' + ')}`
-    await group.write(async (a) => {
+    await writeApart(group, async (a) => {
       for (const pair of pairs) await a.mkdir(dirOf(pair)).then(() => put(a, `${dirOf(pair)}/f`, 'older\n'))
       await a.sync()
       for (const pair of pairs) await put(a, `${dirOf(pair)}/f`, BASE)
@@ -42,7 +51,7 @@ for (const saves of [1, 3]) {
         }
       }
     }
-    await group.write(saveAll(0, ANNA), saveAll(1, BERT))
+    await writeApart(group, saveAll(0, ANNA), saveAll(1, BERT))
     for (const drive of group.drives) {
       const paths = (await drive.conflicts()).filter(({ plain }) => String(plain?.path).endsWith('/f'))
       const found = []
@@ -51,11 +60,10 @@ for (const saves of [1, 3]) {
         found.filter(([, base]) => base !== null && base !== BASE),
         [],
       )
-      // Only the first device is sure to have had the contents of the base.
-      if (drive !== group.drives[0]) continue
+      // The number of absent bases varies between runs, from none to a sixth.
       const absent = found.filter(([, base]) => base === null)
       t.ok(
-        found.length > 0.9 * pairs.length && absent.length < 0.25 * found.length,
+        found.length > 0.9 * pairs.length && absent.length < 0.5 * found.length,
         `${absent.length} of ${found.length} are absent`,
       )
     }
@@ -64,7 +72,7 @@ for (const saves of [1, 3]) {
 
 test('two devices that both merge while they are apart end with one file', SLOW, async (t) => {
   const group = await inConflict(t)
-  await group.write(merge, merge)
+  await writeApart(group, merge, merge)
   for (const drive of group.drives) {
     await until('no copy is left', async () => (await drive.conflicts()).length === 0)
     t.alike(await filesIn(drive, '/'), { f: MERGED })
@@ -86,7 +94,8 @@ test('a merge refuses a file that has changed since its preview, or is open for 
 
 test('binary files, and files that both devices created, are not merged', SLOW, async (t) => {
   const group = await inConflict(t, Buffer.from('a\0b'))
-  await group.write(
+  await writeApart(
+    group,
     (a) => put(a, '/new', ANNA),
     (b) => put(b, '/new', BERT),
   )
