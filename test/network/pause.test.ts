@@ -76,6 +76,8 @@ test('small files and git follow their names across a pause, up to the allowance
   await laptop.write('/app/.git/HEAD', Buffer.from('ref: refs/heads/main\n'))
   await phone.hears(laptop)
   await phone.drive.pin('/app')
+  // A pause holds back the contents of earlier files.
+  for (const device of [desk, phone]) await device.has('/app/.git/HEAD')
   await laptop.drive.setConfig('pause-allowance', '2M')
   await laptop.drive.pause()
   await until('all know of the pause', () => [desk, phone].every(({ drive }) => drive.network!.peers()[0].isPaused))
