@@ -125,7 +125,7 @@ export function openUpkeep(
   const past = { ...below, paths, content: new FormerAvailability(below) }
   const retention = life.own('intake', new Retention({ ...past, collector }))
   const backupJobs = life.own('intake', new Backups({ ...below, collector }))
-  const mailboxJobs = life.own('intake', new Mailboxes({ ...below, reports, cache, owed }))
+  const mailboxJobs = life.own('intake', new Mailboxes({ ...below, reports, cache, former, owed }))
   below.source.mailboxes.bind(mailboxJobs)
   const trashCan = new Trash(past)
   const pastFolders = life.own('intake', new PastFolders(below))

@@ -21,6 +21,7 @@ export const MAILBOX_CALLS = {
   removeMailbox: { access: 'owner', params: [name] },
   syncMailbox: {
     access: 'write-drive',
+    changesTree: true,
     params: [name, progress, abortSignal],
     rest: { summary: 'Collect changes from a mailbox, and post those of this device' },
   },

@@ -16,7 +16,7 @@
  *
  * A stand-in is an ordinary inode without a name, so garbage collection, scrub, fsck and snapshots need no rule for it.
  */
-import { timeSlice, type Timers } from '../clock.js'
+import { slicer, timeSlice, type Timers } from '../clock.js'
 import { fail, type DfsErrorCode } from '../errors.js'
 import type { Files } from '../file/files.js'
 import { Alarm } from '../util/alarm.js'
@@ -291,6 +291,20 @@ export class FormerContent implements ReplacedFiles {
     if (this.#shown.size === 0) return
     for (const ino of this.#shown.keys()) this.#changed.add(ino)
     this.#nextLook.after(0, () => this.#look())
+  }
+
+  /** Stops showing the stand-ins of the files that are complete, without waiting for the next check. */
+  async refresh(): Promise<void> {
+    const { tree, journal } = this.#p.replica
+    const pause = slicer()
+    for (const ino of [...this.#shown.keys()]) {
+      if (journal.stopped) return
+      this.#step(() => {
+        const [t, inode] = [this.#tracked.get(ino), tree.get(ino)]
+        if (t && inode && t.isWhole(tree.rows, inode)) this.#show(inode, t, false)
+      })
+      await pause()
+    }
   }
 
   #look(): void {

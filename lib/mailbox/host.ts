@@ -34,6 +34,7 @@ export type MailboxHost = ChunkReaderHost & {
   readonly inbox: Inbox
   readonly arrivals: Arrivals
   readonly cache: Cache
+  readonly former: { refresh(): Promise<void> }
   readonly reports: Reports
   readonly trafficRules: TrafficRules
   readonly order: { readonly name: string }

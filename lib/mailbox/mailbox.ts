@@ -123,6 +123,7 @@ export class Mailbox {
     const obstacles = await this.#readLetters(target, collects)
     if (collects && !(await this.#receiver.takeChunks(target, onProgress)))
       obstacles.push({ kind: 'delay', text: 'this device has no room for the files in the mailbox' })
+    await host.former.refresh()
     const halt = ownObstacle(host) ?? obstacles.find(({ kind }) => kind === 'halt')?.text
     this.plan.needsLink = halt ?? obstacles.find(({ kind }) => kind === 'link')?.text ?? null
     this.plan.delays = obstacles.filter(({ kind }) => kind === 'delay').map(({ text }) => text)

@@ -12,6 +12,7 @@ import { unpacked } from '../helpers/released.js'
 import { bytesOf, get, put } from '../helpers/saving.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { smallDisk } from '../helpers/small-disk.js'
+import { until } from '../helpers/until.js'
 
 const SLOW = { timeout: 240_000 }
 const LIMIT_BYTES = 64 << 20
@@ -59,6 +60,19 @@ test('a file is readable while its content is still in the mailbox', SLOW, async
   await turns(a, b)
   t.is((await b.locality('/f')).bytesHere, 0)
   t.ok((await bytesOf(b, '/f')).equals(content))
+})
+
+test('a changed file shows its new contents as soon as a sync has returned', SLOW, async (t) => {
+  const [a, b] = (await withMailbox(t)).drives
+  await put(a, '/f', 'old')
+  await turns(a, b)
+  await put(a, '/f', 'newer')
+  await b.holdDownloads(60_000)
+  await turns(a, b)
+  await until('the old contents are shown', async () => (await b.stat('/f')).size === 3)
+  await b.holdDownloads(0)
+  await turns(b)
+  t.is(await get(b, '/f'), 'newer')
 })
 
 for (const diskMiB of [undefined, 30]) {
