@@ -53,6 +53,7 @@ test('commands about this machine refuse a node, and all others take one', LONG,
     completion: ['bash'],
   }
   const refusing = [
+    'alerts',
     'create',
     'join',
     'mount',
