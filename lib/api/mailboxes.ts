@@ -30,7 +30,7 @@ export interface MailboxStatus {
   lastSyncMs: number | null
   /** Why the last attempt failed. */
   failure: string | null
-  /** This device has changed since then, and some device that uses the mailbox is not connected. */
+  /** This device has unposted changes, and some device that uses the mailbox is not connected. */
   hasUnposted: boolean
   /** Some data did not fit. It follows when the other devices have collected the rest. */
   isFull: boolean

@@ -109,7 +109,7 @@ export class Receiver {
     return true
   }
 
-  /** What has not arrived, although the round has succeeded. */
+  /** Describes the data that is still missing after a successful round. */
   shortfalls(): string[] {
     const { db, chunks, cache } = this.#host
     chunks.flush()
