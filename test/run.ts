@@ -54,6 +54,8 @@ const GRACE_MS = 5000
 const DRAIN_MS = 2000
 /** Tests allocate many large buffers. With V8's small initial heap, collecting them takes a quarter of the time. */
 const HEAP_FLAGS = knownFlags(['--min-semi-space-size=16', '--initial-old-space-size=256', '--single-threaded-gc'])
+/** In every thread, Node's pool of buffers gets the size that it has in Node 26, where it is eight times that of Node 20. */
+const LARGE_POOL = '--import=data:text/javascript,Buffer.poolSize=65600'
 
 interface Outcome { passed: number; failed: number; skipped: number; trouble: string | undefined; output: string; tookMs: number }
 
@@ -134,7 +136,7 @@ function runBatch(batch: Batch): Promise<string[]> {
   const scratch = mkdtempSync(join(scratchParent(batch.isOnDisk), 'dfs-'))
   // Tests act as other users, too.
   chmodSync(scratch, 0o1777)
-  const args = [...HEAP_FLAGS, join(BUILT, 'load.js'), ...(batch.isQuick ? ['--quick'] : []), ...(batch.keepsThreads ? ['--keep-threads'] : []), ...batch.files]
+  const args = [...HEAP_FLAGS, LARGE_POOL, join(BUILT, 'load.js'), ...(batch.isQuick ? ['--quick'] : []), ...(batch.keepsThreads ? ['--keep-threads'] : []), ...batch.files]
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], env: { ...environment(mark), TMPDIR: scratch }, detached: true })
   running.add(child)
   const meter = times && new CpuMeter(() => processesOf(mark))

@@ -23,9 +23,10 @@ export interface Fault {
   pid: number
   /**
    * 'killed': by SIGKILL, for example for lack of memory. 'died': killed or crashed, which only systemd knows.
-   * 'startup': a daemon could not be started again.
+   * 'startup': a daemon could not be started again. 'link': a connection to another device ended because invalid
+   * data arrived on it.
    */
-  cause: 'bug' | 'disk' | 'freeze' | 'crash' | 'killed' | 'died' | 'startup'
+  cause: 'bug' | 'disk' | 'freeze' | 'crash' | 'killed' | 'died' | 'startup' | 'link'
   /** The class and code of an error, or a signal. It never has an error's message, which may name a file. */
   detail: string
   /** The task that failed. If that is not known, the tasks that were running. */

@@ -11,7 +11,7 @@ import { giveBlock, MAX_BLOCK_BYTES, takeBlock } from './spare-blocks.js'
 /** The largest body that counts as small. */
 export const SMALL_BYTES = 64 << 10
 /** Size of the first reusable block. Each further block is twice as large, up to MAX_BLOCK_BYTES. */
-export const FIRST_BLOCK_BYTES = 2 * SMALL_BYTES
+const FIRST_BLOCK_BYTES = 2 * SMALL_BYTES
 
 /** Reads all of a body that is known to be small. */
 export function wholeBody(stream: Readable): Promise<Buffer> {

@@ -136,7 +136,7 @@ export class SealPool {
     const answer = await this.#submit({ type: 'cut', arena, runs: pack(arena, runs, limit), average })
     if (!('chunks' in answer)) throw fail('EIO', 'unexpected reply from an encryption thread')
     const { chunks } = answer
-    const h = Buffer.from(answer.h.buffer)
+    const h = Buffer.from(answer.h.buffer, answer.h.byteOffset, answer.h.byteLength)
     const list: CutChunk[] = []
     for (let i = 0; i < chunks.length; i += 2) list.push({ start: chunks[i]!, length: chunks[i + 1]!, h: h.subarray(i * 16, i * 16 + 32) })
     return list

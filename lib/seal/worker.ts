@@ -10,9 +10,9 @@ serveThread<WorkerSetup, Job | Notice>((setup, post) => {
       if (message.type === 'forget') return work.forget(message.path)
       if (message.type === 'keys') return work.setKeys(message.keys)
       const answer = work.answer(message)
-      const moved: ArrayBuffer[] = []
-      if ('plain' in answer && answer.plain) moved.push(answer.plain.buffer as ArrayBuffer)
-      if ('h' in answer) moved.push(answer.h.buffer as ArrayBuffer)
+      const moved: Uint8Array[] = []
+      if ('plain' in answer && answer.plain) moved.push(answer.plain)
+      if ('h' in answer) moved.push(answer.h)
       post(answer, moved)
     },
     end: () => work.end(),

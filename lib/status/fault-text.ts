@@ -16,6 +16,7 @@ const CAUSES: Record<Fault['cause'], { text: string; advice: string }> = {
   },
   died: { text: 'a crash or a kill signal', advice: 'see `dfs service logs` or the kernel log (`dmesg`)' },
   startup: { text: 'an error', advice: 'run `dfs mount DIR`, which reports the problem if it persists' },
+  link: { text: 'invalid data', advice: `dfs reconnects by itself; if this repeats, ${REPORT}` },
 }
 
 const OBSTACLES = new Map([
@@ -26,11 +27,12 @@ const OBSTACLES = new Map([
 
 export function faultText({ cause, detail, tasks, isFatal }: Fault): string {
   if (cause === 'startup') return `the daemon could not be restarted (${OBSTACLES.get(detail) ?? detail})`
+  if (cause === 'link') return `a connection to another device ended because of ${CAUSES.link.text} (${detail})`
   const work = listOf(tasks.map((task) => TASKS[task].title))
   const { text } = causeOf(cause)
   return isFatal
     ? `the drive was interrupted by ${text} (${detail}${work && `; task: ${work}`})`
-    : `${work || 'a request'} failed with ${text} (${detail})`
+    : `${work || 'a request or a connection'} failed with ${text} (${detail})`
 }
 
 /** A warning about the latest fault that closed the drive, and one about any later fault. */

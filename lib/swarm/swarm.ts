@@ -5,6 +5,7 @@
  * Owns the Net and the links. `close` may be called twice.
  */
 import type { PeerStatus } from '../api.js'
+import { traceOf } from '../faults/causes.js'
 import { decodeZ32, encodeZ32 } from '../keys/zbase32.js'
 import type { ChunkSwarm } from './chunks/chunk-swarm.js'
 import type { DriveNetwork, SwarmHost } from './host.js'
@@ -48,7 +49,11 @@ export class Swarm {
     // A member looks for the others as soon as it starts. Without a port this device does not start, and says why.
     void this.net.ready().then(() => drive.voter?.begin((id, path) => this.net.listenForMember(decodeZ32(id).toString('hex'), path)), () => {})
     this.net.onTwin = () => peers.metTwin()
-    this.net.onFault = (e) => this.onNotice(`the network thread failed and is restarting: ${e.message}`)
+    this.net.onLinkFault = (fault) => drive.tasks.log.add({ ...fault, tasks: [], isFatal: false })
+    this.net.onFault = (e) => {
+      this.onNotice(`the network thread failed and is restarting: ${e.message}`)
+      this.net.onLinkFault({ cause: 'bug', ...traceOf(e) })
+    }
   }
 
   get chunks(): ChunkSwarm { return this.#peers.chunks }

@@ -1,5 +1,6 @@
 /** Frees memory immediately, without waiting for the garbage collector. */
 import { addon } from './addon.js'
+import { ownsMemory } from './transfer.js'
 
 /** Below this a call costs more than it saves. */
 const MIN_BYTES = 16 << 10
@@ -11,7 +12,7 @@ let detach: ((data: Uint8Array) => void) | undefined
  * is no addon.
  */
 export function freeNow(data: Uint8Array): void {
-  if (data.length < MIN_BYTES || data.length !== data.buffer.byteLength) return
+  if (data.length < MIN_BYTES || !ownsMemory(data)) return
   detach ??= load()
   detach(data)
 }

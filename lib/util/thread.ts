@@ -1,6 +1,7 @@
 /** The worker's side of threads.ts. A thread serves one user after another. */
 import { parentPort } from 'node:worker_threads'
 import { fail } from '../errors.js'
+import { transferListOf } from './transfer.js'
 
 export type Control = { thread: 'begin'; setup: unknown } | { thread: 'end' }
 /** Posted once the thread has released all resources of its user. */
@@ -13,16 +14,16 @@ export interface ThreadWork<M> {
   end(): void | Promise<void>
 }
 
-/** Calls `begin` for each user. An error that `begin` throws ends the thread and is reported to its user. */
+/**
+ * Calls `begin` for each user. An error that `begin` throws ends the thread and is reported to its user. The buffers
+ * that are passed to `post` as `moved` must not be used afterwards.
+ */
 export function serveThread<S, M>(
-  begin: (
-    setup: S,
-    post: (message: unknown, transfer?: ArrayBuffer[]) => void,
-  ) => ThreadWork<M> | Promise<ThreadWork<M>>,
+  begin: (setup: S, post: (message: unknown, moved?: Uint8Array[]) => void) => ThreadWork<M> | Promise<ThreadWork<M>>,
 ): void {
   if (!parentPort) throw fail('EINVAL', 'this module can run only in a worker thread')
   const port = parentPort
-  const post = (message: unknown, transfer?: ArrayBuffer[]) => port.postMessage(message, transfer)
+  const post = (message: unknown, moved?: Uint8Array[]) => port.postMessage(message, transferListOf(moved))
   let work: ThreadWork<M> | undefined
   /** Set while a control message is being handled. Messages that arrive meanwhile wait for it. */
   let beginning: Promise<void> | undefined

@@ -184,7 +184,7 @@ for (const driver of ['kernel', 'fuse-native']) {
     t.is(await errnoOf(fs.stat(a.path('poison'))), 'EIO')
     const { faults, warnings } = await a.status()
     t.is(faults!.restarts, 0)
-    t.ok(/a request failed with an internal error/.test(warnings!.join()))
+    t.ok(/a request or a connection failed with an internal error/.test(warnings!.join()))
     a.cure('lookup')
     a.inject('mkdir')
     // The second failure ends the daemon.

@@ -8,8 +8,8 @@
 import type { Worker } from 'node:worker_threads'
 import { fail } from '../../errors.js'
 import { endThread, startThread } from '../../util/threads.js'
-import { FIRST_BLOCK_BYTES } from '../body.js'
-import { giveBlock } from '../spare-blocks.js'
+import { transferListOf } from '../../util/transfer.js'
+import { blockOf, giveBlock } from '../spare-blocks.js'
 import type { HashAnswer, HashJob } from './hash-worker.js'
 import { Hashers, type Algorithm, type Sums } from './hashers.js'
 
@@ -56,7 +56,7 @@ export class Digests {
 
   #threaded(worker: Worker, algorithms: readonly Algorithm[]): Digest {
     const token = this.#next++
-    const post = (job: HashJob, transfer?: ArrayBuffer[]): void => worker.postMessage(job, transfer)
+    const post = (job: HashJob, moved?: Uint8Array[]): void => worker.postMessage(job, transferListOf(moved))
     const job: Job = { aheadBytes: 0, wake: () => {}, resolve: () => {}, reject: () => {} }
     const sums = new Promise<Sums>((resolve, reject) => Object.assign(job, { resolve, reject }))
     sums.catch(() => {})
@@ -66,7 +66,8 @@ export class Digests {
       update: (data) => {
         if (data.length === 0) return undefined
         job.aheadBytes += data.length
-        post({ token, data }, data.buffer.byteLength >= FIRST_BLOCK_BYTES ? [data.buffer as ArrayBuffer] : undefined)
+        const block = blockOf(data)
+        post({ token, data, block }, block && [block])
         if (job.aheadBytes < MAX_AHEAD_BYTES || !this.#jobs.has(token)) return undefined
         return new Promise((resolve) => {
           job.wake = resolve
@@ -87,7 +88,7 @@ export class Digests {
     try {
       const worker = startThread(SCRIPT, 'dfs-hash', null)
       worker.on('message', ({ token, bytes, block, sums }: HashAnswer) => {
-        if (block && block.byteLength >= FIRST_BLOCK_BYTES) giveBlock(Buffer.from(block))
+        if (block) giveBlock(Buffer.from(block.buffer))
         const job = this.#jobs.get(token)
         if (!job) return
         job.aheadBytes -= bytes

@@ -11,6 +11,8 @@ export interface HashJob {
   token: number
   algorithms?: readonly Algorithm[]
   data?: Uint8Array
+  /** The reusable block that contains `data`, if any. It is moved to the thread and back. */
+  block?: Uint8Array
   isGivenUp?: true
 }
 export interface HashAnswer {
@@ -18,21 +20,20 @@ export interface HashAnswer {
   /** The size of the block that was hashed, or 0 in the final answer. */
   bytes: number
   /** The block's memory, returned for reuse. */
-  block?: ArrayBuffer
+  block?: Uint8Array
   sums?: Sums
 }
 
 giveWay()
 const open = new Map<number, Hashers>()
 serveThread<null, HashJob>((_, post) => ({
-  take({ token, algorithms, data, isGivenUp }) {
+  take({ token, algorithms, data, block, isGivenUp }) {
     if (algorithms) open.set(token, new Hashers(algorithms))
     const hashers = open.get(token)
     if (!hashers) return
     if (data) {
       hashers.update(data)
-      const block = data.buffer as ArrayBuffer
-      post({ token, bytes: data.length, block } satisfies HashAnswer, [block])
+      post({ token, bytes: data.length, block } satisfies HashAnswer, block && [block])
     } else if (!algorithms) {
       open.delete(token)
       if (!isGivenUp) post({ token, bytes: 0, sums: hashers.digest() } satisfies HashAnswer)

@@ -24,7 +24,7 @@ import { checkProof, decodeGreeting, encodeGreeting, LINK_ID_BYTES, proofPacket,
 import { LinkLimit, type SharedLimits } from './link-limit.js'
 import { Pace } from './pace.js'
 import type { Lender } from './shared-messages.js'
-import { Assembly, broken, bye, credit, FIRST_HEADER_BYTES, KIND, numbered, readBye, readCredit, readNumber, type Incoming, type LaneIndex } from './packet.js'
+import { Assembly, broken, bye, credit, DamagedFrame, FIRST_HEADER_BYTES, KIND, numbered, readBye, readCredit, readNumber, type Incoming, type LaneIndex } from './packet.js'
 import type { TcpStream } from './tcp-stream.js'
 import type { UdxStream } from './udx-stream.js'
 
@@ -75,6 +75,8 @@ export interface ConnOwner {
   onSent(conn: Conn, bytes: number): void
   onFileError(conn: Conn, head: Uint8Array, error: Error, queuedBytes: number): void
   onRtt(conn: Conn): void
+  /** The connection is about to close because of this error. */
+  onException(conn: Conn, error: Error): void
   onClosed(conn: Conn, reason: string): void
 }
 
@@ -158,7 +160,7 @@ export class Conn {
     })
     stream.on('end', () => this.close('ended by the peer', false))
     // Hyperswarm has a newer one of the same device: its name for it.
-    stream.on('error', ({ message }: Error) => this.close(message === 'Duplicate connection' ? 'replaced' : message, false))
+    stream.on('error', (error: Error) => error instanceof DamagedFrame ? this.#fail(error, false) : this.close(error.message === 'Duplicate connection' ? 'replaced' : error.message, false))
     stream.on('close', () => {
       this.#deadline.cancel()
       this.close('the connection broke', false)
@@ -287,6 +289,11 @@ export class Conn {
     this.#owner.onClosed(this, reason)
   }
 
+  #fail(error: Error, isTold = true): void {
+    this.#owner.onException(this, error)
+    this.close(error.message, isTold)
+  }
+
   #become(state: ConnState): void {
     this.#state = state
     this.#stateMs = performance.now()
@@ -301,7 +308,7 @@ export class Conn {
     try {
       this.#obey(packet)
     } catch (error) {
-      this.close((error as Error).message)
+      this.#fail(error as Error)
     }
   }
 
@@ -368,7 +375,7 @@ export class Conn {
       this.#put(encodeGreeting({ ...greeting, hello: Buffer.from(greeting.hello) }))
       this.#isGreeted = true
       this.#readyIfGreeted()
-    }).catch((error: Error) => this.close(error.message))
+    }).catch((error: Error) => this.#fail(error))
   }
 
   #readyIfGreeted(): void {

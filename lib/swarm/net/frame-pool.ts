@@ -14,6 +14,8 @@ const SMALL_BYTES = 4 * 1024
 export class FramePool {
   readonly #limit: number
   readonly #spare: Buffer[] = []
+  /** The memory that this pool has allocated. Its size is no proof: in Node 26, Node's own pool has the same size. */
+  readonly #own = new WeakSet<ArrayBufferLike>()
   /** What alloc() gave last: where it lies in its frame. */
   #room: { packet: Buffer; frame: Buffer } | undefined
 
@@ -25,7 +27,7 @@ export class FramePool {
   /** Room for a packet; put into its frame by take() if it is the next one. */
   alloc(length: number): Buffer {
     const whole = LENGTH_BYTES + length + SEAL_BYTES
-    const memory = length < SMALL_BYTES ? Buffer.allocUnsafe(whole) : whole <= SPARE_BYTES ? (this.#spare.pop() ?? Buffer.allocUnsafeSlow(SPARE_BYTES)) : Buffer.allocUnsafeSlow(whole)
+    const memory = length < SMALL_BYTES ? Buffer.allocUnsafe(whole) : whole <= SPARE_BYTES ? (this.#spare.pop() ?? this.#newSpare()) : Buffer.allocUnsafeSlow(whole)
     const frame = memory.length === whole ? memory : memory.subarray(0, whole)
     const packet = frame.subarray(LENGTH_BYTES + 1, LENGTH_BYTES + 1 + length)
     this.#room = { packet, frame }
@@ -42,7 +44,7 @@ export class FramePool {
   }
 
   /** Whether giving it back is of use. */
-  isSpare(frame: Buffer): boolean { return frame.buffer.byteLength === SPARE_BYTES }
+  isSpare(frame: Buffer): boolean { return this.#own.has(frame.buffer) }
 
   /** The frame is used no more. */
   release(frame: Buffer): void {
@@ -50,4 +52,10 @@ export class FramePool {
   }
 
   clear(): void { this.#spare.length = 0 }
+
+  #newSpare(): Buffer {
+    const memory = Buffer.allocUnsafeSlow(SPARE_BYTES)
+    this.#own.add(memory.buffer)
+    return memory
+  }
 }

@@ -177,3 +177,6 @@ export interface NetStatus {
   /** Connections refused since the start, by reason. */
   refused: Record<string, number>
 }
+
+/** The exception that ended a connection, as the fault log records it. */
+export interface LinkFault { cause: 'bug' | 'link'; detail: string; stack: string[] }

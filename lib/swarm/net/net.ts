@@ -15,9 +15,10 @@ import { Alarm } from '../../util/alarm.js'
 import { Backoff } from '../../util/backoff.js'
 import { copyInto } from '../../util/block-pool.js'
 import { endThread, startThread } from '../../util/threads.js'
+import { transferListOf } from '../../util/transfer.js'
 import { parseAddress } from './address.js'
 import { bytesAt, giveBack, makeLentMemory, type LentMemory } from './shared-messages.js'
-import type { Circle, DhtTuning, Link, MeetingPlace, NetOptions, NetStatus, Priority, Steering, Via } from './link.js'
+import type { Circle, DhtTuning, Link, LinkFault, MeetingPlace, NetOptions, NetStatus, Priority, Steering, Via } from './link.js'
 import type { LaneIndex } from './packet.js'
 import { giveable, Outbox, type FromWorker, type NetSetup, type ToWorker } from './worker-messages.js'
 
@@ -39,6 +40,8 @@ export class Net {
   onLink: (link: Link) => void = () => {}
   /** The network's thread has failed and starts again. */
   onFault: (error: Error) => void = () => {}
+  /** A connection has ended because of an exception. */
+  onLinkFault: (fault: LinkFault) => void = () => {}
   /** Another process that has the key of this device was met, and keeps it. */
   onTwin: () => void = () => {}
 
@@ -70,7 +73,7 @@ export class Net {
     this.#options = options
     this.#circle = options.circle
     this.#addresses = [...(options.peers ?? [])]
-    this.#out = new Outbox((list, transfer) => this.#worker?.postMessage(list, transfer))
+    this.#out = new Outbox((list, transfer) => this.#worker?.postMessage(list, transferListOf(transfer)))
     this.#start()
   }
 
@@ -286,6 +289,7 @@ export class Net {
         this.#links.delete(message.link)
         return link?.ended(message.reason)
       }
+      case 'fault': return this.onLinkFault(message.fault)
       case 'twin': return this.onTwin()
       case 'status':
         this.#statuses.get(message.id)?.(message.status)
@@ -367,9 +371,9 @@ class NetLink implements Link {
     // Sent twice, a transferred buffer would be empty the second time.
     if (bytes.length === 0 || bytes.length > MAX_MESSAGE_BYTES) throw fail('EINVAL', `a message must have 1 to ${MAX_MESSAGE_BYTES} bytes, not ${bytes.length}`)
     if (this.#isClosed) return
-    const { bytes: own, transfer } = giveable(bytes)
+    const own = giveable(bytes)
     this.#queued(own.length)
-    this.#out.push({ type: 'send', link: this.#number, lane: priority === 'now' ? 0 : 1, bytes: own }, transfer)
+    this.#out.push({ type: 'send', link: this.#number, lane: priority === 'now' ? 0 : 1, bytes: own }, own)
   }
 
   sendFile(head: Uint8Array, { path, offset, length }: { path: string; offset: number; length: number }): void {

@@ -140,6 +140,11 @@ export class Assembly {
   }
 }
 
+/** A frame of an encrypted stream has an impossible length, or fails its authentication. */
+export class DamagedFrame extends Error {
+  override readonly name = 'DamagedFrame'
+}
+
 export function broken(what: string) {
   return fail('EIO', `the peer breaks the protocol: ${what}`)
 }

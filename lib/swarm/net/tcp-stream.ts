@@ -17,6 +17,7 @@ import Noise from 'noise-handshake'
 import curve from 'noise-curve-ed'
 import sodium from 'sodium-native'
 import { FramePool, LENGTH_BYTES, SEAL_BYTES } from './frame-pool.js'
+import { DamagedFrame } from './packet.js'
 import type { FrameGuard } from './frame-guard.js'
 import type { Role } from './handshake.js'
 
@@ -162,7 +163,7 @@ export class TcpStream extends EventEmitter {
     const early = this.#buffer.subarray(this.#at, this.#filled)
     if (this.#hasEnded) this.#fail(new Error('the connection ended in the handshake'))
     else if (this.#guard.admits(early)) this.#frames()
-    else this.destroy(new Error(TOO_LONG))
+    else this.destroy(new DamagedFrame(TOO_LONG))
     return opened
   }
 
@@ -221,7 +222,7 @@ export class TcpStream extends EventEmitter {
       this.#giveTaken()
     }
     else if (this.#guard.admits(fresh)) this.#frames()
-    else this.destroy(new Error(TOO_LONG))
+    else this.destroy(new DamagedFrame(TOO_LONG))
     if (this.destroying) return false
     this.#makeRoom()
     if (this.#filled === this.#buffer.length) this.destroy(new Error('too much before the handshake'))
@@ -266,12 +267,12 @@ export class TcpStream extends EventEmitter {
       case 'noise': return this.#shaken(Buffer.from(frame))
       case 'header': return this.#begin(frame)
     }
-    if (frame.length < SEAL_BYTES) return this.destroy(new Error('a frame is too short'))
+    if (frame.length < SEAL_BYTES) return this.destroy(new DamagedFrame('a frame is too short'))
     const plain = frame.subarray(1, frame.length - SEAL_BYTES + 1)
     try {
       sodium.crypto_secretstream_xchacha20poly1305_pull(this.#pull, plain, TAG, frame, null)
     } catch {
-      return this.destroy(new Error('a frame was changed on its way'))
+      return this.destroy(new DamagedFrame('a frame was changed on its way'))
     }
     this.emit('data', plain)
   }

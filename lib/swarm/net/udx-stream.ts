@@ -18,6 +18,7 @@
 import type SecretStream from '@hyperswarm/secret-stream'
 import { EventEmitter } from 'node:events'
 import { FramePool, LENGTH_BYTES, SEAL_BYTES } from './frame-pool.js'
+import { DamagedFrame } from './packet.js'
 import type { FrameGuard } from './frame-guard.js'
 import { MAX_FRAME_BYTES } from './packet.js'
 
@@ -134,7 +135,7 @@ export class UdxStream extends EventEmitter {
 
   /** While secret-stream reads. */
   readonly #watch = (data: Uint8Array): void => {
-    if (!this.#guard.admits(data)) this.destroy(new Error(TOO_LONG))
+    if (!this.#guard.admits(data)) this.destroy(new DamagedFrame(TOO_LONG))
   }
 
   /** Within a message: from here on secret-stream reads nothing more. */
@@ -188,7 +189,7 @@ export class UdxStream extends EventEmitter {
     this.#filled += bytes
     if (this.destroying) return
     if (this.#guard.admits(fresh)) this.#frames()
-    else this.destroy(new Error(TOO_LONG))
+    else this.destroy(new DamagedFrame(TOO_LONG))
   }
 
   /** All that are complete. */
@@ -203,12 +204,12 @@ export class UdxStream extends EventEmitter {
   }
 
   #frame(frame: Buffer): void {
-    if (frame.length < SEAL_BYTES) return this.destroy(new Error('a frame is too short'))
+    if (frame.length < SEAL_BYTES) return this.destroy(new DamagedFrame('a frame is too short'))
     const plain = frame.subarray(1, frame.length - SEAL_BYTES + 1)
     try {
       this.#secret._decrypt!.next(frame, plain)
     } catch {
-      return this.destroy(new Error('a frame was changed on its way'))
+      return this.destroy(new DamagedFrame('a frame was changed on its way'))
     }
     this.#secret.rawBytesRead += frame.length
     // An empty one only says that the other side is there.

@@ -1,6 +1,7 @@
 /** What the main thread and the network's thread say to each other. Bytes are transferred, copies, or lie in lent memory (shared-messages.ts). */
+import { ownsMemory } from '../../util/transfer.js'
 import type { LentMemory, Place } from './shared-messages.js'
-import type { Circle, DhtTuning, Meeting, NetStatus, Steering, Via } from './link.js'
+import type { Circle, DhtTuning, LinkFault, Meeting, NetStatus, Steering, Via } from './link.js'
 import type { SharedLimits } from './link-limit.js'
 import type { Door } from './meeting-doors.js'
 import type { LaneIndex } from './packet.js'
@@ -63,28 +64,29 @@ export type FromWorker =
   | { type: 'unsent'; link: number; head: Uint8Array; message: string; bytes: number }
   | { type: 'rtt'; link: number; rttMs: number; via: Via; address: string }
   | { type: 'closed'; link: number; reason: string }
+  | { type: 'fault'; fault: LinkFault }
   /** Another process has the key of this device, and keeps it. */
   | { type: 'twin' }
   | { type: 'status'; id: number; status: NetStatus }
   | { type: 'stopped' }
 
 /** Below this a copy is cheaper than a transfer. */
-export const TRANSFER_BYTES = 16 * 1024
+const TRANSFER_BYTES = 16 * 1024
 
 /** Collects what is said in one turn, so that many small messages cross in one. */
 export class Outbox<T> {
   #list: T[] = []
-  #transfer: ArrayBuffer[] = []
-  readonly #post: (list: T[], transfer: ArrayBuffer[]) => void
+  #transfer: Uint8Array[] = []
+  readonly #post: (list: T[], transfer: Uint8Array[]) => void
   #isScheduled = false
 
-  constructor(post: (list: T[], transfer: ArrayBuffer[]) => void) {
+  constructor(post: (list: T[], transfer: Uint8Array[]) => void) {
     this.#post = post
   }
 
-  push(message: T, transfer?: ArrayBufferLike): void {
+  push(message: T, transfer?: Uint8Array): void {
     this.#list.push(message)
-    if (transfer instanceof ArrayBuffer) this.#transfer.push(transfer)
+    if (transfer && transfer.length >= TRANSFER_BYTES) this.#transfer.push(transfer)
     if (this.#isScheduled) return
     this.#isScheduled = true
     queueMicrotask(() => this.flush())
@@ -102,9 +104,6 @@ export class Outbox<T> {
 }
 
 /** The bytes as something that may be given away: they themselves if they are large and alone in their memory, else a copy. */
-export function giveable(bytes: Uint8Array): { bytes: Uint8Array; transfer: ArrayBuffer | undefined } {
-  const { buffer } = bytes
-  const isAlone = buffer instanceof ArrayBuffer && bytes.byteLength === buffer.byteLength
-  const own = isAlone && (bytes.length >= TRANSFER_BYTES || Object.getPrototypeOf(bytes) === Uint8Array.prototype) ? bytes : Uint8Array.from(bytes)
-  return { bytes: own, transfer: own.length >= TRANSFER_BYTES ? (own.buffer as ArrayBuffer) : undefined }
+export function giveable(bytes: Uint8Array): Uint8Array {
+  return ownsMemory(bytes) && (bytes.length >= TRANSFER_BYTES || Object.getPrototypeOf(bytes) === Uint8Array.prototype) ? bytes : Uint8Array.from(bytes)
 }

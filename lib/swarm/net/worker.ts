@@ -24,12 +24,13 @@ import type { Circle, DhtTuning, NetStatus, Steering, Via } from './link.js'
 import { Mdns } from './mdns.js'
 import { DOOR_HOST, MeetingDoors } from './meeting-doors.js'
 import { MemberStreams } from './member-streams.js'
-import type { Incoming, LaneIndex } from './packet.js'
-import { Outbox, TRANSFER_BYTES, type FromWorker, type NetSetup, type ToWorker } from './worker-messages.js'
+import { DamagedFrame, type Incoming, type LaneIndex } from './packet.js'
+import { Outbox, type FromWorker, type NetSetup, type ToWorker } from './worker-messages.js'
 import { Switchboard } from './switchboard.js'
 import { Tcp } from './tcp.js'
 import { Allowance } from './token-bucket.js'
 import type { UdxStream } from './udx-stream.js'
+import { isBug, traceOf } from '../../faults/causes.js'
 import { watchdog } from '../../faults/watchdog.js'
 
 /** What the DHT needs takes longer to load than all the rest: only where it is used. */
@@ -107,7 +108,7 @@ class Network implements ConnOwner {
   #timer: NodeJS.Timeout | undefined
   #stopping: Promise<void> | undefined
 
-  constructor(setup: NetSetup, dht: DhtModule | undefined, post: (list: FromWorker[], transfer: ArrayBuffer[]) => void) {
+  constructor(setup: NetSetup, dht: DhtModule | undefined, post: (list: FromWorker[], transfer: Uint8Array[]) => void) {
     this.#setup = setup
     this.limits = setup.limits
     this.#circle = setup.circle
@@ -334,7 +335,7 @@ class Network implements ConnOwner {
       if (place) this.lender!.drop(place)
       conn.taken(lane, bytes.length + MESSAGE_COST_BYTES)
     } else if (place) this.#out.push({ type: 'lent', link, lane, place })
-    else this.#out.push({ type: 'message', link, lane, bytes }, bytes.length >= TRANSFER_BYTES ? bytes.buffer : undefined)
+    else this.#out.push({ type: 'message', link, lane, bytes }, bytes)
   }
 
   onSent(conn: Conn, bytes: number): void {
@@ -354,6 +355,12 @@ class Network implements ConnOwner {
   onRtt(conn: Conn): void {
     const link = this.#numbers.get(conn)
     if (link !== undefined) this.#out.push({ type: 'rtt', link, rttMs: conn.rttMs, ...this.#place(conn) })
+  }
+
+  /** Invalid data counts only on a link, because anybody can open a connection. */
+  onException(conn: Conn, error: Error): void {
+    const cause = error instanceof DamagedFrame || !isBug(error) ? 'link' : 'bug'
+    if (cause === 'bug' || this.#numbers.has(conn)) this.#out.push({ type: 'fault', fault: { cause, ...traceOf(error) } })
   }
 
   onClosed(conn: Conn, reason: string): void {
