@@ -32,7 +32,7 @@ require() {
   done
 }
 
-# What `npm ci` and a mount need. npm compiles SQLite if it cannot download a binary for this version of Node.
+# What `npm ci` and a mount need. Before Node 22.14, npm compiles SQLite if it cannot download a binary.
 require_build_tools() {
   require node:nodejs npm:npm gcc:gcc g++:g++ make:make python3:python3 /usr/include/stdio.h:libc6-dev \
     /etc/ssl/certs/ca-certificates.crt:ca-certificates fusermount3:fuse3
@@ -65,5 +65,12 @@ build() {
     export npm_config_nodedir=$prefix
   fi
   echo 'Installing the dependencies and building dfs. This can take a few minutes.'
-  JOBS=${JOBS:-max} npm ci --no-fund --no-audit
+  if [ "$(node -p process.versions.napi)" -lt 10 ]; then
+    JOBS=${JOBS:-max} npm ci --no-fund --no-audit
+  else
+    # This Node uses the prebuilt SQLite (lib/util/sqlite.ts), so skip the script that compiles the other one.
+    npm ci --no-fund --no-audit --ignore-scripts
+    npm rebuild fuse-native || echo 'Cannot build fuse-native. Only dfs mount --driver fuse-native needs it.' >&2
+    npm run prepare
+  fi
 }

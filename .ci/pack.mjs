@@ -32,7 +32,6 @@ const id = await (await import(join(dist, 'lib/util/program.js'))).runningProgra
 const REQUIRED = [
   'sodium-native',
   '@napi-rs/blake-hash',
-  'better-sqlite3',
   'commander',
   'b4a',
   'noise-handshake',

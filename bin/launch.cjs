@@ -38,7 +38,9 @@ if (!fs.existsSync(program)) {
 process.argv[1] = program
 import(require('url').pathToFileURL(program).href).catch(function (error) {
   if (error && /MODULE_NOT_FOUND|DLOPEN/.test(String(error.code))) {
-    quit('the installation is incomplete, perhaps because it was interrupted; run ' + npm('install'))
+    quit(
+      'the installation is incomplete, perhaps because it was interrupted or Node has changed; run ' + npm('install'),
+    )
   }
   throw error
 })

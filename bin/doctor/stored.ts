@@ -1,12 +1,9 @@
 /** Reads a few facts from a store without its key or its lock, and without writing to it. */
-import Sqlite from 'better-sqlite3'
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { MetaKey } from '../../lib/store/index/meta.js'
-
-// better-sqlite3 reads this once, before the first connection of the process.
-process.env['SQLITE_USE_URI'] = '1'
+import { Sqlite } from '../../lib/util/sqlite.js'
 
 export interface Stored {
   /** The device has joined a drive, and has not received the drive's metadata yet. */
@@ -30,7 +27,7 @@ export interface Stored {
 export function readStored(store: string): Stored | 'none' | 'unreadable' {
   if (!existsSync(join(store, 'keys'))) return 'none'
   const index = join(store, 'index.db')
-  let sql: Sqlite.Database | undefined
+  let sql: Sqlite | undefined
   try {
     sql = new Sqlite(`${pathToFileURL(index).href}?immutable=1`, { readonly: true })
     const select = sql.prepare('SELECT value FROM meta WHERE key = ?').pluck()

@@ -3,7 +3,7 @@
 FROM node:22-bookworm
 WORKDIR /opt/dfs
 COPY . .
-RUN npm ci \
+RUN npm ci --ignore-scripts && npm run prepare \
     && npm prune --omit=dev --ignore-scripts \
     && ln -s /opt/dfs/dist/bin/dfs.js /usr/local/bin/dfs \
     && install -d -o node -g node -m 700 /data /keys

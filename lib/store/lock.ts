@@ -10,10 +10,10 @@
  * lock.db must never be opened but by SQLite: closing any other descriptor on
  * it would drop the lock of this process (fcntl(2)).
  */
-import Sqlite from 'better-sqlite3'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fail } from '../errors.js'
+import { Sqlite } from '../util/sqlite.js'
 
 const LOCK = 'lock.db'
 /** Who holds it; a hint for messages, true only while the lock is held. */
@@ -21,9 +21,9 @@ const HOLDER = 'lock.pid'
 
 export class StoreLock {
   readonly dir: string
-  #db: Sqlite.Database | undefined
+  #db: Sqlite | undefined
 
-  private constructor(dir: string, db: Sqlite.Database) {
+  private constructor(dir: string, db: Sqlite) {
     this.dir = dir
     this.#db = db
   }
@@ -56,8 +56,8 @@ export class StoreLock {
   }
 }
 
-function tryLock(dir: string): Sqlite.Database | undefined {
-  let db: Sqlite.Database
+function tryLock(dir: string): Sqlite | undefined {
+  let db: Sqlite
   try {
     db = new Sqlite(join(dir, LOCK), { timeout: 0 })
   } catch (e) {
@@ -75,7 +75,7 @@ function tryLock(dir: string): Sqlite.Database | undefined {
   }
 }
 
-function unlock(db: Sqlite.Database): void {
+function unlock(db: Sqlite): void {
   if (db.inTransaction) db.exec('ROLLBACK')
   db.close()
 }

@@ -2,11 +2,11 @@
  * A short exclusive lock between processes, for files that are read, changed and replaced. It is SQLite's lock on an
  * empty file, which the system releases when the process ends. Nothing but SQLite may open that file (store/lock.ts).
  */
-import Sqlite from 'better-sqlite3'
 import { lchownSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { codeOf, fail } from '../errors.js'
+import { Sqlite } from './sqlite.js'
 
 const WAIT_MS = 5000
 const POLL_MS = 10
@@ -37,8 +37,8 @@ export async function withFileLock<T>(path: string, work: () => Promise<T>): Pro
   }
 }
 
-function tryLock(path: string, timeout: number): Sqlite.Database | undefined {
-  let lock: Sqlite.Database | undefined
+function tryLock(path: string, timeout: number): Sqlite | undefined {
+  let lock: Sqlite | undefined
   try {
     lock = new Sqlite(path, { timeout })
     giveToFolderOwner(path)

@@ -26,7 +26,7 @@ export function problemIn(text: string, root = packageRoot()): string | undefine
   if (dirname(process.execPath) === root) return 'parts of dfs are missing or damaged; install the package again'
   if (NOT_BUILT.test(text))
     return `parts of dfs were not built for this version of Node (${process.version}); run ${command('rebuild', root)}`
-  return `parts of dfs are missing, possibly because the installation was interrupted; run ${command('install', root)}`
+  return `parts of dfs are missing, possibly because the installation was interrupted or Node has changed; run ${command('install', root)}`
 }
 
 /** Returns the npm command for the folder in which dfs was installed. */

@@ -10,7 +10,6 @@
  * attributes. It takes about 20 bytes per file, and only provides candidates.
  */
 import blake from '@napi-rs/blake-hash'
-import Sqlite from 'better-sqlite3'
 import { createHash } from 'node:crypto'
 import type { FileHandle, OnProgress } from '../api.js'
 import { slicer, turn } from '../clock.js'
@@ -26,6 +25,7 @@ import type { ReadExtent } from '../tree/rows.js'
 import type { Tree } from '../tree/tree.js'
 import { extentsOf } from '../tree/walk.js'
 import { RecentMap } from '../util/recent-map.js'
+import { Sqlite } from '../util/sqlite.js'
 
 const NAME = Buffer.from('dfs.sha256')
 const HASH_BYTES = 32
@@ -61,7 +61,7 @@ interface Watch {
 export class ContentHashes {
   readonly #p: ContentHashesHost
   readonly #stops: (() => void)[]
-  #index: Sqlite.Database | undefined
+  #index: Sqlite | undefined
   #building: Promise<void> | undefined
   readonly #changed = new Set<number>()
   readonly #watches = new Set<Watch>()

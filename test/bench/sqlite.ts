@@ -2,7 +2,6 @@
  * npm run bench -- sqlite: measures the commits per second of one program on one of two connected devices, compared with
  * release 2c43fe2, which left locks to the kernel. The two versions take turns.
  */
-import Database from 'better-sqlite3'
 import type { Assert } from 'brittle'
 import { parseArgs } from 'node:util'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
@@ -10,6 +9,7 @@ import { DFS } from '../helpers/mount.js'
 import { releasedDfs } from '../helpers/released.js'
 import { sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
+import { Sqlite } from '../../lib/util/sqlite.js'
 
 const { values } = parseArgs({
   options: { rounds: { type: 'string', default: '7' }, seconds: { type: 'string', default: '2' } },
@@ -33,7 +33,7 @@ async function pair(program: string): Promise<TestDevice> {
 }
 
 function commitRate(path: string, mode: string): number {
-  const db = new Database(path)
+  const db = new Sqlite(path)
   db.pragma(`journal_mode = ${mode}`)
   db.pragma('synchronous = full')
   db.exec('CREATE TABLE t(pad)')

@@ -1,5 +1,4 @@
 /** Crashes and failures while segments move to a back end lose no data, and disturb programs as little as possible. */
-import Sqlite from 'better-sqlite3'
 import test from 'brittle'
 import type { Assert } from 'brittle'
 import { spawn } from 'node:child_process'
@@ -9,6 +8,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Drive } from '../../lib/drive.js'
+import { Sqlite } from '../../lib/util/sqlite.js'
 import { IS_LONG } from '../helpers/long.js'
 import { contentOf } from '../helpers/numbered.js'
 import { releasedDfs } from '../helpers/released.js'

@@ -1,6 +1,5 @@
 /** A store that is damaged, or newer than this dfs: one line that says so, the files that are well stay readable, and no wrong byte is ever given. */
 import test, { type Assert } from 'brittle'
-import Sqlite from 'better-sqlite3'
 import { randomBytes } from 'node:crypto'
 import { closeSync, cpSync, existsSync, fstatSync, mkdirSync, mkdtempSync, openSync, readdirSync, readFileSync, readSync, rmSync, statSync, truncateSync, writeFileSync, writeSync } from 'node:fs'
 import { open, readdir, stat, unlink, writeFile } from 'node:fs/promises'
@@ -9,6 +8,7 @@ import { basename, join } from 'node:path'
 import { isAlive, isMounted, kill, makeMount, withMount, withStore, type TestMount } from '../helpers/mount.js'
 import { errnoOf, refused } from '../helpers/refused.js'
 import { sleep } from '../helpers/run.js'
+import { Sqlite } from '../../lib/util/sqlite.js'
 
 const LONG = { timeout: 120_000 }
 /** More than what is kept in the index. */

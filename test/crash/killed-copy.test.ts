@@ -1,5 +1,4 @@
 /** kill -9 of dfs put and dfs get: what they were building goes, what others are building stays. */
-import Sqlite from 'better-sqlite3'
 import test from 'brittle'
 import { spawn, type ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -7,6 +6,7 @@ import { once } from 'node:events'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
+import { Sqlite } from '../../lib/util/sqlite.js'
 import { DFS, makeCli, type Cli } from '../helpers/cli.js'
 import { bytesOnDisk } from '../helpers/mount.js'
 import { sleep } from '../helpers/run.js'

@@ -1,7 +1,7 @@
 /** How many devices have each chunk, by a look into their indexes on the disk, past the daemons that run on them. */
 import { join } from 'node:path'
-import Sqlite from 'better-sqlite3'
 import { ELSEWHERE } from '../../lib/store/chunk-table.js'
+import { Sqlite } from '../../lib/util/sqlite.js'
 
 /** By id (latin1): plaintext bytes. */
 export type Chunks = Map<string, number>

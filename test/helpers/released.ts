@@ -1,7 +1,7 @@
 /** A released dfs, from test/fixtures. */
-import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Assert } from 'brittle'
+import { linkModules } from './modules.js'
 import { must, REPOSITORY } from './run.js'
 import { scratchDir } from './scratch.js'
 
@@ -34,7 +34,7 @@ export async function unpacked(t: Assert, release: string, name: string): Promis
  */
 export async function releasedDfs(t: Assert, release = 'c1b247c'): Promise<string> {
   const dir = await unpacked(t, release, 'dfs.tar.xz')
-  symlinkSync(join(REPOSITORY, 'node_modules'), join(dir, 'node_modules'))
+  linkModules(dir)
   return join(dir, 'dist/bin/dfs.js')
 }
 

@@ -1,8 +1,8 @@
 /** Sealed chunks on the disk of a store, and a disk that spoils them. */
-import Sqlite from 'better-sqlite3'
 import { closeSync, openSync, readSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { sealedLength } from '../../lib/seal/chunk.js'
+import { Sqlite } from '../../lib/util/sqlite.js'
 
 export interface Spot { num: number; path: string; offset: number; length: number }
 

@@ -1,8 +1,8 @@
 /** A drive of many real daemons on loopback. Each device is told only the address of the first. */
 import { join } from 'node:path'
-import Sqlite from 'better-sqlite3'
 import type { DriveApi, NetworkStatus } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
+import { Sqlite } from '../../lib/util/sqlite.js'
 import { Member, type MemberOptions } from './member.js'
 import { freePort } from './ports.js'
 import { until } from './until.js'

@@ -4,7 +4,6 @@
  * and after an unmount.
  */
 import test from 'brittle'
-import Database from 'better-sqlite3'
 import { randomBytes } from 'node:crypto'
 import { closeSync, fstatSync, mkdirSync, openSync, readFileSync, readSync, readdirSync, readlinkSync, renameSync, statSync, symlinkSync, unlinkSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,6 +11,7 @@ import { bytesOnDisk, isAlive, kill, withMount, type TestMount } from '../helper
 import { need } from '../helpers/programs.js'
 import { must, sleep } from '../helpers/run.js'
 import { random } from '../helpers/tree.js'
+import { Sqlite } from '../../lib/util/sqlite.js'
 
 const timeout = 300_000
 /** Chance finds one of a million such runs in a gigabyte of noise once in 17,000 tests. */
@@ -147,7 +147,7 @@ test('no 8 bytes of contents, names, targets or attributes are readable in the s
 
 /** Hex of the ids (and keyed content hashes) of all chunks; the store must not be open. */
 function chunksOf(mount: TestMount): { ids: string[]; hashes: string[] } {
-  const db = new Database(join(mount.store!, 'index.db'), { readonly: true })
+  const db = new Sqlite(join(mount.store!, 'index.db'), { readonly: true })
   try {
     const rows = db.prepare('SELECT hex(id) AS id, hex(h) AS h FROM chunk').all() as { id: string; h: string }[]
     return { ids: rows.map((r) => r.id), hashes: rows.map((r) => r.h) }

@@ -1,6 +1,5 @@
 /** Programs that people use, on the mount: their own checks say whether it is a file system. */
 import test from 'brittle'
-import Database from 'better-sqlite3'
 import { createHash, randomBytes } from 'node:crypto'
 import { closeSync, fsyncSync, linkSync, mkdirSync, openSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,6 +9,7 @@ import { makeMount, type TestMount } from '../helpers/mount.js'
 import { need } from '../helpers/programs.js'
 import { compile, must, REPOSITORY, run } from '../helpers/run.js'
 import { plantTree, TREE_SCRIPT_NEEDS } from './special-tree.js'
+import { Sqlite } from '../../lib/util/sqlite.js'
 
 /** A hanging file system must end in a failure; no claim about speed. */
 const timeout = 300_000
@@ -93,7 +93,7 @@ for (const journal of ['wal', 'delete']) {
     const mount = await folder(`sqlite-${journal}`)
     const path = join(mount.dir, 'test.db')
     const rows = 150
-    const db = new Database(path)
+    const db = new Sqlite(path)
     db.pragma(`journal_mode = ${journal}`)
     db.exec(`CREATE TABLE item (writer TEXT, number INTEGER, data BLOB, PRIMARY KEY (writer, number)); CREATE INDEX by_size ON item (length(data));
              CREATE TABLE account (id INTEGER PRIMARY KEY, balance INTEGER); INSERT INTO account VALUES (1, 0), (2, 0)`)
@@ -101,7 +101,7 @@ for (const journal of ['wal', 'delete']) {
     const child = fileURLToPath(new URL('sqlite-child.js', import.meta.url))
     await Promise.all(['one', 'two'].map((id) => must(process.execPath, [child, path, journal, id, String(rows)])))
     const check = (when: string) => {
-      const reader = new Database(path)
+      const reader = new Sqlite(path)
       t.is(reader.pragma('integrity_check', { simple: true }), 'ok', `integrity ${when}`)
       t.is(reader.prepare('SELECT count(*) FROM item').pluck().get(), 2 * rows, `every row ${when}`)
       t.alike(reader.prepare('SELECT balance FROM account ORDER BY id').pluck().all(), [-2 * rows, 2 * rows], `no lost update ${when}`)

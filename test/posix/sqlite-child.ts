@@ -1,8 +1,8 @@
 /** One of several processes that use one SQLite database: adds COUNT rows in transactions, and moves money between two accounts. */
-import Database from 'better-sqlite3'
+import { Sqlite } from '../../lib/util/sqlite.js'
 
 const [path, journal, id, count] = process.argv.slice(2) as [string, string, string, string]
-const db = new Database(path, { timeout: 60_000 })
+const db = new Sqlite(path, { timeout: 60_000 })
 const mode = db.pragma(`journal_mode = ${journal}`, { simple: true })
 if (mode !== journal) throw new Error(`journal_mode is ${String(mode)}`)
 db.pragma('synchronous = FULL')

@@ -5,7 +5,7 @@
 import test from 'brittle'
 import type { Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
-import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
@@ -16,6 +16,7 @@ import { loadModule, parseAddress } from '../../lib/store/backends/load.js'
 import { parseS3, S3Backend } from '../../lib/store/backends/s3.js'
 import { REPOSITORY } from '../helpers/run.js'
 import { KEYS, Middleman, NO_S3, S3Server } from '../helpers/s3.js'
+import { linkModules } from '../helpers/modules.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 const { signal } = new AbortController()
@@ -70,7 +71,11 @@ test('a plug-in, loaded by the name of its package', async (t) => {
   const modules = join(REPOSITORY, 'dist/node_modules')
   const link = join(modules, 'dfs-backend-sqlite')
   mkdirSync(modules, { recursive: true })
-  if (!existsSync(link)) symlinkSync(join(REPOSITORY, 'docs/examples/dfs-backend-sqlite'), link)
+  const plugin = scratchDir(t)
+  cpSync(join(REPOSITORY, 'docs/examples/dfs-backend-sqlite'), plugin, { recursive: true })
+  linkModules(plugin)
+  rmSync(link, { force: true })
+  symlinkSync(plugin, link)
   t.teardown(() => rmSync(modules, { recursive: true, force: true }), { force: true })
   const address = parseAddress(`plugin:dfs-backend-sqlite?file=${join(scratchDir(t), 'drive.db')}`)
   await keepsItsPromises(t, await (await loadModule(address)).open(address, {}))

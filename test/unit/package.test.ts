@@ -115,13 +115,27 @@ test('every package that the program imports is a dependency', (t) => {
   t.alike([...new Set(imported.filter((name) => !declared.includes(name)))], [])
 })
 
+test('only lib/util/sqlite.ts loads better-sqlite3, which crashes a Node that it was not made for', (t) => {
+  const dist = join(ROOT, 'dist')
+  const loadsSqlite = (name: string): boolean =>
+    /\b(from |import\(|require\()'better-sqlite3/.test(readFileSync(join(dist, name), 'utf8'))
+  const modules = readdirSync(dist, { recursive: true, encoding: 'utf8' }).filter((name) =>
+    /^(bin|lib|mount|test)\/.*\.js$/.test(name),
+  )
+  t.ok(modules.includes('lib/util/sqlite.js'))
+  t.alike(modules.filter(loadsSqlite), [])
+})
+
 test('no dependency warns about its Node version on Node 20', (t) => {
   const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')) as {
-    packages: Record<string, { engines?: { node?: string } }>
+    packages: Record<string, { engines?: { node?: string }; optional?: boolean }>
   }
   const oldestMajor = (range: string): number => Math.min(...range.split('||').map((one) => Number(/\d+/.exec(one))))
+  // npm skips an optional package without a warning.
   t.alike(
-    Object.keys(packages).filter((dir) => oldestMajor(packages[dir].engines?.node ?? '0') > 20),
+    Object.keys(packages).filter(
+      (dir) => !packages[dir].optional && oldestMajor(packages[dir].engines?.node ?? '0') > 20,
+    ),
     [],
   )
 })

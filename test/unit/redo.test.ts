@@ -1,5 +1,4 @@
 /** What an fsync puts into the redo file, and what an open takes from it. The power is cut by putting an older index beside it. */
-import Sqlite from 'better-sqlite3'
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { copyFileSync, openSync, readFileSync, rmSync, writeSync, closeSync } from 'node:fs'
@@ -8,6 +7,7 @@ import { Drive } from '../../lib/drive.js'
 import { REDO_HALF_BYTES } from '../../lib/limits.js'
 import { INDEX_VERSION } from '../../lib/store/index/database.js'
 import { S_IFREG } from '../../lib/tree/inode.js'
+import { Sqlite } from '../../lib/util/sqlite.js'
 import { append, contentOf, drive, make, OWNER } from '../helpers/cut-store.js'
 
 async function namesIn(d: Drive): Promise<string[]> {

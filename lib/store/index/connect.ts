@@ -6,21 +6,19 @@
  * "unix-excl", which keeps the WAL-index in memory that all connections of this process share. No other process can
  * open the database meanwhile, but a store has only one owner anyway.
  */
-import Sqlite from 'better-sqlite3'
 import { readSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { overwritesInPlace } from './in-place.js'
+import { Sqlite, type SqliteOptions } from '../../util/sqlite.js'
 
-// better-sqlite3 reads this once, before the first connection of the process.
-process.env['SQLITE_USE_URI'] = '1'
 let takesUri: boolean | undefined
 
-export function connect(path: string, options: Sqlite.Options = {}): Sqlite.Database {
+export function connect(path: string, options: SqliteOptions = {}): Sqlite {
   return new Sqlite(overwritesInPlace(dirname(path)) || !(takesUri ??= canTakeUri()) ? path : uriOf(path), options)
 }
 
 /** Whether the WAL-index is in a file. */
-export function mapsWalIndex(sql: Sqlite.Database): boolean {
+export function mapsWalIndex(sql: Sqlite): boolean {
   return !sql.name.startsWith('file:')
 }
 

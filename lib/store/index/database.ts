@@ -9,13 +9,13 @@
  *
  * Nothing in it is readable without the keys but sizes, modes, owners and times.
  */
-import Sqlite from 'better-sqlite3'
 import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, openSync, readSync, statfsSync, statSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fail, isDfsError } from '../../errors.js'
 import { Signal } from '../../util/signal.js'
 import { trimHeap } from '../../util/idle-memory.js'
 import { fsyncPath } from '../../util/fsync-path.js'
+import { Sqlite, type SqliteStatement } from '../../util/sqlite.js'
 import { watchAutocommit } from './autocommit.js'
 import { overwriteInPlace } from './in-place.js'
 import { connect, countFrames, FRAME_BYTES, mapsWalIndex, PAGE_BYTES } from './connect.js'
@@ -23,8 +23,8 @@ import type { MetaKey, MetaValue } from './meta.js'
 
 export { FRAME_BYTES } from './connect.js'
 
-export type Db = Sqlite.Database
-export type Statement = Sqlite.Statement<unknown[], unknown>
+export type Db = Sqlite
+export type Statement = SqliteStatement
 
 /**
  * Bumped when an older dfs could misread the index. 2: what was made durable last may be in the redo file beside it.

@@ -6,12 +6,12 @@
  * leaves what the last one had, or, by chance, what one under way has already
  * written: a prefix of the commits, as a write-ahead log gives it.
  */
-import Sqlite from 'better-sqlite3'
 import type { Timers } from '../../../lib/clock.js'
 import type { SegmentRecord } from '../../../lib/store/segments/batch.js'
 import type { Place, SegmentStore } from '../../../lib/store/segments/segments.js'
 import { Database } from '../../../lib/store/index/database.js'
 import { Signal } from '../../../lib/util/signal.js'
+import { Sqlite, type SqliteStatement } from '../../../lib/util/sqlite.js'
 
 /** A segment takes so many chunks. */
 const SEGMENT_CHUNKS = 8
@@ -64,11 +64,11 @@ export class SimDisk {
 export class SimDatabase extends Database {
   readonly #disk: SimDisk
   readonly #timers: Timers
-  readonly #changes: Sqlite.Statement
-  readonly #heads: Sqlite.Statement
+  readonly #changes: SqliteStatement
+  readonly #heads: SqliteStatement
   #writes = -1
   #last: Image | undefined
-  #listed: Sqlite.Statement | undefined
+  #listed: SqliteStatement | undefined
 
   constructor(disk: SimDisk, timers: Timers) {
     super(Database.memory(disk.image?.bytes), ':memory:')
@@ -122,7 +122,7 @@ export class SimDatabase extends Database {
     this.#disk.install(this.#image())
   }
 
-  override reader(): Sqlite.Database {
+  override reader(): Sqlite {
     return new Sqlite(this.#image().bytes)
   }
 }

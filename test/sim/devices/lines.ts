@@ -5,10 +5,10 @@
  *
  * Devices are whole drives (whole.ts): lines go through open files, their flushes and the sealing workers.
  */
-import Sqlite from 'better-sqlite3'
 import { isDfsError } from '../../../lib/errors.js'
 import { ELSEWHERE } from '../../../lib/store/chunk-table.js'
 import { ROOT_INO } from '../../../lib/tree/inode.js'
+import { Sqlite } from '../../../lib/util/sqlite.js'
 import { Copies } from './copies.js'
 import type { SimDevice } from './device.js'
 import { filesBelow } from './race.js'

@@ -4,7 +4,6 @@
  * at the time or at another source of chance.
  */
 import blake from '@napi-rs/blake-hash'
-import Sqlite from 'better-sqlite3'
 import sodium from 'sodium-native'
 import type { Timers } from '../../../lib/clock.js'
 import { DriveKeys } from '../../../lib/keys/derive.js'
@@ -16,6 +15,7 @@ import type { Message } from '../../../lib/swarm/messages.js'
 import type { MeshShape } from '../../../lib/swarm/mesh/topology.js'
 import type { Peers } from '../../../lib/swarm/peers.js'
 import { decode } from '../../../lib/swarm/wire.js'
+import { Sqlite } from '../../../lib/util/sqlite.js'
 import { SimNetwork, seeded } from '../network.js'
 import './plans.js'
 import { halt, KEEP_LOG_BYTES, SimDevice, type SimNode } from './device.js'
