@@ -2,14 +2,18 @@
  * The process in which run.ts runs test files: `node load.js [--quick] [--keep-threads] FILE...`. It loads one file
  * after another, and follows each with a test named `end of FILE`, by which the runner divides the output.
  */
-import test, { Test, type Assert } from 'brittle'
+import test, { configure, Test, type Assert } from 'brittle'
 import childProcess, { ChildProcess } from 'node:child_process'
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { parseArgs } from 'node:util'
 import { folderAccess } from '../lib/store/backends/folder-process.js'
 import { keepThreads } from '../lib/util/threads.js'
+import { reuseCommandProcesses } from './helpers/commands.js'
+import { IS_LONG } from './helpers/long.js'
 import { Skipped } from './helpers/skipped.js'
+
+const NO_TIMEOUT_MS = 24 * 3_600_000
 
 /**
  * Actions that the current file attempted although its tier forbids them. Recorded because the caller may catch the
@@ -57,6 +61,9 @@ const { values, positionals: files } = parseArgs({
 if (values.quick) forbidProcessesAndMounts()
 folderAccess.usesHelper = !values.quick
 allowLateSkips()
+// The runner limits each file, and describes the processes of one that hangs. Brittle's own limit would only preempt it.
+configure({ timeout: NO_TIMEOUT_MS })
+if (!IS_LONG) reuseCommandProcesses()
 // Reuse threads, as a daemon does. Starting them for each drive would be half the work of a test that opens many.
 if (values['keep-threads']) keepThreads()
 for (const file of files) {

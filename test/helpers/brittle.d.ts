@@ -25,6 +25,7 @@ declare module 'brittle' {
     (name: string, action: (t: Assert) => void | Promise<void>): Promise<boolean>
     (name: string, options: TestOptions, action: (t: Assert) => void | Promise<void>): Promise<boolean>
   }
+  export function configure(options: { timeout: number }): void
   /** Internal to brittle; test/load.ts wraps it. */
   export class Test {
     name: string

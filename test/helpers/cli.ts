@@ -3,10 +3,11 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
 import type { Assert } from 'brittle'
 import { Client } from '../../lib/client/client.js'
-import { REPOSITORY, run, type Ran, type RunOptions } from './run.js'
+import { DFS, runDfs } from './commands.js'
+import type { Ran, RunOptions } from './run.js'
 import { scratchDir } from './scratch.js'
 
-export const DFS = join(REPOSITORY, 'dist/bin/dfs.js')
+export { DFS }
 const TIMEOUT_MS = 60_000
 
 export interface Cli {
@@ -27,7 +28,7 @@ export function makeCli(t: Pick<Assert, 'teardown'>): Cli {
   const store = join(dir, 'store')
   const environment: NodeJS.ProcessEnv = { PATH: process.env.PATH, HOME: dir, DFS_STORE: store, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', TEST_RUN: process.env.TEST_RUN }
   const dfs = (args: string[], options: RunOptions = {}) =>
-    run(process.execPath, [DFS, ...args], { cwd: dir, timeoutMs: TIMEOUT_MS, ...options, env: { ...environment, ...options.env } })
+    runDfs(DFS, args, { cwd: dir, timeoutMs: TIMEOUT_MS, ...options, env: { ...environment, ...options.env } })
   return {
     dir, store, dfs,
     async ok(...args) {

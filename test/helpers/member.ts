@@ -9,6 +9,7 @@ import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Client } from '../../lib/client/client.js'
 import { checkAgreement } from './agreement.js'
+import { runDfs } from './commands.js'
 import { DFS, isAlive, isMounted, kill, memoryOf, processesOf } from './mount.js'
 import type { Lan } from './namespaces.js'
 import { must, run, sleep, type Ran } from './run.js'
@@ -54,8 +55,10 @@ export class Member {
 
   /** Whatever it ends with. */
   tried(...args: string[]): Promise<Ran> {
+    const options = { env: this.#env, timeoutMs: COMMAND_TIMEOUT_MS, cwd: '/' }
+    if (this.#prefix.length === 0) return runDfs(this.#program, ['--store', this.store, ...args], options)
     const [command, ...rest] = [...this.#prefix, process.execPath, this.#program, '--store', this.store, ...args]
-    return run(command!, rest, { env: this.#env, timeoutMs: COMMAND_TIMEOUT_MS, cwd: '/' })
+    return run(command!, rest, options)
   }
 
   /** Its standard output; throws unless it ends with 0. */

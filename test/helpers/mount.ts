@@ -12,12 +12,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Assert } from 'brittle'
 import { Client } from '../../lib/client/client.js'
+import { DFS, runDfs } from './commands.js'
 import { mountpoints } from './mounts.js'
-import { REPOSITORY, run, sleep, type Ran, type RunOptions } from './run.js'
+import { run, sleep, type Ran, type RunOptions } from './run.js'
 import { supervisedStore } from '../../lib/client/supervisor.js'
 import { readNote } from '../../lib/util/note-file.js'
 
-export const DFS = join(REPOSITORY, 'dist/bin/dfs.js')
+export { DFS }
 /** A daemon that owes much may take long to flush; one that hangs must not hang the tests. */
 const COMMAND_TIMEOUT_MS = 120_000
 
@@ -193,7 +194,7 @@ class StandIn implements TestMount {
 /** Runs the command line, without what this environment may say about a user's own drive. */
 export function dfs(args: string[], options: RunOptions = {}, program = DFS): Promise<Ran> {
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(DFS|NODE)_/.test(name)))
-  return run(process.execPath, [program, ...args], { timeoutMs: COMMAND_TIMEOUT_MS, ...options, env: { ...env, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', ...options.env } })
+  return runDfs(program, args, { timeoutMs: COMMAND_TIMEOUT_MS, ...options, env: { ...env, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', ...options.env } })
 }
 
 /**

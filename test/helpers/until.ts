@@ -33,7 +33,8 @@ export async function until<T>(
       const last = cause instanceof Error ? `; last error: ${cause.message}` : ''
       throw new Error(`waited ${limitMs / 1000} s in vain: ${what}${last}`, { cause })
     }
-    // Leave CPU time for the awaited work: pause as long as the attempt took, and longer as the wait grows.
-    await sleep(Math.max(everyMs, nowMs - askedMs, Math.min((nowMs - startMs) / 20, 200)))
+    // Leave CPU time for the awaited work: pause for longer than the attempt took, and longer as the wait grows.
+    const tookMs = nowMs - askedMs
+    await sleep(Math.max(everyMs, tookMs, Math.min(4 * tookMs, 600), Math.min((nowMs - startMs) / 20, 200)))
   }
 }
