@@ -4,15 +4,14 @@
  *
  *   npm test                    the core
  *   npm test -- --quick         the quick tier
- *   npm test -- --full          everything
+ *   npm test -- --full          the full tier; with LONG=1, the long one
  *   npm test -- posix fsck      the files of any tier whose path holds one of these words
  *   npm test -- --record WORD   also writes their times to times.json
  *
  * Each process has a folder of its own for temporary files, which goes when it ends, with mounts and processes that it left: also when it died.
  * The folder is in memory if there is room, unless TMPDIR is set or the files need a disk.
  *
- * Several run at once, as many as the processors are likely to be busy with: files of unit, properties and sim compute, those of
- * network wait for each other much of the time. Where processors idle all the same, more are begun.
+ * Several run at once, as many as keep the processors busy according to times.json. If processors idle all the same, a few more start.
  */
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
@@ -32,12 +31,11 @@ const FLAG = { type: 'boolean' } as const
 const MINUTE_MS = 60_000
 /** A file that does more with LONG takes so many times as long. */
 const LONG_TIMES = 4
-/** On two processors: four of network; two that compute; one that does, one with a mount, one of network. */
-const MAX_LOAD = availableParallelism() + 0.25
+const MAX_LOAD = availableParallelism()
 /** However many processors there are: a file of network has up to six daemons. */
 const MAX_FILES = 8
-/** Files wait more than their suites say: while processors idle, so much more is begun, at most. */
-const MAX_SPARE = 2
+/** Files may wait more than recorded: while processors idle, so much more is begun, at most. */
+const MAX_SPARE = 0.75
 const SPARE_STEP = 0.25
 const IDLE_LOOK_MS = 1000
 /** In processors: more is begun above the first, less below the second. */
@@ -78,7 +76,7 @@ async function main(): Promise<void> {
   }
 
   const { values, positionals: words } = parseArgs({ options: { quick: FLAG, full: FLAG, record: FLAG }, allowPositionals: true })
-  const tier = values.quick ? 'quick' : values.full || words.length > 0 ? 'full' : 'core'
+  const tier = values.quick ? 'quick' : words.length > 0 || (values.full && IS_LONG) ? 'long' : values.full ? 'full' : 'core'
   if (values.record) times = {}
   const started = performance.now()
   const queue = batches(tier, (file) => words.length === 0 || words.some((word) => `${file}.test.js`.includes(word)))

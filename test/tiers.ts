@@ -3,22 +3,21 @@
  *
  *   quick   starts no process and no mount; load.ts enforces that
  *   core    the quick tier, and the system tests in CORE
- *   full    every file
+ *   full    every file except those in LONG
+ *   long    every file
  */
 import { existsSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { recordedTimes, SOURCES } from './times.js'
+import { recordedTimes, SOURCES, type Time } from './times.js'
 
 export const BUILT = dirname(fileURLToPath(import.meta.url))
 
-export type Tier = 'quick' | 'core' | 'full'
+export type Tier = 'quick' | 'core' | 'full' | 'long'
 
 interface Suite {
   /** The tier of its files, except those in OTHER_TIER. */
   isQuick: boolean
-  /** The share of a processor that one of its files keeps busy. */
-  load: number
   /** The time after which a file counts as hung. */
   limitMinutes: number
   /** Files that share a process also share its loaded code and its threads. */
@@ -26,14 +25,14 @@ interface Suite {
 }
 
 const SUITES: Record<string, Suite> = {
-  network: { isQuick: false, load: 0.5, limitMinutes: 8, filesPerProcess: 4 },
-  crash: { isQuick: false, load: 0.5, limitMinutes: 8, filesPerProcess: 1 },
-  posix: { isQuick: false, load: 0.5, limitMinutes: 8, filesPerProcess: 1 },
-  order: { isQuick: false, load: 0.5, limitMinutes: 5, filesPerProcess: 3 },
-  gateway: { isQuick: false, load: 0.75, limitMinutes: 5, filesPerProcess: 8 },
-  sim: { isQuick: false, load: 1, limitMinutes: 10, filesPerProcess: 2 },
-  unit: { isQuick: true, load: 0.75, limitMinutes: 5, filesPerProcess: 4 },
-  properties: { isQuick: true, load: 1, limitMinutes: 5, filesPerProcess: 1 },
+  network: { isQuick: false, limitMinutes: 8, filesPerProcess: 4 },
+  crash: { isQuick: false, limitMinutes: 8, filesPerProcess: 1 },
+  posix: { isQuick: false, limitMinutes: 8, filesPerProcess: 1 },
+  order: { isQuick: false, limitMinutes: 5, filesPerProcess: 3 },
+  gateway: { isQuick: false, limitMinutes: 5, filesPerProcess: 8 },
+  sim: { isQuick: false, limitMinutes: 10, filesPerProcess: 2 },
+  unit: { isQuick: true, limitMinutes: 5, filesPerProcess: 4 },
+  properties: { isQuick: true, limitMinutes: 5, filesPerProcess: 1 },
 }
 /** In the quick tier, this replaces the suite's `filesPerProcess`. */
 const QUICK_FILES_PER_PROCESS = 24
@@ -49,8 +48,14 @@ const OTHER_TIER = new Set([
   ...within('sim', 'agreement chain fork own-log snapshot'),
 ])
 
-/** The CPU time that the core may take, by times.json. */
-export const CORE_BUDGET_SECONDS = 14 * 60
+/**
+ * The CPU time that a tier may take, by times.json. The runner keeps two cores 85% busy, so the budget of the full tier
+ * amounts to 45 minutes.
+ */
+export const BUDGET_SECONDS = { core: 14 * 60, full: 76 * 60 }
+
+/** Slow tests of the browser and of NAT routers. The full tier has other tests with both. */
+export const LONG = new Set([...within('gateway', 'page-changes page-manage page-photos'), 'network/internet'])
 
 /** The system tests of the core, chosen by risk to data, plus a short test of each outside program and protocol. */
 export const CORE = new Set([
@@ -85,6 +90,8 @@ const NEW_THREADS = [...within('network', 'change link'), 'sim/']
 const ALONE = ['posix/fsrand', 'posix/local-folders', 'order/mounts']
 /** A load that leaves no room for another file, however many processors there are. */
 const FULL_LOAD = 1e6
+/** Even a file that mostly waits needs a processor in bursts, such as when its daemons start. */
+const MIN_LOAD = 0.4
 
 /** A file that takes this long has its own process. The slowest start first, so that none delays the end. */
 const SLOW_SECONDS = 60
@@ -98,6 +105,7 @@ export interface Batch {
   isQuick: boolean
   isOnDisk: boolean
   keepsThreads: boolean
+  /** The number of processors that its files keep busy on average. */
   load: number
   /** The time limit for each file. */
   limitMinutes: number
@@ -110,24 +118,30 @@ export function batches(tier: Tier, isWanted: (file: string) => boolean = () => 
     const filling = new Map<string, Batch>()
     for (const file of filesOf(name)) {
       const isQuick = suite.isQuick !== OTHER_TIER.has(file)
-      const isInTier = isQuick || tier === 'full' || (tier === 'core' && CORE.has(file))
+      const isInTier = { quick: isQuick, core: isQuick || CORE.has(file), full: !LONG.has(file), long: true }[tier]
       if (!isInTier || !isWanted(file)) continue
       const isOnDisk = ON_DISK.some((prefix) => file.startsWith(prefix))
       const keepsThreads = !NEW_THREADS.some((prefix) => file.startsWith(prefix))
       const isAlone = ALONE.includes(file)
-      const load = isAlone ? FULL_LOAD : suite.load
       const kind = isAlone || slownessOf(file) > 0 ? file : `${isQuick} ${isOnDisk} ${keepsThreads}`
       let batch = filling.get(kind)
       if (!batch || batch.files.length >= (isQuick ? QUICK_FILES_PER_PROCESS : suite.filesPerProcess)) {
-        batch = { files: [], isQuick, isOnDisk, keepsThreads, load, limitMinutes }
+        batch = { files: [], isQuick, isOnDisk, keepsThreads, load: 0, limitMinutes }
         filling.set(kind, batch)
         all.push(batch)
       }
       batch.files.push(file)
+      batch.load = isAlone ? FULL_LOAD : loadOf(batch.files)
       batch.limitMinutes = Math.max(batch.limitMinutes, Math.ceil((HUNG_TIMES * slownessOf(file)) / 60))
     }
   }
   return all.sort((a, b) => slownessOf(b.files[0]) - slownessOf(a.files[0]))
+}
+
+/** A file without a recorded time counts as keeping one processor busy. */
+function loadOf(files: string[]): number {
+  const total = (kind: keyof Time): number => files.reduce((sum, file) => sum + (TIMES[file]?.[kind] ?? 1), 0)
+  return Math.max(total('cpu') / total('wall'), MIN_LOAD)
 }
 
 /** The recorded seconds of a slow file, and 0 for any other. */

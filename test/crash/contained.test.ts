@@ -7,6 +7,8 @@ import type { DriveStatus, Task } from '../../lib/api.js'
 import { FaultLog } from '../../lib/faults/fault-log.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { FaultyDevice, mountedWith, save } from '../helpers/faulty.js'
+import { longTest } from '../helpers/long-test.js'
+import { DRIVERS } from '../helpers/long.js'
 import { need } from '../helpers/programs.js'
 import { errnoOf } from '../helpers/refused.js'
 import { must, REPOSITORY, sleep } from '../helpers/run.js'
@@ -64,8 +66,12 @@ const PROVOKE: Record<Exclude<Task, 'receiving'>, (a: TestDevice, b: TestDevice)
   thumbnails: async (_, b) => (await fetch(`http://${(await b.status()).http}/files/a.png?thumbnail=small`)).text(),
 }
 
+/** A task that changes the drive, one that a command starts, and one that a remote change starts. */
+const USUAL_TASKS = ['history', 'backups', 'events']
+
 for (const task of Object.keys(PROVOKE) as (keyof typeof PROVOKE)[]) {
-  test(`the task ${task} is suspended if it keeps failing`, SLOW, async (t) => {
+  const declare = USUAL_TASKS.includes(task) ? test : longTest
+  declare(`the task ${task} is suspended if it keeps failing`, SLOW, async (t) => {
     const { a, b } = await pair(t, { mount: task === 'prefetching' ? ['--cache', '64M'] : [] })
     if (task === 'backups') await b.ok('backup', 'add', 'usb', join(b.scratch, 'usb'))
     if (task === 'mailboxes') await b.ok('mailbox', 'add', 'usb', join(b.scratch, 'usb'))
@@ -175,7 +181,7 @@ test('a storage device that cannot keep an entry stops receiving, and keeps runn
   t.is(child.exitCode, null)
 })
 
-for (const driver of ['kernel', 'fuse-native']) {
+for (const driver of DRIVERS) {
   test(`a failed request of the driver ${driver} reopens the drive only if it was a change`, SLOW, async (t) => {
     const a = new FaultyDevice(t)
     await a.mount('--driver', driver)

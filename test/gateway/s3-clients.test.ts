@@ -5,6 +5,7 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { readFile } from '../../lib/client/whole-file.js'
 import { namesIn } from '../helpers/http.js'
+import { longTest } from '../helpers/long-test.js'
 import { lacks } from '../helpers/programs.js'
 import { must, run } from '../helpers/run.js'
 import { s3Node, type S3Node } from '../helpers/s3-gateway.js'
@@ -46,7 +47,7 @@ async function prepare(
   return { node, dir, env, url }
 }
 
-test('aws', { skip: lacks('aws'), timeout: LONG }, async (t) => {
+longTest('aws', { skip: lacks('aws'), timeout: LONG }, async (t) => {
   const { node, dir, env, url } = await prepare(t)
   const aws = (...args: string[]): Promise<string> => must('aws', ['--endpoint-url', url, ...args], { cwd: dir, env })
   await aws('s3', 'mb', 's3://bucket')
@@ -71,7 +72,7 @@ test('rclone', { skip: lacks('rclone'), timeout: LONG }, async (t) => {
   t.alike(node.faults, [])
 })
 
-test('restic', { skip: lacks('restic'), timeout: LONG }, async (t) => {
+longTest('restic', { skip: lacks('restic'), timeout: LONG }, async (t) => {
   const { node, dir, env, url } = await prepare(t)
   const restic = (...args: string[]): Promise<string> =>
     must('restic', ['--no-cache', '-r', `s3:${url}/backup/of/it`, ...args], { cwd: dir, env })
@@ -83,7 +84,7 @@ test('restic', { skip: lacks('restic'), timeout: LONG }, async (t) => {
   t.alike(node.faults, [])
 })
 
-test('s3cmd', { skip: lacks('s3cmd'), timeout: LONG }, async (t) => {
+longTest('s3cmd', { skip: lacks('s3cmd'), timeout: LONG }, async (t) => {
   const { node, dir, env } = await prepare(t)
   const { address } = node.server
   writeFileSync(
@@ -131,7 +132,7 @@ test('boto3', { skip: !hasBoto, timeout: LONG }, async (t) => {
   t.alike(node.faults, [])
 })
 
-test('s3fs', { skip: lacks('s3fs') || process.getuid!() !== 0, timeout: LONG }, async (t) => {
+longTest('s3fs', { skip: lacks('s3fs') || process.getuid!() !== 0, timeout: LONG }, async (t) => {
   const { node, dir, env, url } = await prepare(t)
   await node.ok('PUT', '/bucket')
   const mountpoint = join(dir, 'mnt')

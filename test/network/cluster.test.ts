@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import type { DeviceStatus } from '../../lib/api.js'
 import { DFS } from '../helpers/cli.js'
 import { ask } from '../helpers/http.js'
+import { longTest } from '../helpers/long-test.js'
 import { isMounted, processesOf } from '../helpers/mount.js'
 import { run, type Ran } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
@@ -140,7 +141,7 @@ test('three nodes: one dies and comes back, one leaves, all end', LONG, async (t
   t.absent(existsSync(cluster.dir))
 })
 
-test(
+longTest(
   'the tour kills the node that got the file, and gets it from another; ctrl-C leaves all nodes running',
   LONG,
   async (t) => {

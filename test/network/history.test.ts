@@ -4,6 +4,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, openSync, closeSync, fsyncSync, promises as fs, readFileSync, readdirSync, writeFileSync, writeSync } from 'node:fs'
 import { Client } from '../../lib/client/client.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
+import { IS_LONG } from '../helpers/long.js'
 import { must, shell, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
@@ -135,7 +136,7 @@ test('who interrupts a restore finds each file as it was, or not at all; the sam
   // With no daemon, ever later until it is in the midst of it: null is a process that had not begun.
   await d.unmount()
   const tries = []
-  for (let ms = 200; !tries.at(-1)?.back && ms < 20_000; ms *= 1.1) tries.push(await interrupted(`/alone ${ms.toFixed()}`, () => sleep(ms)))
+  for (let ms = 200; !tries.at(-1)?.back && ms < 20_000; ms *= IS_LONG ? 1.1 : 1.25) tries.push(await interrupted(`/alone ${ms.toFixed()}`, () => sleep(ms)))
   await d.mount()
   t.comment(`${served.back} files had come back by the daemon, ${tries.map((x) => `${x.back} (${x.code})`).join(', ')} without`)
   t.ok(tries.every(({ code }) => code === 130 || code === null) && tries.at(-1)!.back > 0, 'interrupted in the midst')

@@ -64,7 +64,7 @@ test('three copies on five devices; two die and are wiped: no read fails, all co
   const writing = (async () => {
     for (let i = 0; !isOver; i++) {
       await fs.writeFile(a.path(`while-${i % 50}`), randomBytes(20_000))
-      await sleep(20)
+      await sleep(250)
     }
   })()
   for (const victim of [d, e]) {

@@ -5,19 +5,20 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { MendReport, ScrubReport } from '../../lib/api.js'
 import { joinDrive, TestDevice, twoDevices } from '../helpers/devices.js'
+import { IS_LONG } from '../helpers/long.js'
 import { spoil, spotsOf } from '../helpers/spoil.js'
 import { first, joined, keepsAll, storing, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 240_000 }
-const MANY = 1000
+const MANY = IS_LONG ? 1000 : 300
 const FILES = 2 * MANY
 /** Too much to be kept in the index. */
 const FILE_BYTES = 10_000
 
 const sha = (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex')
 
-test('a thousand chunks that the disk of one of two daemons has spoilt: found, mended, and never read', LONG, async (t) => {
+test(`${MANY} chunks that the disk of one of two daemons has spoilt: found, mended, and never read`, LONG, async (t) => {
   const [a, b] = await twoDevices(t)
   const sums = new Map<string, string>()
   for (let d = 0; d < 20; d++) mkdirSync(a.path(`d${d}`))

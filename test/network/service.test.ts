@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { DriveKeys } from '../../lib/keys/derive.js'
 import { execWords, word } from '../../lib/service/systemd/unit-file.js'
 import { DFS } from '../helpers/cli.js'
+import { longTest } from '../helpers/long-test.js'
 import { hasProgram } from '../helpers/programs.js'
 import { sleep, type Ran } from '../helpers/run.js'
 import { Machine, USER, whyNoMachine } from '../helpers/systemd.js'
@@ -115,7 +116,7 @@ test('a service with a mount runs, comes back after kill -9 and after a reboot, 
   t.ok(existsSync(join(store, 'keys')), 'the store stays')
 })
 
-test('a service without a mount: mounts come and go, and only dfs stop ends it; one that runs by hand is not taken over', OPTIONS, async (t) => {
+longTest('a service without a mount: mounts come and go, and only dfs stop ends it; one that runs by hand is not taken over', OPTIONS, async (t) => {
   const { mnt, dfs, ok, state, isMounted } = await makeBox(t)
   await ok('mount', mnt)
   const refused = await dfs('service', 'install', '--name', 'box')
@@ -158,7 +159,7 @@ test('a service that mounts nothing is shut in, and serves', OPTIONS, async (t) 
   t.is((await state()).pid, pid)
 })
 
-test('a device that only stores is shut in without being asked, and cannot be told to mount', OPTIONS, async (t) => {
+longTest('a device that only stores is shut in without being asked, and cannot be told to mount', OPTIONS, async (t) => {
   const { mnt, dfs, ok, state, machine } = await makeBox(t)
   await ok('join', DriveKeys.create().capability('storage'))
   const refused = await dfs('service', 'install', '--name', 'box', '--mount', mnt)
@@ -168,7 +169,7 @@ test('a device that only stores is shut in without being asked, and cannot be to
   t.is(await machine.must(['systemctl', 'show', '--property=ProtectSystem', '--value', 'dfs-box']), 'strict\n')
 })
 
-test('a drive whose last device is lost comes back from a box that only stores; all of them services that are shut in', OPTIONS, async (t) => {
+longTest('a drive whose last device is lost comes back from a box that only stores; all of them services that are shut in', OPTIONS, async (t) => {
   const { machine, ok } = await makeBox(t)
   const [one, box, anew] = ['one', 'box', 'anew'].map((name) => join(machine.dir, name)) as [string, string, string]
   const install = (store: string, name: string, ...args: string[]) => ok('--store', store, 'service', 'install', '--name', name, '--no-mount', ...args)
@@ -193,7 +194,7 @@ test('a drive whose last device is lost comes back from a box that only stores; 
   t.ok(readFileSync(join(machine.dir, 'back')).equals(content))
 })
 
-test('stores side by side have a service each, found by the store', OPTIONS, async (t) => {
+longTest('stores side by side have a service each, found by the store', OPTIONS, async (t) => {
   const { machine, ok, dfs } = await makeBox(t)
   const other = join(machine.dir, 'other')
   await ok('create')
@@ -211,7 +212,7 @@ test('stores side by side have a service each, found by the store', OPTIONS, asy
   t.alike([(await told()).pid, (await dfs('--store', other, 'service', 'status')).code], [first.pid, 3], 'the other goes on')
 })
 
-test('a user has a service of their own, which mounts by fusermount3', OPTIONS, async (t) => {
+longTest('a user has a service of their own, which mounts by fusermount3', OPTIONS, async (t) => {
   const { machine, mnt, ok, dfs, state, isMounted } = await makeBox(t, { as: USER.id })
   await ok('create')
   t.is((await dfs('service', 'install', '--system')).code, 1)
@@ -237,7 +238,7 @@ test('a user has a service of their own, which mounts by fusermount3', OPTIONS, 
   t.is((await state()).active, 'active', 'shut in as far as a user may')
 })
 
-test('a system service runs as the owner of its store, and mounts for them', OPTIONS, async (t) => {
+longTest('a system service runs as the owner of its store, and mounts for them', OPTIONS, async (t) => {
   const { machine, store, mnt, ok } = await makeBox(t, { as: USER.id })
   await ok('create')
   const root = (...args: string[]) => machine.must([process.execPath, DFS, '--store', store, ...args], { env: { DFS_DISCOVERY: 'none' } })
@@ -247,7 +248,7 @@ test('a system service runs as the owner of its store, and mounts for them', OPT
   await root('service', 'uninstall')
 })
 
-test('a passphrase comes from a file, or encrypted, and the mount is still seen by all', OPTIONS, async (t) => {
+longTest('a passphrase comes from a file, or encrypted, and the mount is still seen by all', OPTIONS, async (t) => {
   const { machine, mnt, dfs, ok, isMounted, state } = await makeBox(t)
   const file = join(machine.dir, 'pass word %h')
   writeFileSync(file, 'secret\n', { mode: 0o600 })
@@ -268,7 +269,7 @@ test('a passphrase comes from a file, or encrypted, and the mount is still seen 
   t.is((await state()).active, 'active')
 })
 
-test('a start that fails says so, and what cannot get better is not tried again', OPTIONS, async (t) => {
+longTest('a start that fails says so, and what cannot get better is not tried again', OPTIONS, async (t) => {
   const { machine, store, dfs, ok, state } = await makeBox(t)
   await ok('create')
   await ok('service', 'install', '--name', 'box')
@@ -287,7 +288,7 @@ test('a start that fails says so, and what cannot get better is not tried again'
   t.ok((await machine.run(['systemctl', 'is-failed', 'dfs-box'])).stdout.includes('failed'))
 })
 
-test('a service that gets on with its end has more time than its unit says, one that hangs has not', OPTIONS, async (t) => {
+longTest('a service that gets on with its end has more time than its unit says, one that hangs has not', OPTIONS, async (t) => {
   const machine = await Machine.boot(t)
   const script = join(machine.dir, 'ends.mjs')
   writeFileSync(script, `import { notifierOf } from '${new URL('../../lib/service/systemd/notify.js', import.meta.url).pathname}'

@@ -1,5 +1,6 @@
 /** A part of what staying.ts has; all of it: npm run soak -- namespaces. */
 import test from 'brittle'
+import { longTest } from '../helpers/long-test.js'
 import { closeMembers } from '../helpers/member.js'
 import { closeNetworks } from '../helpers/namespaces.js'
 import { scratchDir } from '../helpers/scratch.js'
@@ -14,7 +15,7 @@ test('who knows one device is linked with all; restarts, other ports and other a
   t.pass()
 })
 
-test('a router with NAT forgets which port was whose: the link over hyperswarm comes again', LONG, async (t) => {
+longTest('a router with NAT forgets which port was whose: the link over hyperswarm comes again', LONG, async (t) => {
   await playRebinding(scratchDir(t), (text) => t.comment(text))
   t.pass()
 })
@@ -24,7 +25,7 @@ test('two behind routers that defeat hole punching are linked through a third de
   t.pass()
 })
 
-test('devices without any address but link-local ones find each other by multicast', LONG, async (t) => {
+longTest('devices without any address but link-local ones find each other by multicast', LONG, async (t) => {
   await playLinkLocal(scratchDir(t), (text) => t.comment(text))
   t.pass()
 })

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
 import { TestDevice } from '../helpers/devices.js'
 import { EtcdCluster, HAS_ETCD, orderedPair, makeCertificates } from '../helpers/etcd.js'
+import { longTest } from '../helpers/long-test.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
@@ -215,7 +216,7 @@ test('what a killed daemon has told others of can be read', { skip: !HAS_ETCD, t
   t.alike(readdirSync(a.dir).sort(), readdirSync(b.dir).sort())
 })
 
-test('a cluster that asks for certificates', { skip: !HAS_ETCD, timeout: 2 * MINUTE_MS }, async (t) => {
+longTest('a cluster that asks for certificates', { skip: !HAS_ETCD, timeout: 2 * MINUTE_MS }, async (t) => {
   const dir = scratchDir(t)
   await makeCertificates(dir)
   const file = (name: string) => join(dir, name)
@@ -240,7 +241,7 @@ test('a cluster that asks for certificates', { skip: !HAS_ETCD, timeout: 2 * MIN
   t.ok((await a.ok('ls')).includes('made'))
 })
 
-test('a cluster that asks for a password', { skip: !HAS_ETCD, timeout: 2 * MINUTE_MS }, async (t) => {
+longTest('a cluster that asks for a password', { skip: !HAS_ETCD, timeout: 2 * MINUTE_MS }, async (t) => {
   const cluster = await EtcdCluster.start(t)
   for (const [name, password] of [
     ['root', 'secret'],

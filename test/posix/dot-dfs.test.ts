@@ -2,7 +2,7 @@
 import { chmodSync } from 'node:fs'
 import test, { type Assert } from 'brittle'
 import { Drive } from '../../lib/drive.js'
-import { IS_LONG } from '../helpers/long.js'
+import { DRIVERS, IS_LONG } from '../helpers/long.js'
 import { mountpoint } from '../helpers/memmount.js'
 import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
 import { run } from '../helpers/run.js'
@@ -48,7 +48,7 @@ async function storeWithPast(t: Assert): Promise<{ store: string; time: string }
   return { store, time }
 }
 
-for (const driver of ['kernel', 'fuse-native'] as const) {
+for (const driver of DRIVERS) {
   test(`${driver}: the past and snapshots can be read, but not found or changed`, async (t) => {
     const { store, time } = await storeWithPast(t)
     const dir = await mountpoint(t)

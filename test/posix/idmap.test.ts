@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
 import { ACL_ACCESS, ACL_DEFAULT, mapAclIds, parseAcl } from '../../lib/tree/acl.js'
 import { withIdMap } from '../../mount/idmap.js'
+import { DRIVERS } from '../helpers/long.js'
 import { MemFs } from '../helpers/memfs.js'
 import { inUserland } from '../helpers/memmount.js'
 import { need } from '../helpers/programs.js'
@@ -80,7 +81,7 @@ async function files(drive: Drive): Promise<void> {
   }
 }
 
-for (const driver of ['kernel', 'fuse-native'] as const) {
+for (const driver of DRIVERS) {
   test(`owners are shown and set as those of here (${driver})`, LONG, async (t) => {
     const { sh, raw } = await setUp(t, { driver, prepare: files })
     t.is(await sh('stat -c "%n %u:%g" . theirs ours mixed other'), `. 1001:1001\ntheirs 1001:1001\nours 1000:1000\nmixed 1000:2000\nother 3000:0\n`)

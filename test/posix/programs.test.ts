@@ -35,7 +35,8 @@ test('git: clone, commit, gc and fsck of this repository', { timeout }, async (t
   const mount = await folder('git')
   const clone = join(mount.dir, 'clone')
   const git = (...args: string[]) => must('git', args, { cwd: clone, env: GIT })
-  await must('git', ['clone', '-q', '--no-local', REPOSITORY, clone], { env: GIT })
+  await must('git', ['clone', '-q', '--no-local', ...(IS_LONG ? [] : ['--depth=3']), REPOSITORY, clone], { env: GIT })
+  const commits = Number(await git('rev-list', '--count', 'HEAD'))
   t.is(await git('status', '--porcelain'), '', 'a fresh clone is clean')
   for (let i = 0; i < 10; i++) {
     writeFileSync(join(clone, 'README.md'), `change ${i}\n`)
@@ -50,7 +51,7 @@ test('git: clone, commit, gc and fsck of this repository', { timeout }, async (t
   await mount.remount()
   await git('fsck', '--full', '--strict')
   t.is(await git('status', '--porcelain'), '', 'clean after gc and a new mount')
-  t.is((await git('rev-list', '--count', 'HEAD')).trim(), String(Number((await must('git', ['rev-list', '--count', 'HEAD'], { cwd: REPOSITORY, env: GIT })).trim()) + 10))
+  t.is(Number(await git('rev-list', '--count', 'HEAD')), commits + 10)
 })
 
 test('rsync -aHAX there and back without a difference', { timeout }, async (t) => {

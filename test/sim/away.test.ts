@@ -2,6 +2,7 @@
  * Devices that are away for months, or for ever (docs/internals/simulation.md). Any number of seeds: npm run sim -- --away --seeds N.
  */
 import test from 'brittle'
+import { longTest } from '../helpers/long-test.js'
 import { IS_LONG } from '../helpers/long.js'
 import { S_IFREG } from '../../lib/log/fields.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
@@ -29,7 +30,7 @@ test(`seeds 1 to ${SEEDS}: devices that were away for months have one tree with 
   t.ok(aside > 0.8 * SEEDS && anew > 0.4 * SEEDS && again > 4 * SEEDS, `${aside} ops set devices aside, ${anew} began anew, ${again} ops were done again`)
 })
 
-test('seeds that failed once', async (t) => {
+longTest('seeds that failed once', async (t) => {
   t.timeout(120_000)
   // A reader that had followed one of two sides met the other when nobody was left of its own, and waited for ever for what comes next.
   // A device that was started again said nothing of what it had taken before, which became final when somebody wrote.

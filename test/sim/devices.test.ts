@@ -3,6 +3,7 @@
  * (docs/internals/simulation.md). Any number of seeds: npm run sim -- --seeds N [--seed S].
  */
 import test from 'brittle'
+import { longTest } from '../helpers/long-test.js'
 import { run } from './devices/scenario.js'
 import type { SimDevice } from './devices/device.js'
 import type { SimKeeper } from './devices/keeper.js'
@@ -33,7 +34,7 @@ test('the same where devices get in each other\'s way as much as they can', asyn
 })
 
 /** Longer than a run, and shorter: rows go while the device is at work. */
-for (const [what, retentionMs, seeds] of [['all of it is kept', 1e8, 5], ['it passes', 12_000, 4]] as const) {
+for (const [what, retentionMs, seeds] of [['all of it is kept', 1e8, 5], ['it passes', 12_000, IS_LONG ? 4 : 3]] as const) {
   test(`with a retention, and ${what}: references are to the one what is held, and every moment that is known can be told`, async (t) => {
     t.timeout(600_000)
     let kept = 0
@@ -54,7 +55,7 @@ test('a seed replays exactly', async (t) => {
 
 // These seeds once found faults. What a seed does changes with the scenario, so they are only further samples.
 for (const seed of [38, 130, 149, 162, 292]) {
-  test(`seed ${seed} keeps all invariants`, async (t) => {
+  longTest(`seed ${seed} keeps all invariants`, async (t) => {
     t.timeout(60_000)
     await run(seed, PLAIN)
     t.pass()

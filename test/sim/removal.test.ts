@@ -1,5 +1,6 @@
 /** Devices are removed while others write (docs/internals/simulation.md). More seeds: npm run sim -- --removal. */
 import test from 'brittle'
+import { longTest } from '../helpers/long-test.js'
 import { IS_LONG } from '../helpers/long.js'
 import { runRemoval, VARIANTS } from './devices/removal.js'
 import { PLAIN } from './devices/variation.js'
@@ -32,7 +33,7 @@ test('neither a snapshot nor an entry from the side of the thief makes the owner
 })
 
 // Each of these seeds has lost a durable write or ended with different trees.
-test('seeds that have found faults', async (t) => {
+longTest('seeds that have found faults', async (t) => {
   t.timeout(900_000)
   for (const seed of [23, 27, 54, 162])
     t.ok((await runRemoval(seed, { ...PLAIN, isHonest: true })).synced > 0, `seed ${seed}`)
