@@ -10,6 +10,7 @@ export const FIXTURE_TIMES = {
   c1b247c: '2026-12-27T00:00Z',
   '2c43fe2': '2026-12-27T00:00Z',
   '9a4394ee': '2026-12-31T00:00Z',
+  dfdd1394: '2027-01-02T00:00Z',
 }
 export type Release = keyof typeof FIXTURE_TIMES
 export const RELEASES = Object.keys(FIXTURE_TIMES) as Release[]

@@ -1,11 +1,11 @@
 /**
  * Stores and programs from earlier releases keep working. For each release, test/fixtures/COMMIT contains:
  *   stores.tar.xz   two devices of one drive that have merged a conflict: `laptop` was stopped, `desktop` was killed;
- *                   from 2c43fe2 on there are more, which released-stores.test.ts opens
+ *                   from 2c43fe2 on there are more, which released-stores.test.ts opens. dfdd1394 has other archives.
  *   program.mjs     a program that uses the release's library; program.out is its output
  *   dfs.tar.xz      the release itself, with its addon
  *   key-files.json  c1b247c only: passphrase-protected key files (test/unit/secrets-as-kept.test.ts)
- * released-9a4394ee.test.ts describes the other files of that release.
+ * released-9a4394ee.test.ts and released-dfdd1394.test.ts describe the other files of those releases.
  */
 import test from 'brittle'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'

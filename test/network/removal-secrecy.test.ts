@@ -13,7 +13,7 @@ import { readMeta } from '../../lib/replica/snapshot/snapshot.js'
 import { ChunkSealer, sealedLength } from '../../lib/seal/chunk.js'
 import { openRandom } from '../../lib/seal/random-nonce.js'
 import { backedUpDrive, describe, restored, restoredTree } from '../helpers/backups.js'
-import { FIXTURE_TIMES, fixtureOf, RELEASES, setClock, unpacked, WITH_PASSPHRASE } from '../helpers/released.js'
+import { FIXTURE_TIMES, fixtureOf, setClock, unpacked, WITH_PASSPHRASE } from '../helpers/released.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { first, joined, read, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
@@ -145,7 +145,8 @@ test('a removed device opens nothing new, and nothing that it signs is accepted'
   }
 })
 
-for (const release of RELEASES) {
+// The releases of version 0.1, whose stores predate membership records of version 2.
+for (const release of ['c1b247c', '2c43fe2', '9a4394ee'] as const) {
   test(`a store of ${release} is whole after three removals`, SLOW, async (t) => {
     setClock(t, FIXTURE_TIMES[release])
     const dir = join(await unpacked(t, release, 'stores.tar.xz'), 'desktop')
