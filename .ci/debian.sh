@@ -32,7 +32,7 @@ require() {
   done
 }
 
-# What `npm ci` and a mount need. Before Node 22.14, npm compiles SQLite if it cannot download a binary.
+# What `npm ci` and a mount need. Before Node 22.14, SQLite is compiled if no binary can be downloaded.
 require_build_tools() {
   require node:nodejs npm:npm gcc:gcc g++:g++ make:make python3:python3 /usr/include/stdio.h:libc6-dev \
     /etc/ssl/certs/ca-certificates.crt:ca-certificates fusermount3:fuse3
@@ -57,7 +57,7 @@ install_missing() {
   as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "${missing[@]}"
 }
 
-# Runs `npm ci`, which also builds dfs. Node's own header files save node-gyp a download.
+# Installs the dependencies and builds dfs. Node's own header files save node-gyp a download.
 build() {
   local prefix
   prefix=$(node -p 'path.resolve(process.execPath, "../..")')
@@ -65,12 +65,8 @@ build() {
     export npm_config_nodedir=$prefix
   fi
   echo 'Installing the dependencies and building dfs. This can take a few minutes.'
-  if [ "$(node -p process.versions.napi)" -lt 10 ]; then
-    JOBS=${JOBS:-max} npm ci --no-fund --no-audit
-  else
-    # This Node uses the prebuilt SQLite (lib/util/sqlite.ts), so skip the script that compiles the other one.
-    npm ci --no-fund --no-audit --ignore-scripts
-    npm rebuild fuse-native || echo 'Cannot build fuse-native. Only dfs mount --driver fuse-native needs it.' >&2
-    npm run prepare
-  fi
+  # npm 10 ignores allowScripts in package.json, and would compile SQLite even for a Node that does not need it.
+  npm ci --no-fund --no-audit --ignore-scripts
+  npm rebuild --silent fuse-native || echo 'Cannot build fuse-native. Only dfs mount --driver fuse-native needs it.' >&2
+  JOBS=${JOBS:-max} npm run --silent prepare
 }

@@ -61,7 +61,8 @@ export const LONG = new Set([...within('gateway', 'page-changes page-manage page
 export const CORE = new Set([
   ...within('crash', 'anew full-disk kill killed-mount power-cut reopen'),
   ...within('posix', 'fsrand kernel-files kernel-mount write-paths'),
-  ...within('network', 'aside backup conflicts namespaces released-9a4394ee released-stores resync-after-merge stress'),
+  ...within('network', 'aside backup conflicts namespaces released-9a4394ee released-dfdd1394 released-stores'),
+  ...within('network', 'link-faults resync-after-merge stress'),
   ...within('gateway', 'files page-typing s3 webdav'),
   ...within('unit', 'journaled-writes runner segments'),
   'order/drives',

@@ -22,6 +22,9 @@ export function problemIn(text: string, root = packageRoot()): string | undefine
   if (!NOT_BUILT.test(text) && !MISSING.test(text)) return undefined
   if (isProgramReplaced())
     return 'dfs was upgraded while the daemon was running; restart it with dfs stop and dfs mount, or with dfs service restart'
+  const oldSystem = /version `(GLIBC\w*_[\d.]+)' not found \(required by (.*better-sqlite3-13)\/prebuilds/.exec(text)
+  if (oldSystem && dirname(process.execPath) !== root)
+    return `the prebuilt SQLite needs ${oldSystem[1]}, which this system lacks; use Node 20, or compile it: npm run build-release --prefix ${oldSystem[2]}`
   // The .deb and the tarball bring their own Node, and no npm.
   if (dirname(process.execPath) === root) return 'parts of dfs are missing or damaged; install the package again'
   if (NOT_BUILT.test(text))
@@ -38,7 +41,7 @@ function command(what: 'rebuild' | 'install', root: string): string {
   // Compiling needs Node's headers. They are often installed with Node, but npm would download them. npm 12 rejects
   // --nodedir.
   const npm = existsSync(join(prefix, 'include/node/node_api.h')) ? `npm_config_nodedir=${prefix} npm` : 'npm'
-  if (basename(modules) !== 'node_modules') return `${npm} ${what === 'install' ? 'ci' : what} --prefix ${root}`
+  if (basename(modules) !== 'node_modules') return `${npm} ci --prefix ${root}`
   const isGlobal = basename(base) === 'lib' && !existsSync(join(base, 'package.json'))
   // A rebuild must run the skipped install scripts. Since npm 12, those of dependencies need explicit permission.
   const scripts = what === 'rebuild' ? ' --ignore-scripts=false --dangerously-allow-all-scripts' : ''

@@ -59,10 +59,16 @@ test('an installation that lacks something names the command that repairs it', (
         `${npm} rebuild -g --ignore-scripts=false --dangerously-allow-all-scripts`,
       ),
     )
-    t.ok(installationProblem(error, '/home/u/dfs')?.endsWith(`${npm} rebuild --prefix /home/u/dfs`))
+    t.ok(installationProblem(error, '/home/u/dfs')?.endsWith(`${npm} ci --prefix /home/u/dfs`))
   }
   t.ok(installationProblem(cutShort, '/home/u/dfs')?.endsWith(`${npm} ci --prefix /home/u/dfs`))
   t.ok(errorLine(bindings).startsWith('dfs: parts of dfs were not built'), errorLine(bindings))
+  const sqlite = '/home/u/dfs/node_modules/better-sqlite3-13'
+  const oldSystem = Object.assign(
+    new Error(`/lib/libc.so.6: version \`GLIBC_2.34' not found (required by ${sqlite}/prebuilds/linux-x64.node)`),
+    { code: 'ERR_DLOPEN_FAILED' },
+  )
+  t.ok(installationProblem(oldSystem, '/home/u/dfs')?.endsWith(`npm run build-release --prefix ${sqlite}`))
   t.is(installationProblem(new Error('another')), undefined)
 })
 
