@@ -8,6 +8,7 @@ import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import { Journal } from '../../lib/log/journal.js'
 import { ServedNetwork } from '../../lib/service/network.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { settled } from '../helpers/settled.js'
 import { until } from '../helpers/until.js'
 
 const QUIET = { onNotice() {} }
@@ -57,8 +58,7 @@ test('killed at each step of beginning anew', { timeout: 180_000 }, async (t) =>
   await ServedNetwork.start(b, ALONE, QUIET)
   await a.mkdir('/dir')
   for (const name of ['/kept', '/changed', '/dir/removed by others', '/moved', '/both']) await write(a, name, `base of ${name}`)
-  await until('b has it', async () => (await treeOf(b)).join() === (await treeOf(a)).join() && (await b.status()).chunks.owed === 0)
-  await until('a knows its log', () => a.log.head(a.log.find(b.log.incarnationId(b.journal.incarnation))).seq === b.log.head(b.journal.incarnation).seq)
+  await settled([a, b])
   await b.network!.close()
 
   await write(b, '/changed', 'by b alone')

@@ -11,9 +11,10 @@ import { join } from 'node:path'
 import type { Assert } from 'brittle'
 import type { DeviceStatus, DriveStatus } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
-import { checkAgreement } from './agreement.js'
+import { assertSameTrees, checkAgreement } from './agreement.js'
 import { DFS, dfs, isAlive, isMounted, kill, processesOf } from './mount.js'
 import { must, run, type Ran, type RunOptions } from './run.js'
+import { settled } from './settled.js'
 import { until } from './until.js'
 
 export class TestDevice {
@@ -142,8 +143,10 @@ export async function twoDevices(t: Assert): Promise<[TestDevice, TestDevice]> {
   return [a, b]
 }
 
-/** Both mounts show the same, content included. */
+/** Waits until the devices are in sync and their mounts show the same, content included. Throws if their indexes disagree. */
 export async function sameTree(...devices: TestDevice[]): Promise<string> {
+  await settled(devices)
+  await assertSameTrees(devices.map((d) => d.store))
   return until('all mounts show the same', async () => {
     const [first, ...rest] = await Promise.all(devices.map((d) => d.tree()))
     return rest.every((tree) => tree === first) && first!

@@ -5,7 +5,9 @@ import { Drive } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import type { CausalEngine } from '../../lib/order/causal/engine.js'
 import { ServedNetwork } from '../../lib/service/network.js'
+import { assertSameTrees, checkAgreement } from './agreement.js'
 import { scratchDir } from './scratch.js'
+import { settled } from './settled.js'
 import { until } from './until.js'
 
 /** Devices of one drive, which all connect to the first. They are torn down with the test. */
@@ -28,7 +30,7 @@ export class Group {
       process.env.NODE_ID = name
       const drive = group.drives.length > 0 ? await Drive.open(store) : await Drive.create(store)
       delete process.env.NODE_ID
-      t.teardown(() => drive.close(), { force: true })
+      t.teardown(() => drive.close().then(() => checkAgreement(store)), { force: true })
       group.drives.push(drive)
       await group.connect(drive)
       group.#port ||= (await drive.network!.status())!.port
@@ -76,27 +78,17 @@ export class Group {
     await this.settled()
   }
 
-  /** Waits until all drives are connected to the first, which relays their entries, and show the same state. */
+  /**
+   * Waits until all drives are connected to the first, which relays their entries, and are in sync. Throws if their
+   * trees differ.
+   */
   async settled(): Promise<void> {
-    await until('all are alike', async () => {
-      const shown = await Promise.all(
-        this.drives.map(async (drive) =>
-          JSON.stringify([await names(drive), (await drive.conflicts()).map((c) => c.aside.path)]),
-        ),
-      )
-      const connected = await Promise.all(
-        this.drives.map(
-          async (drive) => (await drive.peers()).filter((p) => p.owedToPeer + p.owedFromPeer === 0).length,
-        ),
-      )
-      // An entry that has arrived may not be applied yet.
-      const applied = this.drives.map((drive) => [...drive.engine.has().values()].reduce((sum, seq) => sum + seq, 0))
-      return (
-        new Set(applied).size === 1 &&
-        shown.every((s) => s === shown[0]) &&
-        connected.every((n, i) => n >= (i === 0 ? this.drives.length - 1 : 1))
-      )
+    await until('all are connected', async () => {
+      const peers = await Promise.all(this.drives.map((drive) => drive.peers()))
+      return peers.every(({ length }, i) => length >= (i === 0 ? this.drives.length - 1 : 1))
     })
+    await settled(this.drives)
+    await assertSameTrees(this.drives.map(({ dir }) => dir))
   }
 }
 

@@ -2,16 +2,16 @@
 import type { Assert } from 'brittle'
 import { fromMs, type Clock } from '../../lib/clock.js'
 import { Drive } from '../../lib/drive.js'
-import { isDfsError } from '../../lib/errors.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
+import { decodeZ32 } from '../../lib/keys/zbase32.js'
+import { haveSameEntries } from './agreement.js'
 import { clearedDir } from './cleared.js'
-import { sleep } from './run.js'
+import { settled } from './settled.js'
 import { Device, LOCAL } from './storing.js'
 import { until } from './until.js'
 
 /** Longer than the time for which a device counts as present after its last message. */
 const SILENCE_MS = 6000
-const MAX_ASIDE_TRIES = 5
 
 export class Household {
   readonly #t: Assert
@@ -45,8 +45,10 @@ export class Household {
     return device
   }
 
-  /** Stops a device, and advances the clock until the device may be set aside. Returns its id. */
+  /** Stops a device once all running devices are in sync, and advances the clock until it counts as silent. Returns its id. */
   async leave(device: Device): Promise<string> {
+    const drives = this.#running().map(({ drive }) => drive)
+    if (drives.length > 1) await settled(drives)
     const { device: id } = await device.drive.status()
     // Record when each peer was last seen, as a drive does after running for a few seconds.
     if (device.drive.replica.liveness.look()) device.drive.journal.touched()
@@ -57,19 +59,17 @@ export class Household {
   }
 
   /**
-   * Sets aside a device that has left. Its last entries, or a third device's word that it is connected, may arrive
-   * after the clock has jumped. It then counts as present again, and needs another period of silence.
+   * Sets aside a device that has left. A third device may still relay its last entries or report it as connected, which
+   * counts as a sign of life. The period of silence therefore begins only after that.
    */
   async setAside({ drive }: Device, id: string, { isForced = false } = {}): Promise<void> {
-    for (let tries = 1; ; tries++) {
-      try {
-        return await drive.setDevice(id, { isAside: true, isForced })
-      } catch (error) {
-        if (!isDfsError(error, 'EBUSY') || tries === MAX_ASIDE_TRIES) throw error
-      }
-      await sleep(1000)
-      this.#aheadMs += SILENCE_MS
-    }
+    const running = this.#running()
+    const seesIt = ({ swarm }: Device): boolean =>
+      [...swarm.peers(), ...swarm.indirect()].some(({ device }) => device === id)
+    await until('the device is silent', () => !running.some(seesIt) && haveSameEntries(running.map(({ dir }) => dir)))
+    const heardMs = drive.replica.liveness.heardMs(decodeZ32(id))
+    this.#aheadMs += Math.max(0, heardMs + SILENCE_MS - this.#clock.nowMs())
+    await drive.setDevice(id, { isAside: true, isForced })
   }
 
   /** Starts a device again. One that resyncs is then reopened, as its daemon would do. */

@@ -16,6 +16,7 @@ import { checkAgreement } from './agreement.js'
 import { mountpoint } from './memmount.js'
 import { must, run, type Ran } from './run.js'
 import { scratchDir } from './scratch.js'
+import { settled } from './settled.js'
 import { until } from './until.js'
 
 /** A program that reads commands from its input. */
@@ -172,18 +173,7 @@ export class MountedDevices {
 
   /** Waits until all devices have the same entries and all content, and their kernels have been notified. */
   async settle(): Promise<void> {
-    const heads = () =>
-      this.all.map(({ drive }) => JSON.stringify([...drive.log.headsById()].filter(([, seq]) => seq > 0).sort()))
-    await until('the devices are in sync', async () => {
-      const before = heads()
-      for (const { drive } of this.all) {
-        await drive.files.flushAll()
-        await drive.journal.entered()
-        await drive.posix.watchers.told()
-      }
-      return (
-        new Set([...before, ...heads()]).size === 1 && this.all.every(({ drive }) => drive.chunks.lackedCount === 0)
-      )
-    })
+    await settled(this.all.map(({ drive }) => drive))
+    for (const { drive } of this.all) await drive.posix.watchers.told()
   }
 }

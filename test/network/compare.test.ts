@@ -6,7 +6,7 @@ import type { FsckReport } from '../../lib/api.js'
 import type { Drive } from '../../lib/drive.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
-import { checkAgreement, mayDiffer } from '../helpers/agreement.js'
+import { assertSameTrees, mayDiffer } from '../helpers/agreement.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { must } from '../helpers/run.js'
 import { MountedDevices } from '../helpers/mounted-devices.js'
@@ -98,7 +98,8 @@ test('devices compare by themselves, and list only the first of many differences
   const { devices, desk, lap } = await pair(t, 'seq 300 | xargs touch')
   await devices.part()
   tamper(lap.drive, 'UPDATE inode SET mtime = 1')
-  desk.drive.treeChecks.schedule.afterLinkMs = 0
+  // An entry that either device makes meanwhile spoils an attempt.
+  Object.assign(desk.drive.treeChecks.schedule, { afterLinkMs: 0, retryMs: 0 })
   await devices.meet()
   await until('the status says so', async () => (await lap.drive.status()).treeDifferences !== undefined)
   const [{ name, paths, hasMore }] = (await lap.drive.status()).treeDifferences!
@@ -106,7 +107,7 @@ test('devices compare by themselves, and list only the first of many differences
   t.is(await lap.sh('stat -c %Y 1'), '1', 'nothing is repaired')
 
   tamper(desk.drive, 'UPDATE inode SET mtime = 1')
-  Object.assign(desk.drive.treeChecks.schedule, { everyMs: 0, retryMs: 0 })
+  desk.drive.treeChecks.schedule.everyMs = 0
   await devices.part()
   await devices.meet()
   await until('the next comparison clears it', async () => (await lap.drive.status()).treeDifferences === undefined)
@@ -135,14 +136,7 @@ test('a repair gives all devices one tree, and both versions survive', SLOW, asy
     bert,
     `${drop(5)}; UPDATE extent SET len = 2 WHERE ${sized(6)}; UPDATE inode SET size = 2, bytes = 2 WHERE size = 6`,
   )
-  await until('the guard of all tests notices', () =>
-    checkAgreement(bert.store)
-      .then(() => checkAgreement(anna.store))
-      .then(
-        () => false,
-        () => true,
-      ),
-  )
+  await t.exception(assertSameTrees([anna.store, bert.store]), /different trees/, 'the guard of all tests notices')
   await until('all are connected', async () => (await anna.status()).peers.length === 2)
 
   const found = await anna.dfs(['fsck', '--compare'])

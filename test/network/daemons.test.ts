@@ -284,7 +284,6 @@ test('kill -9 of a device that writes and takes: it goes on, and both are the sa
   await Promise.all(copies)
   await b.mount()
   t.is(await fs.readFile(b.path('promised'), 'utf8'), 'durable')
-  await until('all of A is on B', async () => (await b.status()).chunks.owed === 0 && existsSync(b.path('from a/19/f19')))
   await sameTree(a, b)
   t.is(await must('diff', ['-r', source, b.path('from a')]), '')
   for (const d of [a, b]) t.is((await d.json<{ problems: unknown[] }>('fsck', '--data')).problems.length, 0)

@@ -9,6 +9,7 @@ import { LinkedDrive } from '../helpers/linked-drive.js'
 import { IS_LONG } from '../helpers/long.js'
 import { releasedDfs } from '../helpers/released.js'
 import { sleep } from '../helpers/run.js'
+import { settled } from '../helpers/settled.js'
 import { until } from '../helpers/until.js'
 
 const MIB = 1 << 20
@@ -77,7 +78,7 @@ test('small files and git follow their names across a pause, up to the allowance
   await phone.hears(laptop)
   await phone.drive.pin('/app')
   // A pause holds back the contents of earlier files.
-  for (const device of [desk, phone]) await device.has('/app/.git/HEAD')
+  await settled([laptop.drive, desk.drive, phone.drive])
   await laptop.drive.setConfig('pause-allowance', '2M')
   await laptop.drive.pause()
   await until('all know of the pause', () => [desk, phone].every(({ drive }) => drive.network!.peers()[0].isPaused))

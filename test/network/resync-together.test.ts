@@ -28,7 +28,6 @@ async function setAsideTogether(t: Assert) {
   await household.comeBack(lap)
   await writeFiles(desk.drive, { '/edited': 'two', '/saved.tmp': 'two', '/new': 'two' })
   await desk.drive.rename('/saved.tmp', '/saved')
-  await until('lap has the changes', async () => Object.values(await filesOf(lap)).join() === 'two,two,two')
   await household.leave(lap)
   await sleep(BURST_MS)
   return { household, home, desk, lap }

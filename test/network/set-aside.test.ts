@@ -31,7 +31,6 @@ test('set aside, and back with what was written meanwhile: one tree, nothing los
   await fs.mkdir(a.path('folder'))
   for (const name of ['mine.txt', 'both.txt', 'moved.txt', 'gone.txt', 'folder/deleted by anna.txt']) await fs.writeFile(a.path(name), `base of ${name}`)
   await sameTree(a, b)
-  await until('all content is on both', async () => (await b.status()).chunks.owed === 0)
   await b.unmount()
   await setsAside(a)
 
