@@ -13,66 +13,80 @@ const [BASE, ANNA, BERT, MERGED] = ['a\nb\nc\n', 'anna\nb\nc\n', 'a\nb\nbert\n',
 
 const merge = async (drive: Drive, path = '/f') => drive.mergeConflict(path, await drive.previewMerge(path))
 
-/** Like `Group.write`, and also waits for the contents. */
-async function writeApart(group: Group, ...writes: Parameters<Group['write']>): Promise<void> {
-  await group.write(...writes)
-  await until('all have the contents', () =>
-    group.drives.every(({ chunks }) => (chunks.flush(), chunks.lacking(1).length === 0)),
-  )
-}
-
 async function inConflict(t: Assert, ofBert: string | Buffer = BERT) {
   const group = await Group.of(t, ['anna', 'bert'])
-  await writeApart(group, (a) => put(a, '/f', BASE).then(() => a.chmod('/f', 0o750)))
-  await writeApart(
-    group,
+  await group.write((a) => put(a, '/f', BASE).then(() => a.chmod('/f', 0o750)))
+  await group.write(
     (a) => put(a, '/f', ANNA),
     (b) => put(b, '/f', ofBert),
   )
   return group
 }
 
-for (const saves of [1, 3]) {
-  test(`after ${saves} saves in any two ways, the base is the common version or absent`, SLOW, async (t) => {
+type Pair = [ofAnna: string, ofBert: string]
+
+const dirOf = (pair: Pair): string => `/${pair.join(' + ')}`
+const SAVES_PER_ENTRY = 18
+
+/**
+ * Saves the file of each pair once. Entries end only between saves, and contents are logged in the order of the steps.
+ * Otherwise the timing would decide whether a name reaches another device before its contents, which loses the base.
+ */
+async function saveEach(drive: Drive, pairs: Pair[], side: 0 | 1, text: string): Promise<void> {
+  const { journal } = drive
+  const end = journal.end.bind(journal)
+  journal.end = () => {}
+  for (const [i, pair] of pairs.entries()) {
+    await drive.rm(`${dirOf(pair)}/f~`, { force: true })
+    for (const step of WAYS[pair[side]]) {
+      await step(new Saver(drive, dirOf(pair), text))
+      await drive.files.flushAll()
+    }
+    if ((i + 1) % SAVES_PER_ENTRY === 0) end()
+  }
+  journal.end = end
+  end()
+}
+
+// A few pairs merge without a conflict, because one side only appends.
+for (const [saves, withBase] of [
+  [1, 317],
+  [3, 66],
+]) {
+  test(`after ${saves} saves in any two ways, only copies of drafts lack the common base`, SLOW, async (t) => {
     const group = await Group.of(t, ['anna', 'bert', 'cleo'])
     const ways = Object.keys(WAYS)
-    const pairs = ways.flatMap((one) => ways.map((other) => [one, other])).filter((_, i) => saves === 1 || i % 5 === 0)
-    const dirOf = (pair: string[]) => `/${pair.join(' + ')}`
-    await writeApart(group, async (a) => {
+    const pairs = ways
+      .flatMap((one) => ways.map((other): Pair => [one, other]))
+      .filter((_, i) => saves === 1 || i % 5 === 0)
+    await group.write(async (a) => {
       for (const pair of pairs) await a.mkdir(dirOf(pair)).then(() => put(a, `${dirOf(pair)}/f`, 'older\n'))
       await a.sync()
       for (const pair of pairs) await put(a, `${dirOf(pair)}/f`, BASE)
     })
-    const saveAll = (side: number, text: string) => async (drive: Drive) => {
-      for (let n = 0; n < saves; n++, await drive.sync()) {
-        for (const pair of pairs) {
-          await drive.rm(`${dirOf(pair)}/f~`, { force: true })
-          for (const step of WAYS[pair[side]]) await step(new Saver(drive, dirOf(pair), `${text}${n}\n`))
-        }
-      }
+    const saveAll = (side: 0 | 1, text: string) => async (drive: Drive) => {
+      for (let n = 0; n < saves; n++) await saveEach(drive, pairs, side, `${text}${n}\n`)
     }
-    await writeApart(group, saveAll(0, ANNA), saveAll(1, BERT))
+    await group.write(saveAll(0, ANNA), saveAll(1, BERT))
     for (const drive of group.drives) {
       const paths = (await drive.conflicts()).filter(({ plain }) => String(plain?.path).endsWith('/f'))
-      const found = []
-      for (const { aside } of paths) found.push([String(aside.path), (await drive.previewMerge(aside.path)).base])
+      const copies = []
+      for (const { aside } of paths) {
+        const [text, { base }] = [await get(drive, String(aside.path)), await drive.previewMerge(aside.path)]
+        copies.push({ path: String(aside.path), isDraft: text.startsWith('a draft'), base })
+      }
       t.alike(
-        found.filter(([, base]) => base !== null && base !== BASE),
+        copies.filter(({ isDraft, base }) => base !== (isDraft ? null : BASE)),
         [],
       )
-      // The number of absent bases varies between runs, from none to a sixth.
-      const absent = found.filter(([, base]) => base === null)
-      t.ok(
-        found.length > 0.9 * pairs.length && absent.length < 0.5 * found.length,
-        `${absent.length} of ${found.length} are absent`,
-      )
+      t.is(copies.filter(({ isDraft }) => !isDraft).length, withBase)
     }
   })
 }
 
 test('two devices that both merge while they are apart end with one file', SLOW, async (t) => {
   const group = await inConflict(t)
-  await writeApart(group, merge, merge)
+  await group.write(merge, merge)
   for (const drive of group.drives) {
     await until('no copy is left', async () => (await drive.conflicts()).length === 0)
     t.alike(await filesIn(drive, '/'), { f: MERGED })
@@ -94,8 +108,7 @@ test('a merge refuses a file that has changed since its preview, or is open for 
 
 test('binary files, and files that both devices created, are not merged', SLOW, async (t) => {
   const group = await inConflict(t, Buffer.from('a\0b'))
-  await writeApart(
-    group,
+  await group.write(
     (a) => put(a, '/new', ANNA),
     (b) => put(b, '/new', BERT),
   )
