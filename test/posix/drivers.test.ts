@@ -17,21 +17,21 @@ const NOBODY = 65534
 const ENTRIES = IS_LONG ? 10_000 : 3000
 const isRoot = process.getuid!() === 0
 
-/** Name of a case -> why fuse-native fails it. */
-const GAPS: Record<string, string> = {
-  'rename without replacing': 'libfuse 2 knows no RENAME2',
-  'rename that exchanges': 'libfuse 2 knows no RENAME2',
-  'rename that leaves a whiteout': 'libfuse 2 knows no RENAME2',
-  'O_TMPFILE': 'libfuse 2 knows no TMPFILE',
-  'fallocate: allocate, keep size, punch, zero': 'the package does not pass it on',
-  'SEEK_DATA and SEEK_HOLE': 'libfuse 2 knows no LSEEK',
-  'times to the nanosecond': 'the package passes milliseconds',
-  'one time without the other': 'libfuse 2 asks only where both times change',
-  'times before 1970': 'the package passes them unsigned',
-  'access control lists': 'libfuse 2 does not tell the kernel to obey them, so they are refused',
-  'names and targets that are no UTF-8': 'the package passes names as JavaScript strings',
-  'an open file whose directory is removed': 'libfuse finds files by path',
-  'what another user makes is theirs': 'the package does not say who asks',
+/** Name of a case -> why fuse-native fails it, and the condition and errno with which probe.c then ends. */
+const GAPS: Record<string, [why: string, failure: RegExp]> = {
+  'rename without replacing': ['libfuse 2 knows no RENAME2', /renameat2_.*\(Invalid argument\)$/],
+  'rename that exchanges': ['libfuse 2 knows no RENAME2', /renameat2_.*\(Invalid argument\)$/],
+  'rename that leaves a whiteout': ['libfuse 2 knows no RENAME2', /renameat2_.*\(Invalid argument\)$/],
+  'O_TMPFILE': ['libfuse 2 knows no TMPFILE', /: fd >= 0 \(no errno\)$/],
+  'fallocate: allocate, keep size, punch, zero': ['the package does not pass it on', /fallocate.*\(Operation not supported\)$/],
+  'SEEK_DATA and SEEK_HOLE': ['libfuse 2 knows no LSEEK', /data > 4096.*\(no errno\)$/],
+  'times to the nanosecond': ['the package passes milliseconds', /tv_nsec == 123456789.*\(no errno\)$/],
+  'one time without the other': ['libfuse 2 asks only where both times change', /tv_sec == 1500000000.*\(no errno\)$/],
+  'times before 1970': ['the package passes them unsigned', /tv_sec == times\[i\].*\(no errno\)$/],
+  'access control lists': ['libfuse 2 does not tell the kernel to obey them, so they are refused', /setxattr.*\(Operation not supported\)$/],
+  'names and targets that are no UTF-8': ['the package passes names as JavaScript strings', /close\(file\(.*\(Bad file descriptor\)$/],
+  'an open file whose directory is removed': ['libfuse finds files by path', /pwrite.*\(No such file or directory\)$/],
+  'what another user makes is theirs': ['the package does not say who asks', /st_uid == getuid.*\(no errno\)$/],
 }
 
 interface Context {
@@ -334,7 +334,7 @@ function suite(driver: DriverName): void {
       const tookMs = Math.round(performance.now() - started)
       const gap = driver === 'fuse-native' ? GAPS[name] : undefined
       const said = error ? message(error) : 'it works now: take it off the list'
-      if (gap !== undefined) t.ok(error, `${name}: a known gap, ${gap} (${said})`)
+      if (gap !== undefined) t.ok(gap[1].test(said), `${name}: a known gap, ${gap[0]} (${said})`)
       else if (error) t.fail(`${name}: ${said}`)
       else t.pass(`${name} (${tookMs} ms)`)
     }
