@@ -6,7 +6,7 @@ import test from 'brittle'
 import { IS_LONG } from '../helpers/long.js'
 import type { SimDevice } from './devices/device.js'
 import type { SimKeeper } from './devices/keeper.js'
-import { runRace } from './devices/race.js'
+import { runLastCopy, runRace } from './devices/race.js'
 import { PLAIN } from './devices/variation.js'
 
 const SEEDS = IS_LONG ? 24 : 8
@@ -39,7 +39,7 @@ for (const seed of [37, 2069, 100388]) {
 const LOST = /last copy|is on no disk|where it is not|in which its index|not what it should be|reads|lacks|not sound/
 
 /** `from`: the first seed of those that are run. */
-const SABOTAGE: [what: string, how: { sabotage?: (d: SimDevice) => void; sabotageKeeper?: (k: SimKeeper) => void }, from: number][] = [
+const SABOTAGE: [what: string, how: { sabotage: (d: SimDevice) => void }, from: number][] = [
   ['a collector that does not look at the history', {
     sabotage: (d) => {
       const { drive, db, chunks, replica } = d.s
@@ -52,12 +52,6 @@ const SABOTAGE: [what: string, how: { sabotage?: (d: SimDevice) => void; sabotag
     },
   }, 18],
   ['a device for which others always have a chunk', { sabotage: (d) => { d.s.drive!.cache.holders!.confirm = (chunks) => Promise.resolve(chunks.map(() => true)) } }, 17],
-  ['a storage peer that releases without asking', {
-    sabotageKeeper: ({ live }) => {
-      const { log } = live!.sealed
-      live!.garbageCollector!.ask = (ids) => Promise.resolve({ logs: [...log.heads()].map(([inc, seq]) => ({ incarnation: log.incarnationId(inc), device: log.deviceOf(inc), seq })), ids })
-    },
-  }, 589],
 ]
 
 for (const [what, how, from] of SABOTAGE) {
@@ -74,3 +68,12 @@ for (const [what, how, from] of SABOTAGE) {
     t.fail('30 seeds found nothing')
   })
 }
+
+test('it is noticed: a storage peer that releases without asking', async (t) => {
+  const sabotageKeeper = ({ live }: SimKeeper) => {
+    const { log } = live!.sealed
+    live!.garbageCollector!.ask = (ids) => Promise.resolve({ logs: [...log.heads()].map(([inc, seq]) => ({ incarnation: log.incarnationId(inc), device: log.deviceOf(inc), seq })), ids })
+  }
+  await t.execution(runLastCopy(1, PLAIN), 'one that asks keeps the last copy')
+  await t.exception(runLastCopy(1, { ...PLAIN, sabotageKeeper }), /sue lets go of the last copy/)
+})

@@ -27,5 +27,5 @@ test('it is noticed: notes that have overflowed are taken for complete', SLOW, a
   const runSeeds = async () => {
     for (let seed = 1; seed <= 20; seed++) await run(seed, options)
   }
-  await t.exception(runSeeds, /different trees|not sound|invariant|TypeError/)
+  await t.exception(runSeeds, /different trees|not sound|invariant/)
 })

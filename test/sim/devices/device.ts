@@ -531,6 +531,8 @@ export class SimLink implements Link {
 
   /** The latest that the peer has said of each log in a message `have`. */
   readonly announced = new Map<string, HeldLog>()
+  /** This end has sent its membership records. From then on the link carries no entries, and its peer does not count as connected. */
+  exchangesRecords = false
 
   receive(bytes: Buffer): void | Promise<void> {
     const m = this.#from.world.isLiar(this.#to) ? undefined : decode(bytes)

@@ -135,9 +135,11 @@ function unmet(world: World): string {
     if (d.s.placement!.factors.differing(first.s.placement!.factors.hashes()).length > 0) return `${d.name} and ${first.name} take directories to want different things`
   }
   const live = first.s.db.sql.prepare('SELECT DISTINCT c.id, hex(c.h) AS h FROM chunk c JOIN extent e ON e.chunk = c.num JOIN inode i ON i.ino = e.ino WHERE i.nlink > 0').all() as { id: Buffer; h: string }[]
+  // If every device is drained or offers no space, a chunk has nowhere to go.
+  if (plan && first.s.placement!.fleet.devices().every((f) => f.isDrained || f.capacityBytes === 0)) return ''
   for (const { id, h } of live) {
-    // If all devices are drained, a chunk has nowhere to go.
-    if (world.isExcused(h.toLowerCase()) || plan?.holdersOf(id).length === 0) continue
+    if (world.isExcused(h.toLowerCase())) continue
+    if (plan?.holdersOf(id).length === 0) return `the plan assigns a chunk (${h.slice(0, 8)}) to no device`
     for (const d of world.honest) {
       const isHolder = plan ? plan.holdersOf(id).includes(d.publicKey.toString('hex')) : true
       const num = d.s.chunks.findById(id)

@@ -36,6 +36,17 @@ export async function runRace(seed: number, options: Options = {}): Promise<Resu
   }
 }
 
+/** A script instead of chance: a storage device collects garbage while it has the only copy of a file. */
+export async function runLastCopy(seed: number, options: Options = {}): Promise<void> {
+  const world = worldOf(seed, options, { isWhole: true })
+  world.graces = { graceMs: 1500, freshMs: 1000, jobMs: 20 }
+  try {
+    await new Race(world, options).lastCopy()
+  } finally {
+    world.close()
+  }
+}
+
 class Race {
   readonly #world: World
   readonly #options: Options
@@ -97,6 +108,26 @@ class Race {
     await this.#heal()
     reconnect()
     return { seed: world.seed, digest: world.digest(), events: world.events, counts: world.counts, simulatedMs: world.net.nowMs, synced: 0 }
+  }
+
+  async lastCopy(): Promise<void> {
+    const world = this.#world
+    world.onBoot = (d) => this.#ledger.watch(d)
+    world.onKeeperBoot = (k) => this.#ledger.watch(k)
+    const d = world.add(NAMES[0]!)
+    this.#ledger.add(d)
+    d.create()
+    await this.#toCache(d)
+    this.#keep(d)
+    world.net.every(300, () => world.net.connectAll())
+    const [drive, keeper] = [d.s.drive!, world.keepers[0]!]
+    await this.#wait(d, 'writes', drive.open('/a', 'w').then((h) => h.write(0, Buffer.alloc(20_000, 'a')).then(() => h.close())))
+    await world.run(world.net.nowMs + STATE_MS)
+    await this.#wait(d, 'makes room', drive.cache.makeRoom(1))
+    if (!world.counts['chunk let go']) world.violated(`${d.name} has kept its copy`)
+    this.#options.sabotageKeeper?.(keeper)
+    await this.#wait(d, `waits for ${keeper.name} to collect`, keeper.gc())
+    await this.#readAll()
   }
 
   /** It keeps some of the chunks, as many as it likes, and lets go of others when it is told to. */

@@ -4,7 +4,6 @@
  */
 import type { DriveStatus } from '../../../lib/api.js'
 import type { Disk } from '../../../lib/assembly/disk.js'
-import { encodeZ32 } from '../../../lib/keys/zbase32.js'
 import type { Log } from '../../../lib/log/log.js'
 import type { OwnShare } from '../../../lib/placement/own-share.js'
 import type { Members } from '../../../lib/replica/members/members.js'
@@ -46,28 +45,22 @@ export function watchStatus(world: World): void {
 function ask(node: SimNode, parts: Parts, status: () => Promise<DriveStatus>): void {
   const { world, live } = node
   status().then(
-    ({ verdict, peers, membership }) => {
+    ({ verdict }) => {
       const findings = [verdict!, ...verdict!.others]
       const isSafe = findings.some(({ level }) => level === 'safe')
       if (node.live !== live || !isSafe || findings.some(({ level, code }) => level !== 'safe' && !CHORES.has(code)))
         return
       world.count('said "Up to date"')
-      // After a removal, a link may only be exchanging membership records. Its device is not connected then.
-      const isConnected = (peer: Buffer): boolean => !membership || peers.some((one) => one.device === encodeZ32(peer))
-      const lack = lackedEntry(node, parts, isConnected) ?? lackedContent(parts)
+      const lack = lackedEntry(node, parts) ?? lackedContent(parts)
       if (lack) world.fail(`${node.name} says "${verdict!.text}", but lacks ${lack}`)
     },
     (error: Error) => node.live === live && world.broken(node, error),
   )
 }
 
-function lackedEntry(
-  { links, world }: SimNode,
-  { log, members, replica }: Parts,
-  isConnected: (peer: Buffer) => boolean,
-): string | undefined {
+function lackedEntry({ links, world }: SimNode, { log, members, replica }: Parts): string | undefined {
   for (const link of links.values()) {
-    if (world.isLiar(link.to) || !members.get(link.peer) || !isConnected(link.peer)) continue
+    if (world.isLiar(link.to) || !members.get(link.peer) || link.exchangesRecords) continue
     for (const held of link.announced.values()) {
       const inc = log.find(held.incarnation)
       const isRefused = replica.forks.has(held) || (inc >= 0 && replica.fencing?.isEnded(inc))

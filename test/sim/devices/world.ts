@@ -260,6 +260,7 @@ export class World {
   send(from: SimNode, to: SimNode, bytes: Buffer, priority: 'now' | 'bulk'): void {
     const m = decode(bytes)
     if (!this.isLiar(from)) this.#checkSent(from, m)
+    if (m.type === 'records') from.links.get(to.name)!.exchangesRecords = true
     const sent = this.liars.get(from as SimDevice)?.tamper(m, bytes) ?? [bytes]
     for (const b of sent) {
       this.trace(`${from.name} -> ${to.name} ${m.type} ${b.length}`)
