@@ -8,13 +8,14 @@ import { chmodSync, chownSync, closeSync, existsSync, linkSync, lstatSync, mkdir
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { longTest } from '../helpers/long-test.js'
 import { IS_LONG } from '../helpers/long.js'
 import { isMounted, LET_GO } from '../helpers/mount.js'
 import { compile, run, shell } from '../helpers/run.js'
 import { ServedMount, type DriverName } from '../helpers/served-mount.js'
 
 const NOBODY = 65534
-const ENTRIES = IS_LONG ? 10_000 : 3000
+const ENTRIES = IS_LONG ? 10_000 : 1500
 const isRoot = process.getuid!() === 0
 
 /** Name of a case -> why fuse-native fails it, and the condition and errno with which probe.c then ends. */
@@ -309,6 +310,7 @@ const message = (e: unknown): string => (e instanceof Error ? e.message : String
 const LIFE_MS = 150_000
 
 function suite(driver: DriverName): void {
+  const lifeCycleTest = driver === 'kernel' ? test : longTest
   test(`${driver}: a mount does what programs expect`, { timeout: 2 * LIFE_MS }, async t => {
     const probe = compile('test/posix/probe.c')
     const { store, dir } = scratch(t)
@@ -347,7 +349,7 @@ function suite(driver: DriverName): void {
     await mount.stop()
   })
 
-  test(`${driver}: a mount whose process was killed is taken over`, { timeout: LIFE_MS }, async t => {
+  lifeCycleTest(`${driver}: a mount whose process was killed is taken over`, { timeout: LIFE_MS }, async t => {
     const { store, dir } = scratch(t)
     const dead = await ServedMount.start(t, { store, dir, driver })
     await shell(`echo text >${dir}/x; sync ${dir}/x`)
@@ -359,7 +361,7 @@ function suite(driver: DriverName): void {
     t.absent(isMounted(dir))
   })
 
-  test(`${driver}: an unmount from outside ends it`, { timeout: LIFE_MS }, async t => {
+  lifeCycleTest(`${driver}: an unmount from outside ends it`, { timeout: LIFE_MS }, async t => {
     const { store, dir } = scratch(t)
     const mount = await ServedMount.start(t, { store, dir, driver })
     writeFileSync(join(dir, 'x'), 'text')
@@ -370,7 +372,7 @@ function suite(driver: DriverName): void {
     await again.stop()
   })
 
-  test(`${driver}: a mount in use is detached, and served until its users are gone`, { timeout: LIFE_MS }, async t => {
+  lifeCycleTest(`${driver}: a mount in use is detached, and served until its users are gone`, { timeout: LIFE_MS }, async t => {
     const { store, dir } = scratch(t)
     const mount = await ServedMount.start(t, { store, dir, driver })
     // Its process unmounts lazily when it finds the mount busy.
@@ -385,7 +387,7 @@ function suite(driver: DriverName): void {
     await again.stop()
   })
 
-  test(`${driver}: -o ro`, { timeout: LIFE_MS }, async t => {
+  lifeCycleTest(`${driver}: -o ro`, { timeout: LIFE_MS }, async t => {
     const { store, dir } = scratch(t)
     const first = await ServedMount.start(t, { store, dir, driver })
     writeFileSync(join(dir, 'x'), 'text')
@@ -398,7 +400,7 @@ function suite(driver: DriverName): void {
     await mount.stop()
   })
 
-  test(`${driver}: a bad mountpoint is named`, { timeout: LIFE_MS }, async t => {
+  lifeCycleTest(`${driver}: a bad mountpoint is named`, { timeout: LIFE_MS }, async t => {
     const { store, dir } = scratch(t)
     const start = async (on: string, options = '') => message(await ServedMount.start(t, { store, dir: on, driver, options }).catch((e: unknown) => e))
     t.ok((await start(`${dir}/none`)).startsWith('MOUNTPOINT_MISSING'), 'missing')

@@ -3,6 +3,7 @@
  * Any number of seeds: npm run sim -- --race --seeds N.
  */
 import test from 'brittle'
+import { longTest } from '../helpers/long-test.js'
 import { IS_LONG } from '../helpers/long.js'
 import type { SimDevice } from './devices/device.js'
 import type { SimKeeper } from './devices/keeper.js'
@@ -29,7 +30,7 @@ test('a seed replays exactly', async (t) => {
 
 // These seeds once found faults. What a seed does changes with the scenario, so they are only further samples.
 for (const seed of [37, 2069, 100388]) {
-  test(`seed ${seed} keeps all invariants`, async (t) => {
+  longTest(`seed ${seed} keeps all invariants`, async (t) => {
     t.timeout(60_000)
     await runRace(seed, PLAIN)
     t.pass()
