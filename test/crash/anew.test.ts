@@ -44,7 +44,7 @@ async function opened(store: string, look: (drive: Drive) => Promise<void>): Pro
   try { await look(drive) } finally { await drive.close() }
 }
 
-test('killed at each step of beginning anew', { timeout: 180_000 }, async (t) => {
+test('killed at each step of beginning anew', async (t) => {
   const scratch = scratchDir(t)
   const at = (name: string) => join(scratch, name)
   const a = await Drive.create(at('a'))

@@ -72,7 +72,7 @@ test('content goes to a folder and comes back; the store is then as it was', asy
   t.is((await drive.status()).backend, undefined)
 })
 
-test('kill -9 at any moment of a move loses nothing', { timeout: KILLS * 20_000 }, async (t) => {
+test('kill -9 at any moment of a move loses nothing', async (t) => {
   const dir = scratchDir(t)
   await (await Drive.create(dir)).close()
   const server = NO_S3 ? undefined : await S3Server.start(t)
@@ -109,7 +109,7 @@ test('kill -9 at any moment of a move loses nothing', { timeout: KILLS * 20_000 
 
 test(
   'a provider that fails: writing goes on, what is here is read, and all arrives in the end',
-  { skip: !IS_LONG || NO_S3 !== undefined, timeout: 120_000 },
+  { skip: !IS_LONG || NO_S3 !== undefined },
   async (t) => {
     const server = await S3Server.start(t)
     const between = await Middleman.start(t, server.url)
@@ -168,44 +168,40 @@ test(
   },
 )
 
-test(
-  'an object that was removed or changed is found, and comes back from another device',
-  { timeout: 60_000 },
-  async (t) => {
-    const a = await first(t)
-    a.drive.store.segmentBytes = MIB
-    const files = new Map(Array.from({ length: 6 }, (_, i) => [`/f${i}`, randomBytes(MIB)]))
-    for (const [path, bytes] of files) await write(a.drive, path, bytes)
-    await a.drive.sync()
-    const b = await joined(t, a)
-    await until('b has all', async () => (await b.drive.status()).chunks.owed === 0)
-    const folder = scratchDir(t)
-    await a.drive.setBackend({ address: pathToFileURL(folder).href, cacheBytes: 0 })
-    await a.drive.moveSegments()
-    await until('no copy is left here', () => localSegments(a.drive) === 0)
-    const objects = readdirSync(folder, { recursive: true, withFileTypes: true })
-      .filter((e) => e.isFile() && !e.name.startsWith('.'))
-      .map((e) => join(e.parentPath, e.name))
-      .sort((x, y) => statSync(y).size - statSync(x).size)
-    rmSync(objects[0])
-    const spoilt = readFileSync(objects[1])
-    for (let at = 5000; at < spoilt.length; at += 100_000) spoilt[at] ^= 4
-    writeFileSync(objects[1], spoilt)
-    const report = await a.drive.scrub()
-    t.ok(report.found > 4, `${report.found} chunks found`)
-    t.alike([report.left.damaged, report.left.missing], [0, 0], 'all mended')
-    await b.stop()
-    for (const [path, bytes] of files) t.ok((await read(a.drive, path)).equals(bytes), path)
-    t.is((await a.drive.fsck({ data: true })).problems.length, 0)
-    await a.drive.moveSegments()
-    await until('no copy is left here', () => localSegments(a.drive) === 0)
-    const c = await joined(t, a)
-    for (const [path, bytes] of files)
-      t.ok((await read(c.drive, path)).equals(bytes), `${path}, given to a device that joins`)
-  },
-)
+test('an object that was removed or changed is found, and comes back from another device', async (t) => {
+  const a = await first(t)
+  a.drive.store.segmentBytes = MIB
+  const files = new Map(Array.from({ length: 6 }, (_, i) => [`/f${i}`, randomBytes(MIB)]))
+  for (const [path, bytes] of files) await write(a.drive, path, bytes)
+  await a.drive.sync()
+  const b = await joined(t, a)
+  await until('b has all', async () => (await b.drive.status()).chunks.owed === 0)
+  const folder = scratchDir(t)
+  await a.drive.setBackend({ address: pathToFileURL(folder).href, cacheBytes: 0 })
+  await a.drive.moveSegments()
+  await until('no copy is left here', () => localSegments(a.drive) === 0)
+  const objects = readdirSync(folder, { recursive: true, withFileTypes: true })
+    .filter((e) => e.isFile() && !e.name.startsWith('.'))
+    .map((e) => join(e.parentPath, e.name))
+    .sort((x, y) => statSync(y).size - statSync(x).size)
+  rmSync(objects[0])
+  const spoilt = readFileSync(objects[1])
+  for (let at = 5000; at < spoilt.length; at += 100_000) spoilt[at] ^= 4
+  writeFileSync(objects[1], spoilt)
+  const report = await a.drive.scrub()
+  t.ok(report.found > 4, `${report.found} chunks found`)
+  t.alike([report.left.damaged, report.left.missing], [0, 0], 'all mended')
+  await b.stop()
+  for (const [path, bytes] of files) t.ok((await read(a.drive, path)).equals(bytes), path)
+  t.is((await a.drive.fsck({ data: true })).problems.length, 0)
+  await a.drive.moveSegments()
+  await until('no copy is left here', () => localSegments(a.drive) === 0)
+  const c = await joined(t, a)
+  for (const [path, bytes] of files)
+    t.ok((await read(c.drive, path)).equals(bytes), `${path}, given to a device that joins`)
+})
 
-test('a device with a storage key keeps what it holds in a back end', { timeout: 60_000 }, async (t) => {
+test('a device with a storage key keeps what it holds in a back end', async (t) => {
   const a = await first(t)
   const s = await storing(t, await a.drive.key('storage'), [a.address])
   s.drive.store.segmentBytes = MIB
@@ -224,50 +220,42 @@ test('a device with a storage key keeps what it holds in a back end', { timeout:
   t.ok((await read(b.drive, '/f')).equals(bytes), 'others have it from there')
 })
 
-test(
-  'a disk smaller than the drive; full, while nothing can be uploaded',
-  { skip: !IS_LONG, timeout: 180_000 },
-  async (t) => {
-    const m = await onSmallDisk(t, 'tmpfs', 130)
-    const folder = scratchDir(t)
-    t.is((await m.dfs('backend', 'set', folder, '--cache', '20M')).code, 0)
-    const files = new Map<string, string>()
-    const add = async (name: string) => {
-      const bytes = randomBytes(8 * MIB)
-      files.set(name, hashOf(bytes))
-      const errno = await errnoOf(writeFile(join(m.dir, name), bytes))
-      if (errno !== 'none') files.delete(name)
-      return errno
-    }
-    for (let i = 0; i < 28; i++) if ((await add(`a${i}`)) !== 'none') return t.fail(`no room for file ${i}`)
-    // Make the back end look like an unmounted folder.
-    renameSync(join(folder, '.dfs-backend'), join(folder, '.gone'))
-    let errno = 'none'
-    for (let i = 0; i < 28 && errno === 'none'; i++) errno = await add(`b${i}`)
-    t.is(errno, 'ENOSPC', 'nothing is accepted that could not be kept')
-    t.ok((await m.dfs('status')).stdout.includes('is not mounted'), 'and it is said why')
-    renameSync(join(folder, '.gone'), join(folder, '.dfs-backend'))
-    await until('there is room again', async () => (await add('c')) === 'none')
-    const wrong = [...files].filter(([name, hash]) => hashOf(readFileSync(join(m.dir, name))) !== hash)
-    t.alike(wrong, [], `${files.size} files are whole`)
-  },
-)
+test('a disk smaller than the drive; full, while nothing can be uploaded', { skip: !IS_LONG }, async (t) => {
+  const m = await onSmallDisk(t, 'tmpfs', 130)
+  const folder = scratchDir(t)
+  t.is((await m.dfs('backend', 'set', folder, '--cache', '20M')).code, 0)
+  const files = new Map<string, string>()
+  const add = async (name: string) => {
+    const bytes = randomBytes(8 * MIB)
+    files.set(name, hashOf(bytes))
+    const errno = await errnoOf(writeFile(join(m.dir, name), bytes))
+    if (errno !== 'none') files.delete(name)
+    return errno
+  }
+  for (let i = 0; i < 28; i++) if ((await add(`a${i}`)) !== 'none') return t.fail(`no room for file ${i}`)
+  // Make the back end look like an unmounted folder.
+  renameSync(join(folder, '.dfs-backend'), join(folder, '.gone'))
+  let errno = 'none'
+  for (let i = 0; i < 28 && errno === 'none'; i++) errno = await add(`b${i}`)
+  t.is(errno, 'ENOSPC', 'nothing is accepted that could not be kept')
+  t.ok((await m.dfs('status')).stdout.includes('is not mounted'), 'and it is said why')
+  renameSync(join(folder, '.gone'), join(folder, '.dfs-backend'))
+  await until('there is room again', async () => (await add('c')) === 'none')
+  const wrong = [...files].filter(([name, hash]) => hashOf(readFileSync(join(m.dir, name))) !== hash)
+  t.alike(wrong, [], `${files.size} files are whole`)
+})
 
-test(
-  'a store with a back end, as the first release that has them wrote it, opens; an older dfs refuses it',
-  { timeout: 60_000 },
-  async (t) => {
-    const dir = scratchDir(t)
-    const store = join(dir, 'store')
-    await must('tar', ['-xJf', join(REPOSITORY, 'test/fixtures/backend/store.tar.xz'), '-C', dir])
-    const db = new Sqlite(join(store, 'index.db'))
-    db.prepare('UPDATE backend SET address = ?').run(pathToFileURL(join(dir, 'objects')).href)
-    db.close()
-    const drive = await Drive.open(store)
-    for (const n of [1, 2]) t.ok((await read(drive, `/${n}`)).equals(contentOf(n).subarray(0, 20_000)))
-    await drive.close()
-    const old = await run(process.execPath, [await releasedDfs(t), '--store', store, 'ls'])
-    t.not(old.code, 0)
-    t.ok(old.stderr.includes('update dfs'), old.stderr)
-  },
-)
+test('a store with a back end, as the first release that has them wrote it, opens; an older dfs refuses it', async (t) => {
+  const dir = scratchDir(t)
+  const store = join(dir, 'store')
+  await must('tar', ['-xJf', join(REPOSITORY, 'test/fixtures/backend/store.tar.xz'), '-C', dir])
+  const db = new Sqlite(join(store, 'index.db'))
+  db.prepare('UPDATE backend SET address = ?').run(pathToFileURL(join(dir, 'objects')).href)
+  db.close()
+  const drive = await Drive.open(store)
+  for (const n of [1, 2]) t.ok((await read(drive, `/${n}`)).equals(contentOf(n).subarray(0, 20_000)))
+  await drive.close()
+  const old = await run(process.execPath, [await releasedDfs(t), '--store', store, 'ls'])
+  t.not(old.code, 0)
+  t.ok(old.stderr.includes('update dfs'), old.stderr)
+})

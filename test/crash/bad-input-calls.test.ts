@@ -11,10 +11,9 @@ import { ended } from '../helpers/memmount.js'
 import { errnoOf, refused } from '../helpers/refused.js'
 import { sleep } from '../helpers/run.js'
 
-const LONG = { timeout: 240_000 }
 const LIMIT_BYTES = 2 ** 47
 
-test('names of 256 bytes, by every call that makes one', LONG, async (t) => {
+test('names of 256 bytes, by every call that makes one', async (t) => {
   const m = await withMount(t)
   const long = join(m.dir, 'n'.repeat(256))
   const umlauts = join(m.dir, 'ü'.repeat(128))
@@ -38,7 +37,7 @@ test('names of 256 bytes, by every call that makes one', LONG, async (t) => {
   t.alike((await readdir(m.dir)).sort(), ['f', 'l', 'n'.repeat(255)])
 })
 
-test('files past the size limit', LONG, async (t) => {
+test('files past the size limit', async (t) => {
   const m = await withMount(t)
   const path = join(m.dir, 'f')
   await writeFile(path, 'x')
@@ -92,7 +91,7 @@ function checkWritten(t: Assert, dir: string, { answered, digests }: ReturnType<
   })
 }
 
-test('SIGINT, SIGTERM or SIGHUP to the daemon during heavy writing: all that was answered is kept, the mount is gone', LONG, async (t) => {
+test('SIGINT, SIGTERM or SIGHUP to the daemon during heavy writing: all that was answered is kept, the mount is gone', async (t) => {
   const m = await withMount(t)
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     const pid = await m.pid()
@@ -130,7 +129,7 @@ async function foreground(t: Assert): Promise<{ scratch: string; store: string; 
 }
 
 for (const [signal, wanted] of [['SIGINT', 130], ['SIGTERM', 143]] as const) {
-  test(`${signal} to dfs mount -f during writing: flushed, unmounted, exit code ${wanted}`, LONG, async (t) => {
+  test(`${signal} to dfs mount -f during writing: flushed, unmounted, exit code ${wanted}`, async (t) => {
     const { scratch, store, dir, child, output, over } = await foreground(t)
     const content = randomBytes(30 << 20)
     await writeFile(join(dir, 'f'), content)
@@ -144,7 +143,7 @@ for (const [signal, wanted] of [['SIGINT', 130], ['SIGTERM', 143]] as const) {
   })
 }
 
-test('dfs mount -f that is killed takes its daemon along in good order', LONG, async (t) => {
+test('dfs mount -f that is killed takes its daemon along in good order', async (t) => {
   const { store, dir, child } = await foreground(t)
   await writeFile(join(dir, 'f'), 'kept')
   child.kill('SIGKILL')
@@ -153,7 +152,7 @@ test('dfs mount -f that is killed takes its daemon along in good order', LONG, a
   t.is((await dfs(['--store', store, 'cat', '/f'])).stdout, 'kept')
 })
 
-test('dfs put -r that ends by SIGINT, SIGTERM or SIGKILL leaves nothing half', LONG, async (t) => {
+test('dfs put -r that ends by SIGINT, SIGTERM or SIGKILL leaves nothing half', async (t) => {
   const m = await withMount(t)
   const tree = join(m.scratch, 'tree')
   mkdirSync(join(tree, 'sub'), { recursive: true })

@@ -13,7 +13,6 @@ import { errnoOf } from '../helpers/refused.js'
 import { run, sleep } from '../helpers/run.js'
 import { onSmallDisk, type Disk } from '../helpers/small-disk.js'
 
-const LONG = { timeout: 240_000 }
 const DISK_MIB = 128
 const PIECE_BYTES = 1 << 20
 
@@ -78,7 +77,7 @@ async function isSound(m: TestMount): Promise<string> {
 }
 
 for (const disk of DISKS) {
-  test(`a full disk (${disk}): ENOSPC at write, nothing accepted is lost, deleting makes room`, LONG, async (t) => {
+  test(`a full disk (${disk}): ENOSPC at write, nothing accepted is lost, deleting makes room`, async (t) => {
     const m = await small(t, disk)
     const { errno, at, accepted } = await fill(m, 'f')
     t.alike([errno, at], ['ENOSPC', 'write'])
@@ -108,7 +107,7 @@ for (const disk of DISKS) {
   })
 
   // gc copies what lives in all thin segments before it removes the first, fails for lack of room, and leaves less of it.
-  test(`a full disk (${disk}) of which every second file goes has room again`, { skip: !isUsual(disk), ...LONG }, async (t) => {
+  test(`a full disk (${disk}) of which every second file goes has room again`, { skip: !isUsual(disk) }, async (t) => {
     const m = await small(t, disk)
     const { accepted } = await fill(m, 'f')
     for (const name of [...accepted.keys()].filter((_, i) => i % 2 === 0)) {
@@ -124,7 +123,7 @@ for (const disk of DISKS) {
     t.is(await isSound(m), '')
   })
 
-  test(`others fill the disk (${disk}) behind our back`, LONG, async (t) => {
+  test(`others fill the disk (${disk}) behind our back`, async (t) => {
     const m = await small(t, disk)
     const before = randomBytes(3 * PIECE_BYTES)
     await writeFile(join(m.dir, 'before'), before)
@@ -155,7 +154,7 @@ for (const disk of DISKS) {
   })
 
   for (const [others, fill] of Object.entries(OTHERS)) {
-    test(`what was accepted fits although others fill the disk (${disk}) ${others} before it is synced`, { skip: others === 'once' && !isUsual(disk), ...LONG }, async (t) => {
+    test(`what was accepted fits although others fill the disk (${disk}) ${others} before it is synced`, { skip: others === 'once' && !isUsual(disk) }, async (t) => {
       const m = await small(t, disk)
       const late = await open(join(m.dir, 'late'), 'wx')
       const filling = fill(m.disk)
@@ -190,7 +189,7 @@ for (const disk of DISKS) {
   }
 
   // lock.db cannot be locked, and the reserve is given back later than that.
-  test(`a store on a full disk (${disk}) can be mounted, read and emptied`, { skip: !isUsual(disk), ...LONG }, async (t) => {
+  test(`a store on a full disk (${disk}) can be mounted, read and emptied`, { skip: !isUsual(disk) }, async (t) => {
     const m = await small(t, disk)
     const { accepted } = await fill(m, 'f')
     await m.unmount()

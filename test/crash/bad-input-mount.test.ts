@@ -11,8 +11,6 @@ import { asNobody, ended } from '../helpers/memmount.js'
 import { refused } from '../helpers/refused.js'
 import { must, run, shell, sleep } from '../helpers/run.js'
 
-const LONG = { timeout: 120_000 }
-
 /** A store and a mount point, not mounted; nothing of it is left when the test is over. */
 function place(t: Assert): { scratch: string; store: string; dir: string; mount(...args: string[]): ReturnType<typeof dfs> } {
   const scratch = clearedDir(t, (made) => clearAway(join(made, 'store'), join(made, 'mnt')))
@@ -42,7 +40,7 @@ async function killDaemon(m: TestMount): Promise<void> {
   await gone(pid)
 }
 
-test('no /dev/fuse', LONG, async (t) => {
+test('no /dev/fuse', async (t) => {
   const { scratch, store, dir } = place(t)
   // A /dev with all that programs need, but that: seen by the command and its daemon alone.
   const dev = join(scratch, 'dev')
@@ -58,7 +56,7 @@ test('no /dev/fuse', LONG, async (t) => {
   await noneLeft(t, store)
 })
 
-test('root without the right to mount', LONG, async (t) => {
+test('root without the right to mount', async (t) => {
   const { scratch, store, dir } = place(t)
   await createDrive(store)
   const [code, message] = refused(await run('setpriv', ['--bounding-set=-sys_admin', process.execPath, DFS, '--store', store, 'mount', dir], { cwd: scratch }))
@@ -67,7 +65,7 @@ test('root without the right to mount', LONG, async (t) => {
   await noneLeft(t, store)
 })
 
-test('an ordinary user: without fusermount3, and where the folder is not his', LONG, async (t) => {
+test('an ordinary user: without fusermount3, and where the folder is not his', async (t) => {
   const { scratch, store, dir } = place(t)
   await chown(scratch, 65534, 65534)
   const nobody = await asNobody(t)
@@ -82,7 +80,7 @@ test('an ordinary user: without fusermount3, and where the folder is not his', L
   await noneLeft(t, store)
 })
 
-test('a store of another user', LONG, async (t) => {
+test('a store of another user', async (t) => {
   const { scratch, store, dir } = place(t)
   await must(process.execPath, [DFS, '--store', store, 'create'])
   await chown(scratch, 65534, 65534)
@@ -95,7 +93,7 @@ test('a store of another user', LONG, async (t) => {
   }
 })
 
-test('a mount point that is missing, a file, or below a file', LONG, async (t) => {
+test('a mount point that is missing, a file, or below a file', async (t) => {
   const { scratch, store, mount } = place(t)
   await createDrive(store)
   writeFileSync(join(scratch, 'file'), 'mine')
@@ -113,7 +111,7 @@ test('a mount point that is missing, a file, or below a file', LONG, async (t) =
   await noneLeft(t, store)
 })
 
-test('a folder is made for the mount, and taken away if the mount fails', LONG, async (t) => {
+test('a folder is made for the mount, and taken away if the mount fails', async (t) => {
   const { scratch, dir, store, mount } = place(t)
   await createDrive(store)
   refused(await mount('-o', 'nonsense', join(scratch, 'new')))
@@ -124,7 +122,7 @@ test('a folder is made for the mount, and taken away if the mount fails', LONG, 
   await noneLeft(t, store)
 })
 
-test('a mount point where another drive is mounted; its own is no error', LONG, async (t) => {
+test('a mount point where another drive is mounted; its own is no error', async (t) => {
   const first = await withMount(t)
   const { store, mount } = place(t)
   const withoutDrive = refused(await mount(first.dir))
@@ -140,7 +138,7 @@ test('a mount point where another drive is mounted; its own is no error', LONG, 
   await writeFile(join(first.dir, 'f'), 'x')
 })
 
-test('a store that another program has open', LONG, async (t) => {
+test('a store that another program has open', async (t) => {
   const { store, dir, mount } = place(t)
   const drive = await Drive.create(store)
   t.teardown(() => drive.close(), { force: true, order: -1 })
@@ -152,7 +150,7 @@ test('a store that another program has open', LONG, async (t) => {
   t.absent(isMounted(dir))
 })
 
-test('mount with a wrong passphrase, or without one', LONG, async (t) => {
+test('mount with a wrong passphrase, or without one', async (t) => {
   const { scratch, store, dir } = place(t)
   for (const [name, text] of [['right', 'open sesame\n'], ['wrong', 'open barley\n']] as const) writeFileSync(join(scratch, name), text)
   const as = (file: string, ...args: string[]) => dfs(['--store', store, '--passphrase-file', join(scratch, file), ...args], { cwd: scratch })
@@ -167,7 +165,7 @@ test('mount with a wrong passphrase, or without one', LONG, async (t) => {
   t.is((await as('right', 'mount', dir)).code, 0)
 })
 
-test('create, twice', LONG, async (t) => {
+test('create, twice', async (t) => {
   const { store } = place(t)
   t.is((await dfs(['--store', store, 'create'])).code, 0)
   const before = readdirSync(store).sort()
@@ -178,7 +176,7 @@ test('create, twice', LONG, async (t) => {
   t.is((await dfs(['--store', store, 'key'])).stdout, key)
 })
 
-test('a daemon that died: commands see it, mount and unmount clear the dead mount', LONG, async (t) => {
+test('a daemon that died: commands see it, mount and unmount clear the dead mount', async (t) => {
   const m = await withMount(t)
   await writeFile(join(m.dir, 'f'), 'kept')
   await must('sync', [m.dir])
@@ -200,7 +198,7 @@ test('a daemon that died: commands see it, mount and unmount clear the dead moun
   t.is(refused(await m.dfs('unmount', m.dir))[0], 3)
 })
 
-test('a dead mount of one store is cleared by the mount of another', LONG, async (t) => {
+test('a dead mount of one store is cleared by the mount of another', async (t) => {
   const m = await withMount(t)
   await stat(m.dir)
   await killDaemon(m)
@@ -210,7 +208,7 @@ test('a dead mount of one store is cleared by the mount of another', LONG, async
   await must('umount', [m.dir])
 })
 
-test('a daemon that dies under a command', LONG, async (t) => {
+test('a daemon that dies under a command', async (t) => {
   const m = await makeMount()
   t.teardown(() => m.close(), { force: true })
   const child = spawn(process.execPath, [DFS, '--store', m.store!, 'put', '-', '/half'], { stdio: ['pipe', 'pipe', 'pipe'], cwd: '/' })
@@ -230,7 +228,7 @@ test('a daemon that dies under a command', LONG, async (t) => {
   t.is((await m.dfs('ls', '/')).stdout, '', 'nothing half is there')
 })
 
-test('unmount of a mount in use names who holds it, and how to go on; lazily it goes', LONG, async (t) => {
+test('unmount of a mount in use names who holds it, and how to go on; lazily it goes', async (t) => {
   const m = await withMount(t)
   await mkdir(join(m.dir, 'sub'))
   const holder = spawn('sleep', ['60'], { cwd: join(m.dir, 'sub'), stdio: 'ignore' })

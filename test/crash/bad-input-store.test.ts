@@ -10,7 +10,6 @@ import { errnoOf, refused } from '../helpers/refused.js'
 import { sleep } from '../helpers/run.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
 
-const LONG = { timeout: 120_000 }
 /** More than what is kept in the index. */
 const FILE_BYTES = 300_000
 
@@ -87,7 +86,7 @@ async function fsck(m: TestMount, ...args: string[]): Promise<[number, FsckJson[
   return [code, (JSON.parse(stdout) as FsckJson).problems]
 }
 
-test('a flipped byte in a segment: EIO on that file alone, and fsck --data names it', LONG, async (t) => {
+test('a flipped byte in a segment: EIO on that file alone, and fsck --data names it', async (t) => {
   const { m, contents, inos } = await twoFiles(t)
   const [place] = placesOf(m, inos.first)
   flip(place!.segment, place!.offset + 1000)
@@ -117,7 +116,7 @@ for (const [what, harm] of [
   ['a missing segment', (p: Place) => rmSync(p.segment)],
   ['an empty segment', (p: Place) => truncateSync(p.segment, 0)],
 ] as const) {
-  test(`${what}: EIO on the files in it, fsck names them, writing goes on`, LONG, async (t) => {
+  test(`${what}: EIO on the files in it, fsck names them, writing goes on`, async (t) => {
     const { m, contents, inos } = await twoFiles(t)
     harm(placesOf(m, inos.second).at(-1)!)
     const isWhole = new Set(['first', 'second'].filter((name) => placesOf(m, inos[name as 'first']).every((p) => existsSync(p.segment) && p.offset + p.length + 16 <= statSync(p.segment).size)))
@@ -143,7 +142,7 @@ for (const [what, harm] of [
   })
 }
 
-test('a segment header that is damaged costs nothing', LONG, async (t) => {
+test('a segment header that is damaged costs nothing', async (t) => {
   const { m, contents, inos } = await twoFiles(t)
   flip(placesOf(m, inos.first)[0]!.segment, 20)
   await m.mount()
@@ -167,7 +166,7 @@ for (const [what, bump, commands] of [
     flip(join(store, 'segments', name!), 9)
   }, ['ls', 'mount']],
 ] as const) {
-  test(`a store whose ${what} has a newer format is left alone`, LONG, async (t) => {
+  test(`a store whose ${what} has a newer format is left alone`, async (t) => {
     const { m } = await twoFiles(t)
     bump(m.store!)
     const before = snapshot(m.store!)
@@ -196,7 +195,7 @@ for (const [what, harm, ...others] of [
   ['overwritten in the middle', (path: string) => overwrite(path, 4096, statSync(path).size - 4096)],
   ['gone', (path: string) => rmSync(path), 'mount'],
 ] as const) {
-  test(`an index that is ${what}: damage, said in one line`, LONG, async (t) => {
+  test(`an index that is ${what}: damage, said in one line`, async (t) => {
     const { m } = await twoFiles(t)
     for (const suffix of ['-wal', '-shm']) rmSync(join(m.store!, `index.db${suffix}`), { force: true })
     harm(join(m.store!, 'index.db'))
@@ -219,7 +218,7 @@ function overwrite(path: string, from: number, to: number): void {
 }
 
 // A page deep inside: noticed when it is used, or by fsck, and then the mount can still be taken away.
-test('an index with a damaged page somewhere: fsck says so, unmount works', LONG, async (t) => {
+test('an index with a damaged page somewhere: fsck says so, unmount works', async (t) => {
   const m = await withMount(t)
   for (let i = 0; i < 600; i++) await writeFile(join(m.dir, `file with a name of some length ${i}`), `${i}`)
   await m.unmount()
@@ -242,7 +241,7 @@ test('an index with a damaged page somewhere: fsck says so, unmount works', LONG
 })
 
 // Deduplication takes the damaged chunk for the content.
-test('writing the lost content again brings it back', LONG, async (t) => {
+test('writing the lost content again brings it back', async (t) => {
   const { m, contents, inos } = await twoFiles(t)
   rmSync(placesOf(m, inos.first)[0]!.segment)
   await m.mount()
@@ -255,7 +254,7 @@ test('writing the lost content again brings it back', LONG, async (t) => {
 })
 
 // Killed in create, between the index and the keys: neither open nor create again.
-test('a create that was cut short can be run again', LONG, async (t) => {
+test('a create that was cut short can be run again', async (t) => {
   const m = await withMount(t)
   await m.unmount()
   // As it is before its last two steps: the key file, and the note that all is done.
@@ -269,7 +268,7 @@ test('a create that was cut short can be run again', LONG, async (t) => {
 })
 
 // Killed sooner: the index has no tables yet.
-test('a create or a join that was cut short before anything was in the index can be run again, or a mount', LONG, async (t) => {
+test('a create or a join that was cut short before anything was in the index can be run again, or a mount', async (t) => {
   const from = await withMount(t)
   const key = (await from.dfs('key')).stdout.trim()
   const blank = join(from.scratch, 'blank.db')
@@ -295,7 +294,7 @@ test('a create or a join that was cut short before anything was in the index can
   t.ok(/damaged|cannot read the index/.test(refused(await m.dfs('create'))[1]), 'what has content is not thrown away')
 })
 
-test('a key file that is gone, or not one', LONG, async (t) => {
+test('a key file that is gone, or not one', async (t) => {
   const { m } = await twoFiles(t)
   writeFileSync(join(m.store!, 'keys'), '{"format":"dfs-key-')
   for (const args of [['ls'], ['mount', m.dir]]) {
@@ -312,7 +311,7 @@ test('a key file that is gone, or not one', LONG, async (t) => {
   t.absent(existsSync(join(m.store!, 'keys')), 'no new key is put beside the data of another')
 })
 
-test('the key file of another drive', LONG, async (t) => {
+test('the key file of another drive', async (t) => {
   const { m } = await twoFiles(t)
   const other = await withMount(t)
   await other.unmount()
@@ -322,7 +321,7 @@ test('the key file of another drive', LONG, async (t) => {
   t.ok(/different drives; /.test(message), message)
 })
 
-test('the end of the write-ahead log is garbage: what was before it is there', LONG, async (t) => {
+test('the end of the write-ahead log is garbage: what was before it is there', async (t) => {
   const m = await withMount(t)
   const content = randomBytes(FILE_BYTES)
   await writeFile(join(m.dir, 'early'), content)

@@ -14,7 +14,6 @@ import { errnoOf } from '../helpers/refused.js'
 import { must, REPOSITORY, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 240_000 }
 let files = 0
 
 async function pair(t: Assert, { create = [] as string[], mount = [] as string[], env = {} } = {}) {
@@ -71,7 +70,7 @@ const USUAL_TASKS = ['history', 'backups', 'events']
 
 for (const task of Object.keys(PROVOKE) as (keyof typeof PROVOKE)[]) {
   const declare = USUAL_TASKS.includes(task) ? test : longTest
-  declare(`the task ${task} is suspended if it keeps failing`, SLOW, async (t) => {
+  declare(`the task ${task} is suspended if it keeps failing`, async (t) => {
     const { a, b } = await pair(t, { mount: task === 'prefetching' ? ['--cache', '64M'] : [] })
     if (task === 'backups') await b.ok('backup', 'add', 'usb', join(b.scratch, 'usb'))
     if (task === 'mailboxes') await b.ok('mailbox', 'add', 'usb', join(b.scratch, 'usb'))
@@ -104,7 +103,7 @@ for (const task of Object.keys(PROVOKE) as (keyof typeof PROVOKE)[]) {
 }
 
 for (const how of ['throw', 'loop', 'crash']) {
-  test(`an entry that makes the merge ${how} stops receiving, and is not skipped`, SLOW, async (t) => {
+  test(`an entry that makes the merge ${how} stops receiving, and is not skipped`, async (t) => {
     const { a, b } = await pair(t, { env: { DFS_FREEZE_SECONDS: '3' } })
     b.inject('op', how)
     await save(a.path('poison'), 'poison')
@@ -119,7 +118,7 @@ for (const how of ['throw', 'loop', 'crash']) {
   })
 }
 
-test('an upgrade retries suspended work, and the report has nothing private', SLOW, async (t) => {
+test('an upgrade retries suspended work, and the report has nothing private', async (t) => {
   const { a, b } = await pair(t)
   b.inject('op')
   await save(a.path('poison'), 'poison')
@@ -155,7 +154,7 @@ test('an upgrade retries suspended work, and the report has nothing private', SL
   await sameTree(a, b)
 })
 
-test('with strong order, a device that cannot apply a change stays readable', SLOW, async (t) => {
+test('with strong order, a device that cannot apply a change stays readable', async (t) => {
   need('etcd')
   const { a, b } = await pair(t, { create: ['--order', 'raft'] })
   b.inject('op')
@@ -166,7 +165,7 @@ test('with strong order, a device that cannot apply a change stays readable', SL
   await checkRecovers(t, a, b)
 })
 
-test('a storage device that cannot keep an entry stops receiving, and keeps running', SLOW, async (t) => {
+test('a storage device that cannot keep an entry stops receiving, and keeps running', async (t) => {
   const [a, box] = [new TestDevice(t, 'anna'), new FaultyDevice(t, 'box')]
   await a.mount()
   await joinDrive(a, box, 'storage')
@@ -182,7 +181,7 @@ test('a storage device that cannot keep an entry stops receiving, and keeps runn
 })
 
 for (const driver of DRIVERS) {
-  test(`a failed request of the driver ${driver} reopens the drive only if it was a change`, SLOW, async (t) => {
+  test(`a failed request of the driver ${driver} reopens the drive only if it was a change`, async (t) => {
     const a = new FaultyDevice(t)
     await a.mount('--driver', driver)
     await save(a.path('kept'), 'kept')
@@ -203,7 +202,7 @@ for (const driver of DRIVERS) {
   })
 }
 
-test('half of a change that a command makes is never committed', SLOW, async (t) => {
+test('half of a change that a command makes is never committed', async (t) => {
   const a = new FaultyDevice(t)
   await a.mount()
   a.inject('op')

@@ -10,7 +10,7 @@ import { until } from '../helpers/until.js'
 const MIB = 1 << 20
 const ROUNDS = IS_LONG ? 50 : 10
 
-test('writing and deleting never fills the disk, and the last file comes back', { timeout: 300_000 }, async (t) => {
+test('writing and deleting never fills the disk, and the last file comes back', async (t) => {
   const m = await onSmallDisk(t, 'tmpfs', 200)
   t.teardown(() => m.close(), { force: true })
   const freeBytes = async (): Promise<number> => statfs(m.dir).then(({ bavail, bsize }) => bavail * bsize)

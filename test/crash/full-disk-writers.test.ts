@@ -16,7 +16,6 @@ import { onSmallDisk, smallDisk, type Disk } from '../helpers/small-disk.js'
 import { Device, first, LOCAL, read } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 600_000 }
 const SIZES = [300, 5000, 40_000, 60_000, 120_000]
 /** A writer that has filled the disk continues until it has been refused this many times. */
 const REFUSALS = 20
@@ -132,7 +131,7 @@ const ALL = (Object.keys(WRITERS) as Row[0][]).flatMap((name) =>
 )
 
 for (const [name, kind, mib] of IS_LONG ? ALL : USUAL) {
-  test(`${name} fill ${mib} MiB of ${kind}: nothing accepted is lost, and deleting makes room`, SLOW, async (t) => {
+  test(`${name} fill ${mib} MiB of ${kind}: nothing accepted is lost, and deleting makes room`, async (t) => {
     const device = await smallDevice(t, kind, mib)
     const accepted = await fill(device.drive, WRITERS[name])
     await checkReopened(t, device, accepted)
@@ -143,7 +142,7 @@ for (const [name, kind, mib] of IS_LONG ? ALL : USUAL) {
   })
 }
 
-test('renaming on a full disk is refused before its log entries stop the store', SLOW, async (t) => {
+test('renaming on a full disk is refused before its log entries stop the store', async (t) => {
   const device = await smallDevice(t, 'tmpfs', 16)
   // Keep the log, as when another device is offline.
   device.drive.share()
@@ -158,7 +157,7 @@ test('renaming on a full disk is refused before its log entries stop the store',
   await device.drive.rm(path)
 })
 
-test('another program takes all free space at once, in the middle of a burst of saves', SLOW, async (t) => {
+test('another program takes all free space at once, in the middle of a burst of saves', async (t) => {
   const device = await smallDevice(t, 'tmpfs', 128)
   const accepted = await fill(device.drive, async (drive, n, noted) => {
     if (n === 600) {
@@ -170,7 +169,7 @@ test('another program takes all free space at once, in the middle of a burst of 
   await checkReopened(t, device, accepted)
 })
 
-test('a device fills its disk while another one is connected', SLOW, async (t) => {
+test('a device fills its disk while another one is connected', async (t) => {
   const large = await first(t)
   const small = await smallDevice(t, 'tmpfs', 16, large)
   const accepted = await fill(small.drive, saving)
@@ -179,7 +178,7 @@ test('a device fills its disk while another one is connected', SLOW, async (t) =
   t.alike(await wrongPaths(large.drive, accepted), [], 'the other device has all of them')
 })
 
-test('changes of another device wait while the disk is full, and arrive when it has room', SLOW, async (t) => {
+test('changes of another device wait while the disk is full, and arrive when it has room', async (t) => {
   const large = await first(t)
   const small = await smallDevice(t, 'tmpfs', 8, large)
   const accepted: Accepted = new Map()
@@ -195,7 +194,7 @@ test('changes of another device wait while the disk is full, and arrive when it 
   t.alike(await wrongPaths(small.drive, accepted), [])
 })
 
-test('a program saves files on a mount until 64 MiB are full: all are whole after remounting', SLOW, async (t) => {
+test('a program saves files on a mount until 64 MiB are full: all are whole after remounting', async (t) => {
   const m = await onSmallDisk(t, 'tmpfs', 64)
   const pid = await m.pid()
   const accepted = new Map<string, string>()

@@ -10,7 +10,6 @@ import { run, sleep } from '../helpers/run.js'
 import { Skipped } from '../helpers/skipped.js'
 import { onSmallDisk } from '../helpers/small-disk.js'
 
-const LONG = { timeout: 120_000 }
 const MIB = 1 << 20
 
 /** Bytes that df says are available. */
@@ -36,57 +35,49 @@ async function fill(m: TestMount, name: string, step = 64 << 10): Promise<number
 }
 
 for (const mib of [96, 200]) {
-  test(
-    `a full disk of ${mib} MiB: df promised no more than could be written, and what is deleted is there at once`,
-    LONG,
-    async (t) => {
-      const m = await onSmallDisk(t, 'tmpfs', mib)
-      const before = promised(m)
-      const size = await fill(m, 'file')
-      t.ok(size >= before, `df promised ${before >> 10} KiB, and ${size >> 10} KiB could be written`)
-      t.ok(size < before * 1.08, 'and not much less')
-      t.ok(promised(m) < MIB, 'nothing is left')
+  test(`a full disk of ${mib} MiB: df promised no more than could be written, and what is deleted is there at once`, async (t) => {
+    const m = await onSmallDisk(t, 'tmpfs', mib)
+    const before = promised(m)
+    const size = await fill(m, 'file')
+    t.ok(size >= before, `df promised ${before >> 10} KiB, and ${size >> 10} KiB could be written`)
+    t.ok(size < before * 1.08, 'and not much less')
+    t.ok(promised(m) < MIB, 'nothing is left')
 
-      await unlink(join(m.dir, 'file'))
-      // The kernel releases a removed file after a short delay.
-      for (let i = 0; i < 100 && promised(m) < before * 0.9; i++) await sleep(20)
-      t.ok(promised(m) > before * 0.9, `df says so: ${promised(m) >> 10} KiB`)
-      const fresh = randomBytes(Math.floor(before / 2))
-      t.is(await errnoOf(writeFile(join(m.dir, 'new'), fresh)), 'none', 'a large file fits without waiting for anybody')
-      t.ok(readFileSync(join(m.dir, 'new')).equals(fresh))
-    },
-  )
+    await unlink(join(m.dir, 'file'))
+    // The kernel releases a removed file after a short delay.
+    for (let i = 0; i < 100 && promised(m) < before * 0.9; i++) await sleep(20)
+    t.ok(promised(m) > before * 0.9, `df says so: ${promised(m) >> 10} KiB`)
+    const fresh = randomBytes(Math.floor(before / 2))
+    t.is(await errnoOf(writeFile(join(m.dir, 'new'), fresh)), 'none', 'a large file fits without waiting for anybody')
+    t.ok(readFileSync(join(m.dir, 'new')).equals(fresh))
+  })
 }
 
-test(
-  'a full btrfs: a daemon lives on, and files can be deleted, while others take all that is freed',
-  LONG,
-  async (t) => {
-    if (!readFileSync('/proc/filesystems', 'utf8').includes('btrfs'))
-      throw new Skipped('the kernel has not loaded btrfs: modprobe btrfs')
-    const m = await onSmallDisk(t, 'btrfs', 256)
-    for (let i = 0; i < 60; i++) await writeFile(join(m.dir, `f${i}`), `${i}`)
-    const filler = join(m.disk, 'filler')
-    await run('dd', ['if=/dev/zero', `of=${filler}`, 'bs=1M'])
-    const filling = run('timeout', [
-      '6',
-      'sh',
-      '-c',
-      `while :; do for bs in 64k 4k; do dd if=/dev/zero oflag=append conv=notrunc bs=$bs of='${filler}' 2>/dev/null; done; sync -f '${m.disk}'; done`,
-    ])
-    await sleep(1000)
-    const pid = await m.pid()
-    const root = await open(m.dir, 'r')
-    for (let i = 0; i < 50; i++) {
-      const errno = await errnoOf(unlink(join(m.dir, `f${i}`)))
-      const synced = i % 5 === 0 ? await errnoOf(root.sync()) : 'none'
-      if (errno !== 'none' || synced !== 'none') t.fail(`file ${i}: ${errno}, sync: ${synced}`)
-    }
-    await root.close()
-    await filling
-    t.is(await m.pid(), pid, 'the same daemon')
-    await rm(filler)
-    t.alike(readdirSync(m.dir).length, 10)
-    t.is(readFileSync(join(m.dir, 'f55'), 'utf8'), '55')
-  },
-)
+test('a full btrfs: a daemon lives on, and files can be deleted, while others take all that is freed', async (t) => {
+  if (!readFileSync('/proc/filesystems', 'utf8').includes('btrfs'))
+    throw new Skipped('the kernel has not loaded btrfs: modprobe btrfs')
+  const m = await onSmallDisk(t, 'btrfs', 256)
+  for (let i = 0; i < 60; i++) await writeFile(join(m.dir, `f${i}`), `${i}`)
+  const filler = join(m.disk, 'filler')
+  await run('dd', ['if=/dev/zero', `of=${filler}`, 'bs=1M'])
+  const filling = run('timeout', [
+    '6',
+    'sh',
+    '-c',
+    `while :; do for bs in 64k 4k; do dd if=/dev/zero oflag=append conv=notrunc bs=$bs of='${filler}' 2>/dev/null; done; sync -f '${m.disk}'; done`,
+  ])
+  await sleep(1000)
+  const pid = await m.pid()
+  const root = await open(m.dir, 'r')
+  for (let i = 0; i < 50; i++) {
+    const errno = await errnoOf(unlink(join(m.dir, `f${i}`)))
+    const synced = i % 5 === 0 ? await errnoOf(root.sync()) : 'none'
+    if (errno !== 'none' || synced !== 'none') t.fail(`file ${i}: ${errno}, sync: ${synced}`)
+  }
+  await root.close()
+  await filling
+  t.is(await m.pid(), pid, 'the same daemon')
+  await rm(filler)
+  t.alike(readdirSync(m.dir).length, 10)
+  t.is(readFileSync(join(m.dir, 'f55'), 'utf8'), '55')
+})

@@ -18,7 +18,6 @@ import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
 const MIB = 1 << 20
-const SLOW = { timeout: 120_000 }
 const NO_ANSWER = /has not responded/
 const { signal } = new AbortController()
 
@@ -73,7 +72,7 @@ const helpersOf = (dir: string): string[] =>
 const children = (): string[] => readFileSync(`/proc/self/task/${process.pid}/children`, 'utf8').split(' ')
 const daemonOf = (cli: Cli): string => readFileSync(join(cli.store, 'lock.pid'), 'utf8').trim()
 
-test('a hung target times out, blocks nothing else, and works again when it returns', SLOW, async (t) => {
+test('a hung target times out, blocks nothing else, and works again when it returns', async (t) => {
   shortenTimeout(t)
   const nas = await mountNas(t)
   const { address } = nas
@@ -96,7 +95,7 @@ test('a hung target times out, blocks nothing else, and works again when it retu
   await until('the idle helper has ended', () => helpersOf(nas.dir).length === 0)
 })
 
-test('a slow folder does not time out, and retries after a hang leave no processes or files', SLOW, async (t) => {
+test('a slow folder does not time out, and retries after a hang leave no processes or files', async (t) => {
   shortenTimeout(t)
   const nas = await mountNas(t, '--read-rate=1M', '--write-rate=1M')
   const before = children()
@@ -116,7 +115,7 @@ test('a slow folder does not time out, and retries after a hang leave no process
   t.alike(nas.names('aa'), ['01'])
 })
 
-test('an aborted remove does not delete an object that is put afterwards', SLOW, async (t) => {
+test('an aborted remove does not delete an object that is put afterwards', async (t) => {
   const nas = await mountNas(t)
   const backend = new FolderBackend(nas.dir, { isMarked: false })
   await backend.putBytes('aa/01', Buffer.from('data'), signal)
@@ -128,7 +127,7 @@ test('an aborted remove does not delete an object that is put afterwards', SLOW,
   t.alike(nas.names('aa'), ['01'])
 })
 
-test('a drive closes without waiting for the timeout of a hung folder', SLOW, async (t) => {
+test('a drive closes without waiting for the timeout of a hung folder', async (t) => {
   const nas = await mountNas(t)
   const { drive } = await backedUpDrive(t)
   await writeRandom(drive, '/large', 5 * MIB)
@@ -142,7 +141,7 @@ test('a drive closes without waiting for the timeout of a hung folder', SLOW, as
   for (const call of await calls) t.ok(call.status === 'rejected' && !NO_ANSWER.test(String(call.reason)))
 })
 
-test('a daemon saves files and stops while its back end and its targets hang', SLOW, async (t) => {
+test('a daemon saves files and stops while its back end and its targets hang', async (t) => {
   const nas = await mountNas(t)
   const cli = makeCli(t)
   const mount = join(cli.dir, 'drive')
@@ -174,7 +173,7 @@ test('a daemon saves files and stops while its back end and its targets hang', S
   await cli.ok('fsck', '--data')
 })
 
-test('a helper that waits for its folder ends with a killed daemon', SLOW, async (t) => {
+test('a helper that waits for its folder ends with a killed daemon', async (t) => {
   const nas = await mountNas(t)
   const cli = makeCli(t)
   await cli.ok('create')

@@ -11,7 +11,7 @@ import { readJournal, type Line } from './journal.js'
 import { killLoop } from './loop.js'
 import { verify } from './verify.js'
 
-test('after kill -9 under load the mount recovers, fsck is clean and every promise is kept', { timeout: 600_000 }, async (t) => {
+test('after kill -9 under load the mount recovers, fsck is clean and every promise is kept', async (t) => {
   const mount = await withMount(t)
   const report = await killLoop(mount, { kills: 4, seed: 1, writers: 3, maxLifeMs: 1500 })
   t.alike(report.problems, [])
@@ -33,7 +33,7 @@ async function written(dir: string): Promise<{ journal: Line[]; path: string }> 
   return { journal: readJournal(path), path: root }
 }
 
-test('the checker accepts what was written, and sees each way to break it', { timeout: 120_000 }, async (t) => {
+test('the checker accepts what was written, and sees each way to break it', async (t) => {
   // A run that left no file of some size behind its last fsync of the folder shows nothing.
   let journal: Awaited<ReturnType<typeof written>>['journal'], path: string, durable: string | undefined
   const check = () => verify(path, 'w0', journal).problems

@@ -11,8 +11,6 @@ import { DFS, makeCli, type Cli } from '../helpers/cli.js'
 import { bytesOnDisk } from '../helpers/mount.js'
 import { sleep } from '../helpers/run.js'
 
-const LONG = { timeout: 120_000 }
-
 function start(t: { teardown(f: () => unknown, o?: object): void }, cli: Cli, ...args: string[]): ChildProcess {
   const child = spawn(process.execPath, [DFS, ...args], { cwd: cli.dir, env: { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: cli.store }, stdio: ['pipe', 'ignore', 'ignore'] })
   child.stdin!.on('error', () => {})
@@ -28,7 +26,7 @@ async function kill(child: ChildProcess): Promise<void> {
 const temporaries = (names: string[]) => names.filter((name) => name.startsWith('.dfs-copy-'))
 const list = async (cli: Cli) => (await cli.ok('ls', '/')).split('\n').filter(Boolean)
 
-test('a put through the daemon that is killed leaves nothing', LONG, async (t) => {
+test('a put through the daemon that is killed leaves nothing', async (t) => {
   const cli = makeCli(t)
   await cli.ok('create')
   await cli.serve()
@@ -42,7 +40,7 @@ test('a put through the daemon that is killed leaves nothing', LONG, async (t) =
   t.alike(await list(cli), ['alive'])
 })
 
-test('a put with the store to itself that is killed leaves nothing that gc does not take', LONG, async (t) => {
+test('a put with the store to itself that is killed leaves nothing that gc does not take', async (t) => {
   const cli = makeCli(t)
   await cli.ok('create')
   const child = start(t, cli, 'put', '-', '/dead')
@@ -62,7 +60,7 @@ test('a put with the store to itself that is killed leaves nothing that gc does 
   await cli.ok('fsck', '--data')
 })
 
-test('a get that is killed leaves nothing that the next does not take; one that lives goes on', LONG, async (t) => {
+test('a get that is killed leaves nothing that the next does not take; one that lives goes on', async (t) => {
   const cli = makeCli(t)
   await cli.ok('create')
   await cli.serve()

@@ -15,7 +15,6 @@ import { must, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 import { mountOf } from '../../lib/util/mount-table.js'
 
-const LONG = { timeout: 60_000 }
 const NOBODY = 65534
 
 /** Creates a mount whose daemon has a thread blocked on a page, and starts the program that holds that page. */
@@ -52,7 +51,7 @@ async function stuck(
 }
 
 for (const who of ['root', 'an ordinary user']) {
-  test(`the mount of ${who} ends with its daemon, and so do the programs that wait there`, LONG, async (t) => {
+  test(`the mount of ${who} ends with its daemon, and so do the programs that wait there`, async (t) => {
     const userland = who === 'root' ? undefined : await inUserland(t)
     // Mount fusectl, as systemd does.
     if (userland)
@@ -72,7 +71,7 @@ for (const who of ['root', 'an ordinary user']) {
   })
 }
 
-test('a daemon that aborts its session can mount again, and the programs that waited there end', LONG, async (t) => {
+test('a daemon that aborts its session can mount again, and the programs that waited there end', async (t) => {
   const { dir, daemon, reader } = await stuck(t)
   kill(daemon, 'SIGUSR2')
   t.is((await mountInChild(t, dir)).said, 'mounted')
@@ -80,22 +79,18 @@ test('a daemon that aborts its session can mount again, and the programs that wa
   await ended(reader, 'SIGTERM')
 })
 
-test(
-  'where nobody saw to that, it holds nothing but its mount, which the next one on the folder ends',
-  LONG,
-  async (t) => {
-    const { dir, daemon, guard, connection, reader } = await stuck(t)
-    t.is(await abortDead(connection), false, 'who lives is left alone')
-    kill(guard)
-    while (isAlive(guard)) await sleep(10)
-    kill(daemon)
-    const threads = () => readdirSync(`/proc/${daemon}/task`).filter((id) => id !== String(daemon))
-    while (threads().length > 1) await sleep(10)
-    await sleep(300)
-    t.is(threads().length, 1, 'it is still there')
-    t.is(readdirSync(`/proc/${daemon}/task/${threads()[0]}/fd`).length, 1, 'with /dev/fuse alone')
-    t.is((await mountInChild(t, dir)).said, 'mounted')
-    t.absent(isAlive(daemon))
-    await ended(reader, 'SIGTERM')
-  },
-)
+test('where nobody saw to that, it holds nothing but its mount, which the next one on the folder ends', async (t) => {
+  const { dir, daemon, guard, connection, reader } = await stuck(t)
+  t.is(await abortDead(connection), false, 'who lives is left alone')
+  kill(guard)
+  while (isAlive(guard)) await sleep(10)
+  kill(daemon)
+  const threads = () => readdirSync(`/proc/${daemon}/task`).filter((id) => id !== String(daemon))
+  while (threads().length > 1) await sleep(10)
+  await sleep(300)
+  t.is(threads().length, 1, 'it is still there')
+  t.is(readdirSync(`/proc/${daemon}/task/${threads()[0]}/fd`).length, 1, 'with /dev/fuse alone')
+  t.is((await mountInChild(t, dir)).said, 'mounted')
+  t.absent(isAlive(daemon))
+  await ended(reader, 'SIGTERM')
+})

@@ -13,8 +13,7 @@ import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { onSmallDisk } from '../helpers/small-disk.js'
 import { writeFiles } from '../helpers/snapshots.js'
 
-const LONG = { timeout: IS_LONG ? 1_500_000 : 120_000 }
-const AS_ROOT = { ...LONG, skip: process.getuid!() !== 0 }
+const AS_ROOT = { skip: process.getuid!() !== 0 }
 const CHILD = fileURLToPath(new URL('local-folders-child.js', import.meta.url))
 const CONVERSIONS = ['makeLocal', 'shareLocal'] as const
 const NAMES = ['a', 'b', 'c']
@@ -64,12 +63,12 @@ async function killed(t: Assert, convert: Conversion, step: number, committed: s
   }
 }
 
-test('kill -9 while the original is being removed leaves the whole folder under its name', LONG, async (t) => {
+test('kill -9 while the original is being removed leaves the whole folder under its name', async (t) => {
   t.is(await killed(t, 'makeLocal', 11, 'shared'), 'both')
   t.is(await killed(t, 'shareLocal', 11, 'local'), 'orphan')
 })
 
-test('so does kill -9 at any other step of a conversion', { ...LONG, skip: !IS_LONG }, async (t) => {
+test('so does kill -9 at any other step of a conversion', { skip: !IS_LONG }, async (t) => {
   for (const convert of CONVERSIONS)
     for (const committed of ['shared', 'local']) for (let step = 1; await killed(t, convert, step, committed); step++);
 })

@@ -12,7 +12,6 @@ import { AWS, NO_S3, S3Server } from '../helpers/s3.js'
 import { smallDisk } from '../helpers/small-disk.js'
 import { seeded } from '../sim/network.js'
 
-const SLOW = { timeout: 1_200_000 }
 const TURNS = IS_LONG ? 16 : 3
 const WORK = `
   git init -q
@@ -66,16 +65,16 @@ async function takeTurns(t: Assert, target: string): Promise<void> {
     t.ok((await device.status()).mailboxes![0].storedBytes < 20_000, 'the mailbox has drained')
 }
 
-test('through a folder on exFAT', { ...SLOW, skip: process.geteuid!() !== 0 }, async (t) => {
+test('through a folder on exFAT', { skip: process.geteuid!() !== 0 }, async (t) => {
   need('mkfs.exfat', 'mount.exfat-fuse')
   await takeTurns(t, join(await smallDisk(t, 'exfat', 200, () => {}), 'box'))
 })
 
-test('through an S3 server', { ...SLOW, skip: NO_S3 !== undefined }, async (t) => {
+test('through an S3 server', { skip: NO_S3 !== undefined }, async (t) => {
   await takeTurns(t, `s3://drive/box?endpoint=${(await S3Server.start(t)).url}`)
 })
 
-test('a mailbox that hangs blocks neither the drive nor the unmount', SLOW, async (t) => {
+test('a mailbox that hangs blocks neither the drive nor the unmount', async (t) => {
   const provider = await Provider.start(t)
   const [a] = await apart(t, provider.address)
   provider.behaviour = () => new Promise(() => {})

@@ -14,11 +14,9 @@ import { smallDisk } from '../helpers/small-disk.js'
 import { plantTree, TREE_SCRIPT_NEEDS } from '../posix/special-tree.js'
 import { moveIn } from './moving-child.js'
 
-const SLOW = { timeout: 400_000 }
-
 test(
   '150 MiB move in on a disk of 256 MiB, and come out with their metadata',
-  { ...SLOW, skip: process.geteuid!() !== 0 },
+  { skip: process.geteuid!() !== 0 },
   async (t) => {
     need('rsync', ...TREE_SCRIPT_NEEDS)
     const [disk, cwd] = [await smallDisk(t, 'ext4', 256, () => {}), scratchDir(t)]
@@ -43,7 +41,7 @@ test(
   },
 )
 
-test('a second device takes the contents from its own copy', SLOW, async (t) => {
+test('a second device takes the contents from its own copy', async (t) => {
   const [a, b] = [new TestDevice(t, 'anna'), new TestDevice(t, 'bert')]
   mkdirSync(join(a.scratch, 'old'))
   for (const [i, size] of [0, 100, 9000, 70_000, 300_000, 30 << 20].entries())
@@ -65,7 +63,7 @@ test('a second device takes the contents from its own copy', SLOW, async (t) => 
   t.is(await sameTree(a, b), before)
 })
 
-test('after a kill at any step, each file is whole in one place, and the move continues', SLOW, async (t) => {
+test('after a kill at any step, each file is whole in one place, and the move continues', async (t) => {
   const dir = scratchDir(t)
   const contents = { a: randomBytes(10), 'd/b': randomBytes(300_000), 'd/c': randomBytes(20_000) }
   const child = new URL('moving-child.js', import.meta.url).pathname

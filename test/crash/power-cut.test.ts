@@ -32,7 +32,7 @@ const MAX_OPERATIONS = Number(process.env.DFS_OPERATIONS ?? 1500)
 const MAX_WORK_MS = Math.max(4000, MAX_OPERATIONS * 3)
 
 for (let seed = FIRST_SEED; seed < FIRST_SEED + (process.env.DFS_SEED ? 1 : ROUNDS); seed++) {
-  test(`the power fails, seed ${seed}`, { timeout: 120_000 + 4 * MAX_WORK_MS }, async (t) => {
+  test(`the power fails, seed ${seed}`, async (t) => {
     const random = randomOf(seed)
     const { mount, disk, dir } = await machine(t, { seed, freeBytes: random() < 0.5 ? 64 * 2 ** 30 : 2 ** 29, syncMs: random() * 6, hasPlace: true })
     await mount()
@@ -73,7 +73,7 @@ for (let seed = FIRST_SEED; seed < FIRST_SEED + (process.env.DFS_SEED ? 1 : ROUN
 }
 
 // The name of the store's folder is never synced in the folder above it.
-test('a drive that was just made is there after the cut, with what was fsynced', { timeout: 60_000 }, async (t) => {
+test('a drive that was just made is there after the cut, with what was fsynced', async (t) => {
   const { mount, disk, dir } = await machine(t, { seed: 1, syncMs: 0, hasPlace: false })
   await mount()
   await writeFile(join(dir, 'f'), 'kept')
@@ -86,7 +86,7 @@ test('a drive that was just made is there after the cut, with what was fsynced',
 })
 
 // Commits are synced when somebody asks; else the kernel writes them back after half a minute.
-test('without an fsync the last seconds may be lost, and no more', { timeout: 60_000 }, async (t) => {
+test('without an fsync the last seconds may be lost, and no more', async (t) => {
   const { mount, disk, dir } = await machine(t, { seed: 1, syncMs: 0, hasPlace: true })
   await mount()
   await writeFile(join(dir, 'small'), 'kept')

@@ -26,7 +26,7 @@ process.stdin.on('data', () => {
   try { fs.writeSync(fd, 'more'); fs.fsyncSync(fd); console.log('ok') } catch (e) { console.log(e.code) }
 })`
 
-test('a failed sync: the mount comes back with what is durable', { timeout: 120_000 }, async (t) => {
+test('a failed sync: the mount comes back with what is durable', async (t) => {
   const store = join(scratchDir(t), 'store')
   const [a, b] = [await mountpoint(t), await mountpoint(t)]
   let drive = await Drive.create(store)
@@ -82,7 +82,7 @@ test('a failed sync: the mount comes back with what is durable', { timeout: 120_
   await last.close()
 })
 
-test('reads that wait for a chunk are told when the store stops', { timeout: 60_000 }, async (t) => {
+test('reads that wait for a chunk are told when the store stops', async (t) => {
   const { driveElsewhere } = await import('../helpers/elsewhere.js')
   const dir = scratchDir(t)
   mkdirSync(join(dir, 'store'))
@@ -110,7 +110,7 @@ test('reads that wait for a chunk are told when the store stops', { timeout: 60_
   t.is((await fs.readFile(join(at, 'f'))).length, 100_000, 'the source is the same')
 })
 
-test('while the store is opened again, programs get errors and do not write into the bare folder', { timeout: 60_000 }, async (t) => {
+test('while the store is opened again, programs get errors and do not write into the bare folder', async (t) => {
   const store = join(scratchDir(t), 'store')
   const at = await mountpoint(t)
   let drive = await Drive.create(store)
@@ -135,7 +135,7 @@ test('while the store is opened again, programs get errors and do not write into
   t.alike(await fs.readdir(at), [])
 })
 
-test('a resync reports the nested mounts that it removes', { timeout: 60_000, skip: process.geteuid!() !== 0 }, async (t) => {
+test('a resync reports the nested mounts that it removes', { skip: process.geteuid!() !== 0 }, async (t) => {
   const store = join(scratchDir(t), 'store')
   const at = await mountpoint(t)
   let drive = await Drive.create(store)

@@ -7,8 +7,6 @@ import { sameTree, TestDevice, twoDevices } from '../helpers/devices.js'
 import { need } from '../helpers/programs.js'
 import { shell } from '../helpers/run.js'
 
-const SLOW = { timeout: 300_000 }
-
 const digestOf = (cwd: string) => shell("find . -type f ! -name 'lock.*' | sort | xargs md5sum", { cwd })
 
 const rescue = (to: TestDevice, from: TestDevice, input: string, ...options: string[]) =>
@@ -23,7 +21,7 @@ async function mountedCopy(t: Assert, of: TestDevice, key: string): Promise<Test
 }
 
 for (const order of ['causal', 'chain', 'raft']) {
-  test(`${order}: all that was synced before a crash is rescued, and the source is unchanged`, SLOW, async (t) => {
+  test(`${order}: all that was synced before a crash is rescued, and the source is unchanged`, async (t) => {
     if (order === 'raft') need('etcd')
     const desk = new TestDevice(t, 'desk')
     const [large, lines] = [randomBytes(5 << 20), Array.from({ length: 20 }, (_, n) => `line ${n}\n`)]
@@ -46,7 +44,7 @@ for (const order of ['causal', 'chain', 'raft']) {
   })
 }
 
-test('after a removal, only the new key rescues a store, and refusals leave nothing behind', SLOW, async (t) => {
+test('after a removal, only the new key rescues a store, and refusals leave nothing behind', async (t) => {
   const [desk, laptop] = await twoDevices(t)
   const [refused, stranger] = [new TestDevice(t, 'refused'), new TestDevice(t, 'stranger')]
   const oldKey = await desk.ok('key')
@@ -70,7 +68,7 @@ test('after a removal, only the new key rescues a store, and refusals leave noth
   await copy.ok('fsck', '--data')
 })
 
-test("a copy reads the source's back end, and leaves it and the backups alone", SLOW, async (t) => {
+test("a copy reads the source's back end, and leaves it and the backups alone", async (t) => {
   const desk = new TestDevice(t, 'desk')
   const [outside, content] = [join(desk.scratch, 'outside'), randomBytes(3 << 20)]
   await fs.mkdir(join(outside, 'objects'), { recursive: true })

@@ -15,7 +15,6 @@ import { errnoOf } from '../helpers/refused.js'
 import { must, run, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 240_000 }
 const IS_ROOT = process.geteuid!() === 0
 const CAN_MOUNT_BENEATH = IS_ROOT && release().localeCompare('6.5', 'en', { numeric: true }) >= 0
 
@@ -28,7 +27,7 @@ async function killDaemon(device: TestDevice, signal = 'SIGKILL'): Promise<numbe
   return pid
 }
 
-test('the drive comes back with its mounts, options and servers', SLOW, async (t) => {
+test('the drive comes back with its mounts, options and servers', async (t) => {
   const a = new FaultyDevice(t)
   const second = await mountpoint(t)
   writeFileSync(a.path('hidden.txt'), '')
@@ -58,26 +57,22 @@ test('the drive comes back with its mounts, options and servers', SLOW, async (t
   t.absent(isMounted(a.dir) || isMounted(second))
 })
 
-test(
-  'a program that writes all the time never reaches the folder below',
-  { ...SLOW, skip: !CAN_MOUNT_BENEATH },
-  async (t) => {
-    const a = new TestDevice(t, 'anna')
-    await a.mount()
-    const stop = join(a.scratch, 'stop')
-    const writer = run('sh', ['-c', 'until [ -e "$1" ]; do true >"$0"; done 2>/dev/null', a.path('file'), stop], {
-      timeoutMs: 200_000,
-    })
-    try {
-      for (let i = 0; i < 3; i++) await restarted(a, await killDaemon(a))
-    } finally {
-      writeFileSync(stop, '')
-      await writer
-    }
-    await a.unmount()
-    t.alike(readdirSync(a.dir), [])
-  },
-)
+test('a program that writes all the time never reaches the folder below', { skip: !CAN_MOUNT_BENEATH }, async (t) => {
+  const a = new TestDevice(t, 'anna')
+  await a.mount()
+  const stop = join(a.scratch, 'stop')
+  const writer = run('sh', ['-c', 'until [ -e "$1" ]; do true >"$0"; done 2>/dev/null', a.path('file'), stop], {
+    timeoutMs: 200_000,
+  })
+  try {
+    for (let i = 0; i < 3; i++) await restarted(a, await killDaemon(a))
+  } finally {
+    writeFileSync(stop, '')
+    await writer
+  }
+  await a.unmount()
+  t.alike(readdirSync(a.dir), [])
+})
 
 const ENDINGS: Record<string, (a: TestDevice, pid: number) => unknown> = {
   umount: (a) => must('fusermount3', ['-u', a.dir]),
@@ -88,7 +83,7 @@ const ENDINGS: Record<string, (a: TestDevice, pid: number) => unknown> = {
   'umount while the daemon is down': (a) => killDaemon(a).then(() => must('fusermount3', ['-uz', a.dir])),
 }
 for (const [how, end] of Object.entries(ENDINGS)) {
-  test(`${how} ends everything`, SLOW, async (t) => {
+  test(`${how} ends everything`, async (t) => {
     const a = new TestDevice(t, 'anna')
     await a.mount()
     await end(a, (await a.status()).pid)
@@ -97,7 +92,7 @@ for (const [how, end] of Object.entries(ENDINGS)) {
   })
 }
 
-test('a command that mounts the drive first takes over from the supervisor', SLOW, async (t) => {
+test('a command that mounts the drive first takes over from the supervisor', async (t) => {
   const a = new TestDevice(t, 'anna')
   await a.mount()
   await a.ok('webdav', 'on', '127.0.0.1:0')
@@ -111,7 +106,7 @@ test('a command that mounts the drive first takes over from the supervisor', SLO
   t.alike((await restarted(a, await killDaemon(a))).servers, servers)
 })
 
-test('without a supervisor, the daemon exits and the mount point stays covered', SLOW, async (t) => {
+test('without a supervisor, the daemon exits and the mount point stays covered', async (t) => {
   const a = new FaultyDevice(t)
   for (const args of [
     ['mount', '--no-supervise'],
@@ -130,7 +125,7 @@ test('without a supervisor, the daemon exits and the mount point stays covered',
   t.alike(readdirSync(a.dir), [])
 })
 
-test('a typed passphrase is kept in memory only; once it has changed, the drive stays covered', SLOW, async (t) => {
+test('a typed passphrase is kept in memory only; once it has changed, the drive stays covered', async (t) => {
   const a = new TestDevice(t, 'anna')
   const input = 'correct horse battery'
   t.is((await a.dfs(['--passphrase-file', '-', 'mount', a.dir], { input })).code, 0)
@@ -149,7 +144,7 @@ test('a typed passphrase is kept in memory only; once it has changed, the drive 
 })
 
 for (const how of ['loop', 'deadlock']) {
-  test(`a daemon that is frozen in a ${how} is replaced, and programs stop hanging`, SLOW, async (t) => {
+  test(`a daemon that is frozen in a ${how} is replaced, and programs stop hanging`, async (t) => {
     const a = new FaultyDevice(t, 'anna', { DFS_FREEZE_SECONDS: '2' })
     await a.mount()
     await save(a.path('kept'), 'kept')
@@ -166,7 +161,7 @@ for (const how of ['loop', 'deadlock']) {
   })
 }
 
-test('waiting for the system, being suspended and reopening the store are no freezes', SLOW, async (t) => {
+test('waiting for the system, being suspended and reopening the store are no freezes', async (t) => {
   const a = new FaultyDevice(t, 'anna', { DFS_FREEZE_SECONDS: '2' })
   await a.mount()
   const { pid } = await a.status()
@@ -182,7 +177,7 @@ test('waiting for the system, being suspended and reopening the store are no fre
   t.is((await mountedWith(a, 'the store is reopened', ({ faults }) => faults!.restarts > 0)).pid, pid)
 })
 
-test('a disk that keeps failing is blamed, and the drive stays covered', SLOW, async (t) => {
+test('a disk that keeps failing is blamed, and the drive stays covered', async (t) => {
   const a = new FaultyDevice(t)
   await a.mount()
   a.inject('history', 'disk')
@@ -194,7 +189,7 @@ test('a disk that keeps failing is blamed, and the drive stays covered', SLOW, a
 
 test(
   'a command waits for the restart, which does not happen if it would remove nested mounts',
-  { ...SLOW, skip: !IS_ROOT },
+  { skip: !IS_ROOT },
   async (t) => {
     const a = new TestDevice(t, 'anna')
     await a.mount()
@@ -211,7 +206,7 @@ test(
   },
 )
 
-test('a program that retries through a restart does not get a lock that another device holds', SLOW, async (t) => {
+test('a program that retries through a restart does not get a lock that another device holds', async (t) => {
   const [a, b] = await twoDevices(t)
   await save(a.path('lock'), 'lock')
   await sameTree(a, b)

@@ -193,7 +193,7 @@ test('an access file of version 1 opens', (t) => {
   )
 })
 
-test('commands revoke a token of a daemon of 2c43fe2 that still runs', { timeout: 120_000 }, async (t) => {
+test('commands revoke a token of a daemon of 2c43fe2 that still runs', async (t) => {
   const cli = makeCli(t)
   const program = await releasedDfs(t, '2c43fe2')
   const store = join(cli.dir, 'released')
@@ -221,7 +221,7 @@ test('commands revoke a token of a daemon of 2c43fe2 that still runs', { timeout
   t.is(await statusOf(node, '/files/', bearer(secret)), 401)
 })
 
-test('no secret and no name is readable in a store with a passphrase', { timeout: 120_000 }, async (t) => {
+test('no secret and no name is readable in a store with a passphrase', async (t) => {
   const cli = makeCli(t)
   writeFileSync(join(cli.dir, 'passphrase'), 'correct horse')
   const unlocked = ['--passphrase-file', 'passphrase']

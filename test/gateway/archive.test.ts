@@ -81,7 +81,7 @@ test('a file that is deleted while the archive is made is left out', async (t) =
   )
 })
 
-test('Zip64 records describe many entries, and files that may exceed 4 GiB', { timeout: 120_000 }, async (t) => {
+test('Zip64 records describe many entries, and files that may exceed 4 GiB', async (t) => {
   const block = randomBytes(1000)
   async function* blocks(): AsyncGenerator<Buffer> {
     yield* [block, block]

@@ -8,9 +8,7 @@ import { createToken } from '../../lib/gateway/tokens.js'
 import { makeCli } from '../helpers/cli.js'
 import { httpNode } from '../helpers/http.js'
 
-const LONG = { timeout: 180_000 }
-
-test('the commands on files work on the drive of a node, with a token', LONG, async (t) => {
+test('the commands on files work on the drive of a node, with a token', async (t) => {
   const node = await httpNode(t)
   const cli = makeCli(t)
   const url = `http://${node.server.address}`
@@ -37,7 +35,7 @@ test('the commands on files work on the drive of a node, with a token', LONG, as
   t.alike(node.faults, [])
 })
 
-test('commands about this machine refuse a node, and all others take one', LONG, async (t) => {
+test('commands about this machine refuse a node, and all others take one', async (t) => {
   const cli = makeCli(t)
   const args: Record<string, string[]> = {
     join: ['dfs1-x'],
@@ -107,7 +105,7 @@ test('commands about this machine refuse a node, and all others take one', LONG,
   }
 })
 
-test('a token that may not, an address that is none', LONG, async (t) => {
+test('a token that may not, an address that is none', async (t) => {
   const node = await httpNode(t)
   const cli = makeCli(t)
   const env = {

@@ -54,7 +54,7 @@ test('a body that turns out to be malformed gets its response', async (t) => {
   t.alike([await namesIn(http), await namesIn(s3, '/bucket')], [[], []])
 })
 
-test('an upload that fills the disk gets its response, and leaves no file', { timeout: 120_000 }, async (t) => {
+test('an upload that fills the disk gets its response, and leaves no file', async (t) => {
   const started: Node[] = []
   const disk = await smallDisk(t, 'tmpfs', 64, () => started[0]?.drive.close())
   const node = await served(t, serveHttp, join(disk, 'store'))

@@ -70,60 +70,56 @@ const SUCCESSORS: Record<string, Change> = {
 }
 
 for (const where of ['here', 'on another device']) {
-  test(
-    `a link follows saves and no successor, also while the server is off: ${where}`,
-    { timeout: 120_000 },
-    async (t) => {
-      let nowMs = Date.now()
-      const clock = { nowMs: () => nowMs, now: () => fromMs(nowMs++) }
-      const desk = await first(t)
-      const writer = await joined(t, desk, undefined, { clock })
-      const { drive } = where === 'here' ? writer : desk
-      const options = {
-        host: { drive, status: () => drive.status() },
-        access: new AccessFile(drive.dir, drive.keys.accessKey),
-        address: '127.0.0.1:0',
-        onFault: (_: string, error: unknown) => t.fail(String(error)),
-      }
-      const cases = Object.entries({ ...SAVES, ...SUCCESSORS })
-      const links: string[] = []
-      const arrived = async (mark: string) => {
-        await writer.drive.mkdir(mark)
-        await until('the changes have arrived', () => drive.stat(mark).catch(() => false))
-      }
-      for (const i of cases.keys()) await writer.drive.mkdir(`/${i}`).then(() => put(writer.drive, `/${i}/f`, 'old'))
-      await arrived('/made')
-      let server = await serveHttp(options)
-      t.teardown(() => server.close(), { order: -1, force: true })
-      for (const i of cases.keys())
-        links.push(
-          (await ask(server.address, 'POST', '/shares', { body: { path: `/${i}/f` } })).json<{ address: string }>()
-            .address,
-        )
-      await server.close()
-      for (const [i, [, change]] of cases.entries())
-        await change(writer.drive, `/${i}`, () => {
-          nowMs += 2 * MAX_EMPTY_MS
-        })
-      await writer.drive.sync()
-      await arrived('/changed')
-      server = await serveHttp(options)
-      for (const [i, [title]] of cases.entries()) {
-        // The old content may be served until the new content has arrived.
-        const { status, body } = await until('the content has arrived', async () => {
-          const answer = await ask(server.address, 'GET', links[i])
-          return answer.body.toString() !== 'old' && answer
-        })
-        t.is(title in SAVES ? body.toString() : status, title in SAVES ? 'new' : 404, title)
-      }
-      const listed = (await ask(server.address, 'GET', '/shares')).json<{ endedMs: number | null }[]>()
-      t.alike(
-        listed.map(({ endedMs }) => endedMs === null),
-        cases.map(([title]) => title in SAVES),
-        'the list says which have ended',
+  test(`a link follows saves and no successor, also while the server is off: ${where}`, async (t) => {
+    let nowMs = Date.now()
+    const clock = { nowMs: () => nowMs, now: () => fromMs(nowMs++) }
+    const desk = await first(t)
+    const writer = await joined(t, desk, undefined, { clock })
+    const { drive } = where === 'here' ? writer : desk
+    const options = {
+      host: { drive, status: () => drive.status() },
+      access: new AccessFile(drive.dir, drive.keys.accessKey),
+      address: '127.0.0.1:0',
+      onFault: (_: string, error: unknown) => t.fail(String(error)),
+    }
+    const cases = Object.entries({ ...SAVES, ...SUCCESSORS })
+    const links: string[] = []
+    const arrived = async (mark: string) => {
+      await writer.drive.mkdir(mark)
+      await until('the changes have arrived', () => drive.stat(mark).catch(() => false))
+    }
+    for (const i of cases.keys()) await writer.drive.mkdir(`/${i}`).then(() => put(writer.drive, `/${i}/f`, 'old'))
+    await arrived('/made')
+    let server = await serveHttp(options)
+    t.teardown(() => server.close(), { order: -1, force: true })
+    for (const i of cases.keys())
+      links.push(
+        (await ask(server.address, 'POST', '/shares', { body: { path: `/${i}/f` } })).json<{ address: string }>()
+          .address,
       )
-    },
-  )
+    await server.close()
+    for (const [i, [, change]] of cases.entries())
+      await change(writer.drive, `/${i}`, () => {
+        nowMs += 2 * MAX_EMPTY_MS
+      })
+    await writer.drive.sync()
+    await arrived('/changed')
+    server = await serveHttp(options)
+    for (const [i, [title]] of cases.entries()) {
+      // The old content may be served until the new content has arrived.
+      const { status, body } = await until('the content has arrived', async () => {
+        const answer = await ask(server.address, 'GET', links[i])
+        return answer.body.toString() !== 'old' && answer
+      })
+      t.is(title in SAVES ? body.toString() : status, title in SAVES ? 'new' : 404, title)
+    }
+    const listed = (await ask(server.address, 'GET', '/shares')).json<{ endedMs: number | null }[]>()
+    t.alike(
+      listed.map(({ endedMs }) => endedMs === null),
+      cases.map(([title]) => title in SAVES),
+      'the list says which have ended',
+    )
+  })
 }
 
 test('a link whose path stays empty ends by itself, and does not come back with its file', async (t) => {
@@ -160,7 +156,7 @@ test('errors behind a link name nothing above it', async (t) => {
   }
 })
 
-test('links work after a restart, until HTTP is turned off', { timeout: 120_000 }, async (t) => {
+test('links work after a restart, until HTTP is turned off', async (t) => {
   const cli = makeCli(t)
   const port = await freePort()
   const restart = async () => {

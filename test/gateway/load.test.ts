@@ -15,7 +15,6 @@ import { freePort } from '../helpers/ports.js'
 import { onSmallDisk } from '../helpers/small-disk.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 240_000 }
 const DOWNLOADS = 20
 const UPLOAD = 'Host: localhost\r\nContent-Length: 1000000\r\n\r\n'
 
@@ -32,7 +31,7 @@ function begun(address: string, text: string): Promise<{ socket: Socket; ended: 
   })
 }
 
-test('a thousand connections that stall keep nobody waiting, and end after their silence', LONG, async (t) => {
+test('a thousand connections that stall keep nobody waiting, and end after their silence', async (t) => {
   const idleMs = 10_000
   const node = await httpNode(t, [], { idleMs })
   await writeFile(node.drive, '/a', 'content')
@@ -61,7 +60,7 @@ test('a thousand connections that stall keep nobody waiting, and end after their
 
 test(
   'a full disk is told, leaves no half file, and the daemon goes on',
-  { ...LONG, skip: process.getuid!() !== 0 },
+  { skip: process.getuid!() !== 0 },
   async (t) => {
     const m = await onSmallDisk(t, 'tmpfs', 96)
     const address = `127.0.0.1:${await freePort()}`
@@ -78,65 +77,61 @@ test(
   },
 )
 
-test(
-  'a daemon that is killed during uploads has no half file when it starts again, and resumable ones go on',
-  LONG,
-  async (t) => {
-    const cli = makeCli(t)
-    await cli.ok('create')
-    await cli.serve()
-    const address = `127.0.0.1:${await freePort()}`
-    await cli.ok('http', 'on', address)
-    t.is((await ask(address, 'PUT', '/files/whole', { body: 'x' })).status, 201)
-    const data = randomBytes(9_000_000)
-    const tus = { 'tus-resumable': '1.0.0', 'content-type': 'application/offset+octet-stream' }
-    const wish = {
-      'upload-length': String(data.length),
-      'upload-metadata': `filename ${Buffer.from('later').toString('base64')}`,
-    }
-    const {
-      headers: { location = '' },
-    } = await ask(address, 'POST', '/uploads', { headers: { 'tus-resumable': '1.0.0', ...wish } })
-    const patch = (from: number, to: number) =>
-      ask(address, 'PATCH', location, {
-        headers: { ...tus, 'upload-offset': String(from) },
-        body: data.subarray(from, to),
-      })
-    t.is((await patch(0, 3_000_000)).status, 204)
-    const resumable = patch(3_000_000, 8_000_000).catch(() => {})
-    const upload = await begun(
-      address,
-      `PUT /files/half HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9000000\r\n\r\n${'x'.repeat(5_000_000)}`,
-    )
-    const client = (await Client.connect(cli.store))!
-    const names = async (drive: Client): Promise<string[]> => {
-      const found: string[] = []
-      for await (const { name } of drive.opendir('/')) found.push(name.toString())
-      return found.sort()
-    }
-    await until('the uploads have begun', async () => (await names(client)).length === 3)
-    t.is((await names(client)).length, 3, 'they are under way')
-    await client.sync()
-    const { pid } = await client.status()
-    process.kill(pid, 'SIGKILL')
-    await Promise.all([upload.ended, resumable])
-    await client.close().catch(() => {})
-    while (isAlive(pid)) await sleep(20)
+test('a daemon that is killed during uploads has no half file when it starts again, and resumable ones go on', async (t) => {
+  const cli = makeCli(t)
+  await cli.ok('create')
+  await cli.serve()
+  const address = `127.0.0.1:${await freePort()}`
+  await cli.ok('http', 'on', address)
+  t.is((await ask(address, 'PUT', '/files/whole', { body: 'x' })).status, 201)
+  const data = randomBytes(9_000_000)
+  const tus = { 'tus-resumable': '1.0.0', 'content-type': 'application/offset+octet-stream' }
+  const wish = {
+    'upload-length': String(data.length),
+    'upload-metadata': `filename ${Buffer.from('later').toString('base64')}`,
+  }
+  const {
+    headers: { location = '' },
+  } = await ask(address, 'POST', '/uploads', { headers: { 'tus-resumable': '1.0.0', ...wish } })
+  const patch = (from: number, to: number) =>
+    ask(address, 'PATCH', location, {
+      headers: { ...tus, 'upload-offset': String(from) },
+      body: data.subarray(from, to),
+    })
+  t.is((await patch(0, 3_000_000)).status, 204)
+  const resumable = patch(3_000_000, 8_000_000).catch(() => {})
+  const upload = await begun(
+    address,
+    `PUT /files/half HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9000000\r\n\r\n${'x'.repeat(5_000_000)}`,
+  )
+  const client = (await Client.connect(cli.store))!
+  const names = async (drive: Client): Promise<string[]> => {
+    const found: string[] = []
+    for await (const { name } of drive.opendir('/')) found.push(name.toString())
+    return found.sort()
+  }
+  await until('the uploads have begun', async () => (await names(client)).length === 3)
+  t.is((await names(client)).length, 3, 'they are under way')
+  await client.sync()
+  const { pid } = await client.status()
+  process.kill(pid, 'SIGKILL')
+  await Promise.all([upload.ended, resumable])
+  await client.close().catch(() => {})
+  while (isAlive(pid)) await sleep(20)
 
-    await cli.serve()
-    await cli.ok('http', 'on', address)
-    const again = (await Client.connect(cli.store))!
-    await until('the half files are gone', async () => (await names(again)).length === 2)
-    const offset = Number((await ask(address, 'HEAD', location, { headers: tus })).headers['upload-offset'])
-    t.ok(offset >= 3_000_000, `what the client was told has come is there; ${offset} bytes`)
-    t.is((await patch(offset, data.length)).status, 204)
-    t.ok((await ask(address, 'GET', '/files/later')).body.equals(data))
-    t.alike(await names(again), ['later', 'whole'])
-    await again.close()
-  },
-)
+  await cli.serve()
+  await cli.ok('http', 'on', address)
+  const again = (await Client.connect(cli.store))!
+  await until('the half files are gone', async () => (await names(again)).length === 2)
+  const offset = Number((await ask(address, 'HEAD', location, { headers: tus })).headers['upload-offset'])
+  t.ok(offset >= 3_000_000, `what the client was told has come is there; ${offset} bytes`)
+  t.is((await patch(offset, data.length)).status, 204)
+  t.ok((await ask(address, 'GET', '/files/later')).body.equals(data))
+  t.alike(await names(again), ['later', 'whole'])
+  await again.close()
+})
 
-test('downloads take turns: however fast their clients are, others are served between two pieces', LONG, async (t) => {
+test('downloads take turns: however fast their clients are, others are served between two pieces', async (t) => {
   const node = await httpNode(t)
   const data = randomBytes(1 << 20)
   await writeFile(node.drive, '/a', data)

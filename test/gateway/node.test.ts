@@ -119,7 +119,7 @@ test('metrics are as Prometheus reads them', async (t) => {
   )
 })
 
-test('commands turn it on and off, and make tokens', { timeout: 120_000 }, async (t) => {
+test('commands turn it on and off, and make tokens', async (t) => {
   const cli = makeCli(t)
   await cli.ok('create')
   t.alike((await cli.fails('http', 'on'))[0], 1, 'without a daemon')

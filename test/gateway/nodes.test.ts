@@ -14,7 +14,6 @@ import { run, shell, sleep, type Ran } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 240_000 }
 const GATE_NONCE_BYTES = 32
 
 interface Folder {
@@ -67,52 +66,48 @@ async function folder(t: Assert, home: string, name: string, lines: string[] = [
   }
 }
 
-test(
-  'a folder with a .env is a node, and curl uploads to it; the next one joins with the key file',
-  LONG,
-  async (t) => {
-    const home = scratchDir(t)
-    const first = await folder(t, home, 'node1', ['REPLICATION_FACTOR=3'])
-    const served = await first.serve()
-    t.ok(existsSync(join(first.dir, '.dfs/keys')), 'with a store of its own')
-    const photo = randomBytes(3_000_000)
-    writeFileSync(join(first.dir, 'photo.jpg'), photo)
-    const answer = JSON.parse(
-      await shell(`curl -sS -X POST -F 'file=@photo.jpg' http://localhost:${first.port}/upload`, { cwd: first.dir }),
-    ) as { path: string; size: number }
-    t.alike([answer.path, answer.size], ['/photo.jpg', photo.length])
-    t.ok((await ask(`127.0.0.1:${first.port}`, 'GET', '/files/photo.jpg')).body.equals(photo))
-    t.is((await first.dfs('config', 'get', 'replication')).stdout, '3\n')
+test('a folder with a .env is a node, and curl uploads to it; the next one joins with the key file', async (t) => {
+  const home = scratchDir(t)
+  const first = await folder(t, home, 'node1', ['REPLICATION_FACTOR=3'])
+  const served = await first.serve()
+  t.ok(existsSync(join(first.dir, '.dfs/keys')), 'with a store of its own')
+  const photo = randomBytes(3_000_000)
+  writeFileSync(join(first.dir, 'photo.jpg'), photo)
+  const answer = JSON.parse(
+    await shell(`curl -sS -X POST -F 'file=@photo.jpg' http://localhost:${first.port}/upload`, { cwd: first.dir }),
+  ) as { path: string; size: number }
+  t.alike([answer.path, answer.size], ['/photo.jpg', photo.length])
+  t.ok((await ask(`127.0.0.1:${first.port}`, 'GET', '/files/photo.jpg')).body.equals(photo))
+  t.is((await first.dfs('config', 'get', 'replication')).stdout, '3\n')
 
-    writeFileSync(join(home, 'drive.key'), (await first.dfs('key')).stdout)
-    const second = await folder(t, home, 'node2', ['DFS_KEY_FILE=../drive.key', `DFS_PEERS=127.0.0.1:${first.port}`])
-    await second.serve()
-    t.ok((await ask(`127.0.0.1:${second.port}`, 'GET', '/files/photo.jpg')).body.equals(photo), 'it has the drive')
-    const names = (await ask(`127.0.0.1:${second.port}`, 'GET', '/api/devices'))
-      .json<{ name: string }[]>()
-      .map(({ name }) => name)
-    t.alike(names.sort(), ['node1', 'node2'])
+  writeFileSync(join(home, 'drive.key'), (await first.dfs('key')).stdout)
+  const second = await folder(t, home, 'node2', ['DFS_KEY_FILE=../drive.key', `DFS_PEERS=127.0.0.1:${first.port}`])
+  await second.serve()
+  t.ok((await ask(`127.0.0.1:${second.port}`, 'GET', '/files/photo.jpg')).body.equals(photo), 'it has the drive')
+  const names = (await ask(`127.0.0.1:${second.port}`, 'GET', '/api/devices'))
+    .json<{ name: string }[]>()
+    .map(({ name }) => name)
+  t.alike(names.sort(), ['node1', 'node2'])
 
-    t.is(await served.end(), 143)
-    const env = readFileSync(join(first.dir, '.env'), 'utf8')
-    const port = await freePort()
-    writeFileSync(
-      join(first.dir, '.env'),
-      env.replace(/NODE_PORT=\d+/, `NODE_PORT=${port}`).replace('FACTOR=3', 'FACTOR=2'),
-    )
-    const again = await first.serve()
-    t.is(
-      (await ask(`127.0.0.1:${port}`, 'GET', '/files/photo.jpg')).status,
-      200,
-      'another port counts from the next start',
-    )
-    await until('what the drive has otherwise is said', () =>
-      again.said().includes('change it with dfs config set replication 2'),
-    )
-  },
-)
+  t.is(await served.end(), 143)
+  const env = readFileSync(join(first.dir, '.env'), 'utf8')
+  const port = await freePort()
+  writeFileSync(
+    join(first.dir, '.env'),
+    env.replace(/NODE_PORT=\d+/, `NODE_PORT=${port}`).replace('FACTOR=3', 'FACTOR=2'),
+  )
+  const again = await first.serve()
+  t.is(
+    (await ask(`127.0.0.1:${port}`, 'GET', '/files/photo.jpg')).status,
+    200,
+    'another port counts from the next start',
+  )
+  await until('what the drive has otherwise is said', () =>
+    again.said().includes('change it with dfs config set replication 2'),
+  )
+})
 
-test('who has a drive in the default store keeps it, and is told how to get another', LONG, async (t) => {
+test('who has a drive in the default store keeps it, and is told how to get another', async (t) => {
   const home = scratchDir(t)
   const one = await folder(t, home, 'desk')
   t.is((await one.dfs('--store', join(home, '.local/share/dfs'), 'create')).code, 0)
@@ -121,7 +116,7 @@ test('who has a drive in the default store keeps it, and is told how to get anot
   t.absent(existsSync(join(one.dir, '.dfs')))
 })
 
-test('devices of a released dfs reach a node on the port that HTTP shares', LONG, async (t) => {
+test('devices of a released dfs reach a node on the port that HTTP shares', async (t) => {
   const node = await folder(t, scratchDir(t), 'node1')
   await node.serve()
   const before = new TestDevice(t, 'before', {}, await releasedDfs(t))
@@ -134,7 +129,7 @@ test('devices of a released dfs reach a node on the port that HTTP shares', LONG
   )
 })
 
-test('who says nothing gets to the gate; what is no request gets no answer', LONG, async (t) => {
+test('who says nothing gets to the gate; what is no request gets no answer', async (t) => {
   const node = await folder(t, scratchDir(t), 'node1')
   await node.serve()
   const talk = async (text: string, afterMs = 0) => {
@@ -177,7 +172,7 @@ test('who says nothing gets to the gate; what is no request gets no answer', LON
   t.is(foreign.status, 421)
 })
 
-test('a refused upload gets its response through the port for devices', LONG, async (t) => {
+test('a refused upload gets its response through the port for devices', async (t) => {
   const node = await folder(t, scratchDir(t), 'node1')
   await node.serve()
   const url = `http://127.0.0.1:${node.port}/files/a`

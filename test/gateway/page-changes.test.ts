@@ -5,7 +5,7 @@ import type { Route } from 'playwright-core'
 import { rowOf, twoWithPage } from '../helpers/page.js'
 import { until } from '../helpers/until.js'
 
-test('a file that is created before the event stream opens is listed', { timeout: 120_000 }, async (t) => {
+test('a file that is created before the event stream opens is listed', async (t) => {
   const { anna, page } = await twoWithPage(t)
   const held: Route[] = []
   await page.route('**/changes?*', (route) => void held.push(route))
@@ -20,7 +20,7 @@ test('a file that is created before the event stream opens is listed', { timeout
   t.is(await page.getByText('This folder is empty.').count(), 0)
 })
 
-test('the page follows a folder that is replaced by another of the same name', { timeout: 120_000 }, async (t) => {
+test('the page follows a folder that is replaced by another of the same name', async (t) => {
   const { anna, bert, page } = await twoWithPage(t)
   const build = (name: string) => {
     mkdirSync(bert.path('site/out'), { recursive: true })

@@ -16,10 +16,9 @@ import { act, button, complaints, faultsIn, go, pick, rowOf, twoWithPage } from 
 import { redAndBlue } from '../helpers/photos.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 240_000 }
 const SCRIPT = 'window.top.hasRun=true'
 
-test('text files are shown and edited, and no file runs a script', LONG, async (t) => {
+test('text files are shown and edited, and no file runs a script', async (t) => {
   const { anna, bert, page, problems } = await twoWithPage(t)
   const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le')
   const markup = `<img src=x onerror="${SCRIPT}">`
@@ -152,7 +151,7 @@ test('text files are shown and edited, and no file runs a script', LONG, async (
   t.alike(faultsIn(problems), [], 'nothing had to be blocked by the content security policy')
 })
 
-test('search, uploads, copies, symlinks and many tabs', LONG, async (t) => {
+test('search, uploads, copies, symlinks and many tabs', async (t) => {
   const { anna, bert, page, problems } = await twoWithPage(t)
   mkdirSync(anna.path('bills/2026'), { recursive: true })
   for (let n = 0; n < 1010; n++) writeFileSync(anna.path(`bills/2026/invoice-${n}`), '')

@@ -8,9 +8,7 @@ import { ask } from '../helpers/http.js'
 import { act, button, complaints, faultsIn, go, rowOf, twoWithPage } from '../helpers/page.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 240_000 }
-
-test('mistakes are undone with the trash, the history and snapshots; backups show their state', LONG, async (t) => {
+test('mistakes are undone with the trash, the history and snapshots; backups show their state', async (t) => {
   const { anna, bert, page, problems } = await twoWithPage(t, { timezoneId: 'Asia/Kolkata' })
   const bertHas = (path: string, text: string): Promise<boolean> =>
     until(`${path} is "${text}"`, () => readFileSync(bert.path(path), 'utf8') === text)
@@ -87,7 +85,7 @@ test('mistakes are undone with the trash, the history and snapshots; backups sho
   t.alike(faultsIn(problems), [])
 })
 
-test('on a Raft drive, a text is edited, and two deleted folders of one name are both restored', LONG, async (t) => {
+test('on a Raft drive, a text is edited, and two deleted folders of one name are both restored', async (t) => {
   const { bert, page, problems } = await twoWithPage(t, {}, 'raft')
   const bertHas = (path: string, text: string): Promise<boolean> =>
     until(`${path} is "${text}"`, () => readFileSync(bert.path(path), 'utf8') === text)
@@ -119,7 +117,7 @@ test('on a Raft drive, a text is edited, and two deleted folders of one name are
   t.alike(faultsIn(problems), [])
 })
 
-test('devices are invited, renamed, paused and removed; a login ends', LONG, async (t) => {
+test('devices are invited, renamed, paused and removed; a login ends', async (t) => {
   const { anna, bert, page, problems } = await twoWithPage(t)
   const cleo = new TestDevice(t, 'cleo')
   await go(page, 'Devices')

@@ -31,7 +31,7 @@ async function swipe(page: Page, dx: number, dy = 0): Promise<void> {
   await input.send('Input.dispatchTouchEvent', { type: 'touchEnd', touchPoints: [] })
 }
 
-test('an album is browsed through thumbnails, shared, and added to', { timeout: 240_000 }, async (t) => {
+test('an album is browsed through thumbnails, shared, and added to', async (t) => {
   const { anna, bert, page, problems } = await twoWithPage(t)
   const photo = await landscape(1, { width: 1600, height: 1200, grain: 20 })
   const longName = 'A very long name that cannot fit on the screen of any phone, part 07.txt'

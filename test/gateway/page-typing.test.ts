@@ -14,7 +14,7 @@ async function typeOnArrival(page: Page, selector: string, text: string): Promis
   }).observe(document.body, { childList: true, subtree: true })`)
 }
 
-test('a field is ready for typing as soon as it appears', { timeout: 120_000 }, async (t) => {
+test('a field is ready for typing as soon as it appears', async (t) => {
   const { anna, page } = await twoWithPage(t)
   writeFileSync(anna.path('notes.txt'), 'old text\n')
 

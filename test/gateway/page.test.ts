@@ -6,9 +6,7 @@ import { openPage } from '../helpers/browser.js'
 import { button, complaints, go, pick, rowOf, twoWithPage } from '../helpers/page.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 240_000 }
-
-test('files, versions, places, conflicts, links and safety, with two devices of which one dies', LONG, async (t) => {
+test('files, versions, places, conflicts, links and safety, with two devices of which one dies', async (t) => {
   const { anna, bert, page, problems } = await twoWithPage(t)
   t.alike(await complaints(page), [], 'an empty drive')
 

@@ -17,7 +17,6 @@ import { keysFor, presigned } from '../helpers/s3-gateway.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 180_000 }
 const LARGE = randomBytes(3 << 20)
 
 /** Starts the servers with the public URLs from the manual. `local` adapts a proxy configuration to these servers. */
@@ -60,7 +59,7 @@ function manual(language: string): string {
 }
 
 for (const proxy of ['nginx', 'Caddy']) {
-  test(`behind ${proxy}, set up as the manual says`, LONG, async (t) => {
+  test(`behind ${proxy}, set up as the manual says`, async (t) => {
     const { node, port, origin, cert, key, local, secret, curl } = await servers(t)
     if (proxy === 'nginx') await nginx(t, port, local(manual('nginx')))
     // Both sites have to share one host name in this test.
@@ -101,64 +100,60 @@ for (const proxy of ['nginx', 'Caddy']) {
   })
 }
 
-test(
-  'behind nginx as it comes, which removes the path: WebDAV, and the page with a token for a folder',
-  LONG,
-  async (t) => {
-    const { node, port, origin, dir, local, secret, curl } = await servers(t)
-    await nginx(
-      t,
-      port,
-      local(`server { listen 443 ssl; ssl_certificate /fullchain.pem; ssl_certificate_key /privkey.pem;
+test('behind nginx as it comes, which removes the path: WebDAV, and the page with a token for a folder', async (t) => {
+  const { node, port, origin, dir, local, secret, curl } = await servers(t)
+  await nginx(
+    t,
+    port,
+    local(`server { listen 443 ssl; ssl_certificate /fullchain.pem; ssl_certificate_key /privkey.pem;
     location /drive/ { proxy_pass http://127.0.0.1:4000/; } location /dav/ { proxy_pass http://127.0.0.1:4002/; } }`),
-    )
-    const folder = '/people/ä #1'
-    await node.drive.mkdir(folder, { recursive: true })
-    await writeFile(node.drive, '/old', 'x')
-    await curl('-f', '-u', `any:${secret}`, '-X', 'MOVE', '-H', `Destination: ${origin}/dav/new`, `${origin}/dav/old`)
-    t.alike(await namesIn(node), ['new', 'people'])
+  )
+  const folder = '/people/ä #1'
+  await node.drive.mkdir(folder, { recursive: true })
+  await writeFile(node.drive, '/old', 'x')
+  await curl('-f', '-u', `any:${secret}`, '-X', 'MOVE', '-H', `Destination: ${origin}/dav/new`, `${origin}/dav/old`)
+  t.alike(await namesIn(node), ['new', 'people'])
 
-    const guest = createToken(node.access, { mayWrite: true, folder }).secret
-    const { page, problems } = await openPage(await browser(t), `${origin}/drive/#login=${guest}`, {
-      ignoreHTTPSErrors: true,
-    })
-    const row = (name: string) => page.getByRole('row').filter({ has: page.getByText(name, { exact: true }) })
-    const button = (name: string) => page.getByRole('button', { name, exact: true })
-    await page.getByText('This folder is empty.').waitFor()
-    t.alike(
-      (await page.context().cookies()).map(({ secure, path }) => [secure, path]),
-      [[true, '/drive']],
-    )
-    await writeFile(node.drive, `${folder}/live`, 'text of live')
-    await row('live').waitFor()
-    await page.getByLabel('Files to upload').setInputFiles(join(dir, 'large'))
-    await row('large').waitFor()
-    t.ok((await readFile(node.drive, `${folder}/large`)).equals(LARGE), 'an upload past the limit of nginx')
+  const guest = createToken(node.access, { mayWrite: true, folder }).secret
+  const { page, problems } = await openPage(await browser(t), `${origin}/drive/#login=${guest}`, {
+    ignoreHTTPSErrors: true,
+  })
+  const row = (name: string) => page.getByRole('row').filter({ has: page.getByText(name, { exact: true }) })
+  const button = (name: string) => page.getByRole('button', { name, exact: true })
+  await page.getByText('This folder is empty.').waitFor()
+  t.alike(
+    (await page.context().cookies()).map(({ secure, path }) => [secure, path]),
+    [[true, '/drive']],
+  )
+  await writeFile(node.drive, `${folder}/live`, 'text of live')
+  await row('live').waitFor()
+  await page.getByLabel('Files to upload').setInputFiles(join(dir, 'large'))
+  await row('large').waitFor()
+  t.ok((await readFile(node.drive, `${folder}/large`)).equals(LARGE), 'an upload past the limit of nginx')
 
-    await row('live').locator('.pick').click()
-    await button('Rename').click()
-    await page.getByLabel('New name').fill('note.txt')
-    await page.getByRole('dialog').getByRole('button', { name: 'Rename' }).click()
-    await row('note.txt').locator('.pick').click()
-    await button('Share').click()
-    await button('Create link').click()
-    const link = await page.getByLabel('Address').inputValue()
-    await page.keyboard.press('Escape')
-    await row('large').locator('.pick').click()
-    const [download] = await Promise.all([page.waitForEvent('download'), button('Download').click()])
-    t.ok(readFileSync(await download.path()).includes('text of live'), 'an archive')
-    await row('note.txt').locator('.pick').click()
-    await button('Delete').click()
-    await page
-      .getByRole('dialog')
-      .getByRole('button', { name: /^Delete/ })
-      .click()
-    await until('the file is deleted', async () => (await namesIn(node, folder)).join() === 'note.txt')
-    await page.goto(link)
-    await page.getByText('text of live').waitFor()
-    t.alike(
-      problems.filter((text) => !text.includes('/uploads/')),
-      [],
-    )
-  },
-)
+  await row('live').locator('.pick').click()
+  await button('Rename').click()
+  await page.getByLabel('New name').fill('note.txt')
+  await page.getByRole('dialog').getByRole('button', { name: 'Rename' }).click()
+  await row('note.txt').locator('.pick').click()
+  await button('Share').click()
+  await button('Create link').click()
+  const link = await page.getByLabel('Address').inputValue()
+  await page.keyboard.press('Escape')
+  await row('large').locator('.pick').click()
+  const [download] = await Promise.all([page.waitForEvent('download'), button('Download').click()])
+  t.ok(readFileSync(await download.path()).includes('text of live'), 'an archive')
+  await row('note.txt').locator('.pick').click()
+  await button('Delete').click()
+  await page
+    .getByRole('dialog')
+    .getByRole('button', { name: /^Delete/ })
+    .click()
+  await until('the file is deleted', async () => (await namesIn(node, folder)).join() === 'note.txt')
+  await page.goto(link)
+  await page.getByText('text of live').waitFor()
+  t.alike(
+    problems.filter((text) => !text.includes('/uploads/')),
+    [],
+  )
+})

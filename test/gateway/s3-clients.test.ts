@@ -11,8 +11,6 @@ import { must, run } from '../helpers/run.js'
 import { s3Node, type S3Node } from '../helpers/s3-gateway.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-const LONG = 120_000
-
 /** Prepares a folder of files to upload, and the environment variables for the clients. */
 async function prepare(
   t: Parameters<typeof s3Node>[0],
@@ -47,7 +45,7 @@ async function prepare(
   return { node, dir, env, url }
 }
 
-longTest('aws', { skip: lacks('aws'), timeout: LONG }, async (t) => {
+longTest('aws', { skip: lacks('aws') }, async (t) => {
   const { node, dir, env, url } = await prepare(t)
   const aws = (...args: string[]): Promise<string> => must('aws', ['--endpoint-url', url, ...args], { cwd: dir, env })
   await aws('s3', 'mb', 's3://bucket')
@@ -60,7 +58,7 @@ longTest('aws', { skip: lacks('aws'), timeout: LONG }, async (t) => {
   t.alike(node.faults, [])
 })
 
-test('rclone', { skip: lacks('rclone'), timeout: LONG }, async (t) => {
+test('rclone', { skip: lacks('rclone') }, async (t) => {
   const { node, dir, env } = await prepare(t)
   const rclone = (...args: string[]): ReturnType<typeof run> => run('rclone', args, { cwd: dir, env })
   t.is((await rclone('copy', 'src', 's3:bucket', '--s3-upload-cutoff', '6M')).code, 0)
@@ -72,7 +70,7 @@ test('rclone', { skip: lacks('rclone'), timeout: LONG }, async (t) => {
   t.alike(node.faults, [])
 })
 
-longTest('restic', { skip: lacks('restic'), timeout: LONG }, async (t) => {
+longTest('restic', { skip: lacks('restic') }, async (t) => {
   const { node, dir, env, url } = await prepare(t)
   const restic = (...args: string[]): Promise<string> =>
     must('restic', ['--no-cache', '-r', `s3:${url}/backup/of/it`, ...args], { cwd: dir, env })
@@ -84,7 +82,7 @@ longTest('restic', { skip: lacks('restic'), timeout: LONG }, async (t) => {
   t.alike(node.faults, [])
 })
 
-longTest('s3cmd', { skip: lacks('s3cmd'), timeout: LONG }, async (t) => {
+longTest('s3cmd', { skip: lacks('s3cmd') }, async (t) => {
   const { node, dir, env } = await prepare(t)
   const { address } = node.server
   writeFileSync(
@@ -124,7 +122,7 @@ s3.delete_bucket(Bucket='bucket')
 
 const hasBoto = (await run('/usr/bin/python3', ['-c', 'import boto3']).catch(() => ({ code: 1 }))).code === 0
 if (!hasBoto) console.log('# skipped: boto3 is missing; apt-get install --no-install-recommends python3-boto3')
-test('boto3', { skip: !hasBoto, timeout: LONG }, async (t) => {
+test('boto3', { skip: !hasBoto }, async (t) => {
   const { node, dir, env, url } = await prepare(t)
   await must('/usr/bin/python3', ['-c', BOTO, url], { cwd: dir, env })
   await must('cmp', ['src/big', 'back'], { cwd: dir })
@@ -132,7 +130,7 @@ test('boto3', { skip: !hasBoto, timeout: LONG }, async (t) => {
   t.alike(node.faults, [])
 })
 
-longTest('s3fs', { skip: lacks('s3fs') || process.getuid!() !== 0, timeout: LONG }, async (t) => {
+longTest('s3fs', { skip: lacks('s3fs') || process.getuid!() !== 0 }, async (t) => {
   const { node, dir, env, url } = await prepare(t)
   await node.ok('PUT', '/bucket')
   const mountpoint = join(dir, 'mnt')

@@ -48,7 +48,7 @@ test('a conditional write has one winner on one gateway', async (t) => {
   await race(t, [await s3Node(t)])
 })
 
-test('a conditional write has one winner on all gateways of a quorum drive', { timeout: 120_000 }, async (t) => {
+test('a conditional write has one winner on all gateways of a quorum drive', async (t) => {
   const drives = await orderedDrives(t, 2, new TestQuorum({ delayMs: 4 }))
   const [a, b] = [await s3NodeFor(t, drives[0]), await s3NodeFor(t, drives[1])]
   await race(t, [a, b])

@@ -122,7 +122,7 @@ test('a chunked body gives its content however it is cut, and a damaged one an S
   t.alike(wrong, [])
 })
 
-test('signed requests with odd parameters, headers and bodies cause no fault', { timeout: 120_000 }, async (t) => {
+test('signed requests with odd parameters, headers and bodies cause no fault', async (t) => {
   const { below, pick, damage } = dice(3)
   const node = await s3Node(t)
   await node.ok('PUT', '/bucket')

@@ -20,7 +20,6 @@ import { must } from '../helpers/run.js'
 import { keysFor, presigned } from '../helpers/s3-gateway.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
-const LONG = { timeout: 120_000 }
 const MARKER = 'plaintext marker'
 const portOf = (address: string): number => Number(address.split(':')[1])
 const optionsOf = ({ drive, access, faults }: Node) => {
@@ -63,7 +62,7 @@ function get(address: string, path: string, headers = {}): Promise<{ status: num
   })
 }
 
-test('a relay sees no plaintext of a download of 40 MiB', LONG, async (t) => {
+test('a relay sees no plaintext of a download of 40 MiB', async (t) => {
   need('curl')
   const node = await httpNode(t, [], { tls: 'own' })
   const options = { ...optionsOf(node), tls: 'own' as const }
@@ -101,7 +100,7 @@ test('a relay sees no plaintext of a download of 40 MiB', LONG, async (t) => {
   t.alike(node.faults, [])
 })
 
-test('a client accepts only the certificate that it was given', LONG, async (t) => {
+test('a client accepts only the certificate that it was given', async (t) => {
   const node = await httpNode(t, [], { tls: 'own' })
   const { address, fingerprint } = node.server
   const url = `https://${address}`
@@ -133,7 +132,7 @@ test('a client accepts only the certificate that it was given', LONG, async (t) 
   t.is(new X509Certificate(readFileSync(join(node.store, CERTIFICATE_FILE))).checkHost('nas.example'), 'nas.example')
 })
 
-test('certificate files are read again when they change', LONG, async (t) => {
+test('certificate files are read again when they change', async (t) => {
   const dir = scratchDir(t)
   const files = await makeCertificate(dir)
   const node = await httpNode(t, [], { tls: files })

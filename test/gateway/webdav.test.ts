@@ -14,12 +14,11 @@ import { lacks } from '../helpers/programs.js'
 import { must, run } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-const LONG = 120_000
 const CACHE = '/var/cache/davfs2'
 const davNode = (t: Parameters<typeof served>[0]): ReturnType<typeof served<Listening>> => served(t, serveWebDav)
 const basic = (secret: string): string => `Basic ${Buffer.from(`anybody:${secret}`).toString('base64')}`
 
-test('litmus', { skip: lacks('litmus'), timeout: LONG }, async (t) => {
+test('litmus', { skip: lacks('litmus') }, async (t) => {
   const node = await davNode(t)
   const { stdout } = await run('litmus', ['-k', `http://${node.server.address}/`], { cwd: scratchDir(t) })
   const summaries = [...stdout.matchAll(/summary for `(\w+)': of (\d+) tests run: (\d+) passed/g)]
@@ -38,7 +37,7 @@ test('litmus', { skip: lacks('litmus'), timeout: LONG }, async (t) => {
   t.alike(node.faults, [])
 })
 
-test('cadaver', { skip: lacks('cadaver'), timeout: LONG }, async (t) => {
+test('cadaver', { skip: lacks('cadaver') }, async (t) => {
   const node = await davNode(t)
   const dir = scratchDir(t)
   writeFileSync(join(dir, 'a b.txt'), 'content')
@@ -54,7 +53,7 @@ test('cadaver', { skip: lacks('cadaver'), timeout: LONG }, async (t) => {
   t.alike(node.faults, [])
 })
 
-test('davfs2', { skip: lacks('mount.davfs') || process.getuid!() !== 0, timeout: LONG }, async (t) => {
+test('davfs2', { skip: lacks('mount.davfs') || process.getuid!() !== 0 }, async (t) => {
   const node = await davNode(t)
   const dir = scratchDir(t)
   for (const name of ['src/d', 'mnt']) mkdirSync(join(dir, name), { recursive: true })

@@ -10,7 +10,6 @@ import { errnoOf, refused } from '../helpers/refused.js'
 import { run, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 300_000 }
 /** Whole test runs are to be quick: more by ACKS_ROUNDS. */
 const ROUNDS = Number(process.env['ACKS_ROUNDS'] ?? 1)
 const SIZES = [90_000, 3_000_000, 1, 4096, 12_000_000]
@@ -29,7 +28,7 @@ const syncs = (path: string): Promise<string> => errnoOf(fs.open(path, 'r+').the
 const logOf = (d: TestDevice) => readFileSync(join(d.store, 'daemon.log'), 'utf8')
 const linked = (d: TestDevice, n: number) => until(`${d.name} has ${n} peers`, async () => (await d.status()).peers.length === n)
 
-test('what was synced with acks=1 is whole on the other device, though both die at once and the writer\'s store is lost', LONG, async (t) => {
+test('what was synced with acks=1 is whole on the other device, though both die at once and the writer\'s store is lost', async (t) => {
   const first = new TestDevice(t, 'first')
   await first.mount()
   const { port } = (await first.status()).network!
@@ -53,7 +52,7 @@ test('what was synced with acks=1 is whole on the other device, though both die 
   }
 })
 
-test('with nobody there a sync fails in time and in one line, and nothing else does; a program that waits can be ended', LONG, async (t) => {
+test('with nobody there a sync fails in time and in one line, and nothing else does; a program that waits can be ended', async (t) => {
   const a = new TestDevice(t, 'anna')
   const second = join(a.scratch, 'second')
   const { code, stderr } = await a.dfs(['mount', '-o', 'acks=1,timeout=1', a.dir])
@@ -102,7 +101,7 @@ test('with nobody there a sync fails in time and in one line, and nothing else d
   t.ok((await last) !== 'none')
 })
 
-test('each device counts once, guests and caches do not; what was placed long ago is asked for', LONG, async (t) => {
+test('each device counts once, guests and caches do not; what was placed long ago is asked for', async (t) => {
   const a = new TestDevice(t, 'anna'), b = new TestDevice(t, 'bert'), c = new TestDevice(t, 'carl'), d = new TestDevice(t, 'dora')
   await a.mount()
   const content = randomBytes(1_500_000)
@@ -147,7 +146,7 @@ test('each device counts once, guests and caches do not; what was placed long ag
   await a.ok('sync', '--acks', '2')
 })
 
-test('many who sync at once, and one who overwrites what is waited for, all get there', LONG, async (t) => {
+test('many who sync at once, and one who overwrites what is waited for, all get there', async (t) => {
   const a = new TestDevice(t, 'anna'), b = new TestDevice(t, 'bert')
   await a.mount('-o', 'acks=1,timeout=20').catch((e: Error) => { if (!e.message.includes('acks=1')) throw e })
   await joinDrive(a, b)

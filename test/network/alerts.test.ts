@@ -11,8 +11,6 @@ import { shell, sleep } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 240_000 }
-
 /** Starts a display, a session bus and a notification daemon. `shown` returns what that daemon has displayed. */
 async function desktop(t: Assert) {
   need('Xvfb', 'dbus-daemon', 'dunst', 'notify-send')
@@ -49,7 +47,7 @@ async function recorded(device: TestDevice): Promise<() => Alert[]> {
       .map((line) => JSON.parse(line) as Alert)
 }
 
-test('a mass deletion is shown on the desktop once, and its command undoes it', SLOW, async (t) => {
+test('a mass deletion is shown on the desktop once, and its command undoes it', async (t) => {
   const { env, shown } = await desktop(t)
   const [a, b] = [new TestDevice(t, 'anna', env), new TestDevice(t, 'bert', { NODE_ID: '<b>bert' })]
   t.ok((await a.ok('mount', a.dir)).includes('alerts desktop on'))
@@ -73,7 +71,7 @@ test('a mass deletion is shown on the desktop once, and its command undoes it', 
   )
 })
 
-test('many conflicts give one alert, which a restart does not repeat', SLOW, async (t) => {
+test('many conflicts give one alert, which a restart does not repeat', async (t) => {
   const [a, b] = await twoDevices(t)
   const alerts = await recorded(a)
   await b.unmount()
@@ -90,7 +88,7 @@ test('many conflicts give one alert, which a restart does not repeat', SLOW, asy
   )
 })
 
-test('a failing command is reported, and one in the drive is refused', SLOW, async (t) => {
+test('a failing command is reported, and one in the drive is refused', async (t) => {
   const a = new TestDevice(t, 'anna')
   await a.mount()
   await fs.writeFile(a.path('alert'), '#!/bin/sh\n', { mode: 0o755 })

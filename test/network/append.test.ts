@@ -7,7 +7,7 @@ import { sleep } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-test('lines that two machines append to one file do not overwrite each other', { timeout: 120_000 }, async (t) => {
+test('lines that two machines append to one file do not overwrite each other', async (t) => {
   t.teardown(closeMembers, { force: true, order: 2 })
   const parent = scratchDir(t)
   const members = [

@@ -8,8 +8,6 @@ import { sleep } from '../helpers/run.js'
 import { bytesOf, filesIn, get, put } from '../helpers/saving.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 240_000 }
-
 async function pair(t: Assert): Promise<Group> {
   const group = await Group.of(t, ['anna', 'bert'])
   await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('saves')))
@@ -43,7 +41,7 @@ const CASES: Record<string, Case> = {
   'lines, then a half line': { base: '0\n', anna: ['a\n', 'aa\n'], bert: ['b'], ends: ['0\nb', '0\na\naa\n'] },
 }
 
-test('lines merge into one file, and other appends get a conflict copy unless they are equal', LONG, async (t) => {
+test('lines merge into one file, and other appends get a conflict copy unless they are equal', async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives
   for (const [dir, { base }] of Object.entries(CASES)) {
@@ -70,7 +68,7 @@ test('lines merge into one file, and other appends get a conflict copy unless th
   }
 })
 
-test('a download that both devices resume ends as one right file, however they cut it', LONG, async (t) => {
+test('a download that both devices resume ends as one right file, however they cut it', async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives
   const whole = randomBytes(900_000)
@@ -90,7 +88,7 @@ test('a download that both devices resume ends as one right file, however they c
   t.alike(Object.keys(await filesIn(anna, '/')), ['image.iso'])
 })
 
-test('a log that both devices started and keep open loses no line', LONG, async (t) => {
+test('a log that both devices started and keep open loses no line', async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives
   await group.apart()
@@ -114,7 +112,7 @@ test('a log that both devices started and keep open loses no line', LONG, async 
   t.alike((await get(anna, '/log')).split('\n').sort(), ['', '0 apart', '0 together', '1 apart', '1 together'])
 })
 
-test('an open log gets no line twice if a third device had started it earlier', LONG, async (t) => {
+test('an open log gets no line twice if a third device had started it earlier', async (t) => {
   const group = await Group.of(t, ['anna', 'bert', 'cleo'])
   const [anna, bert, cleo] = group.drives
   await group.apart()
@@ -136,7 +134,7 @@ test('an open log gets no line twice if a third device had started it earlier', 
   t.is(await get(bert, '/log'), 'cleo 1\nbert 1\nanna 1\nbert 2\n')
 })
 
-test('an open log is not mistaken for the shorter log that was joined with it', LONG, async (t) => {
+test('an open log is not mistaken for the shorter log that was joined with it', async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives
   await group.apart()
@@ -164,7 +162,7 @@ const WHILE_HELD: Record<string, { flags: string; isTakenBack: boolean; ends: st
 }
 
 for (const [title, { flags, isTakenBack, ends }] of Object.entries(WHILE_HELD)) {
-  test(`while the log is held, ${title} stays apart from the version that arrives`, LONG, async (t) => {
+  test(`while the log is held, ${title} stays apart from the version that arrives`, async (t) => {
     const group = await pair(t)
     const [anna, bert] = group.drives
     await put(anna, '/f', 'a base\n')
@@ -189,7 +187,7 @@ for (const [title, { flags, isTakenBack, ends }] of Object.entries(WHILE_HELD)) 
   })
 }
 
-test('garbage collection keeps the content of a write that a held log has taken back', LONG, async (t) => {
+test('garbage collection keeps the content of a write that a held log has taken back', async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives
   const file = await anna.open('/f', 'w')
@@ -206,7 +204,7 @@ test('garbage collection keeps the content of a write that a held log has taken 
   t.alike(Object.values(await filesIn(bert, '/')), ['anna'])
 })
 
-test('a write to a log with more unsettled lines than one op can describe keeps all of them', LONG, async (t) => {
+test('a write to a log with more unsettled lines than one op can describe keeps all of them', async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives
   await put(anna, '/log', 'base\n')
@@ -233,7 +231,7 @@ test('a write to a log with more unsettled lines than one op can describe keeps 
   t.ok(file === (await get(bert, '/log')))
 })
 
-test('writes that extend a database never merge as appends, also if the log was held meanwhile', LONG, async (t) => {
+test('writes that extend a database never merge as appends, also if the log was held meanwhile', async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives
   await put(anna, '/db', 'page\n')

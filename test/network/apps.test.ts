@@ -4,7 +4,7 @@ import { runSeed } from '../soak/apps/seed.js'
 
 const isRoot = process.geteuid!() === 0
 if (!isRoot) console.log('# skipped: network namespaces need root')
-const OPTIONS = { skip: !isRoot, timeout: 400_000 }
+const OPTIONS = { skip: !isRoot }
 
 test('programs on two devices lose nothing in a kill, a sleep and a cut', OPTIONS, async (t) => {
   const { faults, checked, diagnosis } = await runSeed({

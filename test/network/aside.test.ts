@@ -6,10 +6,9 @@ import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { Device, first, joined, LOCAL, read, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
 const OF_C = Buffer.from('said before it went')
 
-test('what was removed is given back once a device that is gone was set aside; it can come back', LONG, async (t) => {
+test('what was removed is given back once a device that is gone was set aside; it can come back', async (t) => {
   const a = await first(t)
   const b = await joined(t, a)
   const c = await joined(t, a)
@@ -49,7 +48,7 @@ test('what was removed is given back once a device that is gone was set aside; i
   t.is((await read(c.drive, '/of c')).toString(), OF_C.toString())
 })
 
-test('what a device offers can be said when it joins', LONG, async (t) => {
+test('what a device offers can be said when it joins', async (t) => {
   const a = await first(t)
   const dir = scratchDir(t)
   t.is(await codeOf(async () => prepareJoin(dir, await a.drive.key('full'), { capacity: 'much' })), 'USAGE')

@@ -11,7 +11,6 @@ import { codeOf } from '../helpers/scratch.js'
 import { first, HOST, joined, keepsAll, read, storing, write, type Device } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 180_000 }
 /** Devices hurry to make the deletion of so much final. */
 const BYTES = 1_200_000
 
@@ -51,7 +50,7 @@ const collect = (box: Device<StoragePeer>): Promise<string> =>
   codeOf(() => box.drive.gc(undefined, { keepHistory: true }))
 
 for (const replication of ['all', '2']) {
-  test(`replication ${replication}: a new device fetches no history, and can restore from it`, LONG, async (t) => {
+  test(`replication ${replication}: a new device fetches no history, and can restore from it`, async (t) => {
     const desk = await withHistory(t)
     await desk.drive.setConfig('replication', replication)
     const photo = randomBytes(BYTES)
@@ -75,7 +74,7 @@ for (const replication of ['all', '2']) {
   })
 }
 
-test('history that no device has any more is not lost data, and is not restored', LONG, async (t) => {
+test('history that no device has any more is not lost data, and is not restored', async (t) => {
   const desk = await withHistory(t)
   await write(desk.drive, '/photo', randomBytes(BYTES))
   const atMs = await remove('/photo', desk)
@@ -88,7 +87,7 @@ test('history that no device has any more is not lost data, and is not restored'
   t.is(await codeOf(() => laptop.drive.stat('/photo')), 'ENOENT')
 })
 
-test('a storage device keeps history until the device with the longest has given it up', LONG, async (t) => {
+test('a storage device keeps history until the device with the longest has given it up', async (t) => {
   const desk = await withHistory(t)
   const laptop = await joined(t, desk)
   const box = await storageOf(t, desk, [laptop])
@@ -111,7 +110,7 @@ test('a storage device keeps history until the device with the longest has given
   })
 })
 
-test('a purge reaches all devices, also one that is away and a storage device', LONG, async (t) => {
+test('a purge reaches all devices, also one that is away and a storage device', async (t) => {
   const desk = await withHistory(t)
   const laptop = await joined(t, desk)
   const box = await storageOf(t, desk, [laptop])
@@ -130,7 +129,7 @@ test('a purge reaches all devices, also one that is away and a storage device', 
   await until('the box has dropped it', async () => (await collect(box)) && (await storedBytes(box.drive)) === 0)
 })
 
-test('a released version keeps no history, and does not make a storage device drop it', LONG, async (t) => {
+test('a released version keeps no history, and does not make a storage device drop it', async (t) => {
   const desk = await withHistory(t)
   const box = await storageOf(t, desk)
   const old = new TestDevice(t, 'old', { NODE_HOST: HOST }, await releasedDfs(t, '2c43fe2'))

@@ -15,7 +15,6 @@ import { run } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 300_000 }
 const MIB = 1 << 20
 
 process.env.UV_THREADPOOL_SIZE ??= '16'
@@ -70,7 +69,7 @@ async function patient(b: Member): Promise<string> {
   return dir
 }
 
-test('alone: names, attributes and what is here work as before, also while programs wait for what is not; that fails with EIO after the timeout', LONG, async (t) => {
+test('alone: names, attributes and what is here work as before, also while programs wait for what is not; that fails with EIO after the timeout', async (t) => {
   const { a, b, contents } = await apart(t)
   const dir = await patient(b)
   const waiting = ['one', 'two', 'three'].map((name) => program(t, 'cat', join(dir, name)))
@@ -117,7 +116,7 @@ test('alone: names, attributes and what is here work as before, also while progr
   t.ok((await readFile(at('four'))).equals(contents.get('four')!.subarray(0, 1000)))
 })
 
-test('unmounting while programs wait for what is not here: it says who, goes lazily, and the daemon can be ended', LONG, async (t) => {
+test('unmounting while programs wait for what is not here: it says who, goes lazily, and the daemon can be ended', async (t) => {
   const { b } = await apart(t)
   const dir = await patient(b)
   const first = program(t, 'cat', join(dir, 'one'))

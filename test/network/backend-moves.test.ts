@@ -9,7 +9,6 @@ import { AWS, KEYS } from '../helpers/s3.js'
 import { first, joined, read, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
 const CONTENT = randomBytes(2 << 20)
 
 /** Moves the drive's content to a new provider, and waits until no local copy is left. */
@@ -27,7 +26,7 @@ async function alone(t: Assert): Promise<{ drive: Drive; provider: Provider }> {
   return { drive, provider: await moved(t, drive) }
 }
 
-test('a provider gets a new address, while the old one answers 404', LONG, async (t) => {
+test('a provider gets a new address, while the old one answers 404', async (t) => {
   const { drive, provider: old } = await alone(t)
   old.behaviour = () => ({ status: 404, body: 'no such page' })
   await t.exception(drive.tiering.check(), /404/, 'that loses nothing')
@@ -40,7 +39,7 @@ test('a provider gets a new address, while the old one answers 404', LONG, async
   t.is((await drive.status()).backend!.trouble, null)
 })
 
-test('objects that were copied to another provider count again after the first has lost them', LONG, async (t) => {
+test('objects that were copied to another provider count again after the first has lost them', async (t) => {
   const { drive, provider: old } = await alone(t)
   const copy = await Provider.start(t)
   copy.objects = new Map(old.objects)
@@ -51,7 +50,7 @@ test('objects that were copied to another provider count again after the first h
   t.ok((await read(drive, '/file')).equals(CONTENT))
 })
 
-test('an incomplete copy of an object is not relied on', LONG, async (t) => {
+test('an incomplete copy of an object is not relied on', async (t) => {
   const { drive, provider: old } = await alone(t)
   const copy = await Provider.start(t)
   copy.objects = new Map([...old.objects].map(([name, bytes]) => [name, bytes.subarray(0, -1)]))
@@ -61,13 +60,13 @@ test('an incomplete copy of an object is not relied on', LONG, async (t) => {
   t.alike((await drive.fsck({ data: true })).problems, [])
 })
 
-test('a slow provider is waited for', LONG, async (t) => {
+test('a slow provider is waited for', async (t) => {
   const { drive, provider } = await alone(t)
   provider.behaviour = (usual) => sleep(6000).then(usual)
   t.ok((await read(drive, '/file')).equals(CONTENT))
 })
 
-test('while a provider is silent, content comes from another device', LONG, async (t) => {
+test('while a provider is silent, content comes from another device', async (t) => {
   const a = await first(t)
   await write(a.drive, '/file', CONTENT)
   const b = await joined(t, a)
@@ -78,7 +77,7 @@ test('while a provider is silent, content comes from another device', LONG, asyn
   t.is((await a.drive.status()).backend!.trouble, null, 'before the request has timed out')
 })
 
-test('dfs backend set tries again, says why it fails, and states what a bucket costs and is not', LONG, async (t) => {
+test('dfs backend set tries again, says why it fails, and states what a bucket costs and is not', async (t) => {
   const provider = await Provider.start(t)
   const a = new TestDevice(t, 'anna', { ...AWS, AWS_ENDPOINT_URL: provider.url })
   await a.ok('create')

@@ -14,9 +14,8 @@ import { codeOf } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
 const MIB = 1 << 20
-const SLOW = { timeout: 240_000 }
 
-test('a device with a cache fetches what it lacks or fails, and one device writes to a target', SLOW, async (t) => {
+test('a device with a cache fetches what it lacks or fails, and one device writes to a target', async (t) => {
   const desk = await LinkedDrive.create(t)
   await desk.write('/large', randomBytes(IS_LONG ? 40 * MIB : 3 * MIB))
   const laptop = await desk.join(t, { cacheBytes: 16 * MIB })
@@ -40,7 +39,7 @@ test('a device with a cache fetches what it lacks or fails, and one device write
   t.is(await codeOf(() => laptop.drive.runBackup('usb')), 'EBUSY')
 })
 
-test('a device reads its data from its back end, or fails', SLOW, async (t) => {
+test('a device reads its data from its back end, or fails', async (t) => {
   const { drive, key, target } = await backedUpDrive(t)
   const backend = new FolderTarget(t)
   await writeRandom(drive, '/large', 5 * MIB)
@@ -57,7 +56,7 @@ test('a device reads its data from its back end, or fails', SLOW, async (t) => {
   t.is(await restoredTree(t, key, { address: target.address }), tree)
 })
 
-test('the key and a bucket restore a drive', { ...SLOW, skip: NO_S3 !== undefined }, async (t) => {
+test('the key and a bucket restore a drive', { skip: NO_S3 !== undefined }, async (t) => {
   const server = await S3Server.start(t)
   const [old, fresh] = [makeCli(t), makeCli(t)]
   const bucket = `s3://drive/backup?endpoint=${server.url}`
@@ -78,7 +77,7 @@ test('the key and a bucket restore a drive', { ...SLOW, skip: NO_S3 !== undefine
   t.ok(content.equals(readFileSync(join(fresh.dir, 'large'))))
 })
 
-test('a copy from --at stays as it was, and a device that was believed lost keeps its changes', SLOW, async (t) => {
+test('a copy from --at stays as it was, and a device that was believed lost keeps its changes', async (t) => {
   const [anna, past, fresh] = ['anna', 'past', 'fresh'].map((name) => new TestDevice(t, name))
   const target = new FolderTarget(t)
   await anna.mount()

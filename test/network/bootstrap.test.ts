@@ -7,9 +7,7 @@ import { DFS, makeCli } from '../helpers/cli.js'
 import { HOST, place } from '../helpers/net.js'
 import { freePorts } from '../helpers/ports.js'
 
-const LONG = { timeout: 120_000 }
-
-test('devices that know nothing but its address meet, and go over to TCP', LONG, async (t) => {
+test('devices that know nothing but its address meet, and go over to TCP', async (t) => {
   const [port] = await freePorts(4)
   const child = spawn(process.execPath, [DFS, 'bootstrap', '--json', '--host', HOST, '--port', String(port)], { stdio: ['ignore', 'pipe', 'inherit'] })
   t.teardown(() => child.kill('SIGKILL'))

@@ -11,7 +11,6 @@ import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 const MIB = 1 << 20
 const HOST = '127.0.0.1'
-const LONG = { timeout: 120_000 }
 const LOCAL = { host: HOST, dht: false, mdns: false }
 
 class Device {
@@ -85,7 +84,7 @@ class Device {
   }
 }
 
-test('a cache stays under its size while five times as much is read', LONG, async (t) => {
+test('a cache stays under its size while five times as much is read', async (t) => {
   const a = await Device.first(t)
   const content = randomBytes(80 * MIB)
   await a.write('/f', content)
@@ -103,7 +102,7 @@ test('a cache stays under its size while five times as much is read', LONG, asyn
   t.alike(b.notices, [])
 })
 
-test('what is evicted is fetched again when it is read; what nobody else has stays', LONG, async (t) => {
+test('what is evicted is fetched again when it is read; what nobody else has stays', async (t) => {
   const a = await Device.first(t)
   const content = randomBytes(3 * MIB)
   await a.write('/f', content)
@@ -129,7 +128,7 @@ test('what is evicted is fetched again when it is read; what nobody else has sta
   t.ok((await b.read('/new')).equals(own))
 })
 
-test('a file that is open on a cache and removed everywhere can be read to the end, also what was elsewhere', LONG, async (t) => {
+test('a file that is open on a cache and removed everywhere can be read to the end, also what was elsewhere', async (t) => {
   const a = await Device.first(t)
   // More than the cache holds; and one that the cache itself removes.
   const content = randomBytes(24 * MIB)
@@ -181,7 +180,7 @@ test('a device that keeps everything evicts nothing', async (t) => {
   t.is(await codeOf(() => a.drive.evict('/f')), 'USAGE')
 })
 
-test('two caches do not count on each other', LONG, async (t) => {
+test('two caches do not count on each other', async (t) => {
   const a = await Device.first(t)
   const content = randomBytes(2 * MIB)
   await a.write('/f', content)
@@ -198,7 +197,7 @@ test('two caches do not count on each other', LONG, async (t) => {
   t.is((await c.drive.evict('/f')).bytesEvicted, 0)
 })
 
-test('who claims to keep everything and cannot show it is not believed', LONG, async (t) => {
+test('who claims to keep everything and cannot show it is not believed', async (t) => {
   const a = await Device.first(t)
   const content = randomBytes(2 * MIB)
   const b = await Device.joined(t, [a], 64 * MIB)
@@ -221,7 +220,7 @@ test('who claims to keep everything and cannot show it is not believed', LONG, a
   t.ok((await b.read('/f')).equals(content))
 })
 
-test('what is pinned is fetched and stays, what is made below it too, over a restart', LONG, async (t) => {
+test('what is pinned is fetched and stays, what is made below it too, over a restart', async (t) => {
   const a = await Device.first(t)
   await a.drive.mkdir('/dir')
   const content = randomBytes(3 * MIB)
@@ -257,7 +256,7 @@ test('what is pinned is fetched and stays, what is made below it too, over a res
   t.is(await b.here('/dir'), 0)
 })
 
-test('with a device between them, a chunk is found where it was said to be', LONG, async (t) => {
+test('with a device between them, a chunk is found where it was said to be', async (t) => {
   const a = await Device.first(t)
   const b = await Device.joined(t, [a])
   const content = randomBytes(2 * MIB)
@@ -270,7 +269,7 @@ test('with a device between them, a chunk is found where it was said to be', LON
   t.ok((await c.read('/f')).equals(content))
 })
 
-test('a device that takes up a cache waits, and keeps everything again when told so', LONG, async (t) => {
+test('a device that takes up a cache waits, and keeps everything again when told so', async (t) => {
   const a = await Device.first(t)
   const b = await Device.joined(t, [a])
   const content = randomBytes(2 * MIB)

@@ -14,10 +14,7 @@ const ORDER = 'chain?GenOpBlockTimeout=500'
 
 test(
   'five miners in two parts, and together again: one chain, one tree, one balance, and every confirmed record once',
-  {
-    skip: !IS_LONG,
-    timeout: 300_000,
-  },
+  { skip: !IS_LONG },
   async (t) => {
     const trio = await Trio.make(scratchDir(t), 'peer', { names: NAMES, order: ORDER })
     t.teardown(() => trio.close(), { force: true })

@@ -8,8 +8,6 @@ import { createDevice } from '../../lib/keys/device.js'
 import { addressOf, HOST, place, type Node } from '../helpers/net.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
-
 /** A wire to a node that can be cut, or can go dead without a word. */
 async function wireTo(t: Assert, node: Node) {
   const pairs = new Set<[Socket, Socket]>()
@@ -44,7 +42,7 @@ async function wireTo(t: Assert, node: Node) {
   }
 }
 
-test('devices that hyperswarm brought together go on over TCP', LONG, async (t) => {
+test('devices that hyperswarm brought together go on over TCP', async (t) => {
   const here = await place(t, 'udx')
   const a = await here.node()
   const b = await here.node()
@@ -65,7 +63,7 @@ test('devices that hyperswarm brought together go on over TCP', LONG, async (t) 
   t.is(atD!.messages[0]!.toString(), 'over TCP')
 })
 
-test('a cut connection comes again', LONG, async (t) => {
+test('a cut connection comes again', async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node()
   const wire = await wireTo(t, a)
@@ -79,7 +77,7 @@ test('a cut connection comes again', LONG, async (t) => {
   t.is(atB.messages[0]!.toString(), 'here again')
 })
 
-test('a link whose wire has gone dead is given up by both sides, and comes again when there is one', LONG, async (t) => {
+test('a link whose wire has gone dead is given up by both sides, and comes again when there is one', async (t) => {
   const here = await place(t, 'tcp')
   const device = createDevice()
   const a = await here.node()
@@ -96,7 +94,7 @@ test('a link whose wire has gone dead is given up by both sides, and comes again
   t.pass('again')
 })
 
-test('a device that is not there is tried until it is', LONG, async (t) => {
+test('a device that is not there is tried until it is', async (t) => {
   const here = await place(t, 'tcp')
   const before = await here.node()
   const { port } = before.net
@@ -109,7 +107,7 @@ test('a device that is not there is tried until it is', LONG, async (t) => {
   t.is((await b.net.status())!.dials[0]!.lastError, undefined)
 })
 
-test('addresses are passed on: who knows one device gets to know its other addresses', LONG, async (t) => {
+test('addresses are passed on: who knows one device gets to know its other addresses', async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node()
   const b = await here.node({ peers: [addressOf(a)] })
@@ -121,7 +119,7 @@ test('addresses are passed on: who knows one device gets to know its other addre
   t.pass()
 })
 
-test('who knows one device gets to know the others, also one that comes later', LONG, async (t) => {
+test('who knows one device gets to know the others, also one that comes later', async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node()
   const others = [await here.node({ peers: [addressOf(a)] }), await here.node({ peers: [addressOf(a)] })]
@@ -134,7 +132,7 @@ test('who knows one device gets to know the others, also one that comes later', 
   t.pass('without the one that brought them together')
 })
 
-test('devices on one network find each other by multicast', LONG, async (t) => {
+test('devices on one network find each other by multicast', async (t) => {
   const here = await place(t, 'tcp')
   const other = await place(t, 'tcp')
   const a = await here.node({ mdns: true })
@@ -146,7 +144,7 @@ test('devices on one network find each other by multicast', LONG, async (t) => {
   t.alike((await stranger.net.status())!.dials, [], 'one of another drive does not even try')
 })
 
-test('when the thread of the network fails, all links close, and it starts again where it was', LONG, async (t) => {
+test('when the thread of the network fails, all links close, and it starts again where it was', async (t) => {
   const workers: workerThreads.Worker[] = []
   const { Worker } = workerThreads
   workerThreads.Worker = class extends Worker {

@@ -13,7 +13,6 @@ import { run, type Ran } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 400_000 }
 const ARGS = ['--port', '4600']
 
 interface Row {
@@ -84,7 +83,7 @@ async function interrupted(
 
 const addressOf = ({ url }: Row) => url.replace('http://localhost', '127.0.0.1')
 
-test('three nodes: one dies and comes back, one leaves, all end', LONG, async (t) => {
+test('three nodes: one dies and comes back, one leaves, all end', async (t) => {
   const cluster = makeCluster(t)
   t.is((await cluster.dfs(['status'])).code, 3, 'there is none yet')
   await cluster.ok('up', ...ARGS)
@@ -143,7 +142,6 @@ test('three nodes: one dies and comes back, one leaves, all end', LONG, async (t
 
 longTest(
   'the tour kills the node that got the file, and gets it from another; ctrl-C leaves all nodes running',
-  LONG,
   async (t) => {
     const cluster = makeCluster(t)
     // The first run creates the nodes.
@@ -168,7 +166,7 @@ longTest(
   },
 )
 
-test('ctrl-C leaves nothing; what is wrong is refused', LONG, async (t) => {
+test('ctrl-C leaves nothing; what is wrong is refused', async (t) => {
   const cluster = makeCluster(t)
   const child = spawn(process.execPath, [DFS, 'cluster', 'up', ...ARGS], {
     cwd: join(cluster.dir, '..'),

@@ -12,7 +12,6 @@ import { must } from '../helpers/run.js'
 import { MountedDevices } from '../helpers/mounted-devices.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 120_000 }
 const FILES = `mkdir -p docs/deep; echo one >docs/a; echo two >docs/b; echo three >docs/deep/c; ln docs/a hard
   ln -s docs/a link; truncate -s 1G sparse; head -c 300000 /dev/urandom >large; mkfifo pipe`
 
@@ -42,7 +41,7 @@ function tamper(drive: Drive, sql: string): void {
 
 const compared = async (drive: Drive) => (await drive.fsck({ compare: true })).comparisons!
 
-test('equal trees compare equal, whatever each device has read or holds open', SLOW, async (t) => {
+test('equal trees compare equal, whatever each device has read or holds open', async (t) => {
   const { devices, desk, lap } = await pair(t)
   await desk.drive.setXattr('/docs/a', Buffer.from('user.colour'), Buffer.from('red'))
   await desk.drive.createSnapshot('first')
@@ -64,7 +63,7 @@ test('equal trees compare equal, whatever each device has read or holds open', S
   )
 })
 
-test('each kind of difference is found, and named on both devices', SLOW, async (t) => {
+test('each kind of difference is found, and named on both devices', async (t) => {
   const { desk, lap } = await pair(t, `${FILES}; touch mode time owner attribute name`)
   await desk.drive.setXattr('/attribute', Buffer.from('user.colour'), Buffer.from('red'))
   await until('the attribute has arrived', async () => (await lap.drive.listXattrs('/attribute')).length > 0)
@@ -94,7 +93,7 @@ test('each kind of difference is found, and named on both devices', SLOW, async 
   }
 })
 
-test('devices compare by themselves, and list only the first of many differences', SLOW, async (t) => {
+test('devices compare by themselves, and list only the first of many differences', async (t) => {
   const { devices, desk, lap } = await pair(t, 'seq 300 | xargs touch')
   await devices.part()
   tamper(lap.drive, 'UPDATE inode SET mtime = 1')
@@ -113,7 +112,7 @@ test('devices compare by themselves, and list only the first of many differences
   await until('the next comparison clears it', async () => (await lap.drive.status()).treeDifferences === undefined)
 })
 
-test('a repair gives all devices one tree, and both versions survive', SLOW, async (t) => {
+test('a repair gives all devices one tree, and both versions survive', async (t) => {
   const [anna, bert, cleo] = ['anna', 'bert', 'cleo'].map((name) => new TestDevice(t, name))
   await anna.mount()
   for (const device of [bert, cleo]) await joinDrive(anna, device).then(() => device.mount())
@@ -166,7 +165,7 @@ test('a repair gives all devices one tree, and both versions survive', SLOW, asy
   }
 })
 
-test('a damaged device repairs no other, and is itself repaired', SLOW, async (t) => {
+test('a damaged device repairs no other, and is itself repaired', async (t) => {
   const [anna, bert] = ['anna', 'bert'].map((name) => new TestDevice(t, name))
   await anna.mount()
   await joinDrive(anna, bert)

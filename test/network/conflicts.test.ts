@@ -6,8 +6,6 @@ import { Group, names } from '../helpers/group.js'
 import { codeOf } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
-
 async function write(drive: Drive, path: string | Buffer, text: string): Promise<void> {
   const file = await drive.open(path, 'w')
   await file.write(0, Buffer.from(text))
@@ -20,7 +18,7 @@ async function read(drive: Drive, path: string): Promise<string> {
   try { return (await file.read(0, 1000)).toString() } finally { await file.close() }
 }
 
-test('three versions: one has to be named to be kept, or the one with the name is', LONG, async (t) => {
+test('three versions: one has to be named to be kept, or the one with the name is', async (t) => {
   const group = await Group.of(t, ['anna', 'bert', 'carl'])
   const [a, , c] = group.drives as [Drive, Drive, Drive]
   for (const path of ['/f', '/g']) await write(a, path, 'base')
@@ -40,7 +38,7 @@ test('three versions: one has to be named to be kept, or the one with the name i
   t.alike((await names(a)).filter((n) => n.startsWith('g')), ['g'], 'both others are gone')
 })
 
-test('a folder stands for all conflicts below it, and nothing changes if one cannot be resolved', LONG, async (t) => {
+test('a folder stands for all conflicts below it, and nothing changes if one cannot be resolved', async (t) => {
   const group = await Group.of(t, ['anna', 'bert'])
   const [a, b] = group.drives as [Drive, Drive]
   const paths = ['/d/f', '/d/sub/db', '/d/sub/db-wal', '/d2/f']
@@ -62,7 +60,7 @@ test('a folder stands for all conflicts below it, and nothing changes if one can
   t.alike(await b.conflicts(), [])
 })
 
-test('where neither is its own, "mine" is what has the name; names that are not UTF-8', LONG, async (t) => {
+test('where neither is its own, "mine" is what has the name; names that are not UTF-8', async (t) => {
   const group = await Group.of(t, ['anna', 'bert', 'carl'])
   const [a, b, c] = group.drives as [Drive, Drive, Drive]
   const path = Buffer.from('/\xff.txt', 'latin1')
@@ -77,7 +75,7 @@ test('where neither is its own, "mine" is what has the name; names that are not 
   t.is(await read(b, '/g'), 'a')
 })
 
-test('directories are never removed as a whole; they get a name of their own', LONG, async (t) => {
+test('directories are never removed as a whole; they get a name of their own', async (t) => {
   const group = await Group.of(t, ['anna', 'bert'])
   const [a, b] = group.drives as [Drive, Drive]
   await a.mkdir('/x')
@@ -102,7 +100,7 @@ test('directories are never removed as a whole; they get a name of their own', L
   t.alike(await names(b), ['n', 'z', 'z (2)'])
 })
 
-test('the other side is gone: what is left is kept under the plain name, or removed', LONG, async (t) => {
+test('the other side is gone: what is left is kept under the plain name, or removed', async (t) => {
   const group = await Group.of(t, ['anna', 'bert'])
   const [a, b] = group.drives as [Drive, Drive]
   await group.write((d) => write(d, '/f.txt', 'a'), (d) => write(d, '/f.txt', 'b'))
@@ -118,7 +116,7 @@ test('the other side is gone: what is left is kept under the plain name, or remo
   t.alike(await b.conflicts(), [])
 })
 
-test('two programs make the same file and write to it later: both are kept, however long it takes', LONG, async (t) => {
+test('two programs make the same file and write to it later: both are kept, however long it takes', async (t) => {
   const group = await Group.of(t, ['anna', 'bert'])
   const [a, b] = group.drives as [Drive, Drive]
   const open: FileHandle[] = []

@@ -8,8 +8,6 @@ import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 300_000 }
-
 async function member(t: Assert, name: string, parent: string): Promise<Member> {
   t.teardown(closeMembers, { force: true, order: 2 })
   // Time out quickly on content that no device can supply.
@@ -51,84 +49,72 @@ async function untilEqual(members: Member[], lines: string[]): Promise<void> {
   })
 }
 
-test(
-  'a copy of a store that runs beside it becomes a device of its own, and both have what both wrote',
-  LONG,
-  async (t) => {
-    const parent = scratchDir(t)
-    const [a, c] = [await member(t, 'a', parent), await member(t, 'c', parent)]
-    await a.mount()
-    await log(a, 'log', 'before')
-    await a.unmount()
-    await must('cp', ['-a', a.store, c.store])
-    await a.mount()
-    await c.mount()
-    for (const m of [a, c]) {
-      await log(m, 'log', `of ${m.name}`)
-      await log(m, `file of ${m.name}`, `also of ${m.name}`)
-    }
-    // The mount disappears briefly when the copy becomes a new device, so all writes must be done by now.
-    await c.mount('--peer', a.address)
-    await untilEqual([a, c], ['before', 'of a', 'of c', 'also of a', 'also of c'])
-    const warnings = [...((await a.status()).warnings ?? []), ...((await c.status()).warnings ?? [])]
-    t.ok(
-      warnings.some((w) => w.includes('copy')),
-      'dfs status says so',
-    )
-    const { devices } = JSON.parse(await a.dfs('devices', '--json')) as { devices: { name: string }[] }
-    const names = devices.map((d) => d.name)
-    t.is(new Set(names).size, 2, `two devices with names of their own: ${names.join()}`)
-  },
-)
+test('a copy of a store that runs beside it becomes a device of its own, and both have what both wrote', async (t) => {
+  const parent = scratchDir(t)
+  const [a, c] = [await member(t, 'a', parent), await member(t, 'c', parent)]
+  await a.mount()
+  await log(a, 'log', 'before')
+  await a.unmount()
+  await must('cp', ['-a', a.store, c.store])
+  await a.mount()
+  await c.mount()
+  for (const m of [a, c]) {
+    await log(m, 'log', `of ${m.name}`)
+    await log(m, `file of ${m.name}`, `also of ${m.name}`)
+  }
+  // The mount disappears briefly when the copy becomes a new device, so all writes must be done by now.
+  await c.mount('--peer', a.address)
+  await untilEqual([a, c], ['before', 'of a', 'of c', 'also of a', 'also of c'])
+  const warnings = [...((await a.status()).warnings ?? []), ...((await c.status()).warnings ?? [])]
+  t.ok(
+    warnings.some((w) => w.includes('copy')),
+    'dfs status says so',
+  )
+  const { devices } = JSON.parse(await a.dfs('devices', '--json')) as { devices: { name: string }[] }
+  const names = devices.map((d) => d.name)
+  t.is(new Set(names).size, 2, `two devices with names of their own: ${names.join()}`)
+})
 
-test(
-  'a store that is put back to a backup and written to before it meets anybody keeps both histories',
-  LONG,
-  async (t) => {
-    const parent = scratchDir(t)
-    const [a, b] = [await member(t, 'a', parent), await member(t, 'b', parent)]
-    await a.mount()
-    await b.join(await a.key(), '--peer', a.address)
-    await b.mount()
-    await log(b, 'log', 'before')
-    await b.unmount()
-    await must('cp', ['-a', b.store, `${b.store}-backup`])
-    await b.mount()
-    await log(b, 'log', 'since')
-    await log(b, 'new', 'also since')
-    await untilEqual([a, b], ['before', 'since', 'also since'])
-    await b.unmount()
-    await a.unmount()
-    // Copy over the existing store, so that its files keep their inodes.
-    await must('cp', ['-a', `${b.store}-backup/.`, b.store])
-    rmSync(`${b.store}-backup`, { recursive: true })
-    await b.mount()
-    await log(b, 'log', 'after')
-    await log(b, 'other', 'also after')
-    await a.mount()
-    await untilEqual([a, b], ['before', 'since', 'also since', 'after', 'also after'])
-    t.absent(/disconnected the device/.test(a.log + b.log), 'nobody is accused')
-  },
-)
+test('a store that is put back to a backup and written to before it meets anybody keeps both histories', async (t) => {
+  const parent = scratchDir(t)
+  const [a, b] = [await member(t, 'a', parent), await member(t, 'b', parent)]
+  await a.mount()
+  await b.join(await a.key(), '--peer', a.address)
+  await b.mount()
+  await log(b, 'log', 'before')
+  await b.unmount()
+  await must('cp', ['-a', b.store, `${b.store}-backup`])
+  await b.mount()
+  await log(b, 'log', 'since')
+  await log(b, 'new', 'also since')
+  await untilEqual([a, b], ['before', 'since', 'also since'])
+  await b.unmount()
+  await a.unmount()
+  // Copy over the existing store, so that its files keep their inodes.
+  await must('cp', ['-a', `${b.store}-backup/.`, b.store])
+  rmSync(`${b.store}-backup`, { recursive: true })
+  await b.mount()
+  await log(b, 'log', 'after')
+  await log(b, 'other', 'also after')
+  await a.mount()
+  await untilEqual([a, b], ['before', 'since', 'also since', 'after', 'also after'])
+  t.absent(/disconnected the device/.test(a.log + b.log), 'nobody is accused')
+})
 
-test(
-  'an older copy that meets its original only through another device becomes a device of its own',
-  LONG,
-  async (t) => {
-    const parent = scratchDir(t)
-    const [a, b, c] = [await member(t, 'a', parent), await member(t, 'b', parent), await member(t, 'c', parent)]
-    await b.mount()
-    await a.join(await b.key(), '--peer', b.address)
-    await a.mount('--peer', b.address)
-    await log(a, 'log', 'before')
-    await a.unmount()
-    await must('cp', ['-a', a.store, c.store])
-    await a.mount('--peer', b.address)
-    await log(a, 'log', 'after')
-    await untilEqual([a, b], ['after'])
-    await c.mount('--peer', b.address)
-    await until('they are two devices', async () => (await a.status()).device !== (await c.status()).device)
-    await untilEqual([a, b, c], ['before, after'])
-    t.is(await linesOf(b), 'log: before, after')
-  },
-)
+test('an older copy that meets its original only through another device becomes a device of its own', async (t) => {
+  const parent = scratchDir(t)
+  const [a, b, c] = [await member(t, 'a', parent), await member(t, 'b', parent), await member(t, 'c', parent)]
+  await b.mount()
+  await a.join(await b.key(), '--peer', b.address)
+  await a.mount('--peer', b.address)
+  await log(a, 'log', 'before')
+  await a.unmount()
+  await must('cp', ['-a', a.store, c.store])
+  await a.mount('--peer', b.address)
+  await log(a, 'log', 'after')
+  await untilEqual([a, b], ['after'])
+  await c.mount('--peer', b.address)
+  await until('they are two devices', async () => (await a.status()).device !== (await c.status()).device)
+  await untilEqual([a, b, c], ['before, after'])
+  t.is(await linesOf(b), 'log: before, after')
+})

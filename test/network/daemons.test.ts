@@ -13,12 +13,10 @@ import { errnoOf } from '../helpers/refused.js'
 import { must } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 300_000 }
-
 interface Shown extends Omit<ConflictSide, 'path'> { path: string }
 interface ConflictsJson { conflicts: (Shown & { with: Shown | null })[] }
 
-test('join by key and mount: files both ways, a folder moved, a file followed, who is connected', LONG, async (t) => {
+test('join by key and mount: files both ways, a folder moved, a file followed, who is connected', async (t) => {
   const a = new TestDevice(t, 'anna')
   const made = await a.ok('mount', a.dir)
   t.ok(/dfs --store \S+ key/.test(made) && made.includes('invite'), 'mount says how to share')
@@ -101,7 +99,7 @@ test('join by key and mount: files both ways, a folder moved, a file followed, w
   t.is((await a.json<{ daemon: boolean; peers: unknown[] }>('peers')).daemon, false, 'peers without a daemon')
 })
 
-test('written on both while apart: the same on both after, both versions there, and one is chosen', LONG, async (t) => {
+test('written on both while apart: the same on both after, both versions there, and one is chosen', async (t) => {
   const [a, b] = await twoDevices(t)
   for (const name of ['mine.txt', 'theirs.txt', 'both.txt', 'plain.txt', 'calm.txt']) await fs.writeFile(a.path(name), 'base')
   await sameTree(a, b)
@@ -157,7 +155,7 @@ test('written on both while apart: the same on both after, both versions there, 
   t.alike((await fs.readdir(b.dir)).filter((n) => n.includes('conflict')), [])
 })
 
-test('joined with a key for reading: sees all, changes nothing, and is enrolled by another', LONG, async (t) => {
+test('joined with a key for reading: sees all, changes nothing, and is enrolled by another', async (t) => {
   const a = new TestDevice(t, 'anna')
   await a.mount()
   await fs.writeFile(a.path('file'), 'content')
@@ -184,7 +182,7 @@ test('joined with a key for reading: sees all, changes nothing, and is enrolled 
   t.is((await a.dfs(['devices', 'add', device, '--role', 'read-only'])).code, 1, 'once')
 })
 
-test('nobody there: it says what it waits for, ctrl-C leaves nothing, and later it works; a wrong key says so', LONG, async (t) => {
+test('nobody there: it says what it waits for, ctrl-C leaves nothing, and later it works; a wrong key says so', async (t) => {
   const a = new TestDevice(t, 'anna')
   await a.mount()
   await fs.writeFile(a.path('file'), 'content')
@@ -225,7 +223,7 @@ test('nobody there: it says what it waits for, ctrl-C leaves nothing, and later 
   t.is(await wrong.ended, 130)
 })
 
-test('joined under a passphrase: the first mount asks once, and standard input can hold it', LONG, async (t) => {
+test('joined under a passphrase: the first mount asks once, and standard input can hold it', async (t) => {
   const a = new TestDevice(t, 'anna')
   await a.mount()
   const b = new TestDevice(t, 'bert')
@@ -239,7 +237,7 @@ test('joined under a passphrase: the first mount asks once, and standard input c
   await until('it is connected', async () => (await b.status()).peers[0]?.name === 'anna')
 })
 
-test('both are restarted, in any order: they find each other where they were', LONG, async (t) => {
+test('both are restarted, in any order: they find each other where they were', async (t) => {
   const [a, b] = await twoDevices(t)
   const address = await a.address()
   await a.unmount()
@@ -270,7 +268,7 @@ test('both are restarted, in any order: they find each other where they were', L
   t.alike((await a.status()).knownPeers, [])
 })
 
-test('kill -9 of a device that writes and takes: it goes on, and both are the same', LONG, async (t) => {
+test('kill -9 of a device that writes and takes: it goes on, and both are the same', async (t) => {
   const [a, b] = await twoDevices(t)
   const source = join(a.scratch, 'source')
   for (let i = 0; i < 20; i++) {
@@ -289,7 +287,7 @@ test('kill -9 of a device that writes and takes: it goes on, and both are the sa
   for (const d of [a, b]) t.is((await d.json<{ problems: unknown[] }>('fsck', '--data')).problems.length, 0)
 })
 
-test('through a DHT of their own, without an address', LONG, async (t) => {
+test('through a DHT of their own, without an address', async (t) => {
   const [port] = await freePorts(4)
   const env = { DFS_DISCOVERY: 'dht', DFS_BOOTSTRAP: `127.0.0.1:${port}` }
   const [a, b] = [new TestDevice(t, 'anna', env), new TestDevice(t, 'bert', env)]

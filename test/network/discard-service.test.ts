@@ -8,7 +8,7 @@ import { Machine, whyNoMachine } from '../helpers/systemd.js'
 
 const skip = !IS_LONG || (await whyNoMachine()) !== undefined
 
-test('a discard stops and uninstalls the service of the store', { skip, timeout: 240_000 }, async (t) => {
+test('a discard stops and uninstalls the service of the store', { skip }, async (t) => {
   const machine = await Machine.boot(t)
   const store = join(machine.dir, 'store')
   const env = { DFS_STORE: store, DFS_DISCOVERY: 'none' }

@@ -81,7 +81,6 @@ test('a full device hands over through a storage device, and is no longer waited
 })
 
 test('a device that has joined through a storage device stays until a full device has accepted it', async (t) => {
-  t.timeout(180_000)
   const a = await first(t)
   const box = await storageOf(t, a)
   const dir = scratchDir(t)

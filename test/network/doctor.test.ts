@@ -12,8 +12,6 @@ import { makeCli, type Cli } from '../helpers/cli.js'
 import { freePort, freePorts } from '../helpers/ports.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-const LONG = { timeout: 60_000 }
-
 /** Also checks what must hold for every run: the exit code, a fix for each problem, and no paths or keys. */
 async function doctor(t: Assert, cli: Cli, env: NodeJS.ProcessEnv = {}): Promise<Record<CheckName, Check>> {
   const { code, stdout, stderr } = await cli.dfs(['doctor', '--json'], { env: { NODE_HOST: '127.0.0.1', ...env } })
@@ -39,7 +37,7 @@ function snapshot(dir: string): string[] {
   })
 }
 
-test('without a drive it creates none, and finds a taken port and a store that is a file', LONG, async (t) => {
+test('without a drive it creates none, and finds a taken port and a store that is a file', async (t) => {
   const cli = makeCli(t)
   const { daemon, port, dht } = await doctor(t, cli)
   t.alike([daemon.result, port.result, dht.result], ['skipped', 'ok', 'skipped'])
@@ -49,7 +47,7 @@ test('without a drive it creates none, and finds a taken port and a store that i
   t.alike([broken.store.result, broken.port.result], ['failed', 'failed'])
 })
 
-test('a device that has joined: no passphrase is needed, and the store stays as it is', LONG, async (t) => {
+test('a device that has joined: no passphrase is needed, and the store stays as it is', async (t) => {
   const drive = await Drive.create(scratchDir(t))
   const key = await drive.key('full').finally(() => drive.close())
   const cli = makeCli(t)
@@ -67,7 +65,7 @@ test('a device that has joined: no passphrase is needed, and the store stays as 
   t.alike([later.devices.result, later.store.result], ['ok', 'failed'])
 })
 
-test('a private DHT that answers, and one that does not', LONG, async (t) => {
+test('a private DHT that answers, and one that does not', async (t) => {
   const bootstrap = await Bootstrap.start({ host: '127.0.0.1', port: (await freePorts(4))[0] })
   t.teardown(() => bootstrap.close())
   const cli = makeCli(t)

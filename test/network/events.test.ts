@@ -12,7 +12,6 @@ import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 import { Watching } from '../helpers/watching.js'
 
-const LONG = { timeout: 600_000 }
 const helper = (name: string): string => fileURLToPath(new URL(`../helpers/${name}.js`, import.meta.url))
 const wrote = (name: string): string => `MODIFY ${name}; CLOSE_WRITE ${name}`
 
@@ -96,7 +95,7 @@ async function expectSame(t: Assert, devices: MountedDevices, copy: string, dir:
   t.is(await listing(copy), await listing(dir), 'the copy equals the tree')
 }
 
-test('programs that watch a mount are told of changes from elsewhere', LONG, async (t) => {
+test('programs that watch a mount are told of changes from elsewhere', async (t) => {
   need('inotifywait', 'gio')
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all

@@ -7,7 +7,6 @@ import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { first, joined, storing, write, type Device } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 240_000 }
 /** What was shown a moment ago need not be waited for so long in a test. */
 const SOON = { graceMs: 300 }
 
@@ -67,7 +66,7 @@ async function storesItsShare({ s }: Fleet, ids: string[]): Promise<number> {
   return mine().length
 }
 
-test('directories want more copies, or fewer: new files, old ones, moved ones, equal ones', LONG, async (t) => {
+test('directories want more copies, or fewer: new files, old ones, moved ones, equal ones', async (t) => {
   const f = await fleet(t)
   const [a, b] = f.readers.map((d) => d.drive) as [Drive, Drive, Drive]
   await settled(f, '/plain', 2)
@@ -115,7 +114,7 @@ test('directories want more copies, or fewer: new files, old ones, moved ones, e
   for (const d of f.all) t.alike((await d.fsck({ data: true })).problems, [])
 })
 
-test('a restart goes on where it was; a directory that goes wants nothing any more', LONG, async (t) => {
+test('a restart goes on where it was; a directory that goes wants nothing any more', async (t) => {
   const f = await fleet(t)
   const [a] = f.readers as [Device]
   await a.drive.setConfig('replication', '4', '/precious')
@@ -139,7 +138,7 @@ test('a restart goes on where it was; a directory that goes wants nothing any mo
   await until('all plans are without it', () => again.all.every((d) => d.ownShare.plan?.factors.length === 1))
 })
 
-test('what a directory wants is known after a restart before which nobody had looked at it', LONG, async (t) => {
+test('what a directory wants is known after a restart before which nobody had looked at it', async (t) => {
   const a = await first(t)
   const told = async (dir?: string) => (await a.drive.config(dir)).filter((s) => s.name === 'replication').map((s) => [s.path, s.value])
   for (const dir of ['/dir', '/dir/below', '/other']) await a.drive.mkdir(dir)
@@ -161,7 +160,7 @@ test('what a directory wants is known after a restart before which nobody had lo
   t.is(a.drive.ownShare.plan?.factors.length ?? 1, 1)
 })
 
-test('a device that joins later knows the factors of folders', LONG, async (t) => {
+test('a device that joins later knows the factors of folders', async (t) => {
   const a = await first(t)
   await a.drive.mkdir('/precious')
   await a.drive.setConfig('replication', '1')
@@ -170,7 +169,7 @@ test('a device that joins later knows the factors of folders', LONG, async (t) =
   t.alike(b.drive.placement.dirs.factors, [2])
 })
 
-test('what cannot be wanted is refused, and says why', LONG, async (t) => {
+test('what cannot be wanted is refused, and says why', async (t) => {
   const { drive } = await first(t)
   await drive.mkdir('/dir')
   await write(drive, '/file', Buffer.from('content'))

@@ -6,9 +6,7 @@ import { makeCli } from '../helpers/cli.js'
 import { freePort } from '../helpers/ports.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
-
-test('a server moves to another host on the same port', LONG, async (t) => {
+test('a server moves to another host on the same port', async (t) => {
   const cli = makeCli(t)
   await cli.ok('create')
   await cli.serve()
@@ -18,7 +16,7 @@ test('a server moves to another host on the same port', LONG, async (t) => {
     t.ok((await cli.ok('http', 'on', `${host}:${port}`)).includes(`:${port}`), host)
 })
 
-test('a mount from a storage device alone shows all files when the command returns', LONG, async (t) => {
+test('a mount from a storage device alone shows all files when the command returns', async (t) => {
   const [desk, box, fresh] = [makeCli(t), makeCli(t), makeCli(t)]
   const port = String(await freePort())
   const peer = ['--peer', `127.0.0.1:${port}`]

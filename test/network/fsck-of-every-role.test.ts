@@ -5,10 +5,9 @@ import { truncateSync } from 'node:fs'
 import { first, joined, keepsAll, storing, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
 const kindsIn = ({ problems }: { problems: { kind: string }[] }) => [...new Set(problems.map(({ kind }) => kind))]
 
-test('damaged operations in the log of another device are found', LONG, async (t) => {
+test('damaged operations in the log of another device are found', async (t) => {
   const a = await first(t)
   const b = await joined(t, a)
   const s = await storing(t, await a.drive.key('storage'), [a.address])
@@ -30,7 +29,7 @@ test('damaged operations in the log of another device are found', LONG, async (t
   }
 })
 
-test('a storage device does not take a chunk for damaged that compaction moves during the check', LONG, async (t) => {
+test('a storage device does not take a chunk for damaged that compaction moves during the check', async (t) => {
   const a = await first(t)
   const s = await storing(t, await a.drive.key('storage'), [a.address])
   await write(a.drive, '/file', randomBytes(1_000_000))

@@ -7,7 +7,6 @@ import { need } from '../helpers/programs.js'
 import { REPOSITORY } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 240_000 }
 const SETUP = `export GIT_CONFIG_GLOBAL=/dev/null GIT_AUTHOR_NAME=a GIT_AUTHOR_EMAIL=a@example.org
   export GIT_COMMITTER_NAME=a GIT_COMMITTER_EMAIL=a@example.org
   commit() { echo $1 >$1; git add $1; git commit -qm $1; }`
@@ -68,7 +67,7 @@ for (const [first, second] of [
   ['commits', 'packs'],
   ['collects', 'collects'],
 ] as const) {
-  test(`one device ${first} and the other ${second}: each tip is a branch`, SLOW, async (t) => {
+  test(`one device ${first} and the other ${second}: each tip is a branch`, async (t) => {
     const { desk, lap, meet } = await repository(t)
     await git(desk, 'commit desk1')
     await git(lap, 'commit lap1')
@@ -83,7 +82,7 @@ for (const [first, second] of [
   })
 }
 
-test('branches that only one device has changed keep their names after both have packed them', SLOW, async (t) => {
+test('branches that only one device has changed keep their names after both have packed them', async (t) => {
   const { desk, lap, meet } = await repository(t, 'git branch side; git branch still')
   await git(desk, 'commit desk; git branch topic/new; git branch a; git gc -q')
   await git(lap, 'git checkout -q side; commit lap; git tag -am tagged v1.0; git gc -q')
@@ -93,7 +92,7 @@ test('branches that only one device has changed keep their names after both have
   await checkHealthy(t, lap, ['desk', 'lap'])
 })
 
-test('stashes, detached commits, work trees and bare repositories keep their commits', SLOW, async (t) => {
+test('stashes, detached commits, work trees and bare repositories keep their commits', async (t) => {
   const prepare = 'git worktree add -q ../tree; git clone -q --template= --bare . ../bare'
   const { desk, lap, meet } = await repository(t, prepare)
   for (const device of [desk, lap]) {
@@ -113,7 +112,7 @@ for (const [which, prepare] of [
   ['the first', ''],
   ['a further', 'echo older >first; git stash -q; git pack-refs --all'],
 ]) {
-  test(`${which} stash stays on top when both devices pack their refs`, SLOW, async (t) => {
+  test(`${which} stash stays on top when both devices pack their refs`, async (t) => {
     const { desk, lap, meet } = await repository(t, prepare)
     await git(desk, 'echo stashed >first; git stash -q; git pack-refs --all')
     await desk.drive.sync()
@@ -125,7 +124,7 @@ for (const [which, prepare] of [
   })
 }
 
-test('objects that one device needs survive the gc of another', SLOW, async (t) => {
+test('objects that one device needs survive the gc of another', async (t) => {
   const packed =
     'echo packed | git hash-object -w --stdin | git pack-objects -q .git/objects/pack/pack; git prune-packed'
   const old = 'git checkout -qb old; commit old; git checkout -q main'
@@ -139,7 +138,7 @@ test('objects that one device needs survive the gc of another', SLOW, async (t) 
   t.is(await git(lap, 'git count-objects'), '0 objects, 0 kilobytes', 'a gc that has seen everything stays done')
 })
 
-test('folders that git removes and creates again are joined with what another device wrote there', SLOW, async (t) => {
+test('folders that git removes and creates again are joined with what another device wrote there', async (t) => {
   const all = "for n in $(seq 0 255); do printf '.git/objects/%02x ' $n; done | xargs mkdir -p"
   const { desk, lap, meet } = await repository(t, `${all}; git branch team/old`)
   for (const [device, script] of [
@@ -157,7 +156,7 @@ test('folders that git removes and creates again are joined with what another de
   t.ok((await branches(lap)).includes('team/desk of-desk'))
 })
 
-test('a shallow clone that both devices have fetched into stays usable', SLOW, async (t) => {
+test('a shallow clone that both devices have fetched into stays usable', async (t) => {
   const origin = 'for b in a b; do git checkout -qb $b main; commit ${b}1; commit ${b}2; done; git checkout -q main'
   const clone = 'git clone -q --template= --depth 1 file://$PWD ../clone'
   const { desk, lap, meet } = await repository(t, `${origin}; ${clone}`)
@@ -167,7 +166,7 @@ test('a shallow clone that both devices have fetched into stays usable', SLOW, a
   await checkHealthy(t, lap, ['a2', 'b2'], 'clone')
 })
 
-test('the branches a and a/b both survive, packed or not', SLOW, async (t) => {
+test('the branches a and a/b both survive, packed or not', async (t) => {
   const { desk, lap, meet } = await repository(t)
   const make = (names: string[]) =>
     names.map((name) => `git branch ${name} $(git commit-tree -p main -m ${name} main:)`).join('; ')
@@ -181,7 +180,7 @@ test('the branches a and a/b both survive, packed or not', SLOW, async (t) => {
   await checkHealthy(t, desk, ['a', 'a/x', 'b', 'b/x', 'c', 'c/x', 'd', 'd/x'])
 })
 
-test('a tip that arrives while git holds the lock is kept, also across a restart', SLOW, async (t) => {
+test('a tip that arrives while git holds the lock is kept, also across a restart', async (t) => {
   const { devices, desk, lap, meet } = await repository(t)
   await git(lap, 'commit lap')
   await lap.drive.sync()
@@ -196,7 +195,7 @@ test('a tip that arrives while git holds the lock is kept, also across a restart
   t.alike(await branches(lap), ['main desk', 'main-conflict lap'])
 })
 
-test("the guide's commands merge the other device's branch, and it does not come back", SLOW, async (t) => {
+test("the guide's commands merge the other device's branch, and it does not come back", async (t) => {
   const { devices, desk, lap, meet } = await repository(t)
   await git(desk, 'commit desk; git pack-refs --all')
   await git(lap, 'commit lap')
@@ -212,7 +211,7 @@ test("the guide's commands merge the other device's branch, and it does not come
   await checkHealthy(t, lap, ['desk', 'lap'])
 })
 
-test('with the setting off, the copies stay and are listed', SLOW, async (t) => {
+test('with the setting off, the copies stay and are listed', async (t) => {
   const { desk, lap, meet } = await repository(t)
   for (const device of [desk, lap]) {
     await device.drive.setConfig('git', 'off')
@@ -225,7 +224,7 @@ test('with the setting off, the copies stay and are listed', SLOW, async (t) => 
   await until('the copy is a branch', async () => (await branches(lap)).length === 2)
 })
 
-test('local folders do not split a repository', SLOW, async (t) => {
+test('local folders do not split a repository', async (t) => {
   const { desk, lap, meet } = await repository(t, 'mkdir -p dist/sub; commit dist/sub/main.js')
   await meet()
   await desk.drive.addLocalPatterns(['dist', 'objects', 'hooks', 'heads', 'build', 'node_modules'])

@@ -8,7 +8,6 @@ import { need } from '../helpers/programs.js'
 import { until } from '../helpers/until.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-const LONG = { timeout: 300_000 }
 /** Long enough for an entry to be applied, unless it is held back. */
 const ARRIVAL_MS = 200
 
@@ -21,7 +20,7 @@ const STEPS = {
 /** The SQL that the other device runs meanwhile, and the resulting version. */
 const OTHERS = { commits: [add('b', 200), 'b'], 'rolls back': [`begin; ${add('b', 3)} rollback;`, ''] }
 
-test('a transaction that waits for the log stays with its version of the database', LONG, async (t) => {
+test('a transaction that waits for the log stays with its version of the database', async (t) => {
   need('sqlite3')
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all
@@ -53,7 +52,7 @@ test('a transaction that waits for the log stays with its version of the databas
   await checkStores(t, devices)
 })
 
-test('the first lock waits until the device has caught up, so that there is one database', LONG, async (t) => {
+test('the first lock waits until the device has caught up, so that there is one database', async (t) => {
   need('sqlite3')
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all
@@ -84,43 +83,39 @@ async function crashWith(device: MountedDevice, file: string, who: string): Prom
 }
 
 for (const isKnown of [false, true]) {
-  test(
-    `a write-ahead log that others ${isKnown ? 'have' : 'lack'} stays with its database across a resync`,
-    LONG,
-    async (t) => {
-      need('sqlite3')
-      const devices = await MountedDevices.start(t, ['a', 'b', 'c'])
-      const [a, b, c] = devices.all
-      await b.sql('app.db', create('wal'))
-      await devices.part()
-      const program = b.database('app.db')
+  test(`a write-ahead log that others ${isKnown ? 'have' : 'lack'} stays with its database across a resync`, async (t) => {
+    need('sqlite3')
+    const devices = await MountedDevices.start(t, ['a', 'b', 'c'])
+    const [a, b, c] = devices.all
+    await b.sql('app.db', create('wal'))
+    await devices.part()
+    const program = b.database('app.db')
+    await program.ask(add('b'))
+    await crashWith(a, 'app.db', 'a')
+    if (isKnown) {
+      await new MountedDevices([a, c]).meet()
+      await a.disconnect()
+      await new MountedDevices([b, c]).meet()
       await program.ask(add('b'))
-      await crashWith(a, 'app.db', 'a')
-      if (isKnown) {
-        await new MountedDevices([a, c]).meet()
-        await a.disconnect()
-        await new MountedDevices([b, c]).meet()
-        await program.ask(add('b'))
-        await new MountedDevices([b, c]).part()
-      }
-      c.drive.replica.roster.welcome(a.drive.device.publicKey)
-      const isReady = new Promise<void>((resolve) => {
-        a.drive.onResync = resolve
-      })
-      await a.connect([await c.connect([])])
-      await isReady
-      await a.stop()
-      await a.start()
-      await devices.meet()
-      t.is(await program.ask(add('b', 100)), '')
-      await program.end()
-      t.alike((await databases(t, devices, 'app')).sort(), ['a', 'b'])
-      await checkStores(t, devices)
-    },
-  )
+      await new MountedDevices([b, c]).part()
+    }
+    c.drive.replica.roster.welcome(a.drive.device.publicKey)
+    const isReady = new Promise<void>((resolve) => {
+      a.drive.onResync = resolve
+    })
+    await a.connect([await c.connect([])])
+    await isReady
+    await a.stop()
+    await a.start()
+    await devices.meet()
+    t.is(await program.ask(add('b', 100)), '')
+    await program.end()
+    t.alike((await databases(t, devices, 'app')).sort(), ['a', 'b'])
+    await checkStores(t, devices)
+  })
 }
 
-test('a write-ahead log stays with its database when its device is restored from an older backup', LONG, async (t) => {
+test('a write-ahead log stays with its database when its device is restored from an older backup', async (t) => {
   need('sqlite3')
   const devices = await MountedDevices.start(t, ['a', 'b', 'c'])
   const [a, b, c] = devices.all

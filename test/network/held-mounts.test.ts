@@ -2,7 +2,7 @@
 import test from 'brittle'
 import { MountedDevices } from '../helpers/mounted-devices.js'
 
-test('a mount ends although the log stays held, and its writes are kept', { timeout: 180_000 }, async (t) => {
+test('a mount ends although the log stays held, and its writes are kept', async (t) => {
   const devices = await MountedDevices.start(t, ['desk', 'lap'])
   const [desk] = devices.all
   await desk.sh('echo one >log')

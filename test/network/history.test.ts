@@ -10,7 +10,6 @@ import { until } from '../helpers/until.js'
 
 /** Files that come back one after another: long enough to be interrupted. */
 const MANY = 1500
-const LONG = { timeout: 180_000 }
 /** Writes of one device within half a second are one step. */
 const BURST_MS = 550
 
@@ -50,7 +49,7 @@ async function fails(d: TestDevice, ...args: string[]): Promise<string> {
   return stderr
 }
 
-test('what ordinary programs did to files is told, and comes back to the byte', LONG, async (t) => {
+test('what ordinary programs did to files is told, and comes back to the byte', async (t) => {
   const d = new TestDevice(t, 'anna')
   await d.mount()
   const { ctimeMs } = await fs.stat(d.dir)
@@ -111,7 +110,7 @@ test('what ordinary programs did to files is told, and comes back to the byte', 
   t.is((await d.dfs(['fsck', '--data'])).code, 0)
 })
 
-test('who interrupts a restore finds each file as it was, or not at all; the same again does the rest', LONG, async (t) => {
+test('who interrupts a restore finds each file as it was, or not at all; the same again does the rest', async (t) => {
   const d = new TestDevice(t, 'anna')
   await d.mount()
   await d.ok('config', 'set', 'retention', '1d')
@@ -152,7 +151,7 @@ test('who interrupts a restore finds each file as it was, or not at all; the sam
   t.is((await d.dfs(['fsck', '--data'])).code, 0)
 })
 
-test('what others have is fetched when it is read; without them it comes back by name, and who reads it is told', LONG, async (t) => {
+test('what others have is fetched when it is read; without them it comes back by name, and who reads it is told', async (t) => {
   const [a, b] = [new TestDevice(t, 'anna'), new TestDevice(t, 'bert')]
   await a.mount()
   await a.ok('config', 'set', 'retention', '1d')
@@ -171,7 +170,7 @@ test('what others have is fetched when it is read; without them it comes back by
   t.is((await must('sha256sum', [b.path('next')])).slice(0, 64), digest, 'it is fetched')
 })
 
-test('kill -9 while programs write: what was fsynced before can be had back afterwards', LONG, async (t) => {
+test('kill -9 while programs write: what was fsynced before can be had back afterwards', async (t) => {
   const d = new TestDevice(t, 'anna')
   await d.mount()
   await d.ok('config', 'set', 'retention', '1d')

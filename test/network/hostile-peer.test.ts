@@ -26,7 +26,6 @@ import { freePort } from '../helpers/ports.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 300_000 }
 const MEMORY_BYTES = 350 << 20
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => void closeMembers().then(() => process.exit(1)))
 
@@ -216,7 +215,7 @@ const LIES: Lie[] = [
   { what: 'wants of snapshots without end', tell: (x) => x.flood(2000, () => encode({ type: 'wantSnapshot', creditBytes: 16 << 20 })) },
 ]
 
-test('who lies is told of and cut off, and the others are served', LONG, async (t) => {
+test('who lies is told of and cut off, and the others are served', async (t) => {
   const { a, b, key } = await pair(t)
   const { pid } = a
   await works(t, a, b, pid, 'joining')
@@ -252,7 +251,7 @@ test('who lies is told of and cut off, and the others are served', LONG, async (
   await a.dfs('fsck', '--data')
 })
 
-test('who comes back with the same lie again and again is not listened to for ever', LONG, async (t) => {
+test('who comes back with the same lie again and again is not listened to for ever', async (t) => {
   const { a, b, key } = await pair(t)
   const garbage = () => Buffer.of(255, 1, 2, 3)
   const liar = await Liar.meet(t, key, a.address, 'again')
@@ -272,7 +271,7 @@ test('who comes back with the same lie again and again is not listened to for ev
   await works(t, a, b, a.pid, 'a liar that comes back')
 })
 
-test('a peer that takes nothing in holds nothing up', LONG, async (t) => {
+test('a peer that takes nothing in holds nothing up', async (t) => {
   const { a, b, key } = await pair(t)
   await writeFile(a.at('big'), randomBytes(64 << 20))
   await until('b has it all', async () => existsSync(b.at('big')) && (await b.status()).chunks.owed === 0 && (await readFile(b.at('big'))).length === 64 << 20)
@@ -292,7 +291,7 @@ test('a peer that takes nothing in holds nothing up', LONG, async (t) => {
   await rm(a.at('big'))
 })
 
-test('who leaves in the middle of a snapshot, or has no more of it, leaves nothing behind', LONG, async (t) => {
+test('who leaves in the middle of a snapshot, or has no more of it, leaves nothing behind', async (t) => {
   const { a, b, key } = await pair(t)
   // So many inodes that credit ends in the middle of their rows, which are read from an iterator.
   const creditBytes = MAX_SNAPSHOT_PIECE_BYTES * 1.25
@@ -326,7 +325,7 @@ test('who leaves in the middle of a snapshot, or has no more of it, leaves nothi
   await rm(b.at('many'), { recursive: true })
 })
 
-test('wrong chunks: the liar is cut off, the reader gets the right ones', LONG, async (t) => {
+test('wrong chunks: the liar is cut off, the reader gets the right ones', async (t) => {
   const { a, b, key, scratch } = await pair(t)
   const content = randomBytes(24 << 20)
   await writeFile(b.at('file'), content)
@@ -353,7 +352,7 @@ test('wrong chunks: the liar is cut off, the reader gets the right ones', LONG, 
   await works(t, a, b, a.pid, 'wrong chunks')
 })
 
-test('joining: a snapshot of nonsense is not taken, whatever it is made of', LONG, async (t) => {
+test('joining: a snapshot of nonsense is not taken, whatever it is made of', async (t) => {
   const { a, key, scratch } = await pair(t)
   // The last that needs them.
   t.teardown(async () => {

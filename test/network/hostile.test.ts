@@ -17,8 +17,6 @@ import { attack, Attacker, proudDevice } from '../helpers/attacker.js'
 import { addressOf, HOST, place, type Node, type Place } from '../helpers/net.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
-
 /** What it says until it hangs up. */
 async function says(socket: Socket): Promise<Buffer> {
   const parts: Buffer[] = []
@@ -49,7 +47,7 @@ async function stillServes(here: Place, node: Node): Promise<void> {
   await good.net.close()
 }
 
-test('without the key there is nothing to learn at the TCP port: 32 random bytes, whatever is said', LONG, async (t) => {
+test('without the key there is nothing to learn at the TCP port: 32 random bytes, whatever is said', async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node({ device: proudDevice() })
   const told = new Set<string>()
@@ -71,7 +69,7 @@ test('without the key there is nothing to learn at the TCP port: 32 random bytes
   await stillServes(here, a)
 })
 
-test('the key of another drive opens nothing, and neither does what a member said before', LONG, async (t) => {
+test('the key of another drive opens nothing, and neither does what a member said before', async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node({ device: proudDevice() })
   await t.exception(attack(t, a, DriveKeys.create()), /ended in the handshake/)
@@ -101,7 +99,7 @@ test('the key of another drive opens nothing, and neither does what a member sai
   t.is(a.links.length, 1)
 })
 
-test('a flood of half-open connections is bounded, in all and of each address, and members get in', LONG, async (t) => {
+test('a flood of half-open connections is bounded, in all and of each address, and members get in', async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node({ device: proudDevice() })
   const sockets = Array.from({ length: 400 }, (_, i) => dial(a, `127.0.0.${2 + (i % 20)}`))
@@ -117,7 +115,7 @@ test('a flood of half-open connections is bounded, in all and of each address, a
   await stillServes(here, a)
 })
 
-test('a wrong proof after Noise ends the connection without another word', LONG, async (t) => {
+test('a wrong proof after Noise ends the connection without another word', async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node({ device: proudDevice() })
   const wrong = [
@@ -147,7 +145,7 @@ test('a wrong proof after Noise ends the connection without another word', LONG,
   await stillServes(here, a)
 })
 
-test('frames that are longer than they may be are not even begun', LONG, async (t) => {
+test('frames that are longer than they may be are not even begun', async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node({ device: proudDevice() })
   for (const claim of [0xffffff, 100_000, PACKET_BYTES]) {
@@ -173,7 +171,7 @@ test('frames that are longer than they may be are not even begun', LONG, async (
   await stillServes(here, a)
 })
 
-test('a member that breaks the protocol is dropped, whatever it makes up; its neighbours are served', LONG, async (t) => {
+test('a member that breaks the protocol is dropped, whatever it makes up; its neighbours are served', async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node({ device: proudDevice() })
   const good = await here.node({ peers: [addressOf(a)] })
@@ -236,7 +234,7 @@ test('a member that breaks the protocol is dropped, whatever it makes up; its ne
   t.alike(a.faults, [])
 })
 
-test('a member cannot send more than its window, however slow the receiver', LONG, async (t) => {
+test('a member cannot send more than its window, however slow the receiver', async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node({ device: proudDevice() })
   const x = await attack(t, a, here.keys)
@@ -263,7 +261,7 @@ test('a member cannot send more than its window, however slow the receiver', LON
   await stillServes(here, a)
 })
 
-test('a member that floods with pings and never reads holds next to nothing', LONG, async (t) => {
+test('a member that floods with pings and never reads holds next to nothing', async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node({ device: proudDevice() })
   const x = await (await attack(t, a, here.keys)).link()
@@ -280,7 +278,7 @@ test('a member that floods with pings and never reads holds next to nothing', LO
   t.ok(process.memoryUsage().rss - before < 300_000_000, 'attacker, attacked and queue together')
 })
 
-test('a device does not link with itself', LONG, async (t) => {
+test('a device does not link with itself', async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node({ device: proudDevice() })
   a.net.addPeer(addressOf(a))
@@ -289,14 +287,14 @@ test('a device does not link with itself', LONG, async (t) => {
   t.is(a.links.length, 0)
 })
 
-test('a port that another program has is an error at ready, and says what to do', LONG, async (t) => {
+test('a port that another program has is an error at ready, and says what to do', async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node({ device: proudDevice() })
   await t.exception(here.node({ port: a.net.port }), /EADDRINUSE.*choose a different port/)
   await t.exception(here.node({ peers: ['nowhere'] }), /HOST:PORT/)
 })
 
-test('strangers on the DHT: Noise lets them in, the proof does not, and a flood of them is held back', LONG, async (t) => {
+test('strangers on the DHT: Noise lets them in, the proof does not, and a flood of them is held back', async (t) => {
   const here = await place(t, 'udx')
   const a = await here.node({ device: proudDevice() })
   const dht = new DHT({ bootstrap: here.bootstrap!, host: HOST })
@@ -339,7 +337,7 @@ test('gate MACs of the two roles differ', (t) => {
   t.unlike(gateMac(keys, 'dialler', x, y), gateMac(keys, 'dialler', y, x))
 })
 
-test('only devices of the drive are relayed for', LONG, async (t) => {
+test('only devices of the drive are relayed for', async (t) => {
   const here = await place(t, 'udx')
   const a = await here.node()
   const answered = async (keyPair: { publicKey: Buffer; secretKey: Buffer }) => {

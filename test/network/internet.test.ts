@@ -7,7 +7,6 @@ import { until } from '../helpers/until.js'
 import { arrives, deskAtHome, dropIpv4, explains, joined } from './travel.js'
 
 function internet(t: Assert) {
-  t.timeout(400_000)
   const net = new Internet(scratchDir(t))
   t.teardown(() => net.close(), { order: -1 })
   return net

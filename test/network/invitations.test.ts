@@ -17,8 +17,6 @@ import { scratchDir } from '../helpers/scratch.js'
 import { HOST, LOCAL } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 180_000 }
-
 function device(t: Assert, name: string, env: NodeJS.ProcessEnv = {}): TestDevice {
   return new TestDevice(t, name, { NODE_HOST: HOST, ...env })
 }
@@ -50,7 +48,7 @@ function withWrongWord(invitation: Invitation, at: number): Invitation {
   return { ...invitation, words: words.join(' ') }
 }
 
-test('a device of each role joins with --peer and the usual port, and is enrolled at once', LONG, async (t) => {
+test('a device of each role joins with --peer and the usual port, and is enrolled at once', async (t) => {
   const desk = device(t, 'desk')
   await desk.mount()
   writeFileSync(desk.path('note'), 'hello')
@@ -97,7 +95,7 @@ test('a device of each role joins with --peer and the usual port, and is enrolle
   await t.exception((await daemonOf(t, box)).invite({ role: 'storage' }), /this is a storage device/)
 })
 
-test('the words suffice on a private DHT, and the new device then needs no discovery', LONG, async (t) => {
+test('the words suffice on a private DHT, and the new device then needs no discovery', async (t) => {
   const testnet = await createTestnet(3, { host: HOST })
   t.teardown(() => testnet.destroy(), { order: 100 })
   const env = {
@@ -114,7 +112,7 @@ test('the words suffice on a private DHT, and the new device then needs no disco
   t.is(readFileSync(laptop.path('note'), 'utf8'), 'hello')
 })
 
-test('the words suffice on a local network', { ...LONG, skip: process.geteuid!() !== 0 }, async (t) => {
+test('the words suffice on a local network', { skip: process.geteuid!() !== 0 }, async (t) => {
   const lan = await Lan.make()
   const dir = scratchDir(t)
   const member = async (name: string): Promise<Member> =>
@@ -128,7 +126,7 @@ test('the words suffice on a local network', { ...LONG, skip: process.geteuid!()
   t.ok(/This is a storage device/.test(await box.dfs('join', words)))
 })
 
-test('wrong words, and invitations that have ended, get clear errors', LONG, async (t) => {
+test('wrong words, and invitations that have ended, get clear errors', async (t) => {
   const { drive, store, tryJoin } = await inviting(t)
   const fails = async (invitation: Invitation, expected: RegExp): Promise<void> => {
     const result = await tryJoin(invitation)
@@ -148,7 +146,7 @@ test('wrong words, and invitations that have ended, get clear errors', LONG, asy
   t.is((await drive.devices()).length, 1)
 })
 
-test('a problem on the new device does not use the invitation up', LONG, async (t) => {
+test('a problem on the new device does not use the invitation up', async (t) => {
   const { drive, store, tryJoin } = await inviting(t)
   const invitation = await drive.invite({ role: 'storage' })
   t.ok(/^USAGE: a storage device/.test(await tryJoin(invitation, { cacheBytes: 2 ** 30 })))
@@ -164,7 +162,7 @@ test('a problem on the new device does not use the invitation up', LONG, async (
   t.ok(outcome.state === 'unconfirmed' && result.includes(`dfs devices remove ${outcome.device.slice(0, 8)}`), result)
 })
 
-test('invitations are limited in time and number, and end with the drive', LONG, async (t) => {
+test('invitations are limited in time and number, and end with the drive', async (t) => {
   const { drive } = await inviting(t)
   for (const options of [{ forMs: 0 }, { forMs: 2 * 86_400_000 }] satisfies InviteOptions[])
     await t.exception(drive.invite(options), /one second to one day/)
@@ -178,7 +176,7 @@ test('invitations are limited in time and number, and end with the drive', LONG,
   t.alike(await outcome, { state: 'canceled' })
 })
 
-test('dfs invite requires a daemon, and the invitation ends with Ctrl-C or with the daemon', LONG, async (t) => {
+test('dfs invite requires a daemon, and the invitation ends with Ctrl-C or with the daemon', async (t) => {
   const desk = device(t, 'desk')
   t.ok(/requires the daemon/.test(refused(await desk.dfs(['invite']))[1]))
   await desk.mount()

@@ -6,7 +6,6 @@ import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { releasedDfs } from '../helpers/released.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 240_000 }
 const read = (device: TestDevice, name: string) => readFileSync(device.path(name), 'utf8')
 const shows = (device: TestDevice, name: string, text: string) =>
   until(`${device.name} shows ${name}`, () => read(device, name) === text)
@@ -40,7 +39,7 @@ async function invited(t: Assert, by: TestDevice, other: TestDevice, name: strin
   return device
 }
 
-test('a device of an earlier release does not notice a restored drive', SLOW, async (t) => {
+test('a device of an earlier release does not notice a restored drive', async (t) => {
   const { old, restored } = await restoredBeside(t, await releasedDfs(t, '9a4394ee'))
   t.is((await old.json<{ devices: unknown[] }>('devices')).devices.length, 1)
   t.alike([read(old, 'thesis'), read(restored, 'thesis')], ['ruined', 'thesis'])
@@ -48,7 +47,7 @@ test('a device of an earlier release does not notice a restored drive', SLOW, as
   await shows(restored, 'thesis', 'ruined')
 })
 
-test('a rejoin keeps the restored files, the new work, and the trash of the others', SLOW, async (t) => {
+test('a rejoin keeps the restored files, the new work, and the trash of the others', async (t) => {
   const { old, restored } = await restoredBeside(t)
   const companion = await invited(t, restored, old, 'companion')
   writeFileSync(companion.path('new'), 'new')
@@ -68,7 +67,7 @@ test('a rejoin keeps the restored files, the new work, and the trash of the othe
   t.absent(readFileSync(`${old.store}/daemon.log`, 'utf8').includes('downloading the drive metadata again'))
 })
 
-test('removing the former members also locks out a device that the backup did not know', SLOW, async (t) => {
+test('removing the former members also locks out a device that the backup did not know', async (t) => {
   const { old, restored } = await restoredBeside(t)
   const later = await invited(t, old, restored, 'later')
   await shows(later, 'thesis', 'ruined')
@@ -91,7 +90,7 @@ test('removing the former members also locks out a device that the backup did no
   t.not((await restored.dfs(['devices', 'rejoin'])).code, 0)
 })
 
-test('a restored drive gets the later changes from a storage device that has survived', SLOW, async (t) => {
+test('a restored drive gets the later changes from a storage device that has survived', async (t) => {
   const [desk, old, restored] = ['desk', 'old', 'restored'].map((name) => new TestDevice(t, name))
   const target = new FolderTarget(t)
   await desk.mount()
@@ -113,7 +112,7 @@ test('a restored drive gets the later changes from a storage device that has sur
   t.alike(readdirSync(restored.dir), ['thesis'])
 })
 
-test('a second restore can rejoin the first, and brings back nothing that was purged there', SLOW, async (t) => {
+test('a second restore can rejoin the first, and brings back nothing that was purged there', async (t) => {
   const { old, restored, target } = await restoredBeside(t)
   await old.unmount()
   rmSync(restored.path('untouched'))

@@ -9,7 +9,7 @@ import { writeHello } from '../../lib/swarm/hello.js'
 import { Net } from '../../lib/swarm/net/net.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
-test('a device without a certificate of its own for the full role is not asked for metadata', { timeout: 60_000 }, async (t) => {
+test('a device without a certificate of its own for the full role is not asked for metadata', async (t) => {
   const keys = DriveKeys.create()
   const device = createDevice()
   const certificates = {

@@ -26,7 +26,6 @@ function writeService({ scratch, store }: TestDevice, environment = {}): string 
 }
 
 test('a person protects a mounted store, checks a paper key, and discards the device', async (t) => {
-  t.timeout(120_000)
   const [a, b] = [deviceNamed(t, 'anna'), deviceNamed(t, 'bert')]
   await a.mount()
   await joinDrive(a, b)
@@ -116,7 +115,6 @@ test('a script changes and removes a passphrase, and hears about the service', {
 })
 
 test('removing the checked key issues a new one, although a key that nobody has saved stays', async (t) => {
-  t.timeout(240_000)
   const [a, b] = await twoDevices(t)
   await a.ok('devices', 'remove', b.name, '--yes')
   const idsOfKeys = async () => (await a.json<{ keys: { id: string }[] }>('devices', '--keys')).keys.map(({ id }) => id)
@@ -129,7 +127,6 @@ test('removing the checked key issues a new one, although a key that nobody has 
 })
 
 test('a drive with a replication factor lists a discarded device', async (t) => {
-  t.timeout(240_000)
   const [a, b] = await twoDevices(t)
   t.is((await a.dfs(['config', 'set', 'replication', '2'])).stderr, '')
   await b.ok('discard', '--yes')

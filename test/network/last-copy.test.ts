@@ -11,7 +11,6 @@ import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { read, write, type Device } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 240_000 }
 const CACHE_BYTES = 64 << 20
 const PHOTO = randomBytes(300_000)
 
@@ -260,6 +259,6 @@ scenario('a restored store returns: no database is paired with a journal of the 
 })
 
 // The scenarios run concurrently, since they mostly wait for reports.
-test('the last copy of a file', LONG, async (t) => {
-  await Promise.all([...scenarios].map(([name, run]) => t.test(name, LONG, run)))
+test('the last copy of a file', async (t) => {
+  await Promise.all([...scenarios].map(([name, run]) => t.test(name, run)))
 })

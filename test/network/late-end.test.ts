@@ -12,7 +12,7 @@ function deliver(from: Drive, to: Drive) {
   return to.inbox.deliver(name, next, from.log.stored(inc, next, 100))
 }
 
-test('the end of a log moves for an entry that was already waiting', { timeout: 120_000 }, async (t) => {
+test('the end of a log moves for an entry that was already waiting', async (t) => {
   const devices = await MountedDevices.start(t, ['ada', 'bob', 'cyd'])
   const [ada, bob, cyd] = devices.all.map(({ drive }) => drive)
   await devices.part()

@@ -7,7 +7,6 @@ import { first, joined, keepsAll, storing } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
 test('mounts are told of the reapplied changes, because the kernel may have cached the state without them', async (t) => {
-  t.timeout(240_000)
   const desk = await first(t)
   for (const name of ['edited', 'removed']) await put(desk.drive, `/${name}`, 'old')
   const laptop = await joined(t, desk)

@@ -10,11 +10,10 @@ import type { Drive } from '../../lib/drive.js'
 import { first, joined, read, storing, write, type Device } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
 const NOTHING = { files: 0, bytes: 0, paths: [], changes: 0 }
 /** Generous enough for a busy machine. */
 const PATIENT = { stallMs: 60_000 }
-/** Longer than the test timeout, so a hand-over that returns cannot have waited for either limit. */
+/** Longer than a test file may run, so a hand-over that returns cannot have waited for either limit. */
 const ENDLESS = { stallMs: 3_600_000, limitMs: 3_600_000 }
 
 const paths = (left: OnlyHere) => left.paths.map(String)
@@ -31,81 +30,73 @@ async function timed(
 const linked = (...devices: Device[]) =>
   until('they are connected', () => devices.every((d) => d.swarm.peers().length === devices.length - 1))
 
-test(
-  'what was written last is on the others when the device goes, and nothing is said of what they have',
-  LONG,
-  async (t) => {
-    const a = await first(t)
-    t.alike((await timed(a.drive)).left, { ...NOTHING, connected: 0 }, 'alone')
-    await write(a.drive, '/old', randomBytes(2_000_000))
-    const b = await joined(t, a)
-    await linked(a, b)
-    const film = randomBytes(40_000_000)
-    await write(b.drive, '/film', film)
-    const f = await b.drive.open('/open', 'w')
-    await f.write(0, Buffer.from('not flushed yet'))
-    const seen: number[] = []
-    const left = await b.drive.handOver(PATIENT, ({ done, total }) => {
-      seen.push(done / total)
-    })
-    t.alike(left, { ...NOTHING, connected: 1 })
-    t.ok(seen.length > 2 && seen.every((part, i) => part <= 1 && part >= (seen[i - 1] ?? 0)), 'how far it is')
-    await f.close()
-    const again = await timed(b.drive)
-    t.alike(again.left, { ...NOTHING, connected: 1 })
-    await b.stop()
-    t.ok((await read(a.drive, '/film')).equals(film))
-    t.is((await read(a.drive, '/open')).toString(), 'not flushed yet')
-    await a.drive.handOver(PATIENT)
-    const alone = await timed(a.drive)
-    t.alike(alone.left, { ...NOTHING, connected: 0 }, 'the other has it, though it is not there')
-  },
-)
+test('what was written last is on the others when the device goes, and nothing is said of what they have', async (t) => {
+  const a = await first(t)
+  t.alike((await timed(a.drive)).left, { ...NOTHING, connected: 0 }, 'alone')
+  await write(a.drive, '/old', randomBytes(2_000_000))
+  const b = await joined(t, a)
+  await linked(a, b)
+  const film = randomBytes(40_000_000)
+  await write(b.drive, '/film', film)
+  const f = await b.drive.open('/open', 'w')
+  await f.write(0, Buffer.from('not flushed yet'))
+  const seen: number[] = []
+  const left = await b.drive.handOver(PATIENT, ({ done, total }) => {
+    seen.push(done / total)
+  })
+  t.alike(left, { ...NOTHING, connected: 1 })
+  t.ok(seen.length > 2 && seen.every((part, i) => part <= 1 && part >= (seen[i - 1] ?? 0)), 'how far it is')
+  await f.close()
+  const again = await timed(b.drive)
+  t.alike(again.left, { ...NOTHING, connected: 1 })
+  await b.stop()
+  t.ok((await read(a.drive, '/film')).equals(film))
+  t.is((await read(a.drive, '/open')).toString(), 'not flushed yet')
+  await a.drive.handOver(PATIENT)
+  const alone = await timed(a.drive)
+  t.alike(alone.left, { ...NOTHING, connected: 0 }, 'the other has it, though it is not there')
+})
 
-test(
-  'with nobody there who could keep it, it is told at once what is only here; not what was removed',
-  LONG,
-  async (t) => {
-    const a = await first(t)
-    await write(a.drive, '/shared', randomBytes(300_000))
-    const b = await joined(t, a)
-    await linked(a, b)
-    await until('it has all', async () => (await b.drive.status()).chunks.owed === 0)
-    await a.drive.handOver(PATIENT)
-    await b.stop()
-    await a.drive.mkdir('/new')
-    await write(a.drive, '/new/one', randomBytes(100_000))
-    await write(a.drive, '/new/two', randomBytes(200_000))
-    await write(a.drive, '/gone', randomBytes(400_000))
-    await a.drive.rm('/gone')
-    const { left } = await timed(a.drive)
-    t.alike([left.files, left.bytes, left.connected, paths(left).sort()], [2, 300_000, 0, ['/new/one', '/new/two']])
-    t.ok(left.changes > 0)
-    const status = await until('dfs status knows', async () => (await a.drive.status()).onlyHere)
-    t.is(status.bytes, 300_000)
+test('with nobody there who could keep it, it is told at once what is only here; not what was removed', async (t) => {
+  const a = await first(t)
+  await write(a.drive, '/shared', randomBytes(300_000))
+  const b = await joined(t, a)
+  await linked(a, b)
+  await until('it has all', async () => (await b.drive.status()).chunks.owed === 0)
+  await a.drive.handOver(PATIENT)
+  await b.stop()
+  await a.drive.mkdir('/new')
+  await write(a.drive, '/new/one', randomBytes(100_000))
+  await write(a.drive, '/new/two', randomBytes(200_000))
+  await write(a.drive, '/gone', randomBytes(400_000))
+  await a.drive.rm('/gone')
+  const { left } = await timed(a.drive)
+  t.alike([left.files, left.bytes, left.connected, paths(left).sort()], [2, 300_000, 0, ['/new/one', '/new/two']])
+  t.ok(left.changes > 0)
+  const status = await until('dfs status knows', async () => (await a.drive.status()).onlyHere)
+  t.is(status.bytes, 300_000)
 
-    // Neither copy counts: a cache may evict content at any time, and a guest is not a member of the drive.
-    const cache = await joined(t, a)
-    await cache.drive.setCache(64 << 20)
-    await linked(a, cache)
-    t.ok((await read(cache.drive, '/new/one')).length === 100_000)
-    const store = await storing(t, await a.drive.key('storage'), [a.address])
-    await until('the guest is there', () => a.swarm.peers().length === 2)
-    await sleep(1000)
-    const seen = await timed(a.drive)
-    t.alike([seen.left.files, seen.left.changes, seen.left.connected], [2, 0, 1])
+  // Neither copy counts: a cache may evict content at any time, and a guest is not a member of the drive.
+  const cache = await joined(t, a)
+  await cache.drive.setCache(64 << 20)
+  await linked(a, cache)
+  t.ok((await read(cache.drive, '/new/one')).length === 100_000)
+  const store = await storing(t, await a.drive.key('storage'), [a.address])
+  await until('the guest is there', () => a.swarm.peers().length === 2)
+  await sleep(1000)
+  const seen = await timed(a.drive)
+  t.alike([seen.left.files, seen.left.changes, seen.left.connected], [2, 0, 1])
 
-    // Once enrolled, the storage peer counts as a holder.
-    const { device } = (await a.drive.devices()).find((d) => d.role === 'guest') ?? {
-      device: a.swarm.peers().find((p) => p.role === 'guest')!.device,
-    }
-    await a.drive.addDevice(device, 'storage', 'store')
-    t.alike(await a.drive.handOver(PATIENT), { ...NOTHING, connected: 2 })
-    await store.stop()
-  },
-)
+  // Once enrolled, the storage peer counts as a holder.
+  const { device } = (await a.drive.devices()).find((d) => d.role === 'guest') ?? {
+    device: a.swarm.peers().find((p) => p.role === 'guest')!.device,
+  }
+  await a.drive.addDevice(device, 'storage', 'store')
+  t.alike(await a.drive.handOver(PATIENT), { ...NOTHING, connected: 2 })
+  await store.stop()
+})
 
-test('one that stands still, or goes in the middle, or has no room, holds nobody up for long', LONG, async (t) => {
+test('one that stands still, or goes in the middle, or has no room, holds nobody up for long', async (t) => {
   const a = await first(t)
   const b = await joined(t, a)
   await linked(a, b)
@@ -127,7 +118,7 @@ test('one that stands still, or goes in the middle, or has no room, holds nobody
   t.alike([left.left.files, left.left.connected], [1, 0])
 })
 
-test('thousands of small files go over, and are known to be there', LONG, async (t) => {
+test('thousands of small files go over, and are known to be there', async (t) => {
   const a = await first(t)
   const b = await joined(t, a)
   await linked(a, b)

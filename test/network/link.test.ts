@@ -11,11 +11,10 @@ import { addressOf, netChild, place, type Wire } from '../helpers/net.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
 const WIRES: Wire[] = ['tcp', 'udx']
 
 for (const wire of WIRES) {
-  test(`${wire}: two devices of a drive find each other, and each knows who the other is`, LONG, async (t) => {
+  test(`${wire}: two devices of a drive find each other, and each knows who the other is`, async (t) => {
     const [a, b] = await (await place(t, wire)).pair()
     const [atA, atB] = [await a.linked(b), await b.linked(a)]
     t.alike(atA.link.peer, b.device.publicKey)
@@ -28,7 +27,7 @@ for (const wire of WIRES) {
     t.is(b.links.length, 1)
   })
 
-  test(`${wire}: messages of every size arrive whole and in order, both ways at once`, LONG, async (t) => {
+  test(`${wire}: messages of every size arrive whole and in order, both ways at once`, async (t) => {
     const [a, b] = await (await place(t, wire)).pair()
     const sizes = [1, 2, 100, 16_383, 16_384, PACKET_BYTES - 1, PACKET_BYTES, PACKET_BYTES + 1, 2 * PACKET_BYTES, 300_000, MAX_MESSAGE_BYTES, 5, MAX_MESSAGE_BYTES - 1, 1]
     const messages = sizes.map((size) => randomBytes(size))
@@ -46,7 +45,7 @@ for (const wire of WIRES) {
     }
   })
 
-  test(`${wire}: many small messages keep their order in each lane`, LONG, async (t) => {
+  test(`${wire}: many small messages keep their order in each lane`, async (t) => {
     const [a, b] = await (await place(t, wire)).pair()
     const { link } = await a.linked()
     const count = 20_000
@@ -60,7 +59,7 @@ for (const wire of WIRES) {
     }
   })
 
-  test(`${wire}: a message of now overtakes 50 MB of bulk`, LONG, async (t) => {
+  test(`${wire}: a message of now overtakes 50 MB of bulk`, async (t) => {
     const [a, b] = await (await place(t, wire)).pair()
     const { link } = await a.linked()
     const seen = await b.linked()
@@ -73,7 +72,7 @@ for (const wire of WIRES) {
     t.alike(seen.messages.filter((m) => m.length > 6).map((m) => m[0]!), Array.from({ length: bulk }, (_, i) => i))
   })
 
-  test(`${wire}: a receiver that does not take its messages stops the sender, and nothing is lost`, LONG, async (t) => {
+  test(`${wire}: a receiver that does not take its messages stops the sender, and nothing is lost`, async (t) => {
     const [a, b] = await (await place(t, wire)).pair()
     const { link } = await a.linked()
     const seen = await b.linked()
@@ -104,7 +103,7 @@ for (const wire of WIRES) {
     t.ok(link.queuedBytes <= LOW_WATER_BYTES)
   })
 
-  test(`${wire}: ranges of files are sent, those that cannot be read are told`, LONG, async (t) => {
+  test(`${wire}: ranges of files are sent, those that cannot be read are told`, async (t) => {
     const scratch = scratchDir(t)
     const [a, b] = await (await place(t, wire)).pair()
     const { link } = await a.linked()
@@ -135,7 +134,7 @@ for (const wire of WIRES) {
     rmSync(path)
   })
 
-  test(`${wire}: what is no message is refused, and given bytes cannot be sent twice`, LONG, async (t) => {
+  test(`${wire}: what is no message is refused, and given bytes cannot be sent twice`, async (t) => {
     const [a, b] = await (await place(t, wire)).pair()
     const { link } = await a.linked()
     await t.exception(() => link.send(Buffer.alloc(0), 'now'), /1 to/)
@@ -148,7 +147,7 @@ for (const wire of WIRES) {
     await t.exception(() => link.send(large, 'bulk'), /1 to/)
   })
 
-  test(`${wire}: a link that one side closes is closed at the other, and comes again`, LONG, async (t) => {
+  test(`${wire}: a link that one side closes is closed at the other, and comes again`, async (t) => {
     const [a, b] = await (await place(t, wire)).pair()
     a.links[0]!.link.close('not wanted now')
     t.is(a.links[0]!.closed, 'not wanted now')
@@ -163,7 +162,7 @@ for (const wire of WIRES) {
     t.is(seen.messages[0]!.toString(), 'again')
   })
 
-  test(`${wire}: a device that is killed and starts again has its link at once`, LONG, async (t) => {
+  test(`${wire}: a device that is killed and starts again has its link at once`, async (t) => {
     const here = await place(t, wire)
     const a = await here.node()
     const device = createDevice()
@@ -179,7 +178,7 @@ for (const wire of WIRES) {
     }
   })
 
-  test(`${wire}: several devices, each linked once to each other`, LONG, async (t) => {
+  test(`${wire}: several devices, each linked once to each other`, async (t) => {
     const here = await place(t, wire)
     const nodes = [await here.node()]
     while (nodes.length < (wire === 'tcp' ? 10 : 5)) nodes.push(await here.node(wire === 'tcp' ? { peers: nodes.map(addressOf) } : {}))
@@ -190,7 +189,7 @@ for (const wire of WIRES) {
     }
   })
 
-  test(`${wire}: closing twice, and in the middle of things`, LONG, async (t) => {
+  test(`${wire}: closing twice, and in the middle of things`, async (t) => {
     const [a, b] = await (await place(t, wire)).pair()
     for (let i = 0; i < 20; i++) a.links[0]!.link.send(Buffer.alloc(1_000_000), 'bulk')
     await Promise.all([a.net.close(), a.net.close()])
@@ -202,7 +201,7 @@ for (const wire of WIRES) {
   })
 }
 
-test('tcp: when both dial at once, one link remains on both sides and carries on', LONG, async (t) => {
+test('tcp: when both dial at once, one link remains on both sides and carries on', async (t) => {
   const here = await place(t, 'tcp')
   for (let round = 0; round < (IS_LONG ? 10 : 5); round++) {
     const [a, b] = [await here.node(), await here.node()]
@@ -219,7 +218,7 @@ test('tcp: when both dial at once, one link remains on both sides and carries on
   }
 })
 
-test('tcp: a device that comes again while its old link still looks alive replaces it', LONG, async (t) => {
+test('tcp: a device that comes again while its old link still looks alive replaces it', async (t) => {
   const here = await place(t, 'tcp')
   const [a, b] = await here.pair()
   const again = await here.node({ device: b.device, peers: [addressOf(a)] })
@@ -228,7 +227,7 @@ test('tcp: a device that comes again while its old link still looks alive replac
   t.pass('one link to the device')
 })
 
-test('the network gives way to what programs do here: its thread is nicer than all others, if that does not make other programs come first', LONG, async (t) => {
+test('the network gives way to what programs do here: its thread is nicer than all others, if that does not make other programs come first', async (t) => {
   const niceness = () => readdirSync('/proc/self/task').map((thread) => getPriority(Number(thread)))
   const before = niceness()
   await (await place(t, 'tcp')).pair()

@@ -5,7 +5,6 @@ import { filesIn, put } from '../helpers/saving.js'
 import { until } from '../helpers/until.js'
 
 test('a file that was appended to before it had a name can be edited and removed elsewhere', async (t) => {
-  t.timeout(240_000)
   const group = await Group.of(t, ['anna', 'bert'])
   const [anna, bert] = group.drives
   await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('saves')))

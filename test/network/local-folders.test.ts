@@ -13,7 +13,6 @@ import { shell } from '../helpers/run.js'
 import { writeFiles } from '../helpers/snapshots.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 180_000 }
 const PROJECT = `
   mkdir package app; echo '{"name":"dep","version":"1.0.0"}' >package/package.json; echo 1 >package/inside.js
   tar -czf app/dep.tgz package; rm -r package; cd app
@@ -32,7 +31,7 @@ async function withClient<T>(device: TestDevice, use: (client: Client) => Promis
   return use(client).finally(() => client.close())
 }
 
-test('npm ci, git clean and rm -rf on two devices leave local folders out of the log', LONG, async (t) => {
+test('npm ci, git clean and rm -rf on two devices leave local folders out of the log', async (t) => {
   need('git')
   const [a, b] = await twoDevices(t)
   const added = await a.json<LocalPatterns>('local', 'add', 'node_modules')
@@ -97,7 +96,7 @@ test('npm ci, git clean and rm -rf on two devices leave local folders out of the
   t.ok(code === 0 && stderr.includes('/kept') && !existsSync(a.store), stderr)
 })
 
-test('local folders follow directories that are merged, or recreated by a resync', LONG, async (t) => {
+test('local folders follow directories that are merged, or recreated by a resync', async (t) => {
   const household = new Household(t)
   const devices = [await household.add('desk'), await household.add('laptop')]
   const [desk, laptop] = devices
@@ -128,7 +127,7 @@ test('local folders follow directories that are merged, or recreated by a resync
   t.is(await readLocal(laptop.drive, '/renamed/d', 'file'), 'made while away')
 })
 
-test('a released dfs is named, and its folder appears beside the local one', { ...LONG, skip: !IS_LONG }, async (t) => {
+test('a released dfs is named, and its folder appears beside the local one', { skip: !IS_LONG }, async (t) => {
   const [now, old] = [new TestDevice(t, 'new'), new TestDevice(t, 'old', {}, await releasedDfs(t, '2c43fe2'))]
   await now.mount()
   await joinDrive(now, old)

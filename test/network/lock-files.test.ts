@@ -3,7 +3,7 @@ import test from 'brittle'
 import { MountedDevices, Program } from '../helpers/mounted-devices.js'
 import { need } from '../helpers/programs.js'
 
-test('lock files that were created concurrently exclude each other', { timeout: 300_000 }, async (t) => {
+test('lock files that were created concurrently exclude each other', async (t) => {
   need('python3')
   const devices = await MountedDevices.start(t, ['a', 'b'], { locks: 'connected' })
   const [a, b] = devices.all
@@ -57,7 +57,7 @@ test('lock files that were created concurrently exclude each other', { timeout: 
   t.ok(/Stale file handle/.test(late.stderr), 'the kernel is told to look up the name of a dropped version again')
 })
 
-test('an empty locked file can be written after another device removes it', { timeout: 300_000 }, async (t) => {
+test('an empty locked file can be written after another device removes it', async (t) => {
   const devices = await MountedDevices.start(t, ['a', 'b'], { locks: 'connected' })
   const [a, b] = devices.all
   const onA = await a.shell()

@@ -9,8 +9,6 @@ import { compile, must, REPOSITORY } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 300_000 }
-
 /** Records the lock messages that a device receives, and holds them back while `isDeaf`. */
 function listen({ drive }: MountedDevice) {
   const delegations = drive.order.delegations!
@@ -36,7 +34,7 @@ function listen({ drive }: MountedDevice) {
   return ear
 }
 
-test('locks exclude each other among connected devices', LONG, async (t) => {
+test('locks exclude each other among connected devices', async (t) => {
   need('sqlite3')
   const devices = await MountedDevices.start(t, ['a', 'b', 'c'], { locks: 'connected' })
   const [a, b, c] = devices.all
@@ -128,7 +126,7 @@ test('locks exclude each other among connected devices', LONG, async (t) => {
   t.absent(await free(b), 'and asks again when it is connected')
 })
 
-test('common patterns of locking work as on a local file system', LONG, async (t) => {
+test('common patterns of locking work as on a local file system', async (t) => {
   const devices = await MountedDevices.start(t, ['a', 'b'], { locks: 'connected' })
   const script = join(REPOSITORY, 'test/posix/lock-patterns.py')
   const expected = await must('python3', [script, scratchDir(t)])
@@ -136,7 +134,7 @@ test('common patterns of locking work as on a local file system', LONG, async (t
   t.is(await must('python3', [script, ...devices.all.map(({ dir }) => dir)], { timeoutMs: 200_000 }), expected)
 })
 
-test('the locks of a mount end with it, and status suggests the setting', LONG, async (t) => {
+test('the locks of a mount end with it, and status suggests the setting', async (t) => {
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a] = devices.all
   const request = { ino: (await a.drive.stat('/')).ino, owner: '1', isFlock: true, start: 0, end: Infinity, pid: 1 }

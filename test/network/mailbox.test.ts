@@ -14,7 +14,6 @@ import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { smallDisk } from '../helpers/small-disk.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 240_000 }
 const LIMIT_BYTES = 64 << 20
 
 async function withMailbox(t: Assert, { devices = ['anna', 'bert'], parent = scratchDir(t) } = {}) {
@@ -33,7 +32,7 @@ async function turns(...drives: Drive[]): Promise<void> {
   for (const drive of drives) await drive.syncMailbox('box')
 }
 
-test('a file arrives on the first trip, and counts as a second copy only after the trip back', SLOW, async (t) => {
+test('a file arrives on the first trip, and counts as a second copy only after the trip back', async (t) => {
   const {
     drives: [a, b],
     objects,
@@ -52,7 +51,7 @@ test('a file arrives on the first trip, and counts as a second copy only after t
   t.is((await a.syncMailbox('box')).sentBytes, 0)
 })
 
-test('a file is readable while its content is still in the mailbox', SLOW, async (t) => {
+test('a file is readable while its content is still in the mailbox', async (t) => {
   const [a, b] = (await withMailbox(t)).drives
   const content = randomBytes(1 << 20)
   await put(a, '/f', content)
@@ -62,7 +61,7 @@ test('a file is readable while its content is still in the mailbox', SLOW, async
   t.ok((await bytesOf(b, '/f')).equals(content))
 })
 
-test('a changed file shows its new contents as soon as a sync has returned', SLOW, async (t) => {
+test('a changed file shows its new contents as soon as a sync has returned', async (t) => {
   const [a, b] = (await withMailbox(t)).drives
   await put(a, '/f', 'old')
   await turns(a, b)
@@ -76,7 +75,7 @@ test('a changed file shows its new contents as soon as a sync has returned', SLO
 })
 
 for (const diskMiB of [undefined, 30]) {
-  const options = { ...SLOW, skip: diskMiB !== undefined && process.geteuid!() !== 0 }
+  const options = { skip: diskMiB !== undefined && process.geteuid!() !== 0 }
   test(
     `small files go first, and one that exceeds the ${diskMiB ? 'disk' : 'limit'} takes several trips`,
     options,
@@ -100,7 +99,7 @@ for (const diskMiB of [undefined, 30]) {
   )
 }
 
-test('a damaged pack is posted again, and many small objects are combined', SLOW, async (t) => {
+test('a damaged pack is posted again, and many small objects are combined', async (t) => {
   setKnobs(t, { 'pack-poster.MAX_SMALL_OBJECTS': 3 })
   const {
     drives: [a, b],
@@ -115,7 +114,7 @@ test('a damaged pack is posted again, and many small objects are combined', SLOW
   t.is((await b.locality('/')).bytesHere, 12 * 20_000)
 })
 
-test('nothing is posted for a device that is connected, or that has removed the mailbox', SLOW, async (t) => {
+test('nothing is posted for a device that is connected, or that has removed the mailbox', async (t) => {
   const {
     group,
     drives: [a, b],
@@ -133,7 +132,7 @@ test('nothing is posted for a device that is connected, or that has removed the 
   t.alike(objects(), [])
 })
 
-test('a removal travels through the mailbox, and the removed device opens nothing after it', SLOW, async (t) => {
+test('a removal travels through the mailbox, and the removed device opens nothing after it', async (t) => {
   const {
     drives: [a, b, thief],
     objects,
@@ -161,7 +160,7 @@ test('a removal travels through the mailbox, and the removed device opens nothin
   t.alike([await names(a), await get(b, '/new')], [['new'], 'new'])
 })
 
-test('posting at an unmount does not count as the sync that a removal requires', SLOW, async (t) => {
+test('posting at an unmount does not count as the sync that a removal requires', async (t) => {
   const [a, b] = (await withMailbox(t)).drives
   const { device } = await b.status()
   await put(b, '/last', 'last')
@@ -174,7 +173,7 @@ test('posting at an unmount does not count as the sync that a removal requires',
   t.is(await get(a, '/last'), 'last')
 })
 
-test('a drive with a replication factor gets its copies through a mailbox', SLOW, async (t) => {
+test('a drive with a replication factor gets its copies through a mailbox', async (t) => {
   const { group, drives } = await withMailbox(t)
   const [a, b] = drives
   await a.setConfig('replication', '2')
@@ -190,7 +189,7 @@ test('a drive with a replication factor gets its copies through a mailbox', SLOW
   t.is((await a.status()).copies, 2)
 })
 
-test('a third device is awaited from when it adds the mailbox until it is discarded', SLOW, async (t) => {
+test('a third device is awaited from when it adds the mailbox until it is discarded', async (t) => {
   const [a, b, c] = (await withMailbox(t, { devices: ['anna', 'bert', 'cleo'] })).drives
   const awaited = async () => (await a.syncMailbox('box')).waiting.map(({ name }) => name)
   await put(a, '/f', 'text')
@@ -202,7 +201,7 @@ test('a third device is awaited from when it adds the mailbox until it is discar
   t.absent((await awaited()).includes('cleo'))
 })
 
-test('a pause, an unplugged disk, and a drive with a chain get clear errors', SLOW, async (t) => {
+test('a pause, an unplugged disk, and a drive with a chain get clear errors', async (t) => {
   const {
     drives: [a],
     dir,
@@ -218,7 +217,7 @@ test('a pause, an unplugged disk, and a drive with a chain get clear errors', SL
   t.is(await codeOf(() => chain.addMailbox('box', { address: pathToFileURL(dir).href })), 'EOPNOTSUPP')
 })
 
-test('a mailbox of format 1 can be collected', SLOW, async (t) => {
+test('a mailbox of format 1 can be collected', async (t) => {
   const dir = await unpacked(t, 'mailbox-1', 'mailbox.tar.xz')
   const bert = await Drive.open(join(dir, 'bert'))
   t.teardown(() => bert.close())

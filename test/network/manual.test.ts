@@ -11,7 +11,6 @@ import { freePort, freePorts } from '../helpers/ports.js'
 import { REPOSITORY, run } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-const LONG = { timeout: 180_000 }
 /** These install system packages and run this suite, so the test leaves them out. */
 const INSTALLERS = /^bin\/(setup|test)\b( && )?/gm
 
@@ -75,13 +74,13 @@ async function follow(t: Assert, blocks: Block[], first: string) {
   return (command: string) => outputs.find(({ script }) => script.includes(command))!.output
 }
 
-test('the commands of the README work as typed', LONG, async (t) => {
+test('the commands of the README work as typed', async (t) => {
   const outputOf = await follow(t, blocksOf('README.md'), 'first device')
   t.ok(/Created a new drive/.test(outputOf('bin/setup')))
   t.absent(/Created a new drive/.test(outputOf('dfs join')), 'the second device mounts the same drive')
 })
 
-test('the commands of the getting-started page work as typed, and do what it says', LONG, async (t) => {
+test('the commands of the getting-started page work as typed, and do what it says', async (t) => {
   const outputOf = await follow(t, blocksOf('docs/guide/getting-started.md'), 'desktop')
   t.ok(/^1 file \(17 B\) exists only on this device/m.test(outputOf('Call the plumber')))
   t.ok(outputOf('dfs join').endsWith('Call the plumber\n'))
@@ -90,7 +89,7 @@ test('the commands of the getting-started page work as typed, and do what it say
   t.ok(/^http:\/\/localhost:\d+\/#login=/.test(outputOf('dfs web')))
 })
 
-test('the fire drill and the recipe for ransomware work as typed, beside a running device', LONG, async (t) => {
+test('the fire drill and the recipe for ransomware work as typed, beside a running device', async (t) => {
   const fromGuide = (machine: string, words: string): Block => {
     const { script } = blocksOf('docs/guide/undo.md').find((block) => block.script.includes(words))!
     const local = script

@@ -16,7 +16,6 @@ import { scratchDir } from '../helpers/scratch.js'
 import { Team } from '../helpers/team.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 450_000 }
 const PATIENT = { limitMs: 120_000, everyMs: 250 }
 const DEVICES = 9
 const NEIGHBORS = 6
@@ -69,7 +68,7 @@ async function farFrom(team: Team, member: Member): Promise<Member[]> {
 const has = (member: Member, name: string, content: Buffer) => async () =>
   (await readFile(member.at(name)).catch(() => undefined))?.equals(content) === true
 
-test('devices with few links work as one drive', SLOW, async (t) => {
+test('devices with few links work as one drive', async (t) => {
   const team = teamOf(t)
   await team.growTo(DEVICES)
   await hasFewLinks(team)
@@ -117,25 +116,21 @@ test('devices with few links work as one drive', SLOW, async (t) => {
   await team.checkEqual()
 })
 
-test(
-  'the setting "links all" links every device, and devices dial over the DHT',
-  { ...SLOW, skip: !IS_LONG },
-  async (t) => {
-    const testnet = await createTestnet(4, { host: '127.0.0.1' })
-    t.teardown(() => testnet.destroy(), { force: true })
-    const bootstrap = testnet.bootstrap.map(({ host, port }) => `${host}:${port}`).join(',')
-    const team = teamOf(t, () => ({ env: { DFS_DISCOVERY: 'dht', DFS_BOOTSTRAP: bootstrap } }))
-    await team.growTo(DEVICES)
-    await hasFewLinks(team)
-    await team.members[0].dfs('config', 'set', 'links', 'all')
-    await until('all are linked', async () => Math.min(...(await team.linkCounts())) === DEVICES - 1, PATIENT)
-    await team.members[0].dfs('config', 'set', 'links', 'few')
-    await hasFewLinks(team)
-    t.ok((await farFrom(team, team.members[0])).length > 0)
-  },
-)
+test('the setting "links all" links every device, and devices dial over the DHT', { skip: !IS_LONG }, async (t) => {
+  const testnet = await createTestnet(4, { host: '127.0.0.1' })
+  t.teardown(() => testnet.destroy(), { force: true })
+  const bootstrap = testnet.bootstrap.map(({ host, port }) => `${host}:${port}`).join(',')
+  const team = teamOf(t, () => ({ env: { DFS_DISCOVERY: 'dht', DFS_BOOTSTRAP: bootstrap } }))
+  await team.growTo(DEVICES)
+  await hasFewLinks(team)
+  await team.members[0].dfs('config', 'set', 'links', 'all')
+  await until('all are linked', async () => Math.min(...(await team.linkCounts())) === DEVICES - 1, PATIENT)
+  await team.members[0].dfs('config', 'set', 'links', 'few')
+  await hasFewLinks(team)
+  t.ok((await farFrom(team, team.members[0])).length > 0)
+})
 
-test('a device of a released version syncs with many', { ...SLOW, skip: !IS_LONG }, async (t) => {
+test('a device of a released version syncs with many', { skip: !IS_LONG }, async (t) => {
   const program = await releasedDfs(t, '2c43fe2')
   const team = teamOf(t, (index) => (index === 0 ? { program } : {}))
   await team.growTo(DEVICES + 1)
@@ -150,7 +145,7 @@ test('a device of a released version syncs with many', { ...SLOW, skip: !IS_LONG
   t.absent(team.members.some(({ log }) => log.includes('disconnected the device')))
 })
 
-test('every device reaches the voters, also those that it had no link to', { ...SLOW, skip: !IS_LONG }, async (t) => {
+test('every device reaches the voters, also those that it had no link to', { skip: !IS_LONG }, async (t) => {
   need('etcd')
   const team = teamOf(t)
   await team.growTo(DEVICES + 2, ['--order', 'raft'])
@@ -174,7 +169,7 @@ test('every device reaches the voters, also those that it had no link to', { ...
   t.pass()
 })
 
-test('a cache, a storage device, a discard and a removal work among many', { ...SLOW, skip: !IS_LONG }, async (t) => {
+test('a cache, a storage device, a discard and a removal work among many', { skip: !IS_LONG }, async (t) => {
   const team = teamOf(t)
   await team.growTo(DEVICES + 3)
   const [first, cache, leaving, removed] = team.members

@@ -13,8 +13,6 @@ import { addressOf, place, type Node, type Seen } from '../helpers/net.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 60_000 }
-
 /** Reads a socket to its end. An async iterator would close the socket, which may still be written to. */
 async function allOf(socket: Socket): Promise<Buffer> {
   const parts: Buffer[] = []
@@ -49,51 +47,43 @@ async function members(
   return { a, b, atB, path, dir, opened }
 }
 
-test(
-  'bytes go from socket to socket, both ways, also those that were sent before the other device has agreed',
-  LONG,
-  async (t) => {
-    const { atB, path, dir, opened } = await members(t)
-    const listening = join(dir, 'own')
-    const server = createServer({ allowHalfOpen: true }).listen(listening)
-    t.teardown(() => server.close())
-    const question = randomBytes(3_000_000)
-    const answer = randomBytes(2_000_000)
-    const asker = connect({ path, allowHalfOpen: true })
-    asker.end(question)
-    const stream = await opened(1)
-    const asked = once(server, 'connection') as Promise<[Socket]>
-    atB.link.acceptMember!(stream, listening)
-    const [socket] = await asked
-    t.ok((await allOf(socket)).equals(question))
-    socket.end(answer)
-    t.ok((await allOf(asker)).equals(answer))
-    t.is(atB.messages.length, 1, 'the main thread hears of the opening alone')
-  },
-)
+test('bytes go from socket to socket, both ways, also those that were sent before the other device has agreed', async (t) => {
+  const { atB, path, dir, opened } = await members(t)
+  const listening = join(dir, 'own')
+  const server = createServer({ allowHalfOpen: true }).listen(listening)
+  t.teardown(() => server.close())
+  const question = randomBytes(3_000_000)
+  const answer = randomBytes(2_000_000)
+  const asker = connect({ path, allowHalfOpen: true })
+  asker.end(question)
+  const stream = await opened(1)
+  const asked = once(server, 'connection') as Promise<[Socket]>
+  atB.link.acceptMember!(stream, listening)
+  const [socket] = await asked
+  t.ok((await allOf(socket)).equals(question))
+  socket.end(answer)
+  t.ok((await allOf(asker)).equals(answer))
+  t.is(atB.messages.length, 1, 'the main thread hears of the opening alone')
+})
 
-test(
-  'who may not reach the member finds the connection closed; so does everybody when the link ends',
-  LONG,
-  async (t) => {
-    const { a, atB, path, dir, opened } = await members(t)
-    const refused = connect(path)
-    atB.link.acceptMember!(await opened(1), undefined)
-    await once(
-      refused.on('error', () => {}),
-      'close',
-    )
+test('who may not reach the member finds the connection closed; so does everybody when the link ends', async (t) => {
+  const { a, atB, path, dir, opened } = await members(t)
+  const refused = connect(path)
+  atB.link.acceptMember!(await opened(1), undefined)
+  await once(
+    refused.on('error', () => {}),
+    'close',
+  )
 
-    const listening = join(dir, 'own')
-    const server = createServer().listen(listening)
-    t.teardown(() => server.close())
-    const asked = once(server, 'connection') as Promise<[Socket]>
-    const asker = connect(path)
-    atB.link.acceptMember!(await opened(2), listening)
-    const [socket] = await asked
-    const closed = Promise.all([asker, socket].map((one) => once(one.on('error', () => {}).resume(), 'close')))
-    await a.net.close()
-    await closed
-    t.absent(existsSync(path), 'nobody listens there any more')
-  },
-)
+  const listening = join(dir, 'own')
+  const server = createServer().listen(listening)
+  t.teardown(() => server.close())
+  const asked = once(server, 'connection') as Promise<[Socket]>
+  const asker = connect(path)
+  atB.link.acceptMember!(await opened(2), listening)
+  const [socket] = await asked
+  const closed = Promise.all([asker, socket].map((one) => once(one.on('error', () => {}).resume(), 'close')))
+  await a.net.close()
+  await closed
+  t.absent(existsSync(path), 'nobody listens there any more')
+})

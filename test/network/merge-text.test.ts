@@ -8,7 +8,6 @@ import { filesIn, get, put, Saver, WAYS } from '../helpers/saving.js'
 import { codeOf } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 240_000 }
 const [BASE, ANNA, BERT, MERGED] = ['a\nb\nc\n', 'anna\nb\nc\n', 'a\nb\nbert\n', 'anna\nb\nbert\n']
 
 const merge = async (drive: Drive, path = '/f') => drive.mergeConflict(path, await drive.previewMerge(path))
@@ -53,7 +52,7 @@ for (const [saves, withBase] of [
   [1, 317],
   [3, 66],
 ]) {
-  test(`after ${saves} saves in any two ways, only copies of drafts lack the common base`, SLOW, async (t) => {
+  test(`after ${saves} saves in any two ways, only copies of drafts lack the common base`, async (t) => {
     const group = await Group.of(t, ['anna', 'bert', 'cleo'])
     const ways = Object.keys(WAYS)
     const pairs = ways
@@ -84,7 +83,7 @@ for (const [saves, withBase] of [
   })
 }
 
-test('two devices that both merge while they are apart end with one file', SLOW, async (t) => {
+test('two devices that both merge while they are apart end with one file', async (t) => {
   const group = await inConflict(t)
   await group.write(merge, merge)
   for (const drive of group.drives) {
@@ -94,7 +93,7 @@ test('two devices that both merge while they are apart end with one file', SLOW,
   }
 })
 
-test('a merge refuses a file that has changed since its preview, or is open for writing', SLOW, async (t) => {
+test('a merge refuses a file that has changed since its preview, or is open for writing', async (t) => {
   const [a] = (await inConflict(t)).drives
   const preview = await a.previewMerge('/f')
   await put(a, '/f', `${BERT}more\n`)
@@ -106,7 +105,7 @@ test('a merge refuses a file that has changed since its preview, or is open for 
   t.is(await get(a, '/f'), `${MERGED}more\n`)
 })
 
-test('binary files, and files that both devices created, are not merged', SLOW, async (t) => {
+test('binary files, and files that both devices created, are not merged', async (t) => {
   const group = await inConflict(t, Buffer.from('a\0b'))
   await group.write(
     (a) => put(a, '/new', ANNA),
@@ -118,7 +117,7 @@ test('binary files, and files that both devices created, are not merged', SLOW, 
   t.is((await a.conflicts()).length, 2)
 })
 
-test('diff, --merge and --tool work after a restart', SLOW, async (t) => {
+test('diff, --merge and --tool work after a restart', async (t) => {
   const [a, b] = await twoDevices(t)
   const long = Array.from({ length: 5000 }, (_, i) => `line ${i}\n`).join('')
   for (const name of ['f', 'g']) await fs.writeFile(a.path(name), long + BASE)

@@ -7,7 +7,7 @@ import { need } from '../helpers/programs.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-test('a device follows NetworkManager through changes and restarts', { timeout: 120_000 }, async (t) => {
+test('a device follows NetworkManager through changes and restarts', async (t) => {
   need('dbus-daemon')
   const bus = await startBus(t)
   const before = process.env.DBUS_SYSTEM_BUS_ADDRESS

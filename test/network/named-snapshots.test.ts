@@ -9,10 +9,9 @@ import { codeOf } from '../helpers/scratch.js'
 import { describeTree, writeFiles } from '../helpers/snapshots.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
 const LOOPBACK = { NODE_HOST: '127.0.0.1' }
 
-test('a device with a cache saves data that it does not have, without downloading it', LONG, async (t) => {
+test('a device with a cache saves data that it does not have, without downloading it', async (t) => {
   const desk = await LinkedDrive.create(t)
   const content = randomBytes(2 << 20)
   await desk.write('/video', content)
@@ -26,7 +25,7 @@ test('a device with a cache saves data that it does not have, without downloadin
   t.ok((await laptop.read('/.dfs/snapshots/s/video')).equals(content))
 })
 
-test('a snapshot never shows the files of an earlier one with the same name', LONG, async (t) => {
+test('a snapshot never shows the files of an earlier one with the same name', async (t) => {
   const desk = await LinkedDrive.create(t)
   const laptop = await desk.join(t)
   await desk.write('/file', randomBytes(300_000))
@@ -43,7 +42,7 @@ test('a snapshot never shows the files of an earlier one with the same name', LO
   t.is((await laptop.drive.stat('/.dfs/snapshots/s/file')).size, 400_000)
 })
 
-test('content that only a set-aside device has is reported by a snapshot, and not restored', LONG, async (t) => {
+test('content that only a set-aside device has is reported by a snapshot, and not restored', async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop', 64 << 20)]
   await writeFiles(desk.drive, { '/video': randomBytes(2 << 20) })
@@ -56,7 +55,7 @@ test('content that only a set-aside device has is reported by a snapshot, and no
   t.is(await codeOf(() => laptop.drive.restore('/video', { snapshot: 's' })), 'EIO')
 })
 
-test('snapshots stay the same when a device that was set aside returns', LONG, async (t) => {
+test('snapshots stay the same when a device that was set aside returns', async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
   await writeFiles(desk.drive, { '/docs/shared': 'base' })
@@ -84,7 +83,7 @@ test('snapshots stay the same when a device that was set aside returns', LONG, a
   }
 })
 
-test('dfs snapshot waits until a device of an earlier release is upgraded', LONG, async (t) => {
+test('dfs snapshot waits until a device of an earlier release is upgraded', async (t) => {
   const old = new TestDevice(t, 'old', LOOPBACK, await releasedDfs(t, '2c43fe2'))
   const today = new TestDevice(t, 'today', LOOPBACK)
   await old.mount()

@@ -19,11 +19,9 @@ import { until } from '../helpers/until.js'
 import { Watching } from '../helpers/watching.js'
 import { playTrio, Trio } from './trio.js'
 
-const LONG = { timeout: 400_000 }
-
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => void closeMembers().then(closeNetworks).then(() => process.exit(1)))
 
-test('three devices on a private DHT: cut off, written on both sides, killed: the same in the end, and all of it', LONG, async (t) => {
+test('three devices on a private DHT: cut off, written on both sides, killed: the same in the end, and all of it', async (t) => {
   const seed = Number(process.env.DFS_TEST_SEED ?? (IS_LONG ? 1 + Math.floor(Math.random() * 1e6) : 1))
   await playTrio(scratchDir(t), { seed, by: 'dht', ops: 30, kills: true, log: (text) => t.comment(text) })
   t.pass(`seed ${seed}`)
@@ -36,7 +34,7 @@ async function pair(t: Assert, joinArgs: string[] = []): Promise<Trio> {
   return trio
 }
 
-test('what is open on one device shows what another does', LONG, async (t) => {
+test('what is open on one device shows what another does', async (t) => {
   need('inotifywait')
   const trio = await pair(t)
   const [a, b] = [trio.member('a'), trio.member('b')]
@@ -108,7 +106,7 @@ test('what is open on one device shows what another does', LONG, async (t) => {
   mapped.kill('SIGTERM')
 })
 
-test('a chunk whose only holder is cut off: the reader can be interrupted, and has it when the holder is back', LONG, async (t) => {
+test('a chunk whose only holder is cut off: the reader can be interrupted, and has it when the holder is back', async (t) => {
   const trio = await pair(t)
   const [a, b] = [trio.member('a'), trio.member('b')]
   // Names come across, content hardly.

@@ -10,7 +10,7 @@ import { until } from '../helpers/until.js'
 /** Node has no name for it. */
 const ESTALE = 116
 
-test('a program that may write keeps the name of its copy; one that reads does not, and its file cannot be opened to write; a folder keeps its number', { timeout: 120_000 }, async (t) => {
+test('a program that may write keeps the name of its copy; one that reads does not, and its file cannot be opened to write; a folder keeps its number', async (t) => {
   t.teardown(closeMembers, { force: true, order: 2 })
   const parent = scratchDir(t)
   const [a, b] = [new Member('a', parent, { port: await freePort() }), new Member('b', parent, { port: await freePort() })]

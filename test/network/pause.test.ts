@@ -14,8 +14,7 @@ import { until } from '../helpers/until.js'
 
 const MIB = 1 << 20
 const LOOPBACK = { NODE_HOST: '127.0.0.1' }
-const TIMEOUT = { timeout: 240_000 }
-const ONLY_LONG = { ...TIMEOUT, skip: !IS_LONG }
+const ONLY_LONG = { skip: !IS_LONG }
 
 /** Writes a file on one device, and waits until the other one knows its size. */
 async function share(from: TestDevice, to: TestDevice, name: string, bytes: number): Promise<Buffer> {
@@ -28,49 +27,45 @@ async function share(from: TestDevice, to: TestDevice, name: string, bytes: numb
 
 const owed = async (device: TestDevice): Promise<number> => (await device.status()).chunks.owedBytes
 
-test(
-  'a pause holds back content in both directions, but not names or reads, and survives a crash',
-  TIMEOUT,
-  async (t) => {
-    const [laptop, desk] = ['laptop', 'desk'].map((name) => new TestDevice(t, name, LOOPBACK))
-    await laptop.mount()
-    await joinDrive(laptop, desk)
-    await desk.ok('limit', '--down', '50M')
-    await desk.mount()
-    await until('the devices are connected', async () => (await desk.status()).peers.length === 1)
-    t.is((await desk.status()).traffic!.downBytesPerS, 50 * MIB, 'a limit can be set before the first sync')
-    t.ok(/^Background transfers are paused until \d{4}-/.test(await laptop.ok('pause', '--for', '2h')))
-    await laptop.ok('config', 'set', 'pause-allowance', '0')
-    const note = await share(laptop, desk, 'note', 1000)
-    await share(laptop, desk, 'film', 2 * MIB)
-    const photo = await share(desk, laptop, 'photo', MIB)
+test('a pause holds back content in both directions, but not names or reads, and survives a crash', async (t) => {
+  const [laptop, desk] = ['laptop', 'desk'].map((name) => new TestDevice(t, name, LOOPBACK))
+  await laptop.mount()
+  await joinDrive(laptop, desk)
+  await desk.ok('limit', '--down', '50M')
+  await desk.mount()
+  await until('the devices are connected', async () => (await desk.status()).peers.length === 1)
+  t.is((await desk.status()).traffic!.downBytesPerS, 50 * MIB, 'a limit can be set before the first sync')
+  t.ok(/^Background transfers are paused until \d{4}-/.test(await laptop.ok('pause', '--for', '2h')))
+  await laptop.ok('config', 'set', 'pause-allowance', '0')
+  const note = await share(laptop, desk, 'note', 1000)
+  await share(laptop, desk, 'film', 2 * MIB)
+  const photo = await share(desk, laptop, 'photo', MIB)
 
-    await laptop.crash()
-    await laptop.mount()
-    await until('desk knows of the pause', async () => (await desk.status()).peers[0]?.isPaused)
-    await share(laptop, desk, 'later', 500)
-    const waiting = laptop.dfs(['sync', '--wait'])
-    const acked = laptop.dfs(['sync', '--acks', '1'])
-    const [here, there] = await Promise.all([laptop.ok('status'), desk.ok('status')])
-    t.ok(/^3 files .* only on this device; transfers are paused\./.test(here))
-    t.ok(here.includes('Background transfers are paused until'))
-    t.ok(there.includes('transfers are paused on laptop') && there.includes('laptop (connected, paused)'))
-    t.is((await waiting).code, 4)
-    t.ok((await waiting).stderr.includes('transfers are paused on this device'))
-    t.ok((await acked).stderr.includes('transfers are paused on this device'))
-    t.alike([await owed(laptop), await owed(desk)], [MIB, 2 * MIB + 1500], 'no content has moved')
+  await laptop.crash()
+  await laptop.mount()
+  await until('desk knows of the pause', async () => (await desk.status()).peers[0]?.isPaused)
+  await share(laptop, desk, 'later', 500)
+  const waiting = laptop.dfs(['sync', '--wait'])
+  const acked = laptop.dfs(['sync', '--acks', '1'])
+  const [here, there] = await Promise.all([laptop.ok('status'), desk.ok('status')])
+  t.ok(/^3 files .* only on this device; transfers are paused\./.test(here))
+  t.ok(here.includes('Background transfers are paused until'))
+  t.ok(there.includes('transfers are paused on laptop') && there.includes('laptop (connected, paused)'))
+  t.is((await waiting).code, 4)
+  t.ok((await waiting).stderr.includes('transfers are paused on this device'))
+  t.ok((await acked).stderr.includes('transfers are paused on this device'))
+  t.alike([await owed(laptop), await owed(desk)], [MIB, 2 * MIB + 1500], 'no content has moved')
 
-    t.ok((await readFile(desk.path('note'))).equals(note), 'a program reads from the paused device')
-    t.ok((await readFile(laptop.path('photo'))).equals(photo), 'a program reads on the paused device')
-    t.ok((await laptop.ok('unmount', laptop.dir)).includes('because transfers are paused'))
+  t.ok((await readFile(desk.path('note'))).equals(note), 'a program reads from the paused device')
+  t.ok((await readFile(laptop.path('photo'))).equals(photo), 'a program reads on the paused device')
+  t.ok((await laptop.ok('unmount', laptop.dir)).includes('because transfers are paused'))
 
-    await laptop.mount()
-    t.is((await laptop.json<TrafficStatus>('resume')).pausedBy, null)
-    await until('the rest has arrived', async () => (await owed(desk)) === 0)
-  },
-)
+  await laptop.mount()
+  t.is((await laptop.json<TrafficStatus>('resume')).pausedBy, null)
+  await until('the rest has arrived', async () => (await owed(desk)) === 0)
+})
 
-test('small files and git follow their names across a pause, up to the allowance', TIMEOUT, async (t) => {
+test('small files and git follow their names across a pause, up to the allowance', async (t) => {
   const laptop = await LinkedDrive.create(t)
   const [desk, phone] = [await laptop.join(t), await laptop.join(t, { cacheBytes: 64 * MIB })]
   for (const dir of ['objects', 'refs']) await laptop.drive.mkdir(`/app/.git/${dir}`, { recursive: true })
@@ -99,39 +94,32 @@ test('small files and git follow their names across a pause, up to the allowance
   await desk.has('/')
 })
 
-test(
-  'a storage device gets small files despite a pause or a low limit, and knows what it lacks',
-  TIMEOUT,
-  async (t) => {
-    const [laptop, box] = ['laptop', 'box'].map((name) => new TestDevice(t, name, LOOPBACK))
-    await laptop.mount()
-    await joinDrive(laptop, box, 'storage')
-    box.start('serve')
-    const { device } = await until('box is connected', async () => (await laptop.status()).peers[0])
-    await laptop.ok('devices', 'add', device, '--role', 'storage')
-    await laptop.ok('sync', '--wait')
-    const hasArrived = async (name: string) => {
-      await writeFile(laptop.path(name), randomBytes(1000), { flush: true })
-      await until(
-        `${name} arrives`,
-        async () => !(await laptop.json<{ isOnlyHere: boolean }>('status', name)).isOnlyHere,
-      )
-    }
-    await laptop.ok('pause')
-    await writeFile(laptop.path('film'), randomBytes(8 * MIB), { flush: true })
-    await hasArrived('note')
-    const { chunks, verdict } = await box.status()
-    t.is(chunks.hereBytes, 1000)
-    t.ok(verdict!.text.includes('transfers are paused on laptop'), verdict!.text)
-    await laptop.ok('limit', '--up', '50K')
-    await laptop.ok('resume')
-    await hasArrived('later')
-    t.ok((await box.status()).chunks.hereBytes < 6 * MIB, 'it has overtaken the film')
-    t.not((await box.status()).verdict!.level, 'safe')
-  },
-)
+test('a storage device gets small files despite a pause or a low limit, and knows what it lacks', async (t) => {
+  const [laptop, box] = ['laptop', 'box'].map((name) => new TestDevice(t, name, LOOPBACK))
+  await laptop.mount()
+  await joinDrive(laptop, box, 'storage')
+  box.start('serve')
+  const { device } = await until('box is connected', async () => (await laptop.status()).peers[0])
+  await laptop.ok('devices', 'add', device, '--role', 'storage')
+  await laptop.ok('sync', '--wait')
+  const hasArrived = async (name: string) => {
+    await writeFile(laptop.path(name), randomBytes(1000), { flush: true })
+    await until(`${name} arrives`, async () => !(await laptop.json<{ isOnlyHere: boolean }>('status', name)).isOnlyHere)
+  }
+  await laptop.ok('pause')
+  await writeFile(laptop.path('film'), randomBytes(8 * MIB), { flush: true })
+  await hasArrived('note')
+  const { chunks, verdict } = await box.status()
+  t.is(chunks.hereBytes, 1000)
+  t.ok(verdict!.text.includes('transfers are paused on laptop'), verdict!.text)
+  await laptop.ok('limit', '--up', '50K')
+  await laptop.ok('resume')
+  await hasArrived('later')
+  t.ok((await box.status()).chunks.hereBytes < 6 * MIB, 'it has overtaken the film')
+  t.not((await box.status()).verdict!.level, 'safe')
+})
 
-test('a download ends with its reason', TIMEOUT, async (t) => {
+test('a download ends with its reason', async (t) => {
   const desk = await LinkedDrive.create(t)
   const reasons: [string, (device: LinkedDrive) => Promise<unknown>, number?][] = [
     ['unpin', ({ drive }) => drive.unpin('/unpin'), 64 * MIB],
@@ -154,7 +142,7 @@ test('a download ends with its reason', TIMEOUT, async (t) => {
   }
 })
 
-test('a paused device is not lost, and the others keep the copies that it lacks', TIMEOUT, async (t) => {
+test('a paused device is not lost, and the others keep the copies that it lacks', async (t) => {
   const laptop = await LinkedDrive.create(t)
   const phone = await laptop.join(t, { cacheBytes: 64 * MIB })
   await phone.write('/before', randomBytes(MIB))

@@ -7,7 +7,6 @@ import { carryPins } from '../../lib/cache/pinned-names.js'
 import { LinkedDrive } from '../helpers/linked-drive.js'
 import { codeOf } from '../helpers/scratch.js'
 
-const LONG = { timeout: 120_000 }
 const CACHE = { cacheBytes: 64 << 20 }
 
 /** Replaces `dir`/file. `pause` lets the device with the pin see the state between two steps. */
@@ -48,7 +47,7 @@ const SAVES: Record<string, Save> = {
 const pinOf = async (d: LinkedDrive, path: string) => (await d.drive.locality(path)).pinned
 const pinCount = async (d: LinkedDrive) => (await d.drive.status()).cache.pins
 
-test('a pin survives every way of saving a file or re-creating a folder, on either device', LONG, async (t) => {
+test('a pin survives every way of saving a file or re-creating a folder, on either device', async (t) => {
   const desk = await LinkedDrive.create(t)
   const laptop = await desk.join(t, CACHE)
   const cases = Object.entries(SAVES).flatMap(([how, save]) =>
@@ -96,7 +95,7 @@ test('a pin survives every way of saving a file or re-creating a folder, on eith
   t.is(await pinCount(laptop), cases.length, 'backups and former folders are not pinned')
 })
 
-test('a pin follows a move, waits at an empty path, and can be removed there', LONG, async (t) => {
+test('a pin follows a move, waits at an empty path, and can be removed there', async (t) => {
   const desk = await LinkedDrive.create(t)
   const laptop = await desk.join(t, CACHE)
   await desk.drive.mkdir('/dir')
@@ -135,7 +134,7 @@ test('a pin follows a move, waits at an empty path, and can be removed there', L
   })
 })
 
-test('pins that were stored by inode become pins on names, and a new index takes them over', LONG, async (t) => {
+test('pins that were stored by inode become pins on names, and a new index takes them over', async (t) => {
   const desk = await LinkedDrive.create(t)
   const laptop = await desk.join(t, CACHE)
   await desk.drive.mkdir('/dir')

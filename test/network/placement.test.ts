@@ -8,7 +8,6 @@ import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { must, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 400_000 }
 /** What went a moment ago need not be waited for so long in a test. */
 const ENV = { DFS_EVICT_AFTER_MS: '3000' }
 
@@ -45,7 +44,7 @@ async function settled(all: TestDevice[], wanted: number): Promise<void> {
   await until('every device knows that nothing is owed', async () => (await Promise.all(all.map(placement))).every((p) => p.copiesOwed === 0 && p.possible === wanted && p.lacking === 0))
 }
 
-test('three copies on five devices; two die and are wiped: no read fails, all copies come back; a sixth comes, one leaves', LONG, async (t) => {
+test('three copies on five devices; two die and are wiped: no read fails, all copies come back; a sixth comes, one leaves', async (t) => {
   const [a, b, c, d, e] = await fleet(t, ['a', 'b', 'c', 'd', 'e'], '3') as [TestDevice, TestDevice, TestDevice, TestDevice, TestDevice]
   await until('all five offer what they have', async () => (await devices(a)).filter((x) => (x.placement?.share ?? 0) > 0).length === 5)
   await a.ok('config', 'set', 'lost-after', '4s')
@@ -96,7 +95,7 @@ test('three copies on five devices; two die and are wiped: no read fails, all co
   t.pass('and reads what it has no more')
 })
 
-test('more copies than devices, a capacity of 0, zones, a size that is none, a device that is none', LONG, async (t) => {
+test('more copies than devices, a capacity of 0, zones, a size that is none, a device that is none', async (t) => {
   const [a, b, c] = await fleet(t, ['a', 'b', 'c'], '5') as [TestDevice, TestDevice, TestDevice]
   await until('all offer', async () => (await placement(a)).possible === 3)
   t.is((await placement(a)).wanted, 5)
@@ -137,7 +136,7 @@ test('more copies than devices, a capacity of 0, zones, a size that is none, a d
   await a.ok('sync', '--wait')
 })
 
-test('a setting that is made while a device is away is known to it when it comes back', LONG, async (t) => {
+test('a setting that is made while a device is away is known to it when it comes back', async (t) => {
   const [a, b] = await fleet(t, ['a', 'b'], 'all') as [TestDevice, TestDevice]
   await b.unmount()
   await a.ok('config', 'set', 'replication', '2')

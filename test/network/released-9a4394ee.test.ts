@@ -29,7 +29,6 @@ import { Device, joined } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
 const RELEASE = '9a4394ee'
-const LONG = { timeout: 120_000 }
 const KEY = readFileSync(fixtureOf(RELEASE, 'key.txt'), 'utf8').trim()
 const REMOVED_KEY = readFileSync(fixtureOf(RELEASE, 'removed-key.txt'), 'utf8').trim()
 
@@ -98,7 +97,7 @@ async function checkTrash(t: Assert, drive: Drive): Promise<void> {
   )
 }
 
-test(`a store of ${RELEASE} keeps its passphrase, local folders and last fsync`, LONG, async (t) => {
+test(`a store of ${RELEASE} keeps its passphrase, local folders and last fsync`, async (t) => {
   const dir = join(await unpack(t, 'stores.tar.xz'), 'desktop')
   t.is(await codeOf(() => Drive.open(dir)), 'PASSPHRASE_NEEDED')
   const drive = await Drive.open(dir, WITH_PASSPHRASE)
@@ -110,7 +109,7 @@ test(`a store of ${RELEASE} keeps its passphrase, local folders and last fsync`,
   t.is(await readLocal(drive, '/docs/gone/node_modules', 'left'), 'orphan\n')
 })
 
-test(`stores of ${RELEASE} merge their last changes, and keep history, trash and snapshots`, LONG, async (t) => {
+test(`stores of ${RELEASE} merge their last changes, and keep history, trash and snapshots`, async (t) => {
   const dir = await unpack(t, 'stores.tar.xz')
   const first = await start(t, join(dir, 'desktop'))
   const desktop = first.drive
@@ -166,7 +165,7 @@ async function checkBothEpochs(t: Assert, drive: Drive): Promise<void> {
   t.alike((await drive.status()).membership, { removals: 1 })
 }
 
-test(`stores of ${RELEASE} open whole after a removal, and refuse the removed device`, LONG, async (t) => {
+test(`stores of ${RELEASE} open whole after a removal, and refuse the removed device`, async (t) => {
   const dir = await unpack(t, 'removal.tar.xz')
   const [anna, bert] = [await start(t, join(dir, 'anna')), await start(t, join(dir, 'bert'))]
   for (const { drive } of [anna, bert]) await checkBothEpochs(t, drive)
@@ -184,7 +183,7 @@ test(`stores of ${RELEASE} open whole after a removal, and refuse the removed de
   await checkFirstEpoch(t, thief.drive)
 })
 
-test(`a storage device of ${RELEASE} restores the drive for the new key only`, LONG, async (t) => {
+test(`a storage device of ${RELEASE} restores the drive for the new key only`, async (t) => {
   const box = await start<StoragePeer>(t, join(await unpack(t, 'removal.tar.xz'), 'box'))
   t.is(await codeOf(() => joined(t, box, REMOVED_KEY)), 'KEY_INVALID')
   const { drive } = await joined(t, box, KEY)
@@ -200,7 +199,7 @@ async function unpackBackup(t: Assert): Promise<string> {
   return pathToFileURL(join(await unpacked(t, RELEASE, 'backup.tar.xz'), 'usb')).href
 }
 
-test(`every set of a backup of ${RELEASE} can be restored`, LONG, async (t) => {
+test(`every set of a backup of ${RELEASE} can be restored`, async (t) => {
   setClock(t, FIXTURE_TIMES[RELEASE])
   const address = await unpackBackup(t)
   const last = await restored(t, KEY, { address })
@@ -219,7 +218,7 @@ test(`every set of a backup of ${RELEASE} can be restored`, LONG, async (t) => {
   t.alike([stale.isKeyRemoved, stale.set], [true, first.set], 'the removed key opens only the first set')
 })
 
-test(`a device of ${RELEASE} checks its backup and adds a set`, LONG, async (t) => {
+test(`a device of ${RELEASE} checks its backup and adds a set`, async (t) => {
   const [dir, address] = [await unpack(t, 'removal.tar.xz'), await unpackBackup(t)]
   const anna = await start(t, join(dir, 'anna'))
   // A copied store waits for another device before its first write.
@@ -240,7 +239,7 @@ test(`a device of ${RELEASE} checks its backup and adds a set`, LONG, async (t) 
   t.is(await restoredTree(t, KEY, { address }), await describe(drive))
 })
 
-test(`a device joins a drive whose history ${RELEASE} has turned off`, LONG, async (t) => {
+test(`a device joins a drive whose history ${RELEASE} has turned off`, async (t) => {
   const first = await start(t, join(await unpack(t, 'stores.tar.xz'), 'retention-0'))
   const second = await joined(t, first)
   t.is(await textOf(second.drive, '/log'), 'one\ntwo\nthree\n')

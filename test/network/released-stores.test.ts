@@ -22,7 +22,6 @@ import { signed, type Keys } from '../helpers/s3-gateway.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
 const NUMBERS = Array.from({ length: 6000 }, (_, i) => `${i + 1}\n`).join('')
 const CONFLICT_COPIES = {
   '2c43fe2': '/docs/notes (conflict, desktop, 2026-12-26).txt',
@@ -134,7 +133,7 @@ async function checkSingle(t: Assert, release: Release, dir: string, order: 'raf
 }
 
 for (const release of ['2c43fe2', '9a4394ee'] as const) {
-  test(`stores of ${release} open whole, with their tokens, links, pins and records`, LONG, async (t) => {
+  test(`stores of ${release} open whole, with their tokens, links, pins and records`, async (t) => {
     need('etcd')
     setClock(t, FIXTURE_TIMES[release])
     const dir = await unpacked(t, release, 'stores.tar.xz')
@@ -166,7 +165,7 @@ for (const release of ['2c43fe2', '9a4394ee'] as const) {
 }
 
 /** `retention-0` and `retention-0-peer` are one drive. `dfs config set retention 0` was run on the first. */
-test('stores of 9a4394ee whose history was turned off open whole', LONG, async (t) => {
+test('stores of 9a4394ee whose history was turned off open whole', async (t) => {
   setClock(t, FIXTURE_TIMES['9a4394ee'])
   const dir = await unpacked(t, '9a4394ee', 'stores.tar.xz')
   const check = async (name: string): Promise<void> => {

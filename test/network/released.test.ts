@@ -20,7 +20,6 @@ import { until } from '../helpers/until.js'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const LOOPBACK = { NODE_HOST: '127.0.0.1' }
-const LONG = { timeout: 120_000 }
 
 const FILES = [
   'docs',
@@ -43,7 +42,7 @@ async function allOf(drive: Drive, path = ''): Promise<string[]> {
   return names.sort()
 }
 
-test('stores of c1b247c open whole', LONG, async (t) => {
+test('stores of c1b247c open whole', async (t) => {
   setClock(t, FIXTURE_TIMES.c1b247c)
   const dir = await unpacked(t, 'c1b247c', 'stores.tar.xz')
   // In parallel, because a copied store first waits for entries that other devices may have.
@@ -75,7 +74,7 @@ test('stores of c1b247c open whole', LONG, async (t) => {
 })
 
 for (const release of RELEASES) {
-  test(`a program written for the library of ${release} runs`, LONG, async (t) => {
+  test(`a program written for the library of ${release} runs`, async (t) => {
     const dir = scratchDir(t)
     mkdirSync(join(dir, 'node_modules'))
     symlinkSync(ROOT, join(dir, 'node_modules/dfs'))
@@ -84,7 +83,7 @@ for (const release of RELEASES) {
     t.is(printed, readFileSync(fixtureOf(release, 'program.out'), 'utf8'))
   })
 
-  test(`a daemon of ${release} and one of today sync a drive`, LONG, async (t) => {
+  test(`a daemon of ${release} and one of today sync a drive`, async (t) => {
     const before = new TestDevice(t, 'before', LOOPBACK, await releasedDfs(t, release))
     const today = new TestDevice(t, 'today', LOOPBACK)
     await before.mount()
@@ -129,7 +128,7 @@ for (const release of RELEASES) {
   })
 }
 
-test('a device of 9a4394ee joins a drive of today by invitation, and follows a removal', LONG, async (t) => {
+test('a device of 9a4394ee joins a drive of today by invitation, and follows a removal', async (t) => {
   const today = new TestDevice(t, 'today', LOOPBACK)
   const before = new TestDevice(t, 'before', LOOPBACK, await releasedDfs(t, '9a4394ee'))
   await today.mount()

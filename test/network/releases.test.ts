@@ -10,7 +10,6 @@ import { RECORD_BYTES } from '../../lib/store/segments/record.js'
 import { first, joined, keepsAll, read, storing, write, type Device } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 240_000 }
 /** What was shown a moment ago need not be waited for so long in a test. */
 const SOON = { graceMs: 300 }
 
@@ -60,7 +59,7 @@ async function three(t: Assert): Promise<[Device, Device, Device<StoragePeer>]> 
   return [a, b, s]
 }
 
-test('after half of everything is removed its segments shrink; who then joins from it alone has every byte that is left', LONG, async (t) => {
+test('after half of everything is removed its segments shrink; who then joins from it alone has every byte that is left', async (t) => {
   const [a, b, s] = await three(t)
   const kept = new Map<string, Buffer>()
   for (let i = 0; i < 40; i++) {
@@ -124,7 +123,7 @@ async function chunksOf(d: Device): Promise<number> {
   return (d.drive.db.sql.prepare('SELECT count(DISTINCT e.chunk) AS n FROM extent e JOIN dentry d ON d.ino = e.ino WHERE e.chunk > 0').get() as { n: number }).n
 }
 
-test('content that was removed, and is written again while what nobody needs goes, is not lost: by who was there, and who was away', LONG, async (t) => {
+test('content that was removed, and is written again while what nobody needs goes, is not lost: by who was there, and who was away', async (t) => {
   const [a, b, s] = await three(t)
   const contents = Array.from({ length: 12 }, () => randomBytes(400_000))
   for (const [i, content] of contents.entries()) await write(a.drive, `/old ${i}`, content)
@@ -187,7 +186,7 @@ test('content that was removed, and is written again while what nobody needs goe
   t.alike((await s.drive.fsck({ data: true })).problems, [])
 })
 
-test('what the history of the others needs stays, until that has passed', LONG, async (t) => {
+test('what the history of the others needs stays, until that has passed', async (t) => {
   const [a, b, s] = await three(t)
   await a.drive.setConfig('retention', '1d')
   const content = randomBytes(600_000)
@@ -226,7 +225,7 @@ test('what the history of the others needs stays, until that has passed', LONG, 
   t.ok(knownTo(s) < all)
 })
 
-test('nobody who could say: nothing goes, and it says why', LONG, async (t) => {
+test('nobody who could say: nothing goes, and it says why', async (t) => {
   const a = await first(t)
   const s = await storing(t, await a.drive.key('storage'), [a.address], SOON)
   await write(a.drive, '/file', randomBytes(300_000))
@@ -242,7 +241,7 @@ test('nobody who could say: nothing goes, and it says why', LONG, async (t) => {
   t.is(knownTo(s), known)
 })
 
-test('one that only stores and has a capacity holds its share and no more; drained, it ends empty, and the copies are elsewhere', LONG, async (t) => {
+test('one that only stores and has a capacity holds its share and no more; drained, it ends empty, and the copies are elsewhere', async (t) => {
   const a = await first(t)
   const full = await a.drive.key('full')
   const b = await joined(t, a)
@@ -275,7 +274,7 @@ test('one that only stores and has a capacity holds its share and no more; drain
 const one = (drive: Drive | StoragePeer, text: string): number => drive.db.sql.prepare(text).pluck().get() as number
 const idOf = async (drive: Drive) => (await drive.status()).device
 
-test('what a storage peer lacks and knows to be dead is not owed to it', LONG, async (t) => {
+test('what a storage peer lacks and knows to be dead is not owed to it', async (t) => {
   const [, , s] = await three(t)
   const { chunks } = s.drive
   const owed = async () => {

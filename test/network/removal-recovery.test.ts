@@ -9,7 +9,6 @@ import { must } from '../helpers/run.js'
 import { listing, Thief } from '../helpers/thief.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 240_000 }
 const LOOPBACK = { NODE_HOST: '127.0.0.1' }
 const SUMS = 'find . -type f -size +0 -print0 | sort -z | xargs -0 cksum; find . -type l -printf "%p %l\\n"'
 
@@ -20,7 +19,7 @@ async function findings(device: TestDevice) {
   return [verdict!, ...verdict!.others]
 }
 
-test('files that only a storage device has are reported, and recovered on request', SLOW, async (t) => {
+test('files that only a storage device has are reported, and recovered on request', async (t) => {
   const [desk, lap, box] = ['desk', 'lap', 'box'].map((name) => new TestDevice(t, name, LOOPBACK))
   await desk.mount()
   await sh(
@@ -79,7 +78,7 @@ test('files that only a storage device has are reported, and recovered on reques
   t.is((await desk.dfs(['fsck'])).code, 0)
 })
 
-test('with late-files set to drop, a device keeps no file of the removed one', SLOW, async (t) => {
+test('with late-files set to drop, a device keeps no file of the removed one', async (t) => {
   const [desk, lap, lost] = ['desk', 'lap', 'lost'].map((name) => new TestDevice(t, name, LOOPBACK))
   await desk.mount()
   await desk.ok('config', 'set', 'late-files', 'drop')
@@ -99,7 +98,7 @@ test('with late-files set to drop, a device keeps no file of the removed one', S
   t.alike(readdirSync(lap.dir), ['new'])
 })
 
-test('a device that has removed itself is reported, and can be removed by its name', SLOW, async (t) => {
+test('a device that has removed itself is reported, and can be removed by its name', async (t) => {
   const [desk, lost] = ['desk', 'lost'].map((name) => new TestDevice(t, name, LOOPBACK))
   await desk.mount()
   await joinDrive(desk, lost)
@@ -125,7 +124,7 @@ test('a device that has removed itself is reported, and can be removed by its na
   t.ok((await desk.dfs(['devices', 'remove', 'lost', '--yes'])).stderr.includes('no device has the name'))
 })
 
-test('an invited device that has never started does not weaken a removal', SLOW, async (t) => {
+test('an invited device that has never started does not weaken a removal', async (t) => {
   const [desk, lost, fresh] = ['desk', 'lost', 'fresh'].map((name) => new TestDevice(t, name, LOOPBACK))
   await desk.mount()
   for (const device of [lost, fresh]) {

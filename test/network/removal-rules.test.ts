@@ -16,7 +16,6 @@ import { first, joined, LOCAL, read, storing, write } from '../helpers/storing.j
 import { listing, Thief } from '../helpers/thief.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 240_000 }
 const namesOf = (members: { name: string }[]) => members.map(({ name }) => name).sort()
 const isWeak = async (device: TestDevice) => (await device.ok('status')).includes('do not yet hold')
 
@@ -32,7 +31,7 @@ async function invited(t: Assert, by: TestDevice, name: string) {
   return device
 }
 
-test('the command shows who stays, and keeps what the target has added only on request', SLOW, async (t) => {
+test('the command shows who stays, and keeps what the target has added only on request', async (t) => {
   const anna = new TestDevice(t, 'anna')
   await anna.mount()
   await anna.ok('devices', 'remove', 'original full key', '--yes')
@@ -55,7 +54,7 @@ test('the command shows who stays, and keeps what the target has added only on r
   t.alike([namesOf(await anna.devices()), typeof key], [['anna'], 'string'])
 })
 
-test('the files of a device that the remover has never heard of are kept apart', SLOW, async (t) => {
+test('the files of a device that the remover has never heard of are kept apart', async (t) => {
   const anna = new TestDevice(t, 'anna')
   await anna.mount()
   writeFileSync(anna.path('old'), 'anna')
@@ -79,7 +78,7 @@ test('the files of a device that the remover has never heard of are kept apart',
   t.alike([...kept, readFileSync(anna.path('old'), 'utf8')], ['old by cora', 'new by cora', 'anna'])
 })
 
-test('a device of 9a4394ee syncs through a removal, and its upgrade begins a fresh epoch', SLOW, async (t) => {
+test('a device of 9a4394ee syncs through a removal, and its upgrade begins a fresh epoch', async (t) => {
   const [anna, bert, lost, late] = ['anna', 'bert', 'lost', 'late'].map((name) => new TestDevice(t, name))
   const program = await releasedDfs(t, '9a4394ee')
   await anna.mount()
@@ -111,7 +110,7 @@ test('a device of 9a4394ee syncs through a removal, and its upgrade begins a fre
   t.alike([drive.membership.records[0].version, naming[0].version], [1, 2])
 })
 
-test('a member that 9a4394ee did not show is listed, and holds up the fresh epoch', SLOW, async (t) => {
+test('a member that 9a4394ee did not show is listed, and holds up the fresh epoch', async (t) => {
   const anna = await first(t)
   const lost = await joined(t, anna)
   const { keys, device } = await openKeyFile(join(lost.dir, 'keys'))
@@ -127,7 +126,7 @@ test('a member that 9a4394ee did not show is listed, and holds up the fresh epoc
   t.alike([membership.isUpgraded, thief.opens(anna.drive.keys.epochs.current)], [true, false])
 })
 
-test('a guest that was enrolled for storage takes its read-only key with it', SLOW, async (t) => {
+test('a guest that was enrolled for storage takes its read-only key with it', async (t) => {
   const [anna, guest] = [new TestDevice(t, 'anna'), new TestDevice(t, 'guest')]
   await anna.mount()
   await joinDrive(anna, guest, 'read-only')
@@ -139,7 +138,7 @@ test('a guest that was enrolled for storage takes its read-only key with it', SL
   t.alike(namesOf(removed), ['box', 'original read-only key', 'original storage key'])
 })
 
-test('a joining device takes the snapshot of a removed device only on request', SLOW, async (t) => {
+test('a joining device takes the snapshot of a removed device only on request', async (t) => {
   const lost = await first(t)
   await write(lost.drive, '/file', Buffer.from('content'))
   const box = await storing(t, await lost.drive.key('storage'), [lost.address])
@@ -162,7 +161,7 @@ test('a joining device takes the snapshot of a removed device only on request', 
   t.alike([await joins(false), await joins(true)], ['EINTR', 'none'])
 })
 
-test('a restore passes over a set that a removed device has added', SLOW, async (t) => {
+test('a restore passes over a set that a removed device has added', async (t) => {
   const anna = await first(t)
   const lost = await joined(t, anna)
   const { address } = new FolderTarget(t)
@@ -180,7 +179,7 @@ test('a restore passes over a set that a removed device has added', SLOW, async 
   t.alike([result.set, result.setsOfRemoved], [set, [forged.set]])
 })
 
-test('a chunk that was sealed again in a back end is never read, also after its segment is back', SLOW, async (t) => {
+test('a chunk that was sealed again in a back end is never read, also after its segment is back', async (t) => {
   const { drive } = await backedUpDrive(t)
   const backend = new FolderTarget(t)
   for (const path of ['/read', '/unread']) await write(drive, path, randomBytes(40_000))

@@ -18,8 +18,6 @@ import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { first, joined, read, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 120_000 }
-
 /** Something sealed, as a function that throws unless the epoch opens it. It ignores which epoch the data names. */
 type Sealed = (epoch: Epoch) => unknown
 
@@ -87,7 +85,7 @@ async function fill(drive: Drive, folder: string): Promise<void> {
   await drive.setXattr(`${folder}/small`, Buffer.from('user.secret'), Buffer.from('value'))
 }
 
-test('a removed device opens nothing new, and nothing that it signs is accepted', SLOW, async (t) => {
+test('a removed device opens nothing new, and nothing that it signs is accepted', async (t) => {
   const anna = await first(t)
   const [bert, thief] = [await joined(t, anna), await joined(t, anna)]
   await fill(thief.drive, '/old')
@@ -147,7 +145,7 @@ test('a removed device opens nothing new, and nothing that it signs is accepted'
 
 // The releases of version 0.1, whose stores predate membership records of version 2.
 for (const release of ['c1b247c', '2c43fe2', '9a4394ee'] as const) {
-  test(`a store of ${release} is whole after three removals`, SLOW, async (t) => {
+  test(`a store of ${release} is whole after three removals`, async (t) => {
     setClock(t, FIXTURE_TIMES[release])
     const dir = join(await unpacked(t, release, 'stores.tar.xz'), 'desktop')
     const drive = await Drive.open(dir, WITH_PASSPHRASE)
@@ -169,7 +167,7 @@ for (const release of ['c1b247c', '2c43fe2', '9a4394ee'] as const) {
 }
 
 for (const fixture of ['removal-1', 'removal-2'])
-  test(`the format of a store with removals never changes: ${fixture}`, SLOW, async (t) => {
+  test(`the format of a store with removals never changes: ${fixture}`, async (t) => {
     const drive = await Drive.open(join(await unpacked(t, fixture, 'store.tar.xz'), 'store'))
     t.teardown(() => drive.close(), { force: true, order: -1 })
     for (const name of ['0', '1', '2'])
@@ -178,7 +176,7 @@ for (const fixture of ['removal-1', 'removal-2'])
     t.alike([(await drive.status()).membership, (await drive.fsck({ data: true })).problems], [{ removals: 2 }, []])
   })
 
-test('a new key restores all sets of a backup, and a removed key only the older ones', SLOW, async (t) => {
+test('a new key restores all sets of a backup, and a removed key only the older ones', async (t) => {
   const { drive, key, clock, target } = await backedUpDrive(t)
   const { address } = target
   await fill(drive, '/old')

@@ -17,7 +17,6 @@ import { freePorts } from '../helpers/ports.js'
 import { releasedDfs } from '../helpers/released.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 240_000 }
 const LOOPBACK = { NODE_HOST: '127.0.0.1' }
 
 interface Removed {
@@ -43,7 +42,7 @@ async function mounted(t: Assert, first: TestDevice, name: string): Promise<Test
   return device
 }
 
-test('a device that was away drops what the thief sent it, and keeps its own work', SLOW, async (t) => {
+test('a device that was away drops what the thief sent it, and keeps its own work', async (t) => {
   const anna = new TestDevice(t, 'anna', LOOPBACK)
   await anna.mount()
   const [bert, thief] = [await mounted(t, anna, 'bert'), await mounted(t, anna, 'thief')]
@@ -102,7 +101,7 @@ test('a device that was away drops what the thief sent it, and keeps its own wor
   }
 })
 
-test('the remover says whose changes wait for a resync that a storage device cannot serve', SLOW, async (t) => {
+test('the remover says whose changes wait for a resync that a storage device cannot serve', async (t) => {
   const [anna, box] = ['anna', 'box'].map((name) => new TestDevice(t, name, LOOPBACK))
   await anna.mount()
   const [bert, thief] = [await mounted(t, anna, 'bert'), await mounted(t, anna, 'thief')]
@@ -128,7 +127,7 @@ test('the remover says whose changes wait for a resync that a storage device can
   t.absent(existsSync(anna.path('ransom')))
 })
 
-test('after a removal, paper keys of each role work through a storage device alone', SLOW, async (t) => {
+test('after a removal, paper keys of each role work through a storage device alone', async (t) => {
   const [anna, box] = [new TestDevice(t, 'anna', LOOPBACK), new TestDevice(t, 'box', LOOPBACK)]
   await anna.mount()
   const oldKey = await anna.ok('key')
@@ -183,37 +182,33 @@ test('after a removal, paper keys of each role work through a storage device alo
   await statusOf(tv, 'knows that its key was removed', ({ membership }) => membership?.removed)
 })
 
-test(
-  'after a removal, invitations work for each role, and a device that never came can be removed',
-  SLOW,
-  async (t) => {
-    const anna = new TestDevice(t, 'anna', LOOPBACK)
-    await anna.mount()
-    await anna.ok('devices', 'remove', 'original full key', '--yes')
-    writeFileSync(anna.path('file'), 'content')
-    const [bert, tv, box, absent] = ['bert', 'tv', 'box', 'absent'].map((name) => new TestDevice(t, name, LOOPBACK))
-    const invitations = [[bert], [tv, '--read-only'], [box, '--storage'], [absent]] as const
-    for (const [device, ...role] of invitations) {
-      const words = (await anna.ok('invite', ...role)).trim().split(' ')
-      await device.ok('join', ...words, '--peer', await anna.address())
-    }
-    box.start('serve')
-    await Promise.all([bert.mount(), tv.mount()])
-    await hasFile(tv, 'file', 'content')
-    const { removed } = await bert.json<Removed>('devices', 'remove', 'absent', '--yes')
-    t.alike(
-      removed.map(({ name }) => name),
-      ['absent'],
-    )
-    writeFileSync(bert.path('later'), 'later')
-    await hasFile(tv, 'later', 'later')
-    await statusOf(box, 'has both files', ({ chunks }) => chunks.here === 2)
-    t.alike((await anna.devices()).map(({ role }) => role).sort(), ['full', 'full', 'read-only', 'storage'])
-    t.ok((await absent.dfs(['mount', absent.dir])).stderr.includes('no longer valid'))
-  },
-)
+test('after a removal, invitations work for each role, and a device that never came can be removed', async (t) => {
+  const anna = new TestDevice(t, 'anna', LOOPBACK)
+  await anna.mount()
+  await anna.ok('devices', 'remove', 'original full key', '--yes')
+  writeFileSync(anna.path('file'), 'content')
+  const [bert, tv, box, absent] = ['bert', 'tv', 'box', 'absent'].map((name) => new TestDevice(t, name, LOOPBACK))
+  const invitations = [[bert], [tv, '--read-only'], [box, '--storage'], [absent]] as const
+  for (const [device, ...role] of invitations) {
+    const words = (await anna.ok('invite', ...role)).trim().split(' ')
+    await device.ok('join', ...words, '--peer', await anna.address())
+  }
+  box.start('serve')
+  await Promise.all([bert.mount(), tv.mount()])
+  await hasFile(tv, 'file', 'content')
+  const { removed } = await bert.json<Removed>('devices', 'remove', 'absent', '--yes')
+  t.alike(
+    removed.map(({ name }) => name),
+    ['absent'],
+  )
+  writeFileSync(bert.path('later'), 'later')
+  await hasFile(tv, 'later', 'later')
+  await statusOf(box, 'has both files', ({ chunks }) => chunks.here === 2)
+  t.alike((await anna.devices()).map(({ role }) => role).sort(), ['full', 'full', 'read-only', 'storage'])
+  t.ok((await absent.dfs(['mount', absent.dir])).stderr.includes('no longer valid'))
+})
 
-test('on the DHT, members find a device that was away and answer no removed one', SLOW, async (t) => {
+test('on the DHT, members find a device that was away and answer no removed one', async (t) => {
   const [port] = await freePorts(4)
   const env = { ...LOOPBACK, DFS_DISCOVERY: 'dht', DFS_BOOTSTRAP: `127.0.0.1:${port}` }
   const [anna, bert, thief, fresh] = ['anna', 'bert', 'thief', 'fresh'].map((name) => new TestDevice(t, name, env))
@@ -244,7 +239,7 @@ test('on the DHT, members find a device that was away and answer no removed one'
 })
 
 for (const release of IS_LONG ? ['c1b247c', '2c43fe2'] : ['2c43fe2']) {
-  test(`a device of ${release} is told to upgrade after a removal, and then catches up`, SLOW, async (t) => {
+  test(`a device of ${release} is told to upgrade after a removal, and then catches up`, async (t) => {
     const anna = new TestDevice(t, 'anna', LOOPBACK)
     const older = new TestDevice(t, 'older', LOOPBACK, await releasedDfs(t, release))
     await older.mount()

@@ -14,7 +14,7 @@ const ALONE: NetworkConfig = { peers: [], discovery: [], host: '127.0.0.1' }
 
 async function portOf(drive: Drive): Promise<number> { return (await drive.network!.status())!.port }
 
-test('after a failed sync: reopened on its port, and the others are there again', { timeout: 120_000 }, async (t) => {
+test('after a failed sync: reopened on its port, and the others are there again', async (t) => {
   const scratch = scratchDir(t)
   let a = await Drive.create(join(scratch, 'a'))
   t.teardown(() => a.close().catch(() => {}), { force: true })
@@ -39,7 +39,7 @@ test('after a failed sync: reopened on its port, and the others are there again'
   await until('both ways again', () => Promise.all([b.stat('/after'), a.stat('/from b')]).then(() => true))
 })
 
-test('a port that was asked for and is taken is an error; one that was remembered gives way', { timeout: 60_000 }, async (t) => {
+test('a port that was asked for and is taken is an error; one that was remembered gives way', async (t) => {
   const scratch = scratchDir(t)
   const drive = await Drive.create(join(scratch, 'store'))
   t.teardown(() => drive.close(), { force: true })

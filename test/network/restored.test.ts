@@ -9,8 +9,6 @@ import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 300_000 }
-
 async function pair(t: Assert): Promise<[Member, Member]> {
   t.teardown(closeMembers, { force: true, order: 2 })
   const parent = scratchDir(t)
@@ -21,7 +19,7 @@ async function pair(t: Assert): Promise<[Member, Member]> {
   return [a, b]
 }
 
-test('a store from a backup: programs wait until what was written since is back, and the device is starting a new log', LONG, async (t) => {
+test('a store from a backup: programs wait until what was written since is back, and the device is starting a new log', async (t) => {
   const [a, b] = await pair(t)
   await writeFile(b.at('before'), 'before')
   await until('a has it', async () => (await readFile(a.at('before'), 'utf8').catch(() => '')) === 'before')
@@ -51,7 +49,7 @@ test('a store from a backup: programs wait until what was written since is back,
   t.is(await readFile(b.at('after'), 'utf8'), 'after')
 })
 
-test('a store that was copied, with nobody to ask: programs wait no longer than that takes', LONG, async (t) => {
+test('a store that was copied, with nobody to ask: programs wait no longer than that takes', async (t) => {
   const [a, b] = await pair(t)
   await writeFile(b.at('one'), 'one')
   await b.unmount()
@@ -64,7 +62,7 @@ test('a store that was copied, with nobody to ask: programs wait no longer than 
   t.is(await readFile(b.at('two'), 'utf8'), 'two')
 })
 
-test('a device that was killed, copied and put back, and writes before it meets the others: each line is there once, in one file', LONG, async (t) => {
+test('a device that was killed, copied and put back, and writes before it meets the others: each line is there once, in one file', async (t) => {
   const [a, b] = await pair(t)
   const add = async (line: string) => {
     const file = await open(b.at('log'), 'a')

@@ -8,8 +8,6 @@ import { write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 import { sleep } from '../helpers/run.js'
 
-const LONG = { timeout: 120_000 }
-
 async function save(drive: Drive, files: Record<string, string>): Promise<void> {
   for (const [name, text] of Object.entries(files)) await write(drive, name, Buffer.from(text))
   await drive.sync()
@@ -41,7 +39,7 @@ async function arrive(laptop: Drive, desk: Drive): Promise<void> {
   }
 }
 
-test('a journal that the returning device has finished goes, also if others have moved it', LONG, async (t) => {
+test('a journal that the returning device has finished goes, also if others have moved it', async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
   await save(laptop.drive, { 'a.db': 'base', 'a.db-wal': 'first commit' })
@@ -60,7 +58,7 @@ test('a journal that the returning device has finished goes, also if others have
   t.alike(await namesIn(desk), ['b.db'])
 })
 
-test('a version of the others that won a merge on the returning device is not copied', LONG, async (t) => {
+test('a version of the others that won a merge on the returning device is not copied', async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
   await save(desk.drive, { 'a.db': 'base' })
@@ -88,7 +86,7 @@ test('a version of the others that won a merge on the returning device is not co
   )
 })
 
-test('a merge on the returning device loses no text, line or journal', LONG, async (t) => {
+test('a merge on the returning device loses no text, line or journal', async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
   await save(desk.drive, { 'a.db': 'base', 'b.db': 'base', 'c.db': 'base', memo: 'base\n', notes: 'base' })
@@ -151,7 +149,7 @@ test('a merge on the returning device loses no text, line or journal', LONG, asy
   })
 })
 
-test('a copy omits lines that their writer has removed before their content arrived', LONG, async (t) => {
+test('a copy omits lines that their writer has removed before their content arrived', async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
   await save(desk.drive, { memo: 'base\n' })
@@ -178,73 +176,65 @@ test('a copy omits lines that their writer has removed before their content arri
 })
 
 for (const isFinal of [false, true]) {
-  test(
-    `versions that only the returning device had go to the trash${isFinal ? ', also from its final history' : ''}`,
-    LONG,
-    async (t) => {
-      const household = new Household(t)
-      const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
-      // The side with more devices does not resync.
-      const third = await household.add('third')
-      await desk.drive.setConfig('retention', '90d')
-      await save(desk.drive, { 'doc.txt': 'shared' })
-      await desk.drive.waitPlaced()
-      await household.setAside(desk, await household.leave(laptop))
-      await desk.drive.waitPlaced()
-      const others = [await household.leave(third), await household.leave(desk)]
-      await household.comeBack(laptop)
-      await laptop.drive.mkdir('/private', { mode: 0o700 })
-      await save(laptop.drive, { 'doc.txt': 'good', 'private/notes': 'notes' })
-      await append(laptop.drive, 'log', 'one\n')
-      await sleep(700)
-      await append(laptop.drive, 'log', 'two\n')
-      await save(laptop.drive, { 'doc.txt': 'ruined' })
-      await laptop.drive.rm('/private', { recursive: true })
-      const { ino } = await laptop.drive.stat('/doc.txt')
-      for (const id of isFinal ? others : []) await household.setAside(laptop, id)
-      if (isFinal)
-        await until('the changes are final', () =>
-          laptop.drive.replica.history.stepsOf(ino).some((step) => step.what === 'content' && step.size === 4),
-        )
-      await household.leave(laptop)
-      for (const member of [desk, third]) await household.comeBack(member)
-      await household.comeBack(laptop, { resyncs: true })
-      await arrive(laptop.drive, desk.drive)
+  test(`versions that only the returning device had go to the trash${isFinal ? ', also from its final history' : ''}`, async (t) => {
+    const household = new Household(t)
+    const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
+    // The side with more devices does not resync.
+    const third = await household.add('third')
+    await desk.drive.setConfig('retention', '90d')
+    await save(desk.drive, { 'doc.txt': 'shared' })
+    await desk.drive.waitPlaced()
+    await household.setAside(desk, await household.leave(laptop))
+    await desk.drive.waitPlaced()
+    const others = [await household.leave(third), await household.leave(desk)]
+    await household.comeBack(laptop)
+    await laptop.drive.mkdir('/private', { mode: 0o700 })
+    await save(laptop.drive, { 'doc.txt': 'good', 'private/notes': 'notes' })
+    await append(laptop.drive, 'log', 'one\n')
+    await sleep(700)
+    await append(laptop.drive, 'log', 'two\n')
+    await save(laptop.drive, { 'doc.txt': 'ruined' })
+    await laptop.drive.rm('/private', { recursive: true })
+    const { ino } = await laptop.drive.stat('/doc.txt')
+    for (const id of isFinal ? others : []) await household.setAside(laptop, id)
+    if (isFinal)
+      await until('the changes are final', () =>
+        laptop.drive.replica.history.stepsOf(ino).some((step) => step.what === 'content' && step.size === 4),
+      )
+    await household.leave(laptop)
+    for (const member of [desk, third]) await household.comeBack(member)
+    await household.comeBack(laptop, { resyncs: true })
+    await arrive(laptop.drive, desk.drive)
 
-      t.absent((await namesIn(desk)).some((name) => name.startsWith('History')))
-      const folder = (await desk.drive.trash()).entries
-        .map(({ path }) => String(path))
-        .find((path) => path.startsWith('/History of '))!
-      await desk.drive.undelete(folder)
-      const found = []
-      for (const name of (await desk.drive.fs.readdir(folder, { recursive: true })).sort()) {
-        const { type, mode } = await desk.drive.stat(`${folder}/${name}`)
-        const content = type === 'file' ? String(await readFile(desk.drive, `${folder}/${name}`)) : mode & 0o777
-        found.push([name.replace(/until .* UTC/, 'TIME'), content])
-      }
-      t.alike(found, [
-        ['doc (TIME).txt', 'good'],
-        ['private', 0o700],
-        ['private/notes (TIME)', 'notes'],
-      ])
-      t.alike((await laptop.drive.fsck()).problems, [])
-    },
-  )
+    t.absent((await namesIn(desk)).some((name) => name.startsWith('History')))
+    const folder = (await desk.drive.trash()).entries
+      .map(({ path }) => String(path))
+      .find((path) => path.startsWith('/History of '))!
+    await desk.drive.undelete(folder)
+    const found = []
+    for (const name of (await desk.drive.fs.readdir(folder, { recursive: true })).sort()) {
+      const { type, mode } = await desk.drive.stat(`${folder}/${name}`)
+      const content = type === 'file' ? String(await readFile(desk.drive, `${folder}/${name}`)) : mode & 0o777
+      found.push([name.replace(/until .* UTC/, 'TIME'), content])
+    }
+    t.alike(found, [
+      ['doc (TIME).txt', 'good'],
+      ['private', 0o700],
+      ['private/notes (TIME)', 'notes'],
+    ])
+    t.alike((await laptop.drive.fsck()).problems, [])
+  })
 }
 
-test(
-  'with a folder factor, waiting for copies ends after a change that touches no name and no content',
-  LONG,
-  async (t) => {
-    const household = new Household(t)
-    const { drive } = await household.add('desk')
-    await household.add('laptop')
-    await drive.mkdir('/folder')
-    await save(drive, { 'folder/file': 'text' })
-    await drive.setConfig('replication', '1')
-    await drive.setConfig('replication', '2', '/folder')
-    await drive.waitPlaced()
-    await drive.chmod('/folder/file', 0o600)
-    await t.execution(drive.waitPlaced())
-  },
-)
+test('with a folder factor, waiting for copies ends after a change that touches no name and no content', async (t) => {
+  const household = new Household(t)
+  const { drive } = await household.add('desk')
+  await household.add('laptop')
+  await drive.mkdir('/folder')
+  await save(drive, { 'folder/file': 'text' })
+  await drive.setConfig('replication', '1')
+  await drive.setConfig('replication', '2', '/folder')
+  await drive.waitPlaced()
+  await drive.chmod('/folder/file', 0o600)
+  await t.execution(drive.waitPlaced())
+})

@@ -6,7 +6,6 @@ import { writeFiles } from '../helpers/snapshots.js'
 import type { Device } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
 /** Writes that are closer together count as one version. */
 const BURST_MS = 600
 
@@ -33,7 +32,7 @@ async function setAsideTogether(t: Assert) {
   return { household, home, desk, lap }
 }
 
-test('changes do not conflict with themselves if their author resyncs last', LONG, async (t) => {
+test('changes do not conflict with themselves if their author resyncs last', async (t) => {
   const { household, home, desk, lap } = await setAsideTogether(t)
   await writeFiles(desk.drive, { '/edited': 'three', '/new': 'three' })
   await household.leave(desk)
@@ -45,7 +44,7 @@ test('changes do not conflict with themselves if their author resyncs last', LON
   t.alike(await filesOf(desk), { edited: 'three', saved: 'two', new: 'three' })
 })
 
-test('a device that resyncs after the author brings back no outdated versions', LONG, async (t) => {
+test('a device that resyncs after the author brings back no outdated versions', async (t) => {
   const { household, home, desk, lap } = await setAsideTogether(t)
   await household.leave(desk)
   await household.comeBack(home)

@@ -7,7 +7,7 @@ import { until } from '../helpers/until.js'
 
 const MOVED = 'app (conflict, anna, 2025-01-01).db-wal'
 
-test('a journal that another device has moved stays only if it is unfinished', { timeout: 240_000 }, async (t) => {
+test('a journal that another device has moved stays only if it is unfinished', async (t) => {
   const group = await Group.of(t, ['anna', 'bert'])
   const [anna, bert] = group.drives
   await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('merge-2')))

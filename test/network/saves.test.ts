@@ -5,7 +5,6 @@ import { Group } from '../helpers/group.js'
 import { filesIn, get, put, Saver, WAYS, type Step } from '../helpers/saving.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 240_000 }
 const TEXTS = ['text of anna\n', 'text of bert\n']
 
 /** The steps of the two devices in one directory. */
@@ -88,7 +87,7 @@ async function failures([anna, bert]: Drive[], all: Race[]): Promise<string[]> {
 
 for (const [order, schedule] of Object.entries(SCHEDULES)) {
   for (const isLinked of [false, true]) {
-    test(`both texts survive all ways of saving ${isLinked ? 'a hard link' : 'a file'} (${order})`, LONG, async (t) => {
+    test(`both texts survive all ways of saving ${isLinked ? 'a hard link' : 'a file'} (${order})`, async (t) => {
       const group = await pair(t)
       const all = races(WAYS)
       await prepare(group, all, isLinked)
@@ -98,7 +97,7 @@ for (const [order, schedule] of Object.entries(SCHEDULES)) {
   }
 }
 
-test('a backup holds the text that its editor saw, and nothing else is left behind', LONG, async (t) => {
+test('a backup holds the text that its editor saw, and nothing else is left behind', async (t) => {
   const group = await pair(t)
   const all = races({ 'in place': WAYS['truncate and write'], append: WAYS.append, vim: WAYS.vim, emacs: WAYS.emacs })
   await prepare(group, all, false)
@@ -111,7 +110,7 @@ test('a backup holds the text that its editor saw, and nothing else is left behi
   }
 })
 
-test('an edit follows a file that was only renamed, and a line follows a rotated log', LONG, async (t) => {
+test('an edit follows a file that was only renamed, and a line follows a rotated log', async (t) => {
   const group = await pair(t)
   const move: Step[] = [(s) => s.rename('f', 'g')]
   const rotate: Step[] = [(s) => s.rename('f', 'f.1'), (s) => s.write('f', 'w', '')]
@@ -131,7 +130,7 @@ test('an edit follows a file that was only renamed, and a line follows a rotated
   ])
 })
 
-test('a copy that a device names itself, as in a resync, is listed everywhere and can be resolved', LONG, async (t) => {
+test('a copy that a device names itself, as in a resync, is listed everywhere and can be resolved', async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives
   for (const name of ['f', 'f (conflict, anna, 2026-01-01)', 'g', '.g (conflict, anna, 2026-01-01).swp']) {
@@ -170,7 +169,7 @@ const CHOICES: Record<string, { keeps: string[]; steps: Step[] }> = {
 }
 
 for (const way of ['truncate and write', 'rename over']) {
-  test(`a conflict that two devices resolve keeps what either chose (${way})`, LONG, async (t) => {
+  test(`a conflict that two devices resolve keeps what either chose (${way})`, async (t) => {
     const group = await pair(t)
     const [anna, bert] = group.drives
     const all = races(Object.fromEntries(Object.entries(CHOICES).map(([name, { steps }]) => [name, steps])))

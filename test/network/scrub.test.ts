@@ -10,7 +10,6 @@ import { spoil, spotsOf } from '../helpers/spoil.js'
 import { first, joined, keepsAll, storing, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 240_000 }
 const MANY = IS_LONG ? 1000 : 300
 const FILES = 2 * MANY
 /** Too much to be kept in the index. */
@@ -18,7 +17,7 @@ const FILE_BYTES = 10_000
 
 const sha = (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex')
 
-test(`${MANY} chunks that the disk of one of two daemons has spoilt: found, mended, and never read`, LONG, async (t) => {
+test(`${MANY} chunks that the disk of one of two daemons has spoilt: found, mended, and never read`, async (t) => {
   const [a, b] = await twoDevices(t)
   const sums = new Map<string, string>()
   for (let d = 0; d < 20; d++) mkdirSync(a.path(`d${d}`))
@@ -79,7 +78,7 @@ async function readLater(path: string): Promise<Buffer> {
   return readFile(path)
 }
 
-test('nobody else has it: the files in danger are named, by scrub, repair, fsck and status, also after a restart; nothing waits', LONG, async (t) => {
+test('nobody else has it: the files in danger are named, by scrub, repair, fsck and status, also after a restart; nothing waits', async (t) => {
   const a = new TestDevice(t, 'anna')
   await a.mount()
   mkdirSync(a.path('dir'))
@@ -119,7 +118,7 @@ test('nobody else has it: the files in danger are named, by scrub, repair, fsck 
   t.is((await b.dfs(['scrub'])).code, 0)
 })
 
-test('the rate of the background is remembered; what is no rate is refused; a scrub without a daemon finds, and the daemon mends', LONG, async (t) => {
+test('the rate of the background is remembered; what is no rate is refused; a scrub without a daemon finds, and the daemon mends', async (t) => {
   const [a, b] = await twoDevices(t)
   const content = randomBytes(700_000)
   writeFileSync(a.path('f'), content)
@@ -140,7 +139,7 @@ test('the rate of the background is remembered; what is no rate is refused; a sc
   t.is((await b.dfs(['repair'])).code, 0)
 })
 
-test('a storage peer verifies and mends what it cannot read, and names it by its id', LONG, async (t) => {
+test('a storage peer verifies and mends what it cannot read, and names it by its id', async (t) => {
   const a = await first(t)
   const s = await storing(t, await a.drive.key('storage'), [a.address])
   await write(a.drive, '/file', randomBytes(3_000_000))
@@ -172,7 +171,7 @@ test('a storage peer verifies and mends what it cannot read, and names it by its
   await until('it is mended when the other is back', async () => (await s.drive.status()).damaged === 0)
 })
 
-test('a cache that is full mends what it has, and counts as missing only what is pinned', LONG, async (t) => {
+test('a cache that is full mends what it has, and counts as missing only what is pinned', async (t) => {
   const a = await first(t)
   await write(a.drive, '/f', randomBytes(2_000_000))
   const b = await joined(t, a)

@@ -13,10 +13,9 @@ import { Machine, USER, whyNoMachine } from '../helpers/systemd.js'
 import { until } from '../helpers/until.js'
 import fc from '../helpers/properties.js'
 
-const LONG = { timeout: 240_000 }
 const missing = await whyNoMachine()
 if (missing !== undefined) console.log(`# skipped: no systemd of its own can be booted here: ${missing}`)
-const OPTIONS = { ...LONG, skip: missing !== undefined }
+const OPTIONS = { skip: missing !== undefined }
 
 interface Box {
   machine: Machine

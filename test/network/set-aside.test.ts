@@ -20,7 +20,7 @@ async function setsAside(a: TestDevice): Promise<void> {
   delete a.env.DFS_ASIDE_AFTER_MS
 }
 
-test('set aside, and back with what was written meanwhile: one tree, nothing lost, content that is here not fetched again', { timeout: 300_000 }, async (t) => {
+test('set aside, and back with what was written meanwhile: one tree, nothing lost, content that is here not fetched again', async (t) => {
   const a = new TestDevice(t, 'anna')
   const b = new TestDevice(t, 'bert')
   await a.mount()
@@ -86,7 +86,7 @@ test('set aside, and back with what was written meanwhile: one tree, nothing los
   await sameTree(a, b)
 })
 
-test('killed at every stage of beginning anew: what was written alone is there, once', { timeout: 300_000 }, async (t) => {
+test('killed at every stage of beginning anew: what was written alone is there, once', async (t) => {
   const a = new TestDevice(t, 'anna')
   const b = new TestDevice(t, 'bert')
   await a.mount()

@@ -8,7 +8,7 @@ import { LinkedDrive } from '../helpers/linked-drive.js'
 const SMALL_FILES = 100
 
 for (const how of ['while connected', 'after a restart', 'in a pinned folder'] as const) {
-  test(`small files pass a large one that clogs the link, ${how}`, { timeout: 120_000 }, async (t) => {
+  test(`small files pass a large one that clogs the link, ${how}`, async (t) => {
     const laptop = await LinkedDrive.create(t)
     const desk = await laptop.join(t, how === 'in a pinned folder' ? { cacheBytes: 64 << 20 } : {})
     laptop.serves = how === 'after a restart' ? 'none' : 'reader'

@@ -12,7 +12,6 @@ import { Group } from '../helpers/group.js'
 import { filesIn, get, put } from '../helpers/saving.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 240_000 }
 const CALLER = { uid: 0, gid: 0, pid: 1 }
 const { O_RDONLY, O_WRONLY, O_APPEND, O_TRUNC } = constants
 
@@ -33,7 +32,7 @@ async function cached(drive: Drive, name: string): Promise<(flags: number) => Pr
   }
 }
 
-test('a file that another device has removed or replaced cannot be opened for writing', LONG, async (t) => {
+test('a file that another device has removed or replaced cannot be opened for writing', async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives
   for (const name of ['removed', 'replaced', 'new', 'own', 'open']) await put(anna, `/${name}`, `${name}\n`)
@@ -57,7 +56,7 @@ test('a file that another device has removed or replaced cannot be opened for wr
   await writer.close()
 })
 
-test('a log whose lines dfs has moved to another file cannot be opened for writing', LONG, async (t) => {
+test('a log whose lines dfs has moved to another file cannot be opened for writing', async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives
   await group.apart()

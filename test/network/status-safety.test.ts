@@ -12,8 +12,6 @@ import { scratchDir } from '../helpers/scratch.js'
 import { read, write, type Device } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
-
 /** These devices have no daemon, so show their connections to the status as a daemon would. */
 async function verdictOf({ drive, swarm }: Device): Promise<Verdict> {
   const network = {
@@ -32,7 +30,7 @@ const safe = (device: Device): Promise<Verdict> =>
     return verdict.level === 'safe' && verdict
   })
 
-test('when no byte is unsafe, a crash takes nothing, also if a flush ends during the call', LONG, async (t) => {
+test('when no byte is unsafe, a crash takes nothing, also if a flush ends during the call', async (t) => {
   const scratch = scratchDir(t)
   const drive = await Drive.create(join(scratch, 'store'))
   t.teardown(() => drive.close())
@@ -58,7 +56,7 @@ test('when no byte is unsafe, a crash takes nothing, also if a flush ends during
   t.alike(await read(crashed, '/file'), content)
 })
 
-test('a change without content is unsafe, too, until the disk has confirmed it', LONG, async (t) => {
+test('a change without content is unsafe, too, until the disk has confirmed it', async (t) => {
   const drive = await Drive.create(scratchDir(t))
   t.teardown(() => drive.close())
   await write(drive, '/file', randomBytes(1000))
@@ -81,7 +79,7 @@ test('a change without content is unsafe, too, until the disk has confirmed it',
   await until('it is safe', async () => (await drive.status()).dirtyBytes === 0)
 })
 
-test('a file written a moment after everything was safe counts as only here', LONG, async (t) => {
+test('a file written a moment after everything was safe counts as only here', async (t) => {
   const home = new Household(t)
   const desk = await home.add('desk')
   const box = await home.add('box')
@@ -96,7 +94,7 @@ test('a file written a moment after everything was safe counts as only here', LO
   t.not((await verdictOf(desk)).level, 'safe')
 })
 
-test('a cache is no second copy, and the page counts the copies that exist', LONG, async (t) => {
+test('a cache is no second copy, and the page counts the copies that exist', async (t) => {
   const home = new Household(t)
   const desk = await home.add('desk')
   const lap = await home.add('lap', 64 << 20)
@@ -111,7 +109,7 @@ test('a cache is no second copy, and the page counts the copies that exist', LON
   t.is((await safe(lap)).text, 'Up to date. All files are on 2 devices.', 'not three')
 })
 
-test('waiting covers a device whose offer of space is delayed', LONG, async (t) => {
+test('waiting covers a device whose offer of space is delayed', async (t) => {
   const home = new Household(t)
   const desk = await home.add('desk')
   const box = await home.add('box')
@@ -129,7 +127,7 @@ test('waiting covers a device whose offer of space is delayed', LONG, async (t) 
   t.is((await box.drive.locality('/photo')).bytesElsewhere, 0)
 })
 
-test('a factor that cannot be met is not safe, and a doubted device holds no copy', LONG, async (t) => {
+test('a factor that cannot be met is not safe, and a doubted device holds no copy', async (t) => {
   const home = new Household(t)
   const desk = await home.add('desk')
   const box = await home.add('box')

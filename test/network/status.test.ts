@@ -14,7 +14,6 @@ import { scratchDir } from '../helpers/scratch.js'
 import { Device, LOCAL, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
 const ENV = { NODE_HOST: '127.0.0.1' }
 
 const reaches = (device: TestDevice, code: Verdict['code'], text = ''): Promise<Verdict> =>
@@ -23,7 +22,7 @@ const reaches = (device: TestDevice, code: Verdict['code'], text = ''): Promise<
     return verdict?.code === code && verdict.text.includes(text) && verdict
   })
 
-test('from a lone device to three, and back to an only copy', LONG, async (t) => {
+test('from a lone device to three, and back to an only copy', async (t) => {
   const [laptop, desk, box] = ['laptop', 'desk', 'box'].map((name) => new TestDevice(t, name, ENV))
   await laptop.mount()
   writeFileSync(laptop.path('tax-return'), randomBytes(100_000))
@@ -66,7 +65,7 @@ test('from a lone device to three, and back to an only copy', LONG, async (t) =>
   t.ok((await desk.ok('status')).includes('Not syncing: the daemon is not running.\n'))
 })
 
-test('a daemon of an older release is never called safe, and other devices notice its version', LONG, async (t) => {
+test('a daemon of an older release is never called safe, and other devices notice its version', async (t) => {
   const [laptop, desk] = ['laptop', 'desk'].map((name) => new TestDevice(t, name, ENV))
   const old = laptop.with(await releasedDfs(t))
   await old.mount()
@@ -86,7 +85,7 @@ test('a daemon of an older release is never called safe, and other devices notic
   t.ok(/^warning +Versions +An older version of dfs runs on laptop/m.test(other), JSON.stringify(other))
 })
 
-test('a cached copy counts only while it is the only one, and a write counts at once', LONG, async (t) => {
+test('a cached copy counts only while it is the only one, and a write counts at once', async (t) => {
   const home = new Household(t)
   const desk = await home.add('desk')
   const laptop = await home.add('laptop', 64 << 20)
@@ -101,7 +100,7 @@ test('a cached copy counts only while it is the only one, and a write counts at 
   await file.close()
 })
 
-test('a device whose clock is wrong is noticed from both sides', LONG, async (t) => {
+test('a device whose clock is wrong is noticed from both sides', async (t) => {
   const [first, second] = [join(scratchDir(t), 'store'), join(scratchDir(t), 'store')]
   await (await Drive.create(first)).close()
   const desk = await new Device(t, first, []).start()

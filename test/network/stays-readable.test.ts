@@ -6,7 +6,6 @@ import { codeOf } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
 const MIB = 1 << 20
-const LONG = { timeout: 180_000 }
 const BYTES = 300_000
 
 /** Changes `dir`/file and returns its new content. `pause` delivers the steps so far. */
@@ -99,7 +98,7 @@ async function pair(t: Assert, keeps: 'everything' | 'a cache' | 'a share'): Pro
 }
 
 for (const keeps of ['everything', 'a cache', 'a share'] as const) {
-  test(`a device that keeps ${keeps} has the former version until the new one is complete`, LONG, async (t) => {
+  test(`a device that keeps ${keeps} has the former version until the new one is complete`, async (t) => {
     const [writer, reader] = await pair(t, keeps)
     const old = new Map(Object.keys(CHANGES).map((how) => [`/${how}/file`, randomBytes(BYTES)]))
     await share(writer, reader, old)
@@ -141,7 +140,7 @@ for (const keeps of ['everything', 'a cache', 'a share'] as const) {
   })
 }
 
-test('eviction goes on beside former versions, and takes those whose successor does not fit', LONG, async (t) => {
+test('eviction goes on beside former versions, and takes those whose successor does not fit', async (t) => {
   const [writer, reader] = await pair(t, 'a cache')
   const old = new Map(['/grows', '/evicted', '/updated'].map((path) => [path, randomBytes(2 * MIB)]))
   await share(writer, reader, old)
@@ -174,7 +173,7 @@ test('eviction goes on beside former versions, and takes those whose successor d
   await until('the cache is within its size', () => reader.drive.cache.usedBytes <= 16 * MIB)
 })
 
-test('a former version hides no local write, splits no log, and is not mixed with the new one', LONG, async (t) => {
+test('a former version hides no local write, splits no log, and is not mixed with the new one', async (t) => {
   const [writer, reader] = await pair(t, 'everything')
   const old = new Map([
     ['/edited', randomBytes(BYTES)],
@@ -212,7 +211,7 @@ test('a former version hides no local write, splits no log, and is not mixed wit
   t.is((await reader.drive.fs.readdir('/')).length, old.size, 'there is no conflict copy')
 })
 
-test('half a transaction is never shown as the former version of a database', LONG, async (t) => {
+test('half a transaction is never shown as the former version of a database', async (t) => {
   const [writer, reader] = await pair(t, 'everything')
   const old = new Map(['/half', '/whole'].map((path) => [path, randomBytes(BYTES)]))
   await share(writer, reader, old)
@@ -232,7 +231,7 @@ test('half a transaction is never shown as the former version of a database', LO
   t.ok(shown === 'EIO' || old.get('/half')!.equals(shown as Buffer))
 })
 
-test('half a transaction is not shown after a restart either', LONG, async (t) => {
+test('half a transaction is not shown after a restart either', async (t) => {
   const [writer, reader] = await pair(t, 'everything')
   await share(
     writer,
@@ -254,7 +253,7 @@ test('half a transaction is not shown after a restart either', LONG, async (t) =
   t.is(standIns(reader), 0)
 })
 
-test('a former version follows hard links, and never meets a journal of another version', LONG, async (t) => {
+test('a former version follows hard links, and never meets a journal of another version', async (t) => {
   const [writer, reader] = await pair(t, 'everything')
   const paths = ['/db', '/db-wal', '/replaced', '/linked', '/shown']
   const old = new Map(paths.map((path) => [path, randomBytes(BYTES)]))
@@ -290,7 +289,7 @@ test('a former version follows hard links, and never meets a journal of another 
   await writer.has('/second name', edited)
 })
 
-test('the beginning of a new file is not shown under the name that it got when it was complete', LONG, async (t) => {
+test('the beginning of a new file is not shown under the name that it got when it was complete', async (t) => {
   const [writer, reader] = await pair(t, 'everything')
   const [old, content] = [randomBytes(BYTES), randomBytes(2 * BYTES)]
   await share(writer, reader, new Map(['/edited', '/replaced'].map((path) => [path, old])))
@@ -330,7 +329,7 @@ test('the beginning of a new file is not shown under the name that it got when i
   for (const path of [...fresh, '/replaced']) await reader.has(path, content)
 })
 
-test('a device that has the beginning of an upload does not fetch the rest', LONG, async (t) => {
+test('a device that has the beginning of an upload does not fetch the rest', async (t) => {
   const [writer, reader] = await pair(t, 'a cache')
   const upload = (await writer.drive.temporary('/video')).toString()
   await share(writer, reader, new Map([upload, '/log'].map((path) => [path, randomBytes(BYTES)])))
@@ -346,7 +345,7 @@ test('a device that has the beginning of an upload does not fetch the rest', LON
   t.is((await reader.drive.locality(upload)).bytesElsewhere, BYTES)
 })
 
-test('an empty file that is renamed over another is not taken for an interrupted save', LONG, async (t) => {
+test('an empty file that is renamed over another is not taken for an interrupted save', async (t) => {
   const [writer, reader] = await pair(t, 'everything')
   const old = randomBytes(BYTES)
   await reader.write('/by reader.new', Buffer.alloc(0))
@@ -365,7 +364,7 @@ test('an empty file that is renamed over another is not taken for an interrupted
   t.alike(await sizes(), [0, 0])
 })
 
-test('a former version has the permissions that its file has now, also once it is edited', LONG, async (t) => {
+test('a former version has the permissions that its file has now, also once it is edited', async (t) => {
   const [writer, reader] = await pair(t, 'everything')
   const old = randomBytes(BYTES)
   const [tag, added] = [Buffer.from('user.tag'), Buffer.from('user.added')]

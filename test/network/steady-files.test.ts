@@ -4,9 +4,7 @@ import { add, checkStores, create, databases, MODES, texts, WHO } from '../helpe
 import { MountedDevices, Program, type MountedDevice } from '../helpers/mounted-devices.js'
 import { need } from '../helpers/programs.js'
 
-const LONG = { timeout: 300_000 }
-
-test('a lock freezes a file, and a handle that may write keeps its version', LONG, async (t) => {
+test('a lock freezes a file, and a handle that may write keeps its version', async (t) => {
   const devices = await MountedDevices.start(t, ['a', 'b', 'c'])
   const [a, b, c] = devices.all
   const [onA, onB, onC] = await Promise.all(devices.all.map((device) => device.shell()))
@@ -107,7 +105,7 @@ test('a lock freezes a file, and a handle that may write keeps its version', LON
   await checkStores(t, devices)
 })
 
-test('SQLite databases stay whole where locks are local', LONG, async (t) => {
+test('SQLite databases stay whole where locks are local', async (t) => {
   need('sqlite3')
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all
@@ -210,7 +208,7 @@ test('SQLite databases stay whole where locks are local', LONG, async (t) => {
   await checkStores(t, devices)
 })
 
-test('a database that loses its name between the open and the first lock keeps its journals', LONG, async (t) => {
+test('a database that loses its name between the open and the first lock keeps its journals', async (t) => {
   need('sqlite3', 'python3')
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all
@@ -263,7 +261,7 @@ test('a database that loses its name between the open and the first lock keeps i
   await checkStores(t, devices)
 })
 
-test('a rollback that fails before its first fsync keeps its journal', LONG, async (t) => {
+test('a rollback that fails before its first fsync keeps its journal', async (t) => {
   need('sqlite3', 'python3')
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all
@@ -298,7 +296,7 @@ test('a rollback that fails before its first fsync keeps its journal', LONG, asy
   await checkStores(t, devices)
 })
 
-test('a rollback that a conflict interrupts leaves whole databases', LONG, async (t) => {
+test('a rollback that a conflict interrupts leaves whole databases', async (t) => {
   need('sqlite3', 'python3')
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all

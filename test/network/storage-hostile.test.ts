@@ -29,8 +29,6 @@ import { Device, first, joined, keepsAll, LOCAL, read, storing, write } from '..
 import { until } from '../helpers/until.js'
 import { Standing } from '../../lib/membership/standing.js'
 
-const LONG = { timeout: 180_000 }
-
 /** Who gives a snapshot: over a link, or not. */
 type Teller = Pick<Liar, 'device' | 'send'>
 
@@ -57,7 +55,7 @@ async function snapshotOf(t: Assert, d: Device, key: string, kind: 'full' | 'rea
   return { pieces, end: end! }
 }
 
-test('with the storage key a snapshot is had and not read, whatever is said of the key', LONG, async (t) => {
+test('with the storage key a snapshot is had and not read, whatever is said of the key', async (t) => {
   const a = await first(t)
   await write(a.drive, '/a-telling-name', Buffer.alloc(123_456, 'NOBODY-SHALL-SEE '))
   await a.drive.sync()
@@ -78,7 +76,7 @@ test('with the storage key a snapshot is had and not read, whatever is said of t
   t.is(await codeOf(() => new SnapshotSealer(DriveKeys.fromCapability(key))), 'KEY_KIND')
 })
 
-test('no entry that is not signed by its device is taken, nor is anybody taken for another', LONG, async (t) => {
+test('no entry that is not signed by its device is taken, nor is anybody taken for another', async (t) => {
   const a = await first(t)
   const b = await joined(t, a)
   await write(b.drive, '/by b', randomBytes(50_000))
@@ -171,7 +169,7 @@ function give(x: Teller, head: Buffer, pieces: SnapshotPiece[], change: { meta?:
   x.send({ type: 'snapshotEnd', hash: hash.digest(), head: Buffer.alloc(0), ...change.end }, 'bulk')
 }
 
-test('a snapshot that was forged, cut short, mixed up or made longer is not taken, by who joins and by who stores', LONG, async (t) => {
+test('a snapshot that was forged, cut short, mixed up or made longer is not taken, by who joins and by who stores', async (t) => {
   const a = await first(t)
   for (let i = 0; i < 40; i++) await write(a.drive, `/file ${i}`, randomBytes(20_000))
   await a.drive.sync()
@@ -253,7 +251,7 @@ test('a snapshot that was forged, cut short, mixed up or made longer is not take
   t.ok(kept.head?.hash.equals(one.end.hash), 'the true one it takes')
 })
 
-test('an older snapshot is no more than lag: what is missing comes from whoever has it', LONG, async (t) => {
+test('an older snapshot is no more than lag: what is missing comes from whoever has it', async (t) => {
   const a = await first(t)
   await write(a.drive, '/early', randomBytes(30_000))
   await a.drive.sync()
@@ -280,7 +278,7 @@ test('an older snapshot is no more than lag: what is missing comes from whoever 
   t.is(s.drive.kept.head, had)
 })
 
-test('floods: claims, wants, pieces that nobody asked for, at a device that writes and at one that stores', LONG, async (t) => {
+test('floods: claims, wants, pieces that nobody asked for, at a device that writes and at one that stores', async (t) => {
   const a = await first(t)
   await write(a.drive, '/file', randomBytes(400_000))
   await a.drive.sync()

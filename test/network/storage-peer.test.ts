@@ -20,13 +20,11 @@ import { scratchDir } from '../helpers/scratch.js'
 import { Device, first, joined, keepsAll, read, storing, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 180_000 }
-
 function filesOf(dir: string): string[] {
   return readdirSync(dir, { recursive: true }).map((name) => join(dir, name as string)).filter((path) => statSync(path).isFile())
 }
 
-test('what one device wrote reaches another by way of a storage peer alone, which holds no readable byte of it', LONG, async (t) => {
+test('what one device wrote reaches another by way of a storage peer alone, which holds no readable byte of it', async (t) => {
   const a = await first(t)
   const b = await joined(t, a)
   await b.stop()
@@ -78,7 +76,7 @@ test('what one device wrote reaches another by way of a storage peer alone, whic
   t.alike([...a.notices, ...b.notices, ...s.notices], [])
 })
 
-test('a storage peer takes no entry that a device of the drive has not written', LONG, async (t) => {
+test('a storage peer takes no entry that a device of the drive has not written', async (t) => {
   const dir = scratchDir(t)
   const drive = await Drive.create(dir)
   t.teardown(() => drive.close(), { force: true })
@@ -141,7 +139,7 @@ test('a storage peer takes no entry that a device of the drive has not written',
   function flippedSealed(e: { signed: Buffer; sealed: Buffer }) { return { ...e, sealed: flipped(e.sealed, 50) } }
 })
 
-test('an entry is taken, and said to be here, only after all that it has seen', LONG, async (t) => {
+test('an entry is taken, and said to be here, only after all that it has seen', async (t) => {
   const keys = DriveKeys.create()
   const storeDir = scratchDir(t)
   await prepareJoin(storeDir, keys.capability('storage'))
@@ -179,7 +177,7 @@ test('an entry is taken, and said to be here, only after all that it has seen', 
   t.alike((await s.fsck()).problems, [])
 })
 
-test('from one storage peer to another, and from there to a new device; with entries that are longer than a piece of a snapshot', LONG, async (t) => {
+test('from one storage peer to another, and from there to a new device; with entries that are longer than a piece of a snapshot', async (t) => {
   const a = await first(t)
   a.drive.share()
   await write(a.drive, '/file', randomBytes(700_000))
@@ -220,7 +218,7 @@ async function other(t: Assert): Promise<Drive> {
   return drive
 }
 
-test('a log of which the beginning is nowhere any more goes on after a snapshot, whose chunks are kept too', LONG, async (t) => {
+test('a log of which the beginning is nowhere any more goes on after a snapshot, whose chunks are kept too', async (t) => {
   const a = await first(t)
   a.drive.share()
   for (let i = 0; i < 20; i++) {
@@ -262,7 +260,7 @@ test('the length of a plaintext follows from that of its sealed bytes', (t) => {
   for (const n of [0, 1, 16, 4096 + 16 + 16, sealedLength(1 << 20) + 1]) t.is(plainLength(n), undefined, String(n))
 })
 
-test('a chunk or a snapshot that the disk of a storage peer has spoilt is found, and fetched again', LONG, async (t) => {
+test('a chunk or a snapshot that the disk of a storage peer has spoilt is found, and fetched again', async (t) => {
   const a = await first(t)
   const s = await storing(t, await a.drive.key('storage'), [a.address])
   await write(a.drive, '/file', randomBytes(3_000_000))
@@ -290,7 +288,7 @@ test('a chunk or a snapshot that the disk of a storage peer has spoilt is found,
   t.is((await s.drive.fsck({ data: true })).problems.length, 0)
 })
 
-test('by the command line: join with the storage key and serve; what needs to read says why it cannot', LONG, async (t) => {
+test('by the command line: join with the storage key and serve; what needs to read says why it cannot', async (t) => {
   const a = new TestDevice(t, 'anna')
   await a.mount()
   await a.dfs(['put', '-', '/file'], { input: randomBytes(200_000).toString('hex') })

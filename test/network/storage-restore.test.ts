@@ -18,7 +18,6 @@ import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 import { plantTree, TREE_SCRIPT_NEEDS } from '../posix/special-tree.js'
 
-const LONG = { timeout: 300_000 }
 /** In every kind of place where something readable could be left. */
 const MARK = 'NOBODY-SHALL-READ-THIS'
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => void closeMembers().then(() => process.exit(1)))
@@ -86,7 +85,7 @@ function same(t: Assert, is: Awaited<ReturnType<typeof all>>, was: Awaited<Retur
   }
 }
 
-test('two devices are wiped, and a new one gets every byte back from the storage peer alone; so does one that may only read', LONG, async (t) => {
+test('two devices are wiped, and a new one gets every byte back from the storage peer alone; so does one that may only read', async (t) => {
   need(...TREE_SCRIPT_NEEDS)
   const scratch = scratchDir(t)
   t.teardown(closeMembers, { order: 1, force: true })

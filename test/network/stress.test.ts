@@ -8,7 +8,7 @@ import { MEMORY_BYTES } from './trio.js'
 
 process.env.UV_THREADPOOL_SIZE ??= '32'
 
-test('two devices that have just met read what the other writes, and their kernels keep nothing old', { timeout: 300_000 }, async (t) => {
+test('two devices that have just met read what the other writes, and their kernels keep nothing old', async (t) => {
   // Before the folder's own: after an error they run in the order in which they were given.
   t.teardown(closeMembers, { force: true })
   const parent = scratchDir(t)

@@ -9,8 +9,6 @@ import { errnoOf } from '../helpers/refused.js'
 import { shell, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 180_000 }
-
 interface Listing {
   entries: { path: string; files: number; deviceName: string }[]
 }
@@ -18,7 +16,7 @@ interface Listing {
 const contents = (cwd: string): Promise<string> =>
   shell(`find . -printf '%P %y %m %l\\n' | sort; find . -type f -exec sha256sum {} + | sort`, { cwd })
 
-test('rm -rf and git clean on one device are undone on another', LONG, async (t) => {
+test('rm -rf and git clean on one device are undone on another', async (t) => {
   const [a, b] = [new TestDevice(t, 'anna'), new TestDevice(t, 'bert')]
   await a.mount()
   await a.ok('config', 'set', 'retention', '30d')
@@ -44,7 +42,7 @@ test('rm -rf and git clean on one device are undone on another', LONG, async (t)
   await until('anna has it back', async () => (await contents(a.dir).catch(() => '')) === before)
 })
 
-test('a deletion is listed and undone while another device is away', LONG, async (t) => {
+test('a deletion is listed and undone while another device is away', async (t) => {
   const a = await LinkedDrive.create(t)
   await a.drive.setConfig('retention', '30d')
   await a.drive.mkdir('/d')
@@ -70,7 +68,7 @@ test('a deletion is listed and undone while another device is away', LONG, async
   t.alike(await listed(), ['/d 2'], 'the edit has overruled the other deletion')
 })
 
-test('contents that only a disconnected device has are not restored by mistake', LONG, async (t) => {
+test('contents that only a disconnected device has are not restored by mistake', async (t) => {
   const a = await LinkedDrive.create(t)
   await a.drive.setConfig('retention', 'auto')
   const b = await a.join(t, { cacheBytes: 16 << 20 })

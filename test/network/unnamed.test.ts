@@ -8,7 +8,7 @@ import { until } from '../helpers/until.js'
 const OWNER = { uid: 0, gid: 0 }
 const XATTRS = 40
 
-test('all that it holds and has comes with the name', { timeout: 60_000 }, async (t) => {
+test('all that it holds and has comes with the name', async (t) => {
   const a = await first(t)
   const b = await joined(t, a)
   const { posix, files } = a.drive
@@ -47,7 +47,7 @@ test('all that it holds and has comes with the name', { timeout: 60_000 }, async
 })
 
 for (const count of [XATTRS, 100]) {
-  test(`no commit has only a part of a file with ${count} large attributes`, { timeout: 60_000 }, async (t) => {
+  test(`no commit has only a part of a file with ${count} large attributes`, async (t) => {
     const a = await first(t)
     const b = await joined(t, a)
     const { posix, journal } = a.drive

@@ -11,8 +11,6 @@ import type { Inode } from '../../lib/tree/inode.js'
 import { first, joined, read, type Device } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
-
 /** Records every state of each named file that a device sees as remote changes arrive. */
 class Seen {
   readonly #drive: Drive
@@ -59,47 +57,43 @@ async function put(drive: Drive, path: string, content: Buffer, step = content.l
   await f.close()
 }
 
-test(
-  'a new file, an emptied one and a replaced one are seen with their content, small or large, one by one or many in a row',
-  LONG,
-  async (t) => {
-    const { a, b, seen } = await pair(t)
-    const sizes = new Map<string, number[]>()
-    const expect = (name: string, size: number) => sizes.set(name, [...(sizes.get(name) ?? []), size])
-    const make = async (name: string, size: number, step?: number) => {
-      await put(a.drive, `/${name}`, randomBytes(size), step)
-      expect(name, size)
-    }
-    for (let i = 0; i < 20; i++) {
-      await make(`single ${i}`, 8 + i)
-      await sleep(i)
-    }
-    // Write as cp and tar do, while the other device also writes.
-    const others = (async () => {
-      for (let i = 0; i < 100; i++) await put(b.drive, `/other ${i}`, Buffer.from('other'))
-    })()
-    for (let i = 0; i < 1000; i++) await make(`row ${i}`, 1 + ((i * 7919) % 40_000), 16_384)
-    await others
-    await make('large', 6_000_000, 131_072)
-    await make('single 1', 5000)
-    await make('row 7', 3)
-    await make('temporary', 12_345)
-    await a.drive.rename('/temporary', '/large')
-    expect('large', 12_345)
-    sizes.delete('temporary')
-    await put(a.drive, '/last', Buffer.from('last'))
-    await until('all has come', () => seen.sizes('last').length > 0)
-    const wrong = [...sizes].flatMap(([name, size]) =>
-      seen.sizes(name).every((s) => size.includes(s))
-        ? []
-        : [`${name}: ${seen.sizes(name).join(', ')} instead of ${size.join(', ')}`],
-    )
-    t.alike(wrong, [])
-    t.is((await read(b.drive, '/large')).length, 12_345)
-  },
-)
+test('a new file, an emptied one and a replaced one are seen with their content, small or large, one by one or many in a row', async (t) => {
+  const { a, b, seen } = await pair(t)
+  const sizes = new Map<string, number[]>()
+  const expect = (name: string, size: number) => sizes.set(name, [...(sizes.get(name) ?? []), size])
+  const make = async (name: string, size: number, step?: number) => {
+    await put(a.drive, `/${name}`, randomBytes(size), step)
+    expect(name, size)
+  }
+  for (let i = 0; i < 20; i++) {
+    await make(`single ${i}`, 8 + i)
+    await sleep(i)
+  }
+  // Write as cp and tar do, while the other device also writes.
+  const others = (async () => {
+    for (let i = 0; i < 100; i++) await put(b.drive, `/other ${i}`, Buffer.from('other'))
+  })()
+  for (let i = 0; i < 1000; i++) await make(`row ${i}`, 1 + ((i * 7919) % 40_000), 16_384)
+  await others
+  await make('large', 6_000_000, 131_072)
+  await make('single 1', 5000)
+  await make('row 7', 3)
+  await make('temporary', 12_345)
+  await a.drive.rename('/temporary', '/large')
+  expect('large', 12_345)
+  sizes.delete('temporary')
+  await put(a.drive, '/last', Buffer.from('last'))
+  await until('all has come', () => seen.sizes('last').length > 0)
+  const wrong = [...sizes].flatMap(([name, size]) =>
+    seen.sizes(name).every((s) => size.includes(s))
+      ? []
+      : [`${name}: ${seen.sizes(name).join(', ')} instead of ${size.join(', ')}`],
+  )
+  t.alike(wrong, [])
+  t.is((await read(b.drive, '/large')).length, 12_345)
+})
 
-test('modes and times that are set with the content come with it', LONG, async (t) => {
+test('modes and times that are set with the content come with it', async (t) => {
   const { a, seen } = await pair(t)
   for (let i = 0; i < 30; i++) {
     const f = await a.drive.open(`/key ${i}`, 'w', 0o644)
@@ -115,7 +109,7 @@ test('modes and times that are set with the content come with it', LONG, async (
   )
 })
 
-test('who asks for the status all the time cuts no file off from its content', LONG, async (t) => {
+test('who asks for the status all the time cuts no file off from its content', async (t) => {
   const { a, seen } = await pair(t)
   let isOver = false
   const asking = (async () => {
@@ -143,7 +137,7 @@ test('who asks for the status all the time cuts no file off from its content', L
   )
 })
 
-test('a program that keeps a new file open holds up the others for a moment only', LONG, async (t) => {
+test('a program that keeps a new file open holds up the others for a moment only', async (t) => {
   const { a, seen } = await pair(t)
   const f = await a.drive.open('/log', 'w')
   await f.write(0, Buffer.from('begun'))

@@ -6,7 +6,7 @@ import { ORDER as CHAIN } from '../helpers/chain.js'
 import { EtcdCluster, HAS_ETCD } from '../helpers/etcd.js'
 import { until } from '../helpers/until.js'
 
-const WITH_ETCD = { skip: !HAS_ETCD, timeout: 240_000 }
+const WITH_ETCD = { skip: !HAS_ETCD }
 
 interface Disaster {
   /** What else is lost with the device. */
@@ -40,14 +40,13 @@ async function survives(t: Assert, order: string, { lose, recover }: Disaster): 
   t.alike((await copy.fsck({ data: true })).problems, [])
 }
 
-test('chain', { timeout: 240_000 }, (t) =>
+test('chain', (t) =>
   survives(t, CHAIN, {
     async recover(copy) {
       await copy.mkdir('/confirmed')
       await copy.sync({ confirms: 1 })
     },
-  }),
-)
+  }))
 
 test('raft', WITH_ETCD, (t) => survives(t, 'raft', { recover: (copy) => copy.rebuildQuorum() }))
 

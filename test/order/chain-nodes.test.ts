@@ -13,7 +13,7 @@ import {
 import { TestDevice } from '../helpers/devices.js'
 import { until } from '../helpers/until.js'
 
-test('two devices: one chain, confirmed fsync, proofs, coins and records', { timeout: 180_000 }, async (t) => {
+test('two devices: one chain, confirmed fsync, proofs, coins and records', async (t) => {
   const a = new TestDevice(t, 'ada')
   const b = new TestDevice(t, 'bob')
   const settings = join(a.scratch, 'chain.json')

@@ -7,7 +7,7 @@ import { HAS_ETCD, orderedPair } from '../helpers/etcd.js'
 import { IS_LONG } from '../helpers/long.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { skip: !HAS_ETCD || !IS_LONG, timeout: 300_000 }
+const LONG = { skip: !HAS_ETCD || !IS_LONG }
 const content = randomBytes(1 << 20)
 const votersOn = async (device: TestDevice) => (await device.status()).quorum?.voters.map(({ name }) => name).sort()
 

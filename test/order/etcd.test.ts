@@ -10,8 +10,6 @@ import { longTest } from '../helpers/long-test.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const MINUTE_MS = 60_000
-
 function errnoOf(action: () => unknown): string {
   try {
     action()
@@ -21,164 +19,134 @@ function errnoOf(action: () => unknown): string {
   }
 }
 
-test(
-  'a name is taken once on two mounts, and a restarted daemon goes on',
-  {
-    skip: !HAS_ETCD,
-    timeout: 3 * MINUTE_MS,
-  },
-  async (t) => {
-    const { cluster, a, b } = await orderedPair(t)
+test('a name is taken once on two mounts, and a restarted daemon goes on', { skip: !HAS_ETCD }, async (t) => {
+  const { cluster, a, b } = await orderedPair(t)
 
-    mkdirSync(a.path('lock'))
-    t.is(
-      errnoOf(() => mkdirSync(b.path('lock'))),
-      'EEXIST',
+  mkdirSync(a.path('lock'))
+  t.is(
+    errnoOf(() => mkdirSync(b.path('lock'))),
+    'EEXIST',
+  )
+  rmdirSync(b.path('lock'))
+  // The kernel rejects the mkdir from its cache until it is notified that the name is gone.
+  t.ok(await until('the name is free', () => errnoOf(() => mkdirSync(a.path('lock'))) === 'none'))
+
+  writeFileSync(a.path('small'), 'a few words')
+  writeFileSync(a.path('large'), Buffer.alloc(300_000, 'large '))
+  t.is(await until('the small file is there', () => readFileSync(b.path('small'), 'utf8')), 'a few words')
+  t.ok(await until('the large one, too', () => readFileSync(b.path('large')).equals(Buffer.alloc(300_000, 'large '))))
+
+  await b.unmount()
+  writeFileSync(a.path('small'), 'other words')
+  renameSync(a.path('large'), a.path('larger'))
+  await b.mount()
+  t.is(await until('it has caught up', () => readFileSync(b.path('small'), 'utf8') === 'other words' && 'yes'), 'yes')
+  t.alike(readdirSync(b.dir).sort(), ['larger', 'lock', 'small'])
+  t.is(
+    errnoOf(() => mkdirSync(b.path('lock'))),
+    'EEXIST',
+  )
+  mkdirSync(b.path('by bert'))
+  t.ok(await until('and writes', () => readdirSync(a.dir).includes('by bert')))
+  const second = new TestDevice(t, 'carl')
+  const { code, stderr } = await second.dfs(['create', '--order', `etcd://${cluster.endpoints}/family`])
+  t.is(code, 1)
+  t.ok(stderr.includes('another drive'), stderr)
+})
+
+test('a device that slept goes on, whatever the cluster has dropped meanwhile', { skip: !HAS_ETCD }, async (t) => {
+  const { cluster, a, b } = await orderedPair(t)
+  mkdirSync(b.path('first'))
+  await b.unmount()
+
+  for (let i = 0; i < 20; i++) writeFileSync(a.path(`file ${i}`), `text ${i}`)
+  await a.ok('sync')
+  const { header } = await cluster.api<{ header: { revision: string } }>('/v3/kv/range', { key: 'AA==' })
+  await cluster.api('/v3/kv/compaction', { revision: header.revision, physical: true })
+  await b.mount()
+  t.is(await until('the last file is there', () => readFileSync(b.path('file 19'), 'utf8')), 'text 19')
+  await b.unmount()
+
+  // Trigger the cleanup that would run a minute later: calls that the devices have stored durably are deleted.
+  const calls = async () =>
+    Number(
+      (
+        await cluster.api<{ count?: string }>('/v3/kv/range', {
+          key: base64('family/op/'),
+          range_end: base64('family/op0'),
+          count_only: true,
+        })
+      ).count ?? 0,
     )
-    rmdirSync(b.path('lock'))
-    // The kernel rejects the mkdir from its cache until it is notified that the name is gone.
-    t.ok(await until('the name is free', () => errnoOf(() => mkdirSync(a.path('lock'))) === 'none'))
+  t.ok((await calls()) > 20)
+  const drive = await openDrive(a)
+  await drive.mkdir('/while nobody else is there')
+  await drive.order.follower!.tellHave()
+  t.is(await calls(), 0, 'the one device that has said something has all of it')
+  await drive.mkdir('/and after')
+  await drive.close()
+  await a.mount()
+  await b.mount('--peer', await a.address())
+  t.ok(
+    await until('what the cluster has no more comes from the other device', () =>
+      readdirSync(b.dir).includes('and after'),
+    ),
+  )
+  t.ok(readdirSync(b.dir).includes('while nobody else is there'))
+  mkdirSync(b.path('goes on'))
+  t.ok(await until('and others see it', () => readdirSync(a.dir).includes('goes on')))
+})
 
-    writeFileSync(a.path('small'), 'a few words')
-    writeFileSync(a.path('large'), Buffer.alloc(300_000, 'large '))
-    t.is(await until('the small file is there', () => readFileSync(b.path('small'), 'utf8')), 'a few words')
-    t.ok(await until('the large one, too', () => readFileSync(b.path('large')).equals(Buffer.alloc(300_000, 'large '))))
+test('members of the cluster die: changes go on, or fail, and reads never do', { skip: !HAS_ETCD }, async (t) => {
+  const cluster = await EtcdCluster.start(t, 3)
+  const a = new TestDevice(t, 'anna')
+  await a.ok('create', '--order', `etcd://${cluster.endpoints}/family`)
+  await a.mount()
+  writeFileSync(a.path('note'), 'as it was')
 
-    await b.unmount()
-    writeFileSync(a.path('small'), 'other words')
-    renameSync(a.path('large'), a.path('larger'))
-    await b.mount()
-    t.is(await until('it has caught up', () => readFileSync(b.path('small'), 'utf8') === 'other words' && 'yes'), 'yes')
-    t.alike(readdirSync(b.dir).sort(), ['larger', 'lock', 'small'])
-    t.is(
-      errnoOf(() => mkdirSync(b.path('lock'))),
-      'EEXIST',
-    )
-    mkdirSync(b.path('by bert'))
-    t.ok(await until('and writes', () => readdirSync(a.dir).includes('by bert')))
-    const second = new TestDevice(t, 'carl')
-    const { code, stderr } = await second.dfs(['create', '--order', `etcd://${cluster.endpoints}/family`])
-    t.is(code, 1)
-    t.ok(stderr.includes('another drive'), stderr)
-  },
-)
+  // Kill each member in turn, to cover both the leader and the member that the daemon uses.
+  for (let i = 0; i < 3; i++) {
+    await cluster.kill(i)
+    const startMs = performance.now()
+    await until('changes go on', () => errnoOf(() => mkdirSync(a.path(`without ${i}`))) === 'none')
+    t.comment(`without member ${i} for ${Math.round(performance.now() - startMs)} ms`)
+    cluster.run(i)
+    await until('it is back', () => cluster.api('/v3/kv/range', { key: 'AA==' }, { to: cluster.members[i] }))
+  }
+  t.alike(readdirSync(a.dir).sort(), ['note', 'without 0', 'without 1', 'without 2'])
 
-test(
-  'a device that slept goes on, whatever the cluster has dropped meanwhile',
-  {
-    skip: !HAS_ETCD,
-    timeout: 3 * MINUTE_MS,
-  },
-  async (t) => {
-    const { cluster, a, b } = await orderedPair(t)
-    mkdirSync(b.path('first'))
-    await b.unmount()
+  await cluster.kill(0)
+  await cluster.kill(1)
+  await until('it says why', async () => (await a.ok('status')).includes('for now: the etcd cluster is not responding'))
+  t.is(
+    errnoOf(() => mkdirSync(a.path('new'))),
+    'EROFS',
+  )
+  t.is(readFileSync(a.path('note'), 'utf8'), 'as it was')
+  cluster.run(0)
+  t.ok(await until('changes go on', () => errnoOf(() => mkdirSync(a.path('new'))) === 'none'))
+  t.absent((await a.ok('status')).includes('read-only'))
+})
 
-    for (let i = 0; i < 20; i++) writeFileSync(a.path(`file ${i}`), `text ${i}`)
-    await a.ok('sync')
-    const { header } = await cluster.api<{ header: { revision: string } }>('/v3/kv/range', { key: 'AA==' })
-    await cluster.api('/v3/kv/compaction', { revision: header.revision, physical: true })
-    await b.mount()
-    t.is(await until('the last file is there', () => readFileSync(b.path('file 19'), 'utf8')), 'text 19')
-    await b.unmount()
+test('a cluster that has forgotten the drive changes nothing in it', { skip: !HAS_ETCD }, async (t) => {
+  const cluster = await EtcdCluster.start(t)
+  const a = new TestDevice(t, 'anna')
+  await a.ok('create', '--order', `etcd://${cluster.endpoints}/family`)
+  await a.mount()
+  writeFileSync(a.path('note'), 'as it was')
+  await a.ok('sync')
+  await cluster.kill(0)
+  rmSync(join(cluster.dir, cluster.members[0].name), { recursive: true })
+  cluster.run(0)
+  await until('it says why', async () => (await a.ok('status')).includes('has no drive at "family"'))
+  t.is(
+    errnoOf(() => mkdirSync(a.path('new'))),
+    'EROFS',
+  )
+  t.is(readFileSync(a.path('note'), 'utf8'), 'as it was')
+})
 
-    // Trigger the cleanup that would run a minute later: calls that the devices have stored durably are deleted.
-    const calls = async () =>
-      Number(
-        (
-          await cluster.api<{ count?: string }>('/v3/kv/range', {
-            key: base64('family/op/'),
-            range_end: base64('family/op0'),
-            count_only: true,
-          })
-        ).count ?? 0,
-      )
-    t.ok((await calls()) > 20)
-    const drive = await openDrive(a)
-    await drive.mkdir('/while nobody else is there')
-    await drive.order.follower!.tellHave()
-    t.is(await calls(), 0, 'the one device that has said something has all of it')
-    await drive.mkdir('/and after')
-    await drive.close()
-    await a.mount()
-    await b.mount('--peer', await a.address())
-    t.ok(
-      await until('what the cluster has no more comes from the other device', () =>
-        readdirSync(b.dir).includes('and after'),
-      ),
-    )
-    t.ok(readdirSync(b.dir).includes('while nobody else is there'))
-    mkdirSync(b.path('goes on'))
-    t.ok(await until('and others see it', () => readdirSync(a.dir).includes('goes on')))
-  },
-)
-
-test(
-  'members of the cluster die: changes go on, or fail, and reads never do',
-  {
-    skip: !HAS_ETCD,
-    timeout: 4 * MINUTE_MS,
-  },
-  async (t) => {
-    const cluster = await EtcdCluster.start(t, 3)
-    const a = new TestDevice(t, 'anna')
-    await a.ok('create', '--order', `etcd://${cluster.endpoints}/family`)
-    await a.mount()
-    writeFileSync(a.path('note'), 'as it was')
-
-    // Kill each member in turn, to cover both the leader and the member that the daemon uses.
-    for (let i = 0; i < 3; i++) {
-      await cluster.kill(i)
-      const startMs = performance.now()
-      await until('changes go on', () => errnoOf(() => mkdirSync(a.path(`without ${i}`))) === 'none')
-      t.comment(`without member ${i} for ${Math.round(performance.now() - startMs)} ms`)
-      cluster.run(i)
-      await until('it is back', () => cluster.api('/v3/kv/range', { key: 'AA==' }, { to: cluster.members[i] }))
-    }
-    t.alike(readdirSync(a.dir).sort(), ['note', 'without 0', 'without 1', 'without 2'])
-
-    await cluster.kill(0)
-    await cluster.kill(1)
-    await until('it says why', async () =>
-      (await a.ok('status')).includes('for now: the etcd cluster is not responding'),
-    )
-    t.is(
-      errnoOf(() => mkdirSync(a.path('new'))),
-      'EROFS',
-    )
-    t.is(readFileSync(a.path('note'), 'utf8'), 'as it was')
-    cluster.run(0)
-    t.ok(await until('changes go on', () => errnoOf(() => mkdirSync(a.path('new'))) === 'none'))
-    t.absent((await a.ok('status')).includes('read-only'))
-  },
-)
-
-test(
-  'a cluster that has forgotten the drive changes nothing in it',
-  {
-    skip: !HAS_ETCD,
-    timeout: 2 * MINUTE_MS,
-  },
-  async (t) => {
-    const cluster = await EtcdCluster.start(t)
-    const a = new TestDevice(t, 'anna')
-    await a.ok('create', '--order', `etcd://${cluster.endpoints}/family`)
-    await a.mount()
-    writeFileSync(a.path('note'), 'as it was')
-    await a.ok('sync')
-    await cluster.kill(0)
-    rmSync(join(cluster.dir, cluster.members[0].name), { recursive: true })
-    cluster.run(0)
-    await until('it says why', async () => (await a.ok('status')).includes('has no drive at "family"'))
-    t.is(
-      errnoOf(() => mkdirSync(a.path('new'))),
-      'EROFS',
-    )
-    t.is(readFileSync(a.path('note'), 'utf8'), 'as it was')
-  },
-)
-
-test('what a killed daemon has told others of can be read', { skip: !HAS_ETCD, timeout: 4 * MINUTE_MS }, async (t) => {
+test('what a killed daemon has told others of can be read', { skip: !HAS_ETCD }, async (t) => {
   const { a, b } = await orderedPair(t)
   const content = (n: number) => Buffer.alloc(60_000 + n, `content ${n} `)
   let n = 0
@@ -216,7 +184,7 @@ test('what a killed daemon has told others of can be read', { skip: !HAS_ETCD, t
   t.alike(readdirSync(a.dir).sort(), readdirSync(b.dir).sort())
 })
 
-longTest('a cluster that asks for certificates', { skip: !HAS_ETCD, timeout: 2 * MINUTE_MS }, async (t) => {
+longTest('a cluster that asks for certificates', { skip: !HAS_ETCD }, async (t) => {
   const dir = scratchDir(t)
   await makeCertificates(dir)
   const file = (name: string) => join(dir, name)
@@ -241,7 +209,7 @@ longTest('a cluster that asks for certificates', { skip: !HAS_ETCD, timeout: 2 *
   t.ok((await a.ok('ls')).includes('made'))
 })
 
-longTest('a cluster that asks for a password', { skip: !HAS_ETCD, timeout: 2 * MINUTE_MS }, async (t) => {
+longTest('a cluster that asks for a password', { skip: !HAS_ETCD }, async (t) => {
   const cluster = await EtcdCluster.start(t)
   for (const [name, password] of [
     ['root', 'secret'],

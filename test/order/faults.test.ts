@@ -173,81 +173,77 @@ const FAULTS: Fault[] = [
 
 const CHOSEN = process.env.FAULTS?.split(',').map((what) => FAULTS.find((f) => f.what === what)!) ?? FAULTS
 
-test(
-  'the leader fails in each way, and programs on three mounts agree',
-  { skip: !HAS_ETCD || !IS_LONG, timeout: 15 * 60_000 },
-  async (t) => {
-    const lan = await Lan.make()
-    const members: Member[] = []
-    const parent = clearedDir(t, async () => {
-      await Promise.allSettled(members.map((m) => m.close()))
-      for (const m of members) await run('umount', ['-l', m.store])
-      await lan.close()
-    })
-    for (const name of HOSTS) {
-      const member = new Member(name, parent, { lan, address: await lan.host(name) })
-      members.push(member)
-      mkdirSync(member.store)
-      await must('mount', ['-t', 'tmpfs', '-o', `size=${DISK_MIB}m`, 'tmpfs', member.store])
-    }
-    const [first, ...others] = members as [Member, Member, Member]
-    await first.dfs('create', '--order', 'raft')
-    await first.mount()
-    for (const member of others) {
-      await member.join(await first.key(), '--peer', first.address)
-      await member.mount()
-    }
-    await first.dfs('quorum', ...HOSTS)
-    const leaderOf = async (asked: Member): Promise<Member | undefined> => {
-      const found = (await asked.status()).quorum?.voters.find((v) => v.isLeader)
-      return members.find((m) => m.name === found?.name)
-    }
+test('the leader fails in each way, and programs on three mounts agree', { skip: !HAS_ETCD || !IS_LONG }, async (t) => {
+  const lan = await Lan.make()
+  const members: Member[] = []
+  const parent = clearedDir(t, async () => {
+    await Promise.allSettled(members.map((m) => m.close()))
+    for (const m of members) await run('umount', ['-l', m.store])
+    await lan.close()
+  })
+  for (const name of HOSTS) {
+    const member = new Member(name, parent, { lan, address: await lan.host(name) })
+    members.push(member)
+    mkdirSync(member.store)
+    await must('mount', ['-t', 'tmpfs', '-o', `size=${DISK_MIB}m`, 'tmpfs', member.store])
+  }
+  const [first, ...others] = members as [Member, Member, Member]
+  await first.dfs('create', '--order', 'raft')
+  await first.mount()
+  for (const member of others) {
+    await member.join(await first.key(), '--peer', first.address)
+    await member.mount()
+  }
+  await first.dfs('quorum', ...HOSTS)
+  const leaderOf = async (asked: Member): Promise<Member | undefined> => {
+    const found = (await asked.status()).quorum?.voters.find((v) => v.isLeader)
+    return members.find((m) => m.name === found?.name)
+  }
 
-    for (const [i, fault] of CHOSEN.entries()) {
-      const dir = `round ${i}`
-      mkdirSync(first.at(dir))
-      for (const m of members) await until('all have the directory', async () => (await readdir(m.dir)).includes(dir))
-      const leader = (await leaderOf(first))!
-      const programs = members.map((m) => new Programs(m, dir))
-      await sleep(CALM_MS)
-      const beganMs = performance.now()
-      await fault.begin(lan, leader)
-      await sleep(FAULT_MS)
-      const pause = Math.max(
-        ...programs
-          .filter((p) => p.member !== leader)
-          .map((p) => (p.doneMs.find((ms) => ms > beganMs + 100) ?? Infinity) - beganMs),
-      )
-      await fault.end(lan, leader)
-      await until(
-        `${leader.name} has a quorum again`,
-        async () => typeof (await leader.status()).quorum?.mayLose === 'number',
-      )
-      await sleep(CALM_MS)
-      await until('programs have synced enough', () => programs.flatMap((p) => p.synced).length > MIN_SYNCED)
-      const endedMs = performance.now()
-      await Promise.all(programs.map((p) => p.end()))
+  for (const [i, fault] of CHOSEN.entries()) {
+    const dir = `round ${i}`
+    mkdirSync(first.at(dir))
+    for (const m of members) await until('all have the directory', async () => (await readdir(m.dir)).includes(dir))
+    const leader = (await leaderOf(first))!
+    const programs = members.map((m) => new Programs(m, dir))
+    await sleep(CALM_MS)
+    const beganMs = performance.now()
+    await fault.begin(lan, leader)
+    await sleep(FAULT_MS)
+    const pause = Math.max(
+      ...programs
+        .filter((p) => p.member !== leader)
+        .map((p) => (p.doneMs.find((ms) => ms > beganMs + 100) ?? Infinity) - beganMs),
+    )
+    await fault.end(lan, leader)
+    await until(
+      `${leader.name} has a quorum again`,
+      async () => typeof (await leader.status()).quorum?.mayLose === 'number',
+    )
+    await sleep(CALM_MS)
+    await until('programs have synced enough', () => programs.flatMap((p) => p.synced).length > MIN_SYNCED)
+    const endedMs = performance.now()
+    await Promise.all(programs.map((p) => p.end()))
 
-      const history = programs.flatMap((p) => p.history)
-      const synced = programs.flatMap((p) => p.synced)
-      const refusals = programs.map((p) => `${p.member.name}: ${[...p.refusals].join(' ')}`).join('; ')
-      t.ok(isOneOrder(history), `leader ${fault.what}: ${history.length} changes of names fit one order (${refusals})`)
-      for (const m of members) {
-        await until(`${m.name} has all ${synced.length} files that were synced`, async () => {
-          for (const path of synced) if ((await readFile(m.at(path), 'utf8')) !== path) return false
-          return true
-        })
-      }
-      t.ok(synced.length > MIN_SYNCED, `${synced.length} synced files are everywhere`)
-      const rate = (fromMs: number, toMs: number) =>
-        Math.round(
-          (programs.flatMap((p) => p.doneMs).filter((ms) => ms >= fromMs && ms < toMs).length / (toMs - fromMs)) * 1000,
-        )
-      t.comment(
-        `leader ${fault.what}: others changed something after ${Math.round(pause)} ms; ${rate(beganMs - CALM_MS, beganMs)} changes/s before, ${rate(beganMs + pause, beganMs + FAULT_MS)} then, ${rate(endedMs - CALM_MS, endedMs)} afterwards`,
-      )
-      t.ok(pause < 10_000, 'the others went on')
+    const history = programs.flatMap((p) => p.history)
+    const synced = programs.flatMap((p) => p.synced)
+    const refusals = programs.map((p) => `${p.member.name}: ${[...p.refusals].join(' ')}`).join('; ')
+    t.ok(isOneOrder(history), `leader ${fault.what}: ${history.length} changes of names fit one order (${refusals})`)
+    for (const m of members) {
+      await until(`${m.name} has all ${synced.length} files that were synced`, async () => {
+        for (const path of synced) if ((await readFile(m.at(path), 'utf8')) !== path) return false
+        return true
+      })
     }
-    for (const m of members) t.ok((await m.dfs('fsck')).includes('no problems found'))
-  },
-)
+    t.ok(synced.length > MIN_SYNCED, `${synced.length} synced files are everywhere`)
+    const rate = (fromMs: number, toMs: number) =>
+      Math.round(
+        (programs.flatMap((p) => p.doneMs).filter((ms) => ms >= fromMs && ms < toMs).length / (toMs - fromMs)) * 1000,
+      )
+    t.comment(
+      `leader ${fault.what}: others changed something after ${Math.round(pause)} ms; ${rate(beganMs - CALM_MS, beganMs)} changes/s before, ${rate(beganMs + pause, beganMs + FAULT_MS)} then, ${rate(endedMs - CALM_MS, endedMs)} afterwards`,
+    )
+    t.ok(pause < 10_000, 'the others went on')
+  }
+  for (const m of members) t.ok((await m.dfs('fsck')).includes('no problems found'))
+})

@@ -10,8 +10,6 @@ import { need } from '../helpers/programs.js'
 import { compile, must, shell, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
-const MINUTE_MS = 60_000
-
 /** Runs test/order/locks.c on the file `f` of a device. `ended` resolves to the output of each step. */
 function locks(device: TestDevice, ...steps: string[]) {
   const child = spawn(compile('test/order/locks.c'), ['f', ...steps], {
@@ -50,70 +48,60 @@ async function useDatabase(devices: TestDevice[], rows: number): Promise<string>
   return [...answers].join('; ').trim().replaceAll('\n', ' ')
 }
 
-test(
-  'locks hold on two mounts, and SQLite works on both at once',
-  {
-    skip: !HAS_ETCD,
-    timeout: 3 * MINUTE_MS,
-  },
-  async (t) => {
-    const { a, b } = await orderedPair(t)
-    writeFileSync(a.path('f'), '0\n')
-    await until('both have it', () => readdirSync(b.dir).includes('f'))
+test('locks hold on two mounts, and SQLite works on both at once', { skip: !HAS_ETCD }, async (t) => {
+  const { a, b } = await orderedPair(t)
+  writeFileSync(a.path('f'), '0\n')
+  await until('both have it', () => readdirSync(b.dir).includes('f'))
 
-    const holder = locks(a, 'w,0,10', 'r,20,5', 'p', 'c', 'p')
-    await holder.did(2)
-    t.alike(await locks(b, 'g,0,100', 'g,10,5', 'w,5,1', 'r,20,5', 'w,10,5').ended, [
-      'write 0 10 elsewhere',
-      'free',
-      'EAGAIN',
-      'ok',
-      'ok',
-    ])
-    t.alike(await locks(a, 'g,0,0').ended, ['write 0 10 here'])
-    const next = locks(b, 'W,5,1', 'g,0,0')
-    holder.goOn()
-    t.alike(await next.ended, ['ok', 'free'], 'until the holder closes the file, if only once')
-    holder.goOn()
-    await holder.ended
+  const holder = locks(a, 'w,0,10', 'r,20,5', 'p', 'c', 'p')
+  await holder.did(2)
+  t.alike(await locks(b, 'g,0,100', 'g,10,5', 'w,5,1', 'r,20,5', 'w,10,5').ended, [
+    'write 0 10 elsewhere',
+    'free',
+    'EAGAIN',
+    'ok',
+    'ok',
+  ])
+  t.alike(await locks(a, 'g,0,0').ended, ['write 0 10 here'])
+  const next = locks(b, 'W,5,1', 'g,0,0')
+  holder.goOn()
+  t.alike(await next.ended, ['ok', 'free'], 'until the holder closes the file, if only once')
+  holder.goOn()
+  await holder.ended
 
-    // Use a blocking lock: the release by the last program on the other device may still be in flight.
-    const reader = locks(a, 'o', 'R,0,0', 'p')
-    await reader.did(2)
-    t.alike(await locks(b, 'w,0,0').ended, ['EAGAIN'])
-    const writer = locks(b, 'W,0,0')
-    reader.goOn()
-    t.alike(await writer.ended, ['ok'], 'what was locked through a file that is only read, ends with it')
+  // Use a blocking lock: the release by the last program on the other device may still be in flight.
+  const reader = locks(a, 'o', 'R,0,0', 'p')
+  await reader.did(2)
+  t.alike(await locks(b, 'w,0,0').ended, ['EAGAIN'])
+  const writer = locks(b, 'W,0,0')
+  reader.goOn()
+  t.alike(await writer.ended, ['ok'], 'what was locked through a file that is only read, ends with it')
 
-    const other = locks(a, 'W,0,0', 'p')
-    await other.did(1)
-    const waiting = locks(b, 'W,0,0', 'g,0,0')
-    await sleep(200)
-    waiting.child.kill('SIGALRM')
-    t.alike(await waiting.ended, ['EINTR', 'write 0 0 elsewhere'])
-    const killed = locks(b, 'W,0,0')
-    await sleep(200)
-    killed.child.kill('SIGKILL')
-    await killed.ended
-    other.goOn()
-    await other.ended
-    t.alike(await locks(a, 'w,0,0').ended, ['ok'], 'who was killed waits no more')
+  const other = locks(a, 'W,0,0', 'p')
+  await other.did(1)
+  const waiting = locks(b, 'W,0,0', 'g,0,0')
+  await sleep(200)
+  waiting.child.kill('SIGALRM')
+  t.alike(await waiting.ended, ['EINTR', 'write 0 0 elsewhere'])
+  const killed = locks(b, 'W,0,0')
+  await sleep(200)
+  killed.child.kill('SIGKILL')
+  await killed.ended
+  other.goOn()
+  await other.ended
+  t.alike(await locks(a, 'w,0,0').ended, ['ok'], 'who was killed waits no more')
 
-    // Each program must read what the previous one wrote, on any device.
-    const count = IS_LONG ? 50 : 10
-    const add = `i=0; while [ $i -lt ${count} ]; do flock f sh -c 'n=$(cat f); echo $((n + 1)) > f'; i=$((i + 1)); done`
-    await Promise.all([a, b, a, b].map((device) => shell(add, { cwd: device.dir })))
-    t.is(await shell('flock f cat f', { cwd: b.dir }), `${4 * count}\n`)
-    t.is(await useDatabase([a, b], 5), 'ok 10|10 -10 10')
-  },
-)
+  // Each program must read what the previous one wrote, on any device.
+  const count = IS_LONG ? 50 : 10
+  const add = `i=0; while [ $i -lt ${count} ]; do flock f sh -c 'n=$(cat f); echo $((n + 1)) > f'; i=$((i + 1)); done`
+  await Promise.all([a, b, a, b].map((device) => shell(add, { cwd: device.dir })))
+  t.is(await shell('flock f cat f', { cwd: b.dir }), `${4 * count}\n`)
+  t.is(await useDatabase([a, b], 5), 'ok 10|10 -10 10')
+})
 
 test(
   'a device that froze writes nothing once another has its lock, and a dead one keeps none',
-  {
-    skip: !HAS_ETCD || !IS_LONG,
-    timeout: 4 * MINUTE_MS,
-  },
+  { skip: !HAS_ETCD || !IS_LONG },
   async (t) => {
     const { a, b } = await orderedPair(t)
     writeFileSync(a.path('f'), '0 ')
@@ -151,7 +139,7 @@ test(
   },
 )
 
-test('SQLite and git on three mounts at once', { skip: !HAS_ETCD || !IS_LONG, timeout: 10 * MINUTE_MS }, async (t) => {
+test('SQLite and git on three mounts at once', { skip: !HAS_ETCD || !IS_LONG }, async (t) => {
   need('git')
   const { a, b } = await orderedPair(t)
   const c = new TestDevice(t, 'carl')

@@ -18,7 +18,7 @@ function lost(): never {
 
 test(
   'a voter is added and removed although responses are lost, and connections fail',
-  { skip: !HAS_ETCD, timeout: 90_000 },
+  { skip: !HAS_ETCD },
   async (t) => {
     const [a, b] = ['a', 'b'].map((id) => {
       const folder = new QuorumFolder(scratchDir(t))

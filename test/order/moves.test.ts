@@ -8,7 +8,7 @@ import { IS_LONG } from '../helpers/long.js'
 import { releasedDfs } from '../helpers/released.js'
 import { until } from '../helpers/until.js'
 
-const WITH_ETCD = { skip: !HAS_ETCD, timeout: 240_000 }
+const WITH_ETCD = { skip: !HAS_ETCD }
 const LONG = { ...WITH_ETCD, skip: !HAS_ETCD || !IS_LONG }
 
 const makes = (device: TestDevice, name: string) =>

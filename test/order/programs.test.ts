@@ -20,7 +20,7 @@ import { TestDevice } from '../helpers/devices.js'
 import { HAS_ETCD, orderedPair } from '../helpers/etcd.js'
 import { until } from '../helpers/until.js'
 
-const WITH_ETCD = { skip: !HAS_ETCD, timeout: 240_000 }
+const WITH_ETCD = { skip: !HAS_ETCD }
 const PROGRAM = fileURLToPath(new URL('cooperating.js', import.meta.url))
 const JOBS = Array.from({ length: 100 }, (_, i) => `job${100 + i}`)
 

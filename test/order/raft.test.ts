@@ -7,14 +7,9 @@ import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { HAS_ETCD, membersOf } from '../helpers/etcd.js'
 import { until } from '../helpers/until.js'
 
-const MINUTE_MS = 60_000
-
 test(
   'a drive with one voter; the member ends with its daemon, also when that is killed',
-  {
-    skip: !HAS_ETCD,
-    timeout: 2 * MINUTE_MS,
-  },
+  { skip: !HAS_ETCD },
   async (t) => {
     const a = new TestDevice(t, 'anna')
     await a.ok('create', '--order', 'raft')
@@ -39,10 +34,7 @@ test(
 
 test(
   'three voters: one is lost, and changes go on; two are lost, and only reading does',
-  {
-    skip: !HAS_ETCD,
-    timeout: 4 * MINUTE_MS,
-  },
+  { skip: !HAS_ETCD },
   async (t) => {
     const devices = ['anna', 'bert', 'carl'].map((name) => new TestDevice(t, name))
     const [a, b, c] = devices

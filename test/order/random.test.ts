@@ -110,58 +110,52 @@ async function count(drive: Drive, path: string, owner: string, isFlock: boolean
   return counted
 }
 
-test(
-  `programs on three devices agree: seeds ${FROM} to ${FROM + SEEDS - 1}`,
-  {
-    timeout: SEEDS * 10_000 + 60_000,
-  },
-  async (t) => {
-    const quorum = new TestQuorum({ seed: FROM })
-    const drives = await orderedDrives(t, 3, quorum)
-    let [bad, calls] = [0, 0]
-    for (let seed = FROM; seed < FROM + SEEDS; seed++) {
-      const chance = random(seed)
-      quorum.mood = { delayMs: chance() * 8, lost: chance() * 0.2, repeated: chance() * 0.2 }
-      const dir = `/${seed}`
-      await drives[0].mkdir(dir)
-      const counter = `${dir}/counter`
-      const file = await drives[0].open(counter, 'w')
-      await file.write(0, Buffer.from('0000'))
-      await file.close()
-      await until('all have it', async () =>
-        (await Promise.all(drives.map((d) => d.stat(counter)))).every((s) => s.size === 4),
-      )
-      const history: Done<NameOp>[] = []
-      const cut = [...quorum.members][Math.floor(chance() * 5)]
-      const programs = drives.flatMap((d) => [
-        rename(d, dir, random(seed * 31 + drives.indexOf(d)), history),
-        write(d, dir, random(seed * 37 + drives.indexOf(d))),
-      ])
-      const counts = drives.flatMap((d, i) =>
-        ['aa', 'bb'].map((o) => count(d, counter, o.repeat(7) + `0${i}`, seed % 2 === 0)),
-      )
-      if (cut) {
-        await sleep(chance() * 20)
-        cut.isCut = true
-        await sleep(chance() * 40)
-        cut.isCut = false
-      }
-      await Promise.all(programs)
-      const counted = (await Promise.all(counts)).reduce((a, b) => a + b)
-      await Promise.all(drives.map((d) => d.sync()))
-      await until('all have the same log', () => new Set(drives.map(headOf)).size === 1)
-      const trees = await Promise.all(drives.map(async (d) => (await treeOf(d, dir)).join('\n')))
-      const isCounted = trees[0].includes(` 4 ${String(counted).padStart(4, '0')}`)
-      const isGood = new Set(trees).size === 1 && isCounted && isLinearizable(history, NAMES)
-      if (!isGood) {
-        bad++
-        t.fail(`seed ${seed}, counted ${counted}: ${JSON.stringify(history)}\n${trees.join('\n--\n')}`)
-        if (bad > 3) break
-      }
-      calls += history.length
+test(`programs on three devices agree: seeds ${FROM} to ${FROM + SEEDS - 1}`, async (t) => {
+  const quorum = new TestQuorum({ seed: FROM })
+  const drives = await orderedDrives(t, 3, quorum)
+  let [bad, calls] = [0, 0]
+  for (let seed = FROM; seed < FROM + SEEDS; seed++) {
+    const chance = random(seed)
+    quorum.mood = { delayMs: chance() * 8, lost: chance() * 0.2, repeated: chance() * 0.2 }
+    const dir = `/${seed}`
+    await drives[0].mkdir(dir)
+    const counter = `${dir}/counter`
+    const file = await drives[0].open(counter, 'w')
+    await file.write(0, Buffer.from('0000'))
+    await file.close()
+    await until('all have it', async () =>
+      (await Promise.all(drives.map((d) => d.stat(counter)))).every((s) => s.size === 4),
+    )
+    const history: Done<NameOp>[] = []
+    const cut = [...quorum.members][Math.floor(chance() * 5)]
+    const programs = drives.flatMap((d) => [
+      rename(d, dir, random(seed * 31 + drives.indexOf(d)), history),
+      write(d, dir, random(seed * 37 + drives.indexOf(d))),
+    ])
+    const counts = drives.flatMap((d, i) =>
+      ['aa', 'bb'].map((o) => count(d, counter, o.repeat(7) + `0${i}`, seed % 2 === 0)),
+    )
+    if (cut) {
+      await sleep(chance() * 20)
+      cut.isCut = true
+      await sleep(chance() * 40)
+      cut.isCut = false
     }
-    t.is(bad, 0)
-    t.ok(calls > SEEDS * 5, `${calls} changes of names`)
-    for (const d of drives) t.alike((await d.fsck()).problems, [])
-  },
-)
+    await Promise.all(programs)
+    const counted = (await Promise.all(counts)).reduce((a, b) => a + b)
+    await Promise.all(drives.map((d) => d.sync()))
+    await until('all have the same log', () => new Set(drives.map(headOf)).size === 1)
+    const trees = await Promise.all(drives.map(async (d) => (await treeOf(d, dir)).join('\n')))
+    const isCounted = trees[0].includes(` 4 ${String(counted).padStart(4, '0')}`)
+    const isGood = new Set(trees).size === 1 && isCounted && isLinearizable(history, NAMES)
+    if (!isGood) {
+      bad++
+      t.fail(`seed ${seed}, counted ${counted}: ${JSON.stringify(history)}\n${trees.join('\n--\n')}`)
+      if (bad > 3) break
+    }
+    calls += history.length
+  }
+  t.is(bad, 0)
+  t.ok(calls > SEEDS * 5, `${calls} changes of names`)
+  for (const d of drives) t.alike((await d.fsck()).problems, [])
+})

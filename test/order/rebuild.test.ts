@@ -10,7 +10,7 @@ import { HAS_ETCD } from '../helpers/etcd.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const WITH_ETCD = { skip: !HAS_ETCD, timeout: 240_000 }
+const WITH_ETCD = { skip: !HAS_ETCD }
 /** Longer than the interval at which a device updates its offer of space. */
 const UPKEEP_MS = 3000
 

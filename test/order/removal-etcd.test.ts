@@ -23,7 +23,7 @@ import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { Device, joined, read, storing, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-const WITH_ETCD = { skip: !HAS_ETCD, timeout: 240_000 }
+const WITH_ETCD = { skip: !HAS_ETCD }
 const LONG = { ...WITH_ETCD, skip: !HAS_ETCD || !IS_LONG }
 const CALLS = 'family/op/'
 

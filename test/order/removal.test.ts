@@ -10,9 +10,8 @@ import { IS_LONG } from '../helpers/long.js'
 import { releasedDfs } from '../helpers/released.js'
 import { until } from '../helpers/until.js'
 
-const SLOW = { timeout: 240_000 }
-const WITH_ETCD = { ...SLOW, skip: !HAS_ETCD }
-const LONG = { ...SLOW, skip: !HAS_ETCD || !IS_LONG }
+const WITH_ETCD = { skip: !HAS_ETCD }
+const LONG = { skip: !HAS_ETCD || !IS_LONG }
 const LOOPBACK = { NODE_HOST: '127.0.0.1' }
 
 const makes = (device: TestDevice, name: string) =>
@@ -170,7 +169,7 @@ test('etcd: a released device stops at a removal, and goes on after an upgrade',
   t.alike((await anna.status()).warnings ?? [], [])
 })
 
-test('chain: proofs from before and after a removal verify', { ...SLOW, skip: !IS_LONG }, async (t) => {
+test('chain: proofs from before and after a removal verify', { skip: !IS_LONG }, async (t) => {
   const stranger = new TestDevice(t, 'eve')
   const settings = join(stranger.scratch, 'chain.json')
   writeFileSync(settings, JSON.stringify({ GenOpBlockTimeout: 300, PowPerOpBlock: 1, PowPerNoOpBlock: 2 }))

@@ -7,7 +7,6 @@ const SEEDS = IS_LONG ? 4000 : 80
 const DEPTHS = 20
 
 test(`${SEEDS} seeds: both sides of a network mine, and when they meet there is one chain, one tree and one balance`, (t) => {
-  t.timeout(600_000)
   const depths = new Set<number>()
   let redone = 0
   for (let seed = 1; seed <= SEEDS; seed++) {
@@ -24,7 +23,6 @@ test('a file that is written to comes back after changes of names in its directo
 })
 
 test(`${SEEDS / 4} seeds where programs append to files, too`, (t) => {
-  t.timeout(600_000)
   for (let seed = 1; seed <= SEEDS / 4; seed++) reorganise(seed, 1 + (seed % DEPTHS), true)
   t.pass()
 })

@@ -15,7 +15,7 @@ import { EtcdCluster, HAS_ETCD } from '../helpers/etcd.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const WITH_ETCD = { skip: !HAS_ETCD, timeout: 180_000 }
+const WITH_ETCD = { skip: !HAS_ETCD }
 const driveId = randomBytes(32)
 
 /** A TCP proxy to port `to`. `connections` lists the socket pairs in the order in which they were accepted. */

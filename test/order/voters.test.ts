@@ -8,14 +8,9 @@ import { HAS_ETCD } from '../helpers/etcd.js'
 import { IS_LONG } from '../helpers/long.js'
 import { until } from '../helpers/until.js'
 
-const MINUTE_MS = 60_000
-
 test(
   'a storage device votes; most voters are lost for good, and one that is left goes on',
-  {
-    skip: !HAS_ETCD || !IS_LONG,
-    timeout: 5 * MINUTE_MS,
-  },
+  { skip: !HAS_ETCD || !IS_LONG },
   async (t) => {
     const [a, b, keeper] = ['anna', 'bert', 'carl'].map((name) => new TestDevice(t, name))
     await a.ok('create', '--order', 'raft')

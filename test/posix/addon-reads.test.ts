@@ -91,71 +91,63 @@ async function setUp(t: Assert, pages: number, beforeMount?: (drive: Drive) => P
 }
 
 for (const pages of [1, 100])
-  test(
-    `reads of ${pages * PAGE} bytes need no JavaScript once there are some, and see each change`,
-    { timeout: 60_000 },
-    async (t) => {
-      const b = await setUp(t, pages)
-      await b.warm()
+  test(`reads of ${pages * PAGE} bytes need no JavaScript once there are some, and see each change`, async (t) => {
+    const b = await setUp(t, pages)
+    await b.warm()
 
-      const patch = randomBytes(300 * PAGE)
-      await b.file.write(patch, 0, patch.length, 50 * PAGE + 7)
-      patch.copy(b.content, 50 * PAGE + 7)
-      t.alike(await b.differs(), [], 'written on the mount, not flushed')
+    const patch = randomBytes(300 * PAGE)
+    await b.file.write(patch, 0, patch.length, 50 * PAGE + 7)
+    patch.copy(b.content, 50 * PAGE + 7)
+    t.alike(await b.differs(), [], 'written on the mount, not flushed')
+    await b.file.sync()
+    await b.warm()
+    for (let i = 0; i < 20; i++) {
+      const under = b.differs()
+      randomBytes(150 * PAGE).copy(b.content, i * 10 * PAGE)
+      await b.file.write(b.content, i * 10 * PAGE, 150 * PAGE, i * 10 * PAGE)
+      await under
+      t.alike(await b.differs(), [], 'written beside reads')
       await b.file.sync()
-      await b.warm()
-      for (let i = 0; i < 20; i++) {
-        const under = b.differs()
-        randomBytes(150 * PAGE).copy(b.content, i * 10 * PAGE)
-        await b.file.write(b.content, i * 10 * PAGE, 150 * PAGE, i * 10 * PAGE)
-        await under
-        t.alike(await b.differs(), [], 'written beside reads')
-        await b.file.sync()
-      }
-      await b.warm()
+    }
+    await b.warm()
 
-      const other = await b.drive.open('/f', 'r+')
-      const whole = randomBytes(b.content.length)
-      await other.write(0, whole)
-      b.content = whole
-      t.alike(await b.differs(), [], 'written by another way')
-      await other.sync()
-      await b.warm()
+    const other = await b.drive.open('/f', 'r+')
+    const whole = randomBytes(b.content.length)
+    await other.write(0, whole)
+    b.content = whole
+    t.alike(await b.differs(), [], 'written by another way')
+    await other.sync()
+    await b.warm()
 
-      await other.truncate(256 * PAGE)
-      await other.truncate(FILE_PAGES * PAGE)
-      await other.close()
-      b.content = Buffer.concat([whole.subarray(0, 256 * PAGE), Buffer.alloc(256 * PAGE)])
-      t.alike(await b.differs(), [], 'cut, and made longer')
-      await b.drive.sync()
-      t.alike(await b.differs(), [])
-    },
-  )
+    await other.truncate(256 * PAGE)
+    await other.truncate(FILE_PAGES * PAGE)
+    await other.close()
+    b.content = Buffer.concat([whole.subarray(0, 256 * PAGE), Buffer.alloc(256 * PAGE)])
+    t.alike(await b.differs(), [], 'cut, and made longer')
+    await b.drive.sync()
+    t.alike(await b.differs(), [])
+  })
 
 for (const pages of [1, 100])
-  test(
-    `the addon keeps no removed segment, and leaves damage to those who know what to do (${pages * PAGE} bytes a read)`,
-    { timeout: 60_000 },
-    async (t) => {
-      const b = await setUp(t, pages)
-      await b.warm()
-      await b.drive.gc()
-      t.alike(await removedButOpen(), [])
-      t.alike(await b.differs(), [])
-      await b.warm()
+  test(`the addon keeps no removed segment, and leaves damage to those who know what to do (${pages * PAGE} bytes a read)`, async (t) => {
+    const b = await setUp(t, pages)
+    await b.warm()
+    await b.drive.gc()
+    t.alike(await removedButOpen(), [])
+    t.alike(await b.differs(), [])
+    await b.warm()
 
-      await b.drive.sync()
-      for (const name of readdirSync(join(b.store, 'segments'))) {
-        const path = join(b.store, 'segments', name)
-        const bytes = readFileSync(path)
-        for (let at = 4096; at < bytes.length; at += 512) bytes[at] ^= 1
-        writeFileSync(path, bytes)
-      }
-      await t.exception(b.differs(), /EIO/, 'damage is told, and not read')
-    },
-  )
+    await b.drive.sync()
+    for (const name of readdirSync(join(b.store, 'segments'))) {
+      const path = join(b.store, 'segments', name)
+      const bytes = readFileSync(path)
+      for (let at = 4096; at < bytes.length; at += 512) bytes[at] ^= 1
+      writeFileSync(path, bytes)
+    }
+    await t.exception(b.differs(), /EIO/, 'damage is told, and not read')
+  })
 
-test('reading a long file to its end needs JavaScript once for each 32 MiB', { timeout: 60_000 }, async (t) => {
+test('reading a long file to its end needs JavaScript once for each 32 MiB', async (t) => {
   const b = await setUp(t, 1)
   const content = randomBytes(70 * 1024 * 1024)
   await fs.writeFile(`${b.path}2`, content)
@@ -175,7 +167,7 @@ test('reading a long file to its end needs JavaScript once for each 32 MiB', { t
   t.ok(b.files.reads <= 3, `${b.files.reads} reads`)
 })
 
-test('the addon reads the epochs that it knows, and passes on the others', { timeout: 60_000 }, async (t) => {
+test('the addon reads the epochs that it knows, and passes on the others', async (t) => {
   const removeKey = async (drive: Drive) => drive.removeDevice((await drive.memberKeys()).at(-1)!.id)
   const b = await setUp(t, 1, removeKey)
   await b.warm()
@@ -190,7 +182,7 @@ test('the addon reads the epochs that it knows, and passes on the others', { tim
   for (let round = 0; round < 8; round++) t.alike(await b.differs(), [])
 })
 
-test('what was read and deleted takes no room', { timeout: 60_000 }, async (t) => {
+test('what was read and deleted takes no room', async (t) => {
   const b = await setUp(t, 100)
   await b.warm()
   await b.file.close()

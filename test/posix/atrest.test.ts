@@ -13,7 +13,6 @@ import { must, sleep } from '../helpers/run.js'
 import { random } from '../helpers/tree.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
 
-const timeout = 300_000
 /** Chance finds one of a million such runs in a gigabyte of noise once in 17,000 tests. */
 const WINDOW_BYTES = 8
 const READ_BYTES = 4 * 1024 * 1024
@@ -98,7 +97,7 @@ function search(secrets: Secrets, mount: TestMount, pid: number | undefined): st
   return bytes === 0 ? 'nothing was searched' : ''
 }
 
-test('no 8 bytes of contents, names, targets or attributes are readable in the store', { timeout }, async (t) => {
+test('no 8 bytes of contents, names, targets or attributes are readable in the store', async (t) => {
   need('setfattr')
   const mount = await withMount(t)
   const secrets = new Secrets(1)
@@ -156,7 +155,7 @@ function chunksOf(mount: TestMount): { ids: string[]; hashes: string[] } {
   }
 }
 
-test('two drives share no chunk id and no content hash for equal content', { timeout }, async (t) => {
+test('two drives share no chunk id and no content hash for equal content', async (t) => {
   const content = Buffer.concat([randomBytes(3_000_000), Buffer.alloc(2_000_000), Buffer.from('the same text\n'.repeat(50_000))])
   const found = []
   for (let i = 0; i < 2; i++) {
@@ -173,7 +172,7 @@ test('two drives share no chunk id and no content hash for equal content', { tim
   t.alike(one.hashes.filter((h) => two.hashes.includes(h)), [], 'content hashes')
 })
 
-test('equal content in one drive is stored once', { timeout }, async (t) => {
+test('equal content in one drive is stored once', async (t) => {
   const mount = await withMount(t)
   // Of so many chunks that a few unlucky cuts, which differ with each drive's key, hardly count.
   const content = randomBytes(48 * 1024 * 1024)

@@ -12,7 +12,6 @@ import { run, sleep } from '../helpers/run.js'
 import { Skipped } from '../helpers/skipped.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
 /** As asNobody. */
 const NOBODY = 65534
 
@@ -35,7 +34,7 @@ function start(cli: Cli, args: string[]): { child: ChildProcess; ended: Promise<
   return { child, ended: new Promise((resolve) => child.once('exit', resolve)) }
 }
 
-test('mount makes the drive, says where it is and how to share it; again is no error', LONG, async (t) => {
+test('mount makes the drive, says where it is and how to share it; again is no error', async (t) => {
   const { ok, mnt, store, isMounted, pid } = setUp(t)
   const said = await ok('mount', mnt)
   for (const word of [mnt, store, 'dfs key', `dfs unmount ${mnt}`]) t.ok(said.includes(word), word)
@@ -55,7 +54,7 @@ test('mount makes the drive, says where it is and how to share it; again is no e
   t.is(await ok('cat', '/f'), 'through the mount')
 })
 
-test('a missing folder is made; another drive does not take its mount away; nothing starts for an option that is none', LONG, async (t) => {
+test('a missing folder is made; another drive does not take its mount away; nothing starts for an option that is none', async (t) => {
   const { fails, ok, dir, store } = setUp(t)
   const made = join(dir, 'made')
   await ok('create')
@@ -67,7 +66,7 @@ test('a missing folder is made; another drive does not take its mount away; noth
   await ok('unmount', made)
 })
 
-test('a passphrase is taken before the daemon starts, from a file or from standard input', LONG, async (t) => {
+test('a passphrase is taken before the daemon starts, from a file or from standard input', async (t) => {
   const { ok, dfs, dir, mnt, isMounted } = setUp(t)
   writeFileSync(join(dir, 'right'), 'right')
   await ok('--passphrase-file', join(dir, 'right'), 'mount', mnt)
@@ -77,7 +76,7 @@ test('a passphrase is taken before the daemon starts, from a file or from standa
   await ok('unmount', mnt)
 })
 
-test('several mounts of one drive, also started at once, are one daemon', LONG, async (t) => {
+test('several mounts of one drive, also started at once, are one daemon', async (t) => {
   const { ok, dir, mnt, pid } = setUp(t)
   const second = join(dir, 'second')
   await Promise.all([ok('mount', mnt), ok('mount', second)])
@@ -91,7 +90,7 @@ test('several mounts of one drive, also started at once, are one daemon', LONG, 
   t.is(await ok('cat', '/f'), 'x')
 })
 
-test('in the foreground with a daemon that runs: ctrl-C takes this mount alone', LONG, async (t) => {
+test('in the foreground with a daemon that runs: ctrl-C takes this mount alone', async (t) => {
   const cli = setUp(t)
   const other = join(cli.dir, 'other')
   await cli.ok('mount', other)
@@ -109,7 +108,7 @@ test('in the foreground with a daemon that runs: ctrl-C takes this mount alone',
   await cli.ok('unmount', other)
 })
 
-test('dfs serve keeps its daemon when a mount goes', LONG, async (t) => {
+test('dfs serve keeps its daemon when a mount goes', async (t) => {
   const cli = setUp(t)
   await cli.ok('create')
   await cli.serve()
@@ -121,7 +120,7 @@ test('dfs serve keeps its daemon when a mount goes', LONG, async (t) => {
   t.absent(cli.isMounted())
 })
 
-test('an ordinary user mounts with fusermount3, and has the folder alone', LONG, async (t) => {
+test('an ordinary user mounts with fusermount3, and has the folder alone', async (t) => {
   if (process.geteuid!() !== 0) throw new Skipped('only root can run commands as another user')
   need('fusermount3', 'unshare')
   const cli = setUp(t)

@@ -12,7 +12,7 @@ import { scratchDir } from '../helpers/scratch.js'
 import { attributes, differences, namesIn, shown } from '../helpers/shown.js'
 import { seeded } from '../sim/network.js'
 
-test('the command line changes what a mount has cached', { timeout: 60_000 }, async (t) => {
+test('the command line changes what a mount has cached', async (t) => {
   const m = await makeMount()
   t.teardown(() => m.close(), { force: true })
   const dfs = async (...args: string[]) => {
@@ -41,7 +41,7 @@ test('the command line changes what a mount has cached', { timeout: 60_000 }, as
   t.alike(readdirSync(m.dir).sort(), ['dir', 'moved', 'new', 'second'])
 })
 
-test('who has changed something through the daemon sees it on the mount at once', { timeout: 60_000 }, async (t) => {
+test('who has changed something through the daemon sees it on the mount at once', async (t) => {
   const m = await makeMount()
   t.teardown(() => m.close(), { force: true })
   writeFileSync(join(m.dir, 'busy'), '')
@@ -75,7 +75,7 @@ async function twoMounts(t: Assert): Promise<{ m: TestMount; other: string }> {
   return { m, other }
 }
 
-test('two mounts of one drive show the same', { timeout: 60_000 }, async (t) => {
+test('two mounts of one drive show the same', async (t) => {
   const { m, other } = await twoMounts(t)
   const [a, b] = [m.dir, other]
   writeFileSync(join(a, 'f'), 'one')
@@ -107,7 +107,7 @@ test('two mounts of one drive show the same', { timeout: 60_000 }, async (t) => 
   t.alike(readdirSync(a), [])
 })
 
-test('a directory that was moved elsewhere is found by who waits for it, while programs work where it was', { timeout: 60_000 }, async (t) => {
+test('a directory that was moved elsewhere is found by who waits for it, while programs work where it was', async (t) => {
   const { m, other } = await twoMounts(t)
   const python = (script: string, ...args: string[]) => {
     const child = spawn('python3', ['-uc', script, ...args], { stdio: ['ignore', 'pipe', 'inherit'], cwd: '/' })
@@ -153,7 +153,7 @@ while True:
   t.alike([...outcomes], ['waits\nfound\n'])
 })
 
-test('two mounts and the command line at random: no kernel keeps what is no longer so', { timeout: 120_000 }, async (t) => {
+test('two mounts and the command line at random: no kernel keeps what is no longer so', async (t) => {
   const { m, other } = await twoMounts(t)
   const client = (await Client.connect(m.store!))!
   t.teardown(() => client.close(), { force: true, order: -1 })
@@ -222,7 +222,7 @@ test('two mounts and the command line at random: no kernel keeps what is no long
   t.ok(done > 100, `${done} operations went through`)
 })
 
-test('a program that follows a file, and one that has mapped it, see what the other mount writes', { timeout: 60_000 }, async (t) => {
+test('a program that follows a file, and one that has mapped it, see what the other mount writes', async (t) => {
   const { m, other } = await twoMounts(t)
   const path = join(m.dir, 'log')
   writeFileSync(path, 'one\n')

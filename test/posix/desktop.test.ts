@@ -9,9 +9,7 @@ import { makeCli } from '../helpers/cli.js'
 import { TestDevice } from '../helpers/devices.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-const SLOW = { timeout: 120_000 }
-
-test('a path on another mount selects that drive, unless a store was chosen', SLOW, async (t) => {
+test('a path on another mount selects that drive, unless a store was chosen', async (t) => {
   const [cli, work] = [makeCli(t), new TestDevice(t, 'work')]
   const byDefault = (args: string[], cwd = cli.dir) => cli.dfs(args, { cwd, env: { DFS_STORE: '' } })
   await byDefault(['create'])
@@ -26,7 +24,7 @@ test('a path on another mount selects that drive, unless a store was chosen', SL
   t.alike(await fs.readdir(work.dir), ['plan'])
 })
 
-test('the passphrase comes from a command, but never from one in .env', SLOW, async (t) => {
+test('the passphrase comes from a command, but never from one in .env', async (t) => {
   const a = new TestDevice(t, 'anna')
   await a.ok('--passphrase-command', 'printf "open sesame\\nuser: anna\\n"', 'create')
   for (const command of ['echo wrong', 'echo open sesame; false'])

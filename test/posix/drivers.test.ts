@@ -311,7 +311,7 @@ const LIFE_MS = 150_000
 
 function suite(driver: DriverName): void {
   const lifeCycleTest = driver === 'kernel' ? test : longTest
-  test(`${driver}: a mount does what programs expect`, { timeout: 2 * LIFE_MS }, async t => {
+  test(`${driver}: a mount does what programs expect`, async t => {
     const probe = compile('test/posix/probe.c')
     const { store, dir } = scratch(t)
     let mount = await ServedMount.start(t, { store, dir, driver, lifeMs: LIFE_MS })
@@ -349,7 +349,7 @@ function suite(driver: DriverName): void {
     await mount.stop()
   })
 
-  lifeCycleTest(`${driver}: a mount whose process was killed is taken over`, { timeout: LIFE_MS }, async t => {
+  lifeCycleTest(`${driver}: a mount whose process was killed is taken over`, async t => {
     const { store, dir } = scratch(t)
     const dead = await ServedMount.start(t, { store, dir, driver })
     await shell(`echo text >${dir}/x; sync ${dir}/x`)
@@ -361,7 +361,7 @@ function suite(driver: DriverName): void {
     t.absent(isMounted(dir))
   })
 
-  lifeCycleTest(`${driver}: an unmount from outside ends it`, { timeout: LIFE_MS }, async t => {
+  lifeCycleTest(`${driver}: an unmount from outside ends it`, async t => {
     const { store, dir } = scratch(t)
     const mount = await ServedMount.start(t, { store, dir, driver })
     writeFileSync(join(dir, 'x'), 'text')
@@ -372,7 +372,7 @@ function suite(driver: DriverName): void {
     await again.stop()
   })
 
-  lifeCycleTest(`${driver}: a mount in use is detached, and served until its users are gone`, { timeout: LIFE_MS }, async t => {
+  lifeCycleTest(`${driver}: a mount in use is detached, and served until its users are gone`, async t => {
     const { store, dir } = scratch(t)
     const mount = await ServedMount.start(t, { store, dir, driver })
     // Its process unmounts lazily when it finds the mount busy.
@@ -387,7 +387,7 @@ function suite(driver: DriverName): void {
     await again.stop()
   })
 
-  lifeCycleTest(`${driver}: -o ro`, { timeout: LIFE_MS }, async t => {
+  lifeCycleTest(`${driver}: -o ro`, async t => {
     const { store, dir } = scratch(t)
     const first = await ServedMount.start(t, { store, dir, driver })
     writeFileSync(join(dir, 'x'), 'text')
@@ -400,7 +400,7 @@ function suite(driver: DriverName): void {
     await mount.stop()
   })
 
-  lifeCycleTest(`${driver}: a bad mountpoint is named`, { timeout: LIFE_MS }, async t => {
+  lifeCycleTest(`${driver}: a bad mountpoint is named`, async t => {
     const { store, dir } = scratch(t)
     const start = async (on: string, options = '') => message(await ServedMount.start(t, { store, dir: on, driver, options }).catch((e: unknown) => e))
     t.ok((await start(`${dir}/none`)).startsWith('MOUNTPOINT_MISSING'), 'missing')
@@ -414,7 +414,7 @@ function suite(driver: DriverName): void {
   })
 }
 
-test('fuse-native: options that it lacks are refused', { timeout: LIFE_MS }, async t => {
+test('fuse-native: options that it lacks are refused', async t => {
   const { store, dir } = scratch(t)
   for (const options of ['writeback', 'spin=10']) {
     const said = message(await ServedMount.start(t, { store, dir, driver: 'fuse-native', options }).catch((e: unknown) => e))

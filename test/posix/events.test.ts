@@ -19,7 +19,6 @@ import { until } from '../helpers/until.js'
 import { Watching } from '../helpers/watching.js'
 import { kill } from '../helpers/mount.js'
 
-const LONG = { timeout: 180_000 }
 const NOBODY = 65534
 
 async function opened(t: Assert): Promise<Drive> {
@@ -42,7 +41,7 @@ function eventThreads(pid: number): number {
   return names.filter((name) => name === 'dfs-events\n').length
 }
 
-test('no replayed call changes the drive, or anything outside the mount', LONG, async (t) => {
+test('no replayed call changes the drive, or anything outside the mount', async (t) => {
   const drive = await opened(t)
   const outside = scratchDir(t)
   const fill = (dir: string): Promise<string> => shell(`cd ${dir}; mkdir dir; echo 1 > file`)
@@ -76,7 +75,7 @@ test('no replayed call changes the drive, or anything outside the mount', LONG, 
   t.is(await stateOf(outside), before, 'a mount that covers the drive is left alone')
 })
 
-test('no replayed call opens a program for writing, which would keep it from starting', LONG, async (t) => {
+test('no replayed call opens a program for writing, which would keep it from starting', async (t) => {
   const { dir, notifier } = await mounted(t, await opened(t))
   await shell(`cd ${dir}; echo 1 >text; cp /bin/true program`)
   const replay = (kind: ReplayCall['kind'], name: string) =>
@@ -85,7 +84,7 @@ test('no replayed call opens a program for writing, which would keep it from sta
     t.alike([await replay(kind, 'text'), await replay(kind, 'program')], [{ state: 'done' }, { state: 'failed' }])
 })
 
-test('a second mount is told of changes, unless it has the option noevents', LONG, async (t) => {
+test('a second mount is told of changes, unless it has the option noevents', async (t) => {
   need('inotifywait')
   const drive = await opened(t)
   const [first, second, silent] = [
@@ -102,7 +101,7 @@ test('a second mount is told of changes, unless it has the option noevents', LON
   t.absent((await watching.before(`${silent.dir}/own`)).some((line) => line.includes(silent.dir)))
 })
 
-test('a program that polls a name does not keep its events from others', LONG, async (t) => {
+test('a program that polls a name does not keep its events from others', async (t) => {
   need('inotifywait')
   const drive = await opened(t)
   const { dir } = await mounted(t, drive)
@@ -120,7 +119,7 @@ test('a program that polls a name does not keep its events from others', LONG, a
   t.alike(events, Array.from({ length: 10 }, () => round).flat())
 })
 
-test('in a flood, a watched folder gets all its events, and the others are skipped', LONG, async (t) => {
+test('in a flood, a watched folder gets all its events, and the others are skipped', async (t) => {
   need('inotifywait')
   const drive = await opened(t)
   const { dir, notifier } = await mounted(t, drive)
@@ -139,7 +138,7 @@ test('in a flood, a watched folder gets all its events, and the others are skipp
   t.ok(calls < count / 2, `${calls} calls for ${count} changes`)
 })
 
-test('an ordinary user gets events, and can unmount or kill the daemon in the middle of them', LONG, async (t) => {
+test('an ordinary user gets events, and can unmount or kill the daemon in the middle of them', async (t) => {
   need('inotifywait', 'fusermount3', 'unshare')
   const prefix = await asNobody(t)
   const scratch = scratchDir(t)

@@ -5,8 +5,6 @@ import { join } from 'node:path'
 import { makeCli, type Cli } from '../helpers/cli.js'
 import { run } from '../helpers/run.js'
 
-const LONG = { timeout: 120_000 }
-
 function setUp(t: Assert): Cli & { mnt: string } {
   const cli = makeCli(t)
   const mnt = join(cli.dir, 'mnt')
@@ -20,7 +18,7 @@ function setUp(t: Assert): Cli & { mnt: string } {
   return { ...cli, mnt }
 }
 
-test('mount, then join: the empty drive makes room, one with files stays', LONG, async (t) => {
+test('mount, then join: the empty drive makes room, one with files stays', async (t) => {
   const { ok, fails, dir, store, mnt } = setUp(t)
   const other = ['--store', join(dir, 'other')]
   await ok(...other, 'create')
@@ -49,7 +47,7 @@ test('mount, then join: the empty drive makes room, one with files stays', LONG,
   )
 })
 
-test('stop returns when the process has ended; help and version are commands, too', LONG, async (t) => {
+test('stop returns when the process has ended; help and version are commands, too', async (t) => {
   const { ok, dfs, store, mnt } = setUp(t)
   await ok('mount', mnt)
   const daemon = readFileSync(join(store, 'lock.pid'), 'utf8').trim()

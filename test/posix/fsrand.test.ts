@@ -9,7 +9,7 @@ const OPS = 3000
 /** Fixed: a failure can be run again. */
 const SEEDS = [11, 12, 13]
 
-test('random operations have the same results, errors and attributes on the mount as on a plain directory', { timeout: 300_000 }, async (t) => {
+test('random operations have the same results, errors and attributes on the mount as on a plain directory', async (t) => {
   const reference = scratchDir(t)
   const mount = await withMount(t)
   for (const seed of SEEDS) {

@@ -17,7 +17,6 @@ import { scratchDir } from '../helpers/scratch.js'
 import { ServedMount, type DriverName } from '../helpers/served-mount.js'
 
 const THERE = 1000, HERE = 1001, GROUP = 2000, STRANGER = 3000
-const LONG = { timeout: 120_000 }
 
 interface Setting {
   dir: string
@@ -82,7 +81,7 @@ async function files(drive: Drive): Promise<void> {
 }
 
 for (const driver of DRIVERS) {
-  test(`owners are shown and set as those of here (${driver})`, LONG, async (t) => {
+  test(`owners are shown and set as those of here (${driver})`, async (t) => {
     const { sh, raw } = await setUp(t, { driver, prepare: files })
     t.is(await sh('stat -c "%n %u:%g" . theirs ours mixed other'), `. 1001:1001\ntheirs 1001:1001\nours 1000:1000\nmixed 1000:2000\nother 3000:0\n`)
     t.is(await sh('ls -ln | awk \'NR > 1 {print $9, $3, $4}\''), 'mixed 1000 2000\nother 3000 0\nours 1000 1000\ntheirs 1001 1001\n', 'with the names of a directory, too')
@@ -96,7 +95,7 @@ for (const driver of DRIVERS) {
   })
 }
 
-test('chown by root of here, both ways; an id that is not given stays', LONG, async (t) => {
+test('chown by root of here, both ways; an id that is not given stays', async (t) => {
   const { shAs, raw } = await setUp(t, { prepare: files })
   await shAs('root', 'chown 1000 theirs; chown 1001:1001 ours; chgrp 1000 other; chown -h 3000 mixed')
   t.is(await shAs('root', 'stat -c "%n %u:%g" theirs ours other mixed'), 'theirs 1000:1001\nours 1001:1001\nother 3000:1000\nmixed 3000:2000\n')
@@ -104,7 +103,7 @@ test('chown by root of here, both ways; an id that is not given stays', LONG, as
   t.alike(await Promise.all(['/theirs', '/ours', '/other', '/mixed'].map((p) => ids(drive, p))), ['1001:1000', '1000:1000', '3000:1001', '3000:2000'])
 })
 
-test('ACLs name those of here, and are obeyed', LONG, async (t) => {
+test('ACLs name those of here, and are obeyed', async (t) => {
   const { sh, shAs, raw } = await setUp(t, {
     prepare: async (drive) => {
       await files(drive)
@@ -131,7 +130,7 @@ test('ACLs name those of here, and are obeyed', LONG, async (t) => {
   t.alike(await users('/mixed'), ['2:1000:6', '8:1000:4'])
 })
 
-test('setgid directories, suid and sgid bits, and who may keep them', LONG, async (t) => {
+test('setgid directories, suid and sgid bits, and who may keep them', async (t) => {
   const { sh, shAs, raw } = await setUp(t, {
     prepare: async (drive) => {
       await files(drive)
@@ -160,7 +159,7 @@ test('setgid directories, suid and sgid bits, and who may keep them', LONG, asyn
   t.is(await ids(drive, '/of-theirs/d'), '1000:1000')
 })
 
-test('O_TMPFILE, a link to it, and statx through the open file', LONG, async (t) => {
+test('O_TMPFILE, a link to it, and statx through the open file', async (t) => {
   const { sh, raw } = await setUp(t)
   await sh(`${compile('test/posix/probe.c')} tmpfile_owner . ${HERE} ${HERE} ${GROUP}`)
   t.is(await sh('stat -c "%u:%g" named'), '1001:2000\n')
@@ -168,7 +167,7 @@ test('O_TMPFILE, a link to it, and statx through the open file', LONG, async (t)
   t.is(await ids(drive, '/named'), '1000:2000')
 })
 
-test('root made the drive: its user here is no root', LONG, async (t) => {
+test('root made the drive: its user here is no root', async (t) => {
   const { sh, raw } = await setUp(t, {
     prepare: async (drive) => {
       drive.db.setMeta('creator_uid', 0)
@@ -188,7 +187,7 @@ test('root made the drive: its user here is no root', LONG, async (t) => {
   t.is(await ids(drive, '/f'), '0:0')
 })
 
-test('-o idmap=off shows ids as they are', LONG, async (t) => {
+test('-o idmap=off shows ids as they are', async (t) => {
   const { sh, shAs } = await setUp(t, { options: 'allow_other,idmap=off', prepare: files })
   t.is(await sh('stat -c "%n %u:%g" theirs ours'), 'theirs 1000:1000\nours 1001:1001\n')
   t.is(await shAs(THERE, 'echo x > made; stat -c %u:%g made'), '1000:1000\n')

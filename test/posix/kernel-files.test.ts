@@ -103,7 +103,7 @@ test('a name of 255 bytes works, one of 256 does not, nor does a missing one of 
   await t.exception(fs.writeFile(join(dir, 'm'.repeat(256)), ''), /ENAMETOOLONG/)
 })
 
-test('a directory of 100,000 entries is listed whole, with attributes, then without a request', { timeout: 120_000 }, async t => {
+test('a directory of 100,000 entries is listed whole, with attributes, then without a request', async t => {
   const { dir, memfs } = await withMemMount(t)
   const many = 100_000
   for (let i = 0; i < many; i++) memfs.put(1, `entry-${i}`, Buffer.alloc(i % 3))

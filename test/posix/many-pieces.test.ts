@@ -8,7 +8,7 @@ import { scratchDir } from '../helpers/scratch.js'
 
 const LINES = 20_000
 
-test('a log of short lines that were flushed one by one reads whole', { timeout: 120_000 }, async (t) => {
+test('a log of short lines that were flushed one by one reads whole', async (t) => {
   const store = scratchDir(t)
   const drive = await Drive.create(store)
   t.teardown(() => drive.close(), { force: true, order: -1 })

@@ -12,7 +12,7 @@ import { open } from 'node:fs/promises'
 
 const missing = await whyNoMachine()
 if (missing !== undefined) console.log(`# skipped: no systemd of its own can be booted here: ${missing}`)
-const OPTIONS = { timeout: 240_000, skip: missing !== undefined }
+const OPTIONS = { skip: missing !== undefined }
 
 async function boot(t: Parameters<typeof Machine.boot>[0], as: number) {
   const machine = await Machine.boot(t)

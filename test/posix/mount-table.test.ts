@@ -13,8 +13,6 @@ import { must, run, sleep } from '../helpers/run.js'
 import { codeOf } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
-
 async function start(
   t: Assert,
 ): Promise<Cli & { mnt: string; client: Client; mount: (dir: string, ...options: string[]) => Promise<boolean> }> {
@@ -48,7 +46,7 @@ async function holder(t: Assert, command: string, ...args: string[]): Promise<Ch
 
 const places = async (client: Client) => (await client.status()).mountpoints.map(({ dir }) => dir)
 
-test('a mount that others took away or hid is made again; files land in the drive', LONG, async (t) => {
+test('a mount that others took away or hid is made again; files land in the drive', async (t) => {
   const { dir, mnt, client, mount, dfs } = await start(t)
   const file = join(mnt, 'f')
   writeFileSync(file, 'x')
@@ -95,7 +93,7 @@ test('a mount that others took away or hid is made again; files land in the driv
   await must('umount', [bound])
 })
 
-test('unmount says who has the drive mounted elsewhere, and does not wait for ever', LONG, async (t) => {
+test('unmount says who has the drive mounted elsewhere, and does not wait for ever', async (t) => {
   const { dir, mnt, client, dfs } = await start(t)
   const pid = client.pid
   const container = await holder(t, 'unshare', ...keepingOnly(mnt, 'sh', '-c', 'echo in; exec sleep 100'))
@@ -123,7 +121,7 @@ test('unmount says who has the drive mounted elsewhere, and does not wait for ev
   await until('the daemon has ended with the last of them', () => !isAlive(pid))
 })
 
-test('a command in other mounts than the daemon does not say that all is well', LONG, async (t) => {
+test('a command in other mounts than the daemon does not say that all is well', async (t) => {
   const { dir, mnt, store, client } = await start(t)
   const other = join(dir, 'other')
   const said = await run('unshare', keepingOnly(mnt, process.execPath, DFS, 'mount', other), {

@@ -8,7 +8,6 @@ import { need } from '../helpers/programs.js'
 import { run, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 120_000 }
 /** How long CPU use is measured. A busy loop would use all of this time. */
 const WATCH_MS = 1000
 
@@ -84,7 +83,7 @@ for (const [kind, state, args] of [
   ['pipe', 'gone', ['mount', '-f']],
   ['tty', 'gone', ['mount', '-f']],
 ] as const) {
-  test(`dfs ${args.join(' ')} with a ${kind} that is ${state} goes on, and ends on SIGTERM`, LONG, async (t) => {
+  test(`dfs ${args.join(' ')} with a ${kind} that is ${state} goes on, and ends on SIGTERM`, async (t) => {
     const cli = makeCli(t)
     const mnt = join(cli.dir, 'mnt'),
       other = join(cli.dir, 'other')
@@ -108,7 +107,7 @@ for (const [kind, state, args] of [
   })
 }
 
-test('the end of its terminal ends a daemon in the foreground, in order', LONG, async (t) => {
+test('the end of its terminal ends a daemon in the foreground, in order', async (t) => {
   const cli = makeCli(t)
   const mnt = join(cli.dir, 'mnt')
   t.teardown(() => cli.dfs(['stop', '--lazy']), { force: true })
@@ -118,7 +117,7 @@ test('the end of its terminal ends a daemon in the foreground, in order', LONG, 
   await until('the daemon has ended', () => !existsSync(join(cli.store, 'control.sock')) && !isMounted(mnt))
 })
 
-test('a private DHT goes on when its address was read, and ends on SIGTERM', LONG, async (t) => {
+test('a private DHT goes on when its address was read, and ends on SIGTERM', async (t) => {
   const cli = makeCli(t)
   const { pid, ended } = await unread(t, cli, 'pipe', 'gone', ['bootstrap', '--host', '127.0.0.1', '--port', '49837'])
   await sleep(300)
@@ -126,7 +125,7 @@ test('a private DHT goes on when its address was read, and ends on SIGTERM', LON
   t.is(await ended, 0)
 })
 
-test('a command ends with its reader, and says what it could not write', LONG, async (t) => {
+test('a command ends with its reader, and says what it could not write', async (t) => {
   const cli = makeCli(t)
   await cli.ok('create')
   await cli.dfs(['put', '-', '/f'], { input: Buffer.alloc(2_000_000, 'line\n') })

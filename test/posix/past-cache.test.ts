@@ -17,42 +17,38 @@ const O_WRONLY = 1,
   O_APPEND = 0o2000
 const ROUNDS = 150
 
-test(
-  'a reader beside the writer of a new file sees each write as soon as it is done',
-  { timeout: 60_000 },
-  async (t) => {
-    const drive = await Drive.create(scratchDir(t))
-    t.teardown(() => drive.close(), { force: true, order: 3 })
-    const dir = await mountpoint(t)
-    const mount = await mountKernel({ dir, operations: operationsOf(drive) })
-    t.teardown(() => mount.unmount().catch(() => mount.unmount({ lazy: true })), { force: true, order: 2 })
-    const path = join(dir, 'f')
-    for (const flags of ['wx', 'w']) {
-      const writer = await fs.open(path, flags)
-      const reader = await fs.open(path, 'r')
-      let content: Buffer = Buffer.alloc(0)
-      let stale = 0
-      for (let i = 0; i < ROUNDS; i++) {
-        const at = i % 3 === 0 ? content.length : Math.floor((content.length * ((i * 7) % 10)) / 10)
-        const bytes = randomBytes(1 + ((i * 977) % 9000))
-        const next = Buffer.alloc(Math.max(content.length, at + bytes.length))
-        content.copy(next)
-        bytes.copy(next, at)
-        content = next
-        // The kernel may be filling its cache while the write arrives.
-        const early = reader.read(Buffer.alloc(content.length), 0, content.length, 0)
-        await writer.write(bytes, 0, bytes.length, at)
-        await early
-        const { buffer, bytesRead } = await reader.read(Buffer.alloc(content.length + 1), 0, content.length + 1, 0)
-        if (!buffer.subarray(0, bytesRead).equals(content)) stale++
-      }
-      t.is(stale, 0, `opened with ${flags}`)
-      await writer.close()
-      t.ok((await fs.readFile(path)).equals(content))
-      await reader.close()
+test('a reader beside the writer of a new file sees each write as soon as it is done', async (t) => {
+  const drive = await Drive.create(scratchDir(t))
+  t.teardown(() => drive.close(), { force: true, order: 3 })
+  const dir = await mountpoint(t)
+  const mount = await mountKernel({ dir, operations: operationsOf(drive) })
+  t.teardown(() => mount.unmount().catch(() => mount.unmount({ lazy: true })), { force: true, order: 2 })
+  const path = join(dir, 'f')
+  for (const flags of ['wx', 'w']) {
+    const writer = await fs.open(path, flags)
+    const reader = await fs.open(path, 'r')
+    let content: Buffer = Buffer.alloc(0)
+    let stale = 0
+    for (let i = 0; i < ROUNDS; i++) {
+      const at = i % 3 === 0 ? content.length : Math.floor((content.length * ((i * 7) % 10)) / 10)
+      const bytes = randomBytes(1 + ((i * 977) % 9000))
+      const next = Buffer.alloc(Math.max(content.length, at + bytes.length))
+      content.copy(next)
+      bytes.copy(next, at)
+      content = next
+      // The kernel may be filling its cache while the write arrives.
+      const early = reader.read(Buffer.alloc(content.length), 0, content.length, 0)
+      await writer.write(bytes, 0, bytes.length, at)
+      await early
+      const { buffer, bytesRead } = await reader.read(Buffer.alloc(content.length + 1), 0, content.length + 1, 0)
+      if (!buffer.subarray(0, bytesRead).equals(content)) stale++
     }
-  },
-)
+    t.is(stale, 0, `opened with ${flags}`)
+    await writer.close()
+    t.ok((await fs.readFile(path)).equals(content))
+    await reader.close()
+  }
+})
 
 test('a write past the cache takes the capabilities of a program away', async (t) => {
   const drive = await Drive.create(scratchDir(t))

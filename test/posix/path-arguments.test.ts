@@ -9,8 +9,6 @@ import { makeCli, type Cli } from '../helpers/cli.js'
 import { run, sleep } from '../helpers/run.js'
 import { kill } from '../helpers/mount.js'
 
-const LONG = { timeout: 120_000 }
-
 interface Setup extends Cli {
   mnt: string
   /** Runs `dfs ARGS` in the folder `cwd` and returns its output. Throws unless the exit code is 0. */
@@ -56,7 +54,7 @@ async function setUp(t: Assert): Promise<Setup> {
   }
 }
 
-test('in a folder of the mount, names are those of that folder: every command', LONG, async (t) => {
+test('in a folder of the mount, names are those of that folder: every command', async (t) => {
   const { at, mnt, dir, dfs } = await setUp(t)
   const photos = join(mnt, 'photos')
   t.is(await at(photos, 'cat', 'a', './a', '../a', 'deep/../deep//a', join(mnt, 'a')), 'photophotorootdeeproot')
@@ -105,7 +103,7 @@ test('in a folder of the mount, names are those of that folder: every command', 
   t.alike(readdirSync(mnt).sort(), ['a', 'moved', 'photos'], 'nothing named after the mount was made')
 })
 
-test('through symlinks, bind mounts and odd names', LONG, async (t) => {
+test('through symlinks, bind mounts and odd names', async (t) => {
   const { at, refused, mnt, dir, dfs } = await setUp(t)
   symlinkSync(join(mnt, 'photos'), join(dir, 'machine'))
   symlinkSync(join(mnt, 'photos/a'), join(mnt, 'absolute'))
@@ -162,7 +160,7 @@ test('through symlinks, bind mounts and odd names', LONG, async (t) => {
   )
 })
 
-test('what would be another file is refused', LONG, async (t) => {
+test('what would be another file is refused', async (t) => {
   const { at, ok, refused, mnt, dir, store, dfs } = await setUp(t)
   const photos = join(mnt, 'photos')
   const other = ['--store', join(dir, 'other')]
@@ -208,7 +206,7 @@ test('what would be another file is refused', LONG, async (t) => {
   t.is(await ok('cat', '/a'), 'root', 'from the root all goes on')
 })
 
-test('without a mount paths are from the root, with or without a slash', LONG, async (t) => {
+test('without a mount paths are from the root, with or without a slash', async (t) => {
   const { at, dir, ok } = await setUp(t)
   await ok('stop')
   const folder = join(dir, 'photos')

@@ -16,10 +16,9 @@ const KIB = 1 << 10
 const MIB = 1 << 20
 /** With some keys, the first files of a folder also follow each other in its listing, and dfs guesses in that order. */
 const KEY = 2
-const LONG = { timeout: 120_000 }
 const names = (count: number): string[] => Array.from({ length: count }, (_, i) => String(100 + i))
 
-test('a device with a cache fetches ahead of programs', LONG, async (t) => {
+test('a device with a cache fetches ahead of programs', async (t) => {
   const randomBytes = fixKey(t, KEY)
   const home = await LinkedDrive.create(t)
   const far = await home.join(t, { cacheBytes: 256 * MIB })
@@ -93,7 +92,7 @@ test('a device with a cache fetches ahead of programs', LONG, async (t) => {
   }
 })
 
-test('a guess that brings wrong bytes is not used', LONG, async (t) => {
+test('a guess that brings wrong bytes is not used', async (t) => {
   const randomBytes = fixKey(t, KEY)
   const files = Object.fromEntries(names(8).map((name) => [`/${name}`, randomBytes(10 * KIB)]))
   const { drive, source } = await driveElsewhere(scratchDir(t), files)
@@ -112,7 +111,7 @@ test('a guess that brings wrong bytes is not used', LONG, async (t) => {
   t.ok(files['/103'].equals(await drive.fs.readFile('/103')))
 })
 
-test('within a file', LONG, async (t) => {
+test('within a file', async (t) => {
   const randomBytes = fixKey(t, KEY)
   async function open(t: Assert) {
     const { drive, source } = await driveElsewhere(scratchDir(t), { '/film': randomBytes(24 * MIB) })

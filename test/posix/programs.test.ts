@@ -11,9 +11,6 @@ import { compile, must, REPOSITORY, run } from '../helpers/run.js'
 import { plantTree, TREE_SCRIPT_NEEDS } from './special-tree.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
 
-/** A hanging file system must end in a failure; no claim about speed. */
-const timeout = 300_000
-
 const GIT = {
   ...process.env, GIT_CONFIG_NOSYSTEM: '1', HOME: '/nonexistent', GIT_CONFIG_COUNT: '1', GIT_CONFIG_KEY_0: 'safe.directory', GIT_CONFIG_VALUE_0: '*',
   GIT_AUTHOR_NAME: 'test', GIT_AUTHOR_EMAIL: 'test@localhost', GIT_COMMITTER_NAME: 'test', GIT_COMMITTER_EMAIL: 'test@localhost',
@@ -30,7 +27,7 @@ async function folder(name: string): Promise<Pick<TestMount, 'dir' | 'scratch' |
   return { dir, scratch, remount: () => mount.remount() }
 }
 
-test('git: clone, commit, gc and fsck of this repository', { timeout }, async (t) => {
+test('git: clone, commit, gc and fsck of this repository', async (t) => {
   need('git')
   const mount = await folder('git')
   const clone = join(mount.dir, 'clone')
@@ -54,7 +51,7 @@ test('git: clone, commit, gc and fsck of this repository', { timeout }, async (t
   t.is(Number(await git('rev-list', '--count', 'HEAD')), commits + 10)
 })
 
-test('rsync -aHAX there and back without a difference', { timeout }, async (t) => {
+test('rsync -aHAX there and back without a difference', async (t) => {
   need('rsync', ...TREE_SCRIPT_NEEDS)
   const mount = await folder('rsync')
   const from = join(mount.scratch, 'from')
@@ -67,7 +64,7 @@ test('rsync -aHAX there and back without a difference', { timeout }, async (t) =
   t.is(await must('rsync', ['-aHAXnic', '--numeric-ids', '--delete', `${from}/`, `${back}/`]), '', 'nothing differs on the way back')
 })
 
-test('tar there and back with modes, owners, links, xattrs and times', { timeout }, async (t) => {
+test('tar there and back with modes, owners, links, xattrs and times', async (t) => {
   need('tar', 'rsync', ...TREE_SCRIPT_NEEDS)
   const mount = await folder('tar')
   const from = join(mount.scratch, 'from')
@@ -90,7 +87,7 @@ test('tar there and back with modes, owners, links, xattrs and times', { timeout
 })
 
 for (const journal of ['wal', 'delete']) {
-  test(`SQLite in ${journal.toUpperCase()} mode under two processes keeps its integrity`, { timeout }, async (t) => {
+  test(`SQLite in ${journal.toUpperCase()} mode under two processes keeps its integrity`, async (t) => {
     const mount = await folder(`sqlite-${journal}`)
     const path = join(mount.dir, 'test.db')
     const rows = 150
@@ -114,7 +111,7 @@ for (const journal of ['wal', 'delete']) {
   })
 }
 
-test('make -j builds a C program, and only what changed', { timeout }, async (t) => {
+test('make -j builds a C program, and only what changed', async (t) => {
   need('make', 'cc')
   const mount = await folder('make')
   const units = 24
@@ -132,7 +129,7 @@ test('make -j builds a C program, and only what changed', { timeout }, async (t)
   t.is(await must(join(dir, 'program'), []), `${(units * (units - 1)) / 2 + 1000}\n`)
 })
 
-test('the save dance of editors: write aside, fsync, keep a backup link, rename over', { timeout }, async (t) => {
+test('the save dance of editors: write aside, fsync, keep a backup link, rename over', async (t) => {
   const mount = await folder('save')
   const path = join(mount.dir, 'document.txt')
   const backup = join(mount.dir, 'document.txt~')
@@ -159,7 +156,7 @@ test('the save dance of editors: write aside, fsync, keep a backup link, rename 
   t.is(statSync(path).nlink, 1)
 })
 
-test('two processes write one file through shared mappings', { timeout }, async (t) => {
+test('two processes write one file through shared mappings', async (t) => {
   const program = compile('test/posix/mmap.c')
   const mount = await folder('mapped')
   const path = join(mount.dir, 'mapped')
@@ -172,7 +169,7 @@ test('two processes write one file through shared mappings', { timeout }, async 
 
 const DD_MIB = IS_LONG ? 256 : 96
 
-test(`dd of ${DD_MIB} MiB of random data comes back the same from a new mount`, { timeout }, async (t) => {
+test(`dd of ${DD_MIB} MiB of random data comes back the same from a new mount`, async (t) => {
   const mount = await folder('dd')
   const data = Buffer.concat(Array.from({ length: DD_MIB / 16 }, () => randomBytes(16 * 1024 * 1024)))
   await must('dd', [`of=${join(mount.dir, 'big')}`, 'bs=1M', 'iflag=fullblock', 'conv=fsync'], { input: data })
@@ -180,7 +177,7 @@ test(`dd of ${DD_MIB} MiB of random data comes back the same from a new mount`, 
   t.is((await must('sha256sum', [join(mount.dir, 'big')])).split(' ')[0], createHash('sha256').update(data).digest('hex'))
 })
 
-test('the drive is sound after all of them', { timeout }, async (t) => {
+test('the drive is sound after all of them', async (t) => {
   const mount = await (shared ??= makeMount())
   t.teardown(() => mount.close(), { force: true })
   await mount.unmount()

@@ -57,7 +57,7 @@ function hurry(source: Elsewhere): void {
 }
 
 for (const signal of ['SIGINT', 'SIGKILL'] as const) {
-  test(`a program that waits for a chunk ends on ${signal}, and the mount goes on`, { timeout: 60_000 }, async (t) => {
+  test(`a program that waits for a chunk ends on ${signal}, and the mount goes on`, async (t) => {
     const content = randomBytes(100_000)
     const { source, path } = await setUp(t, content)
     const { child, done } = program(t, 'cat', path)
@@ -69,7 +69,7 @@ for (const signal of ['SIGINT', 'SIGKILL'] as const) {
   })
 }
 
-test('a program whose chunk does not come gets EIO after the deadline, and what is there when it comes', { timeout: 60_000 }, async (t) => {
+test('a program whose chunk does not come gets EIO after the deadline, and what is there when it comes', async (t) => {
   const content = randomBytes(100_000)
   const { source, path } = await setUp(t, content, 'timeout=1')
   const { code, err } = await program(t, 'cat', path).done
@@ -79,7 +79,7 @@ test('a program whose chunk does not come gets EIO after the deadline, and what 
   t.alike((await program(t, 'cat', path).done).out, content)
 })
 
-test('before the machine sleeps, what waits for other devices ends: nobody in such a read can be frozen', { timeout: 60_000 }, async (t) => {
+test('before the machine sleeps, what waits for other devices ends: nobody in such a read can be frozen', async (t) => {
   const content = randomBytes(100_000)
   // Longer than the test may take, so that no read ends by it.
   const { source, path } = await setUp(t, content, 'timeout=3600')
@@ -97,7 +97,7 @@ test('before the machine sleeps, what waits for other devices ends: nobody in su
   t.alike((await after.done).out, content)
 })
 
-test('no change is replayed while the machine goes to sleep', { timeout: 60_000 }, async (t) => {
+test('no change is replayed while the machine goes to sleep', async (t) => {
   need('inotifywait')
   const { drive, path } = await setUp(t, Buffer.from('1'))
   sleepWatch.close()
@@ -149,7 +149,7 @@ async function fakeBus(t: Assert): Promise<{ matched: Promise<void>; heard: () =
   }
 }
 
-test('a program that waits for what is replaced meanwhile reads what replaced it', { timeout: 60_000 }, async (t) => {
+test('a program that waits for what is replaced meanwhile reads what replaced it', async (t) => {
   const { drive, source, path } = await setUp(t, randomBytes(MIB))
   const { done } = program(t, 'cat', path)
   await source.asked(1)
@@ -160,7 +160,7 @@ test('a program that waits for what is replaced meanwhile reads what replaced it
   t.alike((await done).out, fresh, 'without an answer for the old')
 })
 
-test('what the kernel reads ahead is not from before a change that came first', { timeout: 60_000 }, async (t) => {
+test('what the kernel reads ahead is not from before a change that came first', async (t) => {
   const old = randomBytes(2 * MIB)
   const { drive, source, path } = await setUp(t, old)
   const first = program(t, 'head', '-c', '4096', path)
@@ -175,7 +175,7 @@ test('what the kernel reads ahead is not from before a change that came first', 
   t.ok((await program(t, 'cat', path).done).out.equals(now))
 })
 
-test('put over a file that is being read: the reader keeps its file, the next gets the new one', { timeout: 60_000 }, async (t) => {
+test('put over a file that is being read: the reader keeps its file, the next gets the new one', async (t) => {
   const old = randomBytes(MIB)
   const { drive, source, path } = await setUp(t, old)
   const first = program(t, 'cat', path)

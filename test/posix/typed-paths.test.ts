@@ -3,9 +3,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { makeCli } from '../helpers/cli.js'
 
-const LONG = { timeout: 120_000 }
-
-test('--store that names a file is refused with the cause', LONG, async (t) => {
+test('--store that names a file is refused with the cause', async (t) => {
   const cli = makeCli(t)
   writeFileSync(cli.store, '')
   for (const [wanted, ...args] of [
@@ -20,7 +18,7 @@ test('--store that names a file is refused with the cause', LONG, async (t) => {
   t.absent(existsSync(join(cli.dir, 'drive')))
 })
 
-test('chain settings are read as Windows saves them, from a path with ~', LONG, async (t) => {
+test('chain settings are read as Windows saves them, from a path with ~', async (t) => {
   const cli = makeCli(t)
   const text = '\ufeff{ "NumCoinsPerFileCreate": 7 }\r\n'
   for (const encoding of ['utf8', 'utf16le'] as const) {
@@ -32,7 +30,7 @@ test('chain settings are read as Windows saves them, from a path with ~', LONG, 
   }
 })
 
-test('--backend expands ~', LONG, async (t) => {
+test('--backend expands ~', async (t) => {
   const cli = makeCli(t)
   mkdirSync(join(cli.dir, 'nas'))
   await cli.ok('create', '--backend=~/nas')
@@ -40,7 +38,7 @@ test('--backend expands ~', LONG, async (t) => {
   t.is(address, `file://${cli.dir}/nas`)
 })
 
-test('umount and stop work from inside the mount', LONG, async (t) => {
+test('umount and stop work from inside the mount', async (t) => {
   const cli = makeCli(t)
   const dir = join(cli.dir, 'drive')
   t.teardown(() => cli.dfs(['stop', '--lazy']).then(() => {}), { force: true, order: -1 })

@@ -28,7 +28,7 @@ function makeLater(program: string): void {
     )
 }
 
-test('a daemon goes on without its program, and says when another is installed', { timeout: 120_000 }, async (t) => {
+test('a daemon goes on without its program, and says when another is installed', async (t) => {
   // withMount provides a drive and cleans it up. Its own daemon is not needed, so it is stopped at once.
   const mount = await withMount(t)
   await mount.unmount()

@@ -18,42 +18,37 @@ import { scratchDir } from '../helpers/scratch.js'
 const OPTIONS = ['', 'writeback', 'flush', 'noatime,readahead=0,spin=0']
 
 for (const isShared of [false, true]) {
-  test(
-    `writes are those of a local file system, ${isShared ? 'with other devices' : 'alone'}`,
-    { timeout: 200_000 },
-    async (t) => {
-      const program = compile('test/posix/write-paths.c')
-      const expected = await must(program, [], { cwd: scratchDir(t) })
-      const drive = await Drive.create(scratchDir(t))
-      t.teardown(() => drive.close(), { force: true, order: -1 })
-      if (isShared) drive.share()
-      for (const list of OPTIONS) {
-        const options = parseMountOptions(list)
-        const dir = await mountpoint(t)
-        const mount = await mountKernel({ dir, operations: operationsOf(drive, options), options })
-        try {
-          const folder = join(dir, `with ${list}`)
-          await fs.mkdir(folder)
-          // Spawning with `cwd` would deadlock: this process would wait for the child, whose chdir this process has to
-          // answer.
-          t.is(await must('sh', ['-c', 'cd "$1" && exec "$2"', 'sh', folder, program]), expected, `-o ${list}`)
-          const differing = []
-          for (const name of await fs.readdir(folder)) {
-            const stored = await readFile(drive, `/with ${list}/${name}`)
-            // Skip the byte that is written through the mapping, because the kernel may not have written it back yet.
-            const [from, to] =
-              name === 'mapped-append' ? [1, undefined] : [0, name.startsWith('mapped') ? -1 : undefined]
-            if (!stored.subarray(from, to).equals((await fs.readFile(join(folder, name))).subarray(from, to)))
-              differing.push(name)
-          }
-          t.alike(differing, [], 'the store has what the kernel shows')
-        } finally {
-          await mount.unmount().catch(() => mount.unmount({ lazy: true }))
-          await mount.closed
+  test(`writes are those of a local file system, ${isShared ? 'with other devices' : 'alone'}`, async (t) => {
+    const program = compile('test/posix/write-paths.c')
+    const expected = await must(program, [], { cwd: scratchDir(t) })
+    const drive = await Drive.create(scratchDir(t))
+    t.teardown(() => drive.close(), { force: true, order: -1 })
+    if (isShared) drive.share()
+    for (const list of OPTIONS) {
+      const options = parseMountOptions(list)
+      const dir = await mountpoint(t)
+      const mount = await mountKernel({ dir, operations: operationsOf(drive, options), options })
+      try {
+        const folder = join(dir, `with ${list}`)
+        await fs.mkdir(folder)
+        // Spawning with `cwd` would deadlock: this process would wait for the child, whose chdir this process has to
+        // answer.
+        t.is(await must('sh', ['-c', 'cd "$1" && exec "$2"', 'sh', folder, program]), expected, `-o ${list}`)
+        const differing = []
+        for (const name of await fs.readdir(folder)) {
+          const stored = await readFile(drive, `/with ${list}/${name}`)
+          // Skip the byte that is written through the mapping, because the kernel may not have written it back yet.
+          const [from, to] = name === 'mapped-append' ? [1, undefined] : [0, name.startsWith('mapped') ? -1 : undefined]
+          if (!stored.subarray(from, to).equals((await fs.readFile(join(folder, name))).subarray(from, to)))
+            differing.push(name)
         }
+        t.alike(differing, [], 'the store has what the kernel shows')
+      } finally {
+        await mount.unmount().catch(() => mount.unmount({ lazy: true }))
+        await mount.closed
       }
-    },
-  )
+    }
+  })
 }
 
 test('a write at an end that the kernel may still believe is an append', (t) => {

@@ -19,7 +19,6 @@ import { PLAIN } from './devices/variation.js'
 const SEEDS = IS_LONG ? 24 : 6
 
 test(`seeds 1 to ${SEEDS}: devices that were away for months have one tree with the others in the end, with all that was durable`, async (t) => {
-  t.timeout(600_000)
   let aside = 0, anew = 0, again = 0
   for (let seed = 1; seed <= SEEDS; seed++) {
     const { counts } = await runAway(seed, { hasAutoHistory: seed % 2 === 0 })
@@ -31,7 +30,6 @@ test(`seeds 1 to ${SEEDS}: devices that were away for months have one tree with 
 })
 
 longTest('seeds that failed once', async (t) => {
-  t.timeout(120_000)
   // A reader that had followed one of two sides met the other when nobody was left of its own, and waited for ever for what comes next.
   // A device that was started again said nothing of what it had taken before, which became final when somebody wrote.
   for (const seed of [26, 100152]) await t.execution(runAway(seed, PLAIN))
@@ -73,7 +71,6 @@ async function days(world: World, d: SimDevice, count: number): Promise<void> {
 }
 
 test('a device that never comes back holds up nothing: log and undo records end where they did before', async (t) => {
-  t.timeout(120_000)
   const { world, devices: [ada, bob, cyd], wait } = await joined(['ada', 'bob', 'cyd']) as { world: World; devices: [SimDevice, SimDevice, SimDevice]; wait(ms: number): Promise<unknown> }
   try {
     cyd.leave()
@@ -112,7 +109,6 @@ test('what came before a restart is stated after it: nothing waits for somebody 
 })
 
 test('two that have set each other aside: the side of fewer begins anew, once, and what each wrote is there', async (t) => {
-  t.timeout(120_000)
   const { world, devices, wait } = await joined(['ada', 'bob', 'cyd'])
   const [ada, bob, cyd] = devices as [SimDevice, SimDevice, SimDevice]
   try {
@@ -148,7 +144,6 @@ test('two that have set each other aside: the side of fewer begins anew, once, a
 })
 
 test('who only reads, and has followed the side that has begun anew, follows the other: whoever it meets', async (t) => {
-  t.timeout(240_000)
   for (const met of ['ada', 'cyd']) {
     const { world, devices, wait } = await joined(['ada', 'bob', 'cyd'])
     const [ada, , cyd] = devices as [SimDevice, SimDevice, SimDevice]
@@ -183,7 +178,6 @@ test('who only reads, and has followed the side that has begun anew, follows the
 })
 
 test('what a device that may not write claims to hold does not make another begin anew; of one that may, it costs a transfer', async (t) => {
-  t.timeout(120_000)
   const { world, devices: [ada, bob], wait } = await joined(['ada', 'bob']) as { world: World; devices: [SimDevice, SimDevice]; wait(ms: number): Promise<unknown> }
   try {
     const tv = world.add('tv', world.readKeys)

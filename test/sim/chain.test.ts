@@ -10,7 +10,6 @@ const ORDER = 'chain?GenOpBlockTimeout=1000&PowPerOpBlock=0&PowPerNoOpBlock=0'
 const SEEDS = IS_LONG ? 400 : 5
 
 test(`seeds 1 to ${SEEDS} with a chain`, async (t) => {
-  t.timeout(IS_LONG ? 2_400_000 : 600_000)
   let reorganised = 0
   for (let seed = 1; seed <= SEEDS; seed++) {
     reorganised += (await run(seed, { order: ORDER, isCrowded: seed % 4 === 0 })).counts['reorganised'] ?? 0

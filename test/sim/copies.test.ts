@@ -6,7 +6,6 @@ import { runLines } from './devices/lines.js'
 import { PLAIN } from './devices/variation.js'
 
 test('devices that are put back to older states, or run twice, have one tree in the end, with all that was durable', async (t) => {
-  t.timeout(600_000)
   const counts: Record<string, number> = {}
   // In 28 a device did not hear that another had its lost entries back, and refused what that wrote from then on.
   // In 19 a device that has resynced is offered a former log of its own, which has not seen what is final by now.
@@ -22,7 +21,6 @@ test('devices that are put back to older states, or run twice, have one tree in 
 })
 
 test('each line that a program has fsynced is there, once, whatever was copied', async (t) => {
-  t.timeout(600_000)
   // A copied device told others of what it wrote (11); the last common entry was dropped (148), or what comes next (220); an old state was written
   // over appended lines (153); two copies of a device did the same again (114, 121); only a third device
   // had a line, in a log that was merged with another (49).

@@ -19,7 +19,6 @@ for (let part = 0; part < TESTS; part++) {
   const from = 1 + part * SEEDS / TESTS
   const to = from + SEEDS / TESTS
   test(`seeds ${from} to ${to - 1}: devices that write, lose each other and lose power have one tree in the end, with all that was durable`, async (t) => {
-    t.timeout(600_000)
     let synced = 0
     for (let seed = from; seed < to; seed++) synced += (await run(seed, { hasAutoHistory: part === 1 })).synced
     t.ok(synced > 10 * SEEDS / TESTS, `${synced} durable writes were looked for`)
@@ -27,7 +26,6 @@ for (let part = 0; part < TESTS; part++) {
 }
 
 test('the same where devices get in each other\'s way as much as they can', async (t) => {
-  t.timeout(600_000)
   let synced = 0
   for (let seed = 1; seed <= CROWDED; seed++) synced += (await run(seed, { isCrowded: true })).synced
   t.ok(synced > 10 * CROWDED, `${synced} durable writes were looked for`)
@@ -36,7 +34,6 @@ test('the same where devices get in each other\'s way as much as they can', asyn
 /** Longer than a run, and shorter: rows go while the device is at work. */
 for (const [what, retentionMs, seeds] of [['all of it is kept', 1e8, 5], ['it passes', 12_000, IS_LONG ? 4 : 3]] as const) {
   test(`with a retention, and ${what}: references are to the one what is held, and every moment that is known can be told`, async (t) => {
-    t.timeout(600_000)
     let kept = 0
     for (let seed = 1; seed <= seeds; seed++) kept += (await run(seed, { retentionMs, isCrowded: seed % 3 === 0 })).counts['kept'] ?? 0
     t.ok(retentionMs < 1e8 || kept > 250, `${kept} rows were kept`)
@@ -44,19 +41,16 @@ for (const [what, retentionMs, seeds] of [['all of it is kept', 1e8, 5], ['it pa
 }
 
 test('a device that is restored from a storage device does not wait for the chunks of the automatic history', async (t) => {
-  t.timeout(60_000)
   t.is((await run(6, { ...PLAIN, hasAutoHistory: true })).counts['restored from a keeper'], 1)
 })
 
 test('a seed replays exactly', async (t) => {
-  t.timeout(60_000)
   for (const seed of IS_LONG ? [3, 38, 107] : [3]) t.is((await run(seed)).digest, (await run(seed)).digest)
 })
 
 // These seeds once found faults. What a seed does changes with the scenario, so they are only further samples.
 for (const seed of [38, 130, 149, 162, 292]) {
   longTest(`seed ${seed} keeps all invariants`, async (t) => {
-    t.timeout(60_000)
     await run(seed, PLAIN)
     t.pass()
   })
@@ -91,7 +85,6 @@ const SABOTAGE: [what: string, how: (d: SimDevice) => void, notices: RegExp, ret
 ]
 
 test('it is noticed: a storage peer that drops entries which its snapshot does not have', async (t) => {
-  t.timeout(120_000)
   const sabotageKeeper = ({ live }: SimKeeper) => {
     const { sealed, timers } = live!
     timers.every(500, () => { if (sealed.head) for (const inc of sealed.log.heads().keys()) sealed.log.truncate(inc, 0) })
@@ -109,7 +102,6 @@ test('it is noticed: a storage peer that drops entries which its snapshot does n
 
 for (const [what, how, notices, retentionMs] of SABOTAGE) {
   test(`it is noticed: ${what}`, async (t) => {
-    t.timeout(120_000)
     for (let seed = 1; seed < 30; seed++) {
       try {
         await run(seed, { ...PLAIN, sabotage: how, ...(retentionMs && { retentionMs }) })

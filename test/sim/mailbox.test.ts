@@ -8,13 +8,13 @@ import { PLAIN, worldOf } from './devices/variation.js'
 const SEEDS = VARIANTS.length * (IS_LONG ? 20 : 1)
 const IDLE_HOURS = IS_LONG ? 24 : 2
 
-test(`seeds 1 to ${SEEDS}: the devices end with one tree and an empty mailbox`, { timeout: 3_600_000 }, async (t) => {
+test(`seeds 1 to ${SEEDS}: the devices end with one tree and an empty mailbox`, async (t) => {
   let writes = 0
   for (let seed = 1; seed <= SEEDS; seed++) writes += (await runMailboxShifts(seed)).synced
   t.ok(writes > 5 * SEEDS, `${writes} durable writes have survived`)
 })
 
-test('an idle device makes at most 300 requests a day', { timeout: 600_000 }, async (t) => {
+test('an idle device makes at most 300 requests a day', async (t) => {
   const world = worldOf(1, PLAIN, { isWhole: true })
   t.teardown(() => world.close())
   world.maxEvents = Infinity

@@ -6,15 +6,13 @@ import { runMany } from './devices/many.js'
 import { runRemoval } from './devices/removal.js'
 import { run } from './devices/scenario.js'
 
-const SLOW = { timeout: 900_000 }
-
-test('many devices keep few links, stay one network, and end with equal trees', SLOW, async (t) => {
+test('many devices keep few links, stay one network, and end with equal trees', async (t) => {
   const { counts } = await runMany(IS_LONG ? 50 : 12, 1)
   t.ok(counts['most links'] <= 6)
   t.ok(counts.advances > counts.have, 'most announcements are short')
 })
 
-test('crashes, copied stores and removals end well when devices reach each other through others', SLOW, async (t) => {
+test('crashes, copied stores and removals end well when devices reach each other through others', async (t) => {
   let advances = 0
   for (let seed = 1; seed <= (IS_LONG ? 30 : 2); seed++)
     for (const scenario of [run, runCopies, runRemoval])

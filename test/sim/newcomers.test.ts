@@ -12,7 +12,6 @@ const SEEDS = IS_LONG ? 32 : 4
 const MAX_SEEDS = 8 * SEEDS
 
 test(`seeds 1 to ${SEEDS}: devices that join from what a storage device keeps, while others go on or are gone, have one tree with them in the end`, async (t) => {
-  t.timeout(600_000)
   let anew = 0, synced = 0, again = 0
   for (let seed = 1; seed <= SEEDS || (seed <= MAX_SEEDS && (anew < SEEDS / 4 || again <= SEEDS)); seed++) {
     const { counts, synced: n } = await runNewcomers(seed)
@@ -25,7 +24,6 @@ test(`seeds 1 to ${SEEDS}: devices that join from what a storage device keeps, w
 })
 
 test('it is noticed: a device that takes the log of any newcomer, and compares no logs', async (t) => {
-  t.timeout(300_000)
   for (let seed = 173; seed < 253; seed++) {
     try {
       await runNewcomers(seed, { ...PLAIN, sabotage: ({ s: { replica, inbox } }) => {

@@ -20,7 +20,6 @@ function content(d: SimDevice, ino: number, text: string, off: number): Op {
 
 for (const isFinal of [false, true]) {
   test(`a file that was removed${isFinal ? ', for good,' : ''} while a write to it waited comes back with it, the same on all devices`, async (t) => {
-    t.timeout(60_000)
     const world = new World(5)
     try {
       const [ada, bob, cyd] = ['ada', 'bob', 'cyd'].map((name) => world.add(name)) as [SimDevice, SimDevice, SimDevice]

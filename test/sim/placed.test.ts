@@ -11,7 +11,6 @@ import { PLAIN } from './devices/variation.js'
 const SEEDS = IS_LONG ? 12 : 3
 
 test(`seeds 1 to ${SEEDS}: nothing is lost by placing, dropping and letting go, and every copy is where the plan wants it in the end`, async (t) => {
-  t.timeout(600_000)
   const total: Record<string, number> = {}
   const events = ['chunk let go', 'chunk dropped', 'setting', 'crash', 'called lost', 'gone for good']
   // What a seed does changes with the code, so more are run until every kind of event has happened.
@@ -23,7 +22,6 @@ test(`seeds 1 to ${SEEDS}: nothing is lost by placing, dropping and letting go, 
 })
 
 test('seed 20, slow: a device is not doubted for dropping a chunk before others learn that its removal is final', async (t) => {
-  t.timeout(300_000)
   const { counts } = await runPlaced(20, { ...PLAIN, isSlow: true })
   t.absent(counts.doubted)
 })
@@ -33,7 +31,6 @@ for (const [what, sabotage] of [
   ['that fetches nothing of what it is to hold', (d: SimDevice) => { d.s.placement!.ownShare.next = () => [] }],
 ] as const) {
   test(`it is noticed: a device ${what}`, async (t) => {
-    t.timeout(300_000)
     for (let seed = 1; seed < 10; seed++) {
       try {
         await runPlaced(seed, { ...PLAIN, sabotage })

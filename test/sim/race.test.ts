@@ -13,7 +13,6 @@ import { PLAIN } from './devices/variation.js'
 const SEEDS = IS_LONG ? 24 : 8
 
 test(`seeds 1 to ${SEEDS}: whoever drops, lets go of or releases a chunk, nothing is lost that anybody can need`, async (t) => {
-  t.timeout(300_000)
   const total: Record<string, number> = {}
   // Few seeds make a storage device release a chunk, and which ones do changes with the code.
   for (let seed = 1; seed <= SEEDS || (seed <= 60 && !total['chunk released']); seed++) {
@@ -24,14 +23,12 @@ test(`seeds 1 to ${SEEDS}: whoever drops, lets go of or releases a chunk, nothin
 })
 
 test('a seed replays exactly', async (t) => {
-  t.timeout(60_000)
   for (const seed of IS_LONG ? [4, 9] : [4]) t.is((await runRace(seed)).digest, (await runRace(seed)).digest)
 })
 
 // These seeds once found faults. What a seed does changes with the scenario, so they are only further samples.
 for (const seed of [37, 2069, 100388]) {
   longTest(`seed ${seed} keeps all invariants`, async (t) => {
-    t.timeout(60_000)
     await runRace(seed, PLAIN)
     t.pass()
   })
@@ -57,7 +54,6 @@ const SABOTAGE: [what: string, how: { sabotage: (d: SimDevice) => void }, from: 
 
 for (const [what, how, from] of SABOTAGE) {
   test(`it is noticed: ${what}`, async (t) => {
-    t.timeout(300_000)
     for (let seed = from; seed < from + 30; seed++) {
       try {
         await runRace(seed, { ...PLAIN, ...how })

@@ -8,7 +8,6 @@ import { PLAIN } from './devices/variation.js'
 const SEEDS = VARIANTS.length * (IS_LONG ? 20 : 1)
 
 test(`seeds 1 to ${SEEDS}: after removals, the others have one tree and all their durable writes`, async (t) => {
-  t.timeout(900_000)
   const total = { synced: 0, resyncs: 0 }
   for (let seed = 1; seed <= SEEDS; seed++) {
     const { counts, synced } = await runRemoval(seed)
@@ -20,7 +19,6 @@ test(`seeds 1 to ${SEEDS}: after removals, the others have one tree and all thei
 })
 
 test('with the boxes of release 9a4394ee, the thief obtains a secret', async (t) => {
-  t.timeout(900_000)
   const run = async () => {
     for (let seed = 1; seed <= 20; seed++) await runRemoval(seed, { ...PLAIN, hasOldBoxes: true })
   }
@@ -28,13 +26,11 @@ test('with the boxes of release 9a4394ee, the thief obtains a secret', async (t)
 })
 
 test('neither a snapshot nor an entry from the side of the thief makes the owner resync', async (t) => {
-  t.timeout(900_000)
   for (const seed of [168, 198]) t.ok((await runRemoval(seed)).synced > 0, `seed ${seed}`)
 })
 
 // Each of these seeds has lost a durable write or ended with different trees.
 longTest('seeds that have found faults', async (t) => {
-  t.timeout(900_000)
   for (const seed of [23, 27, 54, 162])
     t.ok((await runRemoval(seed, { ...PLAIN, isHonest: true })).synced > 0, `seed ${seed}`)
 })

@@ -6,7 +6,6 @@ import { runShifts, VARIANTS } from './devices/shifts.js'
 const SEEDS = VARIANTS.length * (IS_LONG ? 20 : 1)
 
 test(`seeds 1 to ${SEEDS}: devices that work in shifts end with one tree and all their durable writes`, async (t) => {
-  t.timeout(1_800_000)
   let resyncs = 0
   for (let seed = 1; seed <= SEEDS; seed++) {
     const { counts } = await runShifts(seed)

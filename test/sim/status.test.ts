@@ -4,7 +4,7 @@ import { run } from './devices/scenario.js'
 
 const OPTIONS = { layers: 'all', isStatusWatched: true } as const
 
-test('"Up to date" is true whenever a device or a storage device says it', { timeout: 300_000 }, async (t) => {
+test('"Up to date" is true whenever a device or a storage device says it', async (t) => {
   let said = 0
   for (const seed of [3, 4]) said += (await run(seed, OPTIONS)).counts['said "Up to date"'] ?? 0
   t.ok(said > 0, `it was said ${said} times`)

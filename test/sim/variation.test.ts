@@ -4,9 +4,7 @@ import { allKnobs } from '../../lib/knobs.js'
 import { Footprints } from '../../lib/order/causal/footprints.js'
 import { run } from './devices/scenario.js'
 
-const SLOW = { timeout: 300_000 }
-
-test('a seed with all layers replays exactly, runs commands, and leaves the knobs as they were', SLOW, async (t) => {
+test('a seed with all layers replays exactly, runs commands, and leaves the knobs as they were', async (t) => {
   const before = allKnobs().map(({ value }) => value)
   const [one, other] = [await run(2, { layers: 'all' }), await run(2, { layers: 'all' })]
   t.is(one.digest, other.digest)
@@ -19,7 +17,7 @@ test('a seed with all layers replays exactly, runs commands, and leaves the knob
   )
 })
 
-test('it is noticed: notes that have overflowed are taken for complete', SLOW, async (t) => {
+test('it is noticed: notes that have overflowed are taken for complete', async (t) => {
   const { reaches } = Footprints.prototype
   Footprints.prototype.reaches = () => true
   t.teardown(() => (Footprints.prototype.reaches = reaches), { force: true })

@@ -234,7 +234,6 @@ test('a drive without a retention is told about history, until it is set', async
 })
 
 test('the references of the history stay exact under random changes', async (t) => {
-  t.timeout(600_000)
   for (let seed = 1; seed <= (IS_LONG ? 100 : 3); seed++) {
     const w = await setUp(t)
     const next = random(seed)

@@ -100,25 +100,21 @@ test('keys that the provider refuses are read from the profile again', async (t)
   t.alike(await Promise.all([late.ask(), late.ask()]), ['done', 'done'])
 })
 
-test(
-  'credential_process gives keys, and new ones before they expire; its failure is told',
-  { timeout: 120_000 },
-  async (t) => {
-    const provider = await Provider.start(t)
-    const file = join(scratchDir(t), 'keys.json')
-    const prints = (AccessKeyId: string, Expiration: string) =>
-      writeFileSync(file, JSON.stringify({ Version: 1, AccessKeyId, SecretAccessKey: 's', Expiration }))
-    const user = userWith(t, `[default]\ncredential_process = cat ${file}\n`)
-    await t.exception(awsCredentials(user), /keys\.json/)
-    prints('first', new Date(Date.now() + 200_000).toISOString())
-    const { ask } = await opened(t, provider.address, user)
-    prints('second', inAnHour())
-    t.is(await ask(), 'done')
-    t.is(provider.lastKey, 'second')
-  },
-)
+test('credential_process gives keys, and new ones before they expire; its failure is told', async (t) => {
+  const provider = await Provider.start(t)
+  const file = join(scratchDir(t), 'keys.json')
+  const prints = (AccessKeyId: string, Expiration: string) =>
+    writeFileSync(file, JSON.stringify({ Version: 1, AccessKeyId, SecretAccessKey: 's', Expiration }))
+  const user = userWith(t, `[default]\ncredential_process = cat ${file}\n`)
+  await t.exception(awsCredentials(user), /keys\.json/)
+  prints('first', new Date(Date.now() + 200_000).toISOString())
+  const { ask } = await opened(t, provider.address, user)
+  prints('second', inAnHour())
+  t.is(await ask(), 'done')
+  t.is(provider.lastKey, 'second')
+})
 
-test('a role is assumed', { timeout: 120_000 }, async (t) => {
+test('a role is assumed', async (t) => {
   const sts = await Provider.start(t)
   const keys = `<AccessKeyId>role</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>token</SessionToken><Expiration>${inAnHour()}</Expiration>`
   sts.behaviour = () => ({
@@ -131,7 +127,7 @@ test('a role is assumed', { timeout: 120_000 }, async (t) => {
   t.alike([sts.lastKey, found.accessKeyId, found.sessionToken], ['me', 'role', 'token'])
 })
 
-test('instance metadata is asked only when that is turned on', { timeout: 120_000 }, async (t) => {
+test('instance metadata is asked only when that is turned on', async (t) => {
   const metadata = await Provider.start(t)
   const keys = JSON.stringify({ AccessKeyId: 'instance', SecretAccessKey: 's', Token: 'token', Expiration: inAnHour() })
   metadata.behaviour = (_, { url }) => ({ status: 200, body: url!.endsWith('/dfs') ? keys : 'dfs' })

@@ -84,87 +84,75 @@ test('a plug-in, loaded by the name of its package', async (t) => {
   t.is(await codeOf(() => loadModule(parseAddress('plugin:commander'))), 'USAGE', 'a package that is no back end')
 })
 
-test(
-  'S3, on a real server; throttled, full, and without answers',
-  { skip: NO_S3 !== undefined, timeout: 60_000 },
-  async (t) => {
-    const server = await S3Server.start(t)
-    const between = await Middleman.start(t, server.url)
-    const at = (prefix: string, keys = KEYS) =>
-      new S3Backend(parseS3(new URL(`s3://drive/${prefix}?endpoint=${between.url}`)), keys)
-    await keepsItsPromises(t, at('some/where'))
-    const backend = at('')
-    t.teardown(() => backend.close())
-    const file = join(REPOSITORY, 'package.json')
-    for (const [mood, fault] of [
-      ['busy', 'temporary'],
-      ['full', 'full'],
-      ['loses-answers', 'temporary'],
-      ['down', 'temporary'],
-    ] as const) {
-      between.mood = mood
-      t.is(await backend.put(`cc/${mood}`, file, 100, signal).catch(faultOf), fault, mood)
-      between.mood = 'good'
-    }
-    for (const mood of ['ahead', 'elsewhere'] as const) {
-      between.mood = mood
-      await backend.put(`cc/${mood}`, file, 100, signal)
-      t.is((await backend.read(`cc/${mood}`, 0, 100, signal)).length, 100, `it learns from the provider: ${mood}`)
-    }
+test('S3, on a real server; throttled, full, and without answers', { skip: NO_S3 !== undefined }, async (t) => {
+  const server = await S3Server.start(t)
+  const between = await Middleman.start(t, server.url)
+  const at = (prefix: string, keys = KEYS) =>
+    new S3Backend(parseS3(new URL(`s3://drive/${prefix}?endpoint=${between.url}`)), keys)
+  await keepsItsPromises(t, at('some/where'))
+  const backend = at('')
+  t.teardown(() => backend.close())
+  const file = join(REPOSITORY, 'package.json')
+  for (const [mood, fault] of [
+    ['busy', 'temporary'],
+    ['full', 'full'],
+    ['loses-answers', 'temporary'],
+    ['down', 'temporary'],
+  ] as const) {
+    between.mood = mood
+    t.is(await backend.put(`cc/${mood}`, file, 100, signal).catch(faultOf), fault, mood)
     between.mood = 'good'
-    await backend.put('cc/loses-answers', file, 100, signal)
-    t.is(
-      (await backend.read('cc/loses-answers', 0, 100, signal)).length,
-      100,
-      'what was done unheard may be done again',
-    )
-    const other = at('', { ...KEYS, secretAccessKey: 'wrong' })
-    t.is(await other.read('cc/loses-answers', 0, 1, signal).catch(faultOf), 'denied', 'a wrong key')
-    await other.close()
-    t.is(
-      await new S3Backend({ bucket: 'no-such', prefix: '', endpoint: between.url }, KEYS)
-        .read('a', 0, 1, signal)
-        .catch(faultOf),
-      'refused',
-      'no such bucket',
-    )
-  },
-)
+  }
+  for (const mood of ['ahead', 'elsewhere'] as const) {
+    between.mood = mood
+    await backend.put(`cc/${mood}`, file, 100, signal)
+    t.is((await backend.read(`cc/${mood}`, 0, 100, signal)).length, 100, `it learns from the provider: ${mood}`)
+  }
+  between.mood = 'good'
+  await backend.put('cc/loses-answers', file, 100, signal)
+  t.is((await backend.read('cc/loses-answers', 0, 100, signal)).length, 100, 'what was done unheard may be done again')
+  const other = at('', { ...KEYS, secretAccessKey: 'wrong' })
+  t.is(await other.read('cc/loses-answers', 0, 1, signal).catch(faultOf), 'denied', 'a wrong key')
+  await other.close()
+  t.is(
+    await new S3Backend({ bucket: 'no-such', prefix: '', endpoint: between.url }, KEYS)
+      .read('a', 0, 1, signal)
+      .catch(faultOf),
+    'refused',
+    'no such bucket',
+  )
+})
 
-test(
-  'S3: an answer without an end is given up; of an object that comes from its beginning the part is taken',
-  { timeout: 20_000 },
-  async (t) => {
-    const block = randomBytes(1 << 20)
-    let status = 206
-    const server = createServer((_request, response) => {
-      response.writeHead(status, { etag: '"1"' })
-      const more = () => {
-        while (!response.destroyed && response.write(block)) {
-          /* write until the buffer is full */
-        }
+test('S3: an answer without an end is given up; of an object that comes from its beginning the part is taken', async (t) => {
+  const block = randomBytes(1 << 20)
+  let status = 206
+  const server = createServer((_request, response) => {
+    response.writeHead(status, { etag: '"1"' })
+    const more = () => {
+      while (!response.destroyed && response.write(block)) {
+        /* write until the buffer is full */
       }
-      response.on('drain', more)
-      more()
-    })
-    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-    const backend = new S3Backend(
-      { bucket: 'drive', prefix: '', endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}` },
-      KEYS,
-    )
-    t.teardown(async () => {
-      await backend.close()
-      server.closeAllConnections()
-      server.close()
-    })
-    t.is(await backend.read('aa/01', 0, 1000, signal).catch(faultOf), 'temporary', 'more than was asked for')
-    status = 200
-    t.ok((await backend.read('aa/01', 5 << 20, 1000, signal)).equals(block.subarray(0, 1000)))
-    t.is(await backend.list('aa/', signal).next().catch(faultOf), 'refused', 'a list')
-    status = 500
-    t.is(await backend.remove('aa/01', signal).catch(faultOf), 'temporary', 'an error')
-  },
-)
+    }
+    response.on('drain', more)
+    more()
+  })
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  const backend = new S3Backend(
+    { bucket: 'drive', prefix: '', endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}` },
+    KEYS,
+  )
+  t.teardown(async () => {
+    await backend.close()
+    server.closeAllConnections()
+    server.close()
+  })
+  t.is(await backend.read('aa/01', 0, 1000, signal).catch(faultOf), 'temporary', 'more than was asked for')
+  status = 200
+  t.ok((await backend.read('aa/01', 5 << 20, 1000, signal)).equals(block.subarray(0, 1000)))
+  t.is(await backend.list('aa/', signal).next().catch(faultOf), 'refused', 'a list')
+  status = 500
+  t.is(await backend.remove('aa/01', signal).catch(faultOf), 'temporary', 'an error')
+})
 
 test('addresses of S3 that make no sense are refused', async (t) => {
   for (const text of [

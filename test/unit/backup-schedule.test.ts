@@ -29,42 +29,38 @@ function scheduled(t: Assert, drive: Drive): { backups: Backups; tick: () => Pro
   return { backups, tick }
 }
 
-test(
-  'a year of daily backups keeps the right sets, each of which restores, and the target stops growing',
-  { timeout: 240_000 },
-  async (t) => {
-    const { drive, key, clock, target } = await backedUpDrive(t, { keepMonthly: 6 })
-    const { backups, tick } = scheduled(t, drive)
-    const trees = new Map<string, string>()
-    const sizes: number[] = []
-    for (let day = 1; day <= 365; day++) {
-      // A little later each day, since a run is due one day after the previous one.
-      clock.advance(new Date(2041, 0, day, 12, day).getTime() - clock.nowMs())
-      // Without these days, the same sets are left at the end.
-      const isLastOfMonth = new Date(2041, 0, day + 1).getDate() === 1
-      if (day < 349 && day % 10 > 0 && !isLastOfMonth && !IS_LONG) continue
-      await writeRandom(drive, '/daily', 20_000)
-      // These outlive the rest of their packs.
-      await writeRandom(drive, `/rare-${trees.size % 8}`, 500)
-      await makeFinal(drive)
-      await tick()
-      trees.set(dateOf(clock.nowMs()), await describe(drive))
-      if (day === 240 || day === 330) sizes.push(target.objects('packs').length)
-    }
-    const { sets } = await backups.sets('usb')
-    const months = ['07-31', '08-31', '09-30', '10-31', '11-30']
-    const days = [25, 26, 27, 28, 29, 30, 31].map((day) => `12-${day}`)
-    t.alike(
-      sets.map(({ timeMs }) => dateOf(timeMs).slice(5)),
-      [...months, '12-15', '12-22', ...days],
-    )
-    for (const { timeMs } of sets) {
-      t.is(await restoredTree(t, key, { address: target.address, atMs: timeMs }), trees.get(dateOf(timeMs)))
-    }
-    t.ok(sizes[1] <= sizes[0] * 1.25, `${sizes.join(' and later ')} packs`)
-    t.ok(target.objects('metadata').length <= sets.length + 2)
-  },
-)
+test('a year of daily backups keeps the right sets, each of which restores, and the target stops growing', async (t) => {
+  const { drive, key, clock, target } = await backedUpDrive(t, { keepMonthly: 6 })
+  const { backups, tick } = scheduled(t, drive)
+  const trees = new Map<string, string>()
+  const sizes: number[] = []
+  for (let day = 1; day <= 365; day++) {
+    // A little later each day, since a run is due one day after the previous one.
+    clock.advance(new Date(2041, 0, day, 12, day).getTime() - clock.nowMs())
+    // Without these days, the same sets are left at the end.
+    const isLastOfMonth = new Date(2041, 0, day + 1).getDate() === 1
+    if (day < 349 && day % 10 > 0 && !isLastOfMonth && !IS_LONG) continue
+    await writeRandom(drive, '/daily', 20_000)
+    // These outlive the rest of their packs.
+    await writeRandom(drive, `/rare-${trees.size % 8}`, 500)
+    await makeFinal(drive)
+    await tick()
+    trees.set(dateOf(clock.nowMs()), await describe(drive))
+    if (day === 240 || day === 330) sizes.push(target.objects('packs').length)
+  }
+  const { sets } = await backups.sets('usb')
+  const months = ['07-31', '08-31', '09-30', '10-31', '11-30']
+  const days = [25, 26, 27, 28, 29, 30, 31].map((day) => `12-${day}`)
+  t.alike(
+    sets.map(({ timeMs }) => dateOf(timeMs).slice(5)),
+    [...months, '12-15', '12-22', ...days],
+  )
+  for (const { timeMs } of sets) {
+    t.is(await restoredTree(t, key, { address: target.address, atMs: timeMs }), trees.get(dateOf(timeMs)))
+  }
+  t.ok(sizes[1] <= sizes[0] * 1.25, `${sizes.join(' and later ')} packs`)
+  t.ok(target.objects('metadata').length <= sets.length + 2)
+})
 
 test('a backup whose disk is unplugged is retried, becomes overdue, and recovers', async (t) => {
   const { drive, clock, target } = await backedUpDrive(t)

@@ -105,49 +105,45 @@ test('a run writes only what has changed, and older sets are read-only copies', 
   t.absent(existsSync(dir), 'a failed restore leaves nothing')
 })
 
-test(
-  'after a kill at any request, the former or the new set restores, and the next run succeeds',
-  { timeout: 120_000 },
-  async (t) => {
-    const keep = { keepDaily: 1, keepWeekly: 0, keepMonthly: 0 }
-    const { drive, key, clock, target } = await backedUpDrive(t, keep)
-    const change = async (): Promise<string> => {
-      clock.advance(2 * DAY_MS)
-      await writeRandom(drive, '/changing', 100 * KIB)
-      await makeFinal(drive)
-      return describe(drive)
-    }
-    let former = ''
-    for (let run = 0; run < 2; run++) {
-      former = await change()
-      await drive.runBackup('usb')
-    }
-    const latest = await change()
-    const killed: FolderTarget[] = []
-    const requests = new Set<string>()
-    const end = beforeChanges(t, (kind, name) => {
-      requests.add(`${kind} ${name.split('/')[1]}`)
-      killed.push(new FolderTarget(t))
-      cpSync(target.dir, killed.at(-1)!.dir, { recursive: true })
-    })
+test('after a kill at any request, the former or the new set restores, and the next run succeeds', async (t) => {
+  const keep = { keepDaily: 1, keepWeekly: 0, keepMonthly: 0 }
+  const { drive, key, clock, target } = await backedUpDrive(t, keep)
+  const change = async (): Promise<string> => {
+    clock.advance(2 * DAY_MS)
+    await writeRandom(drive, '/changing', 100 * KIB)
+    await makeFinal(drive)
+    return describe(drive)
+  }
+  let former = ''
+  for (let run = 0; run < 2; run++) {
+    former = await change()
     await drive.runBackup('usb')
-    end()
-    t.is(requests.size, 8, 'packs, metadata, heads and lists of unused objects are each put and removed')
+  }
+  const latest = await change()
+  const killed: FolderTarget[] = []
+  const requests = new Set<string>()
+  const end = beforeChanges(t, (kind, name) => {
+    requests.add(`${kind} ${name.split('/')[1]}`)
+    killed.push(new FolderTarget(t))
+    cpSync(target.dir, killed.at(-1)!.dir, { recursive: true })
+  })
+  await drive.runBackup('usb')
+  end()
+  t.is(requests.size, 8, 'packs, metadata, heads and lists of unused objects are each put and removed')
 
-    for (const { address, dir } of killed) {
-      t.ok([former, latest].includes(await restoredTree(t, key, { address })))
-      rmSync(target.dir, { recursive: true })
-      renameSync(dir, target.dir)
-      // A device that had been killed there would not remember the later sets.
-      await drive.addBackup('usb', { address: target.address, ...keep })
-      const unfinished = `${target.objects('packs')[0]}.0000.part`
-      writeFileSync(unfinished, 'half')
-      const { isUnchanged } = await drive.runBackup('usb')
-      t.ok(isUnchanged || !existsSync(unfinished))
-      t.alike((await drive.checkBackup('usb', { data: IS_LONG })).problems, [])
-    }
-  },
-)
+  for (const { address, dir } of killed) {
+    t.ok([former, latest].includes(await restoredTree(t, key, { address })))
+    rmSync(target.dir, { recursive: true })
+    renameSync(dir, target.dir)
+    // A device that had been killed there would not remember the later sets.
+    await drive.addBackup('usb', { address: target.address, ...keep })
+    const unfinished = `${target.objects('packs')[0]}.0000.part`
+    writeFileSync(unfinished, 'half')
+    const { isUnchanged } = await drive.runBackup('usb')
+    t.ok(isUnchanged || !existsSync(unfinished))
+    t.alike((await drive.checkBackup('usb', { data: IS_LONG })).problems, [])
+  }
+})
 
 test('check names the file with a flipped byte, a restore saves the rest, and the next run repairs it', async (t) => {
   const { drive, key, target } = await backedUpDrive(t)

@@ -9,7 +9,6 @@ import { Drive } from '../../lib/drive.js'
 import { DFS, makeCli } from '../helpers/cli.js'
 import { must, REPOSITORY } from '../helpers/run.js'
 
-const LONG = { timeout: 120_000 }
 /** Where no terminal says how many it has. */
 const HELP_COLUMNS = 100
 
@@ -19,7 +18,7 @@ function brokenEarly(text: string): string | undefined {
   return lines.slice(0, -1).find((line, i) => /[^.:]$/.test(line) && line.length + 1 + lines[i + 1]!.split(' ')[0]!.length <= HELP_COLUMNS)
 }
 
-test('help teaches: every command has examples', LONG, async (t) => {
+test('help teaches: every command has examples', async (t) => {
   const cli = makeCli(t)
   const help = await cli.ok('help', 'all')
   const short = (await cli.ok('--help')).split('\n')
@@ -34,7 +33,7 @@ test('help teaches: every command has examples', LONG, async (t) => {
   t.is((await cli.ok('--version')).trim(), (JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8')) as { version: string }).version)
 })
 
-test('list and remove work in place of the words of each command', LONG, async (t) => {
+test('list and remove work in place of the words of each command', async (t) => {
   const cli = makeCli(t)
   await cli.ok('create')
   await cli.ok('mkdir', '/gone')
@@ -59,7 +58,7 @@ test('the reference names every command and exit code', (t) => {
   for (const [, code] of EXIT_TEXT.matchAll(/^ {2}(\d+) /gm)) t.ok(table.includes(`| ${code} |`), `exit code ${code}`)
 })
 
-test('wrong usage is one line and exit code 2', LONG, async (t) => {
+test('wrong usage is one line and exit code 2', async (t) => {
   const cli = makeCli(t)
   t.is((await cli.dfs([])).code, 2)
   t.alike(await cli.fails('nope'), [2, "unknown command 'nope'; see dfs --help"])
@@ -71,7 +70,7 @@ test('wrong usage is one line and exit code 2', LONG, async (t) => {
   t.absent(existsSync(cli.store), 'nothing was made')
 })
 
-test('without a store: exit code 3, and what to do', LONG, async (t) => {
+test('without a store: exit code 3, and what to do', async (t) => {
   const cli = makeCli(t)
   for (const args of [['ls'], ['status'], ['key'], ['fsck'], ['serve'], ['stop'], ['unmount', 'x']]) {
     const [code, message] = await cli.fails(...args)
@@ -81,7 +80,7 @@ test('without a store: exit code 3, and what to do', LONG, async (t) => {
   t.absent(existsSync(cli.store))
 })
 
-test('create: once, with a name, for its user alone', LONG, async (t) => {
+test('create: once, with a name, for its user alone', async (t) => {
   const cli = makeCli(t)
   const made = JSON.parse(await cli.ok('create', '--name', 'family', '--json')) as Record<string, unknown>
   t.alike([made.name, made.store, made.order, made.hasPassphrase], ['family', cli.store, 'causal', false])
@@ -96,7 +95,7 @@ test('create: once, with a name, for its user alone', LONG, async (t) => {
   t.is(status.deviceName, 'laptop')
 })
 
-test('a passphrase: from a file, from standard input, wrong, or none to be had', LONG, async (t) => {
+test('a passphrase: from a file, from standard input, wrong, or none to be had', async (t) => {
   const cli = makeCli(t)
   const file = (name: string, text: string) => {
     writeFileSync(join(cli.dir, name), text)
@@ -114,7 +113,7 @@ test('a passphrase: from a file, from standard input, wrong, or none to be had',
   t.is(code, 6, stderr)
 })
 
-test('status and key, for people and for programs', LONG, async (t) => {
+test('status and key, for people and for programs', async (t) => {
   const cli = makeCli(t)
   await cli.ok('create', '--name', 'n')
   const status = JSON.parse(await cli.ok('status', '--json')) as Record<string, unknown>
@@ -133,7 +132,7 @@ test('status and key, for people and for programs', LONG, async (t) => {
 })
 
 for (const withDaemon of [false, true]) {
-  test(`files there and back, ${withDaemon ? 'through the daemon' : 'without a daemon'}`, LONG, async (t) => {
+  test(`files there and back, ${withDaemon ? 'through the daemon' : 'without a daemon'}`, async (t) => {
     const cli = makeCli(t)
     await cli.ok('create')
     if (withDaemon) await cli.serve()
@@ -186,7 +185,7 @@ for (const withDaemon of [false, true]) {
   })
 }
 
-test('a store that something else holds: exit code 4, naming it', LONG, async (t) => {
+test('a store that something else holds: exit code 4, naming it', async (t) => {
   const cli = makeCli(t)
   const drive = await Drive.create(cli.store)
   t.teardown(() => drive.close(), { force: true })
@@ -196,14 +195,14 @@ test('a store that something else holds: exit code 4, naming it', LONG, async (t
   t.is((await cli.fails('serve'))[0], 4)
 })
 
-test('a command waits for the one before it', LONG, async (t) => {
+test('a command waits for the one before it', async (t) => {
   const cli = makeCli(t)
   await cli.ok('create')
   await Promise.all(['/a', '/b', '/c', '/d'].map((d) => cli.ok('mkdir', d)))
   t.is(await cli.ok('ls'), 'a\nb\nc\nd\n')
 })
 
-test('the daemon: one of each store, stopped by command', LONG, async (t) => {
+test('the daemon: one of each store, stopped by command', async (t) => {
   const cli = makeCli(t)
   await cli.ok('create')
   await cli.serve()
@@ -216,7 +215,7 @@ test('the daemon: one of each store, stopped by command', LONG, async (t) => {
   t.is(await cli.ok('ls'), '', 'the store is free at once')
 })
 
-test('the passphrase of a daemon is on no command line and in no environment', LONG, async (t) => {
+test('the passphrase of a daemon is on no command line and in no environment', async (t) => {
   const cli = makeCli(t)
   const secret = `secret-${randomBytes(8).toString('hex')}`
   writeFileSync(join(cli.dir, 'p'), secret)
@@ -231,7 +230,7 @@ test('the passphrase of a daemon is on no command line and in no environment', L
 })
 
 for (const withDaemon of [false, true]) {
-  test(`ctrl-C in the middle of put leaves nothing, ${withDaemon ? 'through the daemon' : 'without a daemon'}`, LONG, async (t) => {
+  test(`ctrl-C in the middle of put leaves nothing, ${withDaemon ? 'through the daemon' : 'without a daemon'}`, async (t) => {
     const cli = makeCli(t)
     await cli.ok('create')
     if (withDaemon) await cli.serve()
@@ -245,7 +244,7 @@ for (const withDaemon of [false, true]) {
   })
 }
 
-test('a reader that goes away ends a command', LONG, async (t) => {
+test('a reader that goes away ends a command', async (t) => {
   const cli = makeCli(t)
   await cli.ok('create')
   const big = join(cli.dir, 'big')
@@ -255,7 +254,7 @@ test('a reader that goes away ends a command', LONG, async (t) => {
   t.is(text, '10\n141\n')
 })
 
-test('names with control characters and beyond UTF-8', LONG, async (t) => {
+test('names with control characters and beyond UTF-8', async (t) => {
   const cli = makeCli(t)
   const drive = await Drive.create(cli.store)
   await drive.mkdir(Buffer.from([0xff, 0x41]))
@@ -267,7 +266,7 @@ test('names with control characters and beyond UTF-8', LONG, async (t) => {
   t.absent(message.includes('\u001b'), 'errors do not obey names')
 })
 
-test('replication of a directory; what a device that joins offers', { timeout: 60_000 }, async (t) => {
+test('replication of a directory; what a device that joins offers', async (t) => {
   const cli = makeCli(t)
   await cli.ok('create')
   await cli.ok('mkdir', '/dir')

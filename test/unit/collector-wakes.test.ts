@@ -9,7 +9,7 @@ import { scratchDir } from '../helpers/scratch.js'
 
 const MIB = 1 << 20
 
-test('much that was removed is given back while small changes go on all the time', { timeout: 180_000 }, async (t) => {
+test('much that was removed is given back while small changes go on all the time', async (t) => {
   const drive = await Drive.create(scratchDir(t))
   t.teardown(() => drive.close())
   const write = async (path: string, content: Buffer) => {
@@ -41,64 +41,59 @@ test('much that was removed is given back while small changes go on all the time
   )
 })
 
-test(
-  'once nobody has written for long, segments that are mostly alive are copied together, too',
-  { timeout: 60_000 },
-  async (t) => {
-    const drive = await Drive.create(scratchDir(t))
-    t.teardown(() => drive.close())
-    for (let i = 0; i < 20; i++) {
-      const file = await drive.open(`/${i}`, 'w')
-      await file.write(0, randomBytes(MIB))
-      await file.close()
+test('once nobody has written for long, segments that are mostly alive are copied together, too', async (t) => {
+  const drive = await Drive.create(scratchDir(t))
+  t.teardown(() => drive.close())
+  for (let i = 0; i < 20; i++) {
+    const file = await drive.open(`/${i}`, 'w')
+    await file.write(0, randomBytes(MIB))
+    await file.close()
+  }
+  await drive.sync()
+  let laterMs = 0
+  let look = () => {}
+  const timers = {
+    ...systemTimers,
+    nowMs: () => performance.now() + laterMs,
+    every: (_: number, run: () => void) => {
+      look = run
+      return () => {}
+    },
+  }
+  const { db, tree, chunks, store, space, journal, flusher, reader, files, pool, posix, contentHashes, replica } = drive
+  const collector = new Collector({
+    tasks: drive.tasks,
+    db,
+    tree,
+    chunks,
+    store,
+    space,
+    journal,
+    flusher,
+    reader,
+    files,
+    pool,
+    posix,
+    contentHashes,
+    replica,
+    timers,
+  })
+  collector.start()
+  t.teardown(() => collector.stop(), { order: -1 })
+  const round = async (ms: number) => {
+    laterMs += ms
+    for (let n = 0; n < 20; n++) {
+      look()
+      await sleep(20)
     }
-    await drive.sync()
-    let laterMs = 0
-    let look = () => {}
-    const timers = {
-      ...systemTimers,
-      nowMs: () => performance.now() + laterMs,
-      every: (_: number, run: () => void) => {
-        look = run
-        return () => {}
-      },
-    }
-    const { db, tree, chunks, store, space, journal, flusher, reader, files, pool, posix, contentHashes, replica } =
-      drive
-    const collector = new Collector({
-      tasks: drive.tasks,
-      db,
-      tree,
-      chunks,
-      store,
-      space,
-      journal,
-      flusher,
-      reader,
-      files,
-      pool,
-      posix,
-      contentHashes,
-      replica,
-      timers,
-    })
-    collector.start()
-    t.teardown(() => collector.stop(), { order: -1 })
-    const round = async (ms: number) => {
-      laterMs += ms
-      for (let n = 0; n < 20; n++) {
-        look()
-        await sleep(20)
-      }
-      return (await drive.status()).disk.segments
-    }
-    for (let i = 0; i < 20; i += 4) await drive.rm(`/${i}`)
-    await drive.sync()
-    await round(0)
-    const quiet = await round(6000)
-    t.ok(quiet > 19 * MIB, `${quiet} bytes after a moment: to copy them would take longer than it is worth`)
-    const rested = await round(30_000)
-    t.ok(rested < 15 * MIB * 1.15, `${rested} bytes for 15 files of 1 MiB`)
-    t.alike((await drive.fsck({ data: true })).problems, [])
-  },
-)
+    return (await drive.status()).disk.segments
+  }
+  for (let i = 0; i < 20; i += 4) await drive.rm(`/${i}`)
+  await drive.sync()
+  await round(0)
+  const quiet = await round(6000)
+  t.ok(quiet > 19 * MIB, `${quiet} bytes after a moment: to copy them would take longer than it is worth`)
+  const rested = await round(30_000)
+  t.ok(rested < 15 * MIB * 1.15, `${rested} bytes for 15 files of 1 MiB`)
+  t.alike((await drive.fsck({ data: true })).problems, [])
+})

@@ -6,7 +6,7 @@ import { makeCli } from '../helpers/cli.js'
 import { hasProgram } from '../helpers/programs.js'
 import { must } from '../helpers/run.js'
 
-test('bash completes commands, options, choices and files', { timeout: 60_000 }, async (t) => {
+test('bash completes commands, options, choices and files', async (t) => {
   const cli = makeCli(t)
   const script = join(cli.dir, 'dfs.bash')
   writeFileSync(script, await cli.ok('completion', 'bash'))
@@ -33,7 +33,7 @@ test('bash completes commands, options, choices and files', { timeout: 60_000 },
 })
 
 for (const shell of ['zsh', 'fish']) {
-  test(`the ${shell} script names every command${hasProgram(shell) ? ', and parses' : ''}`, { timeout: 60_000 }, async (t) => {
+  test(`the ${shell} script names every command${hasProgram(shell) ? ', and parses' : ''}`, async (t) => {
     const cli = makeCli(t)
     const text = await cli.ok('completion', shell)
     for (const { name } of COMMANDS) t.ok(text.includes(name), name)

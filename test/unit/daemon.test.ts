@@ -324,7 +324,7 @@ test('a store that cannot be opened again ends the daemon with what stopped it',
   t.ok(readFileSync(logPath(store), 'utf8').includes('cannot reopen the store'))
 })
 
-test('a daemon whose last mount goes while its store is opened again ends, too', { timeout: 30_000 }, async (t) => {
+test('a daemon whose last mount goes while its store is opened again ends, too', async (t) => {
   const { store, daemon, mount } = await start(t, 'while-mounted')
   await mount('/a')
   const answer = daemon.unmount('/a', { lazy: false })

@@ -12,7 +12,7 @@ import { httpNode } from '../helpers/http.js'
 import { must, REPOSITORY } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-test('the programs of docs/examples do what they say, over the network', { timeout: 180_000 }, async (t) => {
+test('the programs of docs/examples do what they say, over the network', async (t) => {
   const node = await httpNode(t)
   const { fs } = node.drive
   const dir = scratchDir(t)

@@ -7,7 +7,6 @@ import { DFS, makeCli } from '../helpers/cli.js'
 import { need } from '../helpers/programs.js'
 import { must } from '../helpers/run.js'
 
-const LONG = { timeout: 120_000 }
 const ERASE_LINE = '\r\u001b[K'
 
 /** Removes the progress lines that a slow copy draws and erases again. A line with an escape or a newline stays. */
@@ -18,7 +17,7 @@ function withoutProgress(output: string): string {
   return parts.filter((part, i) => !isProgress(part, i)).join('')
 }
 
-test('upload, list, download and delete are put, ls, get and rm', LONG, async (t) => {
+test('upload, list, download and delete are put, ls, get and rm', async (t) => {
   const cli = makeCli(t)
   await cli.ok('create')
   writeFileSync(join(cli.dir, 'a'), 'text')
@@ -34,7 +33,7 @@ test('upload, list, download and delete are put, ls, get and rm', LONG, async (t
   t.ok(message.includes('dfs download --help'), message)
 })
 
-test('on a terminal put ends with the command that gets the files back', LONG, async (t) => {
+test('on a terminal put ends with the command that gets the files back', async (t) => {
   need('script')
   const cli = makeCli(t)
   await cli.ok('create')

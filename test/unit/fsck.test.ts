@@ -22,7 +22,7 @@ function scansOf(drive: Drive): string[] {
   return seen
 }
 
-test('what reads the whole index does so beside the main thread', { timeout: 60_000 }, async (t) => {
+test('what reads the whole index does so beside the main thread', async (t) => {
   keepThreads()
   const drive = await Drive.create(join(scratchDir(t), 'store'))
   t.teardown(() => drive.close())

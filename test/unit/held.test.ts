@@ -127,94 +127,86 @@ test('changes to a file that stands in for another wait, too', async (t) => {
   )
 })
 
-test(
-  'no line is lost that programs append while the log is held and goes on, also to files that were made just then',
-  { timeout: 60_000 },
-  async (t) => {
-    for (const seed of [1, 2, 3, 4, 5, 6]) {
-      const next = random(seed)
-      const pause = (mostMs: number) => new Promise((resolve) => setTimeout(resolve, next() * mostMs))
-      const drive = await Drive.create(join(scratchDir(t), 'store'))
-      t.teardown(() => drive.close(), { order: -1, force: true })
-      drive.share()
-      await drive.sync()
-      drive.replica.mayAppend = () => seed % 2 === 0
-      const { localLog } = drive.replica
-      const written: string[] = []
-      let isOver = false
-      const program = async (name: string) => {
-        for (let n = 0; n < 40; n++) {
-          await pause(6)
-          const path = ['/log', '/notes', '/jobs'][Math.floor(next() * 3)]
-          if (next() < 0.1)
-            await drive.rename(path, `${path}.${name}${n}`).catch(() => {
-              /* the file does not exist yet */
-            })
-          const file = await drive.open(path, 'a')
-          await drive.files.append(drive.files.find((await file.stat()).ino)!.inode, Buffer.from(`${name} ${n}\n`))
-          if (next() < 0.6) {
-            await file.sync()
-            written.push(`${name} ${n}`)
-          }
-          await file.close()
+test('no line is lost that programs append while the log is held and goes on, also to files that were made just then', async (t) => {
+  for (const seed of [1, 2, 3, 4, 5, 6]) {
+    const next = random(seed)
+    const pause = (mostMs: number) => new Promise((resolve) => setTimeout(resolve, next() * mostMs))
+    const drive = await Drive.create(join(scratchDir(t), 'store'))
+    t.teardown(() => drive.close(), { order: -1, force: true })
+    drive.share()
+    await drive.sync()
+    drive.replica.mayAppend = () => seed % 2 === 0
+    const { localLog } = drive.replica
+    const written: string[] = []
+    let isOver = false
+    const program = async (name: string) => {
+      for (let n = 0; n < 40; n++) {
+        await pause(6)
+        const path = ['/log', '/notes', '/jobs'][Math.floor(next() * 3)]
+        if (next() < 0.1)
+          await drive.rename(path, `${path}.${name}${n}`).catch(() => {
+            /* the file does not exist yet */
+          })
+        const file = await drive.open(path, 'a')
+        await drive.files.append(drive.files.find((await file.stat()).ino)!.inode, Buffer.from(`${name} ${n}\n`))
+        if (next() < 0.6) {
+          await file.sync()
+          written.push(`${name} ${n}`)
         }
-      }
-      const holding = (async () => {
-        while (!isOver) {
-          await pause(30)
-          localLog.hold()
-          await pause(30)
-          if (next() < 0.6) localLog.renew()
-          else localLog.resume()
-        }
-      })()
-      await Promise.all(['a', 'b'].map(program))
-      isOver = true
-      await holding
-      await drive.sync()
-      const found: string[] = []
-      for await (const { name } of drive.opendir('/')) {
-        const file = await drive.open(Buffer.concat([Buffer.from('/'), name]))
-        found.push(...(await file.read(0, 10_000)).toString().split('\n').slice(0, -1))
         await file.close()
       }
-      t.is(new Set(found).size, found.length, 'no line is there twice')
-      t.alike(
-        written.filter((line) => !found.includes(line)),
-        [],
-        `seed ${seed}`,
-      )
     }
-  },
-)
-
-test(
-  'a store is closed though its log stays held, or is held once more meanwhile, with what was written',
-  { timeout: 60_000 },
-  async (t) => {
-    const dir = join(scratchDir(t), 'store')
-    const drive = await Drive.create(dir)
-    drive.share()
-    const file = await drive.open('/log', 'w')
-    await file.sync()
-    drive.replica.localLog.hold()
-    await file.write(0, Buffer.from('line\n'))
-    await file.close()
-    const { end } = drive.replica.localLog
-    drive.replica.localLog.end = function (isDirty) {
-      end.call(this, isDirty)
-      this.hold()
+    const holding = (async () => {
+      while (!isOver) {
+        await pause(30)
+        localLog.hold()
+        await pause(30)
+        if (next() < 0.6) localLog.renew()
+        else localLog.resume()
+      }
+    })()
+    await Promise.all(['a', 'b'].map(program))
+    isOver = true
+    await holding
+    await drive.sync()
+    const found: string[] = []
+    for await (const { name } of drive.opendir('/')) {
+      const file = await drive.open(Buffer.concat([Buffer.from('/'), name]))
+      found.push(...(await file.read(0, 10_000)).toString().split('\n').slice(0, -1))
+      await file.close()
     }
-    await drive.close()
-    const again = await Drive.open(dir)
-    t.teardown(() => again.close(), { order: -1, force: true })
-    const read = await again.open('/log')
-    t.is((await read.read(0, 100)).toString(), 'line\n')
-    await read.close()
-  },
-)
+    t.is(new Set(found).size, found.length, 'no line is there twice')
+    t.alike(
+      written.filter((line) => !found.includes(line)),
+      [],
+      `seed ${seed}`,
+    )
+  }
+})
 
-test('what others have of one log says nothing of the next one', { timeout: 30_000 }, async (t) => {
+test('a store is closed though its log stays held, or is held once more meanwhile, with what was written', async (t) => {
+  const dir = join(scratchDir(t), 'store')
+  const drive = await Drive.create(dir)
+  drive.share()
+  const file = await drive.open('/log', 'w')
+  await file.sync()
+  drive.replica.localLog.hold()
+  await file.write(0, Buffer.from('line\n'))
+  await file.close()
+  const { end } = drive.replica.localLog
+  drive.replica.localLog.end = function (isDirty) {
+    end.call(this, isDirty)
+    this.hold()
+  }
+  await drive.close()
+  const again = await Drive.open(dir)
+  t.teardown(() => again.close(), { order: -1, force: true })
+  const read = await again.open('/log')
+  t.is((await read.read(0, 100)).toString(), 'line\n')
+  await read.close()
+})
+
+test('what others have of one log says nothing of the next one', async (t) => {
   const drive = await Drive.create(join(scratchDir(t), 'store'))
   t.teardown(() => drive.close(), { order: -1, force: true })
   drive.share()

@@ -4,7 +4,7 @@ import { LinkedDrive } from '../helpers/linked-drive.js'
 import { until } from '../helpers/until.js'
 
 for (const by of ['this version', 'an older version']) {
-  test(`a device joins after ${by} has turned the history off`, { timeout: 60_000 }, async (t) => {
+  test(`a device joins after ${by} has turned the history off`, async (t) => {
     const first = await LinkedDrive.create(t)
     const { settings, replica, db, journal } = first.drive
     for (const retention of ['auto', '0']) {

@@ -18,97 +18,93 @@ import { seeded } from '../sim/network.js'
 const FILE_BYTES = 200_000
 
 for (const seed of IS_LONG ? Array.from({ length: 40 }, () => randomInt(1e9)) : [1]) {
-  test(
-    `after a power cut, files hold a state no older than their last fsync (seed ${seed})`,
-    { timeout: 120_000 },
-    async (t) => {
-      const random = seeded(seed)
-      const below = (n: number) => Math.floor(random() * n)
-      const { open, keep, cut, store } = await drive(t)
-      let path = store
-      let d = await open()
-      let names = ['a', 'b', 'c']
-      /** For each file, the contents that it has had since its last fsync, oldest first. */
-      const states = new Map<string, Buffer[]>(names.map((name) => [name, [Buffer.alloc(0)]]))
-      for (const name of names) make(d, name)
-      await d.sync()
-      await d.journal.settle()
-      keep()
-      let stopKeeping = d.journal.synced.on(() => keep(path))
-      for (let round = 0; round < 3; round++) {
-        for (let step = 0; step < 100; step++) {
-          const name = names[below(names.length)]
-          const inode = d.posix.lookup(d.rootIno, Buffer.from(name))
-          if (typeof inode === 'string') throw new Error(inode)
-          const known = states.get(name)!
-          const now = known[known.length - 1]
-          const dice = below(100)
-          if (dice < 60) {
-            const off = below(3) === 0 ? now.length : below(Math.min(now.length, FILE_BYTES) + 1)
-            const data = randomBytes(1 + below(below(10) === 0 ? 30_000 : 5000))
-            const next: Buffer = Buffer.alloc(Math.max(now.length, off + data.length))
-            now.copy(next)
-            data.copy(next, off)
-            await d.files.write(inode, off, data)
-            known.push(next)
-            if (below(4) > 0) {
-              await d.posix.fsync(inode)
-              known.splice(0, known.length - 1)
-            }
-          } else if (dice < 70) {
-            const size = below(now.length + 1000)
-            const next = Buffer.alloc(size)
-            now.copy(next)
-            d.files.truncate(inode, size)
-            known.push(next)
-          } else if (dice < 80) {
-            void d.files.flushAll()
-            if (below(2) === 0) await new Promise((resolve) => setTimeout(resolve, below(20)))
-          } else if (dice < 90) await d.journal.settle()
-          else if (dice < 95) {
-            const to = `${name}${below(1000)}`
-            if (names.includes(to)) continue
-            const outcome = await d.posix.rename(d.rootIno, Buffer.from(name), d.rootIno, Buffer.from(to), 0)
-            if (outcome !== '') throw new Error(outcome)
-            await d.posix.fsync(inode)
-            known.splice(0, known.length - 1)
-            names = names.map((n) => (n === name ? to : n))
-            states.delete(name)
-            states.set(to, known)
-          } else {
-            await d.posix.setattr(inode.ino, { mtime: { sec: 1000 + step, nsec: 0 } })
+  test(`after a power cut, files hold a state no older than their last fsync (seed ${seed})`, async (t) => {
+    const random = seeded(seed)
+    const below = (n: number) => Math.floor(random() * n)
+    const { open, keep, cut, store } = await drive(t)
+    let path = store
+    let d = await open()
+    let names = ['a', 'b', 'c']
+    /** For each file, the contents that it has had since its last fsync, oldest first. */
+    const states = new Map<string, Buffer[]>(names.map((name) => [name, [Buffer.alloc(0)]]))
+    for (const name of names) make(d, name)
+    await d.sync()
+    await d.journal.settle()
+    keep()
+    let stopKeeping = d.journal.synced.on(() => keep(path))
+    for (let round = 0; round < 3; round++) {
+      for (let step = 0; step < 100; step++) {
+        const name = names[below(names.length)]
+        const inode = d.posix.lookup(d.rootIno, Buffer.from(name))
+        if (typeof inode === 'string') throw new Error(inode)
+        const known = states.get(name)!
+        const now = known[known.length - 1]
+        const dice = below(100)
+        if (dice < 60) {
+          const off = below(3) === 0 ? now.length : below(Math.min(now.length, FILE_BYTES) + 1)
+          const data = randomBytes(1 + below(below(10) === 0 ? 30_000 : 5000))
+          const next: Buffer = Buffer.alloc(Math.max(now.length, off + data.length))
+          now.copy(next)
+          data.copy(next, off)
+          await d.files.write(inode, off, data)
+          known.push(next)
+          if (below(4) > 0) {
             await d.posix.fsync(inode)
             known.splice(0, known.length - 1)
           }
+        } else if (dice < 70) {
+          const size = below(now.length + 1000)
+          const next = Buffer.alloc(size)
+          now.copy(next)
+          d.files.truncate(inode, size)
+          known.push(next)
+        } else if (dice < 80) {
+          void d.files.flushAll()
+          if (below(2) === 0) await new Promise((resolve) => setTimeout(resolve, below(20)))
+        } else if (dice < 90) await d.journal.settle()
+        else if (dice < 95) {
+          const to = `${name}${below(1000)}`
+          if (names.includes(to)) continue
+          const outcome = await d.posix.rename(d.rootIno, Buffer.from(name), d.rootIno, Buffer.from(to), 0)
+          if (outcome !== '') throw new Error(outcome)
+          await d.posix.fsync(inode)
+          known.splice(0, known.length - 1)
+          names = names.map((n) => (n === name ? to : n))
+          states.delete(name)
+          states.set(to, known)
+        } else {
+          await d.posix.setattr(inode.ino, { mtime: { sec: 1000 + step, nsec: 0 } })
+          await d.posix.fsync(inode)
+          known.splice(0, known.length - 1)
         }
-        const next = await cut(`cut${round}`, path)
-        stopKeeping()
-        const mtimes = new Map(names.map((name) => [name, d.posix.lookup(d.rootIno, Buffer.from(name))]))
-        path = next
-        d = await open(path)
-        stopKeeping = d.journal.synced.on(() => keep(path))
-        for (const name of names) {
-          const found = await contentOf(d, `/${name}`)
-          const known = states.get(name)!
-          if (!known.some((state) => state.equals(found)))
-            t.fail(`round ${round}: ${name} holds ${found.length} bytes that it never held since its last fsync`)
-          states.set(name, [found])
-          const [before, after] = [mtimes.get(name)!, d.posix.lookup(d.rootIno, Buffer.from(name))]
-          if (
-            known.length === 1 &&
-            typeof before !== 'string' &&
-            typeof after !== 'string' &&
-            before.mtime !== after.mtime
-          )
-            t.fail(`${name} has another mtime`)
-        }
-        const { problems } = await d.fsck({ data: true })
-        t.alike(problems, [])
-        await d.journal.settle()
-        keep(path)
       }
-    },
-  )
+      const next = await cut(`cut${round}`, path)
+      stopKeeping()
+      const mtimes = new Map(names.map((name) => [name, d.posix.lookup(d.rootIno, Buffer.from(name))]))
+      path = next
+      d = await open(path)
+      stopKeeping = d.journal.synced.on(() => keep(path))
+      for (const name of names) {
+        const found = await contentOf(d, `/${name}`)
+        const known = states.get(name)!
+        if (!known.some((state) => state.equals(found)))
+          t.fail(`round ${round}: ${name} holds ${found.length} bytes that it never held since its last fsync`)
+        states.set(name, [found])
+        const [before, after] = [mtimes.get(name)!, d.posix.lookup(d.rootIno, Buffer.from(name))]
+        if (
+          known.length === 1 &&
+          typeof before !== 'string' &&
+          typeof after !== 'string' &&
+          before.mtime !== after.mtime
+        )
+          t.fail(`${name} has another mtime`)
+      }
+      const { problems } = await d.fsck({ data: true })
+      t.alike(problems, [])
+      await d.journal.settle()
+      keep(path)
+    }
+  })
 }
 
 /** Creates a file whose first word is already committed to the index. */

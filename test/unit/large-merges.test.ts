@@ -91,7 +91,7 @@ test('writes to a file with a conflict copy do not read all of its extents each'
   t.ok(read < 3000, `${read} extents were read`)
 })
 
-test('late entries do not reapply the later ones for each of their slices', { timeout: 120_000 }, async (t) => {
+test('late entries do not reapply the later ones for each of their slices', async (t) => {
   setKnobs(t, { 'inbox.MIN_SLICE_OPS': 10, 'inbox.MAX_SLICE_OPS': 10 })
   const count = 400
   const early = await LinkedDrive.create(t)

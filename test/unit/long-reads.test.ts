@@ -60,7 +60,7 @@ async function streamed(
   return wrong
 }
 
-test('many readers of more than the cache holds all get their bytes', { timeout: 120_000 }, async (t) => {
+test('many readers of more than the cache holds all get their bytes', async (t) => {
   const files = Object.fromEntries(['/a', '/b', '/c'].map((path) => [path, randomBytes(40 * MIB + 12_345)]))
   const drive = await driveWith(t, files)
   for (let round = 0; round < 2; round++) {
@@ -71,7 +71,7 @@ test('many readers of more than the cache holds all get their bytes', { timeout:
   }
 })
 
-test('reads that are cancelled give nothing to others that is not theirs', { timeout: 120_000 }, async (t) => {
+test('reads that are cancelled give nothing to others that is not theirs', async (t) => {
   const content = randomBytes(48 * MIB)
   const drive = await driveWith(t, { '/f': content })
   const inode = drive.tree.get((await drive.stat('/f')).ino)!
@@ -88,7 +88,7 @@ test('reads that are cancelled give nothing to others that is not theirs', { tim
   t.is(wrong, 0)
 })
 
-test('a read that waits keeps what it has while others use all memory', { timeout: 120_000 }, async (t) => {
+test('a read that waits keeps what it has while others use all memory', async (t) => {
   const files = { '/a': randomBytes(12 * MIB), '/b': randomBytes(64 * MIB) }
   const source = new Elsewhere()
   source.isSlow = true

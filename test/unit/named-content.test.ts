@@ -161,7 +161,7 @@ test('no more is owed than a commit can seal in a moment', async (t) => {
 })
 
 for (const seed of IS_LONG ? Array.from({ length: 40 }, () => randomInt(1e9)) : [1]) {
-  test(`whichever op ends a batch, each name has a whole document (seed ${seed})`, { timeout: 120_000 }, async (t) => {
+  test(`whichever op ends a batch, each name has a whole document (seed ${seed})`, async (t) => {
     const random = seeded(seed)
     const below = (n: number) => Math.floor(random() * n)
     const { d, keep, after } = await begin(t)

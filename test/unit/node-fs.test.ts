@@ -327,7 +327,7 @@ const CALLS: Record<string, (fs: Fs, at: (path: string) => string) => Promise<un
 }
 const { X_OK: fs_X, COPYFILE_EXCL: fs_EXCL } = fs.constants
 
-test('drive.fs does what node:fs/promises does', { timeout: 60_000 }, async (t) => {
+test('drive.fs does what node:fs/promises does', async (t) => {
   const dir = scratchDir(t)
   const drive = await Drive.create(join(dir, 'store'))
   t.teardown(() => drive.close())
@@ -345,41 +345,37 @@ test('drive.fs does what node:fs/promises does', { timeout: 60_000 }, async (t) 
   }
 })
 
-test(
-  'watch tells of all changes, here and at a node elsewhere, until it is aborted',
-  { timeout: 60_000 },
-  async (t) => {
-    const served = await httpNode(t)
-    const remote = await connect(`http://${served.server.address}`)
-    t.teardown(() => remote.close())
-    for (const { fs } of [served.drive, remote]) {
-      await fs.mkdir('/w/below', { recursive: true })
-      for (const name of ['changed', 'gone', 'moved']) await fs.writeFile(`/w/${name}`, name)
-      const controller = new AbortController()
-      const watcher = fs.watch('/w', { recursive: true, signal: controller.signal })[Symbol.asyncIterator]()
-      const seen = new Set<string>()
-      let next = watcher.next()
-      // Wait for the first scan, because changes made before it finishes are reported differently.
-      await new Promise((resolve) => setTimeout(resolve, 100))
-      await fs.appendFile('/w/changed', '!')
-      await fs.unlink('/w/gone')
-      await fs.rename('/w/moved', '/w/below/here')
-      const expected = ['change changed', 'rename below/here', 'rename gone', 'rename moved']
-      while (seen.size < expected.length) {
-        const { eventType, filename } = (await next).value as Seen
-        seen.add(`${eventType} ${filename}`)
-        next = watcher.next()
-      }
-      t.alike([...seen].sort(), expected)
-      controller.abort()
-      await t.exception(next, /aborted/)
-      await fs.rm('/w', { recursive: true })
+test('watch tells of all changes, here and at a node elsewhere, until it is aborted', async (t) => {
+  const served = await httpNode(t)
+  const remote = await connect(`http://${served.server.address}`)
+  t.teardown(() => remote.close())
+  for (const { fs } of [served.drive, remote]) {
+    await fs.mkdir('/w/below', { recursive: true })
+    for (const name of ['changed', 'gone', 'moved']) await fs.writeFile(`/w/${name}`, name)
+    const controller = new AbortController()
+    const watcher = fs.watch('/w', { recursive: true, signal: controller.signal })[Symbol.asyncIterator]()
+    const seen = new Set<string>()
+    let next = watcher.next()
+    // Wait for the first scan, because changes made before it finishes are reported differently.
+    await new Promise((resolve) => setTimeout(resolve, 100))
+    await fs.appendFile('/w/changed', '!')
+    await fs.unlink('/w/gone')
+    await fs.rename('/w/moved', '/w/below/here')
+    const expected = ['change changed', 'rename below/here', 'rename gone', 'rename moved']
+    while (seen.size < expected.length) {
+      const { eventType, filename } = (await next).value as Seen
+      seen.add(`${eventType} ${filename}`)
+      next = watcher.next()
     }
-    t.alike(served.faults, [])
-  },
-)
+    t.alike([...seen].sort(), expected)
+    controller.abort()
+    await t.exception(next, /aborted/)
+    await fs.rm('/w', { recursive: true })
+  }
+  t.alike(served.faults, [])
+})
 
-test('isomorphic-git works in a drive, through a store and over the network', { timeout: 120_000 }, async (t) => {
+test('isomorphic-git works in a drive, through a store and over the network', async (t) => {
   const served = await httpNode(t)
   const remote = await connect(`http://${served.server.address}`)
   t.teardown(() => remote.close())

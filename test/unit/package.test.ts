@@ -21,7 +21,7 @@ function programs(): { code: string; output: string }[] {
   }))
 }
 
-test('the programs of docs/reference/library.md have types, and do what it says', { timeout: 120_000 }, async (t) => {
+test('the programs of docs/reference/library.md have types, and do what it says', async (t) => {
   const dir = scratchDir(t)
   mkdirSync(join(dir, 'node_modules'))
   symlinkSync(ROOT, join(dir, 'node_modules/dfs'))

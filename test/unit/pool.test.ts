@@ -139,7 +139,7 @@ function endingWorker(t: Assert): { script: URL; flag: string; started(): number
   return { script: pathToFileURL(script), flag, started: () => readFileSync(log, 'utf8').length }
 }
 
-test('what a worker had when it ended is done again, by others or on the main thread', { timeout: 20_000 }, async (t) => {
+test('what a worker had when it ended is done again, by others or on the main thread', async (t) => {
   const { script, flag, started } = endingWorker(t)
   const pool = openPool(t, { workers: 1, script })
   const { arena } = arenaOf(100_000)
@@ -162,7 +162,7 @@ test('what a worker had when it ended is done again, by others or on the main th
   t.is(await seal(), expected)
 })
 
-test('without the program on the disk all is sealed on the main thread', { timeout: 20_000 }, async (t) => {
+test('without the program on the disk all is sealed on the main thread', async (t) => {
   const pool = openPool(t, { script: pathToFileURL(join(scratchDir(t), 'gone.mjs')) })
   const { arena, bytes } = arenaOf(1_000_000)
   const chunks = await pool.cut({ arena, runs: [{ start: 0, length: 1_000_000 }], average: 65536 })

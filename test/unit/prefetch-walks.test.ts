@@ -155,7 +155,7 @@ function below(t: Assert, value: number, limit: number, what: string): void {
   t.ok(value <= limit, `${what}: ${Math.round(value)} of at most ${Math.round(limit)}`)
 }
 
-test('guesses on a link with a round trip of 50 ms', { timeout: 120_000 }, async (t) => {
+test('guesses on a link with a round trip of 50 ms', async (t) => {
   const randomBytes = fixKey(t, 1)
   const { drive } = await driveElsewhere(scratchDir(t), {})
   t.teardown(() => drive.close())

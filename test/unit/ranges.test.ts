@@ -196,46 +196,42 @@ async function afterCrash(t: Assert, drive: Drive): Promise<Drive> {
   return opened
 }
 
-test(
-  'ranges: whatever a program asks the API for is refused, or is there after a crash',
-  { timeout: 60_000 },
-  async (t) => {
-    const drive = await Drive.create(join(scratchDir(t), 'store'))
-    t.teardown(() => drive.close(), { order: -1, force: true })
-    const file = await drive.open('/file', 'w')
-    await file.write(0, Buffer.from('content'))
-    const odd = [-1, 0.5, NaN, Infinity, 2 ** 32, 2 ** 53, 1e300]
-    const calls: [string, () => Promise<unknown>][] = [
-      ...odd.flatMap((n): [string, () => Promise<unknown>][] => [
-        [`chmod ${n}`, () => drive.chmod('/file', n)],
-        [`chown ${n}`, () => drive.chown('/file', n, 0)],
-        [`utimes ${n}`, () => drive.utimes('/file', n, n)],
-        [`truncate ${n}`, () => file.truncate(n)],
-        [`write at ${n}`, () => file.write(n, Buffer.from('x'))],
-        [`mkdir with mode ${n}`, () => drive.mkdir(`/dir ${n}`, { mode: n })],
-      ]),
-      ['a symlink to nothing', () => drive.symlink('', '/link')],
-      ['a symlink to a NUL byte', () => drive.symlink('a\0b', '/link')],
-      ['a long symlink', () => drive.symlink('x'.repeat(5000), '/link')],
-      ['a long name', () => drive.mkdir(`/${'x'.repeat(256)}`)],
-      ['an attribute with a NUL byte', () => drive.setXattr('/file', Buffer.from('user.a\0b'), Buffer.from('x'))],
-      ['a large attribute', () => drive.setXattr('/file', Buffer.from('user.a'), Buffer.alloc(1 << 17))],
-    ]
-    for (const [what, call] of calls) {
-      const code = await codeOf(call)
-      t.absent(code.startsWith('not a DfsError'), `${what}: ${code}`)
-    }
-    await file.close()
-    const again = await afterCrash(t, drive)
-    const of = async (d: Drive) => {
-      const { atimeMs, ...rest } = await d.stat('/file')
-      return rest
-    }
-    t.alike(await of(again), await of(drive))
-    const { entries, problems } = await again.fsck()
-    t.ok(entries > 0 && !problems.some(({ kind }) => kind === 'log-chain'), 'others can read all of it')
-  },
-)
+test('ranges: whatever a program asks the API for is refused, or is there after a crash', async (t) => {
+  const drive = await Drive.create(join(scratchDir(t), 'store'))
+  t.teardown(() => drive.close(), { order: -1, force: true })
+  const file = await drive.open('/file', 'w')
+  await file.write(0, Buffer.from('content'))
+  const odd = [-1, 0.5, NaN, Infinity, 2 ** 32, 2 ** 53, 1e300]
+  const calls: [string, () => Promise<unknown>][] = [
+    ...odd.flatMap((n): [string, () => Promise<unknown>][] => [
+      [`chmod ${n}`, () => drive.chmod('/file', n)],
+      [`chown ${n}`, () => drive.chown('/file', n, 0)],
+      [`utimes ${n}`, () => drive.utimes('/file', n, n)],
+      [`truncate ${n}`, () => file.truncate(n)],
+      [`write at ${n}`, () => file.write(n, Buffer.from('x'))],
+      [`mkdir with mode ${n}`, () => drive.mkdir(`/dir ${n}`, { mode: n })],
+    ]),
+    ['a symlink to nothing', () => drive.symlink('', '/link')],
+    ['a symlink to a NUL byte', () => drive.symlink('a\0b', '/link')],
+    ['a long symlink', () => drive.symlink('x'.repeat(5000), '/link')],
+    ['a long name', () => drive.mkdir(`/${'x'.repeat(256)}`)],
+    ['an attribute with a NUL byte', () => drive.setXattr('/file', Buffer.from('user.a\0b'), Buffer.from('x'))],
+    ['a large attribute', () => drive.setXattr('/file', Buffer.from('user.a'), Buffer.alloc(1 << 17))],
+  ]
+  for (const [what, call] of calls) {
+    const code = await codeOf(call)
+    t.absent(code.startsWith('not a DfsError'), `${what}: ${code}`)
+  }
+  await file.close()
+  const again = await afterCrash(t, drive)
+  const of = async (d: Drive) => {
+    const { atimeMs, ...rest } = await d.stat('/file')
+    return rest
+  }
+  t.alike(await of(again), await of(drive))
+  const { entries, problems } = await again.fsck()
+  t.ok(entries > 0 && !problems.some(({ kind }) => kind === 'log-chain'), 'others can read all of it')
+})
 
 test('ranges: a store with times beyond all that a log entry holds opens, and its undo records are read', async (t) => {
   const dir = join(scratchDir(t), 'store')

@@ -66,7 +66,7 @@ test('what was fsynced since the last durable commit comes back, in order, once'
   }
 })
 
-test('more than both halves hold: commits follow, and nothing of it is lost', { timeout: 120_000 }, async (t) => {
+test('more than both halves hold: commits follow, and nothing of it is lost', async (t) => {
   const { open, keep, cut } = await drive(t)
   const d = await open()
   const inode = make(d, 'f')

@@ -39,55 +39,51 @@ async function copyOf(drive: Drive, paths: string[]) {
   return copy
 }
 
-test(
-  'after random changes, a restored folder equals its copy, and other files stay',
-  { timeout: 600_000 },
-  async (t) => {
-    const { drive, moment } = await setUp(t)
-    for (let seed = 1; seed <= (IS_LONG ? 500 : 20); seed++) {
-      const next = random(seed)
-      const pick = <T>(all: readonly T[]): T => all[Math.floor(next() * all.length)]
-      const top = `/${seed}/in`
-      const inside = ['a', 'b', 'c', 'sub/d'].map((name) => `${top}/${name}`)
-      const all = [...inside, `/${seed}/x`, `/${seed}/y`]
-      await drive.mkdir(`${top}/sub`, { recursive: true })
-      const replace = async (create: (path: string) => Promise<void>) => {
-        await create('/new')
-        await drive.rename('/new', pick(all))
-        await drive.rm('/new', { force: true })
-      }
-      const changes = [
-        () => drive.fs.appendFile(pick(all), String(next())),
-        () => drive.rm(pick(all)),
-        () => drive.rename(pick(all), pick(all)),
-        () => replace((path) => drive.link(pick(all), path)),
-        () =>
-          replace(async (path) => {
-            await drive.fs.writeFile(path, String(next()), { mode: pick([0o600, 0o755]) })
-            await drive.chown(path, pick([1, 2]), 0)
-            if (next() < 0.5) await drive.setXattr(path, LABEL, Buffer.from(String(next())))
-          }),
-      ]
-      const states = []
-      for (let round = 0; round < 4; round++) {
-        for (let n = 0; n < 6; n++) await codeOf(pick(changes))
-        const atMs = await moment()
-        const state =
-          next() < 0.2 ? { snapshot: (await drive.createSnapshot(`${seed}-${round}`, { path: top })).name } : { atMs }
-        states.push({ state, copy: await copyOf(drive, inside) })
-      }
-      const { state, copy } = pick(states.slice(0, -1))
-      const others = all.filter((path) => !(path in copy))
-      const before = { all: await copyOf(drive, all), others: await copyOf(drive, others) }
-      const planned = await drive.restore(top, { ...state, dryRun: true })
-      t.alike(await copyOf(drive, all), before.all, `seed ${seed}: a dry run changes nothing`)
-      const { files } = await drive.restore(top, state)
-      t.alike([await copyOf(drive, Object.keys(copy)), await copyOf(drive, others)], [copy, before.others])
-      t.alike([planned.paths!.length > 0, (await drive.restore(top, state)).files], [files > 0, 0])
+test('after random changes, a restored folder equals its copy, and other files stay', async (t) => {
+  const { drive, moment } = await setUp(t)
+  for (let seed = 1; seed <= (IS_LONG ? 500 : 20); seed++) {
+    const next = random(seed)
+    const pick = <T>(all: readonly T[]): T => all[Math.floor(next() * all.length)]
+    const top = `/${seed}/in`
+    const inside = ['a', 'b', 'c', 'sub/d'].map((name) => `${top}/${name}`)
+    const all = [...inside, `/${seed}/x`, `/${seed}/y`]
+    await drive.mkdir(`${top}/sub`, { recursive: true })
+    const replace = async (create: (path: string) => Promise<void>) => {
+      await create('/new')
+      await drive.rename('/new', pick(all))
+      await drive.rm('/new', { force: true })
     }
-    t.alike((await drive.fsck()).problems, [])
-  },
-)
+    const changes = [
+      () => drive.fs.appendFile(pick(all), String(next())),
+      () => drive.rm(pick(all)),
+      () => drive.rename(pick(all), pick(all)),
+      () => replace((path) => drive.link(pick(all), path)),
+      () =>
+        replace(async (path) => {
+          await drive.fs.writeFile(path, String(next()), { mode: pick([0o600, 0o755]) })
+          await drive.chown(path, pick([1, 2]), 0)
+          if (next() < 0.5) await drive.setXattr(path, LABEL, Buffer.from(String(next())))
+        }),
+    ]
+    const states = []
+    for (let round = 0; round < 4; round++) {
+      for (let n = 0; n < 6; n++) await codeOf(pick(changes))
+      const atMs = await moment()
+      const state =
+        next() < 0.2 ? { snapshot: (await drive.createSnapshot(`${seed}-${round}`, { path: top })).name } : { atMs }
+      states.push({ state, copy: await copyOf(drive, inside) })
+    }
+    const { state, copy } = pick(states.slice(0, -1))
+    const others = all.filter((path) => !(path in copy))
+    const before = { all: await copyOf(drive, all), others: await copyOf(drive, others) }
+    const planned = await drive.restore(top, { ...state, dryRun: true })
+    t.alike(await copyOf(drive, all), before.all, `seed ${seed}: a dry run changes nothing`)
+    const { files } = await drive.restore(top, state)
+    t.alike([await copyOf(drive, Object.keys(copy)), await copyOf(drive, others)], [copy, before.others])
+    t.alike([planned.paths!.length > 0, (await drive.restore(top, state)).files], [files > 0, 0])
+  }
+  t.alike((await drive.fsck()).problems, [])
+})
 
 test('a deleted hard link is linked again, and a renamed file is copied', async (t) => {
   const { drive, moment, write } = await setUp(t)

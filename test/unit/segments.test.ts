@@ -458,7 +458,7 @@ test('records of a wrong shape are refused', async (t) => {
   t.is([...store.scan((await store.append([r]))[0]!.segment, { verify: true })].length, 1)
 })
 
-test('kill -9 while appending: what was synced is there, and the rest is whole or cut', { timeout: 60_000 }, async (t) => {
+test('kill -9 while appending: what was synced is there, and the rest is whole or cut', async (t) => {
   const dir = scratchDir(t)
   const child = spawn(process.execPath, [CHILD, 'append', dir], { stdio: ['ignore', 'pipe', 'inherit'] })
   t.teardown(() => child.kill('SIGKILL'), { force: true })
@@ -472,7 +472,7 @@ test('kill -9 while appending: what was synced is there, and the rest is whole o
   t.ok([...store.usage().keys()].every((n) => [...store.scan(n, { verify: true })].every((r) => r.ok)))
 })
 
-test('the lock keeps others out, in this process and another, and ends with its holder', { timeout: 30_000 }, async (t) => {
+test('the lock keeps others out, in this process and another, and ends with its holder', async (t) => {
   const dir = scratchDir(t)
   const lock = StoreLock.acquire(dir)
   t.is(await codeOf(() => StoreLock.acquire(dir)), 'STORE_LOCKED')

@@ -14,7 +14,6 @@ import { run, sleep } from '../helpers/run.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import fc from '../helpers/properties.js'
 
-const LONG = { timeout: 120_000 }
 const anyText = fc.string({ unit: 'grapheme', maxLength: 20 }).filter((text) => !text.includes('\0'))
 const nasty = fc.string({ unit: fc.constantFrom(...'ab %$"\'\\{};:@-+!#=*?~\n\t\u0001\u007fé😀'), maxLength: 20 })
 const BASE: UnitOptions = { scope: 'system', store: '/srv/dfs', command: ['/usr/bin/node', '/opt/dfs.js', 'serve'], environment: { A: 'b' }, kind: 'open', limits: {} }
@@ -108,7 +107,7 @@ test('stores have names of their own', async (t) => {
   for (const chosen of ['', 'a b', '../x', 'a/b', 'a@b', 'x'.repeat(65)]) t.is(await codeOf(() => unitName({ store: '/s', isDefault: false, chosen })), 'USAGE', chosen)
 })
 
-test('systemd-analyze has nothing to say about the units', LONG, async (t) => {
+test('systemd-analyze has nothing to say about the units', async (t) => {
   need('systemd-analyze')
   const dir = scratchDir(t)
   const verify = async (scope: 'user' | 'system', options: Partial<UnitOptions>) => {
@@ -140,7 +139,7 @@ async function listen(t: { teardown(end: () => unknown, options?: object): void 
   return { socket, heard: () => text.split('\n').filter(Boolean).map((line) => JSON.parse(line) as string).filter((said) => said !== 'BARRIER=1') }
 }
 
-test('the manager hears in order that it is ready, how it goes, that it lives, and that it ends', LONG, async (t) => {
+test('the manager hears in order that it is ready, how it goes, that it lives, and that it ends', async (t) => {
   const { socket, heard } = await listen(t)
   const faults: unknown[] = []
   const notifier = notifierOf({ NOTIFY_SOCKET: socket, WATCHDOG_USEC: '600000', WATCHDOG_PID: String(process.pid), PATH: process.env.PATH }, (e) => faults.push(e))!
@@ -165,7 +164,7 @@ test('spans of systemd are understood', (t) => {
   t.alike(['2min', '1min 30s', '5min 0.5s', '90ms', 'infinity', '', '2 minutes'].map(parseSpan), [120_000, 90_000, 300_500, 90, undefined, undefined, undefined])
 })
 
-test('what ends asks for more time as long as it gets on', LONG, async (t) => {
+test('what ends asks for more time as long as it gets on', async (t) => {
   const { socket, heard } = await listen(t)
   const notifier = notifierOf({ NOTIFY_SOCKET: socket, PATH: process.env.PATH }, (e) => t.fail(String(e)), 400)!
   let isBusy = true
@@ -190,7 +189,7 @@ test('what ends asks for more time as long as it gets on', LONG, async (t) => {
   t.ok(own(), 'as this kernel counts')
 })
 
-test('nobody is told where nobody listens; a watchdog of another process is not ours', LONG, async (t) => {
+test('nobody is told where nobody listens; a watchdog of another process is not ours', async (t) => {
   t.is(notifierOf({}, () => {}), undefined)
   const { socket, heard } = await listen(t)
   const notifier = notifierOf({ NOTIFY_SOCKET: socket, WATCHDOG_USEC: '60000', WATCHDOG_PID: '1', PATH: process.env.PATH }, () => {})!
@@ -203,7 +202,7 @@ test('nobody is told where nobody listens; a watchdog of another process is not 
   t.is((faults[0] as NodeJS.ErrnoException).code, 'ENOENT')
 })
 
-test('dfs serve --no-fork is the daemon itself, tells its manager, and ends well on SIGTERM', LONG, async (t) => {
+test('dfs serve --no-fork is the daemon itself, tells its manager, and ends well on SIGTERM', async (t) => {
   const { socket, heard } = await listen(t)
   const cli = makeCli(t)
   await cli.ok('create')
@@ -222,7 +221,7 @@ test('dfs serve --no-fork is the daemon itself, tells its manager, and ends well
   t.is((await cli.dfs(['--store', join(cli.dir, 'none'), 'serve', '--no-fork'])).code, 3)
 })
 
-test('a service of a device that has joined is ready when it has met another, and can be ended before', LONG, async (t) => {
+test('a service of a device that has joined is ready when it has met another, and can be ended before', async (t) => {
   const { socket, heard } = await listen(t)
   const one = makeCli(t)
   const two = makeCli(t)
@@ -261,7 +260,7 @@ test('a passphrase that the service manager hands over is found; another wins', 
   t.is(at({ CREDENTIALS_DIRECTORY: join(dir, 'credentials'), DFS_PASSPHRASE_FILE: '/other' }), '/other')
 })
 
-test('a service gets its servers, its address, and the PATH of its passphrase command', LONG, async (t) => {
+test('a service gets its servers, its address, and the PATH of its passphrase command', async (t) => {
   const cli = makeCli(t)
   const install = ['service', 'install', '--print', '--user', '--passphrase-command', 'echo secret']
   await cli.ok('create')
@@ -271,7 +270,7 @@ test('a service gets its servers, its address, and the PATH of its passphrase co
   t.is((await cli.fails(...install, '--tls'))[0], 2)
 })
 
-test('dfs service says what is wrong in one line, and prints without systemd', LONG, async (t) => {
+test('dfs service says what is wrong in one line, and prints without systemd', async (t) => {
   const cli = makeCli(t)
   const fails = (...args: string[]) => cli.fails('service', ...args)
   t.is((await fails('install', '--print'))[0], 3, 'no store')

@@ -7,7 +7,7 @@ import type { ChainEngine } from '../../lib/order/chain/engine.js'
 
 const FILES = 60
 
-test('many small files that are written together get their stamps together', { timeout: 60_000 }, async (t) => {
+test('many small files that are written together get their stamps together', async (t) => {
   const drive = await Drive.create(scratchDir(t), {
     order: 'chain?GenOpBlockTimeout=100&PowPerOpBlock=0&PowPerNoOpBlock=0',
   })

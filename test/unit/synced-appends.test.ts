@@ -90,32 +90,25 @@ for (const [data, isLines] of [
   })
 }
 
-test(
-  'after a power cut at any moment, a log has all synced appends, and nothing twice',
-  { timeout: 120_000 },
-  async (t) => {
-    const { d, log, open, cut } = await sharedLog(t)
-    const random = seeded(1)
-    const below = (n: number) => Math.floor(random() * n)
-    const written: Buffer[] = []
-    let syncedBytes = 0
-    for (let step = 1; step <= 600; step++) {
-      const dice = below(100)
-      if (dice < 88) {
-        written.push(dice < 70 ? Buffer.from(`line ${step}\n`) : randomBytes(1 + below(dice < 86 ? 8000 : 300_000)))
-        await d.files.append(log, written.at(-1)!)
-        if (below(8) > 0) syncedBytes = await d.posix.fsync(log).then(() => log.size)
-      } else if (dice < 92) void d.files.flushAll()
-      else if (dice < 95) d.journal.commit()
-      else await append(d, make(d, `other-${step}`), 'other\n')
-      if (step % 75 > 0) continue
-      const recovered = await open(await cut(`cut-${step}`))
-      const content = await contentOf(recovered, '/log')
-      t.ok(
-        content.length >= syncedBytes && content.equals(Buffer.concat(written).subarray(0, content.length)),
-        `${step}`,
-      )
-      await recovered.close()
-    }
-  },
-)
+test('after a power cut at any moment, a log has all synced appends, and nothing twice', async (t) => {
+  const { d, log, open, cut } = await sharedLog(t)
+  const random = seeded(1)
+  const below = (n: number) => Math.floor(random() * n)
+  const written: Buffer[] = []
+  let syncedBytes = 0
+  for (let step = 1; step <= 600; step++) {
+    const dice = below(100)
+    if (dice < 88) {
+      written.push(dice < 70 ? Buffer.from(`line ${step}\n`) : randomBytes(1 + below(dice < 86 ? 8000 : 300_000)))
+      await d.files.append(log, written.at(-1)!)
+      if (below(8) > 0) syncedBytes = await d.posix.fsync(log).then(() => log.size)
+    } else if (dice < 92) void d.files.flushAll()
+    else if (dice < 95) d.journal.commit()
+    else await append(d, make(d, `other-${step}`), 'other\n')
+    if (step % 75 > 0) continue
+    const recovered = await open(await cut(`cut-${step}`))
+    const content = await contentOf(recovered, '/log')
+    t.ok(content.length >= syncedBytes && content.equals(Buffer.concat(written).subarray(0, content.length)), `${step}`)
+    await recovered.close()
+  }
+})

@@ -292,54 +292,48 @@ test('a device that joins with a key of version 1 gives a thief no secret', (t) 
   }
 })
 
-test(
-  'whatever a thief signs, the members end up united, and it opens nothing that informed devices seal',
-  { timeout: 900_000 },
-  (t) => {
-    const stores = new Stores(t)
-    const { randombytes_buf } = sodium
-    t.teardown(() => Object.assign(sodium, { randombytes_buf }))
-    for (let seed = Number(process.env.SEED ?? 1); seed <= Number(process.env.RUNS ?? 25); seed++) {
-      const [next, bytes] = [random(seed), random(-seed)]
-      sodium.randombytes_buf = (out) => out.forEach((_, i) => (out[i] = bytes() * 256))
-      const pick = <T>(items: T[]) => items[Math.floor(next() * items.length)]
-      const { ada, bob, rest } = driveOf(stores, 'cyd', 'dan', 'tv:read-only', 'box:storage', 'old')
-      const all = [ada, ...rest.slice(0, -1)]
-      const thief = new Thief(bob.keys, bob.device, next)
-      if (next() < 0.5) ada.remove('old', next() < 0.5 ? OLDER : {})
-      gossip(...all)
-      const secrets = new Set<Epoch>()
-      const step = (mayRemove: (member: { key: Buffer }) => boolean) => {
-        if (next() < 0.7) thief.attack(pick(all).membership, mayRemove)
-        else pick(all).hear(pick(all))
-      }
-      for (let n = next() * 10; n > 1; n--)
-        step(
-          ({ key }) => key.equals(ada.key) || thief.identities.slice(4).some(({ publicKey }) => publicKey.equals(key)),
-        )
-      ada.membership.change({ removed: [listing(bob.key)] })
-      const removal = ada.membership.standing.removalOf(bob.key)!
-      all.push(stores.add('fay', issueKey(ada, 'full', 0)))
-      for (let n = 0; n < 15; n++) {
-        for (const store of all)
-          if (store.keys.canWrite && store.membership.standing.has(removal.id)) secrets.add(current(store))
-        thief.hear(ada.membership.records)
-        step(() => true)
-      }
-      for (const store of all) {
-        store.hear(ada)
-        if (!store.membership.standing.has(removal.id)) store.follow(ada)
-      }
-      gossip(...all)
-      for (const store of all)
-        thief.hear([...store.membership.records, ...store.membership.voided.map(({ record }) => record)])
-      for (const store of all)
-        assert.ok(
-          store.reads(ada) && ada.reads(store) && store.membership.digest!.equals(ada.membership.digest!),
-          `seed ${seed}: ${store.name} is apart`,
-        )
-      for (const secret of [...secrets, ...all.map(current)]) assert.ok(!thief.opens(secret), `seed ${seed}: a leak`)
+test('whatever a thief signs, the members end up united, and it opens nothing that informed devices seal', (t) => {
+  const stores = new Stores(t)
+  const { randombytes_buf } = sodium
+  t.teardown(() => Object.assign(sodium, { randombytes_buf }))
+  for (let seed = Number(process.env.SEED ?? 1); seed <= Number(process.env.RUNS ?? 25); seed++) {
+    const [next, bytes] = [random(seed), random(-seed)]
+    sodium.randombytes_buf = (out) => out.forEach((_, i) => (out[i] = bytes() * 256))
+    const pick = <T>(items: T[]) => items[Math.floor(next() * items.length)]
+    const { ada, bob, rest } = driveOf(stores, 'cyd', 'dan', 'tv:read-only', 'box:storage', 'old')
+    const all = [ada, ...rest.slice(0, -1)]
+    const thief = new Thief(bob.keys, bob.device, next)
+    if (next() < 0.5) ada.remove('old', next() < 0.5 ? OLDER : {})
+    gossip(...all)
+    const secrets = new Set<Epoch>()
+    const step = (mayRemove: (member: { key: Buffer }) => boolean) => {
+      if (next() < 0.7) thief.attack(pick(all).membership, mayRemove)
+      else pick(all).hear(pick(all))
     }
-    t.pass()
-  },
-)
+    for (let n = next() * 10; n > 1; n--)
+      step(({ key }) => key.equals(ada.key) || thief.identities.slice(4).some(({ publicKey }) => publicKey.equals(key)))
+    ada.membership.change({ removed: [listing(bob.key)] })
+    const removal = ada.membership.standing.removalOf(bob.key)!
+    all.push(stores.add('fay', issueKey(ada, 'full', 0)))
+    for (let n = 0; n < 15; n++) {
+      for (const store of all)
+        if (store.keys.canWrite && store.membership.standing.has(removal.id)) secrets.add(current(store))
+      thief.hear(ada.membership.records)
+      step(() => true)
+    }
+    for (const store of all) {
+      store.hear(ada)
+      if (!store.membership.standing.has(removal.id)) store.follow(ada)
+    }
+    gossip(...all)
+    for (const store of all)
+      thief.hear([...store.membership.records, ...store.membership.voided.map(({ record }) => record)])
+    for (const store of all)
+      assert.ok(
+        store.reads(ada) && ada.reads(store) && store.membership.digest!.equals(ada.membership.digest!),
+        `seed ${seed}: ${store.name} is apart`,
+      )
+    for (const secret of [...secrets, ...all.map(current)]) assert.ok(!thief.opens(secret), `seed ${seed}: a leak`)
+  }
+  t.pass()
+})

@@ -9,7 +9,7 @@ import { scratchDir } from '../helpers/scratch.js'
 
 const thread = new URL('../../lib/util/thread.js', import.meta.url).href
 
-test('a process that keeps its threads needs their program once', { timeout: 20_000 }, async (t) => {
+test('a process that keeps its threads needs their program once', async (t) => {
   keepThreads()
   // Kept threads do not keep the process alive.
   const alive = setInterval(() => {}, 1000)
@@ -49,7 +49,7 @@ test('a process that keeps its threads needs their program once', { timeout: 20_
   t.is(readFileSync(log, 'utf8'), 'loaded ended a ended b ')
 })
 
-test('a drive that is opened again seals with the threads of the one before', { timeout: 20_000 }, async (t) => {
+test('a drive that is opened again seals with the threads of the one before', async (t) => {
   keepThreads()
   const script = join(scratchDir(t), 'worker.mjs')
   writeFileSync(script, `await import(${JSON.stringify(new URL('../../lib/seal/worker.js', import.meta.url).href)})`)

@@ -16,7 +16,7 @@ const line = fc.oneof(
 const edits = fc.array(fc.tuple(fc.nat(), fc.nat(2), fc.array(line, { maxLength: 2 })), { minLength: 1, maxLength: 3 })
 const lines = fc.array(line, { minLength: 10, maxLength: 40, size: 'max' })
 
-test('a clean merge equals that of git merge-file, in either order', { timeout: 600_000 }, (t) => {
+test('a clean merge equals that of git merge-file, in either order', (t) => {
   need('git')
   const cwd = scratchDir(t)
   const counts = { both: 0, onlyGit: 0, onlyOurs: 0 }

@@ -15,7 +15,7 @@ const ALONE = {
 }
 
 for (const [code, expected] of [['ENOSPC', 'none'], ['EIO', 'EIO']] as const) {
-  test(`a writer does not wait for ever when its file cannot be stored (${code})`, { timeout: 20_000 }, async (t) => {
+  test(`a writer does not wait for ever when its file cannot be stored (${code})`, async (t) => {
     const space = { dirtyLimit: LIMIT, take: () => {} } as unknown as Space
     const files = new Files({ clock: { nowMs: () => 0, now: () => ({ sec: 0, nsec: 0 }) }, space, ...ALONE })
     t.teardown(() => files.close())

@@ -117,7 +117,7 @@ test('every byte of a back end is charged once, whether or not it paces its uplo
   }
 })
 
-test('a pause interrupts a backup without a failure, and ends by the wall clock', { timeout: 120_000 }, async (t) => {
+test('a pause interrupts a backup without a failure, and ends by the wall clock', async (t) => {
   const { drive, key, clock, target } = await backedUpDrive(t)
   await writeRandom(drive, '/file', 4 * MIB)
   await drive.setLimits({ upBytesPerS: 10 * KIB })
@@ -140,33 +140,29 @@ test('a pause interrupts a backup without a failure, and ends by the wall clock'
   t.is(await restoredTree(t, key, { address: target.address }), await describe(drive))
 })
 
-test(
-  'a pause stops the moves of a back end, while programs can still read from it',
-  { timeout: 120_000 },
-  async (t) => {
-    const drive = await Drive.create(scratchDir(t))
-    t.teardown(() => drive.close(), { force: true })
-    const backend = async () => (await drive.status()).backend!
-    const content = await writeRandom(drive, '/file', 4 * MIB)
-    await drive.setLimits({ upBytesPerS: 10 * KIB })
-    await drive.setBackend({ address: new FolderTarget(t).address, cacheBytes: 0 })
-    const moving = codeOf(() => drive.moveSegments())
-    await until('the upload waits for the limit', () => drive.trafficRules.up.debtMs > 0)
-    await drive.pause()
-    t.is(await moving, 'EBUSY')
-    const { storedBytes, trouble } = await backend()
-    t.alike([storedBytes, trouble], [0, null])
+test('a pause stops the moves of a back end, while programs can still read from it', async (t) => {
+  const drive = await Drive.create(scratchDir(t))
+  t.teardown(() => drive.close(), { force: true })
+  const backend = async () => (await drive.status()).backend!
+  const content = await writeRandom(drive, '/file', 4 * MIB)
+  await drive.setLimits({ upBytesPerS: 10 * KIB })
+  await drive.setBackend({ address: new FolderTarget(t).address, cacheBytes: 0 })
+  const moving = codeOf(() => drive.moveSegments())
+  await until('the upload waits for the limit', () => drive.trafficRules.up.debtMs > 0)
+  await drive.pause()
+  t.is(await moving, 'EBUSY')
+  const { storedBytes, trouble } = await backend()
+  t.alike([storedBytes, trouble], [0, null])
 
-    await drive.setLimits({ upBytesPerS: 50 * MIB, downBytesPerS: 50 * MIB })
-    await drive.resume()
-    await until('the upload continues by itself', async () => (await backend()).storedBytes > 4 * MIB)
-    await until('the local copy is gone', async () => (await backend()).copyBytes === 0)
-    await drive.pause()
-    t.ok((await drive.fs.readFile('/file')).equals(content))
-    await drive.setBackend({ address: null })
-    t.is(await codeOf(() => drive.moveSegments()), 'EBUSY')
-    await drive.resume()
-    await drive.moveSegments()
-    t.alike((await drive.fsck({ data: true })).problems, [])
-  },
-)
+  await drive.setLimits({ upBytesPerS: 50 * MIB, downBytesPerS: 50 * MIB })
+  await drive.resume()
+  await until('the upload continues by itself', async () => (await backend()).storedBytes > 4 * MIB)
+  await until('the local copy is gone', async () => (await backend()).copyBytes === 0)
+  await drive.pause()
+  t.ok((await drive.fs.readFile('/file')).equals(content))
+  await drive.setBackend({ address: null })
+  t.is(await codeOf(() => drive.moveSegments()), 'EBUSY')
+  await drive.resume()
+  await drive.moveSegments()
+  t.alike((await drive.fsck({ data: true })).problems, [])
+})

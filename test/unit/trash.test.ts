@@ -286,7 +286,6 @@ test('a deletion whose beginning has expired is reported as incomplete', async (
 })
 
 test('a large deletion is one entry, and an interrupted restore can be finished', async (t) => {
-  if (IS_LONG) t.timeout(600_000)
   const count = IS_LONG ? 100_000 : 1500
   const { drive } = await openDrive(t, ['/d/'])
   for (let i = 0; i < count; i++) await drive.symlink('x', `/d/${i}`)

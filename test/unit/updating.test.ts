@@ -6,8 +6,6 @@ import { makeCli } from '../helpers/cli.js'
 import { need } from '../helpers/programs.js'
 import { shell } from '../helpers/run.js'
 
-const SLOW = { timeout: 120_000 }
-
 async function withSource(t: Assert) {
   const cli = makeCli(t)
   const sh = (script: string) => shell(script, { cwd: cli.dir })
@@ -22,7 +20,7 @@ async function withSource(t: Assert) {
   return { cli, sh, report }
 }
 
-test('--update copies what has changed, skips newer files and deletes nothing', SLOW, async (t) => {
+test('--update copies what has changed, skips newer files and deletes nothing', async (t) => {
   const { sh, report } = await withSource(t)
   t.alike(await report('put', '-u', '--dry-run', 'src/', '/'), [0, 3])
   t.alike(await report('put', '-u', 'src/', '/'), [0, 3])
@@ -33,7 +31,7 @@ test('--update copies what has changed, skips newer files and deletes nothing', 
   t.is(await sh('cd out; cat a b extra; stat -c %a d/c'), 'changed\nmine\nmine\n600\n')
 })
 
-test('get --update does not write through a symlink in the copy', SLOW, async (t) => {
+test('get --update does not write through a symlink in the copy', async (t) => {
   const { sh, report } = await withSource(t)
   await report('put', '-u', 'src/', '/')
   await sh('mkdir out elsewhere; ln -s ../elsewhere out/d')
@@ -41,7 +39,7 @@ test('get --update does not write through a symlink in the copy', SLOW, async (t
   t.is(await sh('ls elsewhere'), '')
 })
 
-test('--move keeps what differs, is special or is being written', SLOW, async (t) => {
+test('--move keeps what differs, is special or is being written', async (t) => {
   const { cli, sh, report } = await withSource(t)
   await report('put', '-u', 'src/', '/')
   await sh('echo A > src/a; touch -r src/b src/a; mkfifo src/pipe; mkdir -p src/synced/.stfolder')
@@ -53,7 +51,7 @@ test('--move keeps what differs, is special or is being written', SLOW, async (t
   t.is(await cli.ok('cat', '/a'), 'a\n')
 })
 
-test('--move needs a checked key, and refuses the store and the folders of other tools', SLOW, async (t) => {
+test('--move needs a checked key, and refuses the store and the folders of other tools', async (t) => {
   const { cli, sh } = await withSource(t)
   const refusal = async (source: string) => (await cli.fails('put', '-r', '--move', source, '/'))[1]
   t.ok(/dfs key --check/.test(await refusal('src')))
@@ -75,7 +73,7 @@ const TWO_STATES = `
   commit new && git -C new gc -q && sqlite3 new/db 'INSERT INTO t VALUES (2)'`
 const countsIn = (dir: string) => `git -C ${dir} rev-list --count HEAD; sqlite3 ${dir}/db 'SELECT count(*) FROM t'`
 
-test('--move does not mix an older repository or database into the drive', SLOW, async (t) => {
+test('--move does not mix an older repository or database into the drive', async (t) => {
   need('git', 'sqlite3')
   const { sh, report } = await withSource(t)
   await sh(`${TWO_STATES}; chmod 700 new`)
@@ -85,7 +83,7 @@ test('--move does not mix an older repository or database into the drive', SLOW,
   t.is(await sh(`${countsIn('out')}; ${countsIn('old')}; stat -c %a out`), '2\n2\n1\n1\n700\n')
 })
 
-test('--update leaves no old ref or journal in effect', SLOW, async (t) => {
+test('--update leaves no old ref or journal in effect', async (t) => {
   need('git', 'sqlite3')
   const { sh, report } = await withSource(t)
   await sh(TWO_STATES)

@@ -72,7 +72,7 @@ async function logOf(
 /** Most rows that may be read in one turn, however long a directory's history is: a few pages. */
 const MOST_ROWS = 1200
 
-test('the log of a file that was renamed often takes as long as what it tells', { timeout: 60_000 }, async (t) => {
+test('the log of a file that was renamed often takes as long as what it tells', async (t) => {
   const drive = await openDrive(t)
   await (await drive.open('/a', 'w')).close()
   for (let i = 0; i < 3000; i++) await drive.rename(i % 2 ? '/b' : '/a', i % 2 ? '/a' : '/b')
@@ -87,23 +87,19 @@ test('the log of a file that was renamed often takes as long as what it tells', 
   t.ok(whole.most < MOST_ROWS, `${whole.most} rows in one turn`)
 })
 
-test(
-  'so does the log of a directory in which much has happened, and that of one name in it',
-  { timeout: 60_000 },
-  async (t) => {
-    const drive = await openDrive(t)
-    await drive.mkdir('/d')
-    await (await drive.open('/d/first', 'w')).close()
-    await drive.rename('/d/first', '/d/moved')
-    for (let i = 0; i < 3000; i++) {
-      await (await drive.open(`/d/f${i}`, 'w')).close()
-      if (i % 2) await drive.rm(`/d/f${i}`)
-    }
-    const folder = await logOf(drive, '/d', 5)
-    t.alike(folder.events.slice(0, 2), ['deleted /d/f2999', 'created /d/f2999'])
-    t.ok(folder.most < MOST_ROWS, `${folder.most} rows in one turn`)
-    const { events, most } = await logOf(drive, '/d/moved', 10)
-    t.alike(events, ['renamed /d/moved from /d/first', 'created /d/moved'])
-    t.ok(most < MOST_ROWS, `${most} rows in one turn`)
-  },
-)
+test('so does the log of a directory in which much has happened, and that of one name in it', async (t) => {
+  const drive = await openDrive(t)
+  await drive.mkdir('/d')
+  await (await drive.open('/d/first', 'w')).close()
+  await drive.rename('/d/first', '/d/moved')
+  for (let i = 0; i < 3000; i++) {
+    await (await drive.open(`/d/f${i}`, 'w')).close()
+    if (i % 2) await drive.rm(`/d/f${i}`)
+  }
+  const folder = await logOf(drive, '/d', 5)
+  t.alike(folder.events.slice(0, 2), ['deleted /d/f2999', 'created /d/f2999'])
+  t.ok(folder.most < MOST_ROWS, `${folder.most} rows in one turn`)
+  const { events, most } = await logOf(drive, '/d/moved', 10)
+  t.alike(events, ['renamed /d/moved from /d/first', 'created /d/moved'])
+  t.ok(most < MOST_ROWS, `${most} rows in one turn`)
+})

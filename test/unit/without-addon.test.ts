@@ -54,7 +54,7 @@ async function serve(t: Assert, command: string[], store: string, env: NodeJS.Pr
   return client
 }
 
-test('commands, the daemon, a second device, HTTP and WebDAV work', { timeout: 120_000 }, async (t) => {
+test('commands, the daemon, a second device, HTTP and WebDAV work', async (t) => {
   const dir = scratchDir(t)
   const dfs = installWithoutAddon(dir)
   const env = environment(dir, OTHER_SYSTEM)
