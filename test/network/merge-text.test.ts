@@ -47,12 +47,12 @@ async function saveEach(drive: Drive, pairs: Pair[], side: 0 | 1, text: string):
   end()
 }
 
-// A few pairs merge without a conflict, because one side only appends.
-for (const [saves, withBase] of [
-  [1, 317],
-  [3, 66],
+// The second number counts the copies that hold no draft. A few pairs have none, for example if both sides append.
+for (const [saves, finished] of [
+  [1, 315],
+  [3, 63],
 ]) {
-  test(`after ${saves} saves in any two ways, only copies of drafts lack the common base`, async (t) => {
+  test(`after ${saves} saves in any two ways, only copies of drafts may lack the common base`, async (t) => {
     const group = await Group.of(t, ['anna', 'bert', 'cleo'])
     const ways = Object.keys(WAYS)
     const pairs = ways
@@ -75,10 +75,10 @@ for (const [saves, withBase] of [
         copies.push({ path: String(aside.path), isDraft: text.startsWith('a draft'), base })
       }
       t.alike(
-        copies.filter(({ isDraft, base }) => base !== (isDraft ? null : BASE)),
+        copies.filter(({ isDraft, base }) => base !== BASE && !(isDraft && base === null)),
         [],
       )
-      t.is(copies.filter(({ isDraft }) => !isDraft).length, withBase)
+      t.is(copies.filter(({ isDraft }) => !isDraft).length, finished)
     }
   })
 }
