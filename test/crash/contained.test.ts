@@ -8,7 +8,7 @@ import { FaultLog } from '../../lib/faults/fault-log.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { FaultyDevice, mountedWith, save } from '../helpers/faulty.js'
 import { longTest } from '../helpers/long-test.js'
-import { DRIVERS } from '../helpers/long.js'
+import { DRIVERS, IS_LONG } from '../helpers/long.js'
 import { need } from '../helpers/programs.js'
 import { errnoOf } from '../helpers/refused.js'
 import { must, REPOSITORY, sleep } from '../helpers/run.js'
@@ -102,7 +102,7 @@ for (const task of Object.keys(PROVOKE) as (keyof typeof PROVOKE)[]) {
   })
 }
 
-for (const how of ['throw', 'loop', 'crash']) {
+for (const how of IS_LONG ? ['throw', 'loop', 'crash'] : ['throw', 'crash']) {
   test(`an entry that makes the merge ${how} stops receiving, and is not skipped`, async (t) => {
     const { a, b } = await pair(t, { env: { DFS_FREEZE_SECONDS: '3' } })
     b.inject('op', how)

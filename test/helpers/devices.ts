@@ -12,6 +12,7 @@ import type { Assert } from 'brittle'
 import type { DeviceStatus, DriveStatus } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
 import { assertSameTrees, checkAgreement } from './agreement.js'
+import { dialled } from './dialled.js'
 import { DFS, dfs, isAlive, isMounted, kill, processesOf } from './mount.js'
 import { must, run, type Ran, type RunOptions } from './run.js'
 import { settled } from './settled.js'
@@ -50,7 +51,7 @@ export class TestDevice {
   /** Standard output; throws unless it ends with 0. */
   async ok(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await this.dfs(args)
-    if (code !== 0) throw new Error(`${this.name}: dfs ${args.join(' ')}: exit code ${code}\n${stderr}`)
+    if (code !== 0) throw new Error(`${this.name}: dfs ${args.join(' ')}: exit code ${code}\n${stderr || stdout}`)
     return stdout
   }
 
@@ -89,7 +90,10 @@ export class TestDevice {
     }
   }
 
-  async mount(...args: string[]): Promise<void> { await this.ok('mount', ...args, this.dir) }
+  async mount(...args: string[]): Promise<void> {
+    await this.ok('mount', ...args, this.dir)
+    await dialled(this)
+  }
 
   /** The daemon ends with its last mount. */
   async unmount(): Promise<void> {

@@ -5,12 +5,19 @@ import type { Assert } from 'brittle'
 import type { DriveStatus, Task } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
 import { TestDevice } from './devices.js'
+import type { Ran, RunOptions } from './run.js'
 import { until } from './until.js'
 
 export class FaultyDevice extends TestDevice {
   constructor(t: Assert, name = 'faulty', env: NodeJS.ProcessEnv = {}) {
     super(t, name, { ...env, NODE_OPTIONS: `--import=${new URL('./inject-faults.js', import.meta.url).href}` })
     this.env.TEST_FAULTS = this.scratch
+  }
+
+  /** Only a daemon gets the bugs, so other commands need not load them. */
+  override dfs(args: string[], options: RunOptions = {}): Promise<Ran> {
+    if (args[0] === 'mount') return super.dfs(args, options)
+    return super.dfs(args, { ...options, env: { NODE_OPTIONS: undefined, ...options.env } })
   }
 
   inject(place: string, how = 'throw'): void {

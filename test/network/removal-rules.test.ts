@@ -64,6 +64,7 @@ test('the files of a device that the remover has never heard of are kept apart',
   await anna.unmount()
   const cora = await invited(t, bert, 'cora')
   await cora.mount()
+  await until('cora is connected', async () => (await cora.status()).peers.length > 0)
   for (const name of ['old', 'new']) writeFileSync(cora.path(name), `${name} by cora`)
   await cora.ok('discard', '--yes')
   await bert.unmount()
