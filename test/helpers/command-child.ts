@@ -25,6 +25,7 @@ const CLOSING_MS = 5
 const exit = process.exit.bind(process)
 const umask = process.umask(0o022)
 const openAtStart = openFiles()
+const listenersAtStart = process.listeners('exit')
 let runs = 0
 
 function openFiles(): number {
@@ -65,6 +66,10 @@ async function runCommand({ argv, env, cwd, input }: CommandRequest): Promise<Co
   process.exit = ((code: number) => void (process.exitCode = code)) as typeof process.exit
   // With a new query, Node evaluates this module again, but not the modules that it imports.
   await import(`${program('command-line')}?${++runs}`)
+  for (const listener of process.listeners('exit').filter((one) => !listenersAtStart.includes(one))) {
+    process.off('exit', listener)
+    listener(Number(process.exitCode))
+  }
   const result = { code: Number(process.exitCode), stdout: stdout(), stderr: stderr() }
   // The folder may be in a mount that the test unmounts next.
   process.chdir('/')

@@ -5,7 +5,7 @@
  * daemons by their pid, unmounts, and removes the folders, also when the test failed.
  */
 import { spawn, type ChildProcess } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Assert } from 'brittle'
@@ -91,8 +91,9 @@ export class TestDevice {
   }
 
   async mount(...args: string[]): Promise<void> {
+    const isNew = !existsSync(join(this.store, 'daemon.log'))
     await this.ok('mount', ...args, this.dir)
-    await dialled(this)
+    await dialled(this, isNew)
   }
 
   /** The daemon ends with its last mount. */
@@ -138,12 +139,13 @@ export async function joinDrive(from: TestDevice, to: TestDevice, kind?: 'read-o
   if (code !== 0) throw new Error(`dfs join: ${stderr}`)
 }
 
-/** Two devices with the drive mounted on each. */
+/** Two devices with the drive mounted on each, and in sync. */
 export async function twoDevices(t: Assert): Promise<[TestDevice, TestDevice]> {
   const [a, b] = [new TestDevice(t, 'anna'), new TestDevice(t, 'bert')]
   await a.mount()
   await joinDrive(a, b)
   await b.mount()
+  await settled([a, b])
   return [a, b]
 }
 
