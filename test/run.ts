@@ -92,7 +92,7 @@ async function main(): Promise<void> {
   }, IDLE_LOOK_MS)
   const under = new Set<Promise<void>>()
   while (!isInterrupted && queue.length + under.size > 0) {
-    const next = under.size < MAX_FILES ? queue.findIndex((one) => load === 0 || load + one.load <= MAX_LOAD + spare) : -1
+    const next = under.size < MAX_FILES ? queue.findIndex((one) => under.size === 0 || load + one.load <= MAX_LOAD + spare) : -1
     if (next < 0) {
       await Promise.race([...under, sleep(IDLE_LOOK_MS, undefined, { ref: false })])
       continue
