@@ -12,6 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { longTest } from '../helpers/long-test.js'
 import { act, button, complaints, faultsIn, go, pick, rowOf, twoWithPage } from '../helpers/page.js'
 import { redAndBlue } from '../helpers/photos.js'
 import { until } from '../helpers/until.js'
@@ -151,7 +152,7 @@ test('text files are shown and edited, and no file runs a script', async (t) => 
   t.alike(faultsIn(problems), [], 'nothing had to be blocked by the content security policy')
 })
 
-test('search, uploads, copies, symlinks and many tabs', async (t) => {
+longTest('search, uploads, copies, symlinks and many tabs', async (t) => {
   const { anna, bert, page, problems } = await twoWithPage(t)
   mkdirSync(anna.path('bills/2026'), { recursive: true })
   for (let n = 0; n < 1010; n++) writeFileSync(anna.path(`bills/2026/invoice-${n}`), '')

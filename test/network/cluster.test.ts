@@ -83,7 +83,7 @@ async function interrupted(
 
 const addressOf = ({ url }: Row) => url.replace('http://localhost', '127.0.0.1')
 
-test('three nodes: one dies and comes back, one leaves, all end', async (t) => {
+longTest('three nodes: one dies and comes back, one leaves, all end', async (t) => {
   const cluster = makeCluster(t)
   t.is((await cluster.dfs(['status'])).code, 3, 'there is none yet')
   await cluster.ok('up', ...ARGS)

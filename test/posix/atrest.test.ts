@@ -7,6 +7,7 @@ import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { closeSync, fstatSync, mkdirSync, openSync, readFileSync, readSync, readdirSync, readlinkSync, renameSync, statSync, symlinkSync, unlinkSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
+import { IS_LONG } from '../helpers/long.js'
 import { bytesOnDisk, isAlive, kill, withMount, type TestMount } from '../helpers/mount.js'
 import { need } from '../helpers/programs.js'
 import { must, sleep } from '../helpers/run.js'
@@ -119,10 +120,11 @@ test('no 8 bytes of contents, names, targets or attributes are readable in the s
   // Neither synced nor named any more, and more than a process likes to keep in memory.
   const unlinked = openSync(inFolder(25), 'w+')
   const repeated = Buffer.from(secrets.text(256 * 1024))
-  for (let i = 0; i < 512; i++) {
+  const pieces = IS_LONG ? 512 : 192
+  for (let i = 0; i < pieces; i++) {
     repeated.writeUInt32LE(i, 0) // each piece its own chunks
     writeSync(unlinked, repeated)
-    if (i % 256 === 255) t.is(search(secrets, mount, pid), '', `while ${(i + 1) / 4} MiB are being written`)
+    if ((i + 1) % (pieces / 2) === 0) t.is(search(secrets, mount, pid), '', `while ${(i + 1) / 4} MiB are being written`)
   }
   unlinkSync(readlinkSync(`/proc/self/fd/${unlinked}`))
   await must('sync', ['-f', mount.dir])

@@ -16,7 +16,7 @@ import { World } from './devices/world.js'
 import { timelineOf } from '../helpers/timeline.js'
 import { PLAIN } from './devices/variation.js'
 
-const SEEDS = IS_LONG ? 24 : 6
+const SEEDS = IS_LONG ? 24 : 4
 
 test(`seeds 1 to ${SEEDS}: devices that were away for months have one tree with the others in the end, with all that was durable`, async (t) => {
   let aside = 0, anew = 0, again = 0

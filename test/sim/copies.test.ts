@@ -27,7 +27,7 @@ test('each line that a program has fsynced is there, once, whatever was copied',
   // In 220 a restored device also appends to a log that its lost entries join with another.
   // In 1, two devices are restored at once, and one vouches for an entry that comes too late for the third.
   // In 87, a log forks at its first entry.
-  for (const seed of [1, 11, 49, 87, 114, 121, 148, 153, 220]) await runLines(seed, PLAIN)
+  for (const seed of IS_LONG ? [1, 11, 49, 87, 114, 121, 148, 153, 220] : [1, 87, 153, 220]) await runLines(seed, PLAIN)
   // A restored device takes its lines for shared, because another restored device has accepted them.
   await runLines(7, { ...PLAIN, hasAutoHistory: true })
   t.pass()

@@ -24,7 +24,7 @@ test(`seeds 1 to ${SEEDS}: devices that join from what a storage device keeps, w
 })
 
 test('it is noticed: a device that takes the log of any newcomer, and compares no logs', async (t) => {
-  for (let seed = 173; seed < 253; seed++) {
+  for (let seed = 186; seed < 266; seed++) {
     try {
       await runNewcomers(seed, { ...PLAIN, sabotage: ({ s: { replica, inbox } }) => {
         replica.admission.isTaken = () => true

@@ -8,7 +8,7 @@ import type { SimDevice } from './devices/device.js'
 import { runPlaced } from './devices/placed.js'
 import { PLAIN } from './devices/variation.js'
 
-const SEEDS = IS_LONG ? 12 : 3
+const SEEDS = IS_LONG ? 12 : 2
 
 test(`seeds 1 to ${SEEDS}: nothing is lost by placing, dropping and letting go, and every copy is where the plan wants it in the end`, async (t) => {
   const total: Record<string, number> = {}
