@@ -1,4 +1,4 @@
-/** Part of `npm run test:package`: installs the last commit with npm, which compiles SQLite and takes minutes. */
+/** Part of `npm run test:package`: installs the last commit with npm, which takes minutes. */
 import test from 'brittle'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -16,7 +16,10 @@ test(
     const env = Object.fromEntries(
       Object.entries(process.env).filter(([name]) => !/^npm_(?!config_(nodedir|registry))/.test(name)),
     )
-    const { code, stderr } = await run('npm', ['install', '-g', '--prefix', dir, url], { cwd: dir, env })
+    const { code, stderr } = await run('npm', ['install', '-g', '--allow-git=root', '--prefix', dir, url], {
+      cwd: dir,
+      env,
+    })
     t.is(code, 0, stderr)
     // A global package cannot approve its own install scripts, so that warning cannot be prevented.
     t.alike(
