@@ -3,6 +3,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { MetaKey } from '../../lib/store/index/meta.js'
+import { installationProblem } from '../../lib/util/installation.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
 
 export interface Stored {
@@ -42,7 +43,9 @@ export function readStored(store: string): Stored | 'none' | 'unreadable' {
       port: (meta('port') as number | undefined) ?? 0,
       writtenMs: statSync(index).mtimeMs,
     }
-  } catch {
+  } catch (error) {
+    // The store is not to blame if SQLite cannot be loaded.
+    if (installationProblem(error)) throw error
     return 'unreadable'
   } finally {
     sql?.close()

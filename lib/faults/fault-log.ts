@@ -93,7 +93,7 @@ export class FaultLog {
     // An error that repeats must not push out the others.
     const keyOf = ({ cause, detail, tasks, stack }: TracedFault): string => [cause, detail, tasks, stack[0]].join()
     const others = content.faults.filter((one) => one.isFatal || keyOf(one) !== keyOf(fault))
-    const isRepeated = !fault.isFatal && others.length < content.faults.length
+    const isRepeated = !fault.isFatal && content.faults.some((one) => one.pid === fault.pid && !others.includes(one))
     content.faults = [...others, fault].slice(-MAX_FAULTS)
     if (fault.isFatal) content.restarts++
     for (const task of fault.tasks) if (!this.isSuspended(task)) this.#count(task, fault)

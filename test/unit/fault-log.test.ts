@@ -20,6 +20,14 @@ function setUp(t: Assert) {
   return { store, clock, log, failGc }
 }
 
+test('a fault that repeats is announced once by each process', (t) => {
+  const log = new FaultLog()
+  const announced: number[] = []
+  log.added.on(({ pid }) => void announced.push(pid))
+  for (const pid of [1, 1, 2, 2]) log.add({ cause: 'link', detail: '', tasks: [], isFatal: false, stack: [], pid })
+  t.alike([announced, log.faults.length], [[1, 2], 1])
+})
+
 test('a task is suspended at its second failure, and for longer each time', (t) => {
   const { clock, log, failGc } = setUp(t)
   failGc()

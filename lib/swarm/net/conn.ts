@@ -40,6 +40,8 @@ const RTT_PING_MS = 60_000
 /** Nothing heard for so long: dead. Three pings of the peer, or their equivalent while this side waits to send or for a sign that it was heard. */
 const DEAD_MS = 13_000
 const BUSY_DEAD_MS = 7000
+/** A frame's length is not authenticated. If it is damaged, later frames only fill that frame, and keep the link alive. */
+const FRAME_MS = 60_000
 /** After a change of the network, or when the peer comes a second time: an answer, or it is dead. */
 const PROBE_MS = 2500
 /** For the last packets to leave. */
@@ -128,6 +130,9 @@ export class Conn {
   #readAheadBytes = 0
   #isBlocked = false
   #isGreeted = false
+  /** Whether a whole frame has arrived since the last tick, and the last tick at which one had. */
+  #hasFrame = false
+  #framedMs = performance.now()
 
   #pingId = 0
   #pingMs = 0
@@ -243,6 +248,8 @@ export class Conn {
     if (this.origin.transport === 'udx') (this.stream as UdxStream).tick()
     this.#guard.heardMs = Math.min(nowMs, this.#guard.heardMs + lateMs)
     this.#stateMs += lateMs
+    this.#framedMs = this.#hasFrame ? nowMs : this.#framedMs + lateMs
+    this.#hasFrame = false
     if (this.#hasSent) this.#sentMs = nowMs
     this.#hasSent = false
     // Or it has sent, and heard nothing since.
@@ -255,6 +262,7 @@ export class Conn {
       case 'ready':
       case 'active':
         if (nowMs - this.#guard.heardMs > (isBusy ? BUSY_DEAD_MS : DEAD_MS)) return this.close('no answer')
+        if (nowMs - this.#framedMs > FRAME_MS) return this.#fail(new DamagedFrame('a frame does not end'))
         // While the peer pings an idle connection, the answers are enough.
         if (nowMs - this.#pingMs > (isBusy ? BUSY_PING_MS : nowMs - this.#pingedMs < PINGED_MS && this.origin.role === 'answerer' ? RTT_PING_MS : PING_MS)) {
           this.#isPingDue = true
@@ -303,6 +311,7 @@ export class Conn {
 
   #take(packet: Buffer): void {
     if (this.#state === 'closed' || packet.length === 0) return
+    this.#hasFrame = true
     this.limit.received(packet.length)
     if (this.#probes.length > 0) this.#endProbes(true)
     try {
