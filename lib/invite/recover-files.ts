@@ -51,6 +51,9 @@ export async function recoverFiles(
   }
   const { written } = files
   const isMissing = await missingAmong(replica, late, written)
+  // Without the storage device, all content counts as missing, and the changes would still be marked as recovered.
+  if (!late.list().some(({ device, position }) => device.equals(changes.device) && position >= changes.position))
+    throw fail('EIO', 'the connection to the storage device was interrupted; try again')
   const incomplete = new Set(written.filter((file) => !isValid(file) || chunksOf(file).some(isMissing)))
   const complete = written.filter((file) => !incomplete.has(file))
   const folder = new RecoveredFolder(host, changes.name)

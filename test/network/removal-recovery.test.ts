@@ -4,8 +4,11 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import type { MemberName, RecoveredFiles } from '../../lib/api.js'
 import { Drive } from '../../lib/drive.js'
+import { recoverFiles } from '../../lib/invite/recover-files.js'
+import type { LateChanges } from '../../lib/swarm/log-sync/late-changes.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { must } from '../helpers/run.js'
+import { scratchDir } from '../helpers/scratch.js'
 import { listing, Thief } from '../helpers/thief.js'
 import { until } from '../helpers/until.js'
 
@@ -65,8 +68,8 @@ test('files that only a storage device has are reported, and recovered on reques
   t.alike(readdirSync(desk.dir).sort(), ['both', 'replaced', 'work'], 'nothing arrives unasked')
   t.ok((await desk.dfs(['devices', 'recover', 'box'])).stderr.includes('no connected storage device has'))
 
-  const { folder, incomplete, mixed, hasGap } = await desk.json<RecoveredFiles>(
-    ...advice!.split('`')[1].split(' ').slice(1),
+  const { folder, incomplete, mixed, hasGap } = await until('the connection lasts through a recovery', () =>
+    desk.json<RecoveredFiles>(...advice!.split('`')[1].split(' ').slice(1)),
   )
   t.alike([incomplete.paths, mixed.paths, hasGap], [['/unsent'], ['/both'], false])
   t.is(await sh(desk.path(folder!, 'work'), SUMS), expected)
@@ -76,6 +79,23 @@ test('files that only a storage device has are reported, and recovered on reques
   await box.ok('stop')
   t.is(await sh(desk.path(folder!, 'work'), SUMS), expected, 'desk has downloaded the content')
   t.is((await desk.dfs(['fsck'])).code, 0)
+})
+
+test('a recovery fails if the storage device goes away before it has said which content it has', async (t) => {
+  const drive = await Drive.create(scratchDir(t))
+  t.teardown(() => drive.close())
+  const device = randomBytes(32)
+  const offered: LateChanges[] = []
+  const ops = async function* () {
+    offered.pop()
+    yield* []
+  }
+  offered.push({ device, name: 'lap', position: 1, isRecovered: false, hasFiles: true, hasGap: () => false, ops })
+  const late = { list: () => offered, held: async () => new Set<string>(), fetchMissing() {} }
+  const { keys, replica, posix, clock } = drive
+  const recovery = recoverFiles({ keys, replica, posix, clock, network: { late } }, 'lap')
+  await t.exception(recovery, /interrupted; try again/)
+  t.absent(replica.settings.ofDevice(device, 'recovered'))
 })
 
 test('with late-files set to drop, a device keeps no file of the removed one', async (t) => {
