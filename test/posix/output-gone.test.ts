@@ -96,9 +96,12 @@ for (const [kind, state, args] of [
     const daemon = Number(readFileSync(join(cli.store, 'lock.pid'), 'utf8'))
     const pids = [...new Set([pid, daemon])]
     const used = () => pids.reduce((sum, p) => sum + cpuMs(p), 0)
-    const before = used()
-    await sleep(WATCH_MS)
-    t.ok(used() - before < WATCH_MS / 4, `${used() - before} ms of a processor in ${WATCH_MS} ms`)
+    // The daemon may still be loading code or collecting garbage. Only a busy loop never comes to rest.
+    await until('the processes are idle', async () => {
+      const before = used()
+      await sleep(WATCH_MS)
+      return used() - before < WATCH_MS / 10
+    })
     if (args[0] === 'mount') t.ok(isMounted(mnt))
     process.kill(pid, 'SIGTERM')
     t.ok([0, 143].includes((await ended)!))
