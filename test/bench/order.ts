@@ -39,6 +39,8 @@ class Writers {
   readonly device = createDevice()
   readonly #drive: Drive
   readonly #shared: number
+  /** The last local entry that it has seen. A log that had seen none would not be admitted. */
+  readonly #seen: number
   #seq = 0
   #previous: Buffer = Buffer.alloc(32)
   #nextOp = 1
@@ -50,8 +52,10 @@ class Writers {
 
   constructor(drive: Drive, nowMs: number, shared: number) {
     this.#drive = drive
-    this.#clockMs = nowMs
+    this.#clockMs = Math.floor(nowMs)
     this.#shared = shared
+    drive.journal.commit()
+    this.#seen = drive.engine.applied(drive.journal.incarnation)
     drive.members.add(certify(drive.keys, { device: this.device.publicKey, role: 'full', name: 'other' }))
   }
 
@@ -85,8 +89,9 @@ class Writers {
     const ops = this.#pending.splice(0, count)
     const { keys, log } = this.#drive
     const w = new Writer(65536)
-    const table = [THEIRS]
+    const table = [THEIRS, this.#drive.journal.incarnation]
     for (const op of ops) {
+      if (op.type !== 'setattr') Object.assign(op, { rules: {} })
       encodeOp(w, op, {
         outgoing: (inc) => (table.includes(inc) ? table.indexOf(inc) : table.push(inc) - 1),
         incoming: () => { throw new Error('writing') },
@@ -96,7 +101,7 @@ class Writers {
     const sealed = new EntrySealer(keys).sealOps(w.take(), entryAad(keys.driveId, own, ++this.#seq))
     const header = encodeHeader({
       drive: keys.driveId, incarnation: own, seq: this.#seq, previous: this.#previous, clockMs: this.#clockMs++, firstOp: this.#nextOp, opCount: ops.length,
-      incarnations: table.map((i) => (i === THEIRS ? own : log.incarnationId(i))), context: [], chunks: ops.flatMap((o) => (o.type === 'content' ? o.chunks.map((c) => c.id) : [])), opsHash: hashOf(sealed),
+      incarnations: table.map((i) => (i === THEIRS ? own : log.incarnationId(i))), context: [[1, this.#seen]], chunks: ops.flatMap((o) => (o.type === 'content' ? o.chunks.map((c) => c.id) : [])), opsHash: hashOf(sealed),
     })
     this.#nextOp += ops.length
     const signed = Buffer.concat([header, signEntry(header, this.device.secretKey)])
