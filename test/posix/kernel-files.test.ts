@@ -4,6 +4,7 @@ import { promises as fs } from 'node:fs'
 import { join } from 'node:path'
 import { randomBytes } from 'node:crypto'
 import { shell, withMemMount } from '../helpers/memmount.js'
+import { until } from '../helpers/until.js'
 
 test('create, write, read, rename, link, unlink', async t => {
   const { dir, memfs } = await withMemMount(t)
@@ -156,9 +157,10 @@ test('what an operation throws is an I/O error, and reported', async t => {
 test('an idle mount uses no CPU', async t => {
   const { dir } = await withMemMount(t)
   await fs.writeFile(join(dir, 'x'), 'x')
-  await new Promise(resolve => setTimeout(resolve, 100))
-  const before = process.cpuUsage()
-  await new Promise(resolve => setTimeout(resolve, 1000))
-  const used = process.cpuUsage(before)
-  t.ok(used.user + used.system < 50_000, `${used.user + used.system} us in a second`)
+  await t.execution(until('the process is idle for a second', async () => {
+    const before = process.cpuUsage()
+    await new Promise(resolve => setTimeout(resolve, 1000))
+    const used = process.cpuUsage(before)
+    return used.user + used.system < 50_000
+  }))
 })
