@@ -68,6 +68,12 @@ function filesOf(room) {
   return `^lib/${room}(\\.ts$|/${inner})`
 }
 
+/** The merge rules, and the modules without state that they may use. Everything else reaches them through MergeState. */
+const MERGE_RULES = '^lib/tree/merge(\\.ts$|/)'
+const STATELESS = '^lib/(log/(basis|fields|ops)|tree/(companions|conflict-name)|util/search)\\.ts$'
+const TYPES = '^lib/(clock|errors)\\.ts$'
+const INODE = '^lib/tree/inode\\.ts$'
+
 module.exports = {
   forbidden: [
     { name: 'no-circle', severity: 'error', from: {}, to: { circular: true } },
@@ -79,6 +85,24 @@ module.exports = {
       severity: 'error',
       from: { path: '^lib/', pathNot: FLOORS.map(filesOf) },
       to: {},
+    },
+    {
+      name: 'merge-rules-know-no-local-state',
+      severity: 'error',
+      from: { path: MERGE_RULES },
+      to: { pathNot: [MERGE_RULES, STATELESS, TYPES, INODE] },
+    },
+    {
+      name: 'merge-rules-have-no-clock',
+      severity: 'error',
+      from: { path: MERGE_RULES },
+      to: { path: TYPES, dependencyTypesNot: ['type-only'] },
+    },
+    {
+      name: 'merge-rules-see-only-stored-inodes',
+      severity: 'error',
+      from: { path: MERGE_RULES, pathNot: '^lib/tree/merge/state\\.ts$' },
+      to: { path: INODE },
     },
     ...FLOORS.map((room, i) => ({
       name: `floor-of-${room.replace('/', '-')}`,

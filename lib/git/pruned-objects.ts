@@ -39,7 +39,7 @@ export class PrunedObjects {
     const { tree, applier } = this.#replica
     const place = file.isFile && file.nlink === 0 ? formerPlace(tree, this.#folders, file.ino) : undefined
     if (!place || !isObject(place.path)) return false
-    const remover = applier.merge.order.to.unsettled.viewOf(tree.rows.orphan(file.ino)!.op)
+    const remover = applier.order.to.unsettled.viewOf(tree.rows.orphan(file.ino)!.op)
     if (!this.#ownWork.has(place.gitDir)) this.#ownWork.set(place.gitDir, this.#ownWorkIn(place.gitDir))
     return this.#ownWork.get(place.gitDir)!.some((op) => remover?.sees(op) === false)
   }

@@ -198,7 +198,7 @@ export class RefKeeper {
   }
 
   #areConcurrent(a: Inode, b: Inode): boolean {
-    const { unsettled } = this.#host.replica.applier.merge.order.to
+    const { unsettled } = this.#host.replica.applier.order.to
     const misses = (one: Inode, other: Inode): boolean => unsettled.viewOf(one.version)?.sees(other.version) === false
     return this.#reapplied.has(a.ino) !== this.#reapplied.has(b.ino) || (misses(a, b) && misses(b, a))
   }

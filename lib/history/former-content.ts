@@ -207,7 +207,7 @@ export class FormerContent implements ReplacedFiles {
       if (!source) continue
       // After a restart, it is not known which version a stand-in holds.
       const version = source.kind === 'version' ? source.version : tree.get(source.ino)?.version
-      if (!version || since === 0 || applier.merge.order.to.compare(version, since) > 0) this.#end(main)
+      if (!version || since === 0 || applier.order.to.compare(version, since) > 0) this.#end(main)
     }
   }
 

@@ -56,7 +56,7 @@ function contentOf({ applier, tree }: Replica, source: Source): Content | undefi
     source.kind === 'inode' ? { size: now.size, mtime: { sec: now.mtime, nsec: now.mtimeNs } } : source
   const extents: Extent[] | undefined =
     source.kind === 'version'
-      ? applier.merge.versions.versionOf(inode, source.version)?.extents
+      ? applier.versionOf(inode, source.version)?.extents
       : tree.rows.extents(inode.ino, 0, size, MAX_EXTENTS + 1)
   const within = extents?.filter((e) => e.off < size).map((e) => ({ ...e, len: Math.min(e.len, size - e.off) }))
   return within && { size, mtime, extents: within }

@@ -20,7 +20,13 @@ import { decodeBasis, encodeBasis, type Basis } from './basis.js'
 import { isMode, MAX_U32, nameFault } from './fields.js'
 
 /** An op that may state its basis, and is then merged by the rules of the feature `saves`. */
-export interface Based { basis?: Basis | undefined }
+export interface Based { basis?: Basis | undefined; rules?: Rules | undefined }
+
+/**
+ * Present if the op is merged by the rules of the feature `merge-3`, with a horizon. `revives`: the op restores a file that
+ * this op has removed. No earlier entry of its device has acknowledged that removal, so every device still has the file.
+ */
+export interface Rules { revives?: number }
 
 /** Makes a name and, unless it is a hard link, an inode. */
 export interface CreateOp extends Based {
@@ -178,11 +184,20 @@ export interface XattrOp { type: 'xattr'; ino: number; name: Buffer; value: Buff
 
 export type Op = CreateOp | LinkOp | UnlinkOp | RenameOp | SetAttrOp | ContentOp | XattrOp | AuthorOp | AsideOp | CallOp | LockOp | EndOp | BlockOp | StampOp | RecordOp
 
+export type BasedOp = CreateOp | LinkOp | UnlinkOp | RenameOp | ContentOp
+
+export function isBased(op: Op): op is BasedOp {
+  return op.type === 'content' || op.type === 'create' || op.type === 'rename' || op.type === 'unlink' || op.type === 'link'
+}
+
 const TYPE: Record<Op['type'], number> = { create: 1, link: 2, unlink: 3, rename: 4, setattr: 5, content: 6, xattr: 7, author: 8, aside: 9, call: 11, lock: 12, end: 13, block: 14, stamp: 15, record: 16 }
 /** A content op that appends: of a type of its own, for who does not know it must not take it for one that writes. */
 const APPEND = 10
 /** Not an op of its own: a basis, followed by the op that it belongs to. */
 const BASIS = 17
+/** The same for the rules, which precede the basis. Their flags are a uint, so later rules have room. */
+const RULES = 18
+const REVIVES = 1
 const BASED_TYPES = [TYPE.create, TYPE.link, TYPE.unlink, TYPE.rename, TYPE.content, APPEND]
 
 const RECORD_ACTIONS = ['create', 'append', 'delete'] as const
@@ -254,6 +269,11 @@ function getBeside(r: Reader, codec: InodeCodec): number[] {
 
 /** Appends `op` to the batch that `w` holds. */
 export function encodeOp(w: Writer, op: Op, codec: InodeCodec): void {
+  if ('rules' in op && op.rules) {
+    w.byte(RULES)
+    w.uint(op.rules.revives ? REVIVES : 0)
+    if (op.rules.revives) putIno(w, op.rules.revives, codec)
+  }
   if ('basis' in op && op.basis) {
     w.byte(BASIS)
     encodeBasis(w, op.basis, (id) => putIno(w, id, codec))
@@ -357,12 +377,25 @@ export function decodeAside(r: Reader): AsideOp {
 
 /** Reads one op; EIO for anything that no encoder writes. */
 export function decodeOp(r: Reader, codec: InodeCodec): Op {
-  const type = r.byte()
-  if (type !== BASIS) return decodeFields(type, r, codec)
-  const basis = decodeBasis(r, () => getIno(r, codec))
-  const based = r.byte()
-  if (!BASED_TYPES.includes(based)) throw fail('EIO', `log entry: op type ${based} cannot have a basis`)
-  return Object.assign(decodeFields(based, r, codec), { basis })
+  let type = r.byte()
+  const rules = type === RULES ? getRules(r, codec) : undefined
+  if (rules) type = r.byte()
+  const basis = type === BASIS ? decodeBasis(r, () => getIno(r, codec)) : undefined
+  if (basis) type = r.byte()
+  if (!rules && !basis) return decodeFields(type, r, codec)
+  if (!BASED_TYPES.includes(type)) throw fail('EIO', `log entry: op type ${type} cannot have a basis or merge rules`)
+  const op = decodeFields(type, r, codec) as BasedOp
+  if (basis) op.basis = basis
+  if (rules) op.rules = rules
+  return op
+}
+
+function getRules(r: Reader, codec: InodeCodec): Rules {
+  const flags = r.uint()
+  if (flags === 0) return {}
+  const revives = flags === REVIVES ? getIno(r, codec) : 0
+  if (revives === 0) throw fail('EIO', 'log entry: unknown merge rules')
+  return { revives }
 }
 
 function decodeFields(type: number, r: Reader, codec: InodeCodec): Op {

@@ -26,7 +26,7 @@ import type { Database } from '../store/index/database.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFDIR, S_IFLNK, S_IFMT, type Inode } from '../tree/inode.js'
 import { COPY_INO } from '../tree/merge.js'
-import { isCopyNumber } from '../tree/merge-steps.js'
+import { isCopyNumber } from '../tree/merge/numbers.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
 import type { DriveEngine, LocalOps } from '../order/engine.js'
@@ -178,8 +178,6 @@ export class LocalLog {
     const { journal, tree } = this.#p
     this.#held = journal.hold()
     this.#ops.hold()
-    // Undoing its first link has made a file local again, so further writes would be lost. Its ops will recreate it.
-    for (const op of this.#held.ops) if (op.type === 'create') tree.reap(op.ino)
     if (this.#held.ops.some((op) => op.type === 'author')) tree.rows.removeAuthor(journal.incarnation)
     journal.commit()
   }

@@ -6,7 +6,7 @@ import { INO_HIGH, type Op } from '../log/ops.js'
 import type { CausalEngine } from '../order/causal/engine.js'
 import type { Replica } from '../replica/replica.js'
 import { isConflictName } from '../tree/conflict-name.js'
-import type { Content } from '../tree/merge-steps.js'
+import type { Content } from '../tree/merge/state.js'
 import { stepsOf } from '../tree/steps.js'
 
 /** The concurrent ops are read in one step. */
@@ -53,7 +53,7 @@ export class CommonAncestors {
 
   #baseOf(fork: Fork, changes: ReadonlyMap<string | number, Change[]>): Content | undefined {
     const { tree, applier } = this.#replica
-    const { unsettled } = applier.merge.order.to
+    const { unsettled } = applier.order.to
     const [a, b] = fork.versions
     const isCommon = (id: number): boolean => this.#sees(a, id) && this.#sees(b, id)
     const firstApart = (list: Change[]): number | undefined => list.find(({ id }) => !isCommon(id))?.before
@@ -79,12 +79,12 @@ export class CommonAncestors {
       isCommon(version) &&
       !concernsCopy(unsettled.opOf(fork.op)) &&
       [ofA, ofB].every((ops) => ops.length > 0 && ops.every(continues))
-    return isSure ? applier.merge.versions.versionOf(file, version) : undefined
+    return isSure ? applier.versionOf(file, version) : undefined
   }
 
   /** Whether the device that made the op `id` had the op `other`, or made it. */
   #sees(id: number, other: number): boolean {
-    return this.#replica.applier.merge.order.to.unsettled.viewOf(id)!.sees(other)
+    return this.#replica.applier.order.to.unsettled.viewOf(id)!.sees(other)
   }
 
   /** The place in the order of the first entry that some side of the forks had not seen. */

@@ -5,7 +5,8 @@
  * A merge uses the runs to combine a write with appends that its device had not seen: they are moved after the written
  * content (merge.ts). Invariants, except for final ops, which every device has seen:
  * - the runs of a file are contiguous, in the order of their ops, and reach to its end;
- * - they all have the same `root`: the version that holds the content before the first run.
+ * - the `root` of a run is the version that the file had before it. So whichever runs are final or hidden, the first of
+ *   the others has the file's root. Ops without a horizon repeat the root of the first run instead.
  */
 import type { Database, Statement } from '../store/index/database.js'
 import type { Run, UndoRecorder } from './undo-record.js'
@@ -22,12 +23,13 @@ function runOf([off, len, root]: Row): Run {
 }
 
 export class Appended {
-  /** For each file with runs: their number and their root. */
-  readonly #files = new Map<number, { runs: number; root: number }>()
+  /** For each file with runs: their number, and the first one unless it has to be read again. */
+  readonly #files = new Map<number, { runs: number; first?: AppendedRun | undefined }>()
   readonly #db: Database
   readonly #recorder: () => UndoRecorder | null
   readonly #get: Statement
   readonly #all: Statement
+  readonly #first: Statement
   readonly #last: Statement
   readonly #put: Statement
   readonly #delete: Statement
@@ -42,6 +44,7 @@ export class Appended {
     const q = (text: string) => db.sql.prepare(text).raw(true)
     this.#get = q('SELECT off,len,root FROM appended WHERE ino=? AND op=?')
     this.#all = q('SELECT op,off,len,root FROM appended WHERE ino=? ORDER BY off')
+    this.#first = q('SELECT op,min(off),len,root FROM appended WHERE ino=?')
     // A device that has seen an op has seen all earlier ops of the same incarnation.
     this.#last = q('SELECT max(op) FROM appended WHERE ino=? GROUP BY op >> 32')
     this.#put = p('INSERT OR REPLACE INTO appended VALUES (?,?,?,?,?)')
@@ -51,17 +54,24 @@ export class Appended {
 
   reload(): void {
     this.#files.clear()
-    for (const [ino, runs, root] of this.#db.sql
-      .prepare('SELECT ino, count(*), max(root) FROM appended GROUP BY ino')
+    for (const [ino, runs] of this.#db.sql
+      .prepare('SELECT ino, count(*) FROM appended GROUP BY ino')
       .raw(true)
-      .iterate() as Iterable<[number, number, number]>) {
-      this.#files.set(ino, { runs, root: Math.floor(root / 2) })
+      .iterate() as Iterable<[number, number]>) {
+      this.#files.set(ino, { runs })
     }
   }
 
   /** The version that was appended to, or undefined if the file has no runs. */
   root(ino: number): number | undefined {
-    return this.#files.size === 0 ? undefined : this.#files.get(ino)?.root
+    return this.first(ino)?.root
+  }
+
+  first(ino: number): AppendedRun | undefined {
+    const file = this.#files.size === 0 ? undefined : this.#files.get(ino)
+    if (!file || file.first) return file?.first
+    const [op, ...row] = this.#first.get(ino) as [number, ...Row]
+    return (file.first = { op, ...runOf(row) })
   }
 
   /** Whether the file has a run of this op. */
@@ -86,9 +96,11 @@ export class Appended {
     const r = file && (this.#get.get(ino, op) as Row | undefined)
     if (!r && !to) return
     this.#recorder()?.run(ino, op, r ? runOf(r) : null)
+    if (file?.first && (file.first.op === op || (to && to.off <= file.first.off))) file.first = undefined
     if (to) {
       this.#put.run(ino, op, to.off, to.len, to.root * 2 + (to.isLoose ? 1 : 0))
-      this.#files.set(ino, { runs: (file?.runs ?? 0) + (r ? 0 : 1), root: to.root })
+      if (!file) this.#files.set(ino, { runs: 1, first: { ...to, op } })
+      else if (!r) file.runs++
     } else {
       this.#delete.run(ino, op)
       if (file!.runs === 1) this.#files.delete(ino)

@@ -1,84 +1,79 @@
-/** Applies ops to the tree: new ones of this device as they are, those of others merged with what their devices had not seen. */
-import type { ChunkRef, Op } from '../log/ops.js'
+/** Applies ops to the tree. Under the feature `merge-3`, their author and all other devices do that with the same code. */
+import { isBased, type BasedOp, type ChunkRef, type ContentOp, type Op } from '../log/ops.js'
+import { Port } from '../util/port.js'
 import { BasisNotes, type HasBegun } from './basis-notes.js'
-import { isConflictName } from './conflict-name.js'
+import { earlierVersion } from './earlier-version.js'
+import { HorizonState } from './horizon-state.js'
 import { NEVER_LINKED, type Inode } from './inode.js'
-import { Merge, type View } from './merge.js'
+import { Merge } from './merge.js'
+import { linkedCopies, listCopies } from './merge/listing.js'
+import type { Content } from './merge/state.js'
+import { LAST, NO_ORDER, type Position } from './merge-order.js'
 import type { Outcome, Tree, TreeSealer } from './tree.js'
-import type { Conflict } from './undo-record.js'
-
-const ALL: View = { sees: () => true }
-const NONE: readonly never[] = []
 
 export class OpApplier {
   readonly #tree: Tree
-  readonly merge: Merge
+  readonly #state: HorizonState
+  readonly #merge: Merge
+  readonly order = new Port(NO_ORDER)
   readonly notes: BasisNotes
 
   constructor(tree: Tree, sealer: TreeSealer, hasBegun: HasBegun) {
     this.#tree = tree
-    this.merge = new Merge(tree, sealer)
+    this.#state = new HorizonState(tree, sealer, this.order)
+    this.#merge = new Merge(this.#state)
     this.notes = new BasisNotes(tree, hasBegun)
   }
 
   /**
-   * Applies `op` with the given id. `chunkNumber` finds or makes the row of a chunk that a content op names. `view` is what the
-   * op's device had seen: the op was accepted there, and is merged with the rest. Without it the op is a new one of this device.
+   * Applies a new op of this device with the given id, or refuses it as a local file system would. `chunkNumber` finds or makes the
+   * row of a chunk that a content op names. Only an op that other devices will merge has a position.
    */
-  apply(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, view?: View): Outcome {
-    const linked = this.#linkedCopies(op)
-    const outcome = this.#apply(op, opId, chunkNumber, view)
-    if (outcome === '' && (op.type === 'create' || op.type === 'rename') && op.basis?.isCopy) this.#list(op.ino, opId)
-    // A conflict copy with hard links stays one for as long as it has its conflict name.
-    for (const [inode, conflict] of outcome === '' ? linked : NONE) {
-      const { rows } = this.#tree
-      const isMarked = rows.namesOf(inode).some((place) => isConflictName(this.#tree.openName(place.key, place.name)))
-      if (isMarked && !rows.conflicts.has(inode.ino)) rows.setConflict(inode.ino, conflict)
-    }
+  apply(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, position = LAST): Outcome {
+    const tree = this.#tree
+    if (!isBased(op)) return tree.applyNew(op, opId, chunkNumber)
+    if (this.#concernsCopy(op)) return this.merge(op, opId, chunkNumber, position)
+    if (op.rules && position !== LAST) return tree.applyNew(op, opId, chunkNumber, () => this.merge(op, opId, chunkNumber, position))
+    this.#state.begin(op, opId, position)
+    const linked = linkedCopies(this.#state, op)
+    const outcome = tree.applyNew(op, opId, chunkNumber)
+    if (outcome === '') listCopies(this.#state, op, opId, linked)
     return outcome
   }
 
-  /** Lists a file as a conflict copy of no inode: merging must not remove it when it equals the file beside it. */
-  #list(ino: number, opId: number): void {
-    const { rows } = this.#tree
-    const inode = rows.get(ino)
-    if (!inode || inode.isDir || inode.nlink === 0 || rows.conflicts.has(ino)) return
-    rows.setConflict(ino, { of: 0, op: opId })
+  /** Applies an op that its device has accepted, and merges it with those that the device had not seen. */
+  merge(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, position: Position): Outcome {
+    if (!isBased(op)) return this.#tree.applyNew(op, opId, chunkNumber)
+    this.#state.begin(op, opId, position)
+    if (op.type === 'content' && op.rules) {
+      // It would give the file a version that neither a write nor a run accounts for.
+      if (op.appends && op.size === 0) return 'EINVAL'
+      if (this.#staysRemoved(op)) return this.#tree.content(op, opId, chunkNumber)
+    }
+    return this.#merge.apply(op, opId, chunkNumber, position)
   }
 
-  /** The conflict copies with several names of which an op with a basis may take one. */
-  #linkedCopies(op: Op): readonly [Inode, Conflict][] {
-    const { rows } = this.#tree
-    if (rows.conflicts.size === 0 || (op.type !== 'unlink' && op.type !== 'rename') || !op.basis) return NONE
-    return (op.type === 'rename' ? [op.ino, op.over] : [op.ino]).flatMap((ino): [Inode, Conflict][] => {
-      const conflict = rows.conflicts.get(ino)
-      const inode = conflict && rows.get(ino)
-      return inode && !inode.isDir && inode.nlink > 1 ? [[inode, conflict]] : []
-    })
+  /** The content of a file at an earlier version, if this device still has the undo records. */
+  versionOf(inode: Inode, version: number): Content | undefined {
+    return earlierVersion(this.#tree.rows, this.order.to, inode, { version })
   }
 
-  #apply(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, view?: View): Outcome {
+  /**
+   * Whether a program writes to a removed file, and there is nothing to merge. Like a change of attributes, this bypasses the rules and
+   * affects nothing but that file. A device that has freed the file misses the write, but then no rule can see the file again.
+   */
+  #staysRemoved(op: ContentOp): boolean {
+    const inode = op.unnamed ? this.#tree.get(op.ino) : undefined
+    return inode?.nlink === 0 && (inode.version === op.base || !this.#state.get(op.ino))
+  }
+
+  /** Here as everywhere: a copy that was put away while a program had it open comes back, and one that equals its original goes. */
+  #concernsCopy(op: BasedOp): boolean {
     const tree = this.#tree
-    if (view) {
-      switch (op.type) {
-        case 'create': return this.merge.create(op, opId, view)
-        case 'link': return this.merge.link(op, opId, view)
-        case 'unlink': return this.merge.unlink(op, opId, view)
-        case 'rename': return this.merge.rename(op, opId, view)
-        case 'content': return this.merge.content(op, opId, chunkNumber, view)
-      }
-    }
-    if (op.type === 'link') {
-      // Here as everywhere: it gets its name back.
-      const inode = tree.rows.get(op.ino)
-      if (inode && tree.isPutAway(inode)) return this.merge.link(op, opId, ALL)
-    }
-    if (op.type === 'content' && tree.shared && !op.unnamed) {
-      const inode = tree.rows.get(op.ino)
-      // Here as everywhere: a copy that was put away while a program had it open comes back, and one that equals its original goes.
-      const isCopied = inode !== undefined && (tree.rows.conflicts.has(inode.ino) || tree.rows.conflictsOf(inode.ino) !== undefined)
-      if (isCopied || (inode?.nlink === 0 && !(inode.flags & NEVER_LINKED))) return this.merge.content(op, opId, chunkNumber, ALL)
-    }
-    return tree.applyNew(op, opId, chunkNumber)
+    const inode = op.type === 'link' || (op.type === 'content' && tree.shared && !op.unnamed) ? tree.rows.get(op.ino) : undefined
+    if (!inode) return false
+    if (op.type === 'link') return tree.isPutAway(inode)
+    const isCopied = tree.rows.conflicts.has(inode.ino) || tree.rows.conflictsOf(inode.ino) !== undefined
+    return isCopied || (inode.nlink === 0 && !(inode.flags & NEVER_LINKED))
   }
 }

@@ -1,11 +1,11 @@
 /** Adds the basis (lib/log/basis.ts) to the ops of this device, just before they are applied. */
 import { MAX_KEPT, type Basis } from '../log/basis.js'
-import type { ContentOp, Op, RenameOp, UnlinkOp } from '../log/ops.js'
+import { isBased, type BasedOp, type ContentOp, type Op, type RenameOp, type UnlinkOp } from '../log/ops.js'
 import { writing } from './clone-content.js'
 import { splitSuffix } from './companions.js'
 import { isConflictName, plainName } from './conflict-name.js'
 import { S_IFDIR, S_IFMT, type Inode } from './inode.js'
-import { copyOf } from './merge-steps.js'
+import { copyOf } from './merge/numbers.js'
 import type { Rows } from './rows.js'
 import { describe, extentsOf } from './seen-file.js'
 import { SystemFolder } from './system-folder.js'
@@ -24,7 +24,7 @@ interface Moved {
 }
 
 /** Whether all members know a feature. */
-export type HasBegun = (feature: 'saves' | 'merge-2') => boolean
+export type HasBegun = (feature: 'saves' | 'merge-2' | 'merge-3') => boolean
 
 export class BasisNotes {
   readonly hasBegun: HasBegun
@@ -45,11 +45,25 @@ export class BasisNotes {
 
   /** Sets the basis of an op that is about to get the id `id`. An op that is submitted again loses its former basis. */
   add(op: Op, id: number): void {
-    if (!hasRoomForBasis(op)) return
+    if (!isBased(op)) return
     const basis = this.hasBegun('saves') ? this.#basisOf(op, id) : undefined
     if (basis && this.#makesCopy(op)) basis.isCopy = true
     if (basis && this.hasBegun('merge-2')) basis.isRevised = true
     if (basis || op.basis) op.basis = basis
+  }
+
+  /** Says by which rules an op of this device is to be merged. */
+  addRules(op: Op): void {
+    if (!isBased(op)) return
+    const revives = this.removalBefore(op)
+    const rules = this.hasBegun('merge-3') ? (revives ? { revives } : {}) : undefined
+    if (rules || op.rules) op.rules = rules
+  }
+
+  /** If the op gives a removed file a name again, returns the op that removed it, and otherwise 0. */
+  removalBefore(op: Op): number {
+    const inode = op.type === 'link' || (op.type === 'content' && !op.unnamed) ? this.#rows.get(op.ino) : undefined
+    return inode?.nlink === 0 ? (this.#rows.orphan(inode.ino)?.op ?? 0) : 0
   }
 
   /** Completes the basis once the op is applied: a write that makes a file equal its copy resolves their conflict. */
@@ -195,14 +209,6 @@ export class BasisNotes {
     this.#movedEarlier.delete(key)
     return sec - moved.sec <= SAVE_SECONDS ? { replaces: { ino: moved.ino, since: moved.since } } : {}
   }
-}
-
-type BasedOp = Extract<Op, { type: 'create' | 'link' | 'unlink' | 'rename' | 'content' }>
-
-function hasRoomForBasis(op: Op): op is BasedOp {
-  return (
-    op.type === 'content' || op.type === 'create' || op.type === 'rename' || op.type === 'unlink' || op.type === 'link'
-  )
 }
 
 function keyOf(parent: number, name: Buffer): string {

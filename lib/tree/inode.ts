@@ -133,4 +133,4 @@ export function globalIdOf(incarnation: Buffer, ino: number): Buffer {
 }
 
 /** Local index of the incarnation that wrote what the inode holds. */
-export function authorOf(inode: Inode): number { return Math.floor((inode.version || inode.ino) / INO_HIGH) }
+export function authorOf(inode: Pick<Inode, 'ino' | 'version'>): number { return Math.floor((inode.version || inode.ino) / INO_HIGH) }

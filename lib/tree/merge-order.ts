@@ -1,25 +1,50 @@
-import type { UnsettledOps } from './merge-steps.js'
+/** The order engine's side of a merge. The rules see it only through horizon-state.ts. */
+import type { Op } from '../log/ops.js'
+import type { Choice, Replacement, View } from './merge/state.js'
 import type { UndoRecord } from './undo-record.js'
 
-/** The port through which a merge asks the order engine about ops that are applied but not final. */
+/** The ops that are not final yet on this device. */
+export interface UnsettledOps {
+  /** Undefined if the op is final, or not yet part of an entry. */
+  opOf(id: number): Op | undefined
+  viewOf(id: number): View | undefined
+  isFinal(id: number): boolean
+  /** The replacements of `ino` that come before the op `id` and that its device had not seen, in their order. */
+  replacementsBefore(ino: number, id: number): Replacement[]
+  /** The same for the resolutions that keep `ino`. */
+  choicesBefore(ino: number, id: number): Choice[]
+}
+
+/** The port through which the tree asks the order engine about ops that are applied but not final. */
 export interface MergeOrder {
   /** The undo record of an op. */
   recordOf(op: number): UndoRecord | undefined
-  /** The inode that an op writes to, or 0 if it is not such a write. */
-  writtenBy(op: number): number
+  /** An op of this device that is not yet part of an entry. */
+  openOp(id: number): Op | undefined
   /** The origin of an op that appends (lib/log/origin.ts). */
   originOf(op: number): number | undefined
-  /** Negative if `a` comes before `b`. */
+  /** Negative if `a` comes before `b`. Final ops of different logs are in no meaningful order. */
   compare(a: number, b: number): number
   /** Whether the ops that an op has seen may be in another order here than on its device, as with a chain. */
   readonly isReordered: boolean
   readonly unsettled: UnsettledOps
 }
 
+/** The place of an entry in the order. It also learns what the rules have read there. */
+export interface Position extends View {
+  /** Only for an earlier op that the entry has seen. */
+  isBeforeHorizon(op: number): boolean
+  readInode(ino: number, isDir: boolean): void
+  readName(key: Buffer): void
+}
+
+/** The position of an op that has seen everything, and that nothing will be merged with. */
+export const LAST: Position = { sees: () => true, isBeforeHorizon: () => true, readInode() {}, readName() {} }
+
 /** For an engine whose ops are final as soon as they are applied. */
 export const NO_ORDER: MergeOrder = {
   recordOf: () => undefined,
-  writtenBy: () => 0,
+  openOp: () => undefined,
   originOf: () => undefined,
   compare: (a, b) => a - b,
   isReordered: false,

@@ -10,27 +10,25 @@
  * version that is no longer the last one stands beside it. What is only a wish
  * (a removal, a move) may come to nothing.
  *
- * Further rules apply to ops that have a basis (lib/log/basis.ts), and only to these: merge-writes.ts, merge-saves.ts,
- * merge-choices.ts, merge-logs.ts and merge-removals.ts. The result for an op that a released version can write must
+ * Further rules apply to ops that have a basis (lib/log/basis.ts), and only to these: merge/writes.ts, merge/saves.ts,
+ * merge/choices.ts, merge/logs.ts and merge/removals.ts. The result for an op that a released version can write must
  * never change, because that version applies it, too.
  */
 import type { DfsErrorCode } from '../errors.js'
-import type { Time } from '../clock.js'
-import type { ChunkRef, ContentOp, CreateOp, LinkOp, RenameOp, SeenContent, UnlinkOp } from '../log/ops.js'
-import { authorOf, INO_HIGH, WAS_APPENDED_TO, ROOT_INO, S_IFDIR, S_IFMT, S_IFREG, type Inode } from './inode.js'
-import { MergeChoices } from './merge-choices.js'
-import { MergeLogs } from './merge-logs.js'
-import { MergeRemovals } from './merge-removals.js'
-import { MergeSaves } from './merge-saves.js'
-import { COPY_INO, copyOf, type Appendix, type MergeSteps, type View } from './merge-steps.js'
-import { MergeWrites, type Write } from './merge-writes.js'
-import type { Rows } from './rows.js'
-import { stamp, type Outcome, type Tree, type TreeSealer } from './tree.js'
-import { NO_ORDER } from './merge-order.js'
-import { Port } from '../util/port.js'
-import { MergeCopies } from './merge-copies.js'
-import { MergeNames } from './merge-names.js'
-import { MergeVersions } from './merge-versions.js'
+import { S_IFDIR, S_IFMT } from '../log/fields.js'
+import { INO_HIGH, type BasedOp, type ChunkRef, type ContentOp, type CreateOp, type LinkOp, type RenameOp, type SeenContent, type UnlinkOp } from '../log/ops.js'
+import { MergeChoices } from './merge/choices.js'
+import { MergeCopies } from './merge/copies.js'
+import { linkedCopies, listCopies } from './merge/listing.js'
+import { MergeLogs } from './merge/logs.js'
+import { MergeNames } from './merge/names.js'
+import { COPY_INO, copyOf } from './merge/numbers.js'
+import { MergeRemovals } from './merge/removals.js'
+import { MergeSaves } from './merge/saves.js'
+import { WAS_APPENDED_TO, type Appendix, type MergeInode as Inode, type MergeState, type Outcome, type View } from './merge/state.js'
+import type { MergeSteps } from './merge/steps.js'
+import { MergeVersions } from './merge/versions.js'
+import { MergeWrites, type Write } from './merge/writes.js'
 
 export { COPY_INO, copyOf, type View }
 
@@ -39,119 +37,106 @@ const GONE: DfsErrorCode = 'ENOENT'
 const LOST: DfsErrorCode = 'EBUSY'
 
 export class Merge {
-  readonly #tree: Tree
-  readonly #rows: Rows
-  readonly #sealer: TreeSealer
+  readonly #state: MergeState
   readonly #writes: MergeWrites
   readonly #saves: MergeSaves
   readonly #choices: MergeChoices
   readonly #logs: MergeLogs
   readonly #removals: MergeRemovals
   readonly #names: MergeNames
-  readonly copies: MergeCopies
-  readonly versions: MergeVersions
-  readonly order = new Port(NO_ORDER)
+  private readonly copies: MergeCopies
+  private readonly versions: MergeVersions
 
-  constructor(tree: Tree, sealer: TreeSealer) {
-    this.#tree = tree
-    this.#rows = tree.rows
-    this.#sealer = sealer
-    const names = this.#names = new MergeNames(tree, sealer)
-    const copies = this.copies = new MergeCopies(tree, sealer, names)
-    const versions = this.versions = new MergeVersions(tree.rows, copies, this.order)
-    const steps: MergeSteps = {
-      unsettled: () => this.order.to.unsettled,
-      compare: (a, b) => this.order.to.compare(a, b),
-      at: names.at.bind(names),
-      put: names.put.bind(names),
-      name: names.name.bind(names),
-      unname: names.unname.bind(names),
-      dir: names.dir.bind(names),
-      resurrect: names.resurrect.bind(names),
-      conflictName: names.conflictName.bind(names),
-      duplicate: copies.duplicate.bind(copies),
-      copy: copies.copy.bind(copies),
-      copyVersion: (inode, version, id, time) => {
-        if (versions.versionOf(inode, version)) this.#lateCopy(copyOf(version), id, time, true, inode.ino)
-      },
-      branchesOf: versions.branchesOf.bind(versions),
-      discard: copies.discard.bind(copies),
-      dropEqual: copies.drop.bind(copies),
-      rewind: (inode, test) => versions.versionOf(inode, inode.version, undefined, test),
-      lay: versions.lay.bind(versions),
-    }
-    this.#writes = new MergeWrites(tree.rows, steps)
-    this.#saves = new MergeSaves(tree, steps)
-    this.#choices = new MergeChoices(tree, steps)
-    this.#logs = new MergeLogs(tree.rows, steps)
-    this.#removals = new MergeRemovals(tree.rows, steps)
+  constructor(state: MergeState) {
+    this.#state = state
+    const names = this.#names = new MergeNames(state)
+    const copies = this.copies = new MergeCopies(state, names)
+    const versions = this.versions = new MergeVersions(state, copies)
+    const steps: MergeSteps = { names, copies, versions }
+    this.#writes = new MergeWrites(state, steps)
+    this.#saves = new MergeSaves(state, steps)
+    this.#choices = new MergeChoices(state, steps)
+    this.#logs = new MergeLogs(state, steps)
+    this.#removals = new MergeRemovals(state)
   }
 
-  create(op: CreateOp, id: number, view: View): Outcome {
+  /** The caller undoes the changes of an op that is refused. */
+  apply(op: BasedOp, id: number, chunkNumber: (ref: ChunkRef) => number, view: View): Outcome {
+    const linked = linkedCopies(this.#state, op)
+    const outcome = this.#apply(op, id, chunkNumber, view)
+    if (outcome === '') listCopies(this.#state, op, id, linked)
+    return outcome
+  }
+
+  #apply(op: BasedOp, id: number, chunkNumber: (ref: ChunkRef) => number, view: View): Outcome {
+    switch (op.type) {
+      case 'create': return this.create(op, id)
+      case 'link': return this.link(op, id)
+      case 'unlink': return this.unlink(op, id, view)
+      case 'rename': return this.rename(op, id, view)
+      case 'content': return this.content(op, id, chunkNumber, view)
+    }
+  }
+
+  create(op: CreateOp, id: number): Outcome {
     const parent = this.#names.dir(op.parent, id, op.time)
     if (!parent) return GONE
-    // Made here without a name, and linked: the log says it as a create. It begins anew.
-    const own = this.#rows.get(op.ino)
-    if (own) {
-      if (own.nlink > 0) return 'EEXIST'
-      this.#rows.removeOrphan(own.ino)
-      this.#rows.remove(own)
-    }
+    if (this.#state.linked(op.ino)) return 'EEXIST'
     const isDir = (op.mode & S_IFMT) === S_IFDIR
     let { name } = op
-    const there = this.#names.at(parent, name)
+    const there = this.#state.at(parent, name)
     if (there) {
-      const other = this.#rows.get(there.ino)!
+      const other = this.#state.get(there.ino)!
       if (isDir && other.isDir && there.op >= 0) {
         // Two made the same directory: it is one.
-        this.#rows.setAlias(op.ino, other.ino)
+        this.#state.setAlias(op.ino, other.ino)
         return ''
       }
       if (other.isDir) name = this.#names.conflictName(parent, name, Math.floor(id / INO_HIGH), op.time)
       else this.#names.displace(parent, name, other, op.ino, id)
       if (op.basis && other.isFile) this.#logs.handOver(other, op.ino)
     }
-    const inode = this.#tree.fresh(op)
+    const inode = this.#state.fresh(op)
     inode.nlink = isDir ? 2 : 1
     inode.parent = parent.ino
     // Free, or given way.
-    this.#names.put(parent, name, inode.ino, id, null)
-    if (name !== op.name) this.#rows.setConflict(inode.ino, { of: there!.ino, op: id })
-    this.#rows.touchNames(parent, isDir ? 1 : 0)
-    stamp(parent, op.time)
+    this.#state.put(parent, name, inode.ino, id, null)
+    if (name !== op.name) this.#state.setConflict(inode.ino, { of: there!.ino, op: id })
+    this.#state.touchNames(parent, isDir ? 1 : 0)
+    this.#state.stamp(parent, op.time)
     if (there && !isDir) this.copies.drop(inode, id, op.time)
-    this.#saves.replaced(op, id, view)
+    this.#saves.replaced(op, id)
     return ''
   }
 
-  link(op: LinkOp, id: number, view: View): Outcome {
-    const inode = this.#rows.get(op.ino) ?? this.#lateCopy(op.ino, id, op.time, false)
+  link(op: LinkOp, id: number): Outcome {
+    const inode = this.#state.get(op.ino) ?? this.copies.late(op.ino, id, op.time, false)
     if (!inode) return GONE
     if (inode.isDir) return 'EPERM'
     const parent = this.#names.dir(op.parent, id, op.time)
     if (!parent) return GONE
     let { name } = op
-    const there = this.#names.at(parent, name)
+    const there = this.#state.at(parent, name)
     if (there?.ino === inode.ino) return ''
     if (there) {
-      const other = this.#rows.get(there.ino)!
+      const other = this.#state.get(there.ino)!
       if (other.isDir) name = this.#names.conflictName(parent, name, Math.floor(id / INO_HIGH), op.time)
       else this.#names.displace(parent, name, other, inode.ino, id)
     }
-    this.#names.name(inode, parent, name, -id, op.time)
-    stamp(parent, op.time)
+    this.#state.name(inode, parent, name, -id, op.time)
+    this.#state.stamp(parent, op.time)
     if (there) this.copies.drop(inode, id, op.time)
-    this.#saves.replaced(op, id, view)
+    this.#saves.replaced(op, id)
     return ''
   }
 
   unlink(op: UnlinkOp, id: number, view: View): Outcome {
     const move = this.#saves.unfinishedExchange(op, view)
     const isMoved = move !== undefined && this.#rename(move, id, view) === ''
-    const isReplaced = this.#saves.replaced(op, id, view)
+    const isReplaced = this.#saves.replaced(op, id)
     const finished = this.#removals.finishedJournal(op, view)
     if (finished) this.copies.removeCopy(finished, id, op.time)
-    const outcome = this.#choices.isOverruled(op, op.ino, id) ? LOST : this.#unlink(op, id, view)
+    const outcome = this.#choices.isOverruled(op, op.ino) ? LOST : this.#unlink(op, id, view)
     this.#choices.keep(op, id, view)
     // A refusal would undo the other changes, which count even where the removal has no effect.
     return op.basis?.keeps || isMoved || isReplaced || finished ? '' : outcome
@@ -165,82 +150,82 @@ export class Merge {
   }
 
   #unlink(op: UnlinkOp, id: number, view: View): Outcome {
-    const inode = this.#rows.get(this.#saves.meant(op, op.ino, op.parent, op.name))
-    let parent = this.#rows.get(op.parent)
-    if (!inode || inode.nlink === 0 || !parent) return GONE
+    const inode = this.#state.linked(this.#saves.meant(op, op.ino, op.parent, op.name))
+    let parent = this.#state.get(op.parent)
+    if (!inode || !parent) return GONE
     let { name } = op
-    let there = this.#names.at(parent, name)
+    let there = this.#state.at(parent, name)
     if (there?.ino !== inode.ino) {
       // Its name was given to another meanwhile, and it stands beside that.
-      const place = this.#rows.findName(inode.parent, inode.ino)
+      const place = this.#state.placeOf(inode)
       if (!place || (op.basis && !inode.isDir && inode.nlink > 1)) return GONE
-      if (!this.#rows.conflicts.has(inode.ino) && !this.#removals.follows(op, inode, place.op, view)) return GONE
-      parent = this.#rows.get(place.parent)!
-      name = this.#sealer.openName(place.key, place.name)
-      there = { name: place.name, ino: inode.ino, op: 0 }
+      if (!this.#state.conflictOf(inode.ino) && !this.#removals.follows(op, inode, place.op, view)) return GONE
+      parent = this.#state.get(place.parent)!
+      name = place.name
+      there = { ino: inode.ino, op: 0 }
     }
     const beside = op.basis && inode.ino !== op.ino ? undefined : this.#standsBeside(inode, op, view)
     if (beside) return this.copies.removeCopy(beside, id, op.time)
     if (inode.isDir) {
       if (!op.dir) return 'EISDIR'
-      if (!this.#rows.isEmptyDir(inode.ino)) return 'ENOTEMPTY'
+      if (!this.#state.isEmptyDir(inode.ino)) return 'ENOTEMPTY'
     } else {
       if (op.dir) return 'ENOTDIR'
       // A write that it did not see wins.
       if (inode.nlink === 1 && (beside === null || !this.#mayRemove(inode, op.ino, op, view))) return LOST
     }
     // A merge may have given the file the very name that its device moved it to. That is no move against the removal.
-    const isDisplaced = op.basis && !op.basis.keeps && this.#rows.conflicts.get(inode.ino)?.op === Math.abs(there.op)
+    const isDisplaced = op.basis && !op.basis.keeps && this.#state.conflictOf(inode.ino)?.op === Math.abs(there.op)
     if (!isDisplaced && !view.sees(Math.abs(there.op)) && !this.#removals.follows(op, inode, there.op, view)) return LOST
-    this.#names.unname(parent, name, inode, id, op.time)
-    stamp(parent, op.time)
+    this.#state.unname(parent, name, inode, id, op.time)
+    this.#state.stamp(parent, op.time)
     return ''
   }
 
   rename(op: RenameOp, id: number, view: View): Outcome {
     const outcome = this.#rename(op, id, view)
     if (outcome !== '') return outcome
-    this.#saves.replaced(op, id, view)
+    this.#saves.replaced(op, id)
     this.#choices.keep(op, id, view)
     return ''
   }
 
   #rename(op: RenameOp, id: number, view: View): Outcome {
     const ino = op.exchange ? op.ino : this.#saves.meant(op, op.ino, op.parent, op.name)
-    const inode = this.#rows.get(ino) ?? (op.exchange ? undefined : this.#lateCopy(op.ino, id, op.time, false))
-    const goal = this.#rows.get(op.newParent)
+    const inode = this.#state.get(ino) ?? (op.exchange ? undefined : this.copies.late(op.ino, id, op.time, false))
+    const goal = this.#state.get(op.newParent)
     if (!inode || !goal || this.#removals.staysRemoved(op, inode, view)) return GONE
     if (!goal.isDir) return 'ENOTDIR'
     // In the log and without effect, until something older makes it possible.
-    if (inode.isDir && this.#tree.isWithin(goal, inode)) return 'EINVAL'
+    if (inode.isDir && this.#state.isWithin(goal, inode)) return 'EINVAL'
     if (op.exchange) return this.#exchange(op, id, inode, goal)
     const to = this.#names.dir(op.newParent, id, op.time)
     if (!to) return GONE
     // What was brought back may be one with a directory below this one, or with this one itself.
-    if (inode.isDir && this.#tree.isWithin(to, inode)) return 'EINVAL'
-    const from = this.#rows.get(op.parent)
-    let source = from && this.#names.at(from, op.name)?.ino === inode.ino ? { dir: from, name: op.name } : undefined
+    if (inode.isDir && this.#state.isWithin(to, inode)) return 'EINVAL'
+    const from = this.#state.get(op.parent)
+    let source = from && this.#state.at(from, op.name)?.ino === inode.ino ? { dir: from, name: op.name } : undefined
     if (!source && inode.nlink > 0 && (inode.isDir || inode.nlink === 1)) {
       // Moved by another meanwhile: the later move is where it ends.
-      const place = this.#rows.findName(inode.parent, inode.ino)
-      if (place) source = { dir: this.#rows.get(place.parent)!, name: this.#sealer.openName(place.key, place.name) }
+      const place = this.#state.placeOf(inode)
+      if (place) source = { dir: this.#state.get(place.parent)!, name: place.name }
     }
     let name = op.newName
     let isBeside = false
-    const there = this.#names.at(to, name)
+    const there = this.#state.at(to, name)
     if (there?.ino === inode.ino) return ''
     if (there) {
-      const other = this.#rows.get(there.ino)!
+      const other = this.#state.get(there.ino)!
       const over = this.#saves.meant(op, op.over, to.ino, name)
-      const meant = over !== 0 && this.#rows.resolve(over) === other.ino && other.isDir === inode.isDir &&
-        view.sees(Math.abs(there.op)) && !this.#choices.isOverruled(op, over, id)
+      const meant = over !== 0 && this.#state.resolve(over) === other.ino && other.isDir === inode.isDir &&
+        view.sees(Math.abs(there.op)) && !this.#choices.isOverruled(op, over)
       const beside = meant && over === op.over ? this.#standsBeside(other, op, view) : undefined
       if (beside) this.copies.removeCopy(beside, id, op.time)
       const mayGo = () => other.isDir
-        ? this.#rows.isEmptyDir(other.ino)
+        ? this.#state.isEmptyDir(other.ino)
         : other.nlink > 1 || this.#mayRemove(other, op.over, op, view)
       if (meant && beside === undefined && mayGo()) {
-        this.#names.unname(to, name, other, id, op.time)
+        this.#state.unname(to, name, other, id, op.time)
       } else {
         isBeside = true
         if (other.isDir) name = this.#names.conflictName(to, name, Math.floor(id / INO_HIGH), op.time)
@@ -248,15 +233,15 @@ export class Merge {
       }
     }
     if (source) {
-      this.#rows.removeDentry(source.dir.ino, this.#names.key(source.dir, source.name))
-      this.#names.put(to, name, inode.ino, -id, null)
-      this.#tree.moved(inode, source.dir, to, op.time)
-      stamp(source.dir, op.time)
+      this.#state.take(source.dir, source.name)
+      this.#state.put(to, name, inode.ino, -id, null)
+      this.#state.moved(inode, source.dir, to, op.time)
+      this.#state.stamp(source.dir, op.time)
     } else {
-      this.#names.name(inode, to, name, -id, op.time)
+      this.#state.name(inode, to, name, -id, op.time)
     }
-    this.#rows.setConflict(inode.ino, name === op.newName ? null : { of: there!.ino, op: id })
-    stamp(to, op.time)
+    this.#state.setConflict(inode.ino, name === op.newName ? null : { of: there!.ino, op: id })
+    this.#state.stamp(to, op.time)
     // Where it was made, nothing was put beside it, and nothing compared.
     if (isBeside && !inode.isDir) this.copies.drop(inode, id, op.time)
     return ''
@@ -264,7 +249,7 @@ export class Merge {
 
   content(op: ContentOp, id: number, chunkNumber: (ref: ChunkRef) => number, view: View): Outcome {
     for (const p of op.pieces) if (p.off + p.len > op.size) return 'EINVAL'
-    const inode = this.#rows.get(op.ino) ?? (op.unnamed ? undefined : this.#lateCopy(op.ino, id, op.ctime, true))
+    const inode = this.#state.get(op.ino) ?? (op.unnamed ? undefined : this.copies.late(op.ino, id, op.ctime, true))
     if (!inode) return GONE
     if (!inode.isFile) return 'EINVAL'
     // Who took its last name had seen what it holds: that need not be kept.
@@ -273,7 +258,7 @@ export class Merge {
     if (op.basis && !op.unnamed) {
       const log = op.appends && this.#logs.successorOf(inode, op.basis, view)
       // Both get the lines: a program may still have the file open.
-      if (log) return this.#tree.content(op, id, chunkNumber) || this.#append(log, { ...write, isSuperseded: false })
+      if (log) return this.#state.write(op, id, chunkNumber) || this.#append(log, { ...write, isSuperseded: false })
       this.#saves.edited(inode, op, id, view)
     }
     if (inode.nlink === 0 && !op.unnamed) this.#names.resurrect(inode, id, op.ctime)
@@ -281,7 +266,7 @@ export class Merge {
     if (op.basis?.keeps) this.#choices.beforeOverwrite(inode, id, view, op.ctime)
     const file = op.basis?.file
     const unseen = file ? this.#writes.prepare(inode, file, write) : this.#prepare(inode, write)
-    const outcome = this.#tree.content(op, id, chunkNumber)
+    const outcome = this.#state.write(op, id, chunkNumber)
     // What was appended meanwhile follows what is written.
     this.versions.appendAgain(inode, unseen, id)
     return this.#written(inode, outcome, id, op)
@@ -291,19 +276,19 @@ export class Merge {
     const { op, id, view, chunkNumber } = write
     const to = this.versions.appendedTo(inode, op, view)
     // Another device has reapplied the same append, or its first entry has come after all.
-    if (op.again && this.#rows.appended.of(to.ino).some((r) => !view.sees(r.op) && this.order.to.originOf(r.op) === op.again)) return ''
+    if (op.again && this.#state.runs(to).some((r) => !view.sees(r.op) && this.#state.originOf(r.op) === op.again)) return ''
     if (op.basis && op.size > 0) {
       this.#logs.join(to, id, view, op.ctime)
       this.#writes.separateFromRaw(to, write)
     }
-    const isLoose = !view.sees(this.#rows.appended.root(to.ino) ?? to.version)
-    const outcome = this.#tree.content(to.ino === op.ino ? op : { ...op, ino: to.ino }, id, chunkNumber, isLoose)
+    const isLoose = this.#state.unseenRoot(to) !== undefined
+    const outcome = this.#state.write(to.ino === op.ino ? op : { ...op, ino: to.ino }, id, chunkNumber, isLoose)
     return this.#written(to, outcome, id, op)
   }
 
   /** As MergeWrites.prepare, for a write without a basis. */
   #prepare(inode: Inode, { op, id, view, isSuperseded }: Write): Appendix[] {
-    const root = this.#rows.appended.root(inode.ino)
+    const root = this.#state.runs(inode).at(0)?.root
     const isConflict = (root === undefined ? op.base !== inode.version : !view.sees(root)) || this.versions.isAnother(inode, op, view)
     return isConflict ? this.versions.fork(inode, op, id, view, isSuperseded) : this.versions.takeUnseen(inode, view)
   }
@@ -311,48 +296,6 @@ export class Merge {
   #written(inode: Inode, outcome: Outcome, id: number, op: ContentOp): Outcome {
     if (outcome === '' && inode.nlink > 0) this.copies.drop(inode, id, op.ctime, op.pieces[0]?.off)
     return outcome
-  }
-
-  /**
-   * A copy that this order does not make, for what was done to it: beside the
-   * file that it was a copy of, as that was then. What was written to it must not
-   * go to the file itself: who removes that, or writes over it, believes this here.
-   * Where it is not known what it was, it begins empty. `isNamed`: it gets a name.
-   */
-  #lateCopy(
-    ino: number, id: number, time: Time, isNamed: boolean, of = this.order.to.writtenBy(ino - COPY_INO)
-  ): Inode | undefined {
-    // So the content of an inode at a version is the same in every order, and a removal that has seen the version
-    // removes exactly what it saw.
-    const version = ino - COPY_INO
-    if (ino % INO_HIGH < COPY_INO) return undefined
-    const original = of === 0 ? undefined : this.#rows.get(of)
-    const before = original?.isFile ? this.versions.versionOf(original, version) : undefined
-    const like = before ? original! : this.#rows.get(ROOT_INO)!
-    const copy = this.#rows.add(ino)
-    copy.mode = before ? like.mode : S_IFREG | 0o600
-    copy.uid = like.uid
-    copy.gid = like.gid
-    copy.atime = copy.stored.mtime = time.sec
-    copy.atimeNs = copy.stored.mtimeNs = time.nsec
-    if (before) {
-      // What it is like, and where, hangs on the original: its row is in the undo record, so that what changes that does not pass this by.
-      this.#rows.touch(like)
-      copy.stored.size = before.size
-      copy.version = version
-      copy.flags |= like.flags & WAS_APPENDED_TO
-      for (const e of before.extents) this.#rows.addExtent(copy, e.off, e.len, e.chunk, e.coff)
-      for (const { op, ...run } of before.runs) this.#rows.appended.set(ino, op, run)
-    }
-    const place = before && original!.nlink > 0 ? this.#rows.findName(original!.parent, original!.ino) : undefined
-    const dir = place && this.#rows.get(place.parent)
-    if (!isNamed || !place || !dir) {
-      this.#rows.addOrphan(ino, before ? this.#rows.orphan(of) : undefined)
-      return copy
-    }
-    this.#names.name(copy, dir, this.#names.conflictName(dir, this.#sealer.openName(place.key, place.name), authorOf(copy), time), id, time)
-    this.#rows.setConflict(ino, { of: original!.ino, op: id })
-    return copy
   }
 
   /**
@@ -364,22 +307,22 @@ export class Merge {
     const { version } = seen
     if (version === undefined || !inode.isFile || inode.nlink > 1 || !view.sees(inode.version)) return undefined
     if (inode.flags & WAS_APPENDED_TO ? !this.versions.isAnother(inode, seen, view) : inode.version === version) return undefined
-    const copy = this.#rows.conflicts.get(copyOf(version))?.of === inode.ino ? this.#rows.get(copyOf(version)) : undefined
+    const copy = this.#state.conflictOf(copyOf(version))?.of === inode.ino ? this.#state.get(copyOf(version)) : undefined
     return copy && copy.nlink > 0 && copy.version === version ? copy : null
   }
 
   #exchange(op: RenameOp, id: number, inode: Inode, to: Inode): Outcome {
-    const from = this.#rows.get(op.parent)
-    const over = this.#rows.get(op.over)
+    const from = this.#state.get(op.parent)
+    const over = this.#state.get(op.over)
     if (!from || !over || from.nlink === 0 || to.nlink === 0) return GONE
-    if (this.#names.at(from, op.name)?.ino !== inode.ino || this.#names.at(to, op.newName)?.ino !== over.ino || inode === over) return LOST
-    if (over.isDir && this.#tree.isWithin(from, over)) return 'EINVAL'
-    this.#names.put(from, op.name, over.ino, -id)
-    this.#names.put(to, op.newName, inode.ino, -id)
-    this.#tree.moved(inode, from, to, op.time)
-    this.#tree.moved(over, to, from, op.time)
-    stamp(from, op.time)
-    stamp(to, op.time)
+    if (this.#state.at(from, op.name)?.ino !== inode.ino || this.#state.at(to, op.newName)?.ino !== over.ino || inode === over) return LOST
+    if (over.isDir && this.#state.isWithin(from, over)) return 'EINVAL'
+    this.#state.put(from, op.name, over.ino, -id)
+    this.#state.put(to, op.newName, inode.ino, -id)
+    this.#state.moved(inode, from, to, op.time)
+    this.#state.moved(over, to, from, op.time)
+    this.#state.stamp(from, op.time)
+    this.#state.stamp(to, op.time)
     return ''
   }
 

@@ -56,7 +56,7 @@ export class Tree {
   readonly #incarnationId: (index: number) => Buffer
   /** Other devices take part: names and removals are marked with their ops, so that concurrent ones can be told. */
   shared = false
-  /** Told of a new create or rename once nothing can refuse it, and before the work on names; the inode of a create is there. */
+  /** Told of a new create or rename once nothing can refuse it, which may be before the work on names; the inode of a create is there. */
   readonly accepted = new Signal<[op: Op]>()
   /** A copy of the key that a create needs after `accepted`, whose listeners may look up other names. */
   readonly #createdKey = Buffer.alloc(16)
@@ -170,8 +170,11 @@ export class Tree {
   }
 
   #globalIdOf(ino: number): Buffer {
-    return globalIdOf(this.#incarnationId(Math.floor(ino / INO_HIGH)), ino)
+    return globalIdOf(this.logIdOf(ino), ino)
   }
+
+  /** The id of the log that has numbered an inode or an op. */
+  logIdOf(number: number): Buffer { return this.#incarnationId(Math.floor(number / INO_HIGH)) }
 
   /** The path of a directory from the root; for messages. */
   dirPath(dir: Inode): string {
@@ -197,15 +200,15 @@ export class Tree {
 
   // --- applying -----------------------------------------------------------
 
-  /** Applies a new op of this device, which has seen everything. What else there is to decide, apply.ts does first. */
-  applyNew(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number): Outcome {
+  /** Applies a new op of this device, which has seen everything. With `merge`, it only checks the op, and `merge` changes the rows. */
+  applyNew(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, merge?: () => Outcome): Outcome {
     switch (op.type) {
-      case 'create': return this.#create(op, opId)
-      case 'link': return this.#link(op, opId)
-      case 'unlink': return this.#unlink(op, opId)
-      case 'rename': return this.#rename(op, opId)
+      case 'create': return this.#create(op, opId, merge)
+      case 'link': return this.#link(op, opId, merge)
+      case 'unlink': return this.#unlink(op, opId, merge)
+      case 'rename': return this.#rename(op, opId, merge)
       case 'setattr': return this.#setattr(op)
-      case 'content': return this.content(op, opId, chunkNumber)
+      case 'content': return merge && this.rows.get(op.ino) ? merge() : this.content(op, opId, chunkNumber)
       case 'xattr': return this.#xattr(op)
       case 'author': return this.#author(op, opId)
       // Of devices, not of the tree.
@@ -231,7 +234,7 @@ export class Tree {
     this.rows.removeOrphan(ino)
   }
 
-  #create(op: CreateOp, id: number): Outcome {
+  #create(op: CreateOp, id: number, merge?: () => Outcome): Outcome {
     const parent = this.rows.get(op.parent)
     if (!parent || parent.nlink === 0) return 'ENOENT'
     if (!parent.isDir) return 'ENOTDIR'
@@ -240,6 +243,12 @@ export class Tree {
     if (this.rows.dentry(parent.ino, key) !== 0) return 'EEXIST'
     const dir = (op.mode & S_IFMT) === S_IFDIR
     if (dir && parent.nlink >= MAX_LINKS) return 'EMLINK'
+    if (merge) {
+      const outcome = merge()
+      if (outcome === '' && dir) this.rows.madeDir(op.ino)
+      if (outcome === '') this.accepted.emit(op)
+      return outcome
+    }
     const inode = this.fresh(op)
     inode.nlink = dir ? 2 : 1
     inode.parent = parent.ino
@@ -267,7 +276,7 @@ export class Tree {
     return inode
   }
 
-  #link(op: LinkOp, id: number): Outcome {
+  #link(op: LinkOp, id: number, merge?: () => Outcome): Outcome {
     const inode = this.rows.get(op.ino)
     const parent = this.rows.get(op.parent)
     if (!inode || !parent || parent.nlink === 0) return 'ENOENT'
@@ -277,6 +286,7 @@ export class Tree {
     if (inode.nlink >= MAX_LINKS) return 'EMLINK'
     const key = this.#sealer.nameKey(this.globalId(parent), op.name)
     if (this.rows.dentry(parent.ino, key) !== 0) return 'EEXIST'
+    if (merge) return merge()
     this.rows.setDentry(parent.ino, key, this.#sealer.sealName(key, op.name), inode.ino, inode.flags & NEVER_LINKED ? this.mark(id) : -this.mark(id))
     this.rows.touch(inode)
     inode.parent = parent.ino
@@ -290,7 +300,7 @@ export class Tree {
     return ''
   }
 
-  #unlink(op: UnlinkOp, id: number): Outcome {
+  #unlink(op: UnlinkOp, id: number, merge?: () => Outcome): Outcome {
     const parent = this.rows.get(op.parent)
     if (!parent) return 'ENOENT'
     if (!parent.isDir) return 'ENOTDIR'
@@ -303,6 +313,7 @@ export class Tree {
       if (!inode.isDir) return 'ENOTDIR'
       if (!this.rows.isEmptyDir(ino)) return 'ENOTEMPTY'
     } else if (inode.isDir) return 'EISDIR'
+    if (merge) return merge()
     const grave = this.grave(parent.ino, key, op.name, id)
     this.rows.removeDentry(parent.ino, key)
     this.rows.touchNames(parent, op.dir ? -1 : 0)
@@ -328,7 +339,7 @@ export class Tree {
     return this.shared || this.rows.recorder ? { parent, key: Buffer.from(key), name: this.#sealer.sealName(key, name), op: id } : undefined
   }
 
-  #rename(op: RenameOp, id: number): Outcome {
+  #rename(op: RenameOp, id: number, merge?: () => Outcome): Outcome {
     const from = this.rows.get(op.parent)
     const to = this.rows.get(op.newParent)
     if (!from || !to || to.nlink === 0) return 'ENOENT'
@@ -347,6 +358,7 @@ export class Tree {
     if (op.exchange) {
       if (!over) return 'ENOENT'
       if (over.isDir && this.isWithin(from, over)) return 'EINVAL'
+      if (merge) return merge()
       this.rows.setDentry(from.ino, oldKey, this.#sealer.sealName(oldKey, op.name), over.ino, -this.mark(id))
       this.rows.setDentry(to.ino, newKey, this.#sealer.sealName(newKey, op.newName), ino, -this.mark(id))
       this.moved(inode, from, to, op.time)
@@ -358,6 +370,7 @@ export class Tree {
         if (over.isDir && !this.rows.isEmptyDir(over.ino)) return 'ENOTEMPTY'
       }
       this.accepted.emit(op)
+      if (merge) return merge()
       this.rows.removeDentry(from.ino, oldKey)
       const grave = over && this.grave(to.ino, newKey, op.newName, id)
       this.rows.setDentry(to.ino, newKey, this.#sealer.sealName(newKey, op.newName), ino, -this.mark(id))
@@ -450,7 +463,7 @@ export class Tree {
     // Other devices get a file that had no name as if it was written in one piece.
     if (!this.shared || op.size === 0 || inode.flags & NEVER_LINKED) return
     inode.flags |= WAS_APPENDED_TO
-    this.rows.appended.set(inode.ino, opId, { off, len: op.size, root: this.rows.appended.root(inode.ino) ?? inode.version, isLoose })
+    this.rows.appended.set(inode.ino, opId, { off, len: op.size, root: (op.rules ? undefined : this.rows.appended.root(inode.ino)) ?? inode.version, isLoose })
   }
 
   #xattr(op: XattrOp): Outcome {

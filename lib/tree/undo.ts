@@ -4,6 +4,9 @@ import type { UndoRecord } from './undo-record.js'
 
 /** Puts the images back, last first. */
 export function undo(rows: Rows, record: UndoRecord): void {
+  // The op has changed the attributes of a removed file, which has been freed since.
+  const [first] = record
+  if (first?.t === 'inode' && first.row && !rows.get(first.ino)) return
   const recorder = rows.recorder
   rows.recorder = null
   for (let i = record.length - 1; i >= 0; i--) {

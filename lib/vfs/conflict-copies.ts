@@ -13,7 +13,7 @@ import type { Clock } from '../clock.js'
 import type { Files } from '../file/files.js'
 import type { Journal } from '../log/journal.js'
 import type { OrderEngine } from '../order/engine.js'
-import type { Replica } from '../replica/replica.js'
+import { hasSameContent } from '../tree/seen-file.js'
 
 export interface OpenCopiesHost {
   readonly keys: { readonly canWrite: boolean }
@@ -21,7 +21,6 @@ export interface OpenCopiesHost {
   readonly tree: Tree
   readonly journal: Journal
   readonly engine: OrderEngine
-  readonly replica: Pick<Replica, 'applier'>
   readonly files: Files
 }
 
@@ -60,10 +59,12 @@ export class OpenCopies {
 
   /** The last program that could write to it has closed it. */
   closed(file: OpenFile): void {
-    const { tree, replica, engine, clock, keys } = this.#p
+    const { tree, engine, clock, keys } = this.#p
     const { inode } = file
     // What is flushed later is compared then.
-    if (!keys.canWrite || inode.nlink !== 1 || mayChange(file, 0) || !replica.applier.merge.copies.equalsOriginal(inode)) return
+    if (!keys.canWrite || inode.nlink !== 1 || mayChange(file, 0) || !tree.rows.conflicts.has(inode.ino)) return
+    const original = tree.get(tree.rows.conflicts.get(inode.ino)!.of)
+    if (!original?.nlink || !hasSameContent(tree, inode, original)) return
     const place = tree.rows.findName(inode.parent, inode.ino)
     if (!place) return
     const name = tree.openName(place.key, place.name)

@@ -31,7 +31,8 @@ import { Syncs, type SyncHost } from './syncs.js'
 import { Watchers } from './watchers.js'
 import { copyOf } from '../util/short-bytes.js'
 import { copyExtents, nextData, seekExtents } from './extent-calls.js'
-import { freshAttributes, opsIntroducing, type Owner } from './new-inodes.js'
+import { opsIntroducing } from '../tree/introduce.js'
+import { freshAttributes, type Owner } from './new-inodes.js'
 import type { OpenViews, StandIns } from './posix-ports.js'
 import type { Tasks } from '../faults/tasks.js'
 
@@ -213,7 +214,7 @@ export class Posix {
     // No other op may come between these.
     this.#p.journal.takeOwed()
     // The tree has the whole file at once. After a commit of only some of its ops, a crash would leave the others with less.
-    return this.#p.journal.together(() => this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => opsIntroducing(this.#p, inode, parent, name)))
+    return this.#p.journal.together(() => this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => opsIntroducing(this.#p.tree, inode, parent, name, this.#p.journal.newOpId())))
   }
 
   unlink(parentIno: number, name: Buffer, dir: boolean): Soon<Outcome> {

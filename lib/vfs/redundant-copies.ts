@@ -14,7 +14,7 @@ import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { hasJournal, splitSuffix } from '../tree/companions.js'
 import { authorOf, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
-import { isCopyNumber } from '../tree/merge-steps.js'
+import { isCopyNumber } from '../tree/merge/numbers.js'
 import { rootOf, sizeOf, slice } from '../tree/seen-file.js'
 import type { Watchers } from './watchers.js'
 

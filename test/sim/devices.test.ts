@@ -68,13 +68,14 @@ const SABOTAGE: [what: string, how: (d: SimDevice) => void, notices: RegExp, ret
     if (d.name === 'bob') timeline.keyOf = (clockMs, context) => keyOf(clockMs, context) + 60_000
   }, /different trees|not the last/],
   ['a device that forgets to apply a removal', (d) => {
-    const { merge } = d.s.replica.applier
-    if (d.name !== 'ada') merge.unlink = () => 'ENOENT'
+    const { applier } = d.s.replica
+    const merge = applier.merge.bind(applier)
+    if (d.name !== 'ada') applier.merge = (op, id, ...rest) => (op.type === 'unlink' && id !== d.s.replica.journal.newOpId() ? 'ENOENT' : merge(op, id, ...rest))
   }, /different trees/],
   ['a merge that drops a concurrent write', (d) => {
-    const { merge } = d.s.replica.applier
-    const content = merge.content.bind(merge)
-    merge.content = (op, id, chunkNumber, view) => (op.base === 0 || d.s.replica.tree.get(op.ino)?.version === op.base ? content(op, id, chunkNumber, view) : 'ENOENT')
+    const { applier } = d.s.replica
+    const merge = applier.merge.bind(applier)
+    applier.merge = (op, id, chunkNumber, view) => (op.type !== 'content' || op.base === 0 || d.s.replica.tree.get(op.ino)?.version === op.base ? merge(op, id, chunkNumber, view) : 'ENOENT')
   }, /it is gone/],
   ['a removed file that is reaped within the retention', (d) => { d.s.replica.history.holds = () => false }, /has lost its last name within the retention, is gone/, 1e8],
   ['a write that the history does not keep', (d) => {

@@ -155,7 +155,19 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
   encodeOp(other, revised, codec)
   t.is(other.take().toString('hex'), `1180${link}`)
   t.alike(decodeOp(new Reader(Buffer.from(`1180${link}`, 'hex')), codec), revised)
+  for (const [rules, prefix] of [
+    [{}, '1200'],
+    [{ revives: INO_HIGH + 9 }, '12010109'],
+  ] as const) {
+    const ruled = new Writer()
+    encodeOp(ruled, { ...revised, rules }, codec)
+    t.is(ruled.take().toString('hex'), `${prefix}1180${link}`)
+    t.alike(decodeOp(new Reader(Buffer.from(`${prefix}1180${link}`, 'hex')), codec), { ...revised, rules })
+  }
   const malformed = {
+    'unknown rules': `1202${link}`,
+    'rules after the basis': `11001200${link}`,
+    'rules of another op': '12000800',
     'appended lines without a file': `1102${link}`,
     'a tail behind the end': hex.replace('01020703', '01020603'),
     'a basis of a basis': `11001100${link}`,

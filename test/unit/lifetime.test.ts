@@ -75,7 +75,7 @@ test('a drive binds all ports that do not need a network', async (t) => {
   t.teardown(() => drive.close(), { order: -1 })
   const { space, journal, inbox, replica } = drive
   t.ok(
-    [space.roomMaker, journal.pending, inbox.openFiles, replica.finality, replica.applier.merge.order].every(
+    [space.roomMaker, journal.pending, inbox.openFiles, replica.finality, replica.applier.order].every(
       (port) => port.isBound,
     ),
   )

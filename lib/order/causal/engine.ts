@@ -11,7 +11,7 @@
  * Invariants: the tree is base, then `timeline.tail` in order, then the ops of
  * the open batch; an entry is applied only when all of its context is.
  */
-import type { ContentOp, LocalChunk, Op } from '../../log/ops.js'
+import type { ContentOp, CreateOp, LinkOp, LocalChunk, Op } from '../../log/ops.js'
 import { INO_HIGH } from '../../log/ops.js'
 import { originOf } from '../../log/origin.js'
 import { type PlacedEntry, UnstableEntries } from './unstable-entries.js'
@@ -19,14 +19,16 @@ import { faultOf } from '../../log/ranges.js'
 import { decodeVector, encodeVector, type Vector } from '../../log/version-vector.js'
 import { ChangeSet } from '../../tree/changes.js'
 import { NEVER_LINKED } from '../../tree/inode.js'
+import { formerPlace, opsIntroducing } from '../../tree/introduce.js'
 import type { Outcome } from '../../tree/tree.js'
 import { undo } from '../../tree/undo.js'
 import { UndoRecorder, type UndoRecord } from '../../tree/undo-record.js'
 import type { ChunkRef } from '../../log/ops.js'
 import type { Arrived, Closed, DriveEngine, EngineHost, LocalOps } from '../engine.js'
 import type { PlacedLogs, Places } from './places.js'
+import type { EntryPosition } from './horizon.js'
 import { PlacedRecords } from './placed-records.js'
-import { firstWith, stable } from './stability.js'
+import { firstWith, stable, stableHeight, type StabilityParts } from './stability.js'
 import { TailOps } from './tail-ops.js'
 import { compare, Timeline } from './timeline.js'
 import { EntryApplier, recording } from './entry-applier.js'
@@ -43,6 +45,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
   /** And the ops. */
   #batchOps: Op[] = []
   #batchFirst = 0
+  #batchPosition: EntryPosition | undefined
   readonly #applier: EntryApplier
   readonly #kept: PlacedRecords
   readonly #tailOps: TailOps
@@ -78,9 +81,9 @@ export class CausalEngine implements DriveEngine, LocalOps {
     })
     this.#applier = new EntryApplier(host, { timeline: this.timeline, kept: this.#kept, tailOps: this.#tailOps, places: this.#places })
     if (this.#shared) this.reload()
-    host.applier.merge.order.bind({
+    host.applier.order.bind({
       recordOf: (op) => this.#recordOf(op),
-      writtenBy: (op) => this.#writtenBy(op),
+      openOp: (id) => this.#batchOps[id - host.incarnation * INO_HIGH - this.#batchFirst],
       originOf: (op) => originOf(this.#tailOps.opOf(op), op, host.incarnationId(Math.floor(op / INO_HIGH))),
       compare: (a, b) => this.timeline.compareOps(a, b),
       isReordered: makePlaces !== undefined,
@@ -121,6 +124,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     this.#owed = this.#unstated()
     this.#kept.clear()
     this.#tailOps.clear()
+    this.#applier.horizons.reset()
     this.#applier.footprints.reset(this.timeline.tail[this.timeline.tail.length - 1] ?? null)
   }
 
@@ -204,9 +208,11 @@ export class CausalEngine implements DriveEngine, LocalOps {
       if (outcome === '') this.#host.log(op)
       return outcome
     }
+    if (this.#revivesTooLate(op)) return this.#createAgain(op) || (op.type === 'link' ? '' : this.submitNow(op))
     this.#host.applier.notes.add(op, id)
+    this.#host.applier.notes.addRules(op)
     const recorder = new UndoRecorder()
-    const outcome = recording(this.#host.tree.rows, recorder, () => this.#host.applier.apply(op, id, this.#chunk))
+    const outcome = recording(this.#host.tree.rows, recorder, () => this.#host.applier.apply(op, id, this.#chunk, this.#position))
     this.#host.applier.notes.complete(op, id, recorder.images)
     if (outcome === '') {
       this.#keep(op, id, recorder.images)
@@ -215,20 +221,90 @@ export class CausalEngine implements DriveEngine, LocalOps {
     return outcome
   }
 
+  /** Submits an op without the checks of a local file system: a name that is taken gives way, as in a merge. It keeps its basis. */
+  submitMerged(op: Op): Outcome {
+    return this.#waiting ? 'EBUSY' : this.#revivesTooLate(op) ? this.submitNow(op) : this.#merge(op)
+  }
+
+  #merge(op: Op): Outcome {
+    const { applier, tree } = this.#host
+    const id = this.#host.newId()
+    applier.notes.addRules(op)
+    const recorder = new UndoRecorder()
+    const outcome = recording(tree.rows, recorder, () => applier.merge(op, id, this.#chunk, this.#position))
+    if (outcome === '') this.#keep(op, id, recorder.images)
+    else undo(tree.rows, recorder.images)
+    return outcome
+  }
+
+  /** The position of the open batch. */
+  get #position(): EntryPosition {
+    if (this.#batch.length === 0) this.#batchPosition = undefined
+    return this.#batchPosition ??= this.#applier.horizons.positionOf(this.#applied)
+  }
+
+  /** Whether the op restores a file that other devices may have freed, because this one has acknowledged its removal. */
+  #revivesTooLate(op: Op): op is LinkOp | ContentOp {
+    const { applier, tree } = this.#host
+    const removal = applier.notes.removalBefore(op)
+    if (removal === 0 || !applier.notes.hasBegun('merge-3') || (op.type === 'link' && !tree.rows.conflicts.has(op.ino))) return false
+    const entry = this.timeline.findOp(removal)
+    if (!entry) return this.isFinal(removal)
+    // Before the first entry of a log, the device's former log may have acknowledged it.
+    const stated = this.stated()
+    return stated.size === 0 || entry.seq <= (stated.get(entry.inc) ?? 0)
+  }
+
+  /** Sends such a file whole. */
+  #createAgain(op: LinkOp | ContentOp): Outcome {
+    const { tree } = this.#host
+    const inode = tree.get(op.ino)!
+    const { parent, name } = op.type === 'link' ? op : formerPlace(tree, inode)
+    if (!tree.get(parent)?.nlink) return 'ENOENT'
+    const outcome = this.#create(() => '', () => opsIntroducing(tree, inode, parent, name, this.#host.newId()))
+    if (op.type === 'content') op.base = inode.version
+    return outcome
+  }
+
+  /** Replaces a file without a name by the one that `ops` create, so that this device has the same rows as the others. `check` is undone. */
+  #create(check: () => Outcome, ops: () => Iterable<Op>): Outcome {
+    const { tree, applier } = this.#host
+    const recorder = new UndoRecorder()
+    let all: Op[] = []
+    const outcome = recording(tree.rows, recorder, () => check() || ((all = [...ops()]), ''))
+    undo(tree.rows, recorder.images)
+    if (outcome !== '') return outcome
+    const create = all[0] as CreateOp
+    const inode = tree.get(create.ino)!
+    const { atime, atimeNs, mtime, mtimeNs } = inode
+    if (tree.isPutAway(inode) && applier.notes.hasBegun('saves')) create.basis = { isCopy: true }
+    // The pin keeps the object, which callers and open files refer to.
+    inode.pins++
+    if (inode.flags & NEVER_LINKED) tree.reap(inode.ino)
+    for (const op of all) {
+      if (op.type === 'content') op.base = inode.version
+      if (this.#merge(op) !== '') throw new Error(`invariant: a ${op.type} of a new file was refused`)
+    }
+    inode.pins--
+    Object.assign(inode, { atime, atimeNs, mtime, mtimeNs })
+    return ''
+  }
+
   /**
    * Something that was local so far becomes known: `apply` makes it so in the
    * tree, and `ops`, for the log, says the same to others.
    */
   introduce(apply: (id: number) => Outcome, ops: () => Iterable<Op>): Outcome {
     if (this.#waiting) return 'EBUSY'
+    if (this.#shared) return this.#create(() => apply(this.#host.newId()), ops)
     const recorder = new UndoRecorder()
     const id = this.#host.newId()
-    const records = this.#shared || this.#isKept()
+    const records = this.#isKept()
     const outcome = records ? recording(this.#host.tree.rows, recorder, () => apply(id)) : apply(id)
     if (outcome !== '') return outcome
     let { images } = recorder
     for (const op of [...ops()]) {
-      if (!this.#shared && records) this.#host.history!.note(op, this.#host.newId(), images, this.#nowMs())
+      if (records) this.#host.history!.note(op, this.#host.newId(), images, this.#nowMs())
       this.#keep(op, this.#host.newId(), images)
       images = []
     }
@@ -257,7 +333,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
   /** An op of our own that is in the log's batch again after a crash. */
   redo(op: Op, id: number): Outcome {
     const recorder = new UndoRecorder()
-    const apply = () => this.#host.applier.apply(op, id, this.#chunk)
+    const apply = () => this.#host.applier.apply(op, id, this.#chunk, this.#shared ? this.#position : undefined)
     const outcome = this.#shared ? recording(this.#host.tree.rows, recorder, apply) : this.#alone(op, id, apply)
     if (outcome === '' && this.#shared) this.#remember(op, id, recorder.images)
     return outcome
@@ -304,7 +380,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     this.#seen.set(inc, context)
     // Small content is in the index now, and would take many times the room of all else that is kept of an op.
     for (const op of this.#batchOps) if (op.type === 'content') for (const chunk of op.chunks as LocalChunk[]) chunk.data = undefined
-    this.#applier.settleIn(entry, this.#batchOps, context, this.#batch)
+    this.#applier.settleIn(entry, this.#batchOps, context, { records: this.#batch, position: this.#position })
     this.#tellAsides(inc, e.seq, this.#batchOps)
     this.#places?.took(inc, e.seq, this.#batchOps, context)
     this.#batch = []
@@ -425,11 +501,6 @@ export class CausalEngine implements DriveEngine, LocalOps {
     return e && this.#kept.recordsOf(e)[counter - e.first]
   }
 
-  #writtenBy(id: number): number {
-    const op = this.#tailOps.opOf(id)
-    return op?.type === 'content' ? op.ino : 0
-  }
-
   // --- what is final ------------------------------------------------------
 
   /**
@@ -439,8 +510,9 @@ export class CausalEngine implements DriveEngine, LocalOps {
   settle(members: number[][], maxOps = Infinity): number {
     const { tail } = this.timeline
     const places = this.#places
-    const limit = places?.finalHeight(members.map((incs) => this.#statedBy(incs)))
-    const final = this.#settling || stable({ timeline: this.timeline, contextOf: (e) => this.#kept.contextOf(e), seen: (inc) => this.#seen.get(inc) }, members, maxOps, limit)
+    const parts: StabilityParts = { timeline: this.timeline, contextOf: (e) => this.#kept.contextOf(e), seen: (inc) => this.#seen.get(inc) }
+    const limit = places && stableHeight(parts, places, members.map((incs) => this.#statedBy(incs)))
+    const final = this.#settling || stable(parts, members, maxOps, limit)
     if (final === 0) return 0
     // A chain's entries become final with their blocks.
     const n = places ? final : firstWith(tail, final, maxOps)
@@ -467,6 +539,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
       this.#kept.letGo(e)
     }
     this.#applier.footprints.forget(tail.slice(0, n))
+    this.#applier.horizons.forget(tail.slice(0, n))
     for (const e of this.timeline.settle(n)) placed.setSeen(e.inc, this.timeline.finalOps(e.inc), encodeVector(this.#seen.get(e.inc)!))
     if (!this.isSettling) this.#tailOps.settled()
     history?.flush()
@@ -497,7 +570,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
 
   /** Whether the op keeps its place for good. */
   isFinal(op: number): boolean {
-    return op === 0 || op % INO_HIGH < this.timeline.finalOps(Math.floor(op / INO_HIGH))
+    return this.timeline.isFinal(op)
   }
 
   /** Of the entry at `index` of the tail: its ops, each with its id and record, and its key. Undefined: there is none. */

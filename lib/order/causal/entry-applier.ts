@@ -1,6 +1,6 @@
 /**
  * Applies entries at their place in the order. Entries after that place are undone and reapplied, unless the new entry
- * is independent of them (footprints.ts).
+ * is independent of them (footprints.ts), and changes no answer that they got about their horizons (horizon.ts).
  */
 import type { Op } from '../../log/ops.js'
 import { INO_HIGH } from '../../log/ops.js'
@@ -13,6 +13,7 @@ import type { ChunkRef } from '../../log/ops.js'
 import type { EngineHost } from '../engine.js'
 import { commute, stampInOrder } from './commute.js'
 import { Footprints, inodesOf, type Names } from './footprints.js'
+import { Horizons, type EntryPosition } from './horizon.js'
 import type { Places } from './places.js'
 import { PlacedRecords } from './placed-records.js'
 import { TailOps } from './tail-ops.js'
@@ -29,8 +30,15 @@ export interface EntryApplierParts {
 
 type News = ReadonlyMap<PlacedEntry, { ops: Op[]; context: Vector }>
 
+/** The result of applying an entry. */
+interface Applied {
+  records: UndoRecord[]
+  position: EntryPosition
+}
+
 export class EntryApplier {
   readonly footprints: Footprints
+  readonly horizons: Horizons
   /** Whether an entry that is independent of later ones is applied without undoing them. Tests compare both modes. */
   appliesInPlace = true
   /** The number of ops that were undone and reapplied so far. */
@@ -59,6 +67,7 @@ export class EntryApplier {
       movesDirectory: (op) => this.#movesDirectory(op),
     }
     this.footprints = new Footprints(this.#names)
+    this.horizons = new Horizons(timeline, (e) => kept.contextOf(e), places)
   }
 
   /** Applies entries that have just been inserted into the timeline. */
@@ -68,21 +77,24 @@ export class EntryApplier {
     let end = tail.length - 1
     while (end >= 0 && news.has(tail[end])) end--
     const last = tail[end]
-    if (last && order[0] && compare(order[0], last) < 0) this.revision++
+    const isLate = last && order[0] && compare(order[0], last) < 0
+    if (isLate) this.revision++
+    this.horizons.inserted()
     try {
       let n = 0
       for (; n < order.length; n++) {
         const e = order[n]
         const { ops, context } = news.get(e)!
-        const records =
+        const applied =
           last === undefined || compare(e, last) > 0
             ? this.#apply(e, ops, context)
             : this.#applyInPlace(e, ops, context)
-        if (!records) break
-        this.settleIn(e, ops, context, records)
+        if (!applied) break
+        this.settleIn(e, ops, context, applied)
       }
-      if (n < order.length) this.#applyAnew(order.slice(n), news)
-      this.#rearrange(news)
+      if (n < order.length) this.#applyAnew(order[n], new Map(order.slice(n).map((e) => [e, news.get(e)!])))
+      if (isLate) this.#followHorizons(order[0])
+      this.#followBlocks(news)
     } finally {
       this.#under = null
     }
@@ -94,10 +106,11 @@ export class EntryApplier {
   }
 
   /** Stores an applied entry's ops and undo records, and notes its footprint. */
-  settleIn(e: PlacedEntry, ops: Op[], context: Vector, records: UndoRecord[]): void {
+  settleIn(e: PlacedEntry, ops: Op[], context: Vector, { records, position }: Applied): void {
     this.#kept.put(e, { ops, records, context })
     const { tail } = this.#timeline
-    this.footprints.note(e, ops, records, tail[tail.length - 1])
+    this.footprints.note(e, ops, records, position.reads, tail[tail.length - 1])
+    this.horizons.note(e, position)
   }
 
   /** Undoes entries in reverse order. */
@@ -110,8 +123,16 @@ export class EntryApplier {
     }
   }
 
+  /** Reapplies the entries from `from` on, as far as changed horizons require it. */
+  #followHorizons(from: PlacedEntry | undefined): void {
+    const outdated = from && this.horizons.firstOutdated(from)
+    if (!outdated) return
+    this.revision++
+    this.#applyAnew(outdated, new Map())
+  }
+
   /** Called after `news` were applied. If they contain blocks, other entries may have to be reordered. */
-  #rearrange(news: News): void {
+  #followBlocks(news: News): void {
     const places = this.#places
     if (!places) return
     for (const [e, { ops, context }] of news) places.took(e.inc, e.seq, ops, context)
@@ -120,6 +141,13 @@ export class EntryApplier {
     const { tail } = this.#timeline
     let from = tail.length
     while (from > 0 && (tail[from - 1].height ?? Infinity) > height) from--
+    this.#rearrange(places, from)
+    this.#followHorizons(tail[from])
+  }
+
+  /** Sorts the tail from the index `from` on by the new heights. */
+  #rearrange(places: Places, from: number): void {
+    const { tail } = this.#timeline
     const moved = tail.slice(from)
     const was = tail.slice()
     for (const e of moved) e.height = places.heightOf(e.inc, e.seq)
@@ -154,15 +182,14 @@ export class EntryApplier {
     this.footprints.reset(tail[tail.length - 1])
   }
 
-  /** Undoes the entries after the first of `news`, then applies the new and the undone entries in order. */
-  #applyAnew(news: PlacedEntry[], of: News): void {
-    const fresh = new Set(news)
-    const from = this.#timeline.after(news[0]) - 1
+  /** Undoes the entries from `first` on, and applies them in order. Those in `fresh` have not been applied yet. */
+  #applyAnew(first: PlacedEntry, fresh: News): void {
+    const from = this.#timeline.after(first) - 1
     const slice = this.#timeline.tail.slice(from)
     this.#takeBack(slice.filter((e) => !fresh.has(e)))
     this.footprints.lower(this.#timeline.tail[from - 1] ?? null)
     for (const e of slice) {
-      const arrived = fresh.has(e) ? of.get(e)! : undefined
+      const arrived = fresh.get(e)
       const ops = arrived?.ops ?? this.#kept.opsOf(e)
       const context = arrived?.context ?? this.#kept.contextOf(e)
       if (!arrived) this.redone += e.count
@@ -174,7 +201,7 @@ export class EntryApplier {
    * Applies an entry to the current tree, which already contains later entries. If it depends on one of them, returns
    * undefined and changes nothing. footprints.ts explains why the result is the same as in order.
    */
-  #applyInPlace(e: PlacedEntry, ops: Op[], context: Vector): UndoRecord[] | undefined {
+  #applyInPlace(e: PlacedEntry, ops: Op[], context: Vector): Applied | undefined {
     if (!this.appliesInPlace || !this.footprints.reaches(e)) return undefined
     const { rows } = this.#host.tree
     for (const op of ops) {
@@ -185,57 +212,43 @@ export class EntryApplier {
         if (rows.conflicts.has(stands) || rows.conflictsOf(stands)) return undefined
       }
     }
-    const records = this.#apply(e, ops, context, (record, op) => this.footprints.isApart(e, op, record))
-    if (records)
-      stampInOrder(records, {
-        rows,
-        nextIn: (dir) => this.footprints.nextIn(dir, e),
-        recordsOf: (next) => this.#kept.recordsOf(next),
-        mend: (next, theirs) => this.#kept.mend(next, theirs),
-      })
-    return records
+    const applied = this.#apply(e, ops, context, true)
+    const { records, position } = applied
+    if (records.length < ops.length || !this.footprints.hasReadApart(e, position.reads)) {
+      for (const record of records.reverse()) undo(rows, record)
+      return undefined
+    }
+    stampInOrder(records, {
+      rows,
+      nextIn: (dir) => this.footprints.nextIn(dir, e),
+      recordsOf: (next) => this.#kept.recordsOf(next),
+      mend: (next, theirs) => this.#kept.mend(next, theirs),
+    })
+    return applied
   }
 
-  #apply(e: PlacedEntry, ops: Op[], context: Vector): UndoRecord[]
-  /** If `accept` rejects the effects of an op, undoes the whole entry and returns undefined. */
-  #apply(
-    e: PlacedEntry,
-    ops: Op[],
-    context: Vector,
-    accept: (record: UndoRecord, op: Op) => boolean,
-  ): UndoRecord[] | undefined
-  #apply(
-    e: PlacedEntry,
-    ops: Op[],
-    context: Vector,
-    accept?: (record: UndoRecord, op: Op) => boolean,
-  ): UndoRecord[] | undefined {
-    const view = this.#timeline.view(e.inc, context)
+  /** With `isInPlace`, it stops before the first op that depends on a later entry. */
+  #apply(e: PlacedEntry, ops: Op[], context: Vector, isInPlace = false): Applied {
+    const position = this.horizons.positionOf(context, e)
     const { tree, applier } = this.#host
     const records: UndoRecord[] = []
     this.#under = { first: e.first, inc: e.inc, records }
-    this.#tailOps.begin(e, context, view)
+    this.#tailOps.begin(e, context, position)
     for (let i = 0; i < ops.length; i++) {
       activity.beat()
       const recorder = new UndoRecorder()
       const op = unnumbered(ops[i])
-      let isAccepted = accept === undefined || !this.#movesDirectory(op) || this.footprints.mayMoveDirectory(e)
-      if (isAccepted) {
-        const outcome = recording(tree.rows, recorder, () =>
-          applier.apply(op, e.inc * INO_HIGH + e.first + i, this.#chunk, view),
-        )
-        isAccepted = accept === undefined || accept(recorder.images, op)
-        if (outcome !== '' || !isAccepted) undo(tree.rows, recorder.images.splice(0))
-      }
-      if (!isAccepted) {
-        for (let j = records.length - 1; j >= 0; j--) undo(tree.rows, records[j])
-        this.#under = null
-        return undefined
-      }
+      if (isInPlace && this.#movesDirectory(op) && !this.footprints.mayMoveDirectory(e)) break
+      const outcome = recording(tree.rows, recorder, () =>
+        applier.merge(op, e.inc * INO_HIGH + e.first + i, this.#chunk, position),
+      )
+      const isAccepted = !isInPlace || this.footprints.isApart(e, op, recorder.images)
+      if (outcome !== '' || !isAccepted) undo(tree.rows, recorder.images.splice(0))
+      if (!isAccepted) break
       records.push(recorder.images)
     }
     this.#under = null
-    return records
+    return { records, position }
   }
 
   #movesDirectory(op: Op): boolean {

@@ -4,7 +4,7 @@
  *
  * Why that is the same as taking the later ones back first. What an op reads and
  * writes hangs on inodes, extents and attributes on their own, names on their
- * directory. Its footprint is every inode that it names and every one of which it
+ * directory. Its footprint is every inode that it names or reads, and every one of which it
  * changed a row; a directory in which it only looked up, put or took names counts
  * with these names alone. Two ops with footprints apart read and write rows
  * apart, and change places freely: the tree is the same, and so are the rows
@@ -21,7 +21,7 @@
  * alone is moved in place, when no later entry has moved one or done any of the
  * rest. Later ones that did are not disturbed by what is done to names elsewhere,
  * which changes no chain; in the directories that they touched nothing is applied
- * below them.
+ * below them. Lookups of other ops also depend on the horizon, which horizon.ts tracks.
  *
  * Invariant: of every entry of the tail after `floor`, each inode of its
  * footprint is in `whole`, each directory of which it has to do with names in
@@ -49,6 +49,9 @@ export interface Visitor {
   within(dir: number): void
   name(key: Buffer): void
 }
+
+/** What the merge rules have looked at while they applied an entry, besides what its ops name. */
+export interface Reads { inodes: number[]; dirs: number[]; names: Buffer[] }
 
 /** The tree, as far as it takes to tell names. */
 export interface Names {
@@ -118,6 +121,13 @@ export class Footprints {
     return v.isClear
   }
 
+  /** The same for all that the entry has read. */
+  hasReadApart(e: PlacedEntry, reads: Reads): boolean {
+    const v = new Clear(this, e)
+    visitReads(reads, v)
+    return v.isClear
+  }
+
   /** Whether no later entry has to do with chains of parents. */
   mayMoveDirectory(e: PlacedEntry): boolean { return isClear(e, this.#chains) }
 
@@ -125,12 +135,13 @@ export class Footprints {
   isNameClear(e: PlacedEntry, key: Buffer): boolean { return isClear(e, this.#names.get(key.readUIntLE(0, 6))) }
 
   /** `tailEnd`: the last entry of the tail. */
-  note(e: PlacedEntry, ops: readonly Op[], records: readonly UndoRecord[], tailEnd: PlacedEntry): void {
+  note(e: PlacedEntry, ops: readonly Op[], records: readonly UndoRecord[], reads: Reads, tailEnd: PlacedEntry): void {
     const v: Visitor = {
       inode: (ino) => note(this.#whole, e, ino),
       within: (dir) => note(this.#within, e, dir),
       name: (key) => note(this.#names, e, key.readUIntLE(0, 6)),
     }
+    visitReads(reads, v)
     for (let i = 0; i < ops.length; i++) {
       visit(ops[i]!, records[i]!, this.#tree, v)
       const isLast = this.#chains === undefined || compare(this.#chains, e) < 0
@@ -296,6 +307,12 @@ export function visit(op: Op, record: UndoRecord, tree: Names, v: Visitor): void
   } else if ('parent' in op && !(plain && names === 1)) {
     nameIn(op.parent, op.name, tree, v)
   }
+}
+
+function visitReads({ inodes, dirs, names }: Reads, v: Visitor): void {
+  for (const ino of inodes) v.inode(ino)
+  for (const dir of dirs) v.within(dir)
+  for (const key of names) v.name(key)
 }
 
 function nameIn(dir: number, name: Buffer, tree: Names, v: Visitor): void {

@@ -14,6 +14,8 @@ export interface Places {
   heightOf(inc: number, seq: number): number | undefined
   /** The height up to which nothing will be reordered, given the entries that each device has acknowledged. */
   finalHeight(members: readonly Vector[]): number
+  /** The height up to which a device that had the entries `seen` had them in their present order. */
+  knownHeight(seen: Vector): number
   /** Marks the entries up to this height as final. */
   settle(height: number): void
   /** Reads the tables again. */

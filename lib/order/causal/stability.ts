@@ -1,5 +1,7 @@
 /** Decides how much of the order can become final: the entries that no future or reapplied entry will need. */
 import type { Vector } from '../../log/version-vector.js'
+import { firstIndex } from '../../util/search.js'
+import type { Places } from './places.js'
 import type { Timeline } from './timeline.js'
 import type { PlacedEntry } from './unstable-entries.js'
 
@@ -23,6 +25,21 @@ export function stable(p: StabilityParts, members: readonly number[][], maxOps: 
   n = seenByRest(p, n)
   const part = firstWith(tail, n, maxOps)
   return part < n ? seenByRest(p, part) || n : n
+}
+
+/**
+ * The height up to which a chain's entries may become final. `members`: the entries that each device has acknowledged.
+ * An entry that can still move needs those whose present order its device did not know (horizon.ts).
+ */
+export function stableHeight({ timeline, contextOf }: StabilityParts, places: Places, members: Vector[]): number {
+  const fixed = places.finalHeight(members)
+  const { tail } = timeline
+  const lowest = tail[0]?.height ?? Infinity
+  let height = fixed
+  for (let i = firstIndex(tail, (e) => (e.height ?? Infinity) > fixed); i < tail.length && height >= lowest; i++) {
+    if (tail[i].count > 0) height = Math.min(height, places.knownHeight(contextOf(tail[i])))
+  }
+  return height
 }
 
 /** Returns how many of the first `n` entries it takes to reach `maxOps` ops. */

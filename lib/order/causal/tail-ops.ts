@@ -1,7 +1,8 @@
-/** Answers the merge rules' questions about ops that are not final. Every answer follows from the log entries alone. */
+/** Looks up the ops that are not final on this device. */
 import { INO_HIGH, type Op } from '../../log/ops.js'
-import { replacementBy } from '../../tree/merge-saves.js'
-import type { Choice, Replacement, UnsettledOps, View } from '../../tree/merge-steps.js'
+import { replacementBy } from '../../tree/merge/saves.js'
+import type { Choice, Replacement, View } from '../../tree/merge/state.js'
+import type { UnsettledOps } from '../../tree/merge-order.js'
 import type { PlacedRecords } from './placed-records.js'
 import { compare, type Timeline } from './timeline.js'
 import type { PlacedEntry } from './unstable-entries.js'
@@ -43,7 +44,7 @@ export class TailOps implements UnsettledOps {
   }
 
   isFinal(id: number): boolean {
-    return id % INO_HIGH < this.#timeline.finalOps(Math.floor(id / INO_HIGH))
+    return this.#timeline.isFinal(id)
   }
 
   replacementsBefore(ino: number, id: number): Replacement[] {

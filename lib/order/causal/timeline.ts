@@ -35,6 +35,7 @@ export class Timeline {
 
   setFinalOps(inc: number, op: number): void { this.#finalOps.set(inc, op) }
   finalOps(inc: number): number { return this.#finalOps.get(inc) ?? 1 }
+  isFinal(op: number): boolean { return op % INO_HIGH < this.finalOps(Math.floor(op / INO_HIGH)) }
 
   /** The key of an entry made at `clockMs` by a device that had seen `context`. */
   keyOf(clockMs: number, context: Vector): number {

@@ -417,8 +417,7 @@ export class Chain {
     let height = this.#tip.height
     let least = Infinity
     for (const seen of members) {
-      const best =
-        heaviest(this.#nodes.values(), (n) => n.block === undefined || (seen.get(n.inc) ?? 0) >= n.seq) ?? this.#base
+      const best = this.#bestOf(seen)
       height = Math.min(height, Math.min(best.height - FINAL_DEPTH, fork(best, this.#tip).height))
       least = Math.min(least, best.total)
     }
@@ -431,6 +430,15 @@ export class Chain {
       height = Math.min(height, node.height)
     }
     return height
+  }
+
+  /** The height up to which a device that had the entries `seen` followed the main branch. */
+  knownHeight(seen: Vector): number {
+    return fork(this.#bestOf(seen), this.#tip).height
+  }
+
+  #bestOf(seen: Vector): Node {
+    return heaviest(this.#nodes.values(), (n) => n.block === undefined || (seen.get(n.inc) ?? 0) >= n.seq) ?? this.#base
   }
 
   /** Marks all entries up to a height as final, and forgets the branches that fork below it. */

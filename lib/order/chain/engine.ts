@@ -6,6 +6,7 @@
 import { MAX_BESIDE } from '../../limits.js'
 import type { Op, SeenContent } from '../../log/ops.js'
 import { WAS_APPENDED_TO } from '../../tree/inode.js'
+import { isCopyNumber } from '../../tree/merge/numbers.js'
 import type { Outcome } from '../../tree/tree.js'
 import { CausalEngine } from '../causal/engine.js'
 import type { ChainLogs, EngineHost } from '../engine.js'
@@ -68,11 +69,12 @@ export class ChainEngine extends CausalEngine {
    * conflict copy.
    */
   #note(op: SeenContent & { type: Op['type'] }, ino: number): void {
-    const { tree, applier } = this.#host
+    const { tree } = this.#host
     const inode = tree.get(ino)
     if (!inode?.isFile) return
     if (op.type !== 'content') op.version = inode.version
-    const copies = inode.flags & WAS_APPENDED_TO ? applier.merge.copies.copiesOf(ino) : []
+    const all = inode.flags & WAS_APPENDED_TO ? tree.rows.conflictsOf(ino) : undefined
+    const copies = [...(all ?? [])].filter((copy) => isCopyNumber(copy) && tree.get(copy)!.nlink > 0)
     op.beside = copies.length > 0 ? copies.slice(0, MAX_BESIDE) : undefined
   }
 

@@ -34,6 +34,7 @@ export const FEATURES = {
   locks: 'file locks across connected devices',
   saves: 'merging files that were saved in different ways',
   'merge-2': 'the merge rules of release 1.0',
+  'merge-3': 'the merge rules of release 1.1',
   history: 'purging the history',
   snapshots: 'creating snapshots',
   removal: 'removing devices',

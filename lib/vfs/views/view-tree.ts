@@ -43,8 +43,6 @@ export interface ViewTreeHost {
   readonly posix: Pick<Posix, 'watchers' | 'forget' | 'introduce'>
 }
 
-const SEES_ALL = { sees: () => true }
-
 export class ViewTree {
   readonly nodes = new NodeNumbers()
   readonly #host: ViewTreeHost
@@ -130,7 +128,7 @@ export class ViewTree {
     const { inode, version } = snapshot
     if (snapshot.extents) return snapshot.extents
     const [holder] = inode.version === version ? [inode] : this.copiesOf(snapshot)
-    const earlier = holder ? undefined : applier.merge.versions.versionOf(inode, version)?.extents
+    const earlier = holder ? undefined : applier.versionOf(inode, version)?.extents
     return (snapshot.extents = earlier ?? tree.rows.allExtents((holder ?? inode).ino))
   }
 
@@ -254,7 +252,7 @@ export class ViewTree {
     }
     if (replica.applier.notes.hasBegun('saves')) op.basis = {}
     // A block may still reorder entries and put another version into the file.
-    this.#merge(replica.applier.merge.order.to.isReordered ? { ...op, version: inode.version } : op)
+    this.#merge(replica.applier.order.to.isReordered ? { ...op, version: inode.version } : op)
     this.#changed(place)
   }
 
@@ -271,15 +269,9 @@ export class ViewTree {
    */
   #merge(op: Op): void {
     const { replica } = this.#host
-    const chunkNumber = replica.chunkNumber.bind(replica)
     // Recovery from the redo file would apply it as a new op and find its name taken, so it must go into a commit.
     replica.journal.touched()
-    check(
-      this.#engine.introduce(
-        (id) => replica.applier.apply(op, id, chunkNumber, SEES_ALL),
-        () => [op],
-      ),
-    )
+    check(this.#engine.submitMerged(op))
   }
 }
 

@@ -5,36 +5,42 @@
  * inode would end up in the backup. Instead the edited inode becomes a conflict copy of the new file, and the backup
  * name gets a stand-in with the content that the editor saw.
  */
-import type { Time } from '../clock.js'
-import type { ContentOp, CreateOp, LinkOp, Op, RenameOp, UnlinkOp } from '../log/ops.js'
-import { authorOf, INO_HIGH, type Inode } from './inode.js'
+import type { Time } from '../../clock.js'
 import {
-  isCopyNumber,
-  opOfSpare,
-  spareOf,
+  INO_HIGH,
+  type ContentOp,
+  type CreateOp,
+  type LinkOp,
+  type Op,
+  type RenameOp,
+  type UnlinkOp,
+} from '../../log/ops.js'
+import { sizeOf, slice } from './contents.js'
+import { isCopyNumber, opOfSpare, spareOf } from './numbers.js'
+import {
+  authorOf,
   type Content,
-  type MergeSteps,
+  type MergeInode,
+  type MergeState,
+  type Place,
   type Replacement,
-  type UnsettledOps,
   type View,
-} from './merge-steps.js'
-import type { Place, Rows } from './rows.js'
-import { rootOf, sizeOf, slice } from './seen-file.js'
-import { stamp, type Tree } from './tree.js'
+} from './state.js'
+import type { MergeSteps } from './steps.js'
 
 /** The suffix that logrotate and similar tools add to the name of a log: `.1`, `-20250131`, `.2025-01-31`. */
 const ROTATION_SUFFIX = /^[.\-_]\d[\d.\-_T]*$/
 
 /** The replacement that the op `id` makes, if any. */
-export function replacementBy(op: Op, id: number, unsettled: Pick<UnsettledOps, 'opOf'>): Replacement | undefined {
+export function replacementBy(op: Op, id: number, state: Pick<MergeState, 'opOf'>): Replacement | undefined {
   const replaces = 'basis' in op ? op.basis?.replaces : undefined
   if (!replaces) return undefined
   const { ino } = replaces
   const since = replaces.since || id
   if (op.type === 'create' || op.type === 'link') return { id, ino, since, parent: op.parent, name: op.name }
   if (op.type === 'rename') return { id, ino, since, parent: op.newParent, name: op.newName }
-  // An exchange turns out to be a save when one of its files is removed. Once it is final, no edit is concurrent.
-  const exchange = op.type === 'unlink' ? unsettled.opOf(since) : undefined
+  // An exchange turns out to be a save when one of its files is removed. Before the horizon, no edit is concurrent.
+  const exchange = op.type === 'unlink' ? state.opOf(since) : undefined
   if (exchange?.type !== 'rename') return undefined
   return exchange.ino === ino
     ? { id, ino, since, parent: exchange.parent, name: exchange.name }
@@ -42,49 +48,44 @@ export function replacementBy(op: Op, id: number, unsettled: Pick<UnsettledOps, 
 }
 
 export class MergeSaves {
-  readonly #tree: Tree
-  readonly #rows: Rows
+  readonly #state: MergeState
   readonly #steps: MergeSteps
 
-  constructor(tree: Tree, steps: MergeSteps) {
-    this.#tree = tree
-    this.#rows = tree.rows
+  constructor(state: MergeState, steps: MergeSteps) {
+    this.#state = state
     this.#steps = steps
   }
 
   /** The inode that an op refers to as `ino` under a name: the stand-in for `ino`, if the name now points to one. */
   meant(op: UnlinkOp | RenameOp, ino: number, parent: number, name: Buffer): number {
-    const dir = op.basis && ino !== 0 ? this.#rows.get(parent) : undefined
-    const there = dir && this.#steps.at(dir, name)?.ino
-    if (!there || there === ino || !isCopyNumber(there) || this.#rows.get(there)!.version !== 0) return ino
-    const replacer = this.#steps.unsettled().opOf(opOfSpare(there))
+    const dir = op.basis && ino !== 0 ? this.#state.get(parent) : undefined
+    const there = dir && this.#state.at(dir, name)?.ino
+    if (!there || there === ino || !isCopyNumber(there) || this.#state.get(there)!.version !== 0) return ino
+    const replacer = this.#state.opOf(opOfSpare(there))
     return replacer && 'basis' in replacer && replacer.basis?.replaces?.ino === ino ? there : ino
   }
 
   /** For an op that may replace a file: an earlier, concurrent edit of that file becomes a conflict copy. */
-  replaced(op: CreateOp | LinkOp | RenameOp | UnlinkOp, id: number, view: View): boolean {
-    const unsettled = this.#steps.unsettled()
-    const replacement = replacementBy(op, id, unsettled)
-    const inode = replacement && this.#rows.get(replacement.ino)
-    if (!replacement || !inode?.isFile || inode.nlink === 0) return false
-    const root = rootOf(this.#rows, inode)
-    if (view.sees(root) && this.#isRotation(replacement)) return false
-    const editor = [root, ...this.#rows.appended.lastOps(inode.ino)]
-      .filter((edit) => !view.sees(edit))
-      .sort((a, b) => this.#steps.compare(b, a))
-      .map((edit) => unsettled.viewOf(edit))
+  replaced(op: CreateOp | LinkOp | RenameOp | UnlinkOp, id: number): boolean {
+    const state = this.#state
+    const inode = op.basis?.replaces && state.linked(op.basis.replaces.ino)
+    if (!inode?.isFile) return false
+    const root = state.unseenRoot(inode)
+    const edits = [...(root === undefined ? [] : [root]), ...state.unseenAppends(inode)]
+    const replacement = edits.length > 0 && replacementBy(op, id, state)
+    if (!replacement || (root === undefined && this.#isRotation(replacement))) return false
+    const editor = edits
+      .sort((a, b) => this.#state.compare(b, a))
+      .map((edit) => state.viewOf(edit))
       .find((by) => by && !by.sees(replacement.since))
     if (!editor || !this.#setAside(inode, replacement, editor, id, op.time)) return false
-    this.#steps.dropEqual(inode, id, op.time)
+    this.#steps.copies.drop(inode, id, op.time)
     return true
   }
 
   /** Before an edit: if the file was replaced concurrently, it becomes a conflict copy. */
-  edited(inode: Inode, op: ContentOp, id: number, view: View): void {
-    const replacement = this.#steps
-      .unsettled()
-      .replacementsBefore(inode.ino, id)
-      .find(({ since }) => !view.sees(since))
+  edited(inode: MergeInode, op: ContentOp, id: number, view: View): void {
+    const replacement = this.#state.unseenReplacement(inode.ino)
     if (!replacement || (op.appends && inode.nlink > 0 && this.#isRotation(replacement))) return
     this.#setAside(inode, replacement, view, id, op.ctime)
   }
@@ -95,7 +96,7 @@ export class MergeSaves {
    */
   unfinishedExchange(op: UnlinkOp, view: View): RenameOp | undefined {
     const { replaces, file } = op.basis ?? {}
-    const exchange = replaces && this.#steps.unsettled().opOf(replaces.since)
+    const exchange = replaces && this.#state.opOf(replaces.since)
     // An exchange of two names of one file moves nothing, so there is nothing to complete.
     if (exchange?.type !== 'rename' || exchange.ino === exchange.over) return undefined
     const move: RenameOp =
@@ -110,10 +111,10 @@ export class MergeSaves {
             newParent: exchange.parent,
             newName: exchange.name,
           }
-    const dir = this.#rows.get(op.parent)
+    const dir = this.#state.get(op.parent)
     if (!dir || move.parent !== op.parent || !move.name.equals(op.name)) return undefined
-    const isDisplaced = !view.sees(this.#rows.conflicts.get(move.ino)?.op ?? 0)
-    if (!isDisplaced && this.#steps.at(dir, op.name)?.ino !== move.ino) return undefined
+    const isDisplaced = !view.sees(this.#state.conflictOf(move.ino)?.op ?? 0)
+    if (!isDisplaced && this.#state.at(dir, op.name)?.ino !== move.ino) return undefined
     return { ...move, exchange: false, time: op.time, basis: file ? { file } : {} }
   }
 
@@ -121,74 +122,74 @@ export class MergeSaves {
    * Whether the file was rotated like a log. Lines that arrive late then belong in the rotated log, without conflict.
    */
   #isRotation({ since, name }: Replacement): boolean {
-    const move = this.#steps.unsettled().opOf(since)
+    const move = this.#state.opOf(since)
     if (move?.type !== 'rename' || !move.newName.subarray(0, name.length).equals(name)) return false
     return ROTATION_SUFFIX.test(move.newName.toString('latin1', name.length))
   }
 
   /** Makes `inode` a conflict copy at the name that it has lost. `editor`: the view of the op that changed it. */
-  #setAside(inode: Inode, replacement: Replacement, editor: View, id: number, time: Time): boolean {
-    const [rows, steps] = [this.#rows, this.#steps]
+  #setAside(inode: MergeInode, replacement: Replacement, editor: View, id: number, time: Time): boolean {
+    const [state, steps] = [this.#state, this.#steps]
     if (this.#isAside(inode, replacement, editor)) return false
-    const places = rows.namesOf(inode)
+    const places = state.placesOf(inode)
     if (places.some((place) => this.#isWhereEdited(place, replacement, editor))) return false
-    const dir = steps.dir(replacement.parent, id, time)
+    const dir = steps.names.dir(replacement.parent, id, time)
     if (!dir) return false
     // The names that the editor knew are hard links, and stay. The others are backups.
-    const collision = rows.conflicts.get(inode.ino)
+    const collision = state.conflictOf(inode.ino)
     const backups = places.filter(({ op }) => !editor.sees(Math.abs(op)) || Math.abs(op) === collision?.op)
     const standIn = backups.length > 0 ? this.#standIn(inode, replacement) : undefined
-    if (standIn && collision) rows.setConflict(standIn.ino, collision)
+    if (standIn && collision) state.setConflict(standIn.ino, collision)
     for (const place of standIn ? backups : []) {
-      const [parent, name] = [rows.get(place.parent)!, this.#nameOf(place)]
-      steps.unname(parent, name, inode, id, time)
-      steps.name(standIn!, parent, name, -Math.abs(place.op), time)
+      const [parent, name] = [state.get(place.parent)!, place.name]
+      state.unname(parent, name, inode, id, time)
+      state.name(standIn!, parent, name, -Math.abs(place.op), time)
     }
-    const successor = steps.at(dir, replacement.name)
+    const successor = state.at(dir, replacement.name)
     const author = id === replacement.id ? authorOf(inode) : Math.floor(id / INO_HIGH)
-    const name = successor ? steps.conflictName(dir, replacement.name, author, time) : replacement.name
-    steps.name(inode, dir, name, -id, time)
-    rows.setConflict(inode.ino, successor ? { of: successor.ino, op: id } : null)
-    stamp(dir, time)
+    const name = successor ? steps.names.conflictName(dir, replacement.name, author, time) : replacement.name
+    state.name(inode, dir, name, -id, time)
+    state.setConflict(inode.ino, successor ? { of: successor.ino, op: id } : null)
+    this.#state.stamp(dir, time)
     return true
   }
 
   /** Whether it is a conflict copy already, other than by a collision of two backups. */
-  #isAside({ ino }: Inode, { id }: Replacement, editor: View): boolean {
-    const conflict = this.#rows.conflicts.get(ino)
+  #isAside({ ino }: MergeInode, { id }: Replacement, editor: View): boolean {
+    const conflict = this.#state.conflictOf(ino)
     if (!conflict) return false
-    const unsettled = this.#steps.unsettled()
-    if (editor.sees(conflict.op) && unsettled.viewOf(id)!.sees(conflict.op)) return true
-    const by = unsettled.opOf(conflict.op)
+    const state = this.#state
+    if (editor.sees(conflict.op) && state.viewOf(id)!.sees(conflict.op)) return true
+    const by = state.opOf(conflict.op)
     if (!by || !('basis' in by)) return true
     return (by.type === 'content' ? by.ino : by.basis?.replaces?.ino) === ino
   }
 
   /** Whether the file has its name back, or the editor's device has renamed it since. */
   #isWhereEdited(place: Place, replacement: Replacement, editor: View): boolean {
-    const isInDir = place.parent === this.#rows.resolve(replacement.parent)
-    if (isInDir && this.#nameOf(place).equals(replacement.name)) return true
+    const isInDir = place.parent === this.#state.resolve(replacement.parent)
+    if (isInDir && place.name.equals(replacement.name)) return true
     const by = Math.abs(place.op)
-    if (!editor.sees(by) || this.#steps.compare(by, replacement.since) < 0) return false
-    const move = this.#steps.unsettled().opOf(by)
+    if (!editor.sees(by) || this.#state.compare(by, replacement.since) < 0) return false
+    const move = this.#state.opOf(by)
     return move?.type === 'rename' && move.ino === replacement.ino
   }
 
   /** A new inode without a name that holds what the replacing device saw. Its version is 0, which every op has seen. */
-  #standIn(inode: Inode, { id }: Replacement): Inode | undefined {
-    const rows = this.#rows
-    const view = this.#steps.unsettled().viewOf(id)
-    if (!view || rows.get(spareOf(id))) return undefined
+  #standIn(inode: MergeInode, { id }: Replacement): MergeInode | undefined {
+    const state = this.#state
+    const view = this.#state.viewOf(id)
+    if (!view || state.get(spareOf(id))) return undefined
     const { size, extents } = this.#seenBy(inode, view)
-    const standIn = this.#steps.duplicate(inode, spareOf(id))
+    const standIn = this.#steps.copies.duplicate(inode, spareOf(id))
     standIn.stored.size = size
-    for (const e of extents) rows.addExtent(standIn, e.off, e.len, e.chunk, e.coff)
+    for (const e of extents) state.addExtent(standIn, e.off, e.len, e.chunk, e.coff)
     return standIn
   }
 
-  #seenBy(inode: Inode, view: View): Content {
-    const then = this.#steps.rewind(inode, (root) => view.sees(root))
-    if (!then) return { size: sizeOf(inode), extents: this.#rows.allExtents(inode.ino) }
+  #seenBy(inode: MergeInode, view: View): Content {
+    const then = this.#state.rewind(inode, (root) => view.sees(root))
+    if (!then) return { size: sizeOf(inode), extents: this.#state.extents(inode) }
     const size = then.runs[0]?.off ?? then.size
     const seen = { size, extents: slice(then.extents, 0, size) }
     for (const { op, off, len } of then.runs) {
@@ -197,9 +198,5 @@ export class MergeSaves {
       seen.size += len
     }
     return seen
-  }
-
-  #nameOf(place: Place): Buffer {
-    return this.#tree.openName(place.key, place.name)
   }
 }

@@ -1,0 +1,66 @@
+/** The ops that make a file without a name known to other devices. */
+import { MAX_CREATE_XATTRS } from '../limits.js'
+import type { LocalChunk, Op } from '../log/ops.js'
+import { wholeContent } from './clone-content.js'
+import { conflictName } from './conflict-name.js'
+import { authorOf, ROOT_INO, type Inode } from './inode.js'
+import type { Tree } from './tree.js'
+
+/** A free name for a removed file that comes back: its last one if possible, and in the root if its folder is gone. */
+export function formerPlace(tree: Tree, inode: Inode): { parent: number; name: Buffer } {
+  const grave = tree.rows.orphan(inode.ino)!
+  const former = tree.get(grave.parent)
+  const dir = former && former.nlink > 0 ? former : tree.get(ROOT_INO)!
+  const name = tree.openName(grave.key, grave.name)
+  const isTaken = (wanted: Buffer): boolean => tree.lookup(dir, wanted) !== 0
+  const author = tree.rows.author(authorOf(inode))
+  return { parent: dir.ino, name: isTaken(name) ? conflictName(name, author, inode.mtime, isTaken) : name }
+}
+
+/** `id` is the id that the first op will get. */
+export function* opsIntroducing(tree: Tree, inode: Inode, parent: number, name: Buffer, id: number): Generator<Op> {
+  const { chunks } = tree.rows
+  const xattrs = tree.xattrNames(inode).map((n): [Buffer, Buffer] => [n, tree.getXattr(inode, n)!])
+  const ctime = { sec: inode.ctime, nsec: inode.ctimeNs }
+  const mtime = { sec: inode.mtime, nsec: inode.mtimeNs }
+  const { ino } = inode
+  const made = xattrs.splice(0, MAX_CREATE_XATTRS)
+  yield {
+    type: 'create',
+    parent,
+    name,
+    ino,
+    mode: inode.mode,
+    uid: inode.uid,
+    gid: inode.gid,
+    rdev: inode.rdev,
+    time: ctime,
+    ...(inode.isLink ? { target: tree.readlink(inode) } : {}),
+    ...(made.length ? { xattrs: made } : {}),
+  }
+  for (const [name, value] of xattrs) {
+    id++
+    yield { type: 'xattr', ino, name, value, ctime }
+  }
+  const size = inode.pending?.size ?? inode.size
+  // The content written so far takes the id of the op that announces it as its version.
+  tree.rows.touch(inode)
+  inode.version = 0
+  if (size === 0 || !inode.isFile) {
+    if (mtime.sec !== ctime.sec || mtime.nsec !== ctime.nsec) yield { type: 'setattr', ino, mtime, ctime }
+    return
+  }
+  const chunk = (num: number): LocalChunk => ({ ...chunks.identity(num)!, num, seg: 0, off: 0 })
+  for (const op of wholeContent({
+    ino,
+    base: () => inode.version,
+    size,
+    extents: tree.rows.allExtents(ino),
+    chunk,
+    mtime,
+    ctime,
+  })) {
+    inode.version = ++id
+    yield op
+  }
+}

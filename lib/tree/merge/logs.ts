@@ -1,0 +1,69 @@
+/**
+ * Joins logs that several devices created under one name (docs/internals/merging.md, "Appends").
+ *
+ * The later file keeps the name, as with any two files. When it gets its first lines, it takes over the lines of the
+ * displaced files that were only appended to, and these files lose their names.
+ */
+import type { Time } from '../../clock.js'
+import type { Basis } from '../../log/basis.js'
+import { sizeOf, split } from './contents.js'
+import { isCopyNumber } from './numbers.js'
+import { WAS_APPENDED_TO, type Conflict, type MergeInode, type MergeState, type View } from './state.js'
+import type { MergeSteps } from './steps.js'
+
+export class MergeLogs {
+  readonly #state: MergeState
+  readonly #steps: MergeSteps
+
+  constructor(state: MergeState, steps: MergeSteps) {
+    this.#state = state
+    this.#steps = steps
+  }
+
+  /** `loser` has lost its name to `winner`: the files that it had displaced now conflict with `winner`. */
+  handOver(loser: MergeInode, winner: number): void {
+    for (const { ino } of this.#displacedBy(loser)) {
+      if (ino !== winner) this.#state.setConflict(ino, { of: winner, op: this.#state.conflictOf(ino)!.op })
+    }
+  }
+
+  /** Call before the op `id` appends lines to `log`. */
+  join(log: MergeInode, id: number, view: View, time: Time): void {
+    if (log.version !== 0 || sizeOf(log) > 0) return
+    const state = this.#state
+    const others = this.#displacedBy(log)
+      .filter((other) => other.nlink === 1 && sizeOf(other) > 0 && state.rootOf(other) === 0)
+      .map((other) => ({ other, parts: split(state, other, view) }))
+      .filter(({ parts }) => parts.seen.size === 0)
+    if (others.length === 0) return
+    state.touch(log)
+    log.flags |= WAS_APPENDED_TO
+    const runs = new Map(others.flatMap(({ parts }) => parts.unseen).map((run) => [run.op, run]))
+    for (const run of [...runs.values()].sort((a, b) => this.#state.compare(a.op, b.op))) {
+      this.#steps.versions.lay(log, run, 0, false)
+    }
+    for (const { other } of others) this.#steps.copies.discard(other, id, time)
+  }
+
+  /**
+   * The file that has taken over the lines of `log`. It also gets the lines that were appended to `log` concurrently.
+   */
+  successorOf(log: MergeInode, { isRevised }: Basis, view: View): MergeInode | undefined {
+    if (log.nlink > 0) return undefined
+    const visited = new Set<MergeInode>()
+    let at: MergeInode | undefined = log
+    while (at?.nlink === 0 && !visited.has(at)) {
+      visited.add(at)
+      const conflict: Conflict | undefined = isCopyNumber(at.ino) ? undefined : this.#state.conflictOf(at.ino)
+      if (!conflict || view.sees(conflict.op)) return undefined
+      // The root of an older file depends on whether its first lines are before the horizon.
+      if (isRevised && this.#state.opOf(conflict.op)?.type !== 'create') return undefined
+      at = this.#state.get(conflict.of)
+    }
+    return at?.isFile && at.nlink > 0 && this.#state.rootOf(at) === 0 ? at : undefined
+  }
+
+  #displacedBy(inode: MergeInode): MergeInode[] {
+    return this.#state.conflictsOf(inode.ino).filter((other) => other.isFile && !isCopyNumber(other.ino))
+  }
+}
