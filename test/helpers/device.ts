@@ -103,28 +103,10 @@ export class TestDevice {
         progress = true
       }
     }
-    const restore = this.isWriting && batch.length > 0 ? this.#pretendWrites() : undefined
+    const restore = this.isWriting && batch.length > 0 ? pretendWrites(this.t) : undefined
     if (batch.length > 0) this.engine.receive(batch)
     restore?.()
     return batch.length
-  }
-
-  /** Gives each file the size and times of writes that are not flushed. Returns a function that takes these back. */
-  #pretendWrites(): () => void {
-    const inos = this.t.db.sql.prepare('SELECT ino FROM inode WHERE mode & ? = ?').pluck().all(S_IFMT, S_IFREG) as number[]
-    const files = inos.flatMap((ino) => this.t.rows.get(ino) ?? [])
-    for (const file of files) {
-      file.pins++
-      file.begin()
-      file.size += 7
-      file.ctime = file.mtime += 1e6
-    }
-    return () => {
-      for (const file of files) {
-        Object.assign(file, file.pending).end()
-        file.pins--
-      }
-    }
   }
 
   /** As if a device `inc` of which nothing else is known had written these. */
@@ -216,6 +198,25 @@ export class TestDevice {
   }
 
   close(): void { this.t.close() }
+}
+
+/** Gives each file the size and times of writes that are not flushed. Returns a function that takes these back. */
+export function pretendWrites({ db, rows }: Pick<TestTree, 'db' | 'rows'>): () => void {
+  rows.flush()
+  const inos = db.sql.prepare('SELECT ino FROM inode WHERE mode & ? = ?').pluck().all(S_IFMT, S_IFREG) as number[]
+  const files = inos.flatMap((ino) => rows.get(ino) ?? [])
+  for (const file of files) {
+    file.pins++
+    file.begin()
+    file.size += 7
+    file.ctime = file.mtime += 1e6
+  }
+  return () => {
+    for (const file of files) {
+      Object.assign(file, file.pending).end()
+      file.pins--
+    }
+  }
 }
 
 function timeOf(ms: number): { sec: number; nsec: number } { return { sec: Math.floor(ms / 1000), nsec: ms % 1000 * 1_000_000 } }

@@ -1,14 +1,13 @@
 /**
- * Plays scripts in which devices do the same few things to the same few files, so that versions often coincide. The
- * devices differ in all that must not affect a merge: when entries become final, whether late entries are applied in
- * place, and when they restart. Each must end with the tree of a device that applies all entries once, in order.
+ * Plays scripts of whole saves under the rules of `merge-2`, which apply while a drive has a device of release 1.0. Each
+ * device must end with the tree of one that applies all entries once, in order. convergence/ checks the current rules.
  *
  * A script is a list of steps such as `1 append f 0`: a device, an action, a file and a variant. A file is a name, or
  * the index of a conflict copy.
  */
 import { ROOT_INO } from '../../lib/tree/inode.js'
 import { line } from './appending.js'
-import { Programs, TestDevice } from './device.js'
+import { TestDevice } from './device.js'
 import { compareAll, exchangeAll } from './merging.js'
 
 interface Step {
@@ -21,7 +20,6 @@ interface Step {
 }
 
 const LINE_BYTES = 10
-const NAMES = ['f', 'f.1', 'f-wal']
 
 const timeOf = (d: TestDevice) => ({ sec: Math.floor(d.clockMs / 1000), nsec: 0 })
 const opened = ({ d, name, ino }: Step) => ino || d.make(name)
@@ -35,7 +33,6 @@ function replace(step: Step, cut?: number): void {
 }
 
 const CHANGES: Record<string, (step: Step) => unknown> = {
-  touch: opened,
   append: (step) => put(step, opened(step)),
   write: (step) => put(step, opened(step), 0),
   patch: (step) => put(step, opened(step), Infinity),
@@ -61,12 +58,7 @@ const CHANGES: Record<string, (step: Step) => unknown> = {
     d.submit({ type: 'rename', ...dirs, name, newName, ino, over, exchange: true, time: timeOf(d) })
     d.unlink(`tmp${d.inc}`)
   },
-  /** A change of any kind, also in folders. The variant is its seed. */
-  other: ({ d, variant }) => new Programs(variant, false, true).step(d),
   rm: ({ d, name, ino }) => ino && d.unlink(name),
-  mv: ({ d, name, ino, variant }) => ino && d.child(NAMES[variant]) !== ino && d.rename(name, NAMES[variant]),
-  ln: ({ d, ino, variant }) =>
-    ino && d.submit({ type: 'link', ino, parent: ROOT_INO, name: Buffer.from(NAMES[variant]), time: timeOf(d) }),
 }
 
 const EVENTS: Record<string, (step: Step) => unknown> = {
@@ -82,31 +74,14 @@ const EVENTS: Record<string, (step: Step) => unknown> = {
     exchangeAll(step.all)
     settle(step)
   },
-  restart: ({ d }) => {
-    d.t.rows.flush()
-    d.t.rows.reload()
-    d.engine.reload()
-  },
-}
-
-/** Each seed uses only some of the actions and files, which makes rare combinations of them likely. */
-export function scriptOf(seed: number, steps: number): string[] {
-  const p = new Programs(seed)
-  const some = (list: string[], most: number) => Array.from({ length: 1 + p.below(most) }, () => p.pick(list))
-  const changes = [p.pick(['append', 'append', 'write', 'other']), ...some(Object.keys(CHANGES), 5)]
-  const files = [p.pick(['f', 'f', 'f', 'f-wal']), ...some(['f', 'f', 'f', '0', '0', '1', 'f~', ...NAMES], 3)]
-  const [devices, variants, calm] = [2 + p.below(2), 1 + p.below(3), 3 + p.below(4)]
-  return Array.from({ length: steps }, () => {
-    const action = p.pick(p.below(calm) === 0 ? ['pull', 'pull', 'sync', 'sync', 'sync', 'restart'] : changes)
-    return `${1 + p.below(devices)} ${action} ${p.pick(files)} ${p.below(action === 'other' ? 1e4 : variants)}`
-  })
 }
 
 /** Throws if the trees differ. */
-export function play(script: readonly string[]): void {
+function play(script: readonly string[]): void {
   const count = Math.max(2, ...script.map((step) => parseInt(step)))
   const all = Array.from({ length: count }, (_, i) => new TestDevice(i + 1))
   const reference = new TestDevice(count + 1)
+  for (const d of all) d.t.notesBasis = (feature) => feature !== 'merge-3'
   all[1].engine.appliesInPlace = false
   try {
     script.forEach((step, i) => {
@@ -134,15 +109,4 @@ export function failureOf(script: readonly string[]): string | undefined {
   } catch (error) {
     return (error as Error).message
   }
-}
-
-/** Removes the steps that a failing script does not need. */
-export function shortened(script: readonly string[]): readonly string[] {
-  for (const length of [16, 4, 1, 2, 1]) {
-    for (let at = script.length - length; at >= 0; at -= length) {
-      const shorter = script.toSpliced(at, length)
-      if (failureOf(shorter)) script = shorter
-    }
-  }
-  return script
 }

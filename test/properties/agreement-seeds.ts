@@ -1,16 +1,22 @@
 /**
- * npm run soak -- agreement [--seeds N] [--from SEED] [--steps N]
+ * npm run soak -- agreement [--seeds N] [--from SEED] [--steps N] [--program FILE]
  *
- * Plays the scripts of N seeds, and prints the essential steps of those that fail. Add these to agreement.test.ts.
+ * Plays the scripts of N seeds, and prints the essential steps of those that fail. Add these to convergence.test.ts.
+ * `--program` checks the `dist/bin/dfs.js` of another build.
  */
+import { resolve } from 'node:path'
+import { setImmediate as turn } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { failureOf, scriptOf, shortened } from '../helpers/scripted-merges.js'
+import { buildOf } from '../helpers/convergence/build.js'
+import { failureOf, type Script } from '../helpers/convergence/play.js'
+import { checkSeed, scriptOf, shortened } from '../helpers/convergence/random.js'
 
 const { values } = parseArgs({
   options: {
-    seeds: { type: 'string', default: '3000' },
+    seeds: { type: 'string', default: '20000' },
     from: { type: 'string', default: '1' },
-    steps: { type: 'string', default: '60' },
+    steps: { type: 'string', default: '80' },
+    program: { type: 'string' },
   },
 })
 const [seeds, from, steps] = [values.seeds, values.from, values.steps].map(Number)
@@ -18,13 +24,16 @@ if (![seeds, from, steps].every((n) => Number.isInteger(n) && n > 0)) {
   console.error('--seeds, --from and --steps take positive integers')
   process.exit(2)
 }
+const build = values.program ? await buildOf(resolve(values.program)) : undefined
 
 let failed = 0
 for (let seed = from; seed < from + seeds; seed++) {
-  if (!failureOf(scriptOf(seed, steps))) continue
+  await turn()
+  const check = (script: Script) => checkSeed(seed, script, { build })
+  if (!failureOf(() => check(scriptOf(seed, steps)))) continue
   failed++
-  const script = shortened(scriptOf(seed, steps))
-  console.log(`seed ${seed}: ${script.join(', ')}\n${failureOf(script)}`)
+  const script = shortened(scriptOf(seed, steps), check)
+  console.log(`seed ${seed}: ${script.join(', ')}\n${failureOf(() => check(script))}`)
 }
 console.log(`${seeds - failed} of ${seeds} seeds passed`)
 process.exitCode = failed > 0 ? 1 : 0

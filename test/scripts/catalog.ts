@@ -37,11 +37,12 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     sync: bench('sync', 'syncing two devices, beside Syncthing'),
   },
   soak: {
-    agreement: { file: 'properties/agreement-seeds', about: 'many seeds of coinciding changes to a few files' },
+    agreement: { file: 'properties/agreement-seeds', about: 'random scripts on three devices, against a plain replay' },
     appends: { file: 'properties/append-seeds', about: 'many seeds of concurrent appends and writes' },
     apps: { file: 'soak/apps', about: 'real programs on three daemons while things fail' },
     balance: { file: 'soak/balance', about: 'the shares of five devices of different capacities', threads: 32 },
     churn: { file: 'soak/churn', about: 'two devices that keep creating and rewriting files', threads: 32 },
+    exhaustive: { file: 'properties/all-scripts', about: 'all short scripts on two devices, whenever they finalize' },
     fsrand: { file: 'posix/fsrand', about: 'random calls on a mount and on the disk, compared' },
     gc: { file: 'soak/gc', about: 'garbage collection while programs share chunks', threads: 96 },
     http: { file: 'soak/http', about: "the daemon's memory during large HTTP transfers" },

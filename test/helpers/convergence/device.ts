@@ -1,0 +1,185 @@
+/** A tree and its order engine. Devices exchange encoded entries, and each has its own numbers for the logs. */
+import { INO_HIGH, type ChunkRef, type InodeCodec, type Op } from '../../../lib/log/ops.js'
+import type { CausalEngine } from '../../../lib/order/causal/engine.js'
+import { stable, type StabilityParts } from '../../../lib/order/causal/stability.js'
+import type { OpApplier } from '../../../lib/tree/apply.js'
+import type { Tree } from '../../../lib/tree/tree.js'
+import { Reader, Writer } from '../../../lib/util/codec.js'
+import { pretendWrites } from '../device.js'
+import { THIS_BUILD, type Build } from './build.js'
+import { Store } from './store.js'
+
+/** With the global numbers of logs, which are those of their devices. */
+export interface Entry {
+  log: number
+  seq: number
+  key: number
+  clockMs: number
+  first: number
+  context: [log: number, seq: number][]
+  ops: Buffer
+}
+
+/** The features are those of the drive. Nothing else here may affect the tree. */
+export interface Traits {
+  build?: Build
+  features?: readonly string[]
+  /** The global number of each local one. */
+  logs?: number[]
+  /** It undoes later entries even for an unrelated one. */
+  alwaysUndoes?: boolean
+  /** It never frees a removed inode, as with a history. */
+  keepsRemoved?: boolean
+  /** All files have unflushed writes whenever it merges. */
+  isWriting?: boolean
+}
+
+export class Device {
+  readonly id: number
+  readonly store: Store
+  readonly tree: Tree
+  readonly applier: OpApplier
+  readonly engine: CausalEngine
+  /** In the order in which it has applied them. */
+  readonly entries: Entry[] = []
+  clockMs = 0
+  /** The file that a program has open, or 0. */
+  handle = 0
+  readonly #traits: Traits
+  readonly #build: Build
+  readonly #logs: number[]
+  readonly #codec: InodeCodec
+  readonly #batch = new Writer(512)
+  #first = 1
+  #nextOp = 1
+  #nextIno = 1
+
+  constructor(id: number, traits: Traits) {
+    const { build = THIS_BUILD, logs = [0, 1, 2, 3, 4], features } = (this.#traits = traits)
+    this.id = id
+    this.#build = build
+    this.#logs = logs
+    this.#codec = { outgoing: (inc) => logs[inc], incoming: (log) => logs.indexOf(log) }
+    const { db, rows, sealer } = (this.store = Store.of(build))
+    const incarnationId = (inc: number) => Buffer.alloc(16, logs[inc])
+    this.tree = new build.Tree({ rows, sealer, incarnationId })
+    this.tree.makeRoot(0, 0, { sec: 1, nsec: 0 })
+    this.applier = new build.OpApplier(this.tree, sealer, (feature) => features?.includes(feature) ?? true)
+    const meta = new Map<string, unknown>()
+    this.engine = new build.CausalEngine({
+      tree: this.tree,
+      applier: this.applier,
+      db,
+      incarnation: logs.indexOf(id),
+      incarnationId,
+      newId: () => this.nextId,
+      log: (op) => {
+        build.encodeOp(this.#batch, op, this.#codec)
+        this.#nextOp++
+      },
+      commit: () => this.commit(),
+      ops: (inc, seq) => this.#opsOf(this.entries.find((e) => e.log === logs[inc] && e.seq === seq)!),
+      head: (inc) => this.#head(logs[inc]),
+      chunkNumber: this.chunkNumber,
+      getMeta: (key) => meta.get(key),
+      setMeta: (key, value) => meta.set(key, value),
+      gone: (ino) => this.free(ino),
+    })
+    logs.forEach((log, inc) => rows.setAuthor(inc, `device ${log}`))
+    this.engine.share(1, 1)
+    this.engine.appliesInPlace = !traits.alwaysUndoes
+  }
+
+  get nextId(): number {
+    return this.#logs.indexOf(this.id) * INO_HIGH + this.#nextOp
+  }
+
+  newIno(): number {
+    return this.#logs.indexOf(this.id) * INO_HIGH + this.#nextIno++
+  }
+
+  readonly chunkNumber = (ref: ChunkRef): number =>
+    this.store.chunks.findByHash(ref.h) || this.store.chunks.add({ ...ref, seg: 1, off: 64 })
+
+  /** Frees a removed inode, unless something holds it. */
+  free(ino: number): void {
+    if (!this.#traits.keepsRemoved && ino !== this.handle && this.engine.mayReap(ino)) this.tree.reap(ino)
+  }
+
+  /** With `isForced`, it makes an entry even without ops, which acknowledges what the device has. */
+  commit(isForced = false): void {
+    const [first, count, { clockMs }] = [this.#first, this.#nextOp - this.#first, this]
+    if (count === 0 && !isForced) return
+    const context = this.engine.context().map(([inc, seq]): [number, number] => [this.#logs[inc], seq])
+    const seq = this.#head(this.id) + 1
+    this.engine.closed({ seq, clockMs, first, count })
+    const { key } = this.engine.timeline.tail.at(-1)!
+    this.entries.push({ log: this.id, seq, key, clockMs, first, context, ops: this.#batch.take() })
+    this.#batch.reset()
+    this.#first = this.#nextOp
+  }
+
+  /** The entries that only the other device has, in an order in which they can be applied. */
+  lacks(other: Device): Entry[] {
+    other.commit()
+    return other.entries.filter((entry) => !this.entries.includes(entry))
+  }
+
+  receive(entries: readonly Entry[]): void {
+    const local = (log: number) => this.#logs.indexOf(log)
+    this.commit()
+    this.entries.push(...entries)
+    const restore = this.#traits.isWriting ? pretendWrites(this.store) : undefined
+    this.engine.receive(
+      entries.map((e) => ({
+        ...e,
+        inc: local(e.log),
+        context: e.context.map(([log, seq]) => [local(log), seq]),
+        ops: this.#opsOf(e),
+      })),
+    )
+    restore?.()
+  }
+
+  /** Each legal way to finalize further ops now, from the fewest to the most. */
+  waysToFinalize(devices: readonly Device[]): (() => void)[] {
+    const { engine } = this
+    const { timeline } = engine
+    const members = devices.map(({ id }) => [this.#logs.indexOf(id)])
+    const parts: StabilityParts = {
+      timeline,
+      contextOf: (e) => engine.contextAt(e.inc, e.seq),
+      seen: (inc) => engine.seen(inc),
+    }
+    const most = timeline.tail.slice(0, stable(parts, members, Infinity))
+    const last = most.findLastIndex(({ count }) => count > 0)
+    let sum = 0
+    return most.flatMap(({ count }, i) => {
+      const ops = i === last ? Infinity : (sum += count)
+      const isLegal = i === last || (count > 0 && stable(parts, members, ops) === i + 1)
+      return isLegal ? [() => void engine.settle(members, ops)] : []
+    })
+  }
+
+  /** Empties all caches. */
+  restart(): void {
+    this.commit()
+    this.store.rows.flush()
+    this.store.rows.reload()
+    this.engine.reload()
+  }
+
+  dump(): string[] {
+    return this.store.dump(this.#logs)
+  }
+
+  #head(log: number): number {
+    return this.entries.findLast((entry) => entry.log === log)?.seq ?? 0
+  }
+
+  #opsOf(entry: Entry): Op[] {
+    const ops: Op[] = []
+    for (const reader = new Reader(entry.ops); reader.left > 0;) ops.push(this.#build.decodeOp(reader, this.#codec))
+    return ops
+  }
+}

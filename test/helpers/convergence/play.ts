@@ -1,0 +1,135 @@
+/**
+ * Plays a script on several devices, and compares them with a plain replay of their entries.
+ *
+ * A script is a list of steps such as `1 mv f f~`: a device, and one of the calls of calls.ts or an event below. A write
+ * without a text gets one that no other step has. Each call makes an entry, unless its step ends with `&`.
+ */
+import { checkTree } from '../../../lib/tree/check.js'
+import { CALLS } from './calls.js'
+import { Device, type Entry, type Traits } from './device.js'
+
+export type Script = readonly string[]
+
+/** Asked before a device applies anything. Returns 0 to finalize nothing, or one of its `ways`, counted from 1. */
+export type Schedule = (device: number, ways: number) => number
+
+export const NEVER: Schedule = () => 0
+
+export function parse(text: string): Script {
+  return text.trim().split(/,\s+/)
+}
+
+/** The tree of a device that applies each entry once and in order, never finalizes, and keeps nothing in a cache. */
+export function replay(entries: readonly Entry[], { build }: Traits = {}): string[] {
+  const d = new Device(4, { build, alwaysUndoes: true })
+  for (const entry of entries.toSorted((a, b) => a.key - b.key || a.log - b.log)) {
+    d.receive([entry])
+    if (entry.ops.length > 0) d.restart()
+  }
+  const tree = d.dump()
+  d.store.release()
+  return tree
+}
+
+export class Play {
+  readonly devices: Device[]
+  schedule = NEVER
+  readonly #traits: Traits
+  #steps = 0
+
+  constructor(traits: readonly Traits[]) {
+    this.#traits = traits[0]
+    this.devices = traits.map((one, i) => new Device(i + 1, one))
+  }
+
+  /** Returns false if the step was not possible, or had nothing to do. */
+  step(step: string): boolean {
+    const [id, action, file = '', argument = String(10 + (this.#steps % 200))] = step.replace(' &', '').split(' ')
+    const d = this.devices[Number(id) - 1]
+    this.#steps++
+    for (const one of this.devices) one.clockMs = 1000 * (this.#steps + 1)
+    switch (action) {
+      case 'pull':
+        return this.#receive(d, d.lacks(this.devices[Number(file) - 1]), true)
+      // One entry, without an acknowledgment.
+      case 'fetch':
+        return this.#receive(d, d.lacks(this.devices[Number(file) - 1]).slice(0, 1), false)
+      case 'sync':
+        this.meet(true)
+        this.meet()
+        return true
+      case 'restart':
+        d.restart()
+        return true
+      case 'check':
+        this.check(d)
+        return true
+    }
+    this.#finalize(d)
+    const isDone = CALLS[action](d, file, argument)
+    if (!step.endsWith('&')) d.commit()
+    return isDone
+  }
+
+  meet(acknowledges = false): void {
+    for (const d of this.devices) for (const other of this.devices) this.#receive(d, d.lacks(other), acknowledges)
+  }
+
+  /** Throws if a device has another tree than expected. */
+  check(d: Device, expected?: string[]): void {
+    d.commit()
+    const [actual, wanted] = [d.dump(), expected ?? replay(d.entries, this.#traits)]
+    if (actual.join() === wanted.join()) return
+    const only = (sign: string, a: string[], b: string[]) =>
+      a.filter((row) => !b.includes(row)).map((row) => sign + row)
+    throw new Error([`device ${d.id} differs`, ...only('+ ', actual, wanted), ...only('- ', wanted, actual)].join('\n'))
+  }
+
+  /** Lets the devices meet, and checks them thoroughly. Returns their tree. */
+  finish(): string[] {
+    this.meet()
+    const expected = replay(this.devices[0].entries, this.#traits)
+    for (const d of this.devices) {
+      this.check(d, expected)
+      for (const { detail } of checkTree(d.store.db)) throw new Error(`device ${d.id} is inconsistent: ${detail}`)
+    }
+    return expected
+  }
+
+  close(): void {
+    for (const d of this.devices) d.store.release()
+  }
+
+  #receive(d: Device, entries: Entry[], acknowledges: boolean): boolean {
+    if (entries.length === 0) return false
+    this.#finalize(d)
+    d.receive(entries)
+    if (acknowledges && d.engine.owesStatement(1, Infinity)) d.commit(true)
+    return true
+  }
+
+  #finalize(d: Device): void {
+    const ways = this.schedule === NEVER ? [] : d.waysToFinalize(this.devices)
+    if (ways.length > 0) ways[this.schedule(d.id, ways.length) - 1]?.()
+  }
+}
+
+/** Runs `work` on new devices. */
+export function playing<T>(traits: readonly Traits[], work: (play: Play) => T): T {
+  const play = new Play(traits)
+  try {
+    return work(play)
+  } finally {
+    play.close()
+  }
+}
+
+/** The message of the error that `check` throws, if any. */
+export function failureOf(check: () => unknown): string | undefined {
+  try {
+    check()
+    return undefined
+  } catch (error) {
+    return (error as Error).message
+  }
+}

@@ -1,0 +1,82 @@
+/** The tree is a function of the log. Longer runs: `npm run soak -- exhaustive` and `npm run soak -- agreement`. */
+import test from 'brittle'
+import { checkSchedules, enumerate, FAMILIES } from '../helpers/convergence/exhaustive.js'
+import { RELEASED_FAULTS } from '../helpers/convergence/faults.js'
+import { failureOf, parse, playing } from '../helpers/convergence/play.js'
+import { checkSeed, scriptOf } from '../helpers/convergence/random.js'
+import { IS_LONG } from '../helpers/long.js'
+
+/** Three devices play a script, and the second finalizes all that it can. Returns what the first one ends with. */
+function outcomeOf(script: string): { redone: number; sizes: Record<string, number> } {
+  return playing([{}, {}, {}], (play) => {
+    play.schedule = (device, ways) => (device === 2 ? ways : 0)
+    for (const step of parse(script)) play.step(step)
+    play.finish()
+    const { tree, engine } = play.devices[0]
+    const sizes: Record<string, number> = {}
+    tree.list(
+      tree.get(1)!,
+      0,
+      (name, ino) => (sizes[name.toString().replace(/ \(.*/, ' copy')] = tree.get(ino)!.size) >= 0,
+    )
+    return { redone: engine.redone, sizes }
+  })
+}
+
+for (const [name, family] of Object.entries(FAMILIES)) {
+  test(`all short scripts converge under every schedule: ${name}`, (t) => {
+    const { scripts, runs, failures } = enumerate(family, IS_LONG ? 3 : 2)
+    t.alike(failures, [])
+    t.ok(runs > scripts && scripts > 0, 'there were schedules to choose from')
+  })
+}
+
+test('the scripts that split devices of release 1.0 converge', (t) => {
+  for (const [name, script] of Object.entries(RELEASED_FAULTS))
+    t.ok(checkSchedules(parse(FAMILIES[name].start), parse(script)) > 1, name)
+})
+
+test('random scripts converge', (t) => {
+  for (let seed = 1; seed <= 30; seed++)
+    t.is(
+      failureOf(() => checkSeed(seed, scriptOf(seed, 80))),
+      undefined,
+      `seed ${seed}`,
+    )
+})
+
+test('an unrelated late entry undoes no ordinary work', (t) => {
+  const { redone } = outcomeOf(`3 create late,
+    1 create log, 1 append log, 1 append log, 1 patch log, 1 append log, 1 mv log log.1, 1 create log, 1 rm log.1,
+    1 create f, 1 write f, 1 mv f f~, 1 create f, 1 write f, 1 rm f~, 1 create tmp, 1 append tmp, 1 mv tmp f,
+    1 open f, 1 rm f, 1 patch @, 1 tmpfile, 1 write @, 1 ln @ f`)
+  t.is(redone, 0)
+})
+
+test('an unrelated late entry undoes the entries whose horizon mattered', (t) => {
+  // The third device has not seen the exchange, so its entry lowers the horizon of the removal.
+  const script = `3 create g, 3 sync, 3 chmod g, ${FAMILIES.exchanges.start}, 1 pull 2, 2 pull 1, ${RELEASED_FAULTS.exchanges}, 1 pull 2`
+  t.is(outcomeOf(script).redone - outcomeOf(script.replace('3 chmod g', '3 check')).redone, 1)
+})
+
+test('a save by exchange that meets an edit leaves no temporary file', (t) => {
+  const { sizes } = outcomeOf('1 create f, 1 sync, 1 write f, 2 create tmp, 2 swap tmp f, 2 rm tmp')
+  t.alike(sizes, { f: 0, 'f copy': 10 })
+})
+
+test('undoing a change of attributes does not bring back a file that was freed', (t) => {
+  const script = '2 create f, 2 open f, 2 rm f, 2 sync, 1 create g, 2 chmod @, 2 setxattr @, 2 close, 2 restart'
+  t.alike(outcomeOf(script).sizes, { g: 0 })
+})
+
+for (const [when, steps] of [
+  ['in the entry that acknowledges its removal', '1 fetch 2'],
+  ['after other devices have freed it', '1 sync, 2 chmod f'],
+]) {
+  test(`an open conflict copy comes back whole ${when}`, (t) => {
+    const start = `1 create f, 1 sync, 1 write f 2, 2 write f 3, 1 sync, 1 open 0, 2 write f 2, ${steps}`
+    t.alike(outcomeOf(start).sizes, { f: 10 })
+    t.alike(outcomeOf(`${start}, 1 append @`).sizes, { f: 10, 'f copy': 20 })
+    t.alike(outcomeOf(`${start}, 1 ln @ g`).sizes, { f: 10, g: 10 })
+  })
+}
