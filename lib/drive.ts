@@ -185,6 +185,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     if (this.backupJobs.copyOfMs !== undefined) return
     await this.placement.wait(onProgress)
     if (await this.gitRefs.flush()) await this.placement.wait(onProgress)
+    if (await this.supersededCopies.flush()) await this.placement.wait(onProgress)
   }
 
   handOver(options?: HandOverOptions, onProgress?: OnProgress): Promise<OnlyHere> { return this.mailboxJobs.handOver(this.leaving.run(options, onProgress), options, onProgress) }

@@ -4,6 +4,7 @@ import { INO_HIGH, type Op } from '../log/ops.js'
 import type { Arrived } from '../order/engine.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
+import { isConflictName } from '../tree/conflict-name.js'
 import { ROOT_INO, S_IFMT, S_IFREG } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { Alarm } from '../util/alarm.js'
@@ -135,6 +136,8 @@ export class MassChanges {
 function victimOf(op: Op): { ino: number; atMs: number } | undefined {
   if (op.type === 'content') return op.appends ? undefined : { ino: op.ino, atMs: toMs(op.ctime.sec, op.ctime.nsec) }
   if (op.type !== 'unlink' && op.type !== 'rename') return undefined
+  // dfs removes superseded conflict copies by itself, as resolutions that keep nothing.
+  if (op.type === 'unlink' && op.basis?.keeps?.length === 0 && isConflictName(op.name)) return undefined
   return { ino: op.type === 'unlink' ? op.ino : op.over, atMs: toMs(op.time.sec, op.time.nsec) }
 }
 

@@ -15,6 +15,7 @@ export type Task =
   | 'git'
   | 'comparing'
   | 'merge-bases'
+  | 'superseded-copies'
   | 'alerts'
 
 export interface Fault {

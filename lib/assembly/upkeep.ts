@@ -21,6 +21,7 @@ import { Tiering } from '../store/backends/tiering.js'
 import { firstToMakeRoom } from '../store/room-maker.js'
 import { ConflictBases } from '../text-merge/conflict-bases.js'
 import { PathApi } from '../vfs/path-api.js'
+import { SupersededCopies } from '../vfs/superseded/superseded-copies.js'
 import { SyncWishes } from '../vfs/sync-wishes.js'
 import type { Content } from './content.js'
 import type { Disk } from './disk.js'
@@ -52,6 +53,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly namedSnapshots: NamedSnapshots
   readonly gitRefs: RefKeeper
   readonly conflictBases: ConflictBases
+  readonly supersededCopies: SupersededCopies
   /** Which chunks should be on this device. */
   owed(): Owed
   /** Removes the temporary files that a killed session has left. */
@@ -135,6 +137,8 @@ export function openUpkeep(
   below.inbox.applied.on((_arrived, changes) => gitRefs.received(changes))
   const conflictBases = life.own('intake', new ConflictBases(below))
   below.inbox.applied.on((_arrived, changes) => conflictBases.received(changes))
+  const supersededCopies = life.own('intake', new SupersededCopies(below))
+  below.inbox.applied.on((arrived, changes) => supersededCopies.received(arrived, changes))
 
   space.roomMaker.bind({
     // History goes last: the others give up nothing that cannot be fetched again.
@@ -150,7 +154,7 @@ export function openUpkeep(
     statesLater: () => cache.pins.open.isAwaiting,
     mayBeFinal: () => {
       conflictBases.capture()
-      return former.mayBeFinal()
+      return supersededCopies.mayBeFinal() && former.mayBeFinal()
     },
   })
   // If the order does not merge content, a name refers only to the decided version.
@@ -187,6 +191,7 @@ export function openUpkeep(
     namedSnapshots,
     gitRefs,
     conflictBases,
+    supersededCopies,
     owed,
     clearLeftovers,
   }

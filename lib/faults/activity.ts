@@ -22,6 +22,7 @@ export const TASKS: Record<Task, { title: string; changesDrive: boolean }> = {
   git: { title: 'turning conflicts in git repositories into branches', changesDrive: true },
   comparing: { title: 'comparing trees with other devices', changesDrive: false },
   'merge-bases': { title: 'finding the common versions of conflicts', changesDrive: false },
+  'superseded-copies': { title: 'removing outdated conflict copies', changesDrive: true },
   alerts: { title: 'sending alerts', changesDrive: false },
 }
 const NAMES = Object.keys(TASKS) as Task[]

@@ -60,6 +60,7 @@ const PROVOKE: Record<Exclude<Task, 'receiving'>, (a: TestDevice, b: TestDevice)
   git: (a) => writeTo(a),
   comparing: (a) => a.dfs(['fsck', '--compare']),
   'merge-bases': (a) => writeTo(a, 'disputed'),
+  'superseded-copies': (a) => writeTo(a, 'disputed'),
   mailboxes: (_, b) => b.dfs(['mailbox', 'sync']),
   alerts: (a) => writeTo(a),
   thumbnails: async (_, b) => (await fetch(`http://${(await b.status()).http}/files/a.png?thumbnail=small`)).text(),
@@ -75,7 +76,7 @@ for (const task of Object.keys(PROVOKE) as (keyof typeof PROVOKE)[]) {
     if (task === 'backups') await b.ok('backup', 'add', 'usb', join(b.scratch, 'usb'))
     if (task === 'mailboxes') await b.ok('mailbox', 'add', 'usb', join(b.scratch, 'usb'))
     if (task === 'alerts') await b.ok('alerts', 'command', 'true')
-    if (task === 'merge-bases') {
+    if (task === 'merge-bases' || task === 'superseded-copies') {
       await b.unmount()
       await b.dfs(['put', '-', '/disputed'], { input: 'by bert' })
       await writeTo(a, 'disputed')
@@ -93,7 +94,7 @@ for (const task of Object.keys(PROVOKE) as (keyof typeof PROVOKE)[]) {
     t.is(status.pid, pid)
     t.is(
       status.faults!.restarts > 0,
-      ['history', 'previous-versions', 'gc', 'git'].includes(task),
+      ['history', 'previous-versions', 'gc', 'git', 'superseded-copies'].includes(task),
       'reopened only if necessary',
     )
     await sameTree(a, b)

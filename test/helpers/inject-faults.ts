@@ -31,6 +31,7 @@ const PLACES: Record<string, [string, string, string, ((args: unknown[]) => bool
   git: ['lib/git/directories', 'GitFolders', 'of', () => activity.current === 'git'],
   comparing: ['lib/maintenance/comparison/tree-checks', 'TreeChecks', 'digest'],
   'merge-bases': ['lib/text-merge/common-ancestor', 'CommonAncestors', 'isConcurrent'],
+  'superseded-copies': ['lib/vfs/superseded/name-changes', 'NameChanges', 'readEntry'],
   alerts: ['lib/alerts/mass-changes', 'MassChanges', 'received'],
   mailboxes: ['lib/mailbox/contents', 'Contents', 'survey'],
   reopen: ['lib/drive', 'Drive', 'reopen'],

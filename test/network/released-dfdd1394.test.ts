@@ -27,6 +27,7 @@ import { Drive } from '../../lib/drive.js'
 import type { CausalEngine } from '../../lib/order/causal/engine.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { connect } from '../../lib/store/index/connect.js'
+import { SupersededCopies } from '../../lib/vfs/superseded/superseded-copies.js'
 import { restored } from '../helpers/backups.js'
 import { listingOf } from '../helpers/listing.js'
 import { FIXTURE_TIMES, fixtureOf, setClock, unpacked } from '../helpers/released.js'
@@ -83,6 +84,10 @@ function unfinishedOf(drive: Drive): { log: Buffer; seq: number; flags: boolean[
 }
 
 test(`unfinished merges of ${RELEASE} end with the tree that the release gives`, async (t) => {
+  // The release keeps superseded copies. They are removed by further ops, which are no part of the merge.
+  const methods = Object.getOwnPropertyDescriptors(SupersededCopies.prototype)
+  Object.assign(SupersededCopies.prototype, { start() {}, received() {} })
+  t.teardown(() => void Object.defineProperties(SupersededCopies.prototype, methods), { force: true })
   const dir = await unpack(t, 'merges.tar.xz')
   const devices: Device[] = []
   for (const [name, logs] of Object.entries({ anna: 2, bert: 2, carl: 1 })) {
