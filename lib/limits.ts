@@ -63,6 +63,10 @@ export const MAX_BESIDE = 1 << 12
 /** Logs and devices that an op on a device names: each start from a backup makes one log. */
 export const MAX_ASIDE_LOGS = 1 << 12
 export const MAX_VOTERS = 1 << 12
+/** The op and inode counters of a log stay below this. Higher numbers belong to spare inodes and conflict copies. */
+export const COUNTER_LIMIT = 2 ** 30
+/** A device starts a new log when a counter reaches this, which leaves 73 million numbers for delays. */
+export const ROLLOVER_AT = 1_000_000_000
 /** HOST_NAME_MAX of Linux. */
 export const MAX_DEVICE_NAME_BYTES = 64
 /** A global inode id: 16 bytes of incarnation, up to 8 of counter. */

@@ -4,6 +4,8 @@
  * arrays: 12 bytes a slot, so that a million cached inodes cost some 24 MB.
  */
 const MIN_SLOTS = 1024
+/** A count stops here. The kernel forgets all lookups of an inode at once when it evicts the inode. */
+const MAX_COUNT = 2 ** 32 - 1
 
 export class HeldInodes {
   #keys = new Float64Array(MIN_SLOTS)
@@ -16,9 +18,11 @@ export class HeldInodes {
     return this.#counts[this.#slot(ino)]! > 0
   }
 
-  add(ino: number): void {
+  add(ino: number, count = 1): void {
     const i = this.#slot(ino)
-    if (this.#counts[i]!++ > 0) return
+    const before = this.#counts[i]!
+    this.#counts[i] = Math.min(before + count, MAX_COUNT)
+    if (before > 0) return
     this.#keys[i] = ino
     if (++this.#used * 2 > this.#keys.length) this.#resize(this.#keys.length * 2)
   }

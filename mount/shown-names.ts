@@ -9,7 +9,7 @@ import type { Outcome } from '../lib/tree/tree.js'
 import type { MakeOptions, NameOptions, Owner, Result, Soon } from '../lib/vfs/posix.js'
 import type { FileViews } from '../lib/vfs/views/file-views.js'
 
-type ShownNamesHost = Pick<Drive, 'engine' | 'files' | 'journal' | 'posix' | 'tree' | 'order'>
+type ShownNamesHost = Pick<Drive, 'engine' | 'files' | 'replica' | 'posix' | 'tree' | 'order'>
 
 export class ShownNames {
   readonly #drive: ShownNamesHost
@@ -50,11 +50,12 @@ export class ShownNames {
    */
   #isRemovedElsewhere({ ino, nlink }: Inode): boolean {
     if (nlink > 0) return false
-    const { engine, files, journal, tree } = this.#drive
+    const { engine, files, replica, tree } = this.#drive
     const grave = tree.rows.orphan(ino)
     if (!engine.revises || !grave?.op || this.hasName(ino) || files.find(ino)?.writers) return false
     return (
-      Math.floor(grave.op / INO_HIGH) !== journal.incarnation || isConflictName(tree.openName(grave.key, grave.name))
+      !replica.localLog.lineage.includes(Math.floor(grave.op / INO_HIGH)) ||
+      isConflictName(tree.openName(grave.key, grave.name))
     )
   }
 

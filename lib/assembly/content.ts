@@ -111,6 +111,7 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   replica.localLog.holding.on(() => {
     for (const ino of journal.writes.files) void files.leaveJournal(ino)
   })
+  replica.localLog.renewed.on(() => receipts.renewed())
   replica.localLog.renumbered.on((ino, to) => files.renumbered(ino, to))
   files.pool.streaming.on(() => queueMicrotask(() => db.releaseCache()))
   life.defer('flush', () => journal.stopped ?? posix.sync())

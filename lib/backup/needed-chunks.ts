@@ -26,8 +26,7 @@ export function beginRead(sql: Db): Db {
 
 /** `sql` must not change meanwhile. Chunks in `except` are left out. */
 export async function neededChunks(sql: Db, signal: AbortSignal, except?: Bits): Promise<NeededChunks> {
-  const last = sql.prepare('SELECT ifnull(max(num), 0) FROM chunk').pluck().get() as number
-  const needed = { required: new Bits(last), wanted: new Bits(last), wantedBytes: 0 }
+  const needed = { required: new Bits(), wanted: new Bits(), wantedBytes: 0 }
   const pause = slicer()
   const scan = async (query: string, visit: (row: number[]) => void): Promise<void> => {
     let count = 0

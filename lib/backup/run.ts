@@ -181,7 +181,7 @@ export class BackupRun {
     const setNumber = nextSetNumber(catalog)
     journal.end()
     const options = { target, setNumber, isPruned: keep !== null, onProgress }
-    const content = new SetContent(this.#host, options, new Bits(chunks.last))
+    const content = new SetContent(this.#host, options, new Bits())
     const parts: StoredObject[] = []
     let release: (() => void) | undefined
     let setId: string

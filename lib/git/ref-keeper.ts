@@ -42,7 +42,10 @@ export interface RefKeeperHost extends RepositoryHost {
   readonly db: Database
   readonly tasks: Tasks
   readonly keys: { readonly canWrite: boolean }
-  readonly replica: Pick<Replica, 'applier' | 'engine' | 'journal' | 'log' | 'tree' | 'settings' | 'isEnded'>
+  readonly replica: Pick<
+    Replica,
+    'applier' | 'engine' | 'journal' | 'log' | 'tree' | 'settings' | 'isEnded' | 'localLog'
+  >
   readonly connection: { readonly network: { peers(): PeerStatus[] } | null }
 }
 
@@ -175,7 +178,7 @@ export class RefKeeper {
     if (!holdsTips(path) || folderPath.startsWith('logs/')) return
     const note = { dir, key: key.toString('hex'), name: sealed.toString('hex') }
     const lock = inodeBelow(tree, gitDir, `${path}.lock`)
-    if (lock && Math.floor(lock.ino / INO_HIGH) === this.#host.replica.journal.incarnation)
+    if (lock && this.#host.replica.localLog.lineage.includes(Math.floor(lock.ino / INO_HIGH)))
       this.#due.add({ ...note, file: file.ino, isPacked: path === PACKED_REFS })
     const packed = inodeBelow(tree, gitDir, PACKED_REFS)
     if (packed === file) this.#noteHidden(inodeBelow(tree, gitDir, 'refs'), packed)

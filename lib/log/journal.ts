@@ -6,6 +6,7 @@
 import { fail } from '../errors.js'
 import type { Timers } from '../clock.js'
 import { knob } from '../knobs.js'
+import { COUNTER_LIMIT, ROLLOVER_AT } from '../limits.js'
 import type { Database } from '../store/index/database.js'
 import { Pace } from '../util/adaptive-delay.js'
 import { Alarm } from '../util/alarm.js'
@@ -83,6 +84,9 @@ export class Journal {
 
   #nextOp: number
   #nextIno: number
+  /** The value of a counter at which the log is due to be replaced. Tests lower it. */
+  rolloverAt = ROLLOVER_AT
+  #isRecovering = false
   readonly #spare: SpareNumbers
   #changed = false
   #isForced = false
@@ -166,16 +170,27 @@ export class Journal {
   get nextOpCounter(): number { return this.#nextOp }
   /** Inodes that this incarnation has numbered so far. */
   get inodesMade(): number { return this.#nextIno - 1 }
+  get isRolloverDue(): boolean { return Math.max(this.#nextOp, this.#nextIno) >= this.rolloverAt }
+  /** Whether the log has every op, and the tree has every write in the redo file. */
+  get isDrained(): boolean { return this.#batch.count === 0 && this.writes.isEmpty }
   /** Bytes of files that only the redo file has for good. */
   get writes(): JournaledWrites { return this.#redo.writes }
 
   /** A new inode number of our own. */
   newIno(): number {
     if (this.#held || (this.#isFirstBatch && this.#mayBeBehind())) return this.spareIno()
-    const counter = this.#nextIno++
-    if (counter >= INO_HIGH) throw fail('ENOSPC', 'this device has run out of inode numbers for its current log')
-    const ino = this.incarnation * INO_HIGH + counter
-    return this.#spare.isTaken(ino) ? this.newIno() : ino
+    return this.#idOf(this.#nextIno++)
+  }
+
+  /**
+   * Invariant: no new op or inode gets a counter from COUNTER_LIMIT on. A store of an older version may be past it. That
+   * store still recovers its redo file under the former ids, and may be held, during which no op is logged.
+   */
+  #idOf(counter: number): number {
+    if (counter >= COUNTER_LIMIT && !this.#isRecovering && !this.#held) {
+      throw fail('ENOSPC', "this device's log has run out of numbers; run `dfs stop` and mount the drive again to start a new log")
+    }
+    return this.incarnation * INO_HIGH + counter
   }
 
   /** A new inode number that is also safe if the counter is out of date. For inodes that dfs makes for itself. */
@@ -184,7 +199,7 @@ export class Journal {
   /** The id of the op that comes next; `append` it right after it was applied. */
   newOpId(): number {
     this.check()
-    return this.incarnation * INO_HIGH + this.#nextOp
+    return this.#idOf(this.#nextOp)
   }
 
   /** Puts an applied op into the batch. */
@@ -404,8 +419,8 @@ export class Journal {
   /** As Durability.entered. */
   entered(): Promise<EntryPlace> { return this.#held ? this.#held.over.then(() => this.entered()) : this.#durability.entered() }
 
-  /** As Durability.journaled. */
-  journaled(write: JournaledWrite, alone: boolean): { number: number; done: Promise<void> } | undefined { return this.#durability.journaled(write, alone) }
+  /** As Durability.journaled. Declines while a rollover is due, which has to wait until the tree has all such writes. */
+  journaled(write: JournaledWrite, alone: boolean): { number: number; done: Promise<void> } | undefined { return this.isRolloverDue ? undefined : this.#durability.journaled(write, alone) }
 
   /** As Durability.settle. */
   settle(): Promise<void> { return this.#durability.settle() }
@@ -437,6 +452,7 @@ export class Journal {
       this.#incarnation = incarnation
       this.#nextOp = this.#nextIno = 1
       this.#batch.reset(incarnation)
+      this.#redo.rebind()
       this.#durability.changedWithoutOp()
       this.#change()
     }
@@ -465,6 +481,7 @@ export class Journal {
       }
       this.append(op)
     }
+    this.#isRecovering = true
     lost.ops.forEach(redo)
     for (const write of lost.writes) {
       const op = written(write)
@@ -472,7 +489,7 @@ export class Journal {
     }
     // In one commit with the note that they are recovered: after another crash, they must not be appended again.
     this.#isTogether = true
-    try { lost.appends.forEach(appended) } finally { this.#isTogether = false }
+    try { lost.appends.forEach(appended) } finally { this.#isTogether = this.#isRecovering = false }
     if (this.#nextOp === from) return
     this.#redo.recovered(lost.last)
     noteRecovered(this.#db, { incarnation: this.incarnation, from, to: this.#nextOp - 1 })

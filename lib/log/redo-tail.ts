@@ -142,6 +142,14 @@ export class RedoTail {
     this.#placedBytes = 0
   }
 
+  /**
+   * Seals further records for the owner's new incarnation. Recovery can then no longer read the earlier records, so the
+   * commit that names the incarnation must cover them all, and must be durable before the next record is written.
+   */
+  rebind(): void {
+    this.#file?.rebind(this.#owner().incarnation)
+  }
+
   /** Stops using the file, because its records no longer match the open batch. */
   giveUp(): void {
     this.close()

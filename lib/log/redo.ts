@@ -165,6 +165,9 @@ export class RedoFile {
     return room
   }
 
+  /** As RedoTail.rebind. */
+  rebind(incarnation: Buffer): void { incarnation.copy(this.#aad, this.#owner.drive.length) }
+
   /** `isFree`: the index has for good what is in that half. */
   #place(bytes: number, isFree: (half: number) => boolean): 'none' | 'same' | 'turned' {
     if (isFree(this.#half)) this.#at = 0

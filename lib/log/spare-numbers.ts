@@ -7,10 +7,11 @@
  * store does not repeat them.
  */
 import type { Clock } from '../clock.js'
+import { COUNTER_LIMIT } from '../limits.js'
 import { INO_HIGH } from './ops.js'
 
 /** The first spare counter, and the size of their range. Conflict copies have the numbers above it. */
-const SPARE = 2 ** 30
+const SPARE = COUNTER_LIMIT
 
 export function isSpare(ino: number): boolean {
   return ino % INO_HIGH >= SPARE
@@ -32,10 +33,5 @@ export class SpareNumbers {
       const ino = incarnation * INO_HIGH + SPARE + (this.#last % SPARE)
       if (!this.#exists(ino)) return ino
     }
-  }
-
-  /** Whether a number from the counter is in use already, which is possible after a billion files. */
-  isTaken(ino: number): boolean {
-    return isSpare(ino) && this.#exists(ino)
   }
 }

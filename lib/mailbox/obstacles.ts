@@ -21,7 +21,7 @@ export function ownObstacle({ replica, membership }: MailboxHost): string | unde
 }
 
 export function obstacleIn(host: MailboxHost, { device, name }: Certificate, letter: Letter): Obstacle | undefined {
-  const { replica, log, journal, membership, features } = host
+  const { replica, log, membership, features } = host
   const { heads, hello, begun } = letter
   const isOwn = (head: Pick<HeldLog, 'device'>): boolean => head.device.equals(host.device.publicKey)
   const isOpen = (head: HeldLog): boolean => !replica.fencing.isEnded(log.find(head.incarnation))
@@ -30,7 +30,7 @@ export function obstacleIn(host: MailboxHost, { device, name }: Certificate, let
   if (isOwn({ device })) return undefined
   if (hello.standing?.digest.toString('hex') !== membership.digest?.toString('hex'))
     return { kind: 'delay', text: `${name} has yet to confirm the latest change of the drive's members` }
-  if (hello.view?.ended.some((id) => id.equals(log.incarnationId(journal.incarnation))))
+  if (hello.view?.ended.some((id) => replica.localLog.lineage.includes(log.find(id))))
     return { kind: replica.fencing.isAway(device) ? 'link' : 'halt', text: `${name} has continued without this device` }
   if (begun.some((feature) => !KNOWN.includes(feature as Feature)))
     return { kind: 'delay', text: `the changes of ${name} need a newer version of dfs; upgrade it on this device` }

@@ -98,8 +98,8 @@ export interface LocalOps {
   context(): [inc: number, seq: number][]
   /** The batch has become an entry; within its transaction. */
   closed(entry: Closed): void
-  /** This device begins a log of its own upon what it has taken in; nothing of it is known to others. */
-  begin(inc: number): void
+  /** This device begins a log of its own upon what it has taken in; nothing of it is known to others. With `nextOp`: a log from before `share`, which is final up to there. */
+  begin(inc: number, nextOp?: number): void
   /** Takes back what is in the open batch; what is submitted from here on waits for `goOn`. */
   hold(): void
   /** The ops that wait for `goOn`. */

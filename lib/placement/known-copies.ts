@@ -114,7 +114,7 @@ export class KnownCopies {
   async missingFrom(devices: readonly FleetDevice[]): Promise<NamedFiles> {
     const connected = this.#host.receipts.peers
     const peers = devices.map(hexOf).filter((peer) => connected.includes(peer))
-    const missing = new Bits(this.#host.chunks.last)
+    const missing = new Bits()
     let isAnswered = true
     for await (const chunks of this.#unreported(devices)) {
       const { held, lacked } = await this.#poll(isAnswered ? peers : [], chunks)
@@ -129,14 +129,11 @@ export class KnownCopies {
    * that may have it is disconnected, unless that device is set aside, drained, declared lost or read-only.
    */
   async lost(): Promise<Lost> {
-    const {
-      chunks: table,
-      replica: { members },
-    } = this.#host
+    const { members } = this.#host.replica
     const peers = this.#host.receipts.peers
     const isAbsent = (d: FleetDevice): boolean => !this.#isSelf(d) && !peers.includes(hexOf(d))
     if (this.staying().some((d) => isAbsent(d) && members.get(d.key)?.role !== 'read-only')) return NOTHING_LOST
-    const nums = new Bits(table.last)
+    const nums = new Bits()
     const byGroup = new Map<number, number>()
     for await (let chunks of this.#unreported(this.remaining().filter((d) => !(d.isLeaving && isAbsent(d))))) {
       // Ask twice: a chunk may move from one device to another between their answers.

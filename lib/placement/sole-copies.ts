@@ -41,7 +41,7 @@ export interface SoleCopiesHost {
   readonly chunks: ChunkTable
   readonly timers: Timers
   readonly placement: { readonly copies: Pick<KnownCopies, 'remaining'> }
-  readonly replica: Pick<Replica, 'tree' | 'log' | 'journal' | 'members' | 'fencing'>
+  readonly replica: Pick<Replica, 'tree' | 'log' | 'journal' | 'members' | 'fencing' | 'localLog'>
   readonly ownShare: Pick<OwnShare, 'plan'>
   readonly reports: Pick<Reports, 'of' | 'stageOf'>
   /** `head`: the number of entries of our own log that a connected device has. */
@@ -105,9 +105,8 @@ export class SoleCopies {
 
   /** Searches the index for live chunks that are here and, as far as is known, nowhere else. */
   async find(): Promise<Sole> {
-    const { chunks } = this.#p
     const covers = this.#covers()
-    const nums = new Bits(chunks.last)
+    const nums = new Bits()
     const by = this.#by(covers)
     const isCovered = by.every((i) => i >= 0)
     const since = this.#since(covers, new Set(by))
@@ -140,7 +139,7 @@ export class SoleCopies {
   /** Counts the log entries with changes that no other device has: our own, and those of devices that are gone. */
   changes(): number {
     const {
-      replica: { log, journal },
+      replica: { log, journal, localLog },
       receipts,
     } = this.#p
     const here = new Set(this.#others())
@@ -150,6 +149,8 @@ export class SoleCopies {
       // The author of a log has its entries.
       if (seq === 0 || here.has(log.deviceOf(inc).toString('hex'))) continue
       const id = log.incarnationId(inc).toString('latin1')
+      // A device accepts a log only after the logs that it continues.
+      if (receipts.head > 0 && localLog.lineage.slice(0, -1).includes(inc)) continue
       let known = inc === journal.incarnation ? receipts.head : 0
       for (const { logs } of covers) known = Math.max(known, logs.get(id) ?? 0)
       if (known >= seq) continue
@@ -301,13 +302,10 @@ export class SoleCopies {
 
   /** The files that contain these chunks. Chunks that belong to no named file are removed from `sole`. */
   async files(sole: Sole): Promise<Pick<OnlyHere, 'files' | 'bytes' | 'paths'>> {
-    const {
-      chunks,
-      replica: { tree },
-    } = this.#p
+    const { tree } = this.#p.replica
     const out: Pick<OnlyHere, 'files' | 'bytes' | 'paths'> = { files: 0, bytes: 0, paths: [] }
     if (sole.nums.size === 0) return out
-    const named = new Bits(chunks.last)
+    const named = new Bits()
     const seen = new Set<number>()
     const look = async (ino: number) => {
       const inode = tree.get(ino)

@@ -24,7 +24,7 @@ export class UnprovenChunks {
 
   private constructor(chunks: ChunkTable) {
     this.#chunks = chunks
-    this.nums = new Bits(chunks.last)
+    this.nums = new Bits()
   }
 
   /** All needed chunks that are here now. A chunk that arrives later comes from a device that still has it. */

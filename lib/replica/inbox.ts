@@ -155,7 +155,7 @@ export class Inbox {
         break
       }
       // Its author may have been on a thief's side. It then has to resync from this device, whose log must go on for that.
-      const endsOwnLog = (op: Op): boolean => op.type === 'aside' && op.logs.some(({ id }) => id.equals(log.incarnationId(journal.incarnation)))
+      const endsOwnLog = (op: Op): boolean => op.type === 'aside' && op.logs.some(({ id }) => replica.localLog.lineage.includes(log.find(id)))
       if (ops.some(endsOwnLog) && by?.mustKeepOwnLog?.()) {
         then = 'later'
         break

@@ -7,6 +7,7 @@
  *             entries of ours that are lost here (a disk that lied, a backup), or
  *             all that was written since a storage device got what it keeps
  *   goes on   as it was, or as a new incarnation with numbers of its own
+ *   rollover  a new incarnation follows a complete log whose counters are high
  *
  * An entry made too early would have a number that is taken, or would not have
  * seen what this device has said that it has. What programs want waits meanwhile,
@@ -48,6 +49,8 @@ export interface LocalLogParts {
   admission: Admission
   /** Whether all devices know ops that append. */
   mayAppend(): boolean
+  /** Whether a resync is under way, which starts a new log anyway. */
+  isGivenUp(): boolean
 }
 
 export class LocalLog {
@@ -58,9 +61,11 @@ export class LocalLog {
   #catchingUp: { stop: () => void; onEnd: (() => void) | undefined } | null = null
   /** The store is being closed, which must not wait for peers. */
   #isEnding = false
+  #isRolloverScheduled = false
+  #lineage: number[]
   /** What waits until entries are made again. */
   readonly #ready: (() => void)[] = []
-  /** We go on as this incarnation: for the key file. */
+  /** We go on as this incarnation. */
   readonly renewed = new Signal<[incarnation: Buffer]>()
   /** The redo file is about to be given up. */
   readonly holding = new Signal()
@@ -69,6 +74,57 @@ export class LocalLog {
 
   constructor(parts: LocalLogParts) {
     this.#p = parts
+    this.#lineage = JSON.parse(parts.db.getMeta('lineage') ?? '[]') as number[]
+  }
+
+  /** The current log, preceded by the logs that it continues through rollovers. If others end one of them, they end all. */
+  get lineage(): readonly number[] {
+    const { incarnation } = this.#p.journal
+    return this.#lineage.at(-1) === incarnation ? this.#lineage : [incarnation]
+  }
+
+  /** From now on, starts a new log whenever a counter is high (docs/internals/counters.md). Call it once, before any change. */
+  watchCounters(): void {
+    const { canWrite, engine, journal, timers } = this.#p
+    if (!canWrite || !engine.ownLog) return
+    this.#rollOver()
+    journal.committed.on(() => {
+      if (!this.#shouldRollOver || this.#isRolloverScheduled) return
+      this.#isRolloverScheduled = true
+      // A commit may come in the middle of a change.
+      timers.soon(() => void journal.whole(() => {
+        this.#rollOver()
+        this.#isRolloverScheduled = false
+      }).catch((e: Error) => journal.stop(e)))
+    })
+  }
+
+  get #shouldRollOver(): boolean {
+    const { journal } = this.#p
+    return journal.isRolloverDue && !journal.stopped && !this.#held && !this.#isEnding && !this.#p.isGivenUp()
+  }
+
+  /** Unlike `renew`, this takes no op back, so programs do not wait and inodes keep their numbers. */
+  #rollOver(): void {
+    const { journal, log } = this.#p
+    if (!this.#shouldRollOver) return
+    journal.end()
+    // The commit of the remaining changes causes the next attempt.
+    if (!journal.isDrained) return
+    journal.release(this.#newLog(this.lineage))
+    this.#introduce()
+    journal.commit()
+    this.renewed.emit(log.incarnationId(journal.incarnation))
+  }
+
+  /** Records a new incarnation as this device's, and returns its local index. */
+  #newLog(continued: readonly number[]): number {
+    const { db, log, device } = this.#p
+    const inc = log.index(newIncarnation(), device)
+    this.#lineage = [...continued, inc]
+    db.setMeta('incarnation', inc)
+    db.setMeta('lineage', JSON.stringify(this.#lineage))
+    return inc
   }
 
   /** Only a device with a log of its own is ever held. */
@@ -92,7 +148,7 @@ export class LocalLog {
   #introduce(): void {
     const { engine, journal, admission } = this.#p
     if (admission.isBeginning) admission.begin(engine.has())
-    this.#ops.begin(journal.incarnation)
+    if (engine.isShared) this.#ops.begin(journal.incarnation)
     this.#ops.submitNow({ type: 'author', name: Buffer.from(this.#p.deviceName()) })
   }
 
@@ -192,17 +248,19 @@ export class LocalLog {
   /** Whether the file with this number was made just before the log was held: it will be there again when that is over. */
   isTakenBack(ino: number): boolean { return this.#held?.ops.some((op) => op.type === 'create' && op.ino === ino) === true }
 
-  /** We go on as we were. */
-  resume(): void { this.#release(this.#p.journal.incarnation) }
+  /** We go on as we were, unless the log may have too few numbers left for the ops that wait. */
+  resume(): void {
+    if (this.#held && this.#p.journal.isRolloverDue) this.renew(this.lineage)
+    else this.#release(this.#p.journal.incarnation)
+  }
 
   /** What was lost is here again, or can not be: we go on as a new incarnation. Gives its id. */
-  renew(): Buffer {
+  renew(continued: readonly number[] = []): Buffer {
     // Each session has numbers of its own there.
     if (!this.#p.engine.ownLog) return this.#p.log.incarnationId(this.#p.journal.incarnation)
     this.#hold()
-    const id = newIncarnation()
-    const inc = this.#p.log.index(id, this.#p.device)
-    this.#p.db.setMeta('incarnation', inc)
+    const inc = this.#newLog(continued)
+    const id = this.#p.log.incarnationId(inc)
     this.#release(inc)
     this.renewed.emit(id)
     return id

@@ -205,6 +205,7 @@ export class Replica {
     this.localLog = new LocalLog({
       db, canWrite: keys.canWrite, device: device.publicKey, deviceName: () => this.deviceName, timers: p.timers,
       log: this.log, journal, engine: this.engine, tree: this.tree, admission: this.admission, mayAppend: () => this.isShared && this.mayAppend(),
+      isGivenUp: () => this.#isGivenUp,
     })
     const { log, engine, members, fencing, liveness, admission, localLog } = this
     this.roster = new Roster({ ...p, log, journal, engine, members, fencing, liveness, admission, localLog })
@@ -264,6 +265,13 @@ export class Replica {
    * than what this device has written; called when it is not any more.
    */
   start(replaced?: () => void): void {
+    this.#startLog(replaced)
+    this.localLog.watchCounters()
+    // With strong order, inodes get numbers of the previous session until the first call is sent.
+    if (!this.engine.ownLog && this.journal.isRolloverDue) this.#beginSession()
+  }
+
+  #startLog(replaced?: () => void): void {
     if (!this.log.deviceOf(this.journal.incarnation).equals(this.#p.device.publicKey) && this.engine.ownLog) return this.#becomeAnother()
     if (!this.engine.isShared) return replaced?.()
     this.#becomeShared()
@@ -308,6 +316,8 @@ export class Replica {
       this.tree.rows.setAuthor(journal.incarnation, this.deviceName)
       this.#p.db.setMeta('shared_seq', this.log.head(journal.incarnation).seq)
       this.engine.ownLog!.share(Math.max(this.#p.clock.nowMs(), this.log.lastClockMs(journal.incarnation)), journal.nextOpCounter)
+      const nextOp = this.#p.db.sql.prepare('SELECT next_op FROM counter WHERE inc = ?').pluck()
+      for (const inc of this.localLog.lineage.slice(0, -1)) this.engine.ownLog!.begin(inc, nextOp.get(inc) as number)
       journal.touched()
       journal.commit()
     }
@@ -394,7 +404,7 @@ export class Replica {
   }
 
   /** This incarnation was ended by others: what is written from here on is written anew after a snapshot. */
-  get isEnded(): boolean { return this.fencing.isEnded(this.journal.incarnation) }
+  get isEnded(): boolean { return this.roster.isEnded }
 
   /**
    * A device that may write holds more of our log than we do. If we have made nothing since others take part, they took part

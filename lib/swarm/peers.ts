@@ -168,11 +168,8 @@ export class Peers {
     this.#lost = new LostTail({
       drive, notice, isGuest: (peer) => !this.#peers.get(peer)?.certificate, isOwn: (name) => this.#logs.find(name) === journal.incarnation,
       isStuck: () => this.#stuck().some((s) => this.#logs.find(s.log) === journal.incarnation), isBehind: (but) => this.#sync.isBehindOwn(but),
-      onRenew: (incarnation) => {
-        this.#sync.setOwn({ incarnation, device: device.publicKey })
-        drive.receipts?.renewed()
-      },
     })
+    this.#stops.push(drive.replica.localLog?.renewed.on(() => this.#sync.setOwn(own())))
     this.#anew = new AnewWatch({
       drive, notice, peers: this.#peers, stuck: () => [...this.#stuck(), ...this.#unmergeable()], holds: (peer, log, seq) => this.#sync.holds(peer, log, seq), lags: (peer) => this.#sync.lags(peer),
       isStuckAtStorage: () => this.#sync.stuck((peer) => this.#peers.get(peer)?.certificate?.role === 'storage').length > 0,

@@ -16,7 +16,7 @@
 import { fail } from '../errors.js'
 import { knob } from '../knobs.js'
 import { headerIn } from '../log/entry.js'
-import type { Journal } from '../log/journal.js'
+import type { EntryPlace, Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
 import type { Op } from '../log/ops.js'
 import type { ChunkTable } from '../store/chunk-table.js'
@@ -63,7 +63,7 @@ export interface ReplicatedSyncHost {
   log: Log
   journal: Journal
   receipts: AckSource
-  replica: { readonly writtenLog: number }
+  replica: { readonly writtenLog: number; readonly localLog: { readonly lineage: readonly number[] } }
 }
 
 /** The port through which a sync waits for the blocks of a chain. */
@@ -124,8 +124,7 @@ export class ReplicatedSync {
       const { log: logs, replica: { writtenLog } } = this.#p
       const written = writtenLog === place.log ? place : { log: writtenLog, seq: logs.head(writtenLog).seq }
       const { log, seq, acks } = this.#drive
-      const from = log === written.log && acks >= wish.acks ? seq + 1 : 1
-      isMet = wish.acks === 0 || await this.#p.receipts.wait({ ...wish, ...place, ids: this.#named(written, from) })
+      isMet = wish.acks === 0 || await this.#p.receipts.wait({ ...wish, ...place, ids: this.#namedSince(acks >= wish.acks ? { log, seq } : undefined, written) })
       if (isMet) await this.#confirmed(wish)
       if (isMet && (log !== written.log || acks !== wish.acks || written.seq > seq)) this.#drive = { ...written, acks: wish.acks }
     }
@@ -196,6 +195,15 @@ export class ReplicatedSync {
         if (identity) yield identity.id
       }
       if (extents.length === 0) return
+    }
+  }
+
+  /** The chunks of the entries after `done`, up to `to`. Rollovers may lie in between. */
+  *#namedSince(done: EntryPlace | undefined, to: EntryPlace): Generator<Buffer> {
+    const { lineage } = this.#p.replica.localLog
+    const earlier = lineage.includes(to.log) ? lineage.filter((inc) => inc >= (done?.log ?? 0) && inc < to.log) : []
+    for (const end of [...earlier.map((log) => ({ log, seq: this.#p.log.head(log).seq })), to]) {
+      yield* this.#named(end, end.log === done?.log ? done.seq + 1 : 1)
     }
   }
 

@@ -172,11 +172,11 @@ export class CausalEngine implements DriveEngine, LocalOps {
   }
 
   /** This device begins a log of its own upon what it has taken in; nothing of it is known to others. */
-  begin(inc: number): void {
-    this.timeline.setFinalOps(inc, 1)
-    this.#applied.set(inc, 0)
+  begin(inc: number, nextOp = 1): void {
+    this.timeline.setFinalOps(inc, nextOp)
+    this.#applied.set(inc, this.#host.head(inc))
     this.#seen.set(inc, new Map())
-    this.#placed.setSeen(inc, 1, encodeVector(new Map()))
+    this.#placed.setSeen(inc, nextOp, encodeVector(new Map()))
   }
 
   /** What is submitted waits. */

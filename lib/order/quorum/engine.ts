@@ -100,6 +100,8 @@ export class QuorumEngine implements DriveEngine {
   readonly lockGranted = new Signal<[ask: number]>()
   /** Emitted when this device's session has ended, with the files whose locks it lost. */
   readonly sessionEnded = new Signal<[inos: number[]]>()
+  /** Emitted when calls of this device's session have been applied, with the number of its ops so far. */
+  readonly sessionGrew = new Signal<[ops: number]>()
   /** The number of this device's calls that have come back from the quorum. */
   answered = 0
   /** The number of entries applied since the last `settle`. */
@@ -449,6 +451,7 @@ export class QuorumEngine implements DriveEngine {
     for (const settle of settled) settle()
     if (this.#lost) this.#renew(this.#lost)
     if (this.#logEpoch !== logEpoch) this.proposer.resend()
+    if (settled.length > 0 && this.#session >= 0) this.sessionGrew.emit(this.#counted.get(this.#session)?.ops ?? 0)
     return changes
   }
 

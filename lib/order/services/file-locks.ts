@@ -14,6 +14,7 @@ import type { Files } from '../../file/files.js'
 import type { LockOp } from '../../log/ops.js'
 import type { QuorumEngine } from '../quorum/engine.js'
 import type { Lock } from '../quorum/lock-table.js'
+import { REFUSED_AFTER_MS } from '../quorum/proposer.js'
 import { SessionWatch } from '../quorum/session-watch.js'
 import type { LockRequest, MountLocks } from '../../vfs/locks/mount-locks.js'
 import type { Watchers } from '../../vfs/watchers.js'
@@ -25,7 +26,14 @@ const TOLD_MS = 10_000
 /** How long closing a drive waits for its locks to be released. After that, other devices detect the dead session. */
 const END_MS = 2000
 
+/**
+ * Locks delay the rollover of a session until it has these multiples of the usual numbers of ops or inodes. Strong order
+ * makes no conflict copies, so ops may use all 32 bits of their counter.
+ */
+const OVERDUE = { ops: 4, inodes: 1.05 }
+
 export interface FileLocksHost {
+  readonly replica: { readonly journal: { readonly rolloverAt: number; readonly inodesMade: number } }
   readonly files: Files
   readonly timers: Timers
   readonly posix: { readonly watchers: Watchers }
@@ -33,6 +41,8 @@ export interface FileLocksHost {
 
 export class FileLocks implements MountLocks {
   readonly #p: FileLocksHost
+  /** Set while the session is being ended because its counters are high. */
+  #rollover: Promise<unknown> | undefined
   readonly #engine: QuorumEngine
   readonly #watch: SessionWatch
   /** The local owners that have requested a lock, and may hold one. */
@@ -50,7 +60,9 @@ export class FileLocks implements MountLocks {
     this.#p = host
     this.#engine = engine
     engine.lockGranted.on((ask) => this.#answer(ask, ''))
+    engine.sessionGrew.on((ops) => this.#rollOverIfDue(ops))
     engine.sessionEnded.on((inos) => {
+      this.#rollover = undefined
       this.#isEnding = false
       this.#lose(inos)
     })
@@ -96,6 +108,7 @@ export class FileLocks implements MountLocks {
     onInterrupt: (stop: () => void) => void = () => {},
   ): Promise<'' | DfsErrorCode> {
     const engine = this.#engine
+    if (this.#rollover) await within(REFUSED_AFTER_MS, this.#rollover, this.#p.timers)
     if (engine.proposer.isRefusing || this.#isEnding) return 'ENOLCK'
     const ask = ++this.#ask
     const op: LockOp = { type: 'lock', ...request, mode, waits, ask }
@@ -160,6 +173,16 @@ export class FileLocks implements MountLocks {
     }
     for (const ask of [...this.#asks.keys()]) this.#answer(ask, 'ENOLCK')
     await this.#watch.close()
+  }
+
+  /** Ends the session before its counters run out. Its locks end with it, so this waits for a moment without any. */
+  #rollOverIfDue(ops: number): void {
+    const { rolloverAt, inodesMade } = this.#p.replica.journal
+    if (this.#isEnding || Math.max(ops, inodesMade) < rolloverAt) return
+    const isOverdue = ops >= rolloverAt * OVERDUE.ops || inodesMade >= rolloverAt * OVERDUE.inodes
+    if (!isOverdue && (this.#asks.size > 0 || this.#engine.lockedFiles().length > 0)) return
+    this.#isEnding = true
+    this.#rollover = this.#engine.endSession()
   }
 
   #answer(ask: number, outcome: '' | DfsErrorCode): void {

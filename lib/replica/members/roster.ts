@@ -38,7 +38,7 @@ export interface RosterParts {
   fencing: Fencing
   liveness: Liveness
   admission: Admission
-  localLog: { readonly isHeld: boolean }
+  localLog: { readonly isHeld: boolean; readonly lineage: readonly number[] }
   /** When a silent device is set aside. The default is ASIDE_AFTER_MS and ASIDE_UP_MS. */
   aside?: { afterMs: number; upMs: number }
 }
@@ -50,8 +50,9 @@ export class Roster {
     this.#p = parts
   }
 
-  get #isEnded(): boolean {
-    return this.#p.fencing.isEnded(this.#p.journal.incarnation)
+  /** Whether other devices have ended this device's log. */
+  get isEnded(): boolean {
+    return this.#p.localLog.lineage.some((inc) => this.#p.fencing.isEnded(inc))
   }
 
   /** Ends the logs that no device should wait for any longer. Call it regularly while this device may write. */
@@ -184,7 +185,7 @@ export class Roster {
         'EINVAL',
         'a drive with strong order never waits for absent devices, so there is no need to set one aside',
       )
-    if (!this.#p.keys.canWrite || this.#isEnded || this.#p.localLog.isHeld)
+    if (!this.#p.keys.canWrite || this.isEnded || this.#p.localLog.isHeld)
       throw fail('EROFS', 'this device cannot change the drive right now')
     if (device.equals(this.#p.device.publicKey)) throw fail('EINVAL', 'this device cannot set itself aside')
     if (this.#p.members.get(device)?.role !== 'full')
@@ -246,7 +247,7 @@ export class Roster {
    */
   welcome(device: Buffer): boolean {
     if (!this.#p.engine.ownLog) return true
-    if (this.#isEnded || this.#p.localLog.isHeld) return false
+    if (this.isEnded || this.#p.localLog.isHeld) return false
     if (!this.#p.keys.canWrite || this.#p.members.get(device)?.role !== 'full') return true
     // Skip this if the device was already welcomed and has not begun its new log yet.
     if (

@@ -33,6 +33,8 @@ export interface Meta {
   redo_writes: string
   /** Ops that were recovered from the redo file after the last 16 crashes, JSON. */
   recovered: string
+  /** The local indexes of the logs that rollovers have led through, ending with the current one, JSON. */
+  lineage: string
 
   /** 1: other devices take part. */
   shared: number

@@ -26,7 +26,16 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
   ...all('device', 'anchor_unproven', 'upgraded_devices', 'isolation_enrolled', 'mailboxes'),
 
   ...all('index', 'index_version', 'index_at', 'opened', 'finished', 'joining', 'from_keeper', 'nearest_times'),
-  ...all('index', 'incarnation', 'redo_session', 'redo_writes', 'recovered', 'shared_seq', 'predates_sharing'),
+  ...all(
+    'index',
+    'incarnation',
+    'redo_session',
+    'redo_writes',
+    'recovered',
+    'lineage',
+    'shared_seq',
+    'predates_sharing',
+  ),
   ...all('index', 'history_cut', 'history_cut_for_space', 'factor_dirs', 'lacking_plan', 'checked_anew_at'),
   ...all('index', 'anew', 'another', 'formerly', 'trusts_removed', 'from_rejoin', 'snapshot_view'),
   ...all('index', 'git_tips', 'git_indexes', 'comparisons', 'repair_from', 'settling_to'),

@@ -26,8 +26,6 @@ export interface LostTailParts {
   isStuck(): boolean
   /** Whether peers say that they hold more of a log of this device than is here. `but`: who is not believed. */
   isBehind(but: ReadonlySet<Peer>): boolean
-  /** We go on as this incarnation. */
-  onRenew(incarnation: Buffer): void
   notice(text: string): void
 }
 
@@ -73,7 +71,6 @@ export class LostTail {
     this.#lost = null
     const incarnation = this.#p.drive.replica.localLog?.renew()
     if (!incarnation) return
-    this.#p.onRenew(incarnation)
     this.#p.notice('this device is starting a new log')
   }
 

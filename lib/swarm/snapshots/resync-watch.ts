@@ -60,8 +60,8 @@ export class AnewWatch {
   #stuck = new Map<string, { seq: number; sinceMs: number }>()
   /** Somebody is of another side, of a device that writes nothing. */
   #apartSinceMs: number | undefined
-  /** The incarnation that this device had when it began to ask for metadata. It may go on as a new one meanwhile, which nobody has ended. */
-  #endedAs: Buffer | undefined
+  /** The lineage that this device had when it began to ask for metadata. It may go on as a new one meanwhile, which nobody has ended. */
+  #endedAs: readonly number[] | undefined
   /** Devices to which this one gives way, and the logs of which they have another history. */
   readonly #others = new Map<Peer, LogName>()
   /** The peers whose history cannot be compared with ours, and since when. */
@@ -88,14 +88,20 @@ export class AnewWatch {
 
   get hasWriter(): boolean { return [...this.#p.peers.keys()].some((peer) => this.isWriter(peer)) }
 
+  /** Whether this device's log, or one that it continues, is among these. */
+  #isAmong(ended: readonly Buffer[]): boolean {
+    const { log, replica } = this.#p.drive
+    const own = this.#endedAs ?? replica.localLog?.lineage ?? []
+    return ended.some((id) => own.includes(log.find(id)))
+  }
+
   /** As `#goesOnWithoutUs`, for the maker of a storage device's snapshot. */
   #keepsWithoutUs(peer: Peer): boolean {
-    const { log, journal, replica, keys } = this.#p.drive
+    const { replica, keys } = this.#p.drive
     const { certificate, hello: { view } } = this.#p.peers.get(peer)!
-    const id = this.#endedAs ?? log.incarnationId(journal.incarnation)
-    if (certificate?.role !== 'storage' || !keys.canWrite || !view?.ended.some((e) => e.equals(id))) return false
+    if (certificate?.role !== 'storage' || !keys.canWrite || !view || !this.#isAmong(view.ended)) return false
     const own = replica.roster?.view
-    return !own || !replica.fencing?.isAway(view.first) || replica.fencing.isEnded(journal.incarnation) || isOfMore(own, view) !== true
+    return !own || !replica.fencing?.isAway(view.first) || replica.roster.isEnded || isOfMore(own, view) !== true
   }
 
   /** A writer knows better. */
@@ -164,7 +170,7 @@ export class AnewWatch {
     this.#p.noteShared()
     drive.replica.giveUp()
     // Those who are on this side have to begin anew themselves.
-    this.#endedAs = this.#p.drive.log.incarnationId(this.#p.drive.journal.incarnation)
+    this.#endedAs = drive.replica.localLog.lineage
     this.#reason = this.#reasonFor(need)
     for (const peer of this.#p.peers.keys()) this.up(peer)
     drive.beginResync(this.#taking, (text) => this.#p.notice(text))
@@ -221,11 +227,10 @@ export class AnewWatch {
    * fewer does. A device without a log is of the side whose entries it has.
    */
   #goesOnWithoutUs(peer: Peer): boolean {
-    const { log, journal, replica, keys, device } = this.#p.drive
+    const { replica, keys, device } = this.#p.drive
     const { link, hello: { view } } = this.#p.peers.get(peer)!
     if (!this.isWriter(peer) || !view) return false
-    const id = this.#endedAs ?? log.incarnationId(journal.incarnation)
-    if (keys.canWrite ? !view.ended.some((e) => e.equals(id)) : !replica.roster?.isApartFrom(view)) return false
+    if (keys.canWrite ? !this.#isAmong(view.ended) : !replica.roster?.isApartFrom(view)) return false
     const own = replica.roster?.view
     if (!keys.canWrite) return !own || isOfMore(view, own) === true
     if (!own || !replica.roster?.hasEnded(link.peer)) return true

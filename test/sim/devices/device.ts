@@ -145,6 +145,7 @@ export class SimDevice {
     insert.run(0, Buffer.alloc(16), Buffer.alloc(32))
     insert.run(1, this.device.incarnation, this.device.publicKey)
     db.setMeta('incarnation', 1)
+    this.world.counters?.created?.(db)
     db.syncWalNow()
     db.close()
     this.isMember = true
@@ -199,6 +200,7 @@ export class SimDevice {
     }
     journal.entryClosed.on((e) => world.entryMade(this, e))
     watchTree(this, replica)
+    world.counters?.opened(replica)
     const stand = world.isPlaced && !drive ? new SimPlacing(this, parts, simple) : undefined
     const placement: Placed | undefined = stand ?? drive
     const random = () => world.random()

@@ -8,6 +8,7 @@ import { allKnobs, drawnFrom, turnKnobs } from '../../../lib/knobs.js'
 import type { SettingName } from '../../../lib/tree/settings.js'
 import { exactly } from '../../helpers/knobs.js'
 import { seeded } from '../network.js'
+import { COUNTER_MODES, countersOf, type CounterMode } from './counters.js'
 import type { SimDevice } from './device.js'
 import type { Options } from './scenario.js'
 import { watchStatus } from './status-watch.js'
@@ -21,6 +22,8 @@ export interface Variation {
   knobs?: 'drawn' | 'real' | Record<string, number>
   layers?: 'drawn' | 'all' | 'lower'
   settings?: 'drawn' | 'fixed'
+  /** See counters.ts. The default is 'low', and 'drawn' for `npm run sim`. */
+  counters?: 'drawn' | CounterMode
   /** See status-watch.ts. Asking for the status commits, so it changes the course of a seed. */
   isStatusWatched?: boolean
 }
@@ -55,7 +58,8 @@ export function variationOf({
   knobs,
   layers,
   settings,
-}: Partial<Record<'knobs' | 'layers' | 'settings', string>>): Variation {
+  counters,
+}: Partial<Record<'knobs' | 'layers' | 'settings' | 'counters', string>>): Variation {
   const oneOf = <T extends string>(value: string | undefined, ...known: T[]): T | undefined => {
     if (value !== undefined && !known.includes(value as T)) throw new Error(`expected ${known.join(' or ')}: ${value}`)
     return value as T | undefined
@@ -67,6 +71,7 @@ export function variationOf({
       : oneOf(knobs, 'drawn', 'real'),
     layers: oneOf(layers, 'drawn', 'all', 'lower'),
     settings: oneOf(settings, 'drawn', 'fixed'),
+    counters: oneOf(counters, 'drawn', ...COUNTER_MODES) ?? 'drawn',
   }
 }
 
@@ -87,6 +92,7 @@ export function worldOf(seed: number, options: Options, needs: Needs = {}): Worl
   world.isVerbose = options.isVerbose ?? false
   world.isSparse = options.isSparse ?? false
   world.order = options.order ?? 'causal'
+  world.counters = countersOf(world, options.counters ?? 'low')
   // A device with all layers would mine on real threads.
   const isWhole = needs.isWhole || (!world.hasChain && (layers === 'drawn' ? drawsAllLayers : layers === 'all'))
   if (isWhole) world.graces = { jobMs }

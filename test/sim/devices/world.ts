@@ -7,6 +7,7 @@ import blake from '@napi-rs/blake-hash'
 import sodium from 'sodium-native'
 import type { Timers } from '../../../lib/clock.js'
 import { DriveKeys } from '../../../lib/keys/derive.js'
+import type { Counters } from './counters.js'
 import { INO_HIGH, type Op } from '../../../lib/log/ops.js'
 import type { SettingName } from '../../../lib/tree/settings.js'
 import { Signal } from '../../../lib/util/signal.js'
@@ -75,6 +76,8 @@ export class World {
   maxEvents = MAX_EVENTS
   /** Sealed bytes of each log that are kept when nobody needs them any more. */
   keepLogBytes = KEEP_LOG_BYTES
+  /** See counters.ts. */
+  counters: Counters | undefined
   /** Set: devices are whole drives (whole.ts), for which this is short. */
   graces: Graces | undefined
   /** Called when a device is up and holds the drive. */
@@ -311,10 +314,11 @@ export class World {
   fsync(d: SimDevice): void {
     const at = d.s
     const upTo = at.replica.journal.newOpId()
+    const { lineage } = at.replica.localLog
     d.fsync().then(() => {
       if (d.live !== at) return
       this.count('fsync')
-      for (const w of this.#written) if (w.device === d && w.op < upTo && Math.floor(w.op / INO_HIGH) === Math.floor(upTo / INO_HIGH)) w.isSynced = true
+      for (const w of this.#written) if (w.device === d && w.op < upTo && lineage.includes(Math.floor(w.op / INO_HIGH))) w.isSynced = true
     }, (e: Error) => { if (d.live === at) this.broken(d, e) })
   }
 
@@ -371,7 +375,7 @@ export class World {
 
   /** It is up again: its log ends before the op `next`. */
   rebooted(d: SimDevice, next: number): void {
-    const isLost = (x: { device: SimDevice; op: number }) => x.device === d && Math.floor(x.op / INO_HIGH) === Math.floor(next / INO_HIGH) && x.op >= next
+    const isLost = (x: { device: SimDevice; op: number }) => x.device === d && (this.counters !== undefined || Math.floor(x.op / INO_HIGH) === Math.floor(next / INO_HIGH)) && x.op >= next
     const lost = d.isRestored ? undefined : this.#written.find((w) => isLost(w) && w.isSynced)
     if (lost) this.fail(`${d.name} has lost a write in a crash that it had acknowledged to be durable`)
     // Of a backup, what others have comes back; what only it had does not.
