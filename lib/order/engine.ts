@@ -92,6 +92,8 @@ export interface LocalOps {
   share(nowMs: number, nextOp: number): void
   /** As `submit`, although the log is held. */
   submitNow(op: Op): Outcome
+  /** Submits an op without the checks of a local file system: a name that is taken gives way, as in a merge. It keeps its basis. */
+  submitMerged(op: Op): Outcome
   /** An op of our own that is in the log's batch again after a crash. */
   redo(op: Op, id: number): Outcome
   /** What the entry to come has seen, as a difference to our entry before. */

@@ -19,7 +19,7 @@ import { S_IFDIR, S_IFMT } from '../log/fields.js'
 import { INO_HIGH, type BasedOp, type ChunkRef, type ContentOp, type CreateOp, type LinkOp, type RenameOp, type SeenContent, type UnlinkOp } from '../log/ops.js'
 import { MergeChoices } from './merge/choices.js'
 import { MergeCopies } from './merge/copies.js'
-import { linkedCopies, listCopies } from './merge/listing.js'
+import { linkedCopies, listCopies, listIfMarked } from './merge/listing.js'
 import { MergeLogs } from './merge/logs.js'
 import { MergeNames } from './merge/names.js'
 import { COPY_INO, copyOf } from './merge/numbers.js'
@@ -261,7 +261,10 @@ export class Merge {
       if (log) return this.#state.write(op, id, chunkNumber) || this.#append(log, { ...write, isSuperseded: false })
       this.#saves.edited(inode, op, id, view)
     }
-    if (inode.nlink === 0 && !op.unnamed) this.#names.resurrect(inode, id, op.ctime)
+    if (inode.nlink === 0 && !op.unnamed) {
+      this.#names.resurrect(inode, id, op.ctime)
+      if (op.rules) listIfMarked(this.#state, inode, { of: 0, op: id })
+    }
     if (op.appends) return this.#append(inode, write)
     if (op.basis?.keeps) this.#choices.beforeOverwrite(inode, id, view, op.ctime)
     const file = op.basis?.file

@@ -36,6 +36,12 @@ export function describe(rows: Rows, inode: Inode, keptBytes: number): SeenFile 
   return { root, size, appended: { from, digest: digestOf(rows, extents), tail } }
 }
 
+/** Whether the file has the root, the size and the end that a basis describes. */
+export function isAsDescribed(rows: Rows, inode: Inode, { root, size, appended }: SeenFile): boolean {
+  if (rootOf(rows, inode) !== root || sizeOf(inode) !== size) return false
+  return !appended || digestOf(rows, extentsOf(rows, inode, digestStart(appended.from), size)).equals(appended.digest)
+}
+
 /** Whether two different files have the same extents, or two symlinks the same target. `from`: see Rows.hasSameExtents. */
 export function hasSameContent(tree: Tree, a: Inode, b: Inode, from = 0): boolean {
   if (a === b) return false

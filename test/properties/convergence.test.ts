@@ -69,6 +69,13 @@ test('undoing a change of attributes does not bring back a file that was freed',
   t.alike(outcomeOf(script).sizes, { g: 0 })
 })
 
+test('a conflict copy that a late edit restores is listed again', (t) => {
+  playing([{}, {}], (play) => {
+    for (const step of parse(`${FAMILIES.choices.start}, 1 sync, 1 rm 0, 2 patch 0`)) play.step(step)
+    t.is(play.finish().filter((row) => row.includes('copy of')).length, 1)
+  })
+})
+
 for (const [when, steps] of [
   ['in the entry that acknowledges its removal', '1 fetch 2'],
   ['after other devices have freed it', '1 sync, 2 chmod f'],

@@ -221,7 +221,6 @@ export class CausalEngine implements DriveEngine, LocalOps {
     return outcome
   }
 
-  /** Submits an op without the checks of a local file system: a name that is taken gives way, as in a merge. It keeps its basis. */
   submitMerged(op: Op): Outcome {
     return this.#waiting ? 'EBUSY' : this.#revivesTooLate(op) ? this.submitNow(op) : this.#merge(op)
   }

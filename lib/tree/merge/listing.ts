@@ -23,8 +23,11 @@ export function listCopies(state: MergeState, op: BasedOp, id: number, linked: L
   // It is a copy of no inode, so that a merge does not remove it when it equals the file beside it.
   if (made && !made.isDir && !state.conflictOf(op.ino)) state.setConflict(op.ino, { of: 0, op: id })
   // A conflict copy with hard links stays one for as long as it has its conflict name.
-  for (const [inode, conflict] of linked) {
-    const isMarked = state.placesOf(inode).some(({ name }) => isConflictName(name))
-    if (isMarked && !state.conflictOf(inode.ino)) state.setConflict(inode.ino, conflict)
-  }
+  for (const [inode, conflict] of linked) listIfMarked(state, inode, conflict)
+}
+
+/** Lists a file that has a conflict name, unless it is listed already. */
+export function listIfMarked(state: MergeState, inode: MergeInode, conflict: Conflict): void {
+  const isMarked = state.placesOf(inode).some(({ name }) => isConflictName(name))
+  if (isMarked && !state.conflictOf(inode.ino)) state.setConflict(inode.ino, conflict)
 }

@@ -2,7 +2,7 @@
 import type { SeenFile } from '../../log/basis.js'
 import { INO_HIGH, type Op } from '../../log/ops.js'
 import type { Timeline } from '../../order/causal/timeline.js'
-import type { UnsettledOps } from '../../tree/merge-steps.js'
+import type { UnsettledOps } from '../../tree/merge-order.js'
 
 /** The name is in Latin-1. */
 export interface Name {

@@ -51,7 +51,7 @@ export class SupersededCopies {
 
   constructor(host: SupersededCopiesHost) {
     const { replica, timers } = (this.#host = host)
-    const { isReordered, unsettled } = replica.applier.merge.order.to
+    const { isReordered, unsettled } = replica.applier.order.to
     if (replica.engine instanceof CausalEngine && !isReordered)
       this.#index = new NameChanges(replica.engine.timeline, unsettled)
     this.#alarm = new Alarm(timers)
@@ -100,7 +100,7 @@ export class SupersededCopies {
   #isRecentCopy(ino: number): boolean {
     const { tree, applier } = this.#host.replica
     const conflict = tree.rows.conflicts.get(ino)
-    return conflict !== undefined && conflict.of !== 0 && !applier.merge.order.to.unsettled.isFinal(conflict.op)
+    return conflict !== undefined && conflict.of !== 0 && !applier.order.to.unsettled.isFinal(conflict.op)
   }
 
   get #isOn(): boolean {
@@ -151,8 +151,7 @@ export class SupersededCopies {
     op.basis = { file: describe(tree.rows, copy, 0), keeps: [] }
     if (copy.nlink > 1) op.basis.isLinked = true
     if (applier.notes.hasBegun('merge-2')) op.basis.isRevised = true
-    const apply = (id: number) => applier.apply(op, id, (ref) => replica.chunkNumber(ref))
-    if (engine.introduce(apply, () => [op]) !== '') return
+    if (engine.ownLog!.submitMerged(op) !== '') return
     // A copy with hard links may have another conflict name.
     if (copy.nlink > 0) this.#due.add(copy.ino)
     posix.watchers.tell(null, (w) => {

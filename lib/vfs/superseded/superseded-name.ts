@@ -1,13 +1,13 @@
 /** Decides whether a conflict copy holds a version that its author has replaced. In any doubt, it does not. */
 import { isInGitDirectory } from '../../git/directories.js'
-import type { SeenFile } from '../../log/basis.js'
 import type { Replica } from '../../replica/replica.js'
 import { hasJournal, splitSuffix } from '../../tree/companions.js'
 import { isConflictName, plainName } from '../../tree/conflict-name.js'
 import { authorOf, INO_HIGH, type Inode } from '../../tree/inode.js'
-import { isCopyNumber, spareOf, type UnsettledOps, type View } from '../../tree/merge-steps.js'
+import { isCopyNumber, spareOf } from '../../tree/merge/numbers.js'
+import type { UnsettledOps } from '../../tree/merge-order.js'
 import type { Rows } from '../../tree/rows.js'
-import { endsAs, rootOf, split } from '../../tree/seen-file.js'
+import { isAsDescribed, rootOf } from '../../tree/seen-file.js'
 import type { Tree } from '../../tree/tree.js'
 import type { Name, NameChange, NameChanges } from './name-changes.js'
 
@@ -24,10 +24,11 @@ export function supersededName(parts: Parts, index: NameChanges, copy: Inode): C
   const { rows } = tree
   const changes = changesByAuthor(parts, index, copy)
   const last = changes.findLast(({ isReplaced }) => !isReplaced)
-  const view = last && applier.merge.order.to.unsettled.viewOf(last.id)
-  if (!view || !applier.merge.versions.seesContent(copy, view)) return undefined
+  const view = last && applier.order.to.unsettled.viewOf(last.id)
+  const writes = [copy.version, rootOf(rows, copy), ...rows.appended.lastOps(copy.ino)]
+  if (!view || !writes.every((write) => view.sees(write))) return undefined
   if (copy.nlink > 1 && mayHideEdit(parts, copy)) return undefined
-  if (last.discarded) return holds(rows, copy, last.discarded, view) ? removableNames(tree, copy)[0] : undefined
+  if (last.discarded) return isAsDescribed(rows, copy, last.discarded) ? removableNames(tree, copy)[0] : undefined
   // The author still has this version under another name, so the content must stay in the tree.
   return removableNames(tree, copy).find(({ parent, name }) => {
     const plain = plainName(name).toString('latin1')
@@ -42,7 +43,7 @@ export function supersededName(parts: Parts, index: NameChanges, copy: Inode): C
  * has renamed, linked or kept that version without the author's knowledge.
  */
 function changesByAuthor({ tree, log, applier }: Parts, index: NameChanges, copy: Inode): NameChange[] {
-  const order = applier.merge.order.to
+  const order = applier.order.to
   const follows = (id: number, earlier: number): boolean => hasSeen(order.unsettled, id, earlier)
   const conflict = tree.rows.conflicts.get(copy.ino)!
   // Until a device learns of a copy that a write has made, it finds that version in the original inode.
@@ -70,16 +71,12 @@ function logOf(id: number): number {
 
 /**
  * The removal of one of several names takes effect whatever the file holds by then, and a merge sets a replaced file
- * aside only once (lib/tree/merge-saves.ts). A third device's edit in place would then be left under a backup name.
+ * aside only once (lib/tree/merge/saves.ts). A third device's edit in place would then be left under a backup name.
  */
 function mayHideEdit({ tree, applier, members }: Parts, copy: Inode): boolean {
-  const cause = applier.merge.order.to.unsettled.opOf(tree.rows.conflicts.get(copy.ino)!.op)
+  const cause = applier.order.to.unsettled.opOf(tree.rows.conflicts.get(copy.ino)!.op)
   const isSetAside = !cause || cause.type === 'content' || ('basis' in cause && cause.basis?.replaces?.ino === copy.ino)
   return isSetAside && members.writers().length > 2
-}
-
-function holds(rows: Rows, copy: Inode, file: SeenFile, view: View): boolean {
-  return rootOf(rows, copy) === file.root && endsAs(rows, copy, split(rows, copy, view), file)
 }
 
 /** Whether the author kept the version under a name such as `plain~`, and the merge has put its content there. */
