@@ -14,9 +14,9 @@ import { readNote } from '../../lib/util/note-file.js'
 const isPoison = (name: unknown): boolean => String(name) === 'poison'
 const isPoisonOp = ([op]: unknown[]): boolean => isPoison((op as { name?: Buffer }).name)
 
-/** The module, class and method of each place, and the calls that fail. They do so after the method has run. */
+/** The module, class and methods of each place, and the calls that fail. They do so after the method has run. */
 const PLACES: Record<string, [string, string, string, ((args: unknown[]) => boolean)?]> = {
-  op: ['lib/tree/apply', 'OpApplier', 'apply', isPoisonOp],
+  op: ['lib/tree/apply', 'OpApplier', 'apply merge', isPoisonOp],
   'stored-entry': ['lib/log/log', 'Log', 'keep'],
   mkdir: ['mount/filesystem', 'Filesystem', 'mkdir', ([, name]) => isPoison(name)],
   lookup: ['mount/filesystem', 'Filesystem', 'lookup', ([, name]) => isPoison(name)],
@@ -63,15 +63,17 @@ if (isMainThread && process.argv[1]?.endsWith('daemon.js')) {
   const { every } = systemTimers
   systemTimers.every = (ms, run) => every(ms === 30_000 ? 1000 : ms, run)
   process.on('SIGUSR2', () => failAt('signal'))
-  for (const [place, [module, name, method, fails = () => true]] of Object.entries(PLACES)) {
+  for (const [place, [module, name, methods, fails = () => true]] of Object.entries(PLACES)) {
     type Classes = Record<string, { prototype: Record<string, (...args: unknown[]) => unknown> }>
     const { prototype } = ((await import(`../../${module}.js`)) as Classes)[name]
-    const original = prototype[method]
-    prototype[method] = function (...args) {
-      const result = original.apply(this, args)
-      if (result instanceof Promise) return fails(args) ? result.finally(() => failAt(place)) : result
-      if (fails(args)) failAt(place)
-      return result
+    for (const method of methods.split(' ')) {
+      const original = prototype[method]
+      prototype[method] = function (...args) {
+        const result = original.apply(this, args)
+        if (result instanceof Promise) return fails(args) ? result.finally(() => failAt(place)) : result
+        if (fails(args)) failAt(place)
+        return result
+      }
     }
   }
 }
