@@ -330,6 +330,10 @@ export class LocalLog {
     const outcome = this.#ops.submitNow(op)
     // An exchange becomes a move that replaces nothing.
     if (outcome !== '' && op.type === 'rename') return this.#redoRename(op.exchange ? { ...op, over: 0 } : op, inos)
+    // The file has lost its other names, so it comes back under the new one.
+    if (outcome !== '' && op.type === 'link' && tree.get(op.ino)?.nlink === 0) {
+      return this.#redoRename({ ...op, type: 'rename', newParent: op.parent, newName: op.name, over: 0, exchange: false }, inos)
+    }
     if (outcome === '' || (op.type !== 'create' && op.type !== 'link')) return outcome
     const dir = tree.get(op.parent)
     const parent = dir?.isDir && dir.nlink > 0 ? dir : tree.get(ROOT_INO)!

@@ -69,14 +69,15 @@ const rename = (d: SimDevice, from: string, to: string) => d.submit({
   type: 'rename', parent: ROOT_INO, name: Buffer.from(from), ino: d.lookup(ROOT_INO, from), newParent: ROOT_INO, newName: Buffer.from(to), over: 0, exchange: false, time: d.clock.now(),
 })
 
-const MEANWHILE: [what: string, change: (d: SimDevice) => unknown, names: RegExp][] = [
+const MEANWHILE: [what: string, change: (d: SimDevice) => unknown, names: RegExp, call?: 'link'][] = [
   ['removed the file', (d) => d.submit({ type: 'unlink', parent: ROOT_INO, name: Buffer.from('file'), ino: d.lookup(ROOT_INO, 'file'), dir: false, time: d.clock.now() }), /^new:100$/],
+  ['removed the file', (d) => d.submit({ type: 'unlink', parent: ROOT_INO, name: Buffer.from('file'), ino: d.lookup(ROOT_INO, 'file'), dir: false, time: d.clock.now() }), /^new:100$/, 'link'],
   ['moved the file', (d) => rename(d, 'file', 'elsewhere'), /^new:100$/],
   ['made the same move', (d) => rename(d, 'file', 'new'), /^new:100$/],
   ['taken the new name', (d) => create(d, 'new'), /^new \(conflict.*:100,new:0$/],
 ]
-for (const [what, change, names] of MEANWHILE) {
-  test(`a rename that was taken back is not lost if another device has ${what} meanwhile`, async (t) => {
+for (const [what, change, names, call = 'rename'] of MEANWHILE) {
+  test(`a ${call} that was taken back is not lost if another device has ${what} meanwhile`, async (t) => {
     const world = new World(5)
     t.teardown(() => world.close())
     const [ada, bob] = ['ada', 'bob'].map((name) => world.add(name)) as [SimDevice, SimDevice]
@@ -87,7 +88,8 @@ for (const [what, change, names] of MEANWHILE) {
     await wait(20_000)
     ada.submit(content(ada, create(ada, 'file'), 'text', 0))
     await wait(2_000)
-    rename(bob, 'file', 'new')
+    if (call === 'rename') rename(bob, 'file', 'new')
+    else bob.submit({ type: 'link', ino: bob.lookup(ROOT_INO, 'file'), parent: ROOT_INO, name: Buffer.from('new'), time: bob.clock.now() })
     bob.s.replica.localLog.hold()
     change(ada)
     await wait(2_000)
