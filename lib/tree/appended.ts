@@ -8,6 +8,7 @@
  * - the `root` of a run is the version that the file had before it. So whichever runs are final or hidden, the first of
  *   the others has the file's root. Ops without a horizon repeat the root of the first run instead.
  */
+import { INO_HIGH } from '../log/ops.js'
 import type { Database, Statement } from '../store/index/database.js'
 import type { Run, UndoRecorder } from './undo-record.js'
 
@@ -46,7 +47,7 @@ export class Appended {
     this.#all = q('SELECT op,off,len,root FROM appended WHERE ino=? ORDER BY off')
     this.#first = q('SELECT op,min(off),len,root FROM appended WHERE ino=?')
     // A device that has seen an op has seen all earlier ops of the same incarnation.
-    this.#last = q('SELECT max(op) FROM appended WHERE ino=? GROUP BY op >> 32')
+    this.#last = p('SELECT max(op) FROM appended WHERE ino=? AND op<?').pluck()
     this.#put = p('INSERT OR REPLACE INTO appended VALUES (?,?,?,?,?)')
     this.#delete = p('DELETE FROM appended WHERE ino=? AND op=?')
     this.reload()
@@ -87,7 +88,11 @@ export class Appended {
 
   /** The last op of each incarnation that has appended to the file. */
   lastOps(ino: number): number[] {
-    return this.#files.has(ino) ? (this.#last.all(ino) as [number][]).map(([op]) => op) : []
+    if (!this.#files.has(ino)) return []
+    const before = (end: number): number | null => this.#last.get(ino, end) as number | null
+    const ops: number[] = []
+    for (let op = before(Number.MAX_SAFE_INTEGER); op !== null; op = before(op - (op % INO_HIGH))) ops.unshift(op)
+    return ops
   }
 
   /** null removes the run. */

@@ -279,7 +279,7 @@ export class Merge {
     const { op, id, view, chunkNumber } = write
     const to = this.versions.appendedTo(inode, op, view)
     // Another device has reapplied the same append, or its first entry has come after all.
-    if (op.again && this.#state.runs(to).some((r) => !view.sees(r.op) && this.#state.originOf(r.op) === op.again)) return ''
+    if (op.again && this.#state.unseenAppends(to).length > 0 && this.#state.runs(to).some((r) => !view.sees(r.op) && this.#state.originOf(r.op) === op.again)) return ''
     if (op.basis && op.size > 0) {
       this.#logs.join(to, id, view, op.ctime)
       this.#writes.separateFromRaw(to, write)
