@@ -14,7 +14,7 @@ import { fail } from '../errors.js'
 import type { OpenFile } from '../file/file.js'
 import type { FlushEngine } from '../file/flush.js'
 import { opOfWrite } from '../file/lost-writes.js'
-import { MAX_CREATE_XATTRS, MAX_FILE_BYTES, MAX_SYMLINK_BYTES } from '../limits.js'
+import { MAX_CREATE_XATTRS, MAX_FILE_BYTES, MAX_NAME_BYTES, MAX_SYMLINK_BYTES } from '../limits.js'
 import { WHATEVER, writtenAt, type CreateOp, type Op, type SetAttrOp, type XattrOp } from '../log/ops.js'
 import { OpenCopies, type OpenCopiesHost } from './conflict-copies.js'
 import type { DriveEngine } from '../order/engine.js'
@@ -133,7 +133,7 @@ export class Posix {
     if (!parent) return 'ENOENT'
     if (!parent.isDir) return 'ENOTDIR'
     const ino = this.#p.tree.lookup(parent, name)
-    if (ino === 0) return 'ENOENT'
+    if (ino === 0) return name.length > MAX_NAME_BYTES ? 'ENAMETOOLONG' : 'ENOENT'
     return this.#p.tree.get(this.standIns?.shownFor(ino) ?? ino) ?? 'EIO'
   }
 

@@ -157,6 +157,20 @@ test('three devices end with the last version of each, also if two have met befo
   t.ok((await versionsIn(anna, `/${plans.length}`)).includes(textWith({ 2: 2 })), 'no edit is hidden in a backup')
 })
 
+test('a name that is too long to have a journal also ends with one copy', async (t) => {
+  const group = await groupOf(t, 2)
+  await group.drives[0].mkdir('/long')
+  await group.apart()
+  for (const round of ROUNDS) {
+    for (const [device, drive] of group.drives.entries()) {
+      await renameOver(drive, `/long/${'n'.repeat(255)}`, textWith({ [device]: round }))
+      await group.endEntry(drive)
+    }
+  }
+  await meet(group)
+  t.alike(Object.values(await filesIn(group.drives[0], '/long')).sort(), lastVersions(2))
+})
+
 test('a copy goes when its replacement arrives later, even if its author does not remove it', async (t) => {
   const group = await groupOf(t, 2)
   const [anna, bert] = group.drives
