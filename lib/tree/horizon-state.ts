@@ -116,6 +116,10 @@ export class HorizonState implements MergeState {
     return this.#order.to.unsettled.choicesBefore(ino, this.#id)
   }
 
+  unseenNameChanges(ino: number): number[] {
+    return ino === 0 ? [] : this.#order.to.unsettled.nameChangesBefore(ino, this.#id)
+  }
+
   author(log: number): string {
     return this.#rows.author(log)
   }
@@ -215,6 +219,15 @@ export class HorizonState implements MergeState {
     if (!numbers) return []
     const copies = [...numbers].flatMap((copy) => this.linked(copy) ?? [])
     return this.#rules ? copies.sort((a, b) => this.#compareIds(a.ino, b.ino)) : copies
+  }
+
+  droppedCopiesOf(ino: number): Inode[] {
+    const numbers = ino === 0 ? undefined : this.#rows.conflictsOf(ino)
+    if (!numbers) return []
+    return [...numbers]
+      .filter((copy) => !this.linked(copy) && this.unseenNameChanges(copy).length > 0)
+      .sort((a, b) => this.#compareIds(a, b))
+      .flatMap((copy) => this.get(copy) ?? [])
   }
 
   // --- names ----------------------------------------------------------------

@@ -13,6 +13,8 @@ export interface UnsettledOps {
   replacementsBefore(ino: number, id: number): Replacement[]
   /** The same for the resolutions that keep `ino`. */
   choicesBefore(ino: number, id: number): Choice[]
+  /** The same for the ops that rename or remove `ino`. */
+  nameChangesBefore(ino: number, id: number): number[]
 }
 
 /** The port through which the tree asks the order engine about ops that are applied but not final. */
@@ -54,5 +56,6 @@ export const NO_ORDER: MergeOrder = {
     isFinal: () => true,
     replacementsBefore: () => [],
     choicesBefore: () => [],
+    nameChangesBefore: () => [],
   },
 }

@@ -15,12 +15,14 @@
  * never change, because that version applies it, too.
  */
 import type { DfsErrorCode } from '../errors.js'
+import type { Time } from '../clock.js'
 import { S_IFDIR, S_IFMT } from '../log/fields.js'
 import { INO_HIGH, type BasedOp, type ChunkRef, type ContentOp, type CreateOp, type LinkOp, type RenameOp, type SeenContent, type UnlinkOp } from '../log/ops.js'
 import { MergeChoices } from './merge/choices.js'
 import { MergeCopies } from './merge/copies.js'
 import { linkedCopies, listCopies, listIfMarked } from './merge/listing.js'
 import { MergeLogs } from './merge/logs.js'
+import { MergeMoves, type Move } from './merge/moves.js'
 import { MergeNames } from './merge/names.js'
 import { COPY_INO, copyOf } from './merge/numbers.js'
 import { MergeRemovals } from './merge/removals.js'
@@ -43,6 +45,7 @@ export class Merge {
   readonly #choices: MergeChoices
   readonly #logs: MergeLogs
   readonly #removals: MergeRemovals
+  readonly #moves: MergeMoves
   readonly #names: MergeNames
   private readonly copies: MergeCopies
   private readonly versions: MergeVersions
@@ -58,14 +61,25 @@ export class Merge {
     this.#choices = new MergeChoices(state, steps)
     this.#logs = new MergeLogs(state, steps)
     this.#removals = new MergeRemovals(state)
+    this.#moves = new MergeMoves(state)
   }
 
   /** The caller undoes the changes of an op that is refused. */
   apply(op: BasedOp, id: number, chunkNumber: (ref: ChunkRef) => number, view: View): Outcome {
     const linked = linkedCopies(this.#state, op)
+    const overridden = this.#moves.overridden(op, view)
     const outcome = this.#apply(op, id, chunkNumber, view)
-    if (outcome === '') listCopies(this.#state, op, id, linked)
-    return outcome
+    if (outcome !== '') return outcome
+    listCopies(this.#state, op, id, linked)
+    for (const move of this.#moves.toRepeat(op, view, overridden)) this.#repeat(move, id, view, op.type === 'content' ? op.ctime : op.time)
+    return ''
+  }
+
+  /** The name is marked with the original move, so that its device can still remove it. */
+  #repeat({ id: original, op, inode }: Move, id: number, view: View, time: Time): void {
+    this.#rename({ ...op, over: 0, basis: undefined, time }, id, view)
+    const dir = this.#state.linked(op.newParent)
+    if (dir && this.#state.at(dir, op.newName)?.ino === inode.ino) this.#state.put(dir, op.newName, inode.ino, -original)
   }
 
   #apply(op: BasedOp, id: number, chunkNumber: (ref: ChunkRef) => number, view: View): Outcome {

@@ -76,6 +76,35 @@ test('a conflict copy that a late edit restores is listed again', (t) => {
   })
 })
 
+/** All ways to interleave the calls of two devices. */
+function orders(a: readonly string[], b: readonly string[]): string[][] {
+  if (a.length + b.length === 0) return [[]]
+  return [
+    ...(a.length > 0 ? orders(a.slice(1), b).map((rest) => [`1 ${a[0]}`, ...rest]) : []),
+    ...(b.length > 0 ? orders(a, b.slice(1)).map((rest) => [`2 ${b[0]}`, ...rest]) : []),
+  ]
+}
+
+for (const [mover, other, expected] of [
+  ['mv f g', 'mv f f~, rm f~', { g: 10 }],
+  ['mv f g', 'mv f f~, create f, rm f~', { f: 0, g: 10 }],
+  ['mv f g', 'mv f f~, create f', { f: 0, g: 10 }],
+  ['mv f g', 'mv f h, create tmp, mv tmp h', { g: 10, h: 0 }],
+  ['mv f g, rm g', 'mv f f~, rm f~', {}],
+] as const) {
+  test(`"${mover}" and "${other}" give the same files in any order`, (t) => {
+    for (const steps of orders(parse(mover), parse(other)).map((order) => order.join(', ')))
+      t.alike(outcomeOf(`1 create f, 1 write f, 1 sync, ${steps}`).sizes, expected, steps)
+  })
+}
+
+test('a file that is moved onto its copy survives the end of that copy', (t) => {
+  for (const end of ['rm g', 'empty g', 'create tmp, mv tmp g']) {
+    for (const steps of orders(['mv f g'], parse(`create g, write g 1, ${end}`)).map((order) => order.join(', ')))
+      t.ok(Object.values(outcomeOf(`1 create f, 1 write f 1, 1 sync, ${steps}`).sizes).includes(10), steps)
+  }
+})
+
 for (const [when, steps] of [
   ['in the entry that acknowledges its removal', '1 fetch 2'],
   ['after other devices have freed it', '1 sync, 2 chmod f'],

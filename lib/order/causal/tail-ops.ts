@@ -13,10 +13,11 @@ type ByInode<T> = Map<number, Map<number, T>>
 export class TailOps implements UnsettledOps {
   readonly #timeline: Timeline
   readonly #records: PlacedRecords
-  /** Both are filled on demand, so that a device without concurrent entries reads none. */
+  /** These are filled on demand, so that a device without concurrent entries reads none. */
   readonly #replacements: ByInode<Replacement> = new Map()
   readonly #choices: ByInode<Choice> = new Map()
-  /** For each log, the range of entries that was read into the two maps. */
+  readonly #nameChanges: ByInode<{ id: number }> = new Map()
+  /** For each log, the range of entries that was read into these maps. */
   readonly #read = new Map<number, { from: number; to: number }>()
   /** The entry that is being applied, whose context the tables may not have yet. */
   #current: { entry: PlacedEntry; view: View; context: ReadonlyMap<number, number>; isRead: boolean } | undefined
@@ -55,9 +56,13 @@ export class TailOps implements UnsettledOps {
     return this.#unseenBefore(this.#choices, ino, id)
   }
 
+  nameChangesBefore(ino: number, id: number): number[] {
+    return this.#unseenBefore(this.#nameChanges, ino, id).map((change) => change.id)
+  }
+
   /** Call this when entries have become final. */
   settled(): void {
-    for (const index of [this.#replacements, this.#choices]) {
+    for (const index of [this.#replacements, this.#choices, this.#nameChanges]) {
       for (const [ino, all] of index) {
         for (const id of all.keys()) if (this.isFinal(id)) all.delete(id)
         if (all.size === 0) index.delete(ino)
@@ -66,7 +71,7 @@ export class TailOps implements UnsettledOps {
   }
 
   clear(): void {
-    for (const map of [this.#replacements, this.#choices, this.#read]) map.clear()
+    for (const map of [this.#replacements, this.#choices, this.#nameChanges, this.#read]) map.clear()
     this.#current = undefined
   }
 
@@ -101,6 +106,8 @@ export class TailOps implements UnsettledOps {
     this.#records.opsOf(entry).forEach((op, i) => {
       if (!('basis' in op) || !op.basis) return
       const id = entry.inc * INO_HIGH + entry.first + i
+      if (op.type === 'rename' || op.type === 'unlink') add(this.#nameChanges, op.ino, { id })
+      if (op.type === 'rename' && op.over !== 0) add(this.#nameChanges, op.over, { id })
       const replacement = replacementBy(op, id, this)
       if (replacement) add(this.#replacements, replacement.ino, replacement)
       for (const { ino, version } of op.basis.keeps ?? []) add(this.#choices, ino, { id, version })

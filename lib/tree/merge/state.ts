@@ -115,6 +115,8 @@ export interface MergeState {
   unseenReplacement(ino: number): Replacement | undefined
   /** The resolutions that keep `ino` and that the current op had not seen, in their order. */
   unseenChoices(ino: number): Choice[]
+  /** The same for the ops that rename or remove it. */
+  unseenNameChanges(ino: number): number[]
   /** The name of the device that writes a log. */
   author(log: number): string
 
@@ -144,6 +146,8 @@ export interface MergeState {
   setConflict(ino: number, to: Conflict | null): void
   /** The conflict copies of `ino` that have a name. */
   conflictsOf(ino: number): MergeInode[]
+  /** Those that have `unseenNameChanges`, and were dropped because they equalled it. */
+  droppedCopiesOf(ino: number): MergeInode[]
 
   // Names
 

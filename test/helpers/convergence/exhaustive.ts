@@ -32,6 +32,7 @@ export const FAMILIES: Record<string, Family> = {
     start: `${FILE}, 1 sync, 1 write f 2, 2 write f 3, 1 sync, 1 open 0, 2 open f`,
     calls: 'write f 2, rm f, append @, ln @ g',
   },
+  moves: { start: FILE, calls: 'mv f g, mv f f~, create g, write g 1, rm g' },
   unnamed: { start: `${FILE}, 1 tmpfile, 2 tmpfile`, calls: 'append @, ln @ g, mv g f, patch f' },
   folders: { start: '1 mkdir d &, 1 mkdir e', calls: 'mkdir d, rm d, create d/f, rm d/f, mv d e/d, mv e d/e' },
 }

@@ -1,0 +1,73 @@
+/**
+ * Lets a move win against a removal that reaches the file indirectly (docs/internals/merging.md, "Concurrent changes").
+ * These rules apply only to ops with a horizon.
+ */
+import type { BasedOp, RenameOp } from '../../log/ops.js'
+import { splitSuffix } from '../companions.js'
+import type { MergeInode, MergeState, View } from './state.js'
+
+/** The op `id` has moved `inode`, and has to take effect again. */
+export interface Move {
+  id: number
+  op: RenameOp
+  inode: MergeInode
+}
+
+export class MergeMoves {
+  readonly #state: MergeState
+
+  constructor(state: MergeState) {
+    this.#state = state
+  }
+
+  /**
+   * Before an op: a concurrent move that has lost against a move by the op's device. If the op removes or replaces that
+   * file, its device only moved the file out of the way.
+   */
+  overridden(op: BasedOp, view: View): Move | undefined {
+    if (op.type === 'content' || !op.rules || op.basis?.keeps) return undefined
+    const state = this.#state
+    const move = this.#unseenMove(op.basis?.replaces?.ino ?? victimOf(op))
+    const by = move?.inode.nlink === 1 ? Math.abs(state.placeOf(move.inode)!.op) : 0
+    if (!move || by === 0 || !view.sees(by) || state.compare(by, move.id) < 0) return undefined
+    const winner = state.opOf(by)
+    return winner?.type === 'rename' && winner.ino === move.op.ino ? move : undefined
+  }
+
+  /** After an op that has succeeded: the moves to repeat. */
+  toRepeat(op: BasedOp, view: View, overridden: Move | undefined): Move[] {
+    if (!op.rules || op.basis?.keeps) return []
+    const state = this.#state
+    const moves = overridden && !state.conflictOf(overridden.inode.ino) ? [overridden] : []
+    // A file was moved onto an equal one and dropped. The op's device believes that it still has its former name.
+    for (const copy of state.droppedCopiesOf(victimOf(op))) {
+      const file = state.linked(victimOf(op))
+      const isNeeded = copy.stored.size > 0 && view.sees(copy.version) && !(file && state.hasSameContent(file, copy, 0))
+      const move = isNeeded && this.#unseenMove(copy.ino)
+      if (move) moves.push(move)
+    }
+    return moves
+  }
+
+  /** The last concurrent move of a file, unless a device that knew of it has moved or removed the file since. */
+  #unseenMove(ino: number): Move | undefined {
+    const state = this.#state
+    const later: View[] = []
+    for (const id of state.unseenNameChanges(ino).reverse()) {
+      const op = state.opOf(id)
+      if (later.some((view) => view.sees(id))) continue
+      later.push(state.viewOf(id)!)
+      if (op?.type !== 'rename' || op.exchange || op.ino !== ino) continue
+      const inode = state.get(ino)
+      // A finished journal must stay removed.
+      return inode && !inode.isDir && splitSuffix(op.name).suffix === '' ? { id, op, inode } : undefined
+    }
+    return undefined
+  }
+}
+
+/** The file whose content an op removes or changes, or 0. */
+function victimOf(op: BasedOp): number {
+  if (op.type === 'rename') return op.exchange ? 0 : op.over
+  return op.type === 'unlink' || (op.type === 'content' && !op.unnamed) ? op.ino : 0
+}
