@@ -79,9 +79,14 @@ test('a device that gave way to a peer resyncs from it although their logs can n
     keys: { canWrite: true },
     device: { publicKey: Buffer.alloc(32, 1) },
     timers: { nowMs: () => 0 },
-    log: { incarnationId: () => own },
-    journal: { incarnation: 1 },
-    replica: { removedLogs: {}, fencing: { isAway: () => false }, mayGiveWay: true, giveUp() {} },
+    log: { find: (id: Buffer) => (id.equals(own) ? 1 : -1) },
+    replica: {
+      localLog: { lineage: [1] },
+      removedLogs: {},
+      fencing: { isAway: () => false },
+      mayGiveWay: true,
+      giveUp() {},
+    },
     mayBeginResync: true,
     beginResync: () => {},
   }
