@@ -4,9 +4,13 @@ import { mayBeginResync } from '../join/resync.js'
 import { filesOfChunks } from '../maintenance/affected-paths.js'
 import { deadChunks } from '../maintenance/unreferenced-chunks.js'
 import type { ReaderHost } from '../swarm/host.js'
+import { within } from '../util/wait.js'
 import type { Parts } from './assemble.js'
 import type { Disk } from './disk.js'
 import type { Metadata } from './metadata.js'
+
+/** A flush can wait for a quorum, and the peer gives up after 15 seconds of silence. */
+const FLUSH_BEFORE_SNAPSHOT_MS = 10_000
 
 /** Restarts a device with new metadata or a new identity. */
 export type Restarts = Pick<ReaderHost, 'beginResync' | 'becomeAnother'>
@@ -77,7 +81,7 @@ export function swarmHostOf(
 ): ReaderHost {
   const { files, source, arrivals, receipts, cache, ownShare, fleet, reports, factors, repair, order } = parts
   const { delegations, follower, voter } = order
-  return metadataHostOf(
+  const host = metadataHostOf(
     parts,
     {
       files,
@@ -98,4 +102,12 @@ export function swarmHostOf(
     },
     restarts,
   )
+  const snapshot = host.snapshot.bind(host)
+  host.snapshot = async (withChunks) => {
+    // Otherwise a joining device would start with an empty file in place of one that has just been saved. If a flush
+    // fails, the next sync of its file reports that.
+    if (!withChunks) await within(FLUSH_BEFORE_SNAPSHOT_MS, Promise.allSettled([files.flushAll()]), parts.timers)
+    return snapshot(withChunks)
+  }
+  return host
 }

@@ -7,7 +7,9 @@ import { createDevice } from '../../lib/keys/device.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import { writeHello } from '../../lib/swarm/hello.js'
 import { Net } from '../../lib/swarm/net/net.js'
+import { put } from '../helpers/saving.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
+import { first } from '../helpers/storing.js'
 
 test('a device without a certificate of its own for the full role is not asked for metadata', async (t) => {
   const keys = DriveKeys.create()
@@ -42,4 +44,12 @@ test('a device without a certificate of its own for the full role is not asked f
     t.is(asked, 0)
     await net.close()
   }
+})
+
+test('the snapshot for a joining device includes what has been saved and not flushed yet', async (t) => {
+  const { drive } = await first(t)
+  await put(drive, '/saved', 'text')
+  const gift = await drive.swarmHost.snapshot(false)
+  gift.close()
+  t.is(drive.files.dirtyBytes, 0)
 })
