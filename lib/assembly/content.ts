@@ -103,6 +103,7 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
 
   store.keptBlocks = space
   journal.pending.bind(new UnflushedFiles({ files, flusher, named, timers }))
+  tree.companions.reader.bind(reader)
   inbox.openFiles.bind(new MergedFiles({ tree, engine, files, posix }))
   inbox.applied.on((_arrived, changes) => posix.received(changes))
   replica.reapplied.on((changes) => posix.watchers.changed(changes))

@@ -154,6 +154,24 @@ export class ReadEngine {
     return plain
   }
 
+  /** Returns the first bytes of a file without waiting or prefetching, or undefined if they cannot be read here. */
+  peek(inode: Inode, length: number): Buffer | undefined {
+    const end = Math.min(length, inode.size)
+    const file = this.#files.find(inode.ino)
+    if (this.#host.tree.rows.extents(inode.ino, 0, Math.min(end, file?.base ?? end)).some((e) => this.#isRemote(e))) return undefined
+    const jobs: (Buffer | Promise<Buffer>)[] = []
+    try {
+      if (file) this.#overlay(file, inode, 0, end, file.base, jobs)
+      else this.#stored(inode, 0, end, Infinity, jobs)
+      return this.#joined.length === 0 ? Buffer.concat(jobs as Buffer[]) : undefined
+    } catch {
+      return undefined
+    } finally {
+      for (const load of this.#joined.splice(0)) load.leave()
+      this.#held()?.end()
+    }
+  }
+
   #begun(jobs: (Buffer | Promise<Buffer>)[], deadline: number): Buffer[] | Reading {
     const holding = this.#held()
     if (this.#joined.length === 0) {

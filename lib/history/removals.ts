@@ -105,7 +105,7 @@ export class Removals {
       isReplaced,
       isSuperseded,
       isInTemporaryFolder,
-      isTemporary: isInTemporaryFolder || this.#isTemporary(folder, name.toString('latin1'), inode),
+      isTemporary: isInTemporaryFolder || this.#isTemporary(folder, name, inode),
     }
   }
 
@@ -118,14 +118,17 @@ export class Removals {
     })
   }
 
-  #isTemporary(folder: Folder, name: string, inode: Inode): boolean {
+  #isTemporary(folder: Folder, bytes: Buffer, inode: Inode): boolean {
+    const name = bytes.toString('latin1')
     if (inode.isDir) return isOwnTemporary(name)
     return isTemporaryFile(name, {
       folderNames: () => this.#folders.namesTo(folder).map((above) => above.toString('latin1')),
+      isNamesake: () =>
+        splitSuffix(bytes).suffix !== '' && this.#host.tree.companions.isOrdinary(inode, folder.ino, bytes),
       hasSibling: (sibling) => {
-        const bytes = Buffer.from(sibling, 'latin1')
-        const key = this.#host.tree.keyOf(folder.ino, bytes)?.toString('latin1') ?? ''
-        return this.#deleted.has(key) || this.#folders.occupant(folder, bytes) !== undefined
+        const other = Buffer.from(sibling, 'latin1')
+        const key = this.#host.tree.keyOf(folder.ino, other)?.toString('latin1') ?? ''
+        return this.#deleted.has(key) || this.#folders.occupant(folder, other) !== undefined
       },
     })
   }

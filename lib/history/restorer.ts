@@ -12,10 +12,11 @@ import { fail, isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
 import {
+  companionKind,
+  HEADER_BYTES,
   isLiveJournal,
   JOURNALS,
   splitSuffix,
-  SQLITE_HEADER_BYTES,
   withSuffix,
   type Suffix,
 } from '../tree/companions.js'
@@ -319,10 +320,10 @@ export async function isJournal(
   content: ContentThen,
 ): Promise<boolean> {
   if (content.size === 0) return false
-  // Only this suffix also occurs in ordinary names.
-  if (suffix !== '-journal') return true
   try {
-    return isLiveJournal(Buffer.concat(await reader.readThen(content, 0, SQLITE_HEADER_BYTES)))
+    const header = Buffer.concat(await reader.readThen(content, 0, HEADER_BYTES))
+    // SQLite finishes a rollback journal by erasing its header.
+    return suffix === '-journal' ? isLiveJournal(header) : companionKind(suffix, header, () => undefined) !== 'ordinary'
   } catch (error) {
     if (isDfsError(error, 'EIO')) return true
     throw error

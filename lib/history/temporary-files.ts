@@ -30,6 +30,8 @@ export interface Surroundings {
   folderNames(): string[]
   /** Whether the file's folder has, or recently had, a file of this name. */
   hasSibling(name: string): boolean
+  /** Whether the contents show that a file with a companion's name is not one. */
+  isNamesake(): boolean
 }
 
 /** Whether dfs itself uses this name for a file or folder that it is still working on. */
@@ -41,6 +43,7 @@ export function isOwnTemporary(name: string): boolean {
 export function isTemporaryFile(name: string, surroundings: Surroundings): boolean {
   if (TEMPORARY.test(name) || isOwnTemporary(name)) return true
   const database = OF_SQLITE.exec(name)?.[1]
-  if (database !== undefined) return /\.(db|sqlite)3?$/.test(database) || surroundings.hasSibling(database)
+  if (database !== undefined)
+    return /\.(db|sqlite)3?$/.test(database) || (surroundings.hasSibling(database) && !surroundings.isNamesake())
   return OF_GIT.test(name) && surroundings.folderNames().some((folder) => folder.endsWith('.git'))
 }

@@ -20,8 +20,8 @@ import { MAX_NAME_BYTES } from '../limits.js'
 import { INO_HIGH, type Op, type SetAttrOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import type { Database } from '../store/index/database.js'
-import { COMPANIONS, splitSuffix, withSuffix } from '../tree/companions.js'
-import { conflictName, plainName } from '../tree/conflict-name.js'
+import { COMPANIONS, withSuffix } from '../tree/companions.js'
+import { conflictName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { SNAPSHOT_XATTR, SystemFolder } from '../tree/system-folder.js'
 import type { Outcome, Tree, TreeSealer } from '../tree/tree.js'
@@ -181,7 +181,7 @@ class Rebase {
         if (!inode || inode.nlink === 0 || inode.isDir !== dirs || !this.#wasSeen(inode.version)) continue
         const all = names.get(ino) ?? []
         // A finished journal goes wherever others have moved it: it would undo later changes of its database.
-        if (!all.every((n) => this.#wasSeen(n.op) || splitSuffix(plainName(n.name)).suffix !== '')) continue
+        if (!all.every((n) => this.#wasSeen(n.op) || !this.#m.tree.companions.isOrdinary(inode, n.parent, n.name))) continue
         for (const { parent, name } of all) progress = this.#submit({ type: 'unlink', parent, name, ino, dir: dirs, time: this.#time(inode) }) === '' || progress
       }
     }

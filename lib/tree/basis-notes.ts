@@ -48,7 +48,7 @@ export class BasisNotes {
     if (!isBased(op)) return
     const basis = this.hasBegun('saves') ? this.#basisOf(op, id) : undefined
     if (basis && this.#makesCopy(op)) basis.isCopy = true
-    if (basis && this.hasBegun('merge-2')) basis.isRevised = true
+    if (basis && this.hasBegun('merge-2') && (basis.keeps || !this.#movesNamesake(op))) basis.isRevised = true
     if (basis || op.basis) op.basis = basis
   }
 
@@ -149,7 +149,7 @@ export class BasisNotes {
     if (inode.nlink > 1) this.#note(keyOf(op.parent, op.name), inode, id, op.time.sec)
     const original = this.#originalOf(inode, op)
     const kept = original ? [original] : this.#copiesOf(inode)
-    const basis = { ...this.#removing(inode), ...exchanged, ...keeping(op.name, kept) }
+    const basis = { ...this.#removing(inode), ...exchanged, ...this.#keeping(op, inode, kept) }
     return inode.nlink > 1 ? { ...basis, isLinked: true } : basis
   }
 
@@ -166,7 +166,20 @@ export class BasisNotes {
     this.#note(keyOf(op.parent, op.name), inode, id, op.time.sec)
     const original = this.#originalOf(inode, op)
     if (!original) return basis
-    return { ...basis, ...keeping(op.name, original === over ? [inode] : [inode, original]) }
+    return { ...basis, ...this.#keeping(op, inode, original === over ? [inode] : [inode, original]) }
+  }
+
+  #keeping({ parent, name }: UnlinkOp | RenameOp, inode: Inode, kept: Inode[]): Basis {
+    // Removing a database's journal is not a choice between versions, and a finished journal must never come back.
+    if (kept.length === 0 || !this.#tree.companions.isOrdinary(inode, parent, name)) return {}
+    return { keeps: kept.slice(0, MAX_KEPT).map(({ ino, version }) => ({ ino, version })) }
+  }
+
+  /** Whether the op moves or removes an ordinary file with a journal's name. The rules of `merge-2` see only names. */
+  #movesNamesake(op: BasedOp): boolean {
+    if ((op.type !== 'rename' && op.type !== 'unlink') || splitSuffix(op.name).suffix === '') return false
+    const inode = this.#rows.get(op.ino)
+    return inode !== undefined && this.#tree.companions.isOrdinary(inode, op.parent, op.name)
   }
 
   #removing(inode: Inode): Basis {
@@ -213,10 +226,4 @@ export class BasisNotes {
 
 function keyOf(parent: number, name: Buffer): string {
   return `${parent}/${name.toString('latin1')}`
-}
-
-function keeping(name: Buffer, inodes: Inode[]): Basis {
-  // Removing a database's journal is not a choice between versions, and a finished journal must never come back.
-  if (inodes.length === 0 || splitSuffix(plainName(name)).suffix !== '') return {}
-  return { keeps: inodes.slice(0, MAX_KEPT).map(({ ino, version }) => ({ ino, version })) }
 }

@@ -17,6 +17,7 @@ import { WHATEVER } from '../log/ops.js'
 import type { AuthorOp, ChunkRef, ContentOp, CreateOp, LinkOp, Op, RenameOp, SetAttrOp, UnlinkOp, XattrOp } from '../log/ops.js'
 import type { Time } from '../clock.js'
 import { increment } from '../util/short-bytes.js'
+import { CompanionFiles } from './companion-files.js'
 import { globalIdOf, HAS_XATTRS, Inode, INO_HIGH, NEVER_LINKED, ROOT_INO, S_IFDIR, S_IFMT, WAS_APPENDED_TO } from './inode.js'
 import type { Rows } from './rows.js'
 import type { Grave } from './undo-record.js'
@@ -52,6 +53,7 @@ export interface TreeHost {
 
 export class Tree {
   readonly rows: Rows
+  readonly companions: CompanionFiles = new CompanionFiles(this)
   readonly #sealer: TreeSealer
   readonly #incarnationId: (index: number) => Buffer
   /** Other devices take part: names and removals are marked with their ops, so that concurrent ones can be told. */

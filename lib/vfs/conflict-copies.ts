@@ -6,7 +6,6 @@
  */
 import type { OpenFile } from '../file/file.js'
 import type { ChangeSet } from '../tree/changes.js'
-import { hasJournal } from '../tree/companions.js'
 import type { Inode } from '../tree/inode.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 import type { Clock } from '../clock.js'
@@ -68,7 +67,7 @@ export class OpenCopies {
     const place = tree.rows.findName(inode.parent, inode.ino)
     if (!place) return
     const name = tree.openName(place.key, place.name)
-    if (hasJournal(tree, place.parent, name)) return
+    if (tree.companions.hasJournal(place.parent, name)) return
     void engine.submit({ type: 'unlink', parent: place.parent, name, ino: inode.ino, dir: false, time: clock.now() })
     this.#entryChanged(place.parent, name)
   }

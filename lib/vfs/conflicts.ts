@@ -9,11 +9,12 @@ import { fail } from '../errors.js'
 import { GitFolders } from '../git/directories.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Log } from '../log/log.js'
+import { moveWithJournals, namedLikeJournals, removeWithJournals } from './conflict-journals.js'
 import type { PathApi } from './path-api.js'
 import { beside, text, typeOf } from './path-api.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
-import { JOURNALS, withSuffix, type Suffix } from '../tree/companions.js'
+import { JOURNALS, withSuffix } from '../tree/companions.js'
 import type { Tree } from '../tree/tree.js'
 
 /** What `dfs conflicts` shows at once; whoever has more resolves some. */
@@ -121,7 +122,7 @@ const MAX_DEPTH = 2 * 8192
  * EISDIR: a directory would have to go. Nothing has changed then.
  */
 export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buffer, keep: Keep): Promise<Buffer[]> {
-  const groups = conflictsAt(p, normal(path))
+  const groups = await withoutJournals(api, conflictsAt(p, normal(path)))
   if (groups.length === 0) throw fail('ENOENT', `${text(path)} is not part of a conflict, and contains none; list the conflicts with dfs conflicts`)
   if (keep !== 'both') for (const group of groups) checkChoice(group, keep)
   const left: Buffer[] = []
@@ -131,11 +132,8 @@ export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buff
     if (group[0]!.plain) left.push(group[0]!.plain.path)
     for (const c of group) {
       if (keep === 'both') left.push(await keepBoth(api, c))
-      else if (keepsAside(c, keep)) await moveWithJournals(api, c.aside, c.plain!.path, contested)
-      else {
-        await api.rm(c.aside.path)
-        for (const journal of await journalsOf(api, c.aside.path)) await api.rm(withSuffix(c.aside.path, journal))
-      }
+      else if (keepsAside(c, keep)) await move(api, c.aside, c.plain!.path, contested)
+      else await removeWithJournals(api, c.aside.path)
     }
     await pause()
   }
@@ -160,8 +158,6 @@ function conflictsAt(p: ConflictParts, path: Buffer): Conflict[][] {
   if (chosen.length > 0) return [chosen]
   const prefix = path.toString('latin1').replace(/\/?$/, '/')
   const below = new Map(listConflicts(p).map((c) => [c.aside.path.toString('latin1'), c] as const).filter(([at]) => at.startsWith(prefix)))
-  // The journals of a database go with it.
-  for (const [at, { aside }] of below) if (aside.type === 'file') for (const journal of JOURNALS) below.delete(at + journal)
   const groups = new Map<string, Conflict[]>()
   for (const c of [...below.values()].reverse()) {
     const key = (c.plain ?? c.aside).path.toString('latin1')
@@ -182,17 +178,19 @@ function checkChoice(group: readonly Conflict[], keep: 'mine' | 'theirs'): void 
   }
 }
 
-async function journalsOf(api: PathApi, path: Buffer): Promise<Suffix[]> {
-  const found = await Promise.all(JOURNALS.map((suffix) => api.lstat(withSuffix(path, suffix)).then(({ type }) => type === 'file', () => false)))
-  return JOURNALS.filter((_, i) => found[i])
+function move(api: PathApi, { path, type }: ConflictSide, to: Buffer, contested?: ReadonlySet<string | undefined>): Promise<void> {
+  return type === 'file' ? moveWithJournals(api, path, to, contested) : api.rename(path, to)
 }
 
-/** A database takes its journals along, and must not meet those of the file that it replaces, unless they are `contested`: resolved by themselves. */
-async function moveWithJournals(api: PathApi, { path, type }: ConflictSide, to: Buffer, contested?: ReadonlySet<string | undefined>): Promise<void> {
-  if (type !== 'file') return api.rename(path, to)
-  for (const journal of await journalsOf(api, to)) if (!contested?.has(to.toString('latin1') + journal)) await api.rm(withSuffix(to, journal))
-  for (const journal of await journalsOf(api, path)) await api.rename(withSuffix(path, journal), withSuffix(to, journal))
-  await api.rename(path, to)
+/** Leaves out the journals that go with their database. */
+async function withoutJournals(api: PathApi, groups: Conflict[][]): Promise<Conflict[][]> {
+  const key = (path: Buffer) => path.toString('latin1')
+  const copies = new Set(groups.flat().map(({ aside }) => key(aside.path)))
+  for (const { aside } of groups.flat()) {
+    if (aside.type !== 'file' || !JOURNALS.some((suffix) => copies.has(key(withSuffix(aside.path, suffix))))) continue
+    for (const { path, kind } of await namedLikeJournals(api, aside.path)) if (kind !== 'ordinary') copies.delete(key(path))
+  }
+  return groups.map((group) => group.filter(({ aside }) => copies.has(key(aside.path)))).filter((group) => group.length > 0)
 }
 
 export function keepsAside({ aside, plain }: Conflict, keep: 'mine' | 'theirs'): boolean {
@@ -209,8 +207,8 @@ async function keepBoth(api: PathApi, { aside }: Conflict): Promise<Buffer> {
   for (let n = 1; ; n++) {
     const name = Buffer.from(n === 1 ? plain : `${stem} (${n})${ext}`, 'latin1')
     const to = beside(aside.path, name)
-    if (await api.lstat(to).then(() => true, () => false) || (await journalsOf(api, to)).length > 0) continue
-    await moveWithJournals(api, aside, to)
+    if (await api.lstat(to).then(() => true, () => false) || (await namedLikeJournals(api, to)).length > 0) continue
+    await move(api, aside, to)
     return to
   }
 }

@@ -12,7 +12,6 @@ import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
-import { hasJournal, splitSuffix } from '../tree/companions.js'
 import { authorOf, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { isCopyNumber } from '../tree/merge/numbers.js'
 import { rootOf, sizeOf, slice } from '../tree/seen-file.js'
@@ -204,7 +203,7 @@ export class RedundantCopies {
     const place = tree.rows.findName(copy.parent, copy.ino)!
     const name = tree.openName(place.key, place.name)
     // A database and its journals form one version, so they cannot be compared separately.
-    if (hasJournal(tree, place.parent, name) || splitSuffix(name).suffix !== '') return
+    if (tree.companions.hasJournal(place.parent, name) || !tree.companions.isOrdinary(copy, place.parent, name)) return
     engine.ownLog!.submitNow({
       type: 'unlink',
       parent: place.parent,

@@ -42,7 +42,7 @@ async function arrive(laptop: Drive, desk: Drive): Promise<void> {
 test('a journal that the returning device has finished goes, also if others have moved it', async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
-  await save(laptop.drive, { 'a.db': 'base', 'a.db-wal': 'first commit' })
+  await save(laptop.drive, { 'a.db': 'SQLite format 3\0', 'a.db-wal': 'first commit' })
   await laptop.drive.waitPlaced()
   const id = await household.leave(laptop)
   for (const suffix of ['', '-wal']) await desk.drive.rename(`/a.db${suffix}`, `/b.db${suffix}`)

@@ -5,6 +5,7 @@ import { Group } from '../helpers/group.js'
 import { filesIn, put } from '../helpers/saving.js'
 import { until } from '../helpers/until.js'
 
+const MAGIC = Buffer.from('377f0682', 'hex')
 const MOVED = 'app (conflict, anna, 2025-01-01).db-wal'
 
 test('a journal that another device has moved stays only if it is unfinished', async (t) => {
@@ -13,12 +14,12 @@ test('a journal that another device has moved stays only if it is unfinished', a
   await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('merge-2')))
   const overwrite = async (drive: Drive, path: string, text: string) => {
     const file = await drive.open(path, 'r+')
-    await file.write(0, Buffer.from(text))
+    await file.write(MAGIC.length, Buffer.from(text))
     await file.close()
     await group.endEntry(drive)
   }
   const dirs = ['/finished', '/finished later', '/unfinished']
-  for (const dir of dirs) await anna.mkdir(dir).then(() => put(anna, `${dir}/app.db-wal`, 'base'))
+  for (const dir of dirs) await anna.mkdir(dir).then(() => put(anna, `${dir}/app.db-wal`, MAGIC))
   await group.endEntry(anna)
   await group.settled()
   await group.apart()
@@ -36,6 +37,6 @@ test('a journal that another device has moved stays only if it is unfinished', a
   await group.settled()
   for (const drive of group.drives) {
     const left = await Promise.all(dirs.map(async (dir) => Object.values(await filesIn(drive, dir))))
-    t.alike(left, [[], [], ['bert']])
+    t.alike(left, [[], [], [`${MAGIC.toString()}bert`]])
   }
 })

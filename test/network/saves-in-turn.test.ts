@@ -250,7 +250,7 @@ test('a copy that somebody wants stays, and its removal brings nothing back', as
   await claim(bert, 'earlier')
   await bert.rename(await pathOf(bert, '/unwanted', 'of bert'), '/unwanted/f')
   await group.endEntry(bert)
-  await put(anna, `${await pathOf(anna, '/database', 'draft\n')}-wal`, 'a commit')
+  await put(anna, `${await pathOf(anna, '/database', 'draft\n')}-wal`, Buffer.from('377f0682', 'hex'))
   const open = await anna.open(await pathOf(anna, '/open', 'draft\n'), 'r+')
   await claim(anna, 'here')
   await tidy(anna)

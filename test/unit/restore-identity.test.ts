@@ -24,6 +24,8 @@ async function setUp(t: Assert) {
   return { drive, moment, write, read: (path: string) => drive.fs.readFile(path, 'utf8') }
 }
 
+const wal = (text: string) => Buffer.from(`\x37\x7f\x06\x82${text}`, 'latin1')
+
 /** Describes those of the files that exist. `link` is the first of the paths that is the same file. */
 async function copyOf(drive: Drive, paths: string[]) {
   const firstPaths = new Map<number, string>()
@@ -118,33 +120,38 @@ test('undeleting with force does not write through a hard link', async (t) => {
 
 test('a database gets the journals that it had, and newer ones are renamed', async (t) => {
   const { drive, moment, write, read } = await setUp(t)
-  await write({ '/closed': 'old', '/open': 'old', '/open-wal': 'old log', '/travel': 'old' })
+  await write({ '/closed': 'old', '/open': 'old', '/open-wal': wal('old log'), '/travel': 'old' })
   const atMs = await moment()
   const hot = Buffer.from('d9d505f920a163d7', 'hex')
-  await write({ '/closed-wal': 'log', '/closed-journal': hot, '/open-wal': 'new log', '/travel-journal': 'Dear diary' })
+  await write({
+    '/closed-wal': wal('log'),
+    '/closed-journal': hot,
+    '/open-wal': wal('new log'),
+    '/travel-journal': 'Dear diary',
+  })
   await drive.restore('/open', { atMs })
-  t.is(await read('/open-wal'), 'old log')
+  t.is(await read('/open-wal'), String(wal('old log')))
   const { renamedJournals } = await drive.restore('/', { atMs })
   t.alike(
     renamedJournals!.map(({ from }) => from),
     ['/closed-journal', '/closed-wal'],
   )
-  t.alike([await codeOf(() => read('/closed-wal')), await read(renamedJournals![1].to)], ['ENOENT', 'log'])
+  t.alike([await codeOf(() => read('/closed-wal')), await read(renamedJournals![1].to)], ['ENOENT', String(wal('log'))])
   await drive.rm('/open')
   await drive.undelete('/open')
-  t.is(await read('/open-wal'), 'old log', 'the log of a deleted database is its own')
+  t.is(await read('/open-wal'), String(wal('old log')), 'the log of a deleted database is its own')
 })
 
 test('a database that was moved gets the log that it had under its former name', async (t) => {
   const { drive, moment, write, read } = await setUp(t)
-  await write({ '/a': 'old', '/a-wal': 'log' })
+  await write({ '/a': 'old', '/a-wal': wal('log') })
   const atMs = await moment()
   await drive.rm('/a-wal')
   await drive.mkdir('/d')
   await drive.rename('/a', '/b')
   await drive.rename('/b', '/d/c')
   await drive.restore('/d/c', { atMs })
-  t.is(await read('/d/c-wal'), 'log')
+  t.is(await read('/d/c-wal'), String(wal('log')))
 })
 
 test('a log that was deleted after its database comes back with it, but never beside a newer one', async (t) => {
@@ -153,7 +160,7 @@ test('a log that was deleted after its database comes back with it, but never be
   for (const [dir, expected] of Object.entries(cases)) {
     const paths = cases.folder.map((name) => `/${dir}/${name}`)
     await drive.mkdir(`/${dir}`)
-    for (const path of paths) await write({ [path]: path })
+    for (const path of paths) await write({ [path]: wal(path) })
     await moment()
     for (const path of paths) await drive.rm(path)
     if (dir === 'newer') await write({ '/newer/x.db': 'new' })

@@ -201,9 +201,10 @@ test('temporary files are hidden, and files with similar names are not', async (
   const temporary = ['.a.txt.swp', '.a.swx', '4913', 'a~', '#a#', '.#a', '.~lock.a.odt#', 'lu4711x9k2.tmp']
   temporary.push('.goutputstream-X1Y2Z3', '.a.iso.Xy3Fq9', '.git/index.lock', '.git/refs/heads/main.lock')
   temporary.push('notes-journal', 'x.db-wal', '.dfs-copy-00ff', '.dfs-uploads/part', '.git/config')
-  const ordinary = ['Cargo.lock', '.env.backup', 'travel-journal', 'movie.swf', '#1', 'a.tmp']
+  const ordinary = ['Cargo.lock', '.env.backup', 'travel-journal', 'work-journal', 'movie.swf', '#1', 'a.tmp']
   const paths = [...temporary, ...ordinary].map((name) => `/${name}`)
-  const { drive } = await openDrive(t, [...paths, '/notes'])
+  const { drive } = await openDrive(t, [...paths, '/work'])
+  await drive.fs.writeFile('/notes', 'SQLite format 3\0')
   for (const path of paths) await drive.rm(path)
   t.alike(await listed(drive), ordinary.map((name) => `/${name}`).reverse())
   t.alike(await listed(drive, '/', { all: true }), paths.reverse())

@@ -60,7 +60,8 @@ export class MergeMoves {
       if (op?.type !== 'rename' || op.exchange || op.ino !== ino) continue
       const inode = state.get(ino)
       // A finished journal must stay removed.
-      return inode && !inode.isDir && splitSuffix(op.name).suffix === '' ? { id, op, inode } : undefined
+      const isJournal = op.basis?.isRevised && splitSuffix(op.name).suffix !== ''
+      return inode && !inode.isDir && !isJournal ? { id, op, inode } : undefined
     }
     return undefined
   }

@@ -1,7 +1,6 @@
 /** Decides whether a conflict copy holds a version that its author has replaced. In any doubt, it does not. */
 import { isInGitDirectory } from '../../git/directories.js'
 import type { Replica } from '../../replica/replica.js'
-import { hasJournal, splitSuffix } from '../../tree/companions.js'
 import { isConflictName, plainName } from '../../tree/conflict-name.js'
 import { authorOf, INO_HIGH, type Inode } from '../../tree/inode.js'
 import { isCopyNumber, spareOf } from '../../tree/merge/numbers.js'
@@ -93,6 +92,6 @@ function removableNames(tree: Tree, copy: Inode): CopyName[] {
   return tree.rows
     .namesOf(copy)
     .map(({ parent, key, name }) => ({ parent, name: tree.openName(key, name) }))
-    .filter(({ name }) => isConflictName(name) && splitSuffix(plainName(name)).suffix === '')
-    .filter(({ parent, name }) => !hasJournal(tree, parent, name) && !isInGitDirectory(tree, parent))
+    .filter(({ parent, name }) => isConflictName(name) && tree.companions.isOrdinary(copy, parent, name))
+    .filter(({ parent, name }) => !tree.companions.hasJournal(parent, name) && !isInGitDirectory(tree, parent))
 }

@@ -97,9 +97,18 @@ export class FileView {
     const members: Members<Inode> = new Map(main && [['', main]])
     for (const suffix of names && this.hasCompanions ? COMPANIONS : []) {
       const inode = this.clones.has(suffix) ? undefined : this.#tree.fileAt(names!.home, suffix)
-      if (inode) members.set(suffix, inode)
+      if (inode && this.includes(suffix)) members.set(suffix, inode)
     }
     return members
+  }
+
+  /** Whether the name with this suffix belongs to the view. It does not if an ordinary file has it. */
+  includes(suffix: Suffix): boolean {
+    if (!this.hasCompanions) return false
+    if (this.isDatabase || this.clones.has(suffix) || !this.#names) return true
+    const place = beside(this.#names.home, suffix)
+    const there = this.#tree.fileAt(place)
+    return !there || !this.#host.replica.tree.companions.isOrdinary(there, place.dir, place.name)
   }
 
   /** Returns a predicate for ops that write to a member, or change which inode a member's name refers to. */
@@ -189,7 +198,7 @@ export class FileView {
 
   /** Whether the tree has this inode as the member with `suffix`; for undefined, whether it has none. */
   isAtHome(suffix: Suffix, inode: Inode | undefined): boolean {
-    return (this.#names && this.#tree.fileAt(this.#names.home, suffix)) === inode
+    return (this.#names && this.includes(suffix) ? this.#tree.fileAt(this.#names.home, suffix) : undefined) === inode
   }
 
   /** Makes the clones files of the drive. The log must not be held. Throws if the store has stopped. */
@@ -218,7 +227,7 @@ export class FileView {
       for (const [suffix, clone] of this.clones) if (suffix !== '') this.#removeSuperseded(clone)
       const theirs = places.has('') ? this.#tree.fileAt(home) : undefined
       const theirJournals = JOURNALS.filter((suffix) => {
-        const there = this.hasCompanions ? this.#tree.fileAt(home, suffix) : undefined
+        const there = this.includes(suffix) ? this.#tree.fileAt(home, suffix) : undefined
         return there !== undefined && !clones.some(([, { inode }]) => inode === there)
       })
       const isNeeded =

@@ -307,7 +307,8 @@ export class FileViews {
     const inode = this.#host.files.find(ino)?.writers ? this.#host.replica.tree.get(ino) : undefined
     const place = inode?.nlink === 1 ? this.#tree.placeOf(inode) : undefined
     // A journal belongs to the view of its database, and must not come back by itself.
-    if (place && splitSuffix(plainName(place.name)).suffix === '') this.#removedFrom.set(ino, place)
+    if (place && this.#host.replica.tree.companions.isOrdinary(inode!, place.dir, place.name))
+      this.#removedFrom.set(ino, place)
   }
 
   /** The other device had not seen this write, so the file comes back with it, as after a concurrent removal. */
@@ -470,7 +471,7 @@ export class FileViews {
     if (!shown || rows.resolve(shown.dir) !== rows.resolve(dir)) return undefined
     if (name.equals(shown.name)) return ''
     const { stem, suffix } = splitSuffix(name)
-    return view.hasCompanions && stem.equals(shown.name) ? suffix : undefined
+    return stem.equals(shown.name) && view.includes(suffix) ? suffix : undefined
   }
 
   #cloneOf(ino: number): { view: FileView; suffix: Suffix; clone: Clone } | undefined {
