@@ -5,13 +5,15 @@
 import type { Op } from '../../log/ops.js'
 import type { Rows } from '../../tree/rows.js'
 import type { Stamp, UndoRecord } from '../../tree/undo-record.js'
-import { inodesOf, isPlain, visit, type Names } from './footprints.js'
+import { inodesOf, isPlain, visit, visitReads, type Names, type Reads } from './footprints.js'
 import type { PlacedEntry } from './unstable-entries.js'
 
 export interface CommuteParts {
   rows: Rows
   names: Names
   opsOf(e: PlacedEntry): readonly Op[]
+  /** Undefined if the entry was applied before a restart. */
+  readsOf(e: PlacedEntry): Reads | undefined
   recordsOf(e: PlacedEntry): UndoRecord[]
 }
 
@@ -34,7 +36,7 @@ function areApart(
   was: readonly PlacedEntry[],
   now: readonly PlacedEntry[],
   records: ReadonlyMap<PlacedEntry, UndoRecord[]>,
-  { rows, names, opsOf }: CommuteParts,
+  { rows, names, opsOf, readsOf }: CommuteParts,
 ): boolean {
   const at = new Map(was.map((e, i) => [e, i]))
   // For each inode or name: the highest old position among the entries that have touched it so far in the new order.
@@ -65,6 +67,9 @@ function areApart(
       },
     }
     const ops = opsOf(e)
+    const reads = readsOf(e)
+    if (!reads) return false
+    visitReads(reads, visitor)
     for (let n = 0; n < ops.length; n++) {
       const op = ops[n]
       const record = records.get(e)![n]

@@ -190,8 +190,13 @@ export class CausalEngine implements DriveEngine, LocalOps {
   /** At once, unless held: then when that is over. */
   submit(op: Op): Outcome | Promise<Outcome> {
     if (this.#waiting) return new Promise((done) => this.#waiting!.push({ op, done }))
+    return this.#guarded(() => this.submitNow(op))
+  }
+
+  /** An exception may leave an op half applied, and that state must not be committed. */
+  #guarded(change: () => Outcome): Outcome {
     try {
-      return this.submitNow(op)
+      return change()
     } catch (error) {
       this.#host.failed?.(error)
       throw error
@@ -222,7 +227,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
   }
 
   submitMerged(op: Op): Outcome {
-    return this.#waiting ? 'EBUSY' : this.#revivesTooLate(op) ? this.submitNow(op) : this.#merge(op)
+    return this.#waiting ? 'EBUSY' : this.#guarded(() => (this.#revivesTooLate(op) ? this.submitNow(op) : this.#merge(op)))
   }
 
   #merge(op: Op): Outcome {
@@ -295,7 +300,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
    */
   introduce(apply: (id: number) => Outcome, ops: () => Iterable<Op>): Outcome {
     if (this.#waiting) return 'EBUSY'
-    if (this.#shared) return this.#create(() => apply(this.#host.newId()), ops)
+    if (this.#shared) return this.#guarded(() => this.#create(() => apply(this.#host.newId()), ops))
     const recorder = new UndoRecorder()
     const id = this.#host.newId()
     const records = this.#isKept()

@@ -12,7 +12,7 @@ import { UndoRecorder, type UndoRecord } from '../../tree/undo-record.js'
 import type { ChunkRef } from '../../log/ops.js'
 import type { EngineHost } from '../engine.js'
 import { commute, stampInOrder } from './commute.js'
-import { Footprints, inodesOf, type Names } from './footprints.js'
+import { Footprints, inodesOf, type Names, type Reads } from './footprints.js'
 import { Horizons, type EntryPosition } from './horizon.js'
 import type { Places } from './places.js'
 import { PlacedRecords } from './placed-records.js'
@@ -53,6 +53,8 @@ export class EntryApplier {
   readonly #tailOps: TailOps
   readonly #places: Places | undefined
   readonly #names: Names
+  /** Kept only where blocks can reorder entries. */
+  readonly #reads = new WeakMap<PlacedEntry, Reads>()
   readonly #chunk = (ref: ChunkRef): number => this.#host.chunkNumber(ref)
 
   constructor(host: EngineHost, { timeline, kept, tailOps, places }: EntryApplierParts) {
@@ -111,6 +113,7 @@ export class EntryApplier {
     const { tail } = this.#timeline
     this.footprints.note(e, ops, records, position.reads, tail[tail.length - 1])
     this.horizons.note(e, position)
+    if (this.#places) this.#reads.set(e, position.reads)
   }
 
   /** Undoes entries in reverse order. */
@@ -165,6 +168,7 @@ export class EntryApplier {
           rows: tree.rows,
           names: this.#names,
           opsOf: (e) => this.#kept.opsOf(e),
+          readsOf: (e) => this.#reads.get(e),
           recordsOf: (e) => this.#kept.recordsOf(e),
         })
       : undefined

@@ -309,7 +309,7 @@ export function visit(op: Op, record: UndoRecord, tree: Names, v: Visitor): void
   }
 }
 
-function visitReads({ inodes, dirs, names }: Reads, v: Visitor): void {
+export function visitReads({ inodes, dirs, names }: Reads, v: Visitor): void {
   for (const ino of inodes) v.inode(ino)
   for (const dir of dirs) v.within(dir)
   for (const key of names) v.name(key)
