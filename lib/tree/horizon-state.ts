@@ -225,7 +225,11 @@ export class HorizonState implements MergeState {
     const numbers = ino === 0 ? undefined : this.#rows.conflictsOf(ino)
     if (!numbers) return []
     return [...numbers]
-      .filter((copy) => !this.linked(copy) && this.unseenNameChanges(copy).length > 0)
+      .filter(
+        (copy) =>
+          !this.linked(copy) &&
+          (this.unseenNameChanges(copy).length > 0 || !this.#position.sees(this.#rows.get(copy)?.version ?? 0)),
+      )
       .sort((a, b) => this.#compareIds(a, b))
       .flatMap((copy) => this.get(copy) ?? [])
   }

@@ -29,6 +29,7 @@ import { MergeRemovals } from './merge/removals.js'
 import { MergeSaves } from './merge/saves.js'
 import { WAS_APPENDED_TO, type Appendix, type MergeInode as Inode, type MergeState, type Outcome, type View } from './merge/state.js'
 import type { MergeSteps } from './merge/steps.js'
+import { restoreTwin } from './merge/twins.js'
 import { MergeVersions } from './merge/versions.js'
 import { MergeWrites, type Write } from './merge/writes.js'
 
@@ -72,6 +73,7 @@ export class Merge {
     if (outcome !== '') return outcome
     listCopies(this.#state, op, id, linked)
     for (const move of this.#moves.toRepeat(op, view, overridden)) this.#repeat(move, id, view, op.type === 'content' ? op.ctime : op.time)
+    if (op.type === 'unlink') restoreTwin(this.#state, this.#names, op, id, view)
     return ''
   }
 

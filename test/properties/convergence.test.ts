@@ -98,6 +98,22 @@ for (const [mover, other, expected] of [
   })
 }
 
+test('of two equal files that were created under one name, a device removes only its own', (t) => {
+  const made = 'create f, write f 1'
+  for (const [one, other, expected] of [
+    [made, `${made}, rm f`, [10]],
+    ['create tmp, write tmp 1, mv tmp f', `${made}, rm f`, [10]],
+    [made, `${made}, mv f g, rm g`, [10]],
+    [`${made}, rm f`, `${made}, rm f`, []],
+  ] as const) {
+    for (const steps of orders(parse(one), parse(other)).map((order) => order.join(', ')))
+      t.alike(Object.values(outcomeOf(steps).sizes), expected, steps)
+  }
+  const steps = ['1 create f', '1 write f 1', '2 create f', '2 write f 1', '2 rm f']
+  t.alike(outcomeOf(steps.join(', ')).sizes, { f: 10 })
+  for (const last of ['1 rm f', '1 patch f', '1 mv f g', '2 create f']) t.ok(checkSchedules([], [...steps, last]), last)
+})
+
 test('a file that is moved onto its copy survives the end of that copy', (t) => {
   for (const end of ['rm g', 'empty g', 'create tmp, mv tmp g']) {
     for (const steps of orders(['mv f g'], parse(`create g, write g 1, ${end}`)).map((order) => order.join(', ')))

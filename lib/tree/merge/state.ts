@@ -146,7 +146,7 @@ export interface MergeState {
   setConflict(ino: number, to: Conflict | null): void
   /** The conflict copies of `ino` that have a name. */
   conflictsOf(ino: number): MergeInode[]
-  /** Those that have `unseenNameChanges`, and were dropped because they equalled it. */
+  /** Those that were dropped because they equalled it, and have an unseen version or `unseenNameChanges`. */
   droppedCopiesOf(ino: number): MergeInode[]
 
   // Names
