@@ -4,20 +4,21 @@
  * The history may take a tenth of the disk, or the largest size that the drive had on this device within its period if
  * that is more, so that deleting everything can be undone. It shrinks when less than a tenth of the disk is free, and
  * when a write needs the room. Content of little value goes first (eviction-order.ts), then the oldest changes. Low free
- * space alone does not cost the deletions of the last week, until the disk is almost full.
+ * space alone does not cost the deletions of the last week, until the disk is almost full. Once the disk refuses
+ * writes, the history gives way only if that makes it accept them again: a save that fails may have emptied its file.
  */
 import type { HistoryStatus } from '../api.js'
 import type { Cache } from '../cache/cache.js'
 import { slicer, type Clock, type Timers } from '../clock.js'
+import type { Files } from '../file/files.js'
 import { AUTO_RETENTION_MS, HISTORY_FREE_SHARE } from '../limits.js'
 import type { Collector } from '../maintenance/gc.js'
 import type { Replica } from '../replica/replica.js'
-import type { ChunkTable } from '../store/chunk-table.js'
-import type { Database } from '../store/index/database.js'
-import type { Space } from '../store/space.js'
+import { IS_SPARE } from '../store/spare-chunks.js'
 import type { CutReason } from '../tree/history.js'
 import { Alarm } from '../util/alarm.js'
 import { evictionOrder } from './eviction-order.js'
+import { freeableBytes, type FreeableHost } from './freeable-bytes.js'
 import { PeakSize } from './peak-size.js'
 import type { Tasks } from '../faults/tasks.js'
 
@@ -37,24 +38,30 @@ const CACHE_SHARE = 0.1
 const LEFT_SHARE = 0.9
 /** The approximate size of a history row in the index, with a deleted file's inode. */
 const ROW_BYTES = 200
-/** A write that finds the disk full frees at least this share of the disk. */
+/** A write that finds the disk full frees this share of the disk, or half of the history if that is less. */
 const ROOM_SHARE = 1 / 32
 const LOOK_MS = 10_000
 /** Delay of the check after the history has grown. */
 const GROWN_MS = 1000
 const SLICE_MS = 10
 
-export interface HistoryBudgetHost {
+export interface HistoryBudgetHost extends FreeableHost {
   readonly tasks: Tasks
-  readonly db: Database
-  readonly chunks: ChunkTable
-  readonly space: Space
   readonly replica: Pick<Replica, 'history' | 'journal' | 'tree'>
-  readonly files: { readonly dirtyBytes: number }
-  readonly collector: Pick<Collector, 'reclaimableBytes' | 'duplicateBytes' | 'rouse' | 'makeRoom'>
+  readonly files: Pick<Files, 'dirtyBytes' | 'unlinked'>
+  readonly collector: Pick<Collector, 'reclaimableBytes' | 'duplicateBytes' | 'garbageIn' | 'rouse' | 'makeRoom'>
   readonly cache: Pick<Cache, 'usedBytes' | 'limitBytes'>
   readonly clock: Pick<Clock, 'nowMs'>
   readonly timers: Timers
+}
+
+interface Cut {
+  targetBytes: number
+  reason: CutReason
+  /** Deletions that were recorded after this time stay. */
+  sparedSinceMs?: number
+  /** Called when it is the turn of this cut, which is skipped if the answer is no. */
+  isUseful?: () => Promise<boolean>
 }
 
 export class HistoryBudget {
@@ -102,21 +109,40 @@ export class HistoryBudget {
     if (!this.#isActive || this.#cuts > 0) return
     const { tasks, clock } = this.#host
     tasks.run('history', () => {
-      const cut = (limit: number, sparedSinceMs?: number): void =>
-        void this.#cut(limit * LEFT_SHARE, 'space', sparedSinceMs).catch((error: Error) => tasks.fail('history', error))
-      const hardLimit = Math.min(this.#capBytes(), this.#bytesLeavingFree(CRITICAL_FREE_SHARE))
+      const cut = (limit: number, options?: Partial<Cut>): void =>
+        void this.#cut({ targetBytes: limit * LEFT_SHARE, reason: 'space', ...options }).catch((error: Error) =>
+          tasks.fail('history', error),
+        )
+      const isUseful = (): Promise<boolean> => this.#canRelieveDisk()
+      const cap = this.#capBytes()
+      const hardLimit = this.#bytesLeavingFree(CRITICAL_FREE_SHARE)
       const softLimit = this.#bytesLeavingFree(HISTORY_FREE_SHARE)
       const nowMs = clock.nowMs()
-      if (this.#bytes() > hardLimit) cut(hardLimit)
+      if (this.#bytes() > cap) cut(cap)
+      if (this.#bytes() > hardLimit) cut(hardLimit, { isUseful })
       if (this.#bytes() > softLimit && Math.abs(nowMs - this.#sparedMs) >= SPARING_CUT_MS)
-        cut(softLimit, nowMs - SPARED_MS)
+        cut(softLimit, { isUseful, sparedSinceMs: nowMs - SPARED_MS })
     })
+  }
+
+  /** Resolves when the cuts that have begun are over. */
+  idle(): Promise<void> {
+    return this.#cutting
+  }
+
+  /** The most history that lowering the limit of the cache to `limitBytes` drops. */
+  bytesBeyondCache(limitBytes: number): number {
+    const { cache, replica } = this.#host
+    if (limitBytes >= (cache.limitBytes ?? Infinity)) return 0
+    replica.tree.rows.flushReferences()
+    const overBytes = Math.min(this.spareBytes, cache.usedBytes - limitBytes) - limitBytes * CACHE_SHARE
+    return overBytes > 0 ? Math.ceil(this.spareBytes - (this.spareBytes - overBytes) * LEFT_SHARE) : 0
   }
 
   /** Drops all of this device's automatic history. */
   async free(): Promise<void> {
     this.#host.replica.history.isOn()
-    if (this.#isActive) await this.#cut(0, 'request')
+    if (this.#isActive) await this.#cut({ targetBytes: 0, reason: 'request' })
   }
 
   /** As RoomMaker.makeRoom. */
@@ -149,7 +175,29 @@ export class HistoryBudget {
     const { space, files } = this.#host
     const diskBytes = space.totalBytes()
     const lackingBytes = diskBytes * share - (space.availableBytes(files.dirtyBytes) - this.spareBytes)
-    return Math.max(this.#bytes() - lackingBytes, Math.min(SMALL_BYTES, diskBytes * SMALL_SHARE))
+    return Math.max(this.#bytes() - lackingBytes, this.#smallBytes)
+  }
+
+  get #smallBytes(): number {
+    return Math.min(SMALL_BYTES, this.#host.space.totalBytes() * SMALL_SHARE)
+  }
+
+  #lackingBytes(writeBytes: number): number {
+    return this.#host.space.lackingBytes(writeBytes, this.#host.files.dirtyBytes)
+  }
+
+  async #freeableBytes(): Promise<number> {
+    return this.#host.tasks.isSuspended('gc') ? 0 : freeableBytes(this.#host, this.#pause)
+  }
+
+  /** False if the disk refuses writes, and would still refuse them after a cut in the background. */
+  async #canRelieveDisk(): Promise<boolean> {
+    if (this.#lackingBytes(0) === 0) return true
+    const { db, replica } = this.#host
+    // The index shrinks later, so these bytes help future writes but not one that is waiting.
+    const inline = db.sql.prepare(`SELECT total(len) FROM chunk WHERE ${IS_SPARE} AND seg = 0`).pluck()
+    const indexBytes = (inline.get() as number) + replica.history.rowCount * ROW_BYTES
+    return (await this.#freeableBytes()) + indexBytes - this.#smallBytes >= this.#lackingBytes(0)
   }
 
   #capBytes(): number {
@@ -173,26 +221,31 @@ export class HistoryBudget {
 
   async #makeRoom(bytes: number): Promise<boolean> {
     const { space, collector } = this.#host
-    const stepBytes = Math.max(bytes, space.totalBytes() * ROOM_SHARE)
+    const isUseful = async (): Promise<boolean> => {
+      const freeable = await this.#freeableBytes()
+      const lacking = this.#lackingBytes(bytes)
+      return lacking > 0 && lacking <= freeable
+    }
     for (let left = this.#bytes(); left > 0 && this.#isActive; left = this.#bytes()) {
-      await this.#cut(Math.max(0, left - stepBytes), 'space')
-      if (await collector.makeRoom()) return true
+      const stepBytes = Math.max(this.#lackingBytes(bytes), Math.min(left / 2, space.totalBytes() * ROOM_SHARE))
+      await this.#cut({ targetBytes: Math.max(0, left - stepBytes), reason: 'space', isUseful })
+      if (this.#lackingBytes(bytes) === 0 || (await collector.makeRoom())) return true
       if (!this.#isActive || this.#bytes() >= left) break
     }
     return false
   }
 
   /** Cuts run one after the other. */
-  #cut(targetBytes: number, reason: CutReason, sparedSinceMs?: number): Promise<void> {
+  #cut(options: Cut): Promise<void> {
     this.#cuts++
     const cut = this.#cutting
-      .then(() => this.#host.tasks.track('history', () => this.#shrink(targetBytes, reason, sparedSinceMs)))
+      .then(() => this.#host.tasks.track('history', () => this.#shrink(options)))
       .finally(() => this.#cuts--)
     this.#cutting = cut.catch(() => {})
     return cut
   }
 
-  async #shrink(targetBytes: number, reason: CutReason, sparedSinceMs?: number): Promise<void> {
+  async #shrink({ targetBytes, reason, sparedSinceMs, isUseful }: Cut): Promise<void> {
     const { replica, collector, chunks, clock } = this.#host
     const { history } = replica
     const isOver = (): boolean => this.#isActive && this.#bytes() > targetBytes
@@ -200,6 +253,7 @@ export class HistoryBudget {
       await this.#pause()
       return isOver()
     }
+    if (isUseful && isOver() && !(await isUseful())) return
     if (targetBytes > 0 && isOver()) {
       replica.tree.rows.flush()
       const host = { history, targetBytes, pause, nowMs: clock.nowMs(), sparedSinceMs: sparedSinceMs ?? Infinity }

@@ -139,6 +139,9 @@ export class Collector {
     return this.#garbage.reclaimable
   }
 
+  /** The bytes of a segment that nothing refers to. */
+  garbageIn(segment: number): number { return this.#garbage.bytesIn([segment]) }
+
   /** As Compactor.duplicateBytes. */
   get duplicateBytes(): number { return this.#compactor.duplicateBytes }
 

@@ -185,11 +185,22 @@ export class Space {
   /** `bytes` of file content are about to be accepted while `dirty` wait. Throws ENOSPC. */
   take(bytes: number, dirty: number): void {
     this.#taken += bytes
+    if (this.lackingBytes(bytes, dirty) > 0) throw diskFull()
+    this.#writes = Math.min(this.#writes, dirty, MAX_COUNTED_WRITES) + 1
+  }
+
+  /** How much has to be freed before `take` accepts these bytes. */
+  lackingBytes(bytes: number, dirty: number): number {
     if (this.#isStale()) this.#ask()
     const writes = Math.min(this.#writes, dirty, MAX_COUNTED_WRITES)
     const needed = (dirty + bytes) * SEALED_TIMES + writes * WRITE_INDEX_BYTES
-    if (this.#free - needed < this.#margin + this.#content.missing) throw diskFull()
-    this.#writes = writes + 1
+    return Math.max(0, needed + this.#margin + this.#content.missing - this.#free)
+  }
+
+  /** The free bytes of the disk including the margin, which compaction may use. */
+  diskFreeBytes(): number {
+    this.#ask()
+    return Math.max(0, this.#free + this.#growth)
   }
 
   /** A name, an attribute, an xattr is about to be added. Throws ENOSPC. Half the margin is kept for deleting. */

@@ -22,6 +22,8 @@ function endlessSpace(freeBytes: () => number): Space {
     isLow: false,
     roomMaker: new Port(NO_ROOM_MAKER),
     availableBytes: freeBytes,
+    diskFreeBytes: freeBytes,
+    lackingBytes: () => 0,
     totalBytes: freeBytes,
     take: nothing,
     takeMeta: nothing,

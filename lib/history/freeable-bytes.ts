@@ -1,0 +1,51 @@
+/**
+ * Predicts how much disk space garbage collection could free if the automatic history were dropped. That can be far less
+ * than the size of the history: space is freed in whole segments, whose other chunks have to be copied first.
+ */
+import type { Files } from '../file/files.js'
+import type { Collector } from '../maintenance/gc.js'
+import { sealedLength } from '../seal/chunk.js'
+import type { ChunkTable } from '../store/chunk-table.js'
+import type { Database } from '../store/index/database.js'
+import { WORTH_SHARE } from '../store/segments/garbage.js'
+import { HEADER_BYTES, RECORD_BYTES } from '../store/segments/record.js'
+import type { SegmentStore } from '../store/segments/segments.js'
+import type { Space } from '../store/space.js'
+import { IS_SPARE } from '../store/spare-chunks.js'
+
+/** The compactor leaves a segment with less garbage alone while it is being appended to. */
+const SEAL_BYTES = 64 << 10
+
+export interface FreeableHost {
+  readonly db: Database
+  readonly chunks: ChunkTable
+  readonly space: Space
+  readonly store: SegmentStore
+  readonly files: Pick<Files, 'unlinked'>
+  readonly collector: Pick<Collector, 'garbageIn'>
+}
+
+/** Includes the garbage that exists already. `pause` is called between segments. */
+export async function freeableBytes(host: FreeableHost, pause: () => Promise<void> | undefined): Promise<number> {
+  const { db, chunks, space, store, files, collector } = host
+  const chunksOf = db.sql.prepare('SELECT chunk FROM extent WHERE ino = ?').pluck()
+  const open = new Set([...files.unlinked()].flatMap(({ ino }) => chunksOf.all(ino) as number[]))
+  const spareIn = db.sql.prepare(`SELECT num, len FROM chunk WHERE ${IS_SPARE} AND seg = ?`).raw(true)
+  const segments: { liveBytes: number; deadBytes: number }[] = []
+  for (const [segment, fileBytes] of [...store.usage()]) {
+    if (!store.isHere(segment)) continue
+    let deadBytes = collector.garbageIn(segment)
+    for (const [num, len] of spareIn.all(segment) as [number, number][])
+      if (!open.has(num) && !chunks.isHeld(num)) deadBytes += sealedLength(len) + RECORD_BYTES
+    const bytes = fileBytes - HEADER_BYTES
+    const leastBytes = Math.max(bytes * WORTH_SHARE, store.isHead(segment) ? SEAL_BYTES : 0)
+    if (deadBytes > leastBytes) segments.push({ liveBytes: bytes - deadBytes, deadBytes })
+    await pause()
+  }
+  // Like the compactor, begin with the segments that need the least room.
+  const roomBytes = space.diskFreeBytes()
+  let freedBytes = 0
+  for (const { liveBytes, deadBytes } of segments.sort((a, b) => a.liveBytes - b.liveBytes))
+    if (liveBytes <= roomBytes + freedBytes) freedBytes += deadBytes
+  return freedBytes
+}
