@@ -16,7 +16,7 @@ import type { OnProgress, Path } from './api/basics.js'
 import type { FsckOptions, TreeComparison, TreeDifference } from './api/comparison.js'
 import type { FaultStatus } from './api/faults.js'
 import type { FillingApi } from './api/filling.js'
-import type { GcOptions, HistoryStatus } from './api/history.js'
+import type { GcOptions, HistoryApi, HistoryStatus } from './api/history.js'
 import type { InvitationsApi } from './api/invitations.js'
 import type { KeysApi } from './api/keys.js'
 import type { MembersApi, MembershipStatus } from './api/members.js'
@@ -621,7 +621,7 @@ export interface RestoreOptions {
 /** `files`: written or made. `unchanged`: were as they had been. */
 export interface RestoreReport extends RestoreDetails { files: number; directories: number; bytes: number; unchanged: number }
 
-export interface DriveApi extends BackupsApi, FillingApi, InvitationsApi, KeysApi, LocalApi, MailboxesApi, MembersApi, MergingApi, SnapshotsApi, TrafficApi, TrashApi {
+export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, InvitationsApi, KeysApi, LocalApi, MailboxesApi, MembersApi, MergingApi, SnapshotsApi, TrafficApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */
   told?(): Promise<void>
   stat(path: Path): Promise<Stats>

@@ -17,11 +17,14 @@ export interface AddBackupOptions {
   everyMs?: number | null
   /** How often the daemon verifies a share of the data after a scheduled run; null: never. The default is one week. */
   checkEveryMs?: number | null
-  /** The defaults are 7, 4 and 12. */
+  /** The defaults are 7, 4 and 12, or what the target has been keeping if that is more. */
   keepDaily?: number
   keepWeekly?: number
   keepMonthly?: number
-  /** Never delete anything from the target. Cannot be combined with the three options above. */
+  /**
+   * Never delete anything from the target. Cannot be combined with the three options above. Without them, it is the
+   * default for a target that has been keeping all sets, or whose retention is unknown.
+   */
   keepAll?: boolean
   /** Use the target even if another device writes to it. The backups of that device then fail. */
   takeOver?: boolean
@@ -69,6 +72,15 @@ export interface BackupContents {
   storedBytes: number
 }
 
+export interface BackupPreview {
+  /** The retention that the backup would have. Null if all sets are kept. */
+  keep: BackupKeep | null
+  /** The number of sets in the target. */
+  sets: number
+  /** The sets that the next run would delete. Empty if this backup would delete them all with its present options too. */
+  expiring: BackupSet[]
+}
+
 export interface BackupReport {
   /** The newest set. */
   set: BackupSet
@@ -101,6 +113,8 @@ export interface BackupsApi {
    * name or the target is in use, and KEY_KIND without the full key. `notices` are remarks for the user.
    */
   addBackup(name: string, options: AddBackupOptions): Promise<{ notices: string[] }>
+  /** Tells what `addBackup` would mean for the sets in the target, without changing the backup or its sets. */
+  previewBackup(name: string, options: AddBackupOptions): Promise<BackupPreview>
   /** Forgets a backup, and cancels it if it is running. The target is not changed. */
   removeBackup(name: string): Promise<void>
   backupSets(name: string): Promise<BackupContents>

@@ -18,3 +18,23 @@ export interface GcOptions {
   /** Purges the history up to now on all devices, whatever the retention. Requires the full key. */
   purgeHistory?: boolean
 }
+
+/** The history that another retention would drop. The counts are those of this device, and leave out empty files. */
+export interface RetentionLoss {
+  /** The new retention. */
+  retentionMs: number
+  /** A fixed retention becomes `auto`, so newer history can be dropped too when space is short. */
+  becomesAuto: boolean
+  versions: number
+  deletedFiles: number
+  /** The size of the overwritten and deleted contents. */
+  bytes: number
+}
+
+/** These calls change nothing. They let a program ask its user before `setConfig` or `setCache` drops history. */
+export interface HistoryApi {
+  /** `loss` is null if this value of the setting `retention` drops nothing. Throws USAGE for an invalid value. */
+  previewRetention(value: string): Promise<{ loss: RetentionLoss | null }>
+  /** The most automatic history that this device would drop to meet this cache limit. */
+  previewCache(bytes: number): Promise<{ historyBytes: number }>
+}

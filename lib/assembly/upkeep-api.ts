@@ -3,6 +3,7 @@ import type {
   AddBackupOptions,
   BackupCheck,
   BackupContents,
+  BackupPreview,
   BackupReport,
   BackupStatus,
   CreateSnapshotOptions,
@@ -10,6 +11,7 @@ import type {
   FileHandle,
   RestoreOptions,
   RestoreReport,
+  RetentionLoss,
   Snapshot,
   TrashListing,
   TrashOptions,
@@ -25,6 +27,7 @@ import type { Parts } from './assemble.js'
 export class UpkeepApi extends PathApi {
   declare readonly trashCan: Parts['trashCan']
   declare readonly retention: Parts['retention']
+  declare readonly historyBudget: Parts['historyBudget']
   declare readonly pastFolders: Parts['pastFolders']
   declare readonly namedSnapshots: Parts['namedSnapshots']
   declare readonly backupJobs: Parts['backupJobs']
@@ -52,6 +55,14 @@ export class UpkeepApi extends PathApi {
 
   undelete(path: Path, options?: UndeleteOptions, onProgress?: OnProgress): Promise<UndeleteReport> {
     return this.trashCan.undelete(path, options, onProgress)
+  }
+
+  async previewRetention(value: string): Promise<{ loss: RetentionLoss | null }> {
+    return { loss: await this.retention.preview(value) }
+  }
+
+  async previewCache(bytes: number): Promise<{ historyBytes: number }> {
+    return { historyBytes: this.historyBudget.bytesBeyondCache(bytes) }
   }
 
   openThen(path: Path, atMs: number): Promise<FileHandle> {
@@ -84,6 +95,10 @@ export class UpkeepApi extends PathApi {
 
   addBackup(name: string, options: AddBackupOptions): Promise<{ notices: string[] }> {
     return this.backupJobs.add(name, options)
+  }
+
+  previewBackup(name: string, options: AddBackupOptions): Promise<BackupPreview> {
+    return this.backupJobs.preview(name, options)
   }
 
   removeBackup(name: string): Promise<void> {

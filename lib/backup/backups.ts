@@ -5,6 +5,7 @@ import type {
   AddBackupOptions,
   BackupCheck,
   BackupContents,
+  BackupPreview,
   BackupReport,
   BackupSet,
   BackupStatus,
@@ -19,10 +20,12 @@ import { untilAborted } from '../util/until-aborted.js'
 import { publicSet } from './catalog.js'
 import { BackupChecker } from './check.js'
 import { IncompleteBackup } from './incomplete.js'
+import { keepText } from './keep.js'
 import { Ledger } from './ledger.js'
 import { setLostDevicesAside, type LostDevicesHost } from './lost-devices.js'
 import { checkedOptions, isCheckDue, isDue, isIncompleteSetDue, isOverdue, type BackupPlan } from './plan.js'
 import { checkFolder, prepareTarget } from './prepare.js'
+import { previewTarget } from './preview.js'
 import { BackupRun, type RunHost } from './run.js'
 import { spotCheck } from './spot-check.js'
 import { Target } from './target.js'
@@ -61,6 +64,14 @@ interface JobOptions {
   transfer?: string
   onProgress?: OnProgress | undefined
   signal?: AbortSignal | undefined
+}
+
+/** A backup that is about to be added. */
+interface Candidate {
+  plan: BackupPlan
+  target: Target
+  preview: BackupPreview
+  notices: string[]
 }
 
 export class Backups {
@@ -139,8 +150,36 @@ export class Backups {
   }
 
   /** See BackupsApi.addBackup. */
-  async add(name: string, options: AddBackupOptions): Promise<{ notices: string[] }> {
-    const { keys, clock, replica, dir } = this.#host
+  add(name: string, options: AddBackupOptions): Promise<{ notices: string[] }> {
+    return this.#consider(name, options, async ({ plan, target, preview: { keep }, notices }) => {
+      const { fencing } = this.#host.replica
+      const own = { ...this.#writerOf(name), keep }
+      const isAbandoned = ({ device, backupName }: WriterRecord): boolean =>
+        device === own.device ? !this.#plans.has(backupName) : fencing.isAway(Buffer.from(device, 'hex'))
+      await prepareTarget(target, {
+        own,
+        isPruned: keep !== null,
+        mayReplace: (other) => options.takeOver === true || (other !== undefined && isAbandoned(other)),
+      })
+      if (target.notice && keep) notices.push(target.notice)
+      if (keepText(keep) !== keepText(plan.keep))
+        notices.push(
+          `the backup keeps ${keepText(keep)} sets, so that its retention is not shortened; to keep fewer, add it again with --keep-daily, --keep-weekly and --keep-monthly`,
+        )
+      this.#plans.set(name, { ...plan, keep })
+      await this.#save()
+      return { notices }
+    })
+  }
+
+  /** See BackupsApi.previewBackup. */
+  preview(name: string, options: AddBackupOptions): Promise<BackupPreview> {
+    return this.#consider(name, options, async ({ preview }) => preview)
+  }
+
+  /** Checks the options, and calls `work` with the opened target. */
+  async #consider<T>(name: string, options: AddBackupOptions, work: (candidate: Candidate) => Promise<T>): Promise<T> {
+    const { keys, clock, dir } = this.#host
     if (!keys.canWrite) throw fail('KEY_KIND', 'backups require a device with the full key')
     const checked = checkedOptions(name, options)
     return this.#job(name, {}, async (job) => {
@@ -156,20 +195,17 @@ export class Backups {
       }
       const isFolder = plan.address.startsWith('file:')
       const notices = isFolder ? await checkFolder(resolve(shownAddress(plan.address)), dir, job.abort.signal) : []
-      const own = this.#writerOf(name)
-      const isAbandoned = ({ device, backupName }: WriterRecord): boolean =>
-        device === own.device ? !this.#plans.has(backupName) : replica.fencing.isAway(Buffer.from(device, 'hex'))
-      await this.#use(plan, job, async (target) => {
-        await prepareTarget(target, {
-          own,
-          isPruned: plan.keep !== null,
-          mayReplace: (other) => options.takeOver === true || (other !== undefined && isAbandoned(other)),
-        })
-        if (target.notice && plan.keep) notices.push(target.notice)
-      })
-      this.#plans.set(name, plan)
-      await this.#save()
-      return { notices }
+      const asked = {
+        wanted: options,
+        own: this.#writerOf(name),
+        known: this.#plans.get(name)?.keep,
+        driveId: keys.driveId,
+      }
+      const consider = async (target: Target): Promise<T> => {
+        await target.begin()
+        return work({ plan, target, notices, preview: await previewTarget(target, { ...asked, nowMs: clock.nowMs() }) })
+      }
+      return this.#use(plan, job, consider, { skipsArchived: true })
     })
   }
 

@@ -33,10 +33,13 @@ export interface CatalogOptions {
   remembered?: readonly RememberedSet[]
   /** Also reads the heads of remembered sets, which may have been damaged since. */
   rereads?: boolean
+  /** The objects that a check has found to be damaged. */
+  damaged?: readonly string[]
 }
 
 export async function readCatalog(target: Target, inventory: Inventory, options: CatalogOptions): Promise<Catalog> {
   const { driveId, remembered = [], rereads = false } = options
+  const damaged = new Set(options.damaged)
   const known = new Map(
     remembered.map(({ bytes, ...set }) => [set.id, { ...listedSet({ name: headName(set.id), bytes }), ...set }]),
   )
@@ -44,7 +47,10 @@ export async function readCatalog(target: Target, inventory: Inventory, options:
     if (!rereads && known.has(set.id) && inventory.has(set.head)) return set
     // A listing may not show a set that has just been written.
     const head = await readSetHead(target, set, driveId)
-    return head && { ...set, ...(isIncomplete(head) && { isIncomplete: true }) }
+    if (!head) return undefined
+    const isDamaged =
+      rereads && [...head.parts, ...head.packs].some((object) => !inventory.has(object) || damaged.has(object.name))
+    return { ...set, ...(isIncomplete(head) && { isIncomplete: true }), ...(isDamaged && { isDamaged: true }) }
   }
   const catalog: Catalog = { sets: [], unreadable: [], missing: [] }
   const candidates = inOrder([...known.values(), ...inventory.sets.filter(({ id }) => !known.has(id))])

@@ -14,11 +14,18 @@ const PERIODS = [
   ['monthly', monthOf],
 ] as const
 
+/** The number of days, weeks and months that have a set. */
+export function periodsOf(sets: readonly { timeMs: number }[]): BackupKeep {
+  const count = (periodOf: (date: Date) => number): number =>
+    new Set(sets.map(({ timeMs }) => periodOf(new Date(timeMs)))).size
+  return { daily: count(dayOf), weekly: count(weekOf), monthly: count(monthOf) }
+}
+
 /** The entries of a catalog that can be removed. A set is displaced only by sets that are at least as useful. */
 export function expiredIn({ sets, unreadable, missing }: Catalog, keep: BackupKeep, nowMs: number): Set<ListedSet> {
-  const complete = sets.filter(({ isIncomplete }) => !isIncomplete)
-  const incomplete = sets.filter(({ isIncomplete }) => isIncomplete)
-  const ranks = [complete, incomplete, missing, unreadable]
+  const intact = sets.filter(({ isIncomplete, isDamaged }) => !isIncomplete && !isDamaged)
+  const partial = sets.filter(({ isIncomplete, isDamaged }) => isIncomplete ?? isDamaged)
+  const ranks = [intact, partial, missing, unreadable]
   return new Set(
     ranks.flatMap((rank, i) => {
       const expired = new Set(expiredSets(inOrder(ranks.slice(0, i + 1).flat()), keep, nowMs))

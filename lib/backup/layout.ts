@@ -15,6 +15,8 @@ const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex')
 export interface ListedSet extends BackupSet {
   number: number
   head: StoredObject
+  /** An object of the set is missing or damaged. This is looked up only before sets are removed. */
+  isDamaged?: true
 }
 
 export function newSetId(number: number, timeMs: number): string {

@@ -32,7 +32,7 @@ export class Ledger {
     const { plan, target, writer, driveId, clock } = this.#options
     this.#diskId = isWriter(inventory, writer) ? await diskIdOf(target, inventory) : undefined
     const remembered = plan.disks?.find(({ id }) => id === this.#diskId)?.sets
-    const found = await readCatalog(target, inventory, { driveId, remembered, rereads })
+    const found = await readCatalog(target, inventory, { driveId, remembered, rereads, damaged: plan.damaged })
     // Pruning has removed these. Forged names must not make the loss of a set look like that.
     const expired = plan.keep && expiredIn({ ...found, unreadable: [] }, plan.keep, clock.nowMs())
     return this.#keep({ ...found, missing: found.missing.filter((set) => !expired?.has(set)) })

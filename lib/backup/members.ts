@@ -12,27 +12,37 @@ import { Reader, Writer } from '../util/codec.js'
 import { newMembersName, type Inventory } from './layout.js'
 import type { Target } from './target.js'
 
-/** Stores the records unless the target has them. `mayDelete`: the objects that they replace are deleted. */
+/**
+ * Stores the records unless the target has them. `mayDelete`: the objects that they replace are deleted, and so are the
+ * unreadable ones that a check has reported as `damaged`.
+ */
 export async function writeMembers(
   target: Target,
   { members }: Inventory,
   { digest, records, sealsPrivately }: Membership,
   mayDelete: boolean,
+  damaged: ReadonlySet<string>,
 ): Promise<void> {
   if (!digest) return
   if (sealsPrivately) throw fail('EBUSY', SEALS_PRIVATELY)
-  for (const object of members)
-    if (object.name.includes(digest.toString('hex')) && (await recordsIn(target, object))) return
-  const w = new Writer()
-  w.uint(records.length)
-  for (const { bytes } of records) w.bytes(bytes)
-  const name = newMembersName(digest)
-  await target.put(name, target.seal(name, w.take(), { isInFirstEpoch: true }))
+  const isCurrent = ({ name }: StoredObject): boolean => name.includes(digest.toString('hex'))
+  let stored: StoredObject | undefined
+  for (const object of members.filter(isCurrent)) if (await recordsIn(target, object)) stored = object
+  if (!stored) {
+    const w = new Writer()
+    w.uint(records.length)
+    for (const { bytes } of records) w.bytes(bytes)
+    const name = newMembersName(digest)
+    await target.put(name, target.seal(name, w.take(), { isInFirstEpoch: true }))
+  }
+  if (!mayDelete) return
   const ids = new Set(records.map(({ id }) => id))
-  // A record that no longer counts may still be a key's only way to an older set.
-  for (const older of mayDelete ? members : [])
-    if (((await recordsIn(target, older)) ?? []).every((bytes) => ids.has(recordId(bytes))))
-      await target.remove(older.name)
+  for (const older of members.filter((object) => object !== stored)) {
+    const found = await recordsIn(target, older)
+    // A record that no longer counts may still be a key's only way to an older set, and a read may fail only once.
+    const isUseless = found?.every((bytes) => ids.has(recordId(bytes))) ?? (isCurrent(older) || damaged.has(older.name))
+    if (isUseless) await target.remove(older.name)
+  }
 }
 
 /** Merges the records of a target into those of a new store. */

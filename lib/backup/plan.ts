@@ -1,14 +1,14 @@
 /** The options and the state of one backup, as the index of the device keeps them. */
-import type { AddBackupOptions, BackupKeep, BackupStatus } from '../api/backups.js'
+import type { AddBackupOptions, BackupStatus } from '../api/backups.js'
 import { fail } from '../errors.js'
 import { parseAddress } from '../store/backends/load.js'
 import { Backoff } from '../util/backoff.js'
 import type { RememberedSet } from './catalog.js'
+import { keepFor } from './keep.js'
 import { DAY_MS } from './layout.js'
 
 const MINUTE_MS = 60_000
 const MAX_RETRY_MS = 60 * MINUTE_MS
-const DEFAULT_KEEP: BackupKeep = { daily: 7, weekly: 4, monthly: 12 }
 
 export interface BackupPlan extends Pick<BackupStatus, 'name' | 'address' | 'everyMs' | 'keep' | 'lastSuccessMs'> {
   /** Sealed like those of a back end, in base64. */
@@ -52,12 +52,7 @@ export function checkedOptions(
     throw fail('USAGE', 'the number of sets to keep must be a whole number, 0 or more')
   if (keepAll && counts.length > 0)
     throw fail('USAGE', '--keep-all cannot be combined with --keep-daily, --keep-weekly or --keep-monthly')
-  const keep = {
-    daily: keepDaily ?? DEFAULT_KEEP.daily,
-    weekly: keepWeekly ?? DEFAULT_KEEP.weekly,
-    monthly: keepMonthly ?? DEFAULT_KEEP.monthly,
-  }
-  return { name, address: parseAddress(options.address).href, everyMs, checkEveryMs, keep: keepAll ? null : keep }
+  return { name, address: parseAddress(options.address).href, everyMs, checkEveryMs, keep: keepFor(options, [], []) }
 }
 
 /** Whether the daemon should start a run now. A time in the future means that the clock was set back. */

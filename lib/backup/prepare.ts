@@ -57,9 +57,8 @@ export interface PrepareOptions {
   mayReplace: (other: WriterRecord | undefined) => boolean
 }
 
-/** Throws EEXIST if the target belongs to another backup. */
+/** Throws EEXIST if the target belongs to another backup. Call `target.begin` first. */
 export async function prepareTarget(target: Target, { own, isPruned, mayReplace }: PrepareOptions): Promise<void> {
-  await target.begin()
   const inventory = await target.list()
   if (inventory.writer && !isWriter(inventory, own)) {
     const other = await readWriter(target, inventory)

@@ -99,12 +99,12 @@ export class BackupRun {
 
   /** `unchangedMs` is set if the newest set was still current at that time. */
   async #save(): Promise<{ set: ListedSet; unchangedMs?: number }> {
-    const { target, keep, ledger } = this.#options
+    const { target, keep, ledger, damaged } = this.#options
     const listing = await this.#prune('if due')
     // The set would otherwise include contents that have long been overwritten.
     await this.#host.replica.finalize()
     await this.#flush()
-    await writeMembers(target, listing.inventory, this.#host.membership, keep !== null)
+    await writeMembers(target, listing.inventory, this.#host.membership, keep !== null, damaged)
     const unchangedMs = this.#host.clock.nowMs()
     const current = await this.#currentSet(listing, this.#fingerprint())
     if (current) return { set: current, unchangedMs }
@@ -132,7 +132,7 @@ export class BackupRun {
     if (!keep) return listing
     const { inventory, catalog } = listing
     const options = { keep, catalog, nowMs: clock.nowMs(), driveId: keys.driveId, isUrgent: when === 'urgently' }
-    // A set whose head has been damaged must not displace an intact one.
+    // A set that has been damaged must not displace an intact one.
     if (isPruneDue(inventory, options)) options.catalog = await ledger.read(inventory, { rereads: true })
     else if (when === 'if due') return listing
     const { removedSets, freedBytes } = await prune(target, inventory, options)
@@ -177,7 +177,7 @@ export class BackupRun {
 
   async #writeSet({ inventory, catalog }: Listing): Promise<ListedSet> {
     const { chunks, clock, collector, journal } = this.#host
-    const { target, keep, onProgress } = this.#options
+    const { target, keep, damaged, onProgress } = this.#options
     const setNumber = nextSetNumber(catalog)
     journal.end()
     const options = { target, setNumber, isPruned: keep !== null, onProgress }
@@ -195,7 +195,7 @@ export class BackupRun {
       head = await this.#copySnapshot(setId, content, parts)
       const now = await this.#list()
       // A removal during the run has changed the key of the objects since.
-      await writeMembers(target, now, this.#host.membership, keep !== null)
+      await writeMembers(target, now, this.#host.membership, keep !== null, damaged)
       if (!content.reused.every((pack) => now.has(pack)))
         throw fail('EIO', `data was removed from ${target.shown} during the backup; run the backup again`)
     } catch (error) {

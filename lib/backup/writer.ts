@@ -3,6 +3,7 @@
  * newest record in `writers/` names it. That record also shows that the target is the right one, and is mounted.
  */
 import { createHash } from 'node:crypto'
+import type { BackupKeep } from '../api/backups.js'
 import { fail } from '../errors.js'
 import type { Inventory } from './layout.js'
 import type { Target } from './target.js'
@@ -12,6 +13,8 @@ export interface WriterRecord {
   device: string
   deviceName: string
   backupName: string
+  /** The retention, for a backup that continues this one. Null: all sets. Absent in the records of release 1.0. */
+  keep?: BackupKeep | null
 }
 
 /** Identifies a backup of a device: 32 hex digits. */

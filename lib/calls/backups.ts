@@ -5,6 +5,17 @@ import { boolean, count, described, flag, nullable, optional, since, text, textM
 import { abortSignal, progress } from './params.js'
 
 const name = arg('name', text)
+const addOptions = options({
+  address: text,
+  credentials: optional(textMap),
+  everyMs: optional(nullable(count)),
+  checkEveryMs: since(6, optional(nullable(count))),
+  keepDaily: optional(count),
+  keepWeekly: optional(count),
+  keepMonthly: optional(count),
+  keepAll: optional(boolean),
+  takeOver: optional(boolean),
+})
 
 export const BACKUP_CALLS = {
   backups: {
@@ -14,23 +25,8 @@ export const BACKUP_CALLS = {
     rest: { summary: 'List the backups of this device, and whether they are overdue' },
   },
   // A token must not make the daemon write to its machine's folders, load plug-ins, or end the owner's backups.
-  addBackup: {
-    access: 'owner',
-    params: [
-      name,
-      options({
-        address: text,
-        credentials: optional(textMap),
-        everyMs: optional(nullable(count)),
-        checkEveryMs: since(6, optional(nullable(count))),
-        keepDaily: optional(count),
-        keepWeekly: optional(count),
-        keepMonthly: optional(count),
-        keepAll: optional(boolean),
-        takeOver: optional(boolean),
-      }),
-    ],
-  },
+  addBackup: { access: 'owner', params: [name, addOptions] },
+  previewBackup: { access: 'owner', params: [name, addOptions] },
   removeBackup: { access: 'owner', params: [name] },
   backupSets: {
     access: 'read-drive',

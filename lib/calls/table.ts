@@ -37,6 +37,7 @@ import {
   type Field,
 } from './fields.js'
 import { FILLING_CALLS, paths } from './filling.js'
+import { HISTORY_CALLS } from './history.js'
 import { INVITATION_CALLS } from './invitations.js'
 import { KEY_CALLS } from './keys.js'
 import { LOCAL_CALLS } from './local.js'
@@ -169,6 +170,7 @@ export const DRIVE_CALLS = {
       summary: 'Restore a file or folder to its state at a given time (milliseconds since 1970) or in a snapshot',
     },
   },
+  ...HISTORY_CALLS,
   ...TRASH_CALLS,
   ...SNAPSHOT_CALLS,
   ...LOCAL_CALLS,

@@ -2,7 +2,7 @@
  * What was, on a device that reads the drive: told of a path, brought back, and let
  * go of when it is past the retention.
  */
-import type { FileHandle, OnProgress, RestoreOptions, RestoreReport, VersionLog, Place } from '../api.js'
+import type { FileHandle, OnProgress, RestoreOptions, RestoreReport, RetentionLoss, VersionLog, Place } from '../api.js'
 import { timeSlice, turn, type Clock, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import type { Files } from '../file/files.js'
@@ -17,6 +17,7 @@ import type { ReadEngine } from '../file/read.js'
 import type { FormerAvailability } from './former-availability.js'
 import { FormerFile } from './former-file.js'
 import { contentAt, restore, type RestoreParts } from './restore.js'
+import { retentionLoss } from './retention-loss.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { Past } from '../tree/past.js'
@@ -90,6 +91,15 @@ export class Retention {
   #restoreParts(): RestoreParts {
     const { replica: { tree, history }, keys } = this.#p
     return { ...this.#p, tree, history, past: this.#past(), canWrite: keys.canWrite }
+  }
+
+  /** As DriveApi.previewRetention. */
+  async preview(value: string): Promise<RetentionLoss | null> {
+    const { replica, posix, clock, keys } = this.#p
+    // The latest changes have no rows in the history yet.
+    if (keys.canWrite) await posix.sync()
+    await replica.finalize()
+    return retentionLoss(replica, value, clock.nowMs())
   }
 
   /** Makes all devices drop their history. `sweep` frees it here. Throws EROFS without the full key. */

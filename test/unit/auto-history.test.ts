@@ -190,6 +190,30 @@ test('deleting everything can be undone, for a week even if less than a tenth of
   t.ok(await w.isBack('/5', times[5], files[5]), 'the oldest goes first')
 })
 
+test('a preview counts the history that a retention or a cache limit would drop', async (t) => {
+  const w = await setUp(t)
+  const lossOf = async (value: string) => {
+    const { loss } = await w.drive.previewRetention(value)
+    return loss && [loss.versions, loss.deletedFiles, loss.bytes]
+  }
+  await write(w.drive, '/photo', randomBytes(MIB))
+  await write(w.drive, '/notes', randomBytes(100))
+  await w.moment()
+  await w.drive.rm('/photo')
+  await w.moment(5 * DAY_MS)
+  await write(w.drive, '/notes', randomBytes(100))
+  t.alike(await lossOf('0'), [1, 1, MIB + 100], 'with the change of a moment ago')
+  t.alike(await lossOf('1d'), [0, 1, MIB])
+  for (const value of ['10d', 'auto', '1y']) t.is(await lossOf(value), null)
+  t.is(await codeOf(() => lossOf('soon')), 'USAGE')
+  t.ok((await w.drive.previewCache(0)).historyBytes >= MIB)
+  t.is((await w.drive.previewCache(20 * MIB)).historyBytes, 0)
+  await w.drive.setConfig('retention', '10d')
+  t.alike(await lossOf('auto'), [0, 0, 0], 'the automatic history can give way')
+  w.drive.replica.share()
+  t.alike(await lossOf('9d'), [0, 0, 0], 'other devices may have older history')
+})
+
 test('history ends after 30 days', async (t) => {
   const w = await setUp(t)
   await write(w.drive, '/old', Buffer.from('old'))

@@ -306,7 +306,7 @@ test('with keepAll nothing is deleted, and credentials are stored encrypted', as
     clock.advance(400 * DAY_MS)
   }
   t.is((await drive.backupSets('usb')).sets.length, 3)
-  await t.exception(drive.addBackup('usb', { address: target.address }), /use --keep-all/)
+  await t.exception(drive.addBackup('usb', { address: target.address, keepDaily: 7 }), /use --keep-all/)
   t.absent(`${String(drive.db.getMeta('backups'))} ${JSON.stringify(await drive.status())}`.includes('sesame'))
 })
 
