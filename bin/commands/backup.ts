@@ -1,8 +1,10 @@
 import type { Command } from 'commander'
 import type { AddBackupOptions, BackupCheck, BackupReport, BackupStatus } from '../../lib/api/backups.js'
+import { keepText } from '../../lib/backup/keep.js'
 import { fail } from '../../lib/errors.js'
 import { noteMinutes } from '../amounts.js'
 import { readAddress } from '../backend-option.js'
+import { confirmRetention } from '../backup-retention.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { EXIT } from '../exit-codes.js'
 import { formatBytes, formatProgress, visible, writeJson, writeLine } from '../output.js'
@@ -19,6 +21,7 @@ interface Options extends GlobalOptions {
   keepMonthly?: string
   keepAll?: boolean
   takeOver?: boolean
+  yes?: boolean
   data?: boolean
   json?: boolean
 }
@@ -31,7 +34,10 @@ interface Request {
 }
 
 const ACTIONS: Record<string, { takes: (keyof Options)[]; act(request: Request): Promise<number | void> }> = {
-  add: { takes: ['every', 'checkEvery', 'keepDaily', 'keepWeekly', 'keepMonthly', 'keepAll', 'takeOver'], act: add },
+  add: {
+    takes: ['every', 'checkEvery', 'keepDaily', 'keepWeekly', 'keepMonthly', 'keepAll', 'takeOver', 'yes'],
+    act: add,
+  },
   run: { takes: ['json'], act: runNow },
   list: { takes: ['json'], act: list },
   check: { takes: ['data', 'json'], act: check },
@@ -58,6 +64,7 @@ copy of the output of \`dfs key\` in a safe place.`,
     .option('--keep-monthly <count>', 'with add: keep the last set of this many months (default: 12)')
     .option('--keep-all', 'with add: never delete anything from the target')
     .option('--take-over', 'with add: use a target that another device has been writing to')
+    .option('-y, --yes', 'with add: do not ask before existing sets expire')
     .option('--data', 'with check: also read and verify all file contents')
     .option('--json', 'with run, list or check: print JSON')
     .addHelpText(
@@ -66,7 +73,8 @@ copy of the output of \`dfs key\` in a safe place.`,
 Actions:
   add NAME TARGET   add a backup, or replace its options. TARGET is a folder,
                     s3://BUCKET/PREFIX?endpoint=URL&region=NAME, or plugin:PACKAGE. Access keys
-                    are read and saved as for dfs backend
+                    are read and saved as for dfs backend. Leaving out a --keep option never
+                    shortens the retention that the target has
   run [NAME]        run one backup now, or all of them
   list [NAME]       list the backups of this device (the default), or the sets of one
   check [NAME]      look for missing and damaged data; exits with code 5 if there is any
@@ -111,7 +119,7 @@ async function add({ context, name, target, options }: Request): Promise<void> {
     ...(await readAddress(target, { isBackup: true })),
   }
   const drive = await context.drive()
-  const { notices } = await drive.addBackup(name, wanted)
+  const { notices } = await drive.addBackup(name, await confirmRetention(context, name, wanted, options))
   if (!context.quiet) for (const notice of notices) context.notice(notice)
   const { everyMs } = (await drive.backups()).find((backup) => backup.name === name)!
   const schedule =
@@ -228,7 +236,7 @@ function rowOf({ name, address, everyMs, keep, lastSuccessMs, isOverdue }: Backu
     name,
     shownAddress(address),
     everyMs === null ? 'never' : formatSpan(everyMs),
-    keep ? `${keep.daily} daily, ${keep.weekly} weekly, ${keep.monthly} monthly` : 'all',
+    keepText(keep),
     (lastSuccessMs === null ? 'none' : formatAge(lastSuccessMs)) + (isOverdue ? ' (overdue)' : ''),
   ]
 }

@@ -1,10 +1,12 @@
 import type { Command } from 'commander'
 import { noteMinutes, settingText } from '../amounts.js'
+import { confirmLoss, shouldAsk } from '../confirm-loss.js'
 import { run, usage, type GlobalOptions } from '../context.js'
+import { retentionLossText } from '../history-loss.js'
 import { visible, writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
 
-interface Options extends GlobalOptions { json?: boolean; dir?: string }
+interface Options extends GlobalOptions { json?: boolean; dir?: string; yes?: boolean }
 
 export function define(command: Command): void {
   command
@@ -16,6 +18,7 @@ In durations, m and min mean minutes, and mo means months of 30 days.
 With --dir, the replication setting applies to one folder and everything in it. A subfolder can
 override it.`)
     .option('--dir <path>', 'show or change the replication of this folder in the drive')
+    .option('-y, --yes', 'do not ask before a shorter retention drops history')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Actions:
@@ -39,6 +42,10 @@ Examples:
         return writeTable([['NAME', 'VALUE', 'DESCRIPTION'], ...settings.map((s) => [s.path === undefined ? s.name : `${s.name} of ${visible(s.path)}`, s.value ?? `${s.default} (default)`, s.about])])
       }
       if (name === undefined) throw usage(`dfs config ${action} requires the name of a setting; list the settings with dfs config`)
+      const change = async (to: string | null): Promise<void> => {
+        if (name === 'retention' && dir === undefined && shouldAsk(options)) await confirmLoss(await retentionLossText(drive, to ?? '0'), 'Change the retention?')
+        await drive.setConfig(name, to, dir)
+      }
       switch (action) {
         case 'get': {
           const setting = (await drive.config(dir)).find((s) => s.name === name)
@@ -47,11 +54,11 @@ Examples:
         }
         case 'set':
           if (value === undefined) throw usage(`dfs config set ${name} requires a value`)
-          await drive.setConfig(name, settingText(name, value), dir)
+          await change(settingText(name, value))
           if (name === 'retention' || name === 'lost-after') noteMinutes(context, name, value)
           break
         case 'unset':
-          await drive.setConfig(name, null, dir)
+          await change(null)
           break
         default:
           throw usage(`unknown action '${action}'; use list, get, set or unset`)

@@ -1,13 +1,14 @@
 import { Option, type Command } from 'commander'
 import type { DriveApi, GcOptions, GcReport } from '../../lib/api.js'
-import { fail } from '../../lib/errors.js'
-import { askYesOrNo, canAsk } from '../ask.js'
+import { askYesOrNo } from '../ask.js'
+import { confirmLoss, shouldAsk } from '../confirm-loss.js'
 import { run, type GlobalOptions } from '../context.js'
 import { formerText } from '../former.js'
+import { retentionLossText } from '../history-loss.js'
 import { historyText } from '../history-text.js'
 import { formatBytes, progressLine, writeJson } from '../output.js'
 
-type Options = GlobalOptions & { json?: boolean; keepHistory?: boolean; history?: boolean }
+type Options = GlobalOptions & { json?: boolean; keepHistory?: boolean; history?: boolean; yes?: boolean }
 
 export function define(command: Command): void {
   command
@@ -19,6 +20,7 @@ restored here. On a terminal it asks first. History with a fixed retention is ke
 that is needed by a device that has not seen the deletion yet.`)
     .option('--keep-history', 'keep the automatic history of this device')
     .addOption(new Option('--history', 'purge all previous versions and deleted files on all devices, whatever the retention').conflicts('keepHistory'))
+    .option('-y, --yes', 'do not ask before history is dropped')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -47,12 +49,14 @@ Examples:
 /** Asks a person before history is lost. */
 async function wishesFor(drive: DriveApi, options: Options): Promise<GcOptions> {
   if (options.keepHistory) return { keepHistory: true }
-  const isAsking = canAsk() && !options.json
+  const isAsking = shouldAsk(options)
   if (options.history) {
-    if (isAsking && !(await askYesOrNo('Purge all previous versions and deleted files on all devices?'))) throw fail('EINTR', 'nothing was purged')
+    if (isAsking) await confirmLoss(await retentionLossText(drive, '0'), 'Purge the history?')
     return { purgeHistory: true }
   }
-  const history = isAsking ? (await drive.status()).history : undefined
-  if (!history?.isAuto || !history.bytes) return {}
+  if (!isAsking) return {}
+  const { history } = await drive.status()
+  // The latest deletions may not be counted yet.
+  if (!history?.isAuto || !history.bytes) return { keepHistory: history?.isAuto }
   return { keepHistory: !(await askYesOrNo(`The history of this device ${historyText(history)}. Free it too?`)) }
 }

@@ -5,6 +5,7 @@ import type { MountRequest } from '../../lib/client/mounting.js'
 import { canonicalDir, makeMountpoint } from '../../lib/service/mountpoint.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { runsAlready, serveHere, startDaemon, waitForForeground } from '../launch.js'
+import { confirmCacheLimit } from '../history-loss.js'
 import { cacheOption, parseCache } from '../cache-option.js'
 import { EXIT } from '../exit-codes.js'
 import { addServedOptions, serversOf, type ServedOptions } from '../served-options.js'
@@ -48,6 +49,7 @@ async function serve(context: Context, options: Options): Promise<number> {
   await running?.close()
   if (running) throw runsAlready(config.store, running.pid)
   const servers = serversOf(options, config)
+  await confirmCacheLimit(context, parseCache(options.cache))
   const mount = await requestOf(options)
   const wishes = { create: config.isNode, ...servers, ...(mount && { mount: mount.request }), refuseMounts: options.mount === false, cache: parseCache(options.cache) }
   try {

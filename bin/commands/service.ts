@@ -7,6 +7,7 @@ import { findUnit, install, planInstall, uninstall, type Installed, type Plan } 
 import { Systemd, type Unit, type UnitState } from '../../lib/service/systemd/units.js'
 import type { Scope } from '../../lib/service/systemd/unit-file.js'
 import { parseSize } from '../amounts.js'
+import { confirmCacheLimit } from '../history-loss.js'
 import { cacheOption, parseCache } from '../cache-option.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { addNetworkOptions } from '../network-options.js'
@@ -120,7 +121,7 @@ function on(work: (context: Context, unit: Unit, options: Words) => Promise<numb
 }
 
 async function doInstall(context: Context, options: InstallWords): Promise<void> {
-  parseCache(options.cache)
+  await confirmCacheLimit(context, parseCache(options.cache))
   if (options.options && typeof options.mount !== 'string') throw usage('-o requires --mount DIR')
   if (options.options) (await import('../../mount/options.js')).parseMountOptions(options.options)
   const number = (name: string, text: string | undefined) => {

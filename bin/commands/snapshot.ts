@@ -1,5 +1,8 @@
 import type { Command } from 'commander'
 import type { Snapshot } from '../../lib/api/snapshots.js'
+import { fail } from '../../lib/errors.js'
+import { plural } from '../../lib/status/wording.js'
+import { confirmLoss, shouldAsk } from '../confirm-loss.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { namesIn } from '../device-names.js'
 import { formatBytes, pathFields, progressLine, visible, writeJson } from '../output.js'
@@ -8,6 +11,7 @@ import { formatTime } from '../time.js'
 
 interface Options extends GlobalOptions {
   json?: boolean
+  yes?: boolean
 }
 
 export function define(command: Command): void {
@@ -20,6 +24,7 @@ drive. The folder .dfs is at the top of the drive; it is never listed, so type i
 A snapshot copies no file contents, and appears on all devices. It does not need history, and is
 kept until you remove it. To get files back, copy them out with cp or dfs get.`,
     )
+    .option('-y, --yes', 'with remove: do not ask for confirmation')
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',
@@ -43,6 +48,7 @@ async function perform(
   path: string | undefined,
   options: Options,
 ): Promise<void> {
+  if (options.yes && action !== 'remove') throw usage('--yes applies only to dfs snapshot remove')
   switch (action) {
     case 'list':
       if (name !== undefined) throw usage('dfs snapshot list takes no arguments')
@@ -92,9 +98,22 @@ async function create(context: Context, name: string, given: string | undefined,
   context.say(`Created the snapshot /.dfs/snapshots/${visible(name)} of ${visible(snapshot.path)}: ${size}`)
 }
 
-async function remove(context: Context, name: string, { json }: Options): Promise<void> {
+async function confirmRemoval(context: Context, name: string): Promise<void> {
+  const drive = await context.drive()
+  const find = async (): Promise<Snapshot | undefined> => (await drive.snapshots()).find((one) => one.name === name)
+  const snapshot = await find()
+  if (!snapshot) return
+  const { createdMs, files, bytes } = snapshot
+  const loss = `The snapshot ${visible(name)} of ${formatTime(createdMs)} has ${plural(files, 'file')} (${formatBytes(bytes)}).`
+  await confirmLoss(loss, 'Remove it on all devices?')
+  if ((await find())?.createdMs !== createdMs)
+    throw fail('EBUSY', `the snapshot '${name}' was removed or replaced meanwhile; run dfs snapshot list`)
+}
+
+async function remove(context: Context, name: string, options: Options): Promise<void> {
+  if (shouldAsk(options)) await confirmRemoval(context, name)
   await (await context.drive()).removeSnapshot(name)
-  if (json) return writeJson({ removed: name })
+  if (options.json) return writeJson({ removed: name })
   context.say(`Removed the snapshot ${visible(name)}`)
 }
 

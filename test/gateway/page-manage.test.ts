@@ -1,5 +1,6 @@
 /** The trash, earlier states, backups, devices and logins, in a real browser with two devices. */
 import test from 'brittle'
+import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { LAN_HOST, openPage } from '../helpers/browser.js'
@@ -192,4 +193,30 @@ test('devices are invited, renamed, paused and removed; a login ends', async (t)
   await page.goto((await anna.ok('web', '--no-open')).trim())
   await page.getByText('This folder is empty.').waitFor()
   t.alike(faultsIn(problems), [])
+})
+
+test('no click drops history without asking', async (t) => {
+  const { anna, page } = await twoWithPage(t)
+  await anna.ok('config', 'set', 'retention', 'auto')
+  writeFileSync(anna.path('photo'), randomBytes(2_000_000))
+  await anna.ok('sync', '--wait')
+  rmSync(anna.path('photo'))
+  await until('the deletion is history', async () => (await anna.status()).history!.bytes! >= 2_000_000)
+  await go(page, 'Status')
+  await page.locator('li', { hasText: 'Free space' }).getByRole('button').click()
+  await page.getByText(/^Freed /).waitFor()
+  const enter = async (label: RegExp, value: string, loss: RegExp): Promise<void> => {
+    await page.getByLabel(label).fill(value)
+    await page.getByLabel(label).press('Enter')
+    await page.getByRole('dialog').getByText(loss).waitFor()
+  }
+  await enter(/Cache size/, '0.001', /drops up to 1/)
+  await button(page, 'Cancel').click()
+  await enter(/^retention/, '', /1 deleted file/)
+  await button(page, 'Cancel').click()
+  t.ok((await anna.ok('trash')).includes('/photo'))
+  await enter(/^retention/, '0', /whole history/)
+  await button(page, 'Drop history').click()
+  await page.getByText('Set retention to 0.').waitFor()
+  t.absent((await anna.status()).history)
 })

@@ -20,5 +20,6 @@ export type Checks = [
   Provides<Json<Api.MergePreview>, Page.MergePreview>,
   Provides<Json<Api.SettingStatus>, Page.Setting>,
   Provides<Json<Api.ChainMember>, Page.Member>,
+  Provides<Json<Api.RetentionLoss>, Page.RetentionLoss>,
   Provides<Json<Api.Progress>, Page.Progress>,
 ]

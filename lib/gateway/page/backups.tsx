@@ -1,7 +1,7 @@
 /** The state of this device's backups, and the drive's snapshots. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { call, queryOf, work } from './api.js'
+import { call, get, queryOf, work } from './api.js'
 import { Prompt } from './dialog.js'
 import { ago, bytes, dayAndTime, plural, sentence } from './format.js'
 import { Icon } from './icons.js'
@@ -163,10 +163,13 @@ function Snapshots({ mayWrite }: { mayWrite: boolean }): JSX.Element {
       reload()
     })
   }
-  const remove = ({ name }: Snapshot): void =>
+  const remove = ({ name, createdMs, files, bytes: size }: Snapshot): void =>
     attempt(async () => {
-      const text = 'The snapshot is deleted on all devices. Your current files do not change.'
+      const text = `The snapshot has ${plural(files, 'file')} (${bytes(size)}), and is deleted on all devices. Your current files do not change.`
       if (!(await choose(`Delete the snapshot “${name}”?`, text, ['Delete snapshot']))) return
+      const now = await get<Snapshot[]>(queryOf('snapshots'))
+      if (!now.some((one) => one.name === name && one.createdMs === createdMs))
+        throw new Error(`The snapshot “${name}” was deleted or replaced meanwhile.`)
       await call('removeSnapshot', { name })
       notify(`Deleted the snapshot “${name}”.`)
       reload()

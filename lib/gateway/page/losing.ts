@@ -1,5 +1,6 @@
 /** Warns before an action that cannot be undone, and offers to turn on the drive's history. */
-import { call, get, queryOf } from './api.js'
+import { get, queryOf } from './api.js'
+import { changeSetting } from './history-loss.js'
 import { homePlace } from './places.js'
 import { choose } from './questions.js'
 import type { Setting } from './types.js'
@@ -11,7 +12,8 @@ export const HISTORY_IS_OFF =
   'History is off, so deleted and replaced files cannot be restored. If you turn it on, dfs keeps them for up to 30 days, as long as the disk has room.'
 
 export async function turnOnHistory(): Promise<void> {
-  await call('setConfig', { name: 'retention', value: 'auto' })
+  // Another device may have set a longer retention since the page was loaded.
+  await changeSetting({ name: 'retention', default: '0' }, 'auto')
 }
 
 /** Resolves to whether the action may proceed. `action` is the label of the button, such as 'Delete'. */

@@ -1,10 +1,11 @@
 /** The status view: data safety, traffic, maintenance and settings. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { call, get, queryOf, work } from './api.js'
+import { get, queryOf, work } from './api.js'
 import { Chain } from './chain.js'
 import { typed } from './dialog.js'
 import { ago, bytes, limitIn, number, plural, sentence } from './format.js'
+import { changeCache, changeSetting } from './history-loss.js'
 import { Icon } from './icons.js'
 import { lazy } from './loading.js'
 import { Mailboxes } from './mailboxes.js'
@@ -88,12 +89,12 @@ function Space({ status }: { status: Status }): JSX.Element {
     const text = typed(event, 'limit')
     attempt(async () => {
       const limit = limitIn(text, GB)
-      await call('setCache', { bytes: limit })
+      if (!(await changeCache(limit))) return
       notify(
         limit === null
           ? 'This device now keeps all files.'
           : `This device now keeps at most ${bytes(limit)}. Other files are downloaded when you open them.`,
-        () => call('setCache', { bytes: limitBytes }),
+        async () => void (await changeCache(limitBytes)),
       )
     })
   }
@@ -129,7 +130,7 @@ type Report = Record<'found' | 'mended' | 'chunks' | 'fetched' | 'bytesFreed', n
   left?: { damaged: number; missing: number }
 }
 
-const TASKS: { name: string; text: string; about: string; said(report: Report): string }[] = [
+const TASKS: { name: string; args?: object; text: string; about: string; said(report: Report): string }[] = [
   {
     name: 'scrub',
     text: 'Verify data',
@@ -148,6 +149,7 @@ const TASKS: { name: string; text: string; about: string; said(report: Report): 
   },
   {
     name: 'gc',
+    args: { keepHistory: true },
     text: 'Free space',
     about: 'Releases the space of deleted files that the history no longer keeps.',
     said: (r) => `Freed ${bytes(r.bytesFreed)}.`,
@@ -163,7 +165,12 @@ function Maintenance({ status }: { status: Status }): JSX.Element {
       try {
         notify(
           task.said(
-            await work<Report>(task.name, {}, (progress) => set({ name: task.name, progress, stop }), stop.signal),
+            await work<Report>(
+              task.name,
+              task.args ?? {},
+              (progress) => set({ name: task.name, progress, stop }),
+              stop.signal,
+            ),
           ),
         )
       } catch (error) {
@@ -219,10 +226,10 @@ function Settings(): JSX.Element {
   const save = (event: SubmitEvent, setting: Setting): void => {
     const value = typed(event, 'value').trim()
     attempt(async () => {
-      await call('setConfig', { name: setting.name, value: value === '' ? null : value })
+      if (!(await changeSetting(setting, value === '' ? null : value))) return
       await load()
       notify(value ? `Set ${setting.name} to ${value}.` : `Reset ${setting.name} to ${setting.default}.`, async () => {
-        await call('setConfig', { name: setting.name, value: setting.value })
+        await changeSetting(setting, setting.value)
         await load()
       })
     })

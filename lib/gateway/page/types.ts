@@ -80,6 +80,13 @@ export interface Status {
     running: { bytes: number; totalBytes: number } | null
   }
 }
+export interface RetentionLoss {
+  retentionMs: number
+  becomesAuto: boolean
+  versions: number
+  deletedFiles: number
+  bytes: number
+}
 export interface Device {
   device: string
   name: string

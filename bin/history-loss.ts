@@ -1,0 +1,59 @@
+/** Tells the user how much history a shorter retention or a smaller cache drops. */
+import { existsSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import type { DriveApi } from '../lib/api.js'
+import { Client } from '../lib/client/client.js'
+import { connect } from '../lib/client/connect.js'
+import { isDfsError } from '../lib/errors.js'
+import { plural } from '../lib/status/wording.js'
+import { shortSpan } from '../lib/util/amounts.js'
+import { canAsk } from './ask.js'
+import { confirmLoss, ifSupported } from './confirm-loss.js'
+import type { Context } from './context.js'
+import { historyText } from './history-text.js'
+import { formatBytes } from './output.js'
+
+/** Undefined if this value of `retention` drops nothing. */
+export async function retentionLossText(drive: DriveApi, value: string): Promise<string | undefined> {
+  const loss = (await ifSupported(drive.previewRetention(value)))?.loss
+  if (loss === null) return undefined
+  if (loss === undefined) {
+    const { history } = await drive.status()
+    return history && `This may drop history on all devices. The history of this device ${historyText(history)}.`
+  }
+  const { retentionMs, becomesAuto, versions, deletedFiles, bytes } = loss
+  const part = retentionMs === 0 ? 'the whole history' : `the history that is older than ${shortSpan(retentionMs)}`
+  const amount = `${plural(versions, 'previous version')} and ${plural(deletedFiles, 'deleted file')}`
+  const rest = becomesAuto ? ' Newer history is dropped too when space is short.' : ''
+  return `This drops ${part} on all devices: at least ${amount} (${formatBytes(bytes)}).${rest}`
+}
+
+/** Call it before --cache is applied. Leaves the store closed, so that a daemon can open it. */
+export async function confirmCacheLimit(context: Context, limitBytes: number | null | undefined): Promise<void> {
+  if (typeof limitBytes !== 'number' || !canAsk() || !existsSync(join(context.config.store, 'keys'))) return
+  const bytes = await historyBeyond(context, limitBytes)
+  if (bytes === 0) return
+  const loss = `With this cache size, this device drops up to ${formatBytes(bytes)} of previous versions and deleted files.`
+  await confirmLoss(loss, 'Change the cache size?')
+}
+
+async function historyBeyond(context: Context, limitBytes: number): Promise<number> {
+  let drive: DriveApi | undefined
+  const umask = process.umask(0o077)
+  try {
+    const { store } = context.config
+    // Root installs services for other users, and must not create files in their stores.
+    const isOwn = statSync(store).uid === process.geteuid?.()
+    drive = await (isOwn ? connect(store, { passphrase: () => context.passphrase() }) : Client.connect(store))
+    if (!drive) return 0
+    const preview = await ifSupported(drive.previewCache(limitBytes))
+    return preview?.historyBytes ?? (await drive.status()).history?.bytes ?? 0
+  } catch (error) {
+    // A store that has not synced yet and a storage device have no history of their own.
+    if (isDfsError(error, 'STORE_JOINING') || isDfsError(error, 'KEY_KIND')) return 0
+    throw error
+  } finally {
+    await drive?.close()
+    process.umask(umask)
+  }
+}
