@@ -21,6 +21,7 @@ import { listOf, plural } from '../../lib/status/wording.js'
 import { parseSeconds } from '../amounts.js'
 import { askYesOrNo, canAsk } from '../ask.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
+import { historyText } from '../history-text.js'
 import { leaveProgress } from '../leave-progress.js'
 import { ended, leaveCurrentFolder, leaving } from '../leave.js'
 import { foldersText } from '../local-text.js'
@@ -234,6 +235,7 @@ function question(
     status && `${status.deviceName} will leave the drive ${status.name || status.drive}.`,
     `The keys and all data in ${store} will be deleted.`,
     localLoss !== undefined && `This includes ${localLoss}, which no other device has.`,
+    status?.history?.isAuto && `The history of this device is not handed over. It ${historyText(status.history)}.`,
     remaining && remainingText(remaining),
     unit && `The service ${unit.name} will be uninstalled.`,
     backups.length > 0 &&

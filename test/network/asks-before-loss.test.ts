@@ -6,6 +6,7 @@ import type { BackupStatus } from '../../lib/api.js'
 import { Drive } from '../../lib/drive.js'
 import { DAY_MS, MovableClock, writeRandom } from '../helpers/backups.js'
 import { TestDevice } from '../helpers/devices.js'
+import { IS_LONG } from '../helpers/long.js'
 import { onTerminal } from '../helpers/terminal.js'
 
 /** A device on which `work` was done ten days ago. */
@@ -34,10 +35,14 @@ test('history stays if the user declines a shorter retention, a purge or a small
     await drive.rm('/photo')
   })
   await declines(t, anna, ['config', 'set', 'retention', '1d'], /older than 1d.* 1 deleted file \(2/)
-  await declines(t, anna, ['config', 'unset', 'retention'], /whole history.* 1 deleted file/)
-  await declines(t, anna, ['gc', '--history'], /whole history.* 1 deleted file/)
-  await declines(t, anna, ['serve', '--cache', '0'], /drops up to 2/)
+  if (IS_LONG) {
+    await declines(t, anna, ['config', 'unset', 'retention'], /whole history.* 1 deleted file/)
+    await declines(t, anna, ['gc', '--history'], /whole history.* 1 deleted file/)
+    await declines(t, anna, ['serve', '--cache', '0'], /drops up to 2/)
+    await declines(t, anna, ['discard', '--force'], /not handed over.* takes 2/)
+  }
   t.ok((await anna.ok('trash')).includes('/photo'))
+  if (!IS_LONG) return
   t.is((await onTerminal(anna, ['config', 'set', 'retention', '0', '--yes'], [['[y/N]', 'n']])).code, 0)
   t.is((await anna.ok('config', 'get', 'retention')).trim(), '0')
 })
@@ -48,6 +53,8 @@ test('a snapshot is removed only if the user agrees', async (t) => {
     await drive.createSnapshot('submitted')
   })
   await declines(t, anna, ['snapshot', 'remove', 'submitted'], /has 1 file \(100/)
+  t.ok((await anna.ok('snapshot', 'list')).includes('submitted'))
+  if (!IS_LONG) return
   t.is((await onTerminal(anna, ['snapshot', 'remove', 'submitted'], [['[y/N]', 'y']])).code, 0)
   t.alike(await anna.json('snapshot', 'list'), { snapshots: [] })
 })
