@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import type { Path } from '../../lib/api.js'
+import { fail } from '../../lib/errors.js'
 import { destinations } from '../../lib/transfer/copy.js'
 import { run, usage } from '../context.js'
 
@@ -19,7 +20,15 @@ Examples:
       const drive = await context.drive()
       const from: Path[] = []
       for await (const { path } of context.entries(sources)) from.push(path)
-      for (const { source, to } of await destinations(drive, drive, from, await context.target(args.at(-1)!))) await drive.rename(source, to)
+      const moves = await destinations(drive, drive, from, await context.target(args.at(-1)!))
+      const taken = new Map<string, Path>()
+      for (const { source, to } of moves) {
+        const key = Buffer.from(to).toString('latin1')
+        const other = taken.get(key)
+        if (other && !Buffer.from(other).equals(Buffer.from(source))) throw fail('EEXIST', `${other.toString()} and ${source.toString()} would both become ${to.toString()}; rename one of them first`)
+        taken.set(key, source)
+      }
+      for (const { source, to } of moves) await drive.rename(source, to)
       await drive.sync()
     }))
 }
