@@ -220,3 +220,25 @@ test('local folders are encrypted, and survive a new passphrase, a copy and a ne
     t.ok(existsSync(join(dir, LOCAL_STORE, 'keys')), 'a store that cannot be opened is left alone')
   }
 })
+
+test('an orphan that has come back since it was listed is not deleted', async (t) => {
+  const drive = await newDrive(t)
+  await writeFiles(drive, { '/p/d/file': 'only copy' })
+  await drive.makeLocal('/p/d')
+  await drive.rm('/p', { recursive: true })
+  const [{ id, isOrphaned }] = (await drive.localFolders()).folders
+  t.ok(isOrphaned)
+  await drive.mkdir('/p')
+  await until('the orphan is back', async () => (await localPaths(drive)).join() === '/p/d')
+  t.is(await codeOf(() => drive.deleteLocal(id)), 'EINVAL')
+  t.is(await readLocal(drive, '/p/d', 'file'), 'only copy')
+})
+
+test('the local store is kept if its root seems empty although it has files', async (t) => {
+  const drive = await newDrive(t)
+  await writeFiles(drive, { '/d/file': 'only copy' })
+  await drive.makeLocal('/d')
+  drive.local.opened!.local.tree.rows.isEmptyDir = () => true
+  await drive.close()
+  t.ok(existsSync(join(drive.dir, LOCAL_STORE)))
+})
