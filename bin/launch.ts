@@ -11,6 +11,7 @@ import { Client } from '../lib/client/client.js'
 import { isKeyFileSealed } from '../lib/keys/keyfile.js'
 import { fail, isDfsError } from '../lib/errors.js'
 import { usage, type Context, type GlobalOptions } from './context.js'
+import { passOnPassphraseFiles } from './needed-paths.js'
 import { checkFirstMount, refuseUncreatable, requireMountSupport } from './mount-checks.js'
 import { joinByKeyFile, tellNode } from './node.js'
 import { progressLine } from './output.js'
@@ -25,6 +26,7 @@ export async function startDaemon(context: Context, options: GlobalOptions, { wa
   const isCreating = await prepareStart(context, wishes)
   const { store, deviceName, network, replication } = context.config
   if (deviceName) process.env.NODE_ID = deviceName
+  passOnPassphraseFiles(context.config)
   return reachDaemon({
     ...wishes, freezeMs, store, network, ...(cache !== undefined && { cache }), ...(replication !== undefined && { replication }), script: SCRIPT, signal: context.signal,
     onRunning: async (client) => {

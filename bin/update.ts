@@ -1,6 +1,7 @@
 /** `dfs put --move`, and `--update` for `put` and `get`. */
 import { statfsSync } from 'node:fs'
 import type { DriveApi, Path } from '../lib/api.js'
+import { Client } from '../lib/client/client.js'
 import { fail, isDfsError } from '../lib/errors.js'
 import { matchesAny } from '../lib/local/patterns.js'
 import { plural } from '../lib/status/wording.js'
@@ -9,11 +10,13 @@ import { nameOf, type CopyOptions } from '../lib/transfer/copy.js'
 import { HostFiles } from '../lib/transfer/host.js'
 import { checkLocalPath, checkRemovable, realPath, syncToolOf } from '../lib/transfer/local-checks.js'
 import { measure, progressOf } from '../lib/transfer/measure.js'
+import { driveDataIn, NeededFiles } from '../lib/transfer/needed-files.js'
 import type { Pair, Skip } from '../lib/transfer/pairs.js'
 import { SourceRemover } from '../lib/transfer/source-remover.js'
 import { Updater, type UpdateOptions } from '../lib/transfer/updater.js'
 import { usage, type Context } from './context.js'
 import { comparable } from './local-text.js'
+import { neededPaths } from './needed-paths.js'
 import { formatBytes, pathFields, progressLine, visible, writeJson, writeLine } from './output.js'
 import { hostXattrs } from './xattrs.js'
 
@@ -40,8 +43,7 @@ export async function updateDrive(
 ): Promise<void> {
   const { store, node } = context.config
   const { move = false, force = false, dryRun } = wishes
-  const roots = sources.map(realPath)
-  for (const root of roots) {
+  for (const root of sources.map(realPath)) {
     await checkLocalPath(root, { store, isSource: true })
     if (move) await checkRemovable(root, force)
   }
@@ -66,11 +68,15 @@ export async function updateDrive(
       const path = comparable(folder.to)
       if (folders.has(path) || (!folder.there && !path.includes('.git/') && matchesAny(patterns, nameOf(folder.to))))
         return { reason: 'local', text: 'it would be a local folder; copy it through the mount' }
+      const data = move && driveDataIn(names)
+      if (data) return { reason: 'needed', text: data }
       const text = move ? syncToolOf(folder.source, names) : undefined
       return text === undefined ? undefined : { reason: 'synced', text }
     }
     const freeBytes = (): number => statfsSync(store).bavail * statfsSync(store).bsize
-    const remover = move ? new SourceRemover({ host, drive, comparer, roots, sync }) : undefined
+    const daemonPid = drive instanceof Client && !node ? drive.pid : undefined
+    const needed = move ? new NeededFiles(neededPaths(context.config, status!, daemonPid)) : undefined
+    const remover = needed ? new SourceRemover({ host, drive, comparer, needed, sync }) : undefined
     const parts = { from: host, to: drive, sync, comparer, remover, excludes, freeBytes: node ? undefined : freeBytes }
     const named = sources.map((path) => ({ path, name: path }))
     await perform(context, { sources: named, target: await context.target(target), copy }, wishes, parts)

@@ -1,13 +1,16 @@
 /**
  * Copies one batch of an update. Everything is built in temporary folders, made durable, and then renamed into place, so
  * that even a crash leaves no partial file under a real name.
+ *
+ * In a drive, folders are created under their real names instead. If two devices create the same folder while they are
+ * apart, the merge yields one folder, but if they rename folders to the same name, it keeps both.
  */
 import type { Path, Stats } from '../api.js'
 import { fail, ifThere, isDfsError } from '../errors.js'
-import { ACL_DEFAULT, EMPTY_ACL } from '../tree/acl.js'
+import { ACL_ACCESS, ACL_DEFAULT, EMPTY_ACL } from '../tree/acl.js'
 import { nameOf, type Copier } from './copy.js'
 import { HostFiles, join, type Files } from './host.js'
-import { isSkipped, skipFor, type Pair } from './pairs.js'
+import { isMainOfUnit, isSkipped, keepUnitsWhole, skipFor, type Pair } from './pairs.js'
 import { forEachAtOnce } from './slots.js'
 
 const AT_ONCE = 16
@@ -35,8 +38,10 @@ export class BatchCopy {
    * Copies the pairs, in which each folder precedes its contents, and marks those that fail as skipped. `links` has the
    * pairs that become hard links to the copy of another.
    */
-  async run(pairs: readonly Pair[], links: ReadonlyMap<Pair, Pair>): Promise<void> {
+  async run(all: readonly Pair[], links: ReadonlyMap<Pair, Pair>): Promise<void> {
     const { to, sync } = this.#destination
+    const created = to instanceof HostFiles ? new Set<Pair>() : await this.#createFolders(all)
+    const pairs = all.filter((pair) => !created.has(pair))
     const folders = pairs.filter(({ stats }) => stats.type === 'directory')
     try {
       await this.#build(pairs, links)
@@ -44,13 +49,53 @@ export class BatchCopy {
       if (!(to instanceof HostFiles)) await this.#setAttributes(folders.splice(0))
       await sync?.()
       const tops = pairs.filter(({ parent }) => !parent || !this.#built.has(parent))
-      await eachPair(tops, (pair) => this.#place(pair))
+      await eachPair(
+        tops.filter((pair) => !isMainOfUnit(pair)),
+        (pair) => this.#place(pair),
+      )
+      const mains = tops.filter(isMainOfUnit)
+      // Without its main file, the next run recognizes a new copy as unfinished.
+      keepUnitsWhole(mains.filter(({ there }) => !there))
+      await eachPair(mains, (pair) => this.#place(pair))
       this.#built.clear()
     } finally {
       for (const path of this.#temporaries.values()) await to.rm(path, { recursive: true, force: true }).catch(() => {})
     }
     await this.#setAttributes(folders)
-    for (const parent of this.#temporaries.keys()) if (parent) await this.#restore(parent)
+    await this.#restoreAll(this.#temporaries.keys())
+  }
+
+  /**
+   * Creates folders in their places, and returns them. Each gets its attributes before its contents, because a resumed
+   * move corrects only the attributes of empty folders.
+   */
+  async #createFolders(pairs: readonly Pair[]): Promise<Set<Pair>> {
+    const { to, copier } = this.#destination
+    const created = new Set<Pair>()
+    const left = new Set(pairs.filter(({ stats }) => stats.type === 'directory'))
+    for (;;) {
+      const level = [...left].filter(({ parent, isIndivisible }) => !isIndivisible && !(parent && left.has(parent)))
+      if (level.length === 0) return created
+      for (const pair of level) left.delete(pair)
+      await eachPair(level, async (pair) => {
+        await to.mkdir(pair.to, { mode: OWNER_BITS })
+        created.add(pair)
+        await this.#dropInheritedAcls(pair.to)
+        await copier.copyAttributes(pair.source, pair.stats, pair.to)
+      })
+      await this.#restoreAll(level.filter((pair) => created.has(pair)).map(({ parent }) => parent))
+    }
+  }
+
+  /** The copies must have the ACLs of their sources, and inherit none. */
+  async #dropInheritedAcls(folder: Path): Promise<void> {
+    const { to } = this.#destination
+    if (!(await to.listXattrs(folder)).some((name) => name.equals(ACL_DEFAULT))) return
+    await to.setXattr(folder, ACL_DEFAULT, EMPTY_ACL)
+    if (to instanceof HostFiles) return
+    // This also clears the mode.
+    await to.setXattr(folder, ACL_ACCESS, EMPTY_ACL)
+    await to.chmod(folder, OWNER_BITS)
   }
 
   async #build(pairs: readonly Pair[], links: ReadonlyMap<Pair, Pair>): Promise<void> {
@@ -79,9 +124,7 @@ export class BatchCopy {
       const temporary = await to.temporary(path)
       await to.mkdir(temporary, { mode: OWNER_BITS })
       this.#temporaries.set(parent, temporary)
-      // The copies must have the ACLs of their sources, and inherit none.
-      if ((await to.listXattrs(temporary)).some((name) => name.equals(ACL_DEFAULT)))
-        await to.setXattr(temporary, ACL_DEFAULT, EMPTY_ACL)
+      await this.#dropInheritedAcls(temporary)
     }
     return this.#temporaries.get(parent)!
   }
@@ -101,6 +144,10 @@ export class BatchCopy {
   #setAttributes(folders: readonly Pair[]): Promise<void> {
     const { copier } = this.#destination
     return eachPair(folders, (pair) => copier.copyAttributes(pair.source, pair.stats, this.#built.get(pair) ?? pair.to))
+  }
+
+  #restoreAll(folders: Iterable<Pair | undefined>): Promise<void> {
+    return forEachAtOnce(new Set(folders), AT_ONCE, async (folder) => folder && this.#restore(folder))
   }
 
   /** Undoes what adding files has done to the attributes of a folder. Another user's folder refuses that. */

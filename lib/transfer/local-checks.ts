@@ -5,6 +5,7 @@ import type { Path } from '../api.js'
 import { fail } from '../errors.js'
 import { isWithin, mountOf, readMountTable } from '../util/mount-table.js'
 import { orElse } from '../util/processes.js'
+import { driveDataIn } from './needed-files.js'
 
 /** The names by which other sync tools mark their folders. A plain `.dropbox` is also in the home folder. */
 const MARKERS: [tool: string, name: RegExp][] = [
@@ -66,10 +67,10 @@ export async function checkRemovable(path: Buffer, isForced: boolean): Promise<v
       `${shown(at)} is on a file system of the type ${type}; if it shows this very drive, a move would delete the only copy, so add --force only if it does not`,
     )
   for (let folder = at; folder !== posix.dirname(folder); folder = posix.dirname(folder)) {
-    const why = syncToolOf(
-      bytesOf(folder),
-      orElse([], () => readdirSync(bytesOf(folder), 'buffer')),
-    )
+    const names = orElse([], () => readdirSync(bytesOf(folder), 'buffer'))
+    const data = driveDataIn(names)
+    if (data) throw fail('USAGE', `${shown(folder)}: ${data}; to copy files from there, use --update instead of --move`)
+    const why = syncToolOf(bytesOf(folder), names)
     if (why) throw fail('USAGE', `${shown(folder)}: ${why}`)
   }
 }

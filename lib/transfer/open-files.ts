@@ -1,25 +1,59 @@
+/**
+ * Finds the files that programs can write to. They are matched by inode, because a program may know a file under any
+ * path: through a hard link, a bind mount, or the mounts of a container. Source: proc(5).
+ */
 import { constants, lstatSync, readFileSync, statSync } from 'node:fs'
-import { isWithin } from '../util/mount-table.js'
+import { posix } from 'node:path'
+import { deviceNumber } from '../util/mount-table.js'
 import { linksIn, orElse, processFolders } from '../util/processes.js'
+import type { Pair } from './pairs.js'
 
 /** A shared, writable mapping in /proc/PID/maps. It outlives its descriptor. */
-const MAPPED = /^\S+ .w.s \S+ \S+ \S+ +(\/.*)$/gm
+const MAPPED = /^\S+ .w.s \S+ (\w+):(\w+) (\d+) +(\/.*)$/gm
 
-/** The files below `roots` that a program can write to at any moment, as `DEVICE:INODE`. */
-export function filesBeingWritten(roots: readonly Buffer[]): Set<string> {
-  const folders = roots.map((root) => root.toString('latin1'))
-  const isWanted = (path: string): boolean => folders.some((folder) => isWithin(path, folder))
-  const found = new Set<string>()
-  const add = (path: string): void => {
-    const stats = orElse(undefined, () => statSync(Buffer.from(path, 'latin1')))
-    if (stats?.isFile()) found.add(`${stats.dev}:${stats.ino}`)
+interface Writer {
+  /** As the program sees it, in Latin-1. */
+  path: string
+  /** Called only if the inode number matches, because stat(2) hangs on an unreachable network file system. */
+  device(): number | undefined
+}
+
+/** The state at the time of its construction. */
+export class OpenFiles {
+  readonly #byInode = new Map<number, Writer[]>()
+
+  constructor() {
+    for (const process of processFolders({ isAny: true })) {
+      for (const { link, target } of linksIn(`${process}/fd`)) {
+        // The mode of the link shows how the file was opened.
+        if (!target.startsWith('/') || !(orElse(0, () => lstatSync(link).mode) & constants.S_IWUSR)) continue
+        this.#add(inodeOf(link), { path: target, device: () => orElse(undefined, () => statSync(link).dev) })
+      }
+      for (const [, major, minor, ino, path] of textOf(`${process}/maps`).matchAll(MAPPED))
+        this.#add(Number(ino), { path, device: () => deviceNumber(parseInt(major, 16), parseInt(minor, 16)) })
+    }
   }
-  for (const process of processFolders({ isAny: true })) {
-    // The mode of the link shows how the file was opened.
-    for (const { link, target } of linksIn(`${process}/fd`))
-      if (isWanted(target) && orElse(0, () => lstatSync(link).mode) & constants.S_IWUSR) add(link)
-    for (const [, path] of orElse('', () => readFileSync(`${process}/maps`, 'latin1')).matchAll(MAPPED))
-      if (isWanted(path)) add(path)
+
+  isWritable({ source, stats }: Pair): boolean {
+    const writers = stats.type === 'file' ? this.#byInode.get(stats.ino) : undefined
+    if (!writers) return false
+    // Btrfs and overlayfs report several device numbers for one file, so the same name counts as well.
+    const name = posix.basename(Buffer.from(source).toString('latin1'))
+    return writers.some((writer) => posix.basename(writer.path) === name || writer.device() === stats.dev)
   }
-  return found
+
+  #add(ino: number, writer: Writer): void {
+    if (!this.#byInode.has(ino)) this.#byInode.set(ino, [])
+    this.#byInode.get(ino)!.push(writer)
+  }
+}
+
+/** fdinfo has the number since Linux 5.14. */
+function inodeOf(link: string): number {
+  const listed = /^ino:\s*(\d+)$/m.exec(textOf(link.replace('/fd/', '/fdinfo/')))
+  return listed ? Number(listed[1]) : orElse(-1, () => statSync(link).ino)
+}
+
+function textOf(path: string): string {
+  return orElse('', () => readFileSync(path, 'latin1'))
 }

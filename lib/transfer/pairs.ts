@@ -25,14 +25,23 @@ export interface Pair {
   /** Set once the pair has been given up. */
   skip?: Skip
   /** It belongs with other files (units.ts). A move removes these last, so that a resumed move sees all of them. */
-  isInUnit?: boolean | undefined
+  unit?: Unit | undefined
+  /** A new folder that must not be merged with one that another device creates under the same name. */
+  isIndivisible?: boolean
+}
+
+export interface Unit {
+  /** Those that the walk has found so far. */
+  readonly members: Pair[]
+  /** The member by which the unit is recognized. It is the last to appear in a new copy, and the last to be removed. */
+  readonly main: Pair
 }
 
 /** By name in Latin-1. */
 export type Listing = Map<string, Stats>
 
 export interface Skip {
-  reason: 'newer' | 'differs' | 'type' | 'special' | 'local' | 'in-use' | 'attributes' | 'synced' | 'error'
+  reason: 'newer' | 'differs' | 'type' | 'special' | 'local' | 'in-use' | 'attributes' | 'synced' | 'needed' | 'error'
   text: string
 }
 
@@ -51,7 +60,27 @@ export function isSkipped(pair: Pair | undefined): boolean {
   return pair !== undefined && (pair.skip !== undefined || isSkipped(pair.parent))
 }
 
-export function hasSameTime({ stats: { mtimeMs }, there }: Pair): boolean {
+export function isMainOfUnit(pair: Pair): boolean {
+  return pair.unit?.main === pair
+}
+
+/** Gives up the pairs that belong with one that has been given up. */
+export function keepUnitsWhole(pairs: readonly Pair[]): void {
+  const causes = new Map<Unit, Pair | undefined>()
+  for (const pair of pairs) {
+    const { unit } = pair
+    if (!unit || isSkipped(pair)) continue
+    if (!causes.has(unit))
+      causes.set(
+        unit,
+        unit.members.find(({ skip }) => skip),
+      )
+    const cause = causes.get(unit)
+    if (cause) pair.skip = { reason: cause.skip!.reason, text: `it belongs with ${cause.source.toString()}` }
+  }
+}
+
+export function hasSameTime({ stats: { mtimeMs }, there }: Pick<Pair, 'stats' | 'there'>): boolean {
   const rounded = TIME_STEPS_MS.map((stepMs) => Math.floor(mtimeMs / stepMs) * stepMs)
   return there !== undefined && [mtimeMs, ...rounded].some((ms) => Math.abs(ms - there.mtimeMs) < SAME_MS)
 }
@@ -93,11 +122,12 @@ async function childrenOf({ from, to, excludes, review }: Walk, parent: Pair): P
     to: join(parent.to, name),
     there: copies?.get(keys[i]),
     parent,
-    isInUnit: parent.isInUnit,
+    unit: parent.unit,
   }))
+  for (const child of children) parent.unit?.members.push(child)
   if (!parent.skip)
     await review?.(parent, new Map(children.map((child, i) => [keys[i], child])), copies ?? new Map<string, Stats>())
-  return children
+  return children.sort((a, b) => Number(isMainOfUnit(a)) - Number(isMainOfUnit(b)))
 }
 
 export async function list(files: Files, folder: Path): Promise<Listing> {

@@ -1,14 +1,19 @@
 /** Removes the sources of a move, once their copies are durable and have been read back. */
 import { lstatSync, rmdirSync, unlinkSync } from 'node:fs'
 import type { Path } from '../api.js'
-import { codeOf } from '../errors.js'
+import { codeOf, isDfsError } from '../errors.js'
+import { orElse } from '../util/processes.js'
 import { eachPair } from './batch-copy.js'
 import type { Comparer } from './comparer.js'
 import { hasSameXattrs, linkKey } from './copy.js'
 import type { Files, HostFiles } from './host.js'
-import { filesBeingWritten } from './open-files.js'
-import type { Pair, Skip } from './pairs.js'
+import type { NeededFiles } from './needed-files.js'
+import { OpenFiles } from './open-files.js'
+import { hasSameTime, isSkipped, keepUnitsWhole, type Pair, type Skip } from './pairs.js'
 
+const NEEDED: Skip = { reason: 'needed', text: 'dfs needs it to open, read or restore a drive' }
+const CONTESTED: Skip = { reason: 'differs', text: 'another source has a newer file for the same destination' }
+const REPLACED: Skip = { reason: 'differs', text: 'the drive has a different version' }
 const IN_USE: Skip = { reason: 'in-use', text: 'a program has it open for writing' }
 const CHANGED: Skip = { reason: 'in-use', text: 'it has changed during the move; add --update to replace its copy' }
 /** Labels that the machine gives to its files, and that mean nothing elsewhere. */
@@ -18,8 +23,7 @@ export interface RemoverParts {
   host: HostFiles
   drive: Files
   comparer: Comparer
-  /** The absolute paths of the sources, without symlinks. */
-  roots: readonly Buffer[]
+  needed: NeededFiles
   sync(): Promise<void>
 }
 
@@ -30,24 +34,34 @@ export class SourceRemover {
   readonly #folders: Path[] = []
   /** The names of a file are removed together, so that a resumed move still sees that they belong together. */
   readonly #linked = new Map<string, Pair[]>()
-  readonly #inUnits: Pair[] = []
-  #written: ReadonlySet<string> | undefined
+  readonly #postponed: Pair[] = []
+  #open: OpenFiles | undefined
+  /** The paths in other sources whose files may replace the copy of a pair. The updater sets this. */
+  rivalsOf: (pair: Pair) => Path[] = () => []
 
   constructor(parts: RemoverParts) {
     this.#p = parts
   }
 
-  /** Gives up the files whose copies would be outdated at once. */
+  /** Gives up the files that must stay where they are, and those whose copies would be outdated at once. */
   skipUnfit(pairs: readonly Pair[]): void {
-    this.#written ??= filesBeingWritten(this.#p.roots)
-    for (const pair of pairs) if (this.#written.has(`${pair.stats.dev}:${pair.stats.ino}`)) pair.skip ??= IN_USE
+    const open = (this.#open ??= new OpenFiles())
+    const units = new Set(pairs.map(({ unit }) => unit))
+    for (const pair of [...pairs, ...[...units].flatMap((unit) => unit?.main ?? [])]) {
+      if (isSkipped(pair)) continue
+      if (this.#p.needed.has(pair)) pair.skip = NEEDED
+      else if (open.isWritable(pair)) pair.skip = IN_USE
+    }
+    keepUnitsWhole(pairs)
   }
 
   /** `compared` has the pairs that were just found to be equal. Returns the pairs that it has dealt with. */
   async remove(pairs: readonly Pair[], compared: ReadonlySet<Pair>): Promise<Pair[]> {
+    const contested = new Set<Pair>()
+    await eachPair(pairs, async (pair) => (await this.#isContested(pair)) && contested.add(pair))
     const due = pairs.flatMap((pair) => {
       if (pair.stats.type === 'directory') return (this.#folders.push(pair.source), [])
-      if (pair.isInUnit) return (this.#inUnits.push(pair), [])
+      if (pair.unit || contested.has(pair)) return (this.#postponed.push(pair), [])
       const key = linkKey(pair.stats)
       if (key === undefined) return pair
       const names = this.#linked.get(key) ?? []
@@ -58,9 +72,10 @@ export class SourceRemover {
     return this.#removeFiles(due, compared)
   }
 
-  /** Removes the units, the files that have further names outside of the sources, and then the empty folders. */
+  /** Removes the postponed files, those that have further names outside of the sources, and then the empty folders. */
   async finish(): Promise<Pair[]> {
-    const last = await this.#removeFiles([this.#inUnits, ...this.#linked.values()].flat(), new Set())
+    await eachPair(this.#postponed, async (pair) => (await this.#isContested(pair)) && (pair.skip = CONTESTED))
+    const last = await this.#removeFiles([this.#postponed, ...this.#linked.values()].flat(), new Set())
     for (const folder of this.#folders.reverse()) {
       try {
         if (!folder.toString().endsWith('/')) rmdirSync(folder)
@@ -77,15 +92,41 @@ export class SourceRemover {
     await eachPair(pairs, async (pair) => (pair.skip = await this.#whatIsLost(pair)))
     const unread = pairs.filter((pair) => pair.stats.type === 'file' && !pair.skip && !compared.has(pair))
     const equal = await comparer.equal(unread)
-    for (const pair of unread) if (!equal.has(pair)) pair.skip ??= CHANGED
-    this.#written = undefined
+    for (const pair of unread) if (!equal.has(pair)) pair.skip ??= hasChanged(pair) ? CHANGED : REPLACED
+    await eachPair(
+      pairs,
+      async (pair) => compared.has(pair) && (await this.#isReplaced(pair)) && (pair.skip = REPLACED),
+    )
+    for (const pair of pairs) if (pair.unit && hasChanged(pair)) pair.skip ??= CHANGED
+    this.#open = undefined
     this.skipUnfit(pairs)
     const unlinked = new Set<string | undefined>()
-    for (const pair of pairs) if (!pair.skip) this.#unlink(pair, unlinked)
+    for (const pair of pairs) if (!isSkipped(pair)) this.#unlink(pair, unlinked)
     // A resumed move copies the times of these folders again.
     for (const folder of new Set(pairs.map(({ parent }) => parent)))
       if (folder) await host.utimes(folder.source, folder.stats.atimeMs, folder.stats.mtimeMs).catch(() => {})
     return pairs
+  }
+
+  /** Whether this command, or its next run, could replace the copy with a file from another source. */
+  async #isContested(pair: Pair): Promise<boolean> {
+    const { host, drive } = this.#p
+    for (const rival of pair.stats.type === 'directory' ? [] : this.rivalsOf(pair)) {
+      const stats = await host.lstat(rival).catch((error: unknown) => {
+        if (!isDfsError(error, 'ENOENT') && !isDfsError(error, 'ENOTDIR')) throw error
+      })
+      if (!stats || stats.type === 'directory') continue
+      const there = await drive.lstat(pair.to)
+      if (stats.mtimeMs > there.mtimeMs && !hasSameTime({ stats, there })) return true
+    }
+    return false
+  }
+
+  /** Whether a file that the drive had already has changed while the rest of its batch was being copied. */
+  async #isReplaced({ stats, to, there }: Pair): Promise<boolean> {
+    const now = await this.#p.drive.lstat(to)
+    const hasKnownTime = now.mtimeMs === there!.mtimeMs || hasSameTime({ stats, there: now })
+    return now.ino !== there!.ino || now.size !== stats.size || !hasKnownTime
   }
 
   async #whatIsLost({ source, stats, to }: Pair): Promise<Skip | undefined> {
@@ -103,9 +144,7 @@ export class SourceRemover {
     const { source, stats } = pair
     const key = linkKey(stats)
     try {
-      const now = lstatSync(source)
-      const isSame = (['ino', 'size', 'mtimeMs'] as const).every((field) => now[field] === stats[field])
-      if (!isSame || (now.ctimeMs !== stats.ctimeMs && !unlinked.has(key))) return void (pair.skip = CHANGED)
+      if (hasChanged(pair, { ignoresCtime: unlinked.has(key) })) return void (pair.skip = CHANGED)
       unlinkSync(source)
       if (key !== undefined) unlinked.add(key)
       this.removed++
@@ -113,4 +152,10 @@ export class SourceRemover {
       pair.skip = { reason: 'error', text: `it was copied, but cannot be removed (${codeOf(error)})` }
     }
   }
+}
+
+function hasChanged({ source, stats }: Pair, { ignoresCtime = false } = {}): boolean {
+  const now = orElse(undefined, () => lstatSync(source))
+  if (!now || (now.ctimeMs !== stats.ctimeMs && !ignoresCtime)) return true
+  return (['ino', 'size', 'mtimeMs'] as const).some((field) => now[field] !== stats[field])
 }

@@ -4,9 +4,10 @@
  */
 import type { Path, Stats } from '../api.js'
 import { JOURNALS } from '../tree/companions.js'
-import { join, type Files } from './host.js'
+import { HostFiles, join, type Files } from './host.js'
 import { hasSameTime, list, type Listing, type Pair, type Skip } from './pairs.js'
 import { dataBlocksOf } from './sparse.js'
+import { isUnedited, STALE } from './stale-copy.js'
 
 const GIT_STATE = ['HEAD', 'packed-refs', 'refs', 'reftable']
 
@@ -20,8 +21,10 @@ export interface UnitRules {
 }
 
 /** The files of a unit on both sides, by their paths below the folder. */
-interface Unit {
-  what: string
+interface Versions {
+  what: 'database' | 'git repository'
+  /** The name of `Unit.main`. A destination that has this file is complete. */
+  main: string
   sources: Listing
   copies: Listing
   /** New names for those of the destination's extra files that would override the update. */
@@ -38,20 +41,31 @@ export async function reviewUnits(
   copies: Listing,
 ): Promise<void> {
   const sources: Listing = new Map([...children].map(([name, { stats }]) => [name, stats]))
-  const members = (names: string[]): Pair[] => names.flatMap((name) => children.get(name) ?? [])
+  const unite = (main: string, names: string[]): Pair[] => {
+    const unit = { main: children.get(main)!, members: names.flatMap((name) => children.get(name) ?? []) }
+    for (const pair of unit.members) pair.unit = unit
+    return unit.members
+  }
   if (['HEAD', 'refs', 'objects'].every((name) => sources.has(name))) {
-    for (const pair of members(GIT_STATE)) pair.isInUnit = true
+    unite('HEAD', GIT_STATE)
     if (folder.there) folder.skip = await settle(rules, folder, await repositoryIn(rules, folder, sources, copies))
   }
   for (const database of databasesIn([...sources, ...copies])) {
     const names = ['', ...JOURNALS].map((suffix) => database + suffix)
     const own = (all: Listing): Listing =>
       new Map(names.flatMap((name) => (hasData(all.get(name)) ? [[name, all.get(name)!]] : [])))
-    const asides: Unit['asides'] = async (extra) =>
+    const asides: Versions['asides'] = async (extra) =>
       extra.filter((name) => name !== database).map((name) => [name, `${name}.stale`])
     if (sources.get(database)?.type !== 'file') continue
-    const skip = await settle(rules, folder, { what: 'database', sources: own(sources), copies: own(copies), asides })
-    for (const pair of members([...names, `${database}-shm`])) Object.assign(pair, { isInUnit: true, skip })
+    const skip = await settle(rules, folder, {
+      what: 'database',
+      main: database,
+      sources: own(sources),
+      copies: own(copies),
+      asides,
+    })
+    for (const pair of unite(database, [...names, `${database}-shm`])) pair.skip = skip
+    folder.isIndivisible = true
   }
 }
 
@@ -63,7 +77,12 @@ function databasesIn(files: [string, Stats][]): Set<string> {
   return new Set(files.filter(([, stats]) => hasData(stats)).flatMap(owners))
 }
 
-async function repositoryIn({ from, to }: UnitRules, folder: Pair, sources: Listing, copies: Listing): Promise<Unit> {
+async function repositoryIn(
+  { from, to }: UnitRules,
+  folder: Pair,
+  sources: Listing,
+  copies: Listing,
+): Promise<Versions> {
   const stateOf = async (files: Files, path: Path, top: Listing): Promise<Listing> => {
     const found = [...top].filter(([name]) => GIT_STATE.includes(name))
     for (const [name, { type }] of found)
@@ -71,7 +90,7 @@ async function repositoryIn({ from, to }: UnitRules, folder: Pair, sources: List
         found.push([`${name}/${inner}`, stats])
     return new Map(found.filter(([, { type }]) => type === 'file'))
   }
-  const asides: Unit['asides'] = async (extra) => {
+  const asides: Versions['asides'] = async (extra) => {
     if (!hasData(sources.get('packed-refs'))) return []
     const packed = new Set((await textOf(from, below(folder.source, 'packed-refs'))).match(/(?<= )refs\/.*/g))
     return extra
@@ -80,6 +99,7 @@ async function repositoryIn({ from, to }: UnitRules, folder: Pair, sources: List
   }
   return {
     what: 'git repository',
+    main: 'HEAD',
     sources: await stateOf(from, folder.source, sources),
     copies: await stateOf(to, folder.to, copies),
     asides,
@@ -101,7 +121,7 @@ async function textOf(files: Files, path: Path): Promise<string> {
 async function settle(
   rules: UnitRules,
   folder: Pair,
-  { what, sources, copies, asides }: Unit,
+  { what, main, sources, copies, asides }: Versions,
 ): Promise<Skip | undefined> {
   const pairs = [...sources].map(([name, stats]): Pair => ({
     source: below(folder.source, name),
@@ -111,15 +131,24 @@ async function settle(
   }))
   const [shared, extra] = [pairs.filter(({ there }) => there), [...copies.keys()].filter((name) => !sources.has(name))]
   const equal = await rules.findEqual(shared)
-  // One side is a part of the other, as after an interruption.
-  if (equal.size === shared.length && (extra.length === 0 || shared.length === pairs.length)) return undefined
+  const overriding = extra.length === 0 ? [] : await asides(extra)
+  // One side may be a part of the other after an interruption. Otherwise, one more ref or journal makes another version.
+  const isCovered = shared.length === pairs.length && (overriding.length === 0 || what === 'database')
+  const isUnfinished = extra.length === 0 && !copies.has(main)
+  if (equal.size === shared.length && (isCovered || isUnfinished)) return undefined
   if (!rules.replaces) return { reason: 'differs', text: `the drive has a different version of this ${what}` }
   const newestMs = pairs.reduce((ms, { stats }) => Math.max(ms, stats.mtimeMs), -Infinity)
   const isNewer = (pair: Pair): boolean =>
     !equal.has(pair) && !hasSameTime(pair) && pair.there!.mtimeMs > pair.stats.mtimeMs
-  if (shared.some(isNewer) || extra.some((name) => copies.get(name)!.mtimeMs > newestMs))
-    return { reason: 'newer', text: `the destination has a newer version of this ${what}` }
-  for (const [name, aside] of rules.isDryRun || extra.length === 0 ? [] : await asides(extra))
+  const newer = [
+    ...shared.filter(isNewer).map(({ to }) => to),
+    ...extra.filter((name) => copies.get(name)!.mtimeMs > newestMs).map((name) => below(folder.to, name)),
+  ]
+  if (newer.length > 0)
+    return rules.to instanceof HostFiles && newer.every((path) => isUnedited(path, folder.stats))
+      ? STALE
+      : { reason: 'newer', text: `the destination has a newer version of this ${what}` }
+  for (const [name, aside] of rules.isDryRun ? [] : overriding)
     await rules.to.rename(below(folder.to, name), below(folder.to, aside))
   return undefined
 }

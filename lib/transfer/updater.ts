@@ -8,8 +8,12 @@ import { knob } from '../knobs.js'
 import { BatchCopy, eachPair, type Destination } from './batch-copy.js'
 import type { Comparer } from './comparer.js'
 import { Copier, destinations, linkKey, type CopyOptions, type CopyReport } from './copy.js'
+import { digestFiles } from './digest.js'
+import { HostFiles } from './host.js'
 import { hasSameTime, isSkipped, pairsFrom, type Pair, type Skip, type Walk } from './pairs.js'
+import { rivalsAmong } from './rivals.js'
 import type { SourceRemover } from './source-remover.js'
+import { isUnedited, STALE } from './stale-copy.js'
 import { reviewUnits } from './units.js'
 
 /** Each may need a temporary folder, and a connection can have 1,024 of these. */
@@ -54,7 +58,9 @@ export class Updater {
   async run(sources: readonly { path: Path; name: Path }[], target: Path): Promise<UpdateReport> {
     const { remover, freeBytes, dryRun } = this.#options
     const limit = (): number => Math.min(BATCH_BYTES.value, (freeBytes?.() ?? Infinity) * FREE_SHARE)
-    for (const top of await this.#tops(sources, target)) {
+    const tops = await this.#tops(sources, target)
+    if (remover && this.#options.replaces) remover.rivalsOf = rivalsAmong(tops)
+    for (const top of tops) {
       const there = await ifThere(top.isContents ? this.#options.to.stat(top.to) : this.#options.to.lstat(top.to))
       const batch: Pair[] = []
       let roomBytes = limit()
@@ -76,7 +82,8 @@ export class Updater {
   readonly #review: Walk['review'] = async (folder, children, copies) => {
     const { from, to, replaces, remover, dryRun } = this.#options
     // The files of a private folder must stay private.
-    if (folder.there && copies.size === 0 && children.size > 0 && !dryRun) await this.#refreshAttributes(folder)
+    if (folder.there && copies.size === 0 && (children.size > 0 || folder.parent) && !dryRun)
+      await this.#refreshAttributes(folder)
     const findEqual = async (pairs: readonly Pair[]): Promise<Set<Pair>> => (await this.#findEqual(pairs)).equal
     await reviewUnits(
       { from, to, replaces: replaces && !remover, isDryRun: Boolean(dryRun), findEqual },
@@ -116,7 +123,7 @@ export class Updater {
     if (copy.signal.aborted) throw fail('EINTR', 'interrupted')
     remover?.skipUnfit(pairs)
     const { equal, compared } = await this.#findEqual(pairs.filter(({ there }) => there))
-    for (const pair of pairs) if (pair.there && !equal.has(pair)) pair.skip ??= this.#whyKept(pair)
+    for (const pair of pairs) if (pair.there && !equal.has(pair)) pair.skip ??= await this.#whyKept(pair)
     const due = pairs.filter((pair) => !equal.has(pair) && !isSkipped(pair))
     const links = this.#findLinks([...equal], due)
     if (dryRun) for (const { source } of due) await dryRun(source)
@@ -155,13 +162,24 @@ export class Updater {
     return { equal, compared }
   }
 
-  #whyKept(pair: Pair): Skip | undefined {
+  async #whyKept(pair: Pair): Promise<Skip | undefined> {
     const isSameTime = hasSameTime(pair)
     // With equal times, nothing tells which version is the later one. A local copy may have been cut short by a crash.
     if (!this.#options.replaces || (isSameTime && this.#options.comparer))
       return { reason: 'differs', text: 'the drive has a different version' }
     const isNewer = !isSameTime && pair.there!.mtimeMs > pair.stats.mtimeMs
-    return isNewer ? { reason: 'newer', text: 'the destination is newer' } : undefined
+    if (!isNewer) return undefined
+    return (await this.#isStale(pair)) ? STALE : { reason: 'newer', text: 'the destination is newer' }
+  }
+
+  /** Whether a newer plain copy has contents that the drive has given up. */
+  async #isStale(pair: Pair): Promise<boolean> {
+    const { from, to, copy } = this.#options
+    const { stats, there } = pair
+    if (!(to instanceof HostFiles) || !isUnedited(pair.to, stats)) return false
+    if (stats.type !== 'file' || there!.type !== 'file' || stats.size !== there!.size) return true
+    const [original] = await digestFiles(from, [pair.source], copy.signal)
+    return original === null || original !== (await digestFiles(to, [pair.to], copy.signal))[0]
   }
 
   #findLinks(equal: readonly Pair[], due: readonly Pair[]): Map<Pair, Pair> {

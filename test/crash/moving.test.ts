@@ -6,13 +6,13 @@ import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { dfs } from '../helpers/mount.js'
+import { moveIn } from '../helpers/moving.js'
 import { need } from '../helpers/programs.js'
 import { must, run, shell } from '../helpers/run.js'
 import { bytesOf } from '../helpers/saving.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { smallDisk } from '../helpers/small-disk.js'
 import { plantTree, TREE_SCRIPT_NEEDS } from '../posix/special-tree.js'
-import { moveIn } from './moving-child.js'
 
 test(
   '150 MiB move in on a disk of 256 MiB, and come out with their metadata',
@@ -89,7 +89,7 @@ test('after a kill at any step, each file is whole in one place, and the move co
     }
     try {
       t.alike([stderr, await broken()], ['', []], `step ${step}`)
-      await moveIn(drive, source)
+      await moveIn(drive, [`${source}/`])
       t.alike([await must('ls', ['-A', source]), await broken()], ['', []])
     } finally {
       await drive.close()

@@ -93,3 +93,41 @@ test('--update leaves no old ref or journal in effect', async (t) => {
   }
   t.is(await sh(countsIn('out')), '2\n2\n')
 })
+
+test('--move keeps back ends, backups, stores and the passphrase file of the daemon', async (t) => {
+  const cli = makeCli(t)
+  const sh = (script: string) => shell(script, { cwd: cli.dir })
+  await sh('mkdir src; echo photo > src/photo; echo a long secret > src/secret; ln -s secret src/link')
+  await cli.ok('create')
+  await cli.ok('--store', 'src/store', 'create')
+  await cli.serve('--passphrase-file', 'src/link')
+  t.is((await cli.dfs(['backend', 'set', join(cli.dir, 'src/contents')])).code, 0)
+  t.is((await cli.dfs(['--store', 'src/store', 'backup', 'add', 'disk', join(cli.dir, 'src/backup')])).code, 0)
+  await sh('echo secret > "src/by command"; mkdir src/backup/inner')
+  const move = ['put', '-r', '--move', '--force']
+  t.is((await cli.dfs(['--passphrase-command', 'cat "src/by command"', ...move, 'src/', '/'])).code, 1)
+  t.is(await sh('ls src'), 'backup\nby command\ncontents\nlink\nsecret\nstore\n')
+  t.is(await cli.ok('ls', '/'), 'photo\n')
+  t.ok(/back end, backup or mailbox/.test((await cli.fails(...move, 'src/backup/inner', '/'))[1]))
+})
+
+test('get --update fails, and keeps the copy, if the drive has gone back to an older version', async (t) => {
+  const { cli, sh, report } = await withSource(t)
+  await sh('cp -p src/d/c src/same; touch -d 2019-01-01 src/a src/same')
+  await report('put', '-u', 'src/', '/')
+  await report('get', '-u', '/', 'out')
+  await cli.ok('mv', '/a', '/b')
+  await cli.ok('mv', '/same', '/d/c')
+  t.alike(await report('get', '-u', '/', 'out'), [1, 0, '/b differs', '/d/c newer'])
+  t.is(await sh('cat out/b; rm out/b'), 'b\n')
+  t.alike(await report('get', '-u', '/', 'out'), [0, 1, '/d/c newer'])
+})
+
+test('mv refuses two sources with the same destination', async (t) => {
+  const cli = makeCli(t)
+  await shell('mkdir a b; echo a > a/f; echo b > b/f', { cwd: cli.dir })
+  await cli.ok('create')
+  await cli.ok('put', '-r', 'a', 'b', '/')
+  t.ok(/would both become \/f/.test((await cli.fails('mv', '/a/f', '/b/f', '/'))[1]))
+  t.is(await cli.ok('cat', '/a/f', '/b/f'), 'a\nb\n')
+})

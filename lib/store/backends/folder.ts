@@ -14,7 +14,7 @@ import { pacedStreamOf, type Body } from './body.js'
 import type { FolderCalls } from './folder-calls.js'
 import { folderAccess, ignoreFileError, withFolder } from './folder-process.js'
 
-const MARKER = '.dfs-backend'
+export const MARKER = '.dfs-backend'
 /** Suffix of files that are being written. */
 const PART = '.part'
 const PARALLEL_STATS = 32

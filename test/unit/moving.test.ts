@@ -1,0 +1,119 @@
+/** Moves whose evidence is incomplete, or becomes stale while they run. */
+import test from 'brittle'
+import { chmodSync, closeSync, linkSync, openSync, symlinkSync, utimesSync } from 'node:fs'
+import { join } from 'node:path'
+import { fail } from '../../lib/errors.js'
+import { ACL_DEFAULT } from '../../lib/tree/acl.js'
+import { Group } from '../helpers/group.js'
+import { driveFiles, localFiles, moveIn, plant } from '../helpers/moving.js'
+import { codeOf, scratchDir } from '../helpers/scratch.js'
+import { newDrive } from '../helpers/snapshots.js'
+import { until } from '../helpers/until.js'
+
+const PACKED = {
+  HEAD: 'ref: refs/heads/main\n',
+  'packed-refs': '1 refs/heads/main\n',
+  'refs/tags/v1': '1',
+  'objects/1': '1',
+}
+const ADVANCED = { ...PACKED, 'refs/heads/main': '2', 'objects/2': '2' }
+const DATABASE = { 'app/db': 'SQLite format 3\0', 'app/db-wal': 'rows' }
+
+test('a source that is opened under another path during the move is kept, with its journal', async (t) => {
+  const [drive, source, other] = [await newDrive(t), plant(scratchDir(t), DATABASE), join(scratchDir(t), 'other')]
+  linkSync(join(source, 'app/db'), other)
+  let fd: number | undefined
+  t.teardown(() => closeSync(fd!))
+  t.alike(await moveIn(drive, [source], { before: () => (fd ??= openSync(other, 'a')) }), ['in-use', 'in-use'])
+  t.alike(localFiles(source), DATABASE)
+})
+
+test('a source is kept if it or its copy changes after they were compared', async (t) => {
+  const [drive, dir] = [await newDrive(t), scratchDir(t)]
+  const files = { edited: 'old', overwritten: 'old', deleted: 'old' }
+  await moveIn(drive, [plant(dir, files)])
+  const before = async (call: string): Promise<void> => {
+    if (call !== 'rename') return
+    plant(dir, { edited: 'new' }, 2000)
+    await drive.fs.writeFile('/overwritten', 'new')
+    await drive.rm('/deleted')
+  }
+  await moveIn(drive, [plant(dir, { ...files, added: 'added' })], { before })
+  t.alike(localFiles(dir), { ...files, edited: 'new' })
+})
+
+test('a destination that changes during the copy is not replaced', async (t) => {
+  const [drive, dir] = [await newDrive(t), scratchDir(t)]
+  await moveIn(drive, [plant(dir, { f: 'old' })])
+  const before = (call: string): unknown => call === 'mkdir' && drive.fs.writeFile('/f', 'edited')
+  await moveIn(drive, [plant(dir, { f: 'newer' }, 2000)], { replaces: true, before })
+  t.alike([await driveFiles(drive), localFiles(dir)], [{ f: 'edited' }, { f: 'newer' }])
+})
+
+test('a source is kept if another source replaces its copy', async (t) => {
+  const drive = await newDrive(t)
+  const older = plant(scratchDir(t), { f: 'older', same: 'same' })
+  const newer = plant(scratchDir(t), { f: 'newer', same: 'same' }, 2000)
+  t.alike(await moveIn(drive, [older, newer], { replaces: true }), ['differs'])
+  t.alike([localFiles(older), localFiles(newer)], [{ f: 'older' }, {}])
+  t.alike(await driveFiles(drive), { f: 'newer', same: 'same' })
+})
+
+test('repositories that differ only by a loose ref are not mixed', async (t) => {
+  const drive = await newDrive(t)
+  for (const [target, first, second] of [
+    ['/a', PACKED, ADVANCED],
+    ['/b', ADVANCED, PACKED],
+  ] as const) {
+    await moveIn(drive, [plant(scratchDir(t), first)], { target })
+    const source = plant(scratchDir(t), second, 2000)
+    t.alike(await moveIn(drive, [source], { target, replaces: true }), ['differs'])
+    t.alike([await driveFiles(drive, target), localFiles(source)], [first, second])
+  }
+})
+
+test('the move of a repository continues after an interruption at any of its files', async (t) => {
+  const drive = await newDrive(t)
+  for (const step of Object.keys(ADVANCED).keys()) {
+    const [source, target] = [plant(scratchDir(t), ADVANCED), `/${step}`]
+    let left = step
+    const before = (call: string): void => {
+      if (call === 'rename' && left-- === 0) throw fail('ENOSPC', 'full')
+    }
+    t.is(await codeOf(() => moveIn(drive, [source], { target, before })), 'ENOSPC')
+    await moveIn(drive, [source], { target })
+    t.alike([await driveFiles(drive, target), localFiles(source)], [ADVANCED, {}])
+  }
+})
+
+test('two devices that move in while apart get one tree, and no journal beside another database', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  const common = { 'd/f': 'f', 'd/e/g': 'g' }
+  const one = plant(scratchDir(t), { ...common, ...DATABASE })
+  const two = plant(scratchDir(t), { ...common, 'd/extra': 'extra', 'app/db': 'another database' })
+  for (const dir of [one, two]) symlinkSync('f', join(dir, 'd/symlink'))
+  await group.write(
+    (drive) => moveIn(drive, [one]),
+    (drive) => moveIn(drive, [two]),
+  )
+  const [drive] = group.drives
+  await until('equal files have no conflict copies', async () => {
+    const [top, inner] = [await drive.fs.readdir('/d'), await drive.fs.readdir('/d/e')]
+    return top.length === 4 && inner.length === 1
+  })
+  t.alike(await driveFiles(drive, '/d'), { f: 'f', 'e/g': 'g', extra: 'extra', symlink: 'f' })
+  t.alike(await driveFiles(drive, '/app'), { db: DATABASE['app/db'], 'db-wal': 'rows' })
+  t.is((await drive.fs.readdir('/')).length, 3, 'only the folder of the database has a conflict copy')
+})
+
+test('new folders keep their modes and times, and inherit no ACL', async (t) => {
+  const [drive, source] = [await newDrive(t), plant(scratchDir(t), { 'd/e/f': 'f' })]
+  const entries = ['01000700ffffffff', '02000700d2040000', '04000000ffffffff', '10000700ffffffff', '20000000ffffffff']
+  await drive.setXattr('/', ACL_DEFAULT, Buffer.from(`02000000${entries.join('')}`, 'hex'))
+  utimesSync(join(source, 'd'), 1000, 1000)
+  chmodSync(join(source, 'd'), 0o750)
+  t.alike(await moveIn(drive, [join(source, 'd')]), [])
+  for (const path of ['/d', '/d/e', '/d/e/f']) t.alike(await drive.listXattrs(path), [], path)
+  const { mode, mtimeMs } = await drive.stat('/d')
+  t.alike([mode & 0o7777, mtimeMs], [0o750, 1_000_000])
+})
