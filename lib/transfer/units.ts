@@ -3,7 +3,8 @@
  * old journal or loose ref overrides the newer data beside it, so a mixture of two copies loses changes.
  */
 import type { Path, Stats } from '../api.js'
-import { JOURNALS } from '../tree/companions.js'
+import { companionKind, JOURNALS, splitSuffix } from '../tree/companions.js'
+import { headerOf } from '../vfs/file-header.js'
 import { HostFiles, join, type Files } from './host.js'
 import { hasSameTime, list, type Listing, type Pair, type Skip } from './pairs.js'
 import { dataBlocksOf } from './sparse.js'
@@ -50,7 +51,11 @@ export async function reviewUnits(
     unite('HEAD', GIT_STATE)
     if (folder.there) folder.skip = await settle(rules, folder, await repositoryIn(rules, folder, sources, copies))
   }
-  for (const database of databasesIn([...sources, ...copies])) {
+  const databases = [
+    ...(await databasesIn(rules.from, folder.source, sources)),
+    ...(await databasesIn(rules.to, folder.to, copies)),
+  ]
+  for (const database of new Set(databases)) {
     const names = ['', ...JOURNALS].map((suffix) => database + suffix)
     const own = (all: Listing): Listing =>
       new Map(names.flatMap((name) => (hasData(all.get(name)) ? [[name, all.get(name)!]] : [])))
@@ -71,10 +76,16 @@ export async function reviewUnits(
 
 const hasData = (stats: Stats | undefined): boolean => stats?.type === 'file' && stats.size > 0
 
-function databasesIn(files: [string, Stats][]): Set<string> {
-  const owners = ([name]: [string, Stats]): string[] =>
-    JOURNALS.filter((suffix) => name.endsWith(suffix)).map(({ length }) => name.slice(0, -length))
-  return new Set(files.filter(([, stats]) => hasData(stats)).flatMap(owners))
+/** The names of the databases that have a journal in this folder. */
+async function databasesIn(files: Files, folder: Path, listing: Listing): Promise<string[]> {
+  const found: string[] = []
+  for (const [name, stats] of listing) {
+    if (!hasData(stats) || !JOURNALS.some((suffix) => name.endsWith(suffix))) continue
+    const { stem, suffix } = splitSuffix(Buffer.from(name, 'latin1'))
+    const [own, main] = await Promise.all([headerOf(files, below(folder, name)), headerOf(files, join(folder, stem))])
+    if (companionKind(suffix, own, () => main) !== 'ordinary') found.push(stem.toString('latin1'))
+  }
+  return found
 }
 
 async function repositoryIn(

@@ -1,8 +1,7 @@
 /** Moves and removes one side of a conflict together with its journals. A file that may be something else is kept. */
-import { isDfsError } from '../errors.js'
-import { companionKind, HEADER_BYTES, JOURNALS, withSuffix } from '../tree/companions.js'
-import type { CompanionKind, Header, Suffix } from '../tree/companions.js'
+import { companionKind, JOURNALS, withSuffix, type CompanionKind, type Suffix } from '../tree/companions.js'
 import { markedName } from '../tree/conflict-name.js'
+import { headerOf } from './file-header.js'
 import { beside, type PathApi } from './path-api.js'
 
 interface Neighbor {
@@ -64,17 +63,4 @@ async function setAside(api: PathApi, path: Buffer): Promise<void> {
 
 async function typeAt(api: PathApi, path: Buffer): Promise<string | undefined> {
   return (await api.lstat(path).catch(() => undefined))?.type
-}
-
-async function headerOf(api: PathApi, path: Buffer): Promise<Header> {
-  if ((await typeAt(api, path)) !== 'file') return undefined
-  const file = await api.open(path)
-  try {
-    return Buffer.from(await file.read(0, HEADER_BYTES))
-  } catch (error) {
-    if (isDfsError(error, 'EIO')) return undefined
-    throw error
-  } finally {
-    await file.close()
-  }
 }

@@ -49,7 +49,11 @@ test('whatever the sources, options and interruptions, every file is in the sour
       for (const { names, version, time, isLinked } of files)
         // This fails where a file and a folder have the same name.
         orElse(undefined, () => {
-          plant(join(dir, top), Object.fromEntries(names.map((name) => [name, `${name} ${version}`])), 1000 * time)
+          plant(
+            join(dir, top),
+            Object.fromEntries(names.map((name) => [name, `SQLite format 3\0${name} ${version}`])),
+            1000 * time,
+          )
           if (isLinked) linkSync(join(dir, top, names[0]), join(dir, top, 'link'))
         })
     }

@@ -117,3 +117,10 @@ test('new folders keep their modes and times, and inherit no ACL', async (t) => 
   const { mode, mtimeMs } = await drive.stat('/d')
   t.alike([mode & 0o7777, mtimeMs], [0o750, 1_000_000])
 })
+
+test('a file that is only named like a journal moves on its own', async (t) => {
+  const [drive, dir] = [await newDrive(t), scratchDir(t)]
+  await moveIn(drive, [plant(dir, { work: 'old' })])
+  t.alike(await moveIn(drive, [plant(dir, { work: 'newer', 'work-journal': 'Dear diary' })]), ['differs'])
+  t.alike(await driveFiles(drive), { work: 'old', 'work-journal': 'Dear diary' })
+})
