@@ -102,6 +102,11 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
       keepNearestTimes(opened.db)
       const parts = assemble(openDisk(systemPlatform(opened.dir, options.clock, options.faultLog), opened, life), options)
       start(parts)
+      // After a crash in the last step of `create`. Without this mark, clearUnfinished deletes a store that has lost its key file.
+      if (parts.db.getMeta('finished') !== 1) {
+        parts.db.setMeta('finished', 1)
+        parts.journal.touched('derived')
+      }
       await parts.space.refill()
       parts.order.connect()
       const drive = new Drive(parts, options)
