@@ -19,7 +19,6 @@ import { SealedShare } from '../storage-peer/sealed-share.js'
 import { Surplus } from '../storage-peer/surplus.js'
 import { InUse } from '../storage-peer/write-guard.js'
 import { Tiering } from '../store/backends/tiering.js'
-import { ELSEWHERE } from '../store/chunk-table.js'
 import { NO_ROOM_MAKER } from '../store/room-maker.js'
 import type { StorageHost } from '../swarm/host.js'
 import { ownJournal, type Disk } from './disk.js'
@@ -86,7 +85,7 @@ export function assembleStorage(
     db.setMeta('finished', 1)
     journal.touched()
   }
-  forgetLostChunks(below)
+  markLostChunks(below)
   const repair = life.own(
     'upkeep',
     new Repair({
@@ -194,18 +193,21 @@ export function assembleStorage(
   return { ...below, ownShare, reports, factors, tiering, repair, garbageCollector, voter, swarmHost }
 }
 
-/** Marks the chunks that were lost with a truncated or missing segment, so that they are fetched again. */
-function forgetLostChunks({ db, store, journal }: Disk & { journal: Journal }): void {
+/**
+ * Marks the chunks of a truncated or missing segment as damaged, so that they are fetched again. They keep their places,
+ * because compaction would otherwise delete a segment that comes back.
+ */
+function markLostChunks({ db, chunks, store, journal }: Disk & { journal: Journal }): void {
   const sizes = store.usage()
   const ends = db.sql.prepare('SELECT seg, max(off + len) AS end FROM chunk WHERE seg > 0 GROUP BY seg').all() as {
     seg: number
     end: number
   }[]
-  const lost = db.sql.prepare(`UPDATE chunk SET seg = ${ELSEWHERE}, off = 0 WHERE seg = ? AND off + len > ?`)
+  const lost = db.sql.prepare('SELECT num FROM chunk WHERE seg = ? AND off + len > ?').pluck()
   for (const { seg, end } of ends) {
     const size = sizes.get(seg) ?? 0
     if (end <= size) continue
-    lost.run(seg, size)
+    for (const num of lost.all(seg, size) as number[]) chunks.bad.add(num)
     journal.touched()
   }
 }

@@ -20,7 +20,6 @@ import { isStoring } from '../placement/report.js'
 import { checkKey } from '../membership/key-checks.js'
 import { checkChunks, checkLogs } from '../maintenance/check-store.js'
 import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
-import { ELSEWHERE } from '../store/chunk-table.js'
 import { Database } from '../store/index/database.js'
 import { Unreadable, unreadable } from './unreadable.js'
 import { type OpenDirectoryOptions, type StoreDirectory, openDirectory } from '../store/segments/directory.js'
@@ -113,14 +112,16 @@ export class StoragePeer extends withDeviceCalls(Unreadable) implements DriveApi
     }
     const [total, here] = this.db.sql.prepare('SELECT count(*), count(*) FILTER (WHERE seg > 0) FROM chunk').raw(true).get() as [number, number]
     report.chunks = here
+    const found = new Map<number, { kind: string; detail: string }>()
     report.bytesRead = await checkChunks(this, report.problems, { data, total, onProgress }, ({ num, id, kind, text }) => {
-      if (repair) {
-        this.chunks.move(num, ELSEWHERE, 0)
-        this.journal.touched()
-      } else this.chunks.bad.add(num)
+      // It keeps its place until a good copy arrives: this may be the only one, and most of it may be sound.
+      this.chunks.bad.add(num)
       // It cannot know the file, but other devices know the id.
-      report.problems.push({ kind, detail: `chunk ${id.toString('hex')} ${text}`, mended: repair })
+      found.set(num, { kind, detail: `chunk ${id.toString('hex')} ${text}` })
     })
+    if (repair) await this.repair.repairProgress.settle(false, onProgress)
+    const left = new Set(this.chunks.damaged())
+    for (const [num, problem] of found) report.problems.push({ ...problem, mended: repair && !left.has(num) })
     if (repair) await this.sync()
     return report
   }

@@ -1,9 +1,11 @@
 /** Full devices and storage devices check logs and chunks in the same way. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
-import { truncateSync } from 'node:fs'
+import { renameSync, rmSync, truncateSync } from 'node:fs'
 import { first, joined, keepsAll, storing, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
+import { spoil, spotsOf } from '../helpers/spoil.js'
+import { openStore } from '../../lib/open-store.js'
 
 const kindsIn = ({ problems }: { problems: { kind: string }[] }) => [...new Set(problems.map(({ kind }) => kind))]
 
@@ -56,4 +58,33 @@ test('a storage device does not take a chunk for damaged that compaction moves d
   const [[seg, off]] = moved.values()
   truncateSync(store.pathOf(seg), off)
   t.alike(kindsIn(await s.drive.fsck()), ['chunk-missing'], 'a segment that became shorter is found without reading')
+})
+
+test('a storage device keeps damaged and missing chunks until it has a good copy', async (t) => {
+  const a = await first(t)
+  const s = await storing(t, await a.drive.key('storage'), [a.address])
+  await write(a.drive, '/file', randomBytes(500_000))
+  await a.drive.sync()
+  await keepsAll(s, a)
+  await s.stop()
+  const spots = spotsOf(s.dir)
+  const [{ path }] = spots
+  const repair = async () => {
+    const alone = await openStore(s.dir)
+    const { problems } = await alone.fsck({ data: true, repair: true }).finally(() => alone.close())
+    return [...new Set(problems.map(({ kind, mended }) => `${kind} ${mended}`))]
+  }
+  spoil([spots[0]])
+  t.alike(await repair(), ['chunk-damaged false'])
+  spoil([spots[0]])
+  renameSync(path, `${path}.away`)
+  t.alike(await repair(), ['chunk-missing false'])
+  renameSync(`${path}.away`, path)
+  t.alike(await repair(), [])
+  t.alike(spotsOf(s.dir), spots, 'all chunks are in use again')
+
+  rmSync(path)
+  await s.start()
+  await until('the lost chunks are fetched', () => s.drive.chunks.lackedCount === 0)
+  t.alike(kindsIn(await s.drive.fsck({ data: true })), [])
 })

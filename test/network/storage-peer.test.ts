@@ -272,7 +272,6 @@ test('a chunk or a snapshot that the disk of a storage peer has spoilt is found,
   closeSync(fd)
   t.is((await s.drive.fsck()).problems.length, 0)
   t.alike((await s.drive.fsck({ data: true, repair: true })).problems.map((p) => [p.kind, p.mended]), [['chunk-damaged', true]])
-  s.swarm.chunks.moreMissing()
   await keepsAll(s, a)
   const now = s.drive.chunks.get(s.drive.chunks.findById(row.id))!
   t.ok(chunkId(await s.drive.store.read(now.seg, now.off, sealedLength(now.len))).equals(row.id))
