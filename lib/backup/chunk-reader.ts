@@ -9,6 +9,7 @@ import type { SegmentStore } from '../store/segments/segments.js'
 import type { Receipts } from '../swarm/receipts.js'
 import { pauseReason, type PausesHost } from '../traffic/paused-devices.js'
 import { untilAborted } from '../util/until-aborted.js'
+import { isDamage } from '../util/damage.js'
 
 /** Chunks that are at most this far apart in a segment are read together. */
 const MAX_GAP_BYTES = 8192
@@ -114,13 +115,14 @@ export class ChunkReader {
     const now = chunks.get(place.num)
     const hasLeft = wasHere && row.seg > 0 && !store.isHere(row.seg)
     if (now?.seg !== row.seg || now.off !== row.off || hasLeft) return this.#readAlone(place)
-    if ((sealed || wasHere) && !journal.stopped) {
+    if ((sealed || row.seg === 0) && !journal.stopped) {
       chunks.bad.add(place.num)
       journal.touched('derived')
     }
     return undefined
   }
 
+  /** Returns no bytes if the segment is damaged, and undefined if it cannot be read for another reason. */
   async #readSegment(segment: number, offset: number, length: number): Promise<Buffer | undefined> {
     const { store } = this.#host
     this.#signal.throwIfAborted()
@@ -132,7 +134,7 @@ export class ChunkReader {
     } catch (error) {
       this.#signal.throwIfAborted()
       if (isUnreachable(error)) this.#backendFailure = (error as Error).message
-      return undefined
+      return isDamage(error) ? Buffer.alloc(0) : undefined
     }
   }
 

@@ -9,12 +9,12 @@ import type { ChunkSealer } from '../seal/chunk.js'
 import { sealedLength } from '../seal/chunk.js'
 import type { SealPool } from '../seal/pool.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
-import { isUnreachable } from '../store/backends/unreachable.js'
 import type { SegmentStore } from '../store/segments/segments.js'
 import type { ReadExtent } from '../tree/rows.js'
 import { Fetch, type ChunkSource, type Urgency } from './fetch.js'
 import { Plain, PlainMemory } from './plain.js'
 import { chunkId } from '../seal/chunk.js'
+import { damageError, isDamage } from '../util/damage.js'
 
 /** Other devices are asked, too, when a back end has not answered within this time. */
 const SLOW_BACKEND_MS = 5000
@@ -168,7 +168,7 @@ export class Loads {
       try { return new Plain(await stored) } catch (error) {
         if (!source) throw error
         // That others have it not either is not what a person needs to know then.
-        if (isUnreachable(error)) return this.#fetched(load, e).catch(() => { throw error })
+        if (!isDamage(error) && chunks.get(e.chunk)?.seg !== ELSEWHERE) return this.#fetched(load, e).catch(() => { throw error })
       }
     }
     return this.#fetched(load, e)
@@ -192,7 +192,7 @@ export class Loads {
         const plain = Buffer.allocUnsafeSlow(len)
         const id = chunks.identity(num)?.id
         const sealed = await store.read(seg, off, sealedLength(len))
-        if (!id?.equals(chunkId(sealed))) throw fail('EIO', `chunk ${num} is damaged in the back end; run dfs fsck`)
+        if (!id?.equals(chunkId(sealed))) throw damageError(`chunk ${num} is damaged in the back end; run dfs fsck`)
         sealer.openRange(h, len, sealed, 0, plain)
         return plain
       }
@@ -202,7 +202,7 @@ export class Loads {
       const now = chunks.get(num)
       const hasLeft = path !== undefined && !store.isHere(seg)
       if (!now || now.seg <= 0 || (now.seg === seg && now.off === off && !hasLeft)) {
-        if (now?.seg !== ELSEWHERE && !isUnreachable(error)) chunks.bad.add(num)
+        if (now?.seg !== ELSEWHERE && isDamage(error)) chunks.bad.add(num)
         throw error
       }
       return this.#open(num, now.seg, now.off, len, h)

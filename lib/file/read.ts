@@ -32,6 +32,7 @@ import { packExtents } from './addon-reads.js'
 import { Views } from '../util/views.js'
 import { Signal } from '../util/signal.js'
 import type { Tasks } from '../faults/tasks.js'
+import { isDamage } from '../util/damage.js'
 
 /** Plaintext of whole chunks kept for readers that go on. */
 const CACHE_BYTES = 24 << 20
@@ -348,7 +349,7 @@ export class ReadEngine {
     }
     const out = Buffer.allocUnsafe(p.plainBytes)
     try { sealer.openRange(e.h, e.clen, sealed, p.firstPiece, out) } catch (error) {
-      chunks.bad.add(e.chunk)
+      if (isDamage(error)) chunks.bad.add(e.chunk)
       throw error
     }
     return out.subarray(from - p.plainOffset, to - p.plainOffset)

@@ -11,6 +11,7 @@ import { isUnreachable } from '../store/backends/unreachable.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import type { SegmentStore } from '../store/segments/segments.js'
+import { isDamage, isDiskDamage, readFailure } from '../util/damage.js'
 
 /** Chunks that are checked between two reports of progress. */
 const BATCH_CHUNKS = knob('check-store.BATCH_CHUNKS', 64)
@@ -74,6 +75,7 @@ export async function checkLogs(
  * Checks that each chunk of this device lies within its segment, and with `data` that its bytes match its id. Returns
  * the bytes that were read. `onDamage` is called while the chunk is still at the place that was checked. A back end
  * that cannot be reached is no damage, and adds one problem. `total` is the number of rows, for the progress.
+ * Throws if a segment cannot be read for a reason other than damage.
  */
 export async function checkChunks(
   parts: StoreParts,
@@ -138,8 +140,10 @@ class ChunkCheck {
     try {
       sealed = row.seg === 0 ? chunks.inlineData(row.num) : await this.#read(row)
     } catch (error) {
-      if (!isUnreachable(error)) return damageOf(row, `cannot be read: ${(error as Error).message}`)
-      return void this.noteBackend(error as Error)
+      if (isDamage(error)) return damageOf(row, `cannot be read: ${(error as Error).message}`)
+      if (isUnreachable(error)) return void this.noteBackend(error as Error)
+      if (chunks.get(row.num)?.seg !== row.seg) return undefined
+      throw error
     }
     this.bytesRead += sealedLength(row.len)
     if (!sealed || !chunkId(sealed).equals(row.id))
@@ -156,8 +160,9 @@ class ChunkCheck {
     const { store } = this.#parts
     try {
       return store.isHere(seg) ? statSync(store.pathOf(seg)).size : store.bytesOf(seg)
-    } catch {
-      return undefined
+    } catch (error) {
+      if (isDiskDamage(error)) return undefined
+      throw readFailure(`cannot check segment ${seg}`, error)
     }
   }
 

@@ -19,7 +19,7 @@
  */
 import type { OnProgress, ScrubPass } from '../api.js'
 import type { Timers } from '../clock.js'
-import { fail, isDfsError } from '../errors.js'
+import { fail } from '../errors.js'
 import { knob } from '../knobs.js'
 import { chunkId, sealedLength } from '../seal/chunk.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
@@ -31,6 +31,7 @@ import { Alarm } from '../util/alarm.js'
 import { nextTurn } from '../util/wait.js'
 import type { SealedPlace, Verdict } from './verifier.js'
 import type { Tasks } from '../faults/tasks.js'
+import { isDamage } from '../util/damage.js'
 
 /** Bytes a second in the background: 1 TB in three days, and a small part of what any disk gives. */
 export const SCRUB_RATE = 4 << 20
@@ -324,7 +325,7 @@ export class Scrubber {
       try { lent = await store.borrow(segment) } catch (error) {
         // Then nothing can be said of them.
         if (isUnreachable(error) && !this.isHurried) continue
-        if (!isDfsError(error, 'EIO') || isUnreachable(error)) throw error
+        if (!isDamage(error)) throw error
         for (const r of list) verdicts.set(r.num, 'unreadable')
         continue
       }

@@ -17,10 +17,10 @@ import type { Journal } from '../log/journal.js'
 import { chunkId, sealedLength } from '../seal/chunk.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
-import { isUnreachable } from '../store/backends/unreachable.js'
 import { lowestHead } from '../store/segments/heads.js'
 import { HEADER_BYTES, RECORD_BYTES } from '../store/segments/record.js'
 import type { SegmentStore } from '../store/segments/segments.js'
+import { isDamage } from '../util/damage.js'
 
 /** Rows looked at before the loop gets a turn. */
 const BATCH_ROWS = knob('segment-compaction.BATCH_ROWS', 8000)
@@ -128,7 +128,7 @@ export class Compactor {
         from = batch[batch.length - 1]!.num
         const isRemote = !store.isHere(n)
         let isAway = isRemote && this.#p.isPaused?.() === true
-        const read = isAway ? [] : await Promise.all(batch.map((r) => store.read(n, r.off, sealedLength(r.len)).catch((e: unknown) => void (isAway ||= isUnreachable(e)))))
+        const read = isAway ? [] : await Promise.all(batch.map((r) => store.read(n, r.off, sealedLength(r.len)).catch((e: unknown) => void (isAway ||= !isDamage(e)))))
         if (isAway) {
           isReadable = false
           break

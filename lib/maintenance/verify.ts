@@ -8,6 +8,7 @@ import { MAX_CHUNK_BYTES } from '../limits.js'
 import { BlockPool, PAGE_BYTES, pageEnd } from '../util/block-pool.js'
 import { chunkId, sealedLength } from '../seal/chunk.js'
 import { codeOf } from '../errors.js'
+import { isDiskDamage } from '../util/damage.js'
 
 /** `places`: offset, length pairs; `ids`: 32 bytes each. Answered by the index of a verdict for each, or `error`. */
 export interface VerifyJob { token: number; path: string; places: Float64Array; ids: Uint8Array }
@@ -59,20 +60,26 @@ function read(file: File, from: number, to: number): Buffer {
   return buffer.subarray(from - start, Math.max(from - start, Math.min(got, to - start)))
 }
 
-/** The index of a verdict (verifier.ts) for each place. */
+/** The index of a verdict (verifier.ts) for each place. Throws a system error that says nothing about the data. */
 export function verify({ path, places, ids }: VerifyJob): Uint8Array {
   buffer ??= takeBuffer()
   const count = places.length / 2
   const verdicts = new Uint8Array(count).fill(UNREADABLE!)
   let file: File
-  try { file = open(path) } catch { return verdicts }
+  try { file = open(path) } catch (e) {
+    if (isDiskDamage(e)) return verdicts
+    throw e
+  }
   const offset = (i: number) => places[2 * i]!
   const length = (i: number) => places[2 * i + 1]!
   const check = (i: number, sealed: Buffer) => {
     verdicts[i] = sealed.length < length(i) ? UNREADABLE! : chunkId(sealed).equals(ids.subarray(32 * i, 32 * i + 32)) ? SOUND! : DAMAGED!
   }
   const one = (i: number) => {
-    try { check(i, read(file, offset(i), offset(i) + length(i))) } catch { verdicts[i] = UNREADABLE! }
+    try { check(i, read(file, offset(i), offset(i) + length(i))) } catch (e) {
+      if (!isDiskDamage(e)) throw e
+      verdicts[i] = UNREADABLE!
+    }
   }
   try {
     for (let first = 0; first < count;) {

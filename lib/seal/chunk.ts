@@ -19,6 +19,7 @@ import { EPOCH_ID_BYTES, hasEpochId } from '../keys/epochs.js'
 import { MAX_CHUNK_BYTES, PIECE_BYTES } from '../limits.js'
 import { blake3, digestOf } from '../util/blake3.js'
 import { openSslPieces, sodiumPieces, TAG_BYTES, type PieceCipher } from './pieces.js'
+import { damageError } from '../util/damage.js'
 
 export const PIECE = PIECE_BYTES
 export { TAG_BYTES }
@@ -172,5 +173,5 @@ function checkHash(h: Uint8Array): void {
 }
 
 function damaged() {
-  return fail('EIO', 'chunk damaged')
+  return damageError('chunk damaged')
 }

@@ -24,4 +24,4 @@ export type Answer =
   | { id: number; sealed: true }
   /** plain: wanted ranges one after another in whole pieces, unless they went into `into`; at: start of each wanted range in it. */
   | { id: number; plain: Uint8Array | null; at: Uint32Array }
-  | { id: number; error: { code: DfsErrorCode | undefined; message: string } }
+  | { id: number; error: { code: DfsErrorCode | undefined; message: string; isDamage: boolean } }

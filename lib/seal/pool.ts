@@ -29,6 +29,7 @@ import { sealedLength } from './chunk.js'
 import { chunkSizes } from './chunker.js'
 import type { Answer, Job, WorkerSetup } from './jobs.js'
 import { SealWork } from './work.js'
+import { damageError } from '../util/damage.js'
 
 /** A daemon's workers load this long after it has started: others need the processors first. */
 const EARLY_START_MS = 10_000
@@ -340,7 +341,8 @@ export class SealPool {
 
 function conclude({ resolve, reject }: Pending, answer: Answer): void {
   if (!('error' in answer)) return resolve(answer)
-  const { code, message } = answer.error
+  const { code, message, isDamage } = answer.error
+  if (isDamage) return reject(damageError(message))
   reject(code === undefined ? new Error(message) : new DfsError(code, message))
 }
 

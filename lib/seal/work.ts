@@ -6,7 +6,7 @@
  * Owns: its descriptors of segment files, until `end`.
  */
 import { closeSync, constants, openSync, readSync } from 'node:fs'
-import { codeOf, fail, isDfsError } from '../errors.js'
+import { codeOf, isDfsError } from '../errors.js'
 import type { WorkerKeys } from '../keys/derive.js'
 import { DIRECT_READ_BYTES, MAX_CHUNK_BYTES, OPEN_SEGMENTS, READ_RUN_BYTES } from '../limits.js'
 import { BlockPool, PAGE_BYTES, pageEnd } from '../util/block-pool.js'
@@ -14,6 +14,7 @@ import { BoundedMap } from '../util/bounded-map.js'
 import { ChunkSealer, PIECE, chunkId, pieceRange, sealedLength, type PieceRange } from './chunk.js'
 import { Chunker, chunkSizes } from './chunker.js'
 import type { Answer, Job, WorkerSetup } from './jobs.js'
+import { damageError, isDamage, readFailure } from '../util/damage.js'
 
 /** Key prefix in `#descriptors` for descriptors that use direct I/O. */
 const DIRECT = 'direct:'
@@ -55,7 +56,11 @@ export class SealWork {
       // code is dropped.
       return {
         id: job.id,
-        error: { code: isDfsError(e) ? e.code : undefined, message: e instanceof Error ? e.message : String(e) },
+        error: {
+          code: isDfsError(e) ? e.code : undefined,
+          message: e instanceof Error ? e.message : String(e),
+          isDamage: isDamage(e),
+        },
       }
     }
   }
@@ -186,7 +191,7 @@ export class SealWork {
       fd = openSync(path, isDirect ? constants.O_RDONLY | constants.O_DIRECT : 'r')
     } catch (e) {
       if (isDirect) throw e
-      throw fail('EIO', `cannot open segment ${path} (${codeOf(e)})`, e)
+      throw readFailure(`cannot open segment ${path}`, e)
     }
     this.#descriptors.set(key, fd)
     return fd
@@ -215,9 +220,9 @@ function readAll(fd: number, out: Buffer, position: number, path: string): void 
     try {
       n = readSync(fd, out, done, out.length - done, position + done)
     } catch (e) {
-      throw fail('EIO', `cannot read segment ${path} (${codeOf(e)})`, e)
+      throw readFailure(`cannot read segment ${path}`, e)
     }
-    if (n === 0) throw fail('EIO', `segment ${path} is too short to contain the chunk`)
+    if (n === 0) throw damageError(`segment ${path} is too short to contain the chunk`)
     done += n
   }
 }

@@ -2,7 +2,6 @@
 import { mkdirSync, rmSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fail } from '../../errors.js'
 import type { SegmentObject } from '../object-table.js'
 import type { Lent } from '../segments/stored-segments.js'
 import { asFull, writeAll } from '../segments/write.js'
@@ -12,6 +11,7 @@ import type { Providers } from './providers.js'
 import { RangeReader } from './range-reader.js'
 import { retrying } from './retry.js'
 import { Unreachable } from './unreachable.js'
+import { damageError } from '../../util/damage.js'
 
 /**
  * A program may be waiting for a read, so it is retried only for READ_MS before other devices are asked for the chunk.
@@ -168,7 +168,7 @@ export class RemoteSegments {
       return await request(offset, length)
     } catch (error) {
       if (faultOf(error) === 'missing')
-        throw fail('EIO', `segment ${object.segment} is missing or incomplete in the back end`, error)
+        throw damageError(`segment ${object.segment} is missing or incomplete in the back end`, error)
       throw new Unreachable(
         'EIO',
         `cannot read segment ${object.segment} from the back end: ${(error as Error).message}`,

@@ -4,11 +4,12 @@
  */
 import { closeSync, openSync, read, readSync } from 'node:fs'
 import { promisify } from 'node:util'
-import { codeOf, fail, isDfsError } from '../../errors.js'
+import { isDfsError } from '../../errors.js'
 import { OPEN_SEGMENTS } from '../../limits.js'
 import { BoundedMap } from '../../util/bounded-map.js'
 import { addon } from '../../util/addon.js'
 import { RecentMap } from '../../util/recent-map.js'
+import { damageError, readFailure } from '../../util/damage.js'
 
 const readAsync = promisify(read)
 
@@ -38,7 +39,7 @@ export class SegmentReaders {
       } catch (e) {
         throw unreadable(segment, e)
       }
-      if (n === 0) throw fail('EIO', `segment ${segment} ends before byte ${offset + length}`)
+      if (n === 0) throw damageError(`segment ${segment} ends before byte ${offset + length}`)
       done += n
     }
   }
@@ -65,7 +66,7 @@ export class SegmentReaders {
     try {
       for (let done = 0; done < length;) {
         const { bytesRead } = await readAsync(fd, out, done, length - done, offset + done)
-        if (bytesRead === 0) throw fail('EIO', `segment ${segment} ends before byte ${offset + length}`)
+        if (bytesRead === 0) throw damageError(`segment ${segment} ends before byte ${offset + length}`)
         done += bytesRead
       }
       return out
@@ -105,5 +106,5 @@ export class SegmentReaders {
 }
 
 function unreadable(segment: number, e: unknown) {
-  return fail('EIO', `cannot read segment ${segment} (${codeOf(e)})`, e)
+  return readFailure(`cannot read segment ${segment}`, e)
 }

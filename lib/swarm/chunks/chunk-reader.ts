@@ -4,12 +4,12 @@
  */
 import { chunkId, sealedLength } from '../../seal/chunk.js'
 import { ELSEWHERE } from '../../store/chunk-table.js'
-import { isUnreachable } from '../../store/backends/unreachable.js'
 import type { SwarmHost } from '../host.js'
 import type { CancelChunks, HurryChunks, Message, Peer, WantChunks } from '../messages.js'
 import { ChunkServer, type ServeEffect } from './chunk-server.js'
 import type { ChunkTraffic } from './chunk-traffic.js'
 import { chunkHead } from '../wire.js'
+import { isDamage } from '../../util/damage.js'
 
 /** The network's thread reads and sends small chunks much faster if it gets many together. */
 const TURN_CHUNKS = 128
@@ -79,7 +79,7 @@ export class Giving {
     if (!row || row.seg === ELSEWHERE) return undefined
     let sealed: Buffer | undefined
     try { sealed = row.seg === 0 ? chunks.inlineData(num) : await store.read(row.seg, row.off, sealedLength(row.len)) } catch (error) {
-      if (isUnreachable(error)) return undefined
+      if (!isDamage(error) && (this.#isClosed || chunks.placeOf(num)?.seg === row.seg)) return undefined
       // Moved by compaction, or damaged.
     }
     if (sealed && chunkId(sealed).equals(id)) return sealed
