@@ -16,6 +16,8 @@ import { checkFirstMount, refuseUncreatable, requireMountSupport } from './mount
 import { joinByKeyFile, tellNode } from './node.js'
 import { progressLine } from './output.js'
 import { freezeLimitMs } from './supervision.js'
+import { EXIT } from './exit-codes.js'
+import { rememberStore } from './known-stores.js'
 
 const SCRIPT = fileURLToPath(new URL('./daemon.js', import.meta.url))
 
@@ -50,6 +52,7 @@ async function prepareStart(context: Context, { create, mount }: Pick<Wishes, 'c
     if (create && !hasDrive(context)) await checkFirstMount(mount)
   }
   await joinByKeyFile(context)
+  await rememberStore(context.config.store)
   return create && !hasDrive(context)
 }
 
@@ -152,7 +155,7 @@ export async function finishJoin(context: Context): Promise<void> {
 
 /** Until it ends. Ctrl-C and SIGTERM reach this process alone: they are passed on, and all is flushed before this returns. */
 export async function waitForForeground(context: Context, child: ChildProcess): Promise<number> {
-  const stop = () => child.kill('SIGTERM')
+  const stop = () => child.kill(context.signal.reason === EXIT.interrupted ? 'SIGINT' : 'SIGTERM')
   if (context.signal.aborted) stop()
   context.signal.addEventListener('abort', stop)
   const [code] = child.exitCode === null && child.signalCode === null ? ((await once(child, 'exit')) as [number | null]) : [child.exitCode]

@@ -59,6 +59,7 @@ export function fromMount(args: readonly string[]): string[] | undefined {
       (option) =>
         option !== '' &&
         option !== file &&
+        option !== 'create' &&
         !GENERIC.has(option) &&
         !OF_KERNEL.test(option) &&
         !/^(x-|X-|comment=)/.test(option),
@@ -70,6 +71,7 @@ export function fromMount(args: readonly string[]): string[] | undefined {
     ...(source.startsWith('/') ? ['--store', source] : []),
     ...(file ? ['--passphrase-file', file.slice(file.indexOf('=') + 1)] : []),
     'mount',
+    `--fstab=${given.includes('create') ? 'create' : 'check'}`,
     ...(options.length > 0 ? ['-o', options.join(',')] : []),
     '--',
     dir,

@@ -8,6 +8,7 @@ import type { Context } from './context.js'
 import { keyFromInput } from './key-input.js'
 import { writeJson } from './output.js'
 import { NEXT_FOR_COPY } from './restore-backup.js'
+import { rememberStore } from './known-stores.js'
 
 export async function rescue(
   context: Context,
@@ -25,6 +26,7 @@ export async function rescue(
   const { drive, omitted } = await context.working((onProgress) =>
     rescueStore(store, key.trim(), { source, passphrase, onProgress, signal }),
   )
+  await rememberStore(store)
   for (const text of omitted) context.notice(`${source} also has ${text}, which cannot be copied without its key file`)
   if (options.json)
     return writeJson({

@@ -135,7 +135,7 @@ function runBatch(batch: Batch): Promise<string[]> {
   // Tests act as other users, too.
   chmodSync(scratch, 0o1777)
   const args = [...HEAP_FLAGS, LARGE_POOL, join(BUILT, 'load.js'), ...(batch.isQuick ? ['--quick'] : []), ...(batch.keepsThreads ? ['--keep-threads'] : []), ...batch.files]
-  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], env: { ...environment(mark), TMPDIR: scratch }, detached: true })
+  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], env: { ...environment(mark), TMPDIR: scratch, XDG_STATE_HOME: join(scratch, 'state') }, detached: true })
   running.add(child)
   const meter = times && new CpuMeter(() => processesOf(mark))
   const left = [...batch.files]

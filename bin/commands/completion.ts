@@ -30,5 +30,5 @@ Examples:
 
 /** Commands of a command share options. */
 function unique(options: readonly Option[]): Option[] {
-  return [...new Map(options.map((o) => [o.long, o])).values()]
+  return [...new Map(options.filter((o) => !o.hidden).map((o) => [o.long, o])).values()]
 }

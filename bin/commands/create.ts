@@ -6,6 +6,7 @@ import { settingText } from '../amounts.js'
 import { mergeDefaults } from '../merge-defaults.js'
 import { writeJson } from '../output.js'
 import { decodeText } from '../../lib/util/text.js'
+import { rememberStore } from '../known-stores.js'
 
 interface Options extends GlobalOptions { name?: string; order?: string; chain?: string; locks?: string; retention?: string; passphrase?: boolean; backend?: string; json?: boolean }
 
@@ -65,6 +66,7 @@ Examples:
       if (backend) await drive.setBackend(backend)
       const status = await drive.status()
       await drive.close()
+      await rememberStore(store)
       if (options.json) return writeJson({ drive: status.drive, name: status.name, store, order: status.order, device: status.device, hasPassphrase: passphrase !== undefined })
       context.say(`Created a drive in ${store}.`)
       context.say(passphrase

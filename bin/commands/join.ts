@@ -10,6 +10,7 @@ import { keyFromInput } from '../key-input.js'
 import { tellRestored } from '../restore-backup.js'
 import type { Room } from '../make-room.js'
 import { parseTime } from '../time.js'
+import { rememberStore } from '../known-stores.js'
 
 interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; from?: string; fromStore?: string; at?: string; set?: string; writable?: boolean; isolate: boolean; trustRemoved?: boolean; json?: boolean }
 
@@ -120,6 +121,7 @@ Examples:
         ...(isTaken && { makeRoom: async () => { room = await makeRoom(context) } }),
       }).catch(undo)
       const { drive, kind } = restored ?? invited ?? await prepareJoin(store, text.trim(), wishes).catch(undo)
+      await rememberStore(store)
       const json = options.json ? { drive, store, keyKind: kind, peers: network.peers, hasPassphrase: passphrase !== undefined } : undefined
       const tellRoom = () => { if (room && !json) context.say(`The store held an empty drive, which was moved to ${room.aside}. You can delete it unless you gave its key to someone.`) }
       if (restored) return tellRestored(context, restored, { isCopy, json }).finally(tellRoom)

@@ -22,8 +22,9 @@ import { freeFolder, freeStore } from '../recover.js'
 import { shellWord } from '../../lib/util/shell-word.js'
 import { isSupervisionOn } from '../supervision.js'
 import { pathPastAutofs } from '../../mount/kernel/automount.js'
+import { refuseVanishedStore, rememberStore } from '../known-stores.js'
 
-interface Options extends GlobalOptions { foreground?: boolean; supervise: boolean; options: string[]; driver: string; passphrase?: boolean; cache?: string; json?: boolean }
+interface Options extends GlobalOptions { foreground?: boolean; supervise: boolean; options: string[]; driver: string; passphrase?: boolean; cache?: string; json?: boolean; fstab?: 'check' | 'create' }
 
 export function define(command: Command): void {
   addNetworkOptions(command)
@@ -45,6 +46,7 @@ servers.`)
     .addOption(new Option('--driver <driver>', 'the FUSE driver to use').choices(['kernel', 'fuse-native']).default('kernel'))
     .option('--passphrase', 'if a new drive is created, ask for a passphrase to encrypt its key')
     .option('--json', 'print one JSON object')
+    .addOption(new Option('--fstab <mode>', 'set for calls from mount(8)').choices(['check', 'create']).hideHelp())
     .addHelpText('after', () => `
 Mount options:
 ${mountOptionTable.map(({ name, meaning, default: standard }) => `  ${name.padEnd(14)} ${meaning} (default: ${standard})`).join('\n')}
@@ -67,6 +69,7 @@ async function mount(command: Command, context: Context, path: string, options: 
     await remount(path, changes)
     return context.say(changes.length > 0 ? `Remounted ${path} with ${changes.join(', ')}.` : `Remounted ${path} with no changes.`)
   }
+  if (options.fstab === 'check' && context.config.keyFile === undefined) await refuseVanishedStore(context.config.store)
   await freeFolder(path)
   const isDriverMeant = command.getOptionValueSource('driver') === 'cli'
   const request: MountRequest = { dir: await canonicalDir(path), driver: options.driver, options: options.options, ...(isDriverMeant && { isDriverMeant }) }
@@ -88,6 +91,8 @@ async function mount(command: Command, context: Context, path: string, options: 
   }
   const answer = await look(context, request, reached)
   const created = reached.state === 'started' && reached.created
+  if (created) await rememberStore(context.config.store)
+  if (created && options.fstab) context.notice(`created a new, empty drive in ${context.config.store}; run dfs key and keep a copy of the key, or unmount it and check the path if you expected an existing drive`)
   await tell(context, request, answer, { created, json: options.json ?? false })
   if (answer.already && !options.json && (options.cache !== undefined || options.peer?.length)) context.say('The new settings have been applied.')
   if (!foreground) return reached.state === 'running' ? reached.client.close() : undefined

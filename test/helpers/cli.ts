@@ -26,7 +26,7 @@ export interface Cli {
 export function makeCli(t: Pick<Assert, 'teardown'>): Cli {
   const dir = scratchDir(t)
   const store = join(dir, 'store')
-  const environment: NodeJS.ProcessEnv = { PATH: process.env.PATH, HOME: dir, DFS_STORE: store, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', TEST_RUN: process.env.TEST_RUN }
+  const environment: NodeJS.ProcessEnv = { PATH: process.env.PATH, HOME: dir, XDG_STATE_HOME: process.env.XDG_STATE_HOME, DFS_STORE: store, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', TEST_RUN: process.env.TEST_RUN }
   const dfs = (args: string[], options: RunOptions = {}) =>
     runDfs(DFS, args, { cwd: dir, timeoutMs: TIMEOUT_MS, ...options, env: { ...environment, ...options.env } })
   return {
