@@ -10,6 +10,7 @@ import { packageRoot } from '../lib/util/installation.js'
 import { mountpointOf } from '../mount/kernel/mountpoint.js'
 import { parseMountOptions } from '../mount/options.js'
 import { shellWord } from '../lib/util/shell-word.js'
+import { isProtectedFolder } from '../mount/write-protection.js'
 
 const USE_WEBDAV = 'start dfs serve and run dfs webdav on to open the drive in a file manager'
 const USE_OWN_FOLDER = 'choose a folder of your own, such as ~/drive'
@@ -64,7 +65,7 @@ export async function checkFirstMount({ dir, driver, options }: MountRequest): P
   if (process.platform !== 'linux') return
   await mountpointOf(dir)
   const isRoot = process.geteuid!() === 0
-  if (!isRoot && (await accessError(dir, constants.W_OK)) === 'EACCES')
+  if (!isRoot && (await accessError(dir, constants.W_OK)) === 'EACCES' && !isProtectedFolder(dir))
     throw fail('MOUNT_DENIED', `cannot mount on ${dir}: you have no write permission for it; ${USE_OWN_FOLDER}`)
   if (!isRoot && driver === 'kernel' && !isOnPath('fusermount3'))
     throw fail('FUSE_MISSING', 'fusermount3 not found; install the package fuse3, or mount as root')

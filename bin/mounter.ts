@@ -18,6 +18,7 @@ import { mountOf } from '../lib/util/mount-table.js'
 import { requireMountSupport } from './mount-checks.js'
 import { canRemount } from '../mount/kernel/remount.js'
 import { isBug } from '../lib/faults/causes.js'
+import { CoveredFolder } from '../mount/covered-folder.js'
 
 export const DRIVERS = ['kernel', 'fuse-native'] as const
 
@@ -33,30 +34,39 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
       await refuseItself(request.dir, devices)
       const filesystem = operationsOf(drive, options)
       let folder: Dir | undefined
-      const below = async (path: string) => { try { folder = opendirSync(path) } catch { /* nothing is told of it then */ } }
+      const covered = new CoveredFolder(drive.dir, request.dir)
+      const below = async (path: string) => {
+        try { folder = opendirSync(path) } catch { /* nothing is told of it then */ }
+        covered.open(path)
+      }
       const report = (error: unknown, changesDrive = false) => (isBug(error) ? drive.tasks.failRequest(error, { changesDrive }) : process.emitWarning(error as Error))
       const mounted = await mountWith(request, below, filesystem, options, report)
         .catch(async (error: unknown) => {
+          await covered.mountFailed()
           await folder?.close()
           throw error
         })
       const hidden = (!folder && request.hidden) || await filesIn(folder)
+      await covered.mounted(hidden)
       // The drive's own status names its mounts too.
-      const place = { dir: request.dir, driver: request.driver }
+      const place = { dir: request.dir, driver: request.driver, options: request.options, below: covered }
       drive.mountpoints.push(place)
       const { device } = mounted
       if (device) devices.add(device)
       const forget = () => {
         drive.mountpoints.splice(drive.mountpoints.indexOf(place), 1)
         devices.delete(device)
+        void covered.close()
       }
       void mounted.closed.then(forget, forget)
       return {
         closed: mounted.closed, hidden,
         ...(device && { device, place: () => placeOf(request.dir, device), copies: () => copiesOf(device) }),
-        unmount: (how) => mounted.unmount(how),
+        unmount: (how) => mounted.unmount(how).then(() => void covered.close()),
+        keepProtected: () => covered.keepProtected(),
         abandon: () => abandon(filesystem),
         abort: () => {
+          covered.keepProtected()
           abandon(filesystem)
           mounted.abort()
         },

@@ -5,6 +5,7 @@ import { isDfsError } from '../lib/errors.js'
 import { abortDead, connectionOf, endRests } from '../mount/kernel/connection.js'
 import { prepareMountpoint } from '../mount/kernel/mountpoint.js'
 import { mountAt } from '../mount/table.js'
+import { unprotectFolder } from '../mount/write-protection.js'
 
 /** To be called before anything looks at `dir`: where threads of a killed daemon hold the mount there, whoever does waits until they are gone. */
 export async function freeFolder(dir: string): Promise<void> {
@@ -18,7 +19,9 @@ export async function clearDeadMount(dir: string): Promise<boolean> {
   if (before === undefined) return false
   try {
     await prepareMountpoint(dir)
-    return (await mountAt(dir))?.id !== before.id
+    const isGone = (await mountAt(dir))?.id !== before.id
+    if (isGone && process.geteuid!() !== 0) unprotectFolder(dir)
+    return isGone
   } catch (error) {
     // It lives.
     if (isDfsError(error, 'MOUNTPOINT_BUSY')) return false

@@ -193,7 +193,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
     return `serving ${order.store}, ${dirs.length > 0 ? `mounted on ${dirs.join(', ')}` : 'not mounted'}, ${devices === 1 ? '1 device' : `${devices} devices`} connected`
   }
   watch(drive)
-  stop = (signal) => void daemon.shutdown(signal)
+  stop = (signal) => void daemon.shutdown(signal, undefined, { staysProtected: signal !== 'SIGINT' })
   if (signalled) stop(signalled)
   void starter.ended?.then(() => daemon.shutdown('the command that started it has exited'))
   exitOnUncaught(daemon, log, () => current)

@@ -49,6 +49,7 @@ import { rejoinDevices } from './backup/rejoin.js'
 import { recoverFiles } from './invite/recover-files.js'
 import { planRemoval, removeDevice } from './invite/removals.js'
 import type { MemberName, RecoveredFiles, RemovalPlan, RemoveOptions } from './api/members.js'
+import type { MountedOn } from './status/stray-files.js'
 
 export type { CreateOptions }
 export { ENGINES } from './order/engines.js'
@@ -69,7 +70,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   readonly swarmHost: SwarmHost
   readonly treeChecks: TreeChecks
   /** Where it is mounted; kept by whoever mounts. */
-  readonly mountpoints: { dir: string; driver: string }[] = []
+  readonly mountpoints: MountedOn[] = []
   /** The folders that stay on this device. */
   readonly local: LocalFolders<Drive>
   readonly #departure: Departure

@@ -49,6 +49,7 @@ import { membershipStatus, membershipWarnings } from './membership/membership-st
 import type { Tasks } from './faults/tasks.js'
 import { faultWarnings } from './status/fault-text.js'
 import { awaitsAcceptance } from './placement/acceptance.js'
+import { strayFindings, type MountedOn } from './status/stray-files.js'
 
 export interface DeviceList {
   readonly db: Database
@@ -145,7 +146,7 @@ export interface DriveStatusHost extends StatusHost {
   readonly files: Pick<Files, 'dirtyBytes' | 'dirtyFiles'>
   readonly replica: Replica
   readonly inbox: { builtOnRemoved(): Buffer[] }
-  readonly mountpoints: readonly { dir: string; driver: string }[]
+  readonly mountpoints: readonly MountedOn[]
   readonly cache: Pick<Cache, 'limitBytes' | 'usedBytes' | 'pins'>
   readonly placement: Pick<DrivePlacement, 'status' | 'safety' | 'copies'>
   readonly soles: Pick<SoleCopies, 'status'>
@@ -276,7 +277,7 @@ async function count(d: DriveStatusHost, mayRepeat = true): Promise<Counts & { d
 }
 
 export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
-  const [local, split = [], conflicts] = await Promise.all([d.local?.status(), d.local?.tracked.warnings(), countConflicts({ tree: d.replica.tree, settings: d.replica.settings, log: d.log, device: d.device })])
+  const [strays, local, split = [], conflicts] = await Promise.all([strayFindings(d.dir, d.mountpoints, d.clock.nowMs()), d.local?.status(), d.local?.tracked.warnings(), countConflicts({ tree: d.replica.tree, settings: d.replica.settings, log: d.log, device: d.device })])
   const applied = appliedEntries(d)
   const counts = await count(d)
   const head = d.log.head(d.replica.writtenLog)
@@ -302,7 +303,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     suggestions: suggestionsFor(d),
     isKeyChecked: isKeyChecked(keyIdentifier(d), d),
     order: d.order.name,
-    mountpoints: d.mountpoints.map((m) => ({ ...m })),
+    mountpoints: d.mountpoints.map(({ dir, driver }) => ({ dir, driver })),
     cache: { limitBytes: d.cache.limitBytes, usedBytes: d.cache.usedBytes, pins: d.cache.pins.count },
     placement: await d.placement.status(),
     onlyHere: await d.soles.status(),
@@ -313,6 +314,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const verdict = verdictOf({
     status, devices: placedDevices(d, listDevices(d, status.peers)), nowMs: d.clock.nowMs(), daemon: d.network ? 'running' : 'stopped',
     keepers: keepersOf(d.placement.copies),
+    strays,
     lacksPinned: status.cache.pins > 0 && pauseReason(d) !== undefined && d.repair.repairProgress.missing().chunks > 0,
     resync: d.network?.resync ?? (d.replica.isEnded ? 'waiting' : undefined),
     awaitsAcceptance: awaitsAcceptance(d),

@@ -9,6 +9,8 @@ import { isWithin } from '../lib/util/mount-table.js'
 const MAX_NAMES = 5
 /** Counting stops at this number of files. */
 const MAX_COUNT = 10_000
+/** Every status searches for changed files, so it looks at no more entries than this. */
+const MAX_SEARCHED = 2000
 
 /** Files that desktops and file managers leave in folders, and that are not worth a warning. */
 const OF_DESKTOPS =
@@ -33,6 +35,23 @@ export async function filesIn(folder: Dir | undefined): Promise<Hidden> {
     // A failure only loses a warning.
   }
   return { names, count }
+}
+
+/** Counts the files below `root` that have changed since `sinceMs`, from the top down. Read errors are ignored. */
+export async function countChangedFiles(root: string, sinceMs: number): Promise<number> {
+  const folders = [Buffer.from(root)]
+  let [searched, count] = [0, 0]
+  for (const folder of folders) {
+    for (const name of await fs.readdir(folder, 'buffer').catch(() => [])) {
+      if (OF_DESKTOPS.test(name.toString())) continue
+      if (++searched > MAX_SEARCHED) return count
+      const path = Buffer.concat([folder, Buffer.from('/'), name])
+      const stats = await fs.lstat(path).catch(() => undefined)
+      if (stats?.isDirectory()) folders.push(path)
+      else if (stats && (stats.isFile() || stats.isSymbolicLink()) && stats.ctimeMs >= sinceMs) count++
+    }
+  }
+  return count
 }
 
 /**

@@ -49,6 +49,8 @@ async function holding(pid: number, dir: string): Promise<Holder | undefined> {
   }
   for (const fd of await fs.readdir(`/proc/${pid}/fd`).catch(() => [])) {
     const path = await target(`/proc/${pid}/fd/${fd}`)
+    // The daemon has the folder below the mount open (covered-folder.ts).
+    if (pid === process.pid && path === dir) continue
     if (inside(path)) return found('fd', path!)
   }
   for (const line of (await fs.readFile(`/proc/${pid}/maps`, 'utf8').catch(() => '')).split('\n')) {

@@ -11,7 +11,7 @@ const ABSENT_MS = 14 * DAY_MS
 
 /** The level of a finding says nothing here: every file that a laptop saves offline is in danger for a while. */
 const DELAYS: [afterMs: number, codes: Finding['code'][]][] = [
-  [0, ['lost', 'damaged', 'disk-full', 'removed', 'diverged', 'trees-differ', 'late-files']],
+  [0, ['lost', 'damaged', 'disk-full', 'removed', 'diverged', 'trees-differ', 'late-files', 'below-mount']],
   // Redundant conflict copies disappear by themselves.
   [MINUTE_MS, ['conflicts']],
   [HOUR_MS, ['no-quorum', 'backend', 'mailbox', 'resyncing', 'suspended']],

@@ -189,6 +189,7 @@ function signsOf(drive: Drive | StoragePeer): string {
       .list()
       .map((one) => [one.isOverdue, one.isDamaged, one.missingSets, Boolean(one.failure)])
     signs.push(drive.tree.rows.conflicts.size, drive.treeChecks.differences().length, backups)
+    signs.push(drive.mountpoints.flatMap(({ below }) => below?.strays || []))
   }
   return signs.join()
 }

@@ -369,8 +369,8 @@ export class Daemon implements ServiceApi {
     if (all.length > 0) this.#endIfUnused()
   }
 
-  /** Ends whatever is going on: for signals, and for a store that cannot go on. `staysCovered`: see abortMounts. Never throws; see `closed`. */
-  async shutdown(why: string, failure?: unknown, { staysCovered = failure !== undefined } = {}): Promise<void> {
+  /** Ends whatever is going on: for signals, and for a store that cannot go on. `staysCovered`: see abortMounts. `staysProtected`: see Mounted.keepProtected. Never throws; see `closed`. */
+  async shutdown(why: string, failure?: unknown, { staysCovered = failure !== undefined, staysProtected = false } = {}): Promise<void> {
     while (this.#reopening) await this.#reopening
     if (this.#state !== 'running') return this.closed.catch(() => {})
     this.#state = 'stopping'
@@ -389,6 +389,7 @@ export class Daemon implements ServiceApi {
     this.#leaving.stop()
     await this.#writing(onProgress, async () => {
       await this.#mounts.settled()
+      if (staysProtected) for (const { mounted } of this.#mounts.all()) mounted.keepProtected?.()
       if (staysCovered) this.abortMounts()
       await Promise.all(this.#mounts.all().map((mount) => step(`unmounting ${mount.request.dir}`, () => (staysCovered ? within(GRACE_MS, mount.over) : this.#force(mount)))))
       if (!this.#leaving.isDone && error === undefined) await this.#leaving.give(this.drive, { onProgress })

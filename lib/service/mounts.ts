@@ -52,6 +52,8 @@ export interface Mounted {
    * `closed` has settled.
    */
   abort(): void
+  /** Leaves the folder write-protected when this mount ends, because the drive is expected back. */
+  keepProtected?(): void
   /** major:minor of the mounted file system, if it has a device number. */
   device?: string
   hidden?: Hidden

@@ -35,6 +35,8 @@ export interface VerdictFacts extends ResyncFacts {
   isReceiving?: boolean
   /** Pinned data is missing, and a pause keeps it from being requested. */
   lacksPinned?: boolean
+  /** About files below the mounts. */
+  strays?: readonly Finding[]
   /** The removed devices that have left files on a storage device. */
   unrecovered?: readonly { device: string; name: string }[]
 }
@@ -168,6 +170,7 @@ function* faults(situation: Situation): Generator<Finding> {
       'The disk of the store is full, so new data cannot be saved or received.',
       'Free some space on it. `dfs gc` releases the space of deleted files.',
     )
+  yield* situation.strays ?? []
   if (status.faults) yield* suspensionFindings(status.faults, situation.nowMs)
   if (!membership?.removed) yield* resyncFindings(situation)
   if (!membership?.removed) yield* mailboxFindings(status.mailboxes ?? [], situation.nowMs)

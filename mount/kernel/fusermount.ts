@@ -18,8 +18,7 @@ export async function mountAsUser(path: string, options: MountOptions, ready: ()
     if (options.allowOther) list.push('allow_other')
     if (options.noExec) list.push('noexec')
     if (options.noAtime) list.push('noatime')
-    await ready()
-    await run(['-o', list.join(','), '--', path], path, theirs)
+    await run(['-o', list.join(','), '--', path], path, theirs, ready)
     const fd = native().receiveFd(ours)
     if (fd < 0) throw fail('MOUNT_FAILED', `fusermount3 did not return a file descriptor for ${path}: ${errnoText(-fd)}`)
     return fd
@@ -34,20 +33,31 @@ export async function unmountAsUser(path: string, lazy: boolean): Promise<void> 
   await run([lazy ? '-uz' : '-u', '--', path], path)
 }
 
-async function run(args: string[], path: string, socket?: number): Promise<void> {
-  const child = spawn('fusermount3', args, {
-    stdio: socket === undefined ? ['ignore', 'ignore', 'pipe'] : ['ignore', 'ignore', 'pipe', socket],
+/** Forking the daemon takes longer than mounting. So a shell is started before the folder is uncovered, and waits for a line. */
+const ON_CUE = ['-c', 'read -r cue && exec fusermount3 "$@"', 'sh']
+const NOT_FOUND = 127
+const missing = (cause?: unknown) => fail('FUSE_MISSING', 'fusermount3 not found; install the package fuse3, or mount as root', cause)
+
+async function run(args: string[], path: string, socket?: number, ready?: () => Promise<void>): Promise<void> {
+  const isCued = ready !== undefined && existsSync('/bin/sh')
+  if (!isCued) await ready?.()
+  const child = spawn(isCued ? '/bin/sh' : 'fusermount3', isCued ? [...ON_CUE, ...args] : args, {
+    stdio: [isCued ? 'pipe' : 'ignore', 'ignore', 'pipe', ...(socket === undefined ? [] : [socket])],
     env: { ...process.env, LC_ALL: 'C', ...(socket === undefined ? {} : { _FUSE_COMMFD: '3' }) },
   })
   let said = ''
   child.stderr!.setEncoding('utf8').on('data', (text: string) => (said = (said + text).slice(0, 4096)))
   const code = await new Promise<number>((resolve, reject) => {
     child.on('error', (error: NodeJS.ErrnoException) => reject(error.code === 'ENOENT'
-      ? fail('FUSE_MISSING', 'fusermount3 not found; install the package fuse3, or mount as root', error)
+      ? missing(error)
       : fail('MOUNT_FAILED', `cannot run fusermount3: ${error.code}`, error)))
     child.on('close', status => resolve(status ?? 1))
+    if (!isCued || child.pid === undefined) return
+    const cue = child.stdin!.on('error', () => {})
+    void ready!().then(() => cue.write('\n'), reject).finally(() => cue.end())
   })
   if (code === 0) return
+  if (code === NOT_FOUND) throw missing()
   const reason = said.trim().split('\n').pop()!.replace(/^fusermount3: /, '') || `exit code ${code}`
   if (/busy/i.test(reason)) throw fail('MOUNTPOINT_BUSY', `${path} is in use; close the programs that use it, or unmount with --lazy`)
   if (/user_allow_other/.test(reason)) throw fail('MOUNT_DENIED', 'the mount option allow_other is not enabled for users; ask the administrator to add the line user_allow_other to /etc/fuse.conf')

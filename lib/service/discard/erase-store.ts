@@ -21,7 +21,14 @@ const withTemporary = (name: string): string[] => [`${name}.new`, name]
 const FILES = [
   ...['access', 'tokens.json', 'shares.json'].flatMap(withTemporary),
   ...['keys-lock.db', 'access-lock.db', 'tls-cert.pem', 'control.sock', 'http.sock', 'daemon.log', 'daemon.log.1'],
-  ...['daemon.state', 'faults.json', 'alerts.state', 'alerts.failed', ...withTemporary('alerts.json')],
+  ...[
+    'daemon.state',
+    'faults.json',
+    'mountpoints.json',
+    'alerts.state',
+    'alerts.failed',
+    ...withTemporary('alerts.json'),
+  ],
   ...['quorum', 'backend-cache', 'backup-scratch', 'thumbnails', 'redo', LOCAL_STORE, REMOVED_LOCAL_STORE],
   ...['anew.db', 'before.db', 'index.db'].flatMap(withJournals),
 ]
