@@ -47,7 +47,7 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
           throw error
         })
       const hidden = (!folder && request.hidden) || await filesIn(folder)
-      await covered.mounted(hidden)
+      await covered.mounted(hidden, options)
       // The drive's own status names its mounts too.
       const place = { dir: request.dir, driver: request.driver, options: request.options, below: covered }
       drive.mountpoints.push(place)

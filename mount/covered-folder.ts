@@ -9,6 +9,7 @@ import { answered } from '../lib/service/mountpoint.js'
 import { readNote, writeNote } from '../lib/util/note-file.js'
 import { orElse } from '../lib/util/processes.js'
 import { countChangedFiles } from './hidden.js'
+import type { MountOptions } from './options.js'
 import { protectFolder, unprotectFolder } from './write-protection.js'
 
 const NOTES_FILE = 'mountpoints.json'
@@ -56,11 +57,11 @@ export class CoveredFolder {
   }
 
   /** A folder in which the user already had files is not protected. */
-  async mounted(hidden: Hidden): Promise<void> {
+  async mounted(hidden: Hidden, { noProtect }: Pick<MountOptions, 'noProtect'>): Promise<void> {
     if (this.#fd === undefined) return
     // The times of files have fractions of a millisecond.
     const sinceMs = hidden.count === 0 ? 0 : (this.#note?.sinceMs ?? Date.now() + 1)
-    if (sinceMs === 0) protectFolder(this.#path)
+    if (sinceMs === 0 && !noProtect) protectFolder(this.#path)
     this.#save({ dir: this.#dir, sinceMs, strays: 0 })
     await this.check()
   }

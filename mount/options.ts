@@ -20,6 +20,8 @@ export interface MountOptions {
   cto: boolean
   /** Raise inotify events for changes that are not made through this mount. */
   events: boolean
+  /** Leave the folder below the mount writable (write-protection.ts). */
+  noProtect?: boolean
   /** A mount that is not root's shows the drive's creator as the mounting user (idmap.ts). */
   idMap: boolean
   /** How long a read waits for content that is on other devices, and a sync for their acknowledgements, seconds. */
@@ -77,6 +79,7 @@ export const mountOptionTable: readonly Option[] = [
   flag('nocto', 'no close-to-open consistency: changes from other devices appear a few milliseconds later', 'on', o => (o.cto = false)),
   flag('events', 'report changes from other devices, commands and servers to programs that use inotify', 'events', o => (o.events = true)),
   flag('noevents', 'report only the changes that are made through this mount', 'events', o => (o.events = false)),
+  flag('noprotect', 'do not write-protect the folder below the mount', 'off', o => (o.noProtect = true)),
   {
     name: 'idmap=on|off', meaning: "map the user and group of the drive's creator to those of the mounting user; does not apply to root", default: 'on',
     apply(options, value) {

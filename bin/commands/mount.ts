@@ -13,6 +13,7 @@ import { mountOptionTable, parseMountOptions } from '../../mount/options.js'
 import { isSeen } from '../../mount/place.js'
 import { run, type Context, type GlobalOptions } from '../context.js'
 import { refuseLatePassphrase, startDaemon, waitForForeground } from '../launch.js'
+import { confirmCacheLimit } from '../history-loss.js'
 import { leaving, tellOnlyHere } from '../leave.js'
 import { cacheOption, parseCache } from '../cache-option.js'
 import { requireMountSupport } from '../mount-checks.js'
@@ -78,6 +79,7 @@ async function mount(command: Command, context: Context, path: string, options: 
   await refuseStore(request.dir, context.config.store)
   if (options.passphrase) await refuseLatePassphrase(context.config.store)
   await freeStore(context.config.store)
+  await confirmCacheLimit(context, parseCache(options.cache))
   if (!options.supervise) process.env.DFS_SUPERVISE = 'off'
   const isSupervised = isSupervisionOn() && !foreground
   request.via = await pathPastAutofs(request.dir)

@@ -4,6 +4,7 @@
  */
 import type { Files } from '../file/files.js'
 import type { Collector } from '../maintenance/gc.js'
+import { SEAL_BYTES } from '../maintenance/segment-compaction.js'
 import { sealedLength } from '../seal/chunk.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
@@ -12,9 +13,6 @@ import { HEADER_BYTES, RECORD_BYTES } from '../store/segments/record.js'
 import type { SegmentStore } from '../store/segments/segments.js'
 import type { Space } from '../store/space.js'
 import { IS_SPARE } from '../store/spare-chunks.js'
-
-/** The compactor leaves a segment with less garbage alone while it is being appended to. */
-const SEAL_BYTES = 64 << 10
 
 export interface FreeableHost {
   readonly db: Database

@@ -12,7 +12,7 @@
  * `prepareJoin` needs no network; `finishJoin` asks until somebody answers. One
  * that was interrupted begins anew.
  */
-import { existsSync, mkdirSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { OnProgress, SetBackendOptions } from '../api.js'
 import { SystemClock, systemTimers } from '../clock.js'
@@ -90,6 +90,8 @@ export async function prepareJoin(storeDir: string, key: string, options: JoinOp
   let db: Database | undefined
   try {
     clearUnfinished(dir)
+    // A restore would mix its data with these, and delete both if it fails.
+    if (fill && existsSync(join(dir, 'segments')) && readdirSync(join(dir, 'segments')).length > 0) throw fail('STORE_EXISTS', `${dir} already has a folder named segments; move it away, or choose a different folder with --store`)
     const device = options.device ?? createDevice()
     db = Database.create(join(dir, 'index.db'))
     db.setMeta('drive', keys.driveId)
@@ -119,7 +121,7 @@ export async function prepareJoin(storeDir: string, key: string, options: JoinOp
   } catch (error) {
     if (fill && db && !existsSync(join(dir, 'keys'))) {
       db.close()
-      const written = made === undefined ? ['index.db', 'index.db-wal', 'index.db-shm', 'segments'] : ['']
+      const written = made === undefined ? ['segments', 'index.db', 'index.db-wal', 'index.db-shm'] : ['']
       for (const name of written) rmSync(join(dir, name), { recursive: true, force: true })
     }
     throw error

@@ -31,7 +31,7 @@ const COPY_ROWS = knob('segment-compaction.COPY_ROWS', 512)
 /** A segment with less of it alive is copied together with others. */
 const COMPACT_BELOW = 0.6
 /** Dead bytes in a segment that is appended to which make it worth closing off: in a round that was asked for, and in one by the way. */
-const SEAL_BYTES = 64 << 10
+export const SEAL_BYTES = 64 << 10
 const IDLE_SEAL_BYTES = 4 << 20
 /** One that was closed off with it, though well filled, is copied on if it is smaller: small ones would add up. */
 const SMALL_SEGMENT_BYTES = 8 << 20

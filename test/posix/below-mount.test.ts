@@ -75,9 +75,15 @@ test(
     for (const path of [a.scratch, a.dir]) chownSync(path, NOBODY, NOBODY)
     const { mode } = statSync(a.dir)
     const [enter, ...nobody] = await asNobody(t)
-    const asUser = (command: string) =>
-      must(enter, [...nobody, process.execPath, DFS, '--store', a.store, command, a.dir])
+    const asUser = (...command: string[]) =>
+      must(enter, [...nobody, process.execPath, DFS, '--store', a.store, ...command, a.dir])
     const ended = () => until('the daemon ends', () => processesOf(a.store).length === 0)
+    const below = await fs.open(a.dir)
+    t.teardown(() => below.close())
+    await asUser('mount', '-o', 'noprotect')
+    t.is((await below.stat()).mode, mode, 'noprotect leaves the folder writable')
+    await asUser('unmount')
+    await ended()
     await asUser('mount')
     process.kill((await a.status()).pid, 'SIGTERM')
     await ended()

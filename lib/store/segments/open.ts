@@ -83,7 +83,8 @@ export function openSegmentFiles({ dir, driveId, pathOf, limitBytes, stored }: S
       (s) => s.size < limitBytes / 2 && !damaged.includes(s.number) && !old.has(s.number) && !stored.has(s.number),
     )
   const here = new Set(segments.map((s) => s.number))
-  let last = numbers.at(-1) ?? 0
+  // A segment that has gone missing since the store was closed may come back, so its number is not reused.
+  let last = Math.max(numbers.at(-1) ?? 0, ...(mark?.keys() ?? []))
   for (const [number, size] of stored) {
     if (!here.has(number)) segments.push(segmentOf(number, size, { isHere: false }))
     last = Math.max(last, number)
