@@ -45,7 +45,7 @@ function prefixOf({ name }: SegmentObject): string {
 }
 
 /** Checks by reading the last byte, because a listing may be out of date. */
-async function isMissing(providers: Providers, { backend: id, name, bytes }: SegmentObject): Promise<boolean> {
+export async function isMissing(providers: Providers, { backend: id, name, bytes }: SegmentObject): Promise<boolean> {
   try {
     await providers.call(id, 'read', (backend, signal) => backend.read(name, bytes - 1, 1, signal))
     return false

@@ -73,6 +73,11 @@ export class RemoteSegments {
     return this.#reader.read(object, offset, length)
   }
 
+  /** Like `read`, but bypasses the caches, and counts as background traffic. */
+  readDirectly(object: SegmentObject, offset: number, length: number): Promise<Buffer> {
+    return this.#request(object, offset, length, 'background', this.#providers.backgroundSignal)
+  }
+
   /** Provides the whole object as a file until `release` is called, bypassing the block cache. Throws like `read`. */
   async borrow(object: SegmentObject): Promise<Lent> {
     let copy = this.#copies.get(object.name)

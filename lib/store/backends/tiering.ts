@@ -8,7 +8,8 @@
  *
  * Invariants:
  * - A segment's file is removed only after the transaction that records its object is durable. That record is written
- *   only after the provider has confirmed the object.
+ *   only after the provider has confirmed the object. If that was a while ago, the provider is asked again.
+ * - A copy that replaces an object is first verified, and repaired from that object.
  * - An object is removed only after the transaction that drops it is durable.
  * - Every step is idempotent: a crash at any point repeats at most one upload per lane.
  */
@@ -29,10 +30,11 @@ import { eraseForeignChunks } from './foreign-chunks.js'
 import type { SegmentStore } from '../segments/segments.js'
 import { faultOf, type Backend } from './backend.js'
 import { BLOCK_BYTES } from './block-cache.js'
-import { missingObjects } from './missing-objects.js'
+import { isMissing, missingObjects } from './missing-objects.js'
 import { tryBackend } from './probe.js'
 import { Providers, sealCredentials } from './providers.js'
 import { RemoteSegments } from './remote-segments.js'
+import { repairCopy } from './repair-copy.js'
 import { backoffMs } from './retry.js'
 import type { EpochKey } from '../../keys/epochs.js'
 
@@ -50,6 +52,8 @@ const MAKE_ROOM_MS = 15_000
 const FREED_MS = 50
 /** Interval between checks that all objects still exist. */
 const CHECK_EVERY_MS = 24 * 3_600_000
+/** For how long after the provider has confirmed an object its local copy may be removed. */
+const CONFIRMED_MS = 10 * 60_000
 /** How long a closing device may still use its back ends. Parts that close earlier wait for their reads. */
 const CLOSING_MS = 5000
 const PROGRESS_MS = 250
@@ -82,12 +86,17 @@ export class Tiering {
   readonly #dropped = new Map<string, SegmentObject>()
   /** Segments whose object is lost. Their chunks are fetched from other devices, after which they are garbage. */
   readonly #lost = new Set<number>()
+  /** When the provider last confirmed each stored object. */
+  readonly #confirmedMs = new WeakMap<SegmentObject, number>()
+  /** Objects whose local copies are to be removed once the provider has confirmed them. */
+  readonly #unconfirmed = new Set<SegmentObject>()
   /** Id of the back end that segments are moved to, or 0 for this disk. */
   #target = 0
   #cacheBytes = CACHE_BYTES
   /** The segment numbers and object names that lanes are working on. */
   readonly #busy = new Set<number | string>()
   #lanes = 0
+  #droppedCopies = 0
   #failures = 0
   #retryAtMs = 0
   #checkedMs = 0
@@ -263,7 +272,8 @@ export class Tiering {
       const left = this.#outstanding()
       for (const segment of mine) if (!left.has(segment)) mine.delete(segment)
       const { trouble } = this.#providers
-      if (mine.size === 0 && (this.#dropped.size === 0 || trouble)) break
+      const isVerifying = this.#target === 0 && [...this.#stored.keys()].some((segment) => store.isHere(segment))
+      if (mine.size === 0 && ((this.#dropped.size === 0 && !isVerifying) || trouble)) break
       if (this.isPaused) await this.#p.trafficRules.checkRunning('move the data')
       if (trouble && trouble.fault !== 'temporary' && this.#lanes === 0)
         throw fail('EIO', `${trouble.why}; the remaining data stays where it is, and dfs will retry`)
@@ -328,16 +338,17 @@ export class Tiering {
   makeRoom(): Promise<boolean> | undefined {
     if (this.#target === 0 || this.#isClosed) return undefined
     if (this.#dropCopies(TIGHT_BYTES)) return this.#freed()
-    if (this.#providers.trouble || this.isPaused || this.#outstanding().size === 0) return undefined
+    const isUploading = !this.isPaused && this.#outstanding().size > 0
     this.#work()
-    return this.#awaitCopy()
+    return !this.#providers.trouble && (isUploading || this.#unconfirmed.size > 0) ? this.#awaitCopy() : undefined
   }
 
   async #awaitCopy(): Promise<boolean> {
     const untilMs = this.#p.timers.nowMs() + MAKE_ROOM_MS
+    const before = this.#droppedCopies
     while (!this.#isClosed && !this.#providers.trouble && this.#p.timers.nowMs() < untilMs) {
       await this.#change(PROGRESS_MS)
-      if (this.#dropCopies(TIGHT_BYTES)) return this.#freed()
+      if (this.#dropCopies(TIGHT_BYTES) || this.#droppedCopies > before) return this.#freed()
     }
     return false
   }
@@ -364,18 +375,36 @@ export class Tiering {
     )
   }
 
-  /** Removes local copies, least recently used first, until `bytes` are freed. Returns false if there were none. */
+  /**
+   * Removes local copies, least recently used first, until `bytes` are freed or wait for a confirmation. Returns false if
+   * nothing was freed.
+   */
   #dropCopies(bytes: number): boolean {
-    const { store, pool } = this.#p
-    let freed = 0
+    const { store, pool, timers } = this.#p
+    let [freed, awaited] = [0, 0]
     for (const segment of store.leastUsed()) {
-      if (freed >= bytes) break
-      if (!this.#mayGo(segment) || !store.letGo(segment)) continue
-      pool?.forget(store.pathOf(segment))
-      freed += this.#stored.get(segment)!.bytes
+      if (freed + awaited >= bytes) break
+      if (!this.#mayGo(segment)) continue
+      const object = this.#stored.get(segment)!
+      if (timers.nowMs() - (this.#confirmedMs.get(object) ?? -Infinity) > CONFIRMED_MS) {
+        this.#unconfirmed.add(object)
+        awaited += object.bytes
+      } else if (store.letGo(segment)) {
+        pool?.forget(store.pathOf(segment))
+        this.#droppedCopies++
+        freed += object.bytes
+      }
     }
-    while (freed < bytes && this.#remote?.blocks.dropOldest()) freed += BLOCK_BYTES
+    if (this.#providers.trouble) awaited = 0
+    while (freed + awaited < bytes && this.#remote?.blocks.dropOldest()) freed += BLOCK_BYTES
     return freed > 0
+  }
+
+  /** If the back end has lost the object, the local copy is uploaded again. */
+  async #confirm(object: SegmentObject): Promise<void> {
+    const isLost = await isMissing(this.#providers, object).finally(() => this.#unconfirmed.delete(object))
+    if (!isLost) this.#confirmedMs.set(object, this.#p.timers.nowMs())
+    else if (this.#stored.get(object.segment) === object && this.#p.store.isHere(object.segment)) this.#drop(object)
   }
 
   #trim(): void {
@@ -419,7 +448,6 @@ export class Tiering {
       this.#table &&
       !this.#providers.signal.aborted &&
       !this.#p.journal.stopped &&
-      !this.isPaused &&
       // Under a limit, more lanes would only add to what an interruption wastes.
       this.#lanes < (this.#p.trafficRules.up.bytesPerS > 0 ? 1 : LANES) &&
       this.#p.timers.nowMs() >= this.#retryAtMs
@@ -450,6 +478,10 @@ export class Tiering {
   }
 
   #next(): { of: number | string; run(): Promise<void> } | undefined {
+    // This reads one byte, so it also runs during a pause.
+    for (const object of this.#unconfirmed)
+      if (!this.#busy.has(object.name)) return { of: object.name, run: () => this.#confirm(object) }
+    if (this.isPaused) return undefined
     for (const segment of this.#outstanding().keys())
       if (!this.#busy.has(segment))
         return {
@@ -458,7 +490,8 @@ export class Tiering {
         }
     if (this.#target === 0)
       for (const object of this.#stored.values())
-        if (!this.#busy.has(object.segment) && this.#p.store.isHere(object.segment)) this.#drop(object)
+        if (!this.#busy.has(object.segment) && this.#p.store.isHere(object.segment))
+          return { of: object.segment, run: () => this.#keepCopyOnly(object) }
     for (const object of this.#dropped.values())
       if (!this.#busy.has(object.name) && !this.#busy.has(object.segment))
         return { of: object.name, run: () => this.#erase(object) }
@@ -499,6 +532,7 @@ export class Tiering {
     try {
       this.#planned.set(segment, object)
       await this.#write(object)
+      await this.#repair(segment, path)
       signal.throwIfAborted()
       const throttle = this.#providers.throttleOf(backend)
       const put = (to: Backend) =>
@@ -515,6 +549,7 @@ export class Tiering {
     if (this.#planned.get(segment) !== object) return this.#drop(stored)
     this.#planned.delete(segment)
     this.#stored.set(segment, stored)
+    this.#confirmedMs.set(stored, this.#p.timers.nowMs())
     if (former) this.#drop(former)
   }
 
@@ -535,6 +570,24 @@ export class Tiering {
     // The segment was garbage collected meanwhile.
     if (this.#stored.get(segment) !== object) return rm(path, { force: true })
     store.tookBack(segment)
+    if (this.#target === 0) this.#drop(object)
+  }
+
+  /** Drops the object of a segment that has stayed on this disk since its upload. */
+  async #keepCopyOnly(object: SegmentObject): Promise<void> {
+    const { path, release } = await this.#p.store.borrow(object.segment)
+    await this.#repair(object.segment, path).finally(release)
+    if (this.#target === 0 && this.#stored.get(object.segment) === object) this.#drop(object)
+  }
+
+  /** Repairs a copy of a segment from its object, if it has one. */
+  async #repair(segment: number, path: string): Promise<void> {
+    const { db, chunks } = this.#p
+    const object = this.#stored.get(segment)
+    if (!object) return
+    const read = (offset: number, length: number): Promise<Buffer> => this.#remote!.readDirectly(object, offset, length)
+    for (const num of await repairCopy(db, segment, path, read))
+      if (chunks.get(num)?.seg === segment) chunks.bad.delete(num)
   }
 
   /**
@@ -589,6 +642,7 @@ export class Tiering {
     if (this.#stored.get(object.segment)?.name === object.name) this.#stored.delete(object.segment)
     if (this.#planned.get(object.segment)?.name === object.name) this.#planned.delete(object.segment)
     this.#dropped.set(object.name, dropped)
+    this.#unconfirmed.delete(object)
     this.#table!.set(dropped)
     this.#p.journal.touched()
     this.#remote?.blocks.forget(object.name, object.bytes)

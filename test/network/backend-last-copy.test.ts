@@ -1,0 +1,82 @@
+/** Of a segment's local file and its object in a back end, one is removed only if the other is known to be there. */
+import test, { type Assert } from 'brittle'
+import { randomBytes } from 'node:crypto'
+import { cpSync } from 'node:fs'
+import { join } from 'node:path'
+import { Drive } from '../../lib/drive.js'
+import { Provider, s3Error } from '../helpers/provider.js'
+import { KEYS } from '../helpers/s3.js'
+import { scratchDir } from '../helpers/scratch.js'
+import { spoil, spotsOf } from '../helpers/spoil.js'
+import { read, write } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
+
+const CONTENT = randomBytes(500_000)
+
+async function opened(t: Assert, dir: string): Promise<Drive> {
+  const drive = await Drive.open(dir)
+  t.teardown(() => drive.close())
+  return drive
+}
+
+async function moveTo(drive: Drive, provider: Provider | undefined, cacheBytes = 1 << 30): Promise<void> {
+  await drive.setBackend({ address: provider?.address ?? null, credentials: KEYS, cacheBytes })
+  await drive.moveSegments()
+}
+
+/** A closed store whose file is both on its disk and at the provider. */
+async function uploaded(t: Assert): Promise<{ dir: string; provider: Provider }> {
+  const [dir, provider] = [scratchDir(t), await Provider.start(t)]
+  await (await Drive.create(dir)).close()
+  const drive = await opened(t, dir)
+  await write(drive, '/file', CONTENT)
+  await moveTo(drive, provider)
+  await drive.close()
+  return { dir, provider }
+}
+
+const copiesGone = (drive: Drive) =>
+  until('no copy is left', () => drive.tiering.status()!.copyBytes === 0 && drive.tiering.status()!.waitingBytes === 0)
+
+test('a local copy is not removed if the back end has lost the object since the upload', async (t) => {
+  const { dir, provider } = await uploaded(t)
+  provider.objects.clear()
+  const drive = await opened(t, dir)
+  await moveTo(drive, provider, 0)
+  await copiesGone(drive)
+  t.ok((await read(drive, '/file')).equals(CONTENT))
+})
+
+test('a full disk takes a local copy only if the back end confirms the object', async (t) => {
+  const { dir, provider } = await uploaded(t)
+  const drive = await opened(t, dir)
+  provider.behaviour = () => s3Error(403, 'AccessDenied')
+  t.absent(await drive.tiering.makeRoom())
+  t.ok((await read(drive, '/file')).equals(CONTENT))
+  provider.behaviour = (usual) => usual()
+  await moveTo(drive, provider)
+  await drive.pause()
+  await until('it makes room, even during a pause', async () => (await drive.tiering.makeRoom()) === true)
+})
+
+test('an object repairs a damaged local copy before a move removes it', async (t) => {
+  for (const next of [undefined, await Provider.start(t)]) {
+    const { dir, provider } = await uploaded(t)
+    spoil(spotsOf(dir))
+    const drive = await opened(t, dir)
+    await moveTo(drive, next, 0)
+    await until('the former back end is empty', () => provider.objects.size === 0)
+    if (next) await copiesGone(drive)
+    t.ok((await read(drive, '/file')).equals(CONTENT), next ? 'to another back end' : 'to the disk')
+  }
+})
+
+test('a copy of a store does not remove the objects that the original uses', async (t) => {
+  const { dir, provider } = await uploaded(t)
+  const [copyDir, before] = [join(scratchDir(t), 'copy'), [...provider.objects.keys()]]
+  cpSync(dir, copyDir, { recursive: true })
+  const copy = await opened(t, copyDir)
+  await moveTo(copy, undefined)
+  await until('the copy has left the back end', () => copy.tiering.status() === undefined)
+  t.alike([...provider.objects.keys()], before)
+})
