@@ -139,7 +139,7 @@ export function tellOnlyHere(context: Context, onlyHere: OnlyHere | undefined): 
     )
   if (postedTo)
     return context.say(
-      `Only this device has ${what}. ${postedTo.length > 0 ? `The others can collect that from the mailbox ${visible(postedTo.join(' or '))}` : 'Not all of that is in a mailbox yet; run dfs mailbox sync'}.`,
+      `Only this device has ${what}. ${postedTo.length > 0 ? `The others can collect that from the mailbox ${visible(postedTo.join(' or '))}` : 'Not all of that is in a mailbox yet; run dfs mailbox sync. A device with a cache gets older files only if you pin them there, or while both devices are running'}.`,
     )
   const why =
     connected > 0

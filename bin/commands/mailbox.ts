@@ -73,7 +73,9 @@ async function remove(context: Context, name: string): Promise<void> {
   const { isCleared } = await (await context.drive()).removeMailbox(name)
   context.say(`Removed the mailbox ${visible(name)}.`)
   if (!isCleared)
-    context.notice('it could not be reached, so its data stays there, and other devices will keep posting for this one')
+    context.notice(
+      'some data stays there, because the mailbox could not be reached or may have the only copy; other devices may keep posting for this one',
+    )
 }
 
 async function list(context: Context, isJson: boolean): Promise<void> {

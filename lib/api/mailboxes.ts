@@ -50,7 +50,7 @@ export interface MailboxesApi {
   mailboxes(): Promise<MailboxStatus[]>
   /** Also changes the limit or the credentials of a mailbox. Throws KEY_KIND, EOPNOTSUPP unless the order is causal, and EEXIST. */
   addMailbox(name: string, options: AddMailboxOptions): Promise<{ notices: string[] }>
-  /** `isCleared`: the target was reachable, and no longer has this device's data. Throws ENOENT. */
+  /** `isCleared`: the target was reachable, and no longer has this device's data. A last copy stays. Throws ENOENT. */
   removeMailbox(name: string): Promise<{ isCleared: boolean }>
   /** Collects and posts changes. Throws ENOENT, EBUSY during a pause, and the errors of the target. */
   syncMailbox(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<MailboxReport>

@@ -127,7 +127,10 @@ export function openUpkeep(
   const past = { ...below, paths, content: new FormerAvailability(below) }
   const retention = life.own('intake', new Retention({ ...past, collector }))
   const backupJobs = life.own('intake', new Backups({ ...below, collector }))
-  const mailboxJobs = life.own('intake', new Mailboxes({ ...below, reports, cache, former, owed }))
+  const mailboxJobs = life.own(
+    'intake',
+    new Mailboxes({ ...below, reports, copies: placement.copies, soles, cache, former, owed }),
+  )
   below.source.mailboxes.bind(mailboxJobs)
   const trashCan = new Trash(past)
   const pastFolders = life.own('intake', new PastFolders(below))

@@ -107,10 +107,29 @@ export class Contents {
       .sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /** The packs of all members. Those of a removed one may have the only copy of a file from before its removal. */
+  get ownLetter(): (Letter & { name: string }) | undefined {
+    return this.letters.get(this.#host.device.publicKey.toString('hex'))
+  }
+
+  /** The packs of present and former members. */
   get listedPacks(): StoredObject[] {
-    const { members } = this.#host.replica
-    return [...members.writers(), ...members.removedWriters()].flatMap(({ device }) => this.of(device, 'pack'))
+    return [
+      ...this.#host.replica.members.writers().flatMap(({ device }) => this.of(device, 'pack')),
+      ...this.orphanedPacks,
+    ]
+  }
+
+  /** The packs of removed devices. They may have the only copy of a file from before the removal. */
+  get orphanedPacks(): StoredObject[] {
+    return this.#host.replica.members.removedWriters().flatMap(({ device }) => this.of(device, 'pack'))
+  }
+
+  get unindexedPacks(): StoredObject[] {
+    return this.listedPacks.filter(({ name }) => !this.packs.has(name) && !this.damaged.has(name))
+  }
+
+  isIntact(name: string): boolean {
+    return this.objects.has(name) && !this.unusable.has(name)
   }
 
   /** The objects that any member has failed to read. */
@@ -134,13 +153,12 @@ export class Contents {
 
   /** Finds out which chunks the packs have. */
   async indexPacks(target: Target): Promise<void> {
-    const unknown = this.listedPacks.filter(({ name }) => !this.packs.has(name) && !this.damaged.has(name))
     const load = (pack: StoredObject): Promise<PackEntry[] | undefined> =>
       readList(target, pack).catch((error: unknown) => {
         if (!isDfsError(error, 'EOPNOTSUPP')) throw error
         return undefined
       })
-    for await (const [{ name, bytes }, list] of prefetch(unknown, REQUESTS_AT_ONCE, load)) {
+    for await (const [{ name, bytes }, list] of prefetch(this.unindexedPacks, REQUESTS_AT_ONCE, load)) {
       if (!list || bytes > MAX_OBJECT_BYTES) this.damaged.add(name)
       else
         this.packs.set(name, new Map(list.map(({ id, offset, length }) => [id.toString('latin1'), { offset, length }])))
@@ -156,6 +174,7 @@ export class Contents {
     return object.name
   }
 
+  /** Ask pack-guard.ts before you remove a pack. */
   async remove(target: Target, objects: readonly StoredObject[]): Promise<void> {
     for (const { name } of objects) this.packs.delete(name)
     for await (const [{ name }] of prefetch(objects, REQUESTS_AT_ONCE, (one) => target.remove(one.name))) {

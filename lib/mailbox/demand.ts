@@ -6,6 +6,7 @@ import { headerIn } from '../log/entry.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { HeldLog } from '../swarm/messages.js'
 import { extentsOf } from '../tree/walk.js'
+import { Bits } from '../util/bits.js'
 import { entriesOf } from './bundles.js'
 import type { MailboxHost } from './host.js'
 import { idOf } from './positions.js'
@@ -17,9 +18,15 @@ const SMALL_FILE_BYTES = knob('demand.SMALL_FILE_BYTES', 8 << 20, 400)
 const SMALL_CHUNK_BYTES = 32 << 10
 const REQUESTED = 0
 
+/** Chunks to post, in order. */
+export interface Due {
+  small: number[]
+  large: number[]
+}
+
 export class Demand {
   readonly #host: MailboxHost
-  readonly #recipients: (Recipient & MailboxWaiting)[]
+  readonly #recipients: (Recipient & MailboxWaiting & { lacked: Bits })[]
   /** For each chunk, the inode that it was last written to, or REQUESTED. */
   readonly #chunks = new Map<number, number>()
   readonly #scanned = new Map<string, number>()
@@ -27,7 +34,13 @@ export class Demand {
 
   constructor(host: MailboxHost, recipients: readonly Recipient[]) {
     this.#host = host
-    this.#recipients = recipients.map((one) => ({ ...one, changes: 0, bytes: 0, sinceMs: Infinity }))
+    this.#recipients = recipients.map((one) => ({
+      ...one,
+      changes: 0,
+      bytes: 0,
+      sinceMs: Infinity,
+      lacked: new Bits(),
+    }))
   }
 
   get waiting(): MailboxWaiting[] {
@@ -41,6 +54,11 @@ export class Demand {
         sinceMs,
         isSubscribed,
       }))
+  }
+
+  /** The chunks that each recipient lacks. */
+  get lacks(): Bits[] {
+    return this.#recipients.map(({ lacked }) => lacked)
   }
 
   has(num: number): boolean {
@@ -70,6 +88,7 @@ export class Demand {
       for (const id of recipient.wants) {
         await pause()
         const num = chunks.findById(id)
+        recipient.lacked.add(num)
         if (!this.#isHere(num) || (this.#hasRequests && this.#chunks.has(num))) continue
         this.#chunks.set(num, REQUESTED)
         recipient.bytes += chunks.placeOf(num)!.len
@@ -87,6 +106,7 @@ export class Demand {
       headerIn(signed),
     ]
     this.#scanned.set(id, seq)
+    const behind = this.#recipients.filter((recipient) => seq > (recipient.chunks.get(id) ?? 0))
     let bytes = 0
     for (const op of named.length > 0 && seq >= log.head(inc).first ? log.ops(inc, seq) : []) {
       if (op.type !== 'content') continue
@@ -94,10 +114,10 @@ export class Demand {
         const num = chunks.findById(chunk.id)
         if (!this.#chunks.has(num)) bytes += chunk.len
         this.#chunks.set(num, op.ino)
+        for (const { lacked } of behind) lacked.add(num)
       }
     }
-    for (const recipient of opCount > 0 ? this.#recipients : []) {
-      if (seq <= (recipient.chunks.get(id) ?? 0)) continue
+    for (const recipient of opCount > 0 ? behind : []) {
       recipient.changes += opCount
       recipient.bytes += bytes
       recipient.sinceMs = Math.min(recipient.sinceMs, clockMs)
@@ -112,7 +132,7 @@ export class Demand {
   }
 
   /** The chunks to post, in order: small files, then requests and large files, then versions that have been replaced. */
-  async due(posted: ReadonlySet<number>): Promise<{ small: number[]; large: number[] }> {
+  async due(posted: ReadonlySet<number>): Promise<Due> {
     const {
       chunks,
       replica: { tree },

@@ -8,7 +8,9 @@ import type { Device } from '../keys/device.js'
 import type { Log } from '../log/log.js'
 import type { Owed } from '../maintenance/missing-chunks.js'
 import type { Membership } from '../membership/membership.js'
+import type { KnownCopies } from '../placement/known-copies.js'
 import type { Reports } from '../placement/reports.js'
+import type { SoleCopies } from '../placement/sole-copies.js'
 import type { Inbox } from '../replica/inbox.js'
 import type { Features } from '../replica/members/features.js'
 import type { Replica } from '../replica/replica.js'
@@ -36,6 +38,8 @@ export type MailboxHost = ChunkReaderHost & {
   readonly cache: Cache
   readonly former: { refresh(): Promise<void> }
   readonly reports: Reports
+  readonly copies: Pick<KnownCopies, 'remaining' | 'unreportedBy'>
+  readonly soles: Pick<SoleCopies, 'find' | 'files'>
   readonly trafficRules: TrafficRules
   readonly order: { readonly name: string }
   readonly posix: { sync(): Promise<void> }

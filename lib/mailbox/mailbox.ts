@@ -3,15 +3,17 @@ import { join } from 'node:path'
 import type { OnProgress } from '../api.js'
 import type { MailboxReport, MailboxStatus } from '../api/mailboxes.js'
 import { Target } from '../backup/target.js'
+import { slicer } from '../clock.js'
 import { fail } from '../errors.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { chunkId } from '../seal/chunk.js'
 import { openCredentials } from '../store/backends/providers.js'
+import { Bits } from '../util/bits.js'
 import { Contents } from './contents.js'
 import { linkedDevices, type MailboxHost } from './host.js'
-import { obstacleIn, ownObstacle, type Obstacle } from './obstacles.js'
+import { isAheadOfStore, obstacleIn, ownObstacle, type Obstacle } from './obstacles.js'
 import { sizeOf } from './pack-poster.js'
-import { entryCount } from './positions.js'
+import { covers, entryCount, positionOf } from './positions.js'
 import { Receiver } from './receiver.js'
 import { isOutdated, type Recipients } from './recipients.js'
 import { Sender, type SenderState } from './sender.js'
@@ -134,6 +136,7 @@ export class Mailbox {
     this.plan.delays = obstacles.filter(({ kind }) => kind === 'delay').map(({ text }) => text)
     if (this.unlinked.length > 0) this.plan.delays.push(...this.#receiver.shortfalls())
     if (halt) return true
+    if (collects) await this.#sender.clearOrphanedPacks(target)
     const linked = reason === 'cut off' ? [] : linkedDevices(host)
     const recipients = this.#recipients.list(this.#contents.letters).filter(({ device }) => !linked.includes(device))
     const { isDone, entries } = await this.#sender.post(target, recipients, onProgress)
@@ -187,14 +190,39 @@ export class Mailbox {
   /** Makes this device a recipient. An earlier letter of its own must first pass the checks of a round. */
   announce(signal: AbortSignal): Promise<void> {
     return this.use(signal, async (target) => {
-      const { device, membership } = this.#host
+      const { membership } = this.#host
       await this.#contents.survey(target)
-      const isNew = this.#contents.letters.get(device.publicKey.toString('hex'))?.hasLeft ?? true
+      const isNew = this.#contents.ownLetter?.hasLeft ?? true
       if (isNew && !membership.isRemoved && !ownObstacle(this.#host)) await this.#sender.post(target, [])
     })
   }
 
-  leave(signal: AbortSignal): Promise<void> {
-    return this.use(signal, (target) => this.#contents.survey(target).then(() => this.#sender.leave(target)))
+  /** Whether the last round has left this device's latest entries and all these chunks in the mailbox. */
+  async offers(nums: Bits, signal: AbortSignal): Promise<boolean> {
+    const contents = this.#contents
+    if (!contents.ownLetter || this.plan.needsLink) return false
+    const { bundles, heads, name } = contents.ownLetter
+    if (![{ name }, ...bundles].every((object) => contents.isIntact(object.name))) return false
+    if (bundles.length > 0 && !bundles.some(({ to }) => covers(to, positionOf(heads)))) return false
+    if (nums.size === 0) return true
+    if (contents.unindexedPacks.length > 0) await this.use(signal, (target) => contents.indexPacks(target))
+    const [found, pause] = [new Bits(), slicer()]
+    for (const [pack, index] of contents.packs) {
+      for (const id of contents.isIntact(pack) ? index.keys() : []) {
+        const num = this.#host.chunks.findById(Buffer.from(id, 'latin1'))
+        if (nums.has(num)) found.add(num)
+        await pause()
+      }
+    }
+    return found.size === nums.size
+  }
+
+  /** Returns false if data of this device stays in the mailbox, because it may be the last copy. */
+  leave(signal: AbortSignal): Promise<boolean> {
+    return this.use(signal, async (target) => {
+      await this.#contents.survey(target)
+      const { ownLetter } = this.#contents
+      return !(ownLetter && isAheadOfStore(this.#host, ownLetter)) && this.#sender.leave(target)
+    })
   }
 }

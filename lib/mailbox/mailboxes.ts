@@ -10,6 +10,7 @@ import { parseAddress, shownAddress } from '../store/backends/load.js'
 import { sealCredentials } from '../store/backends/providers.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
+import { Bits } from '../util/bits.js'
 import { untilAborted } from '../util/until-aborted.js'
 import { folderOf } from './formats.js'
 import { linkedDevices, type MailboxHost } from './host.js'
@@ -81,8 +82,8 @@ export class Mailboxes {
     return [...this.#slots.values()].map(({ mailbox }) => mailbox.status)
   }
 
-  /** See MailboxesApi.addMailbox. */
-  async add(name: string, options: AddMailboxOptions): Promise<{ notices: string[] }> {
+  /** See MailboxesApi.addMailbox. Tests lower `minLimitBytes`. */
+  async add(name: string, options: AddMailboxOptions, minLimitBytes = MIN_LIMIT_BYTES): Promise<{ notices: string[] }> {
     const { keys, order, dir, device, replica, journal, membership } = this.#host
     const known = this.#slots.get(name)?.mailbox.plan
     const { limitBytes = known?.limitBytes ?? DEFAULT_LIMIT_BYTES } = options
@@ -95,7 +96,7 @@ export class Mailboxes {
         'EOPNOTSUPP',
         'a drive with strong order or a chain cannot use a mailbox; its devices must be connected',
       )
-    if (!(limitBytes >= MIN_LIMIT_BYTES)) throw fail('USAGE', 'the limit of a mailbox must be at least 64M')
+    if (!(limitBytes >= minLimitBytes)) throw fail('USAGE', 'the limit of a mailbox must be at least 64M')
     const other = this.list().find((one) => (one.name === name) !== (one.address === address))
     if (other)
       throw fail('EEXIST', `the mailbox ${other.name} already uses ${shownAddress(other.address)}; remove it first`)
@@ -144,12 +145,7 @@ export class Mailboxes {
     this.#slots.delete(name)
     await this.#settingsChanged()
     await this.#cancel([slot], fail('EINTR', `the mailbox ${name} was removed`))
-    return {
-      isCleared: await slot.mailbox.leave(AbortSignal.timeout(NOTIFY_MS)).then(
-        () => true,
-        () => false,
-      ),
-    }
+    return { isCleared: await slot.mailbox.leave(AbortSignal.timeout(NOTIFY_MS)).catch(() => false) }
   }
 
   /** See MailboxesApi.syncMailbox. */
@@ -173,8 +169,10 @@ export class Mailboxes {
     try {
       const left = await overLinks
       const reason = left.connected > 0 && left.files + left.changes > 0 ? 'cut off' : 'leaving'
+      let search: Promise<Bits> | undefined
+      const onlyHere = async (): Promise<Bits> => (left.files > 0 ? (search ??= this.#onlyHere()) : new Bits())
       const posting = [...this.#slots.values()].map((slot) =>
-        this.#postPending(slot, { ...options, reason }).catch(() => []),
+        this.#postPending(slot, { ...options, reason }, onlyHere).catch(() => []),
       )
       return { ...left, postedTo: (await Promise.all(posting)).flat() }
     } finally {
@@ -182,8 +180,16 @@ export class Mailboxes {
     }
   }
 
-  /** Returns the name of the mailbox if it has everything. */
-  async #postPending(slot: Slot, options: RoundOptions): Promise<string[]> {
+  /** The chunks of files that no other device is known to have. */
+  async #onlyHere(): Promise<Bits> {
+    const { soles } = this.#host
+    const sole = await soles.find()
+    await soles.files(sole)
+    return sole.nums
+  }
+
+  /** Returns the name of the mailbox if it has everything that only this device has. */
+  async #postPending(slot: Slot, options: RoundOptions, onlyHere: () => Promise<Bits>): Promise<string[]> {
     const { mailbox, jobs, signs } = slot
     const isCutOff = options.reason === 'cut off'
     if (!isCutOff && mailbox.unlinked.length === 0) return []
@@ -191,7 +197,7 @@ export class Mailboxes {
       void this.#cancel([slot], fail('EINTR', 'the daemon is stopping'))
       await this.#run(slot, options)
     }
-    return mailbox.plan.isFull || mailbox.plan.needsLink ? [] : [mailbox.plan.name]
+    return (await mailbox.offers(await onlyHere(), options.signal)) ? [mailbox.plan.name] : []
   }
 
   /**

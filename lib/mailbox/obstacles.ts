@@ -20,14 +20,20 @@ export function ownObstacle({ replica, membership }: MailboxHost): string | unde
   return replica.mustBeginAnew ?? (replica.isGivenUp ? 'this device has to resync' : undefined)
 }
 
+/** Whether a letter knows entries of this device that its store does not have. */
+export function isAheadOfStore({ replica, log, device }: MailboxHost, { heads }: Letter): boolean {
+  const isOpen = (head: HeldLog): boolean => !replica.fencing.isEnded(log.find(head.incarnation))
+  return heads.some(
+    (head) => head.device.equals(device.publicKey) && isOpen(head) && (lacks(replica, head) || differs(log, head)),
+  )
+}
+
 export function obstacleIn(host: MailboxHost, { device, name }: Certificate, letter: Letter): Obstacle | undefined {
   const { replica, log, membership, features } = host
   const { heads, hello, begun } = letter
-  const isOwn = (head: Pick<HeldLog, 'device'>): boolean => head.device.equals(host.device.publicKey)
-  const isOpen = (head: HeldLog): boolean => !replica.fencing.isEnded(log.find(head.incarnation))
-  if (heads.some((head) => isOwn(head) && isOpen(head) && (lacks(replica, head) || differs(log, head))))
+  if (isAheadOfStore(host, letter))
     return { kind: 'halt', text: 'this store is a copy, or was restored to an earlier state' }
-  if (isOwn({ device })) return undefined
+  if (device.equals(host.device.publicKey)) return undefined
   if (hello.standing?.digest.toString('hex') !== membership.digest?.toString('hex'))
     return { kind: 'delay', text: `${name} has yet to confirm the latest change of the drive's members` }
   if (hello.view?.ended.some((id) => replica.localLog.lineage.includes(log.find(id))))

@@ -10,10 +10,14 @@ import { knob } from '../knobs.js'
 import { sealedLength } from '../seal/chunk.js'
 import type { StoredObject } from '../store/backends/backend.js'
 import type { Contents } from './contents.js'
-import type { Demand } from './demand.js'
+import type { Demand, Due } from './demand.js'
 import { newName } from './formats.js'
 import type { MailboxHost } from './host.js'
+import { spareOwnPacks } from './pack-guard.js'
+import { Shares } from './shares.js'
 
+/** The parts of the limit up to which each kind is posted, so that large files leave room for later small ones. */
+export const FILL = { large: 0.75, small: 0.9, entries: 0.95 }
 /** Each round adds small objects. More than this many of a kind are combined, so that the listing stays short. */
 export const MAX_SMALL_OBJECTS = knob('pack-poster.MAX_SMALL_OBJECTS', 64, 2)
 /** Every device keeps the ids of the chunks in transit in memory. */
@@ -27,11 +31,17 @@ const NO_FETCHING = new Set<number>()
 export const sizeOf = (objects: readonly StoredObject[]): number => objects.reduce((sum, { bytes }) => sum + bytes, 0)
 
 export class PackPoster {
-  /** The chunks that are in the mailbox. */
-  readonly posted = new Set<number>()
-  /** Small packs whose chunks are posted again. Remove them afterwards. */
-  replaced: StoredObject[] = []
   isFull = false
+  /** The disk or the bucket has refused a pack. */
+  isOutOfSpace = false
+  /** A pack that would have been removed may hold a last copy. */
+  hasKeptSome = false
+  /** The chunks that are in the mailbox. */
+  readonly #posted = new Set<number>()
+  /** The chunks in each of this device's packs that somebody needs, oldest pack first. */
+  readonly #own = new Map<StoredObject, number[]>()
+  /** Small packs whose chunks are posted again. */
+  #replaced: StoredObject[] = []
   readonly #host: MailboxHost
   readonly #contents: Contents
   readonly #target: Target
@@ -58,20 +68,88 @@ export class PackPoster {
       }
       if (nums.some((num) => demand.has(num))) useful.set(pack, nums)
     }
-    await contents.remove(
-      this.#target,
-      [...own].filter((pack) => !useful.has(pack)),
-    )
+    await this.#remove([...own].filter((pack) => !useful.has(pack)))
     const small = [...own].filter(
       (pack) => pack.bytes < PACK_BYTES / 16 && (useful.get(pack)?.length ?? Infinity) < PACK_CHUNKS.value / 2,
     )
-    const hasRoom = sizeOf(contents.of(device.publicKey)) + sizeOf(small) < limitBytes
-    if (small.length > MAX_SMALL_OBJECTS.value && hasRoom) this.replaced = small
-    for (const pack of this.replaced) useful.delete(pack)
+    const hasRoom = sizeOf(contents.of(device.publicKey)) + sizeOf(small) < limitBytes * FILL.large
+    if (small.length > MAX_SMALL_OBJECTS.value && hasRoom) this.#replaced = await this.#spare(small)
+    for (const pack of this.#replaced) useful.delete(pack)
     for (const [pack, nums] of useful) {
-      for (const num of nums) this.posted.add(num)
-      if (own.has(pack)) this.#ownChunks += nums.length
+      for (const num of nums) this.#posted.add(num)
+      if (!own.has(pack)) continue
+      this.#own.set(pack, nums)
+      this.#ownChunks += nums.length
     }
+  }
+
+  /** Call it once the chunks of the small packs have been posted again. */
+  removeReplaced(): Promise<void> {
+    return this.#remove(this.#replaced)
+  }
+
+  async #remove(packs: readonly StoredObject[]): Promise<void> {
+    await this.#contents.remove(this.#target, await this.#spare(packs))
+  }
+
+  async #spare(packs: readonly StoredObject[]): Promise<StoredObject[]> {
+    const spare = await spareOwnPacks(this.#host, this.#contents, packs)
+    this.hasKeptSome ||= spare.length < packs.length
+    return spare
+  }
+
+  /** Returns the chunks to post. If they do not all fit, it makes room for each recipient's share, which is `claimed`. */
+  async plan(demand: Demand, limitBytes: number): Promise<{ claimed: Due; rest: Due }> {
+    const { lacks } = demand
+    const { small, large } = await demand.due(this.#posted)
+    const due = [...small, ...large]
+    const storedBytes = sizeOf(this.#contents.of(this.#host.device.publicKey))
+    const freeBytes = limitBytes * FILL.large - storedBytes
+    if (lacks.length < 2 || (await this.#fits(due, freeBytes)))
+      return { claimed: { small: [], large: [] }, rest: { small, large } }
+
+    const total = { bytes: freeBytes + sizeOf([...this.#own.keys()]), chunks: MAX_CHUNKS }
+    const shares = await Shares.of(total, lacks, this.#own)
+    const claims = await shares.claim(due, (num) => this.#bytesOf(num))
+    // Without claims, packs give way only to entries.
+    const room = {
+      bytes: limitBytes * (claims.size > 0 ? FILL.small : FILL.entries) - storedBytes,
+      chunks: MAX_CHUNKS - this.#ownChunks,
+    }
+    const displaced = await shares.displace(room, async (pack) => (await this.#spare([pack])).length > 0)
+    // A recipient that has lost a pack may now be below its share.
+    if (displaced.length > 0) return this.#withdraw(displaced).then(() => this.plan(demand, limitBytes))
+
+    // A backlog must not take the room for new small files, or each of them would displace a pack.
+    const fresh = new Set(small.filter((num) => !claims.has(num) && lacks.every((lacked) => lacked.has(num))))
+    return {
+      claimed: { small: small.filter((num) => claims.has(num)), large: large.filter((num) => claims.has(num)) },
+      rest: { small: [...fresh], large: due.filter((num) => !claims.has(num) && !fresh.has(num)) },
+    }
+  }
+
+  async #withdraw(spare: readonly StoredObject[]): Promise<void> {
+    await this.#contents.remove(this.#target, spare)
+    for (const pack of spare) {
+      const nums = this.#own.get(pack)!
+      for (const num of nums) this.#posted.delete(num)
+      this.#ownChunks -= nums.length
+      this.#own.delete(pack)
+    }
+  }
+
+  async #fits(nums: readonly number[], roomBytes: number): Promise<boolean> {
+    if (this.#ownChunks + nums.length > MAX_CHUNKS) return false
+    const pause = slicer()
+    for (let i = 0; i < nums.length && roomBytes >= 0; i++) {
+      roomBytes -= this.#bytesOf(nums[i])
+      await pause()
+    }
+    return roomBytes >= 0
+  }
+
+  #bytesOf(num: number): number {
+    return sealedLength(this.#host.chunks.placeOf(num)?.len ?? 0) + CHUNK_OVERHEAD_BYTES
   }
 
   /** Posts chunks while this device's objects stay within `limitBytes`. Returns false if `forMs` was not enough. */
@@ -80,6 +158,7 @@ export class PackPoster {
     { limitBytes, forMs = Infinity }: { limitBytes: number; forMs?: number },
     onProgress?: OnProgress,
   ): Promise<boolean> {
+    if (nums.length === 0) return true
     const { device, clock, timers } = this.#host
     const groups = await this.#groupsOf(nums, limitBytes - sizeOf(this.#contents.of(device.publicKey)))
     const bytesOf = (places: ChunkPlace[]): number => places.reduce((sum, { len }) => sum + len, 0)
@@ -97,6 +176,7 @@ export class PackPoster {
       return progress.done === progress.total
     } catch (error) {
       if (!isDfsError(error, 'ENOSPC')) throw error
+      this.isOutOfSpace = true
       await writer.close()
       // Without room for letters, nothing would ever be confirmed.
       await this.#contents.remove(this.#target, writer.written.length > 1 ? writer.written.splice(-1) : [])

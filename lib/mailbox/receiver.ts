@@ -82,7 +82,9 @@ export class Receiver {
   async takeChunks(target: Target, onProgress?: OnProgress): Promise<boolean> {
     const { chunks, trafficRules } = this.#host
     chunks.flush()
-    if (trafficRules.holdsDownloads || chunks.lacking(1).length === 0) return true
+    // A removed device cannot post again what only the history refers to.
+    const mayNeedSome = chunks.lacking(1).length > 0 || this.#contents.orphanedPacks.length > 0
+    if (trafficRules.holdsDownloads || !mayNeedSome) return true
     await this.#contents.indexPacks(target)
     const wanted = new Set(wantedChunks(this.#host))
     const due: [string, Needed[]][] = []

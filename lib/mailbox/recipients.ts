@@ -35,17 +35,10 @@ export class Recipients {
 
   /** The devices that have a letter. Until one has, all count, so that a disk carries changes on its first trip. */
   list(letters: ReadonlyMap<string, Letter>): Recipient[] {
-    const { replica, reports, device: self } = this.#host
     this.noteReports()
-    const others = replica.members.writers().filter(({ device }) => {
-      const key = device.toString('hex')
-      return (
-        !device.equals(self.publicKey) &&
-        !replica.fencing.isAway(device) &&
-        reports.stageOf(key) !== 'left' &&
-        !letters.get(key)?.hasLeft
-      )
-    })
+    const others = this.#host.replica.members
+      .writers()
+      .filter(({ device }) => isAwaited(this.#host, device, letters.get(device.toString('hex'))))
     const all = others.map((member) => this.#describe(member, letters.get(member.device.toString('hex'))))
     return all.some(({ isSubscribed }) => isSubscribed) ? all.filter(({ isSubscribed }) => isSubscribed) : all
   }
@@ -72,6 +65,20 @@ export class Recipients {
     const wants = report.lacks.size > 0 ? recipient.wants : []
     return { ...recipient, entries: report.logs, chunks: this.#complete.get(key) ?? told, wants }
   }
+}
+
+/** Whether a full device is another one that is still expected to collect. */
+export function isAwaited(
+  { replica, reports, device: self }: MailboxHost,
+  device: Buffer,
+  letter: Letter | undefined,
+): boolean {
+  return (
+    !device.equals(self.publicKey) &&
+    !replica.fencing.isAway(device) &&
+    reports.stageOf(device.toString('hex')) !== 'left' &&
+    !letter?.hasLeft
+  )
 }
 
 /** Whether newer word from the sender has come by another way. */

@@ -124,6 +124,13 @@ export class KnownCopies {
     return this.#filesOf(missing)
   }
 
+  /** The needed chunks that none of `devices` has, as far as their reports tell. It asks nobody. */
+  async unreportedBy(devices: readonly FleetDevice[]): Promise<Bits> {
+    const nums = new Bits()
+    for await (const chunks of this.#unreported(devices)) for (const { num } of chunks) nums.add(num)
+    return nums
+  }
+
   /**
    * The content that is not here and that every other device has said it lacks. Nothing counts as lost while a device
    * that may have it is disconnected, unless that device is set aside, drained, declared lost or read-only.

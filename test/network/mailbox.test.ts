@@ -1,36 +1,19 @@
 /** The rules of a mailbox, on drives in this process. crash/mailbox has real daemons, and sim/mailbox a faulty provider. */
-import test, { type Assert } from 'brittle'
+import test from 'brittle'
 import { randomBytes } from 'node:crypto'
-import { readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
+import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Drive } from '../../lib/drive.js'
 import { openRandom } from '../../lib/seal/random-nonce.js'
-import { Group, names } from '../helpers/group.js'
+import { names } from '../helpers/group.js'
 import { setKnobs } from '../helpers/knobs.js'
+import { LIMIT_BYTES, turns, withMailbox } from '../helpers/mailbox.js'
 import { unpacked } from '../helpers/released.js'
 import { bytesOf, get, put } from '../helpers/saving.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { smallDisk } from '../helpers/small-disk.js'
 import { until } from '../helpers/until.js'
-
-const LIMIT_BYTES = 64 << 20
-
-async function withMailbox(t: Assert, { devices = ['anna', 'bert'], parent = scratchDir(t) } = {}) {
-  const [group, dir] = [await Group.of(t, devices), join(parent, 'box')]
-  await group.apart()
-  for (const drive of group.drives)
-    await drive.addMailbox('box', { address: pathToFileURL(dir).href, limitBytes: LIMIT_BYTES })
-  const objects = (kind = /pack|entries/) =>
-    readdirSync(dir, { recursive: true, encoding: 'utf8' })
-      .filter((name) => kind.test(name))
-      .map((name) => join(dir, name))
-  return { group, drives: group.drives, dir, objects }
-}
-
-async function turns(...drives: Drive[]): Promise<void> {
-  for (const drive of drives) await drive.syncMailbox('box')
-}
 
 test('a file arrives on the first trip, and counts as a second copy only after the trip back', async (t) => {
   const {
