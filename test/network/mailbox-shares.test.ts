@@ -5,6 +5,7 @@ import type { Drive } from '../../lib/drive.js'
 import { names } from '../helpers/group.js'
 import { setKnobs } from '../helpers/knobs.js'
 import { IS_LONG } from '../helpers/long.js'
+import { longTest } from '../helpers/long-test.js'
 import { turns, withMailbox } from '../helpers/mailbox.js'
 import { put } from '../helpers/saving.js'
 import { smallDisk } from '../helpers/small-disk.js'
@@ -50,7 +51,7 @@ test('packs for an absent device make room for the others, and are posted again 
   await deliver(t, a, b, c)
 })
 
-test('changes of names for an absent device do not fill the mailbox', { skip: !IS_LONG }, async (t) => {
+longTest('changes of names for an absent device do not fill the mailbox', async (t) => {
   setKnobs(t, { 'bundles.BUNDLE_BYTES': 8000 })
   const [a, b, c] = (await withMailbox(t, { devices, limitBytes: 80_000 })).drives
   for (let i = 0; i < 400; i++) {

@@ -1,10 +1,16 @@
 /**
  * The shifts of shifts.ts, with a faulty mailbox in place of the storage device. The devices meet when they join, and after
  * that only if a status asks for it. In the end they have one tree, and the mailbox is empty.
+ *
+ * One device may keep only a cache, and one may be linked to a storage device. A removal or a restore must not cost any content
+ * that the device has left in the mailbox.
  */
+import { chunksIn } from '../../../lib/backup/pack.js'
 import { turn } from '../../../lib/clock.js'
-import type { MailboxPlan } from '../../../lib/mailbox/mailbox.js'
+import { folderOf } from '../../../lib/mailbox/formats.js'
+import { chunkId } from '../../../lib/seal/chunk.js'
 import type { SimDevice } from './device.js'
+import { SimKeeper } from './keeper.js'
 import { Programs } from './programs.js'
 import { SimProvider } from './provider.js'
 import { settle, type Options, type Result } from './scenario.js'
@@ -16,6 +22,8 @@ const NAMES = ['ada', 'bob', 'cyd']
 const SHIFT_MS = 50_000
 /** A limit that a few files exceed. */
 const TINY_LIMIT_BYTES = 16 << 10
+/** A cache that is always full, and one that never is. */
+const CACHE_BYTES = [1, 1, 64 << 20]
 const MAX_QUIET_ROUNDS = 12
 
 export async function runMailboxShifts(seed: number, options: Options = {}): Promise<Result> {
@@ -33,12 +41,17 @@ export class MailboxShifts {
   readonly #world: World
   readonly #programs: Programs
   readonly #provider: SimProvider
+  #cache: SimDevice | undefined
+  #areAllLinked = false
+  /** The chunks in the deleted packs of a removed or restored device, by id in hex. */
+  readonly #cleared = new Set<string>()
 
   constructor(world: World) {
     this.#world = world
     this.#programs = new Programs(world)
     this.#provider = world.provider = new SimProvider(world.seed)
-    world.net.isDialed = () => false
+    world.net.isDialed = (...ends) =>
+      this.#areAllLinked || [world.keepers[0], world.honest[0]].every((node) => ends.includes(node?.name))
     world.onSought = () => {}
     world.onBoot = ({ s }) => s.timers.soon(() => s.drive!.mailboxJobs.schedule())
   }
@@ -47,6 +60,12 @@ export class MailboxShifts {
     const world = this.#world
     world.count(variant)
     await this.populate(variant === 'removed' ? 3 : world.between(2, 3))
+    // A restored store that meets a storage device becomes a new device, which has to meet the others again.
+    if (world.chance(0.4) && variant !== 'restored') await this.#addStorageDevice()
+    if (variant === 'removed' || world.chance(0.4)) {
+      world.count('with a cache')
+      await this.#setCache((this.#cache = world.pick(world.devices)), world.pick(CACHE_BYTES))
+    }
     this.#provider.faultiness = world.pick([0, 0.01, 0.04])
     await this.#rounds(2)
     const one = world.pick(world.devices)
@@ -54,7 +73,7 @@ export class MailboxShifts {
     if (variant === 'switched off') await this.#months(world.devices.filter((other) => other !== one))
     if (variant === 'working apart') await this.#months(world.devices)
     if (variant === 'restored') await this.#restore(one)
-    if (variant === 'removed') await this.#remove(one)
+    if (variant === 'removed') await this.#remove(this.#cache!)
     await this.#rounds(world.between(1, 2))
     this.#provider.faultiness = 0
     const asking = await this.drain()
@@ -66,9 +85,46 @@ export class MailboxShifts {
       const again = await this.drain()
       if (again) world.violated(`a second link is needed: ${again}`)
     }
-    if (this.#inTransit.length > 0) world.violated(`the mailbox still has ${this.#inTransit.join(' ')}`)
+    // The former cache has to get everything through the mailbox.
+    if (this.#cache && world.honest.includes(this.#cache)) {
+      await this.#setCache(this.#cache, 0)
+      await this.drain()
+    }
     for (const d of world.honest) d.boot()
+    this.#checkMailbox()
     await settle(world)
+  }
+
+  #checkMailbox(): void {
+    const world = this.#world
+    const lacked = world.honest.flatMap(({ s }) => s.chunks.lacking(1 << 20).map(({ id }) => id.toString('hex')))
+    const destroyed = lacked.find((id) => this.#cleared.has(id))
+    if (destroyed) world.violated(`the last copy of the chunk ${destroyed} was deleted from the mailbox`)
+    // While content is missing, a damaged pack stays, because it may have that content.
+    const left = this.#inTransit.filter((name) => lacked.length === 0 || !name.includes('pack'))
+    if (left.length > 0) world.violated(`the mailbox still has ${left.join(' ')}`)
+  }
+
+  /** It is always on, and only the first device reaches it. */
+  async #addStorageDevice(): Promise<void> {
+    const world = this.#world
+    const [[first], keeper] = [world.devices, new SimKeeper(world, 'sue')]
+    world.count('with a storage device')
+    world.keepers.push(keeper)
+    keeper.boot()
+    first.boot()
+    first.enroll(keeper, 'storage')
+    world.net.every(2000, () => world.net.connectAll())
+    await this.#pass(SHIFT_MS / 3)
+    await this.#switchOff(first)
+  }
+
+  /** Bypasses the minimum size. With 0, the device keeps everything. */
+  async #setCache(d: SimDevice, bytes: number): Promise<void> {
+    d.boot()
+    if (bytes === 0) await this.#finish(d.s.drive!.cache.setLimit(null))
+    else d.s.db.setMeta('cache_bytes', bytes)
+    await this.#switchOff(d)
   }
 
   /** Each device meets the first one, which may have worked in between. */
@@ -88,11 +144,9 @@ export class MailboxShifts {
     }
     for (const d of world.devices) {
       if (!d.isOn) d.boot()
-      const { mailboxJobs, db } = d.s.drive!
-      await this.#finish(mailboxJobs.add('box', { address: 'plugin:simulated' }))
-      await this.#finish(mailboxJobs.close())
-      const [plan] = JSON.parse(db.getMeta('mailboxes')!) as MailboxPlan[]
-      if (world.chance(0.3)) db.setMeta('mailboxes', JSON.stringify([{ ...plan, limitBytes: TINY_LIMIT_BYTES }]))
+      const limit = world.chance(0.3) && { limitBytes: TINY_LIMIT_BYTES }
+      await this.#finish(d.s.drive!.mailboxJobs.add('box', { address: 'plugin:simulated', ...limit }, 0))
+      await this.#finish(d.s.drive!.mailboxJobs.close())
       await this.#switchOff(d)
     }
   }
@@ -100,11 +154,11 @@ export class MailboxShifts {
   async #link(devices: SimDevice[], during: () => Promise<void>): Promise<void> {
     const { net } = this.#world
     for (const d of devices) if (!d.isOn) d.boot()
-    net.isDialed = () => true
+    this.#areAllLinked = true
     const stop = net.every(700, () => net.connectAll())
     await during()
     stop()
-    net.isDialed = () => false
+    this.#areAllLinked = false
     for (const d of devices) await this.#switchOff(d)
   }
 
@@ -171,18 +225,37 @@ export class MailboxShifts {
     const backup = d.disk.copy()
     await this.#rounds(this.#world.between(1, 2))
     d.putBack(backup)
+    this.#watchPacksOf(d)
+  }
+
+  #watchPacksOf(d: SimDevice): void {
+    const packs = `${folderOf(d.publicKey)}pack`
+    this.#provider.onRemoved = (name, bytes) => {
+      // A removed device still has the chunks of the packs that it deletes itself.
+      if (!name.includes(packs) || (d.isOn && this.#world.gone.has(d))) return
+      this.#world.count('watched pack cleared')
+      for (const sealed of chunksIn(bytes, undefined)) this.#cleared.add(chunkId(sealed).toString('hex'))
+    }
   }
 
   /** The removed device may post, and the third device collect that, before the removal is posted. */
-  async #remove(d: SimDevice): Promise<void> {
+  async #remove(cache: SimDevice): Promise<void> {
     const world = this.#world
-    const [owner, third] = world.devices.filter((other) => other !== d)
+    const d = world.pick(world.devices.filter((other) => other !== cache))
+    const full = world.devices.find((other) => other !== d && other !== cache)!
+    const [owner, third] = world.chance(0.8) ? [cache, full] : [full, cache]
     const { faultiness } = this.#provider
     // The owner has to know everybody who stays.
     this.#provider.faultiness = 0
     await this.drain()
     this.#provider.faultiness = faultiness
-    await this.#rounds(1)
+    d.boot()
+    const file = await this.#finish(d.s.drive!.paths.open('/last', 'w'))
+    await this.#finish(file.write(0, Buffer.from('the last file of the removed device')).then(() => file.close()))
+    await this.#unmount(d, 60_000)
+    // The third device hears of the last changes only with the removal.
+    await this.#rounds(1, world.chance(0.7) ? [d, owner] : world.devices)
+    this.#watchPacksOf(d)
     owner.boot()
     owner.s.replica.remove(owner.s.membership.members().filter(({ key }) => key.equals(d.publicKey)))
     world.trace(`${owner.name} removes ${d.name}`)

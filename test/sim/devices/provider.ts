@@ -10,6 +10,8 @@ export class SimProvider {
   /** The chance of each kind of fault in a request. */
   faultiness = 0
   requests = 0
+  /** Called when a device removes an object. */
+  onRemoved: (name: string, bytes: Buffer) => void = () => {}
   readonly #everStored: [string, Buffer][] = []
   readonly #random: () => number
 
@@ -48,7 +50,12 @@ export class SimProvider {
       async *list(prefix, signal) {
         yield* await request(signal, () => list(prefix))
       },
-      remove: (name, signal) => request(signal, () => void this.objects.delete(name)),
+      remove: (name, signal) =>
+        request(signal, () => {
+          const bytes = this.objects.get(name)
+          if (bytes) this.onRemoved(name, bytes)
+          this.objects.delete(name)
+        }),
     }
   }
 
