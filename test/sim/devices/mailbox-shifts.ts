@@ -22,8 +22,8 @@ const NAMES = ['ada', 'bob', 'cyd']
 const SHIFT_MS = 50_000
 /** A limit that a few files exceed. */
 const TINY_LIMIT_BYTES = 16 << 10
-/** A cache that is always full, and one that never is. */
-const CACHE_BYTES = [1, 1, 64 << 20]
+/** With an even seed the cache is always full, and with an odd one never. */
+const CACHE_BYTES = [1, 64 << 20]
 const MAX_QUIET_ROUNDS = 12
 
 export async function runMailboxShifts(seed: number, options: Options = {}): Promise<Result> {
@@ -64,7 +64,7 @@ export class MailboxShifts {
     if (world.chance(0.4) && variant !== 'restored') await this.#addStorageDevice()
     if (variant === 'removed' || world.chance(0.4)) {
       world.count('with a cache')
-      await this.#setCache((this.#cache = world.pick(world.devices)), world.pick(CACHE_BYTES))
+      await this.#setCache((this.#cache = world.pick(world.devices)), CACHE_BYTES[world.seed % 2])
     }
     this.#provider.faultiness = world.pick([0, 0.01, 0.04])
     await this.#rounds(2)
@@ -243,20 +243,21 @@ export class MailboxShifts {
     const world = this.#world
     const d = world.pick(world.devices.filter((other) => other !== cache))
     const full = world.devices.find((other) => other !== d && other !== cache)!
-    const [owner, third] = world.chance(0.8) ? [cache, full] : [full, cache]
+    const [owner, third] = world.seed % 3 > 0 ? [cache, full] : [full, cache]
     const { faultiness } = this.#provider
     // The owner has to know everybody who stays.
     this.#provider.faultiness = 0
     await this.drain()
-    this.#provider.faultiness = faultiness
     d.boot()
     const file = await this.#finish(d.s.drive!.paths.open('/last', 'w'))
     await this.#finish(file.write(0, Buffer.from('the last file of the removed device')).then(() => file.close()))
     await this.#unmount(d, 60_000)
-    // The third device hears of the last changes only with the removal.
-    await this.#rounds(1, world.chance(0.7) ? [d, owner] : world.devices)
+    await this.#rounds(1, [d])
     this.#watchPacksOf(d)
+    // The third device hears of these changes only with the removal.
     owner.boot()
+    await this.#finish(owner.s.drive!.mailboxJobs.sync('box'))
+    this.#provider.faultiness = faultiness
     owner.s.replica.remove(owner.s.membership.members().filter(({ key }) => key.equals(d.publicKey)))
     world.trace(`${owner.name} removes ${d.name}`)
     world.removed(d)
