@@ -83,3 +83,19 @@ test('every page and section that the source code refers to exists', (t) => {
   t.ok(references.length > 0)
   t.alike(broken, [])
 })
+
+test('every place that deletes data names its code and its test', (t) => {
+  const rows = read('docs/internals/deleting.md')
+    .split('\n')
+    .map((line) => line.split(' | '))
+    .filter((cells) => cells.length === 4 && cells[1] !== 'where')
+  const broken = rows.filter(([, code, , named]) => {
+    const [, file, title] = /^`(.+?)`: "(.+)" \|$/.exec(named) ?? []
+    if (!exists(code.slice(1, -1)) || !exists(`test/${file}.test.ts`)) return true
+    const source = read(`test/${file}.test.ts`)
+    const templates = [...source.matchAll(/test\(`([^`$]+)\$\{/g)]
+    return !source.includes(title) && !templates.some(([, start]) => title.startsWith(start))
+  })
+  t.ok(rows.length > 0)
+  t.alike(broken, [])
+})
