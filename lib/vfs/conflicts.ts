@@ -15,6 +15,7 @@ import { beside, text, typeOf } from './path-api.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import { JOURNALS, withSuffix } from '../tree/companions.js'
+import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 
 /** What `dfs conflicts` shows at once; whoever has more resolves some. */
@@ -34,10 +35,12 @@ export function listConflicts(p: ConflictParts, { isAll = false } = {}): Conflic
   const { rows } = p.tree
   const out: Conflict[] = []
   const git = !isAll && p.settings.knowsGit ? new GitFolders(p.tree) : undefined
+  const systemFolder = new SystemFolder(p.tree)
   for (const [ino, { of }] of rows.conflicts) {
     if (out.length >= MAX_LISTED) break
     const aside = rows.get(ino)
-    if (aside && git?.isHarmless(aside)) continue
+    // Two snapshots of the same name both stay, and nobody can resolve that.
+    if (aside && (git?.isHarmless(aside) || systemFolder.contains(aside))) continue
     const side = aside && sideOf(p, aside, conflictPathOf(p.tree, aside))
     // A copy in a directory that is gone, until that is final.
     if (!side) continue

@@ -60,6 +60,16 @@ test('a folder stands for all conflicts below it, and nothing changes if one can
   t.alike(await b.conflicts(), [])
 })
 
+test('snapshots that two devices have given the same name are no conflict to resolve', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  const [a] = group.drives as [Drive]
+  await write(a, '/f', 'text')
+  await until('the features have begun', () => group.drives.every((drive) => drive.features.has('merge-3')))
+  await group.write(...group.drives.map(() => (drive: Drive) => drive.createSnapshot('one')))
+  t.is((await a.snapshots()).length, 2)
+  t.alike(await a.conflicts(), [])
+})
+
 test('where neither is its own, "mine" is what has the name; names that are not UTF-8', async (t) => {
   const group = await Group.of(t, ['anna', 'bert', 'carl'])
   const [a, b, c] = group.drives as [Drive, Drive, Drive]

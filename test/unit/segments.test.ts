@@ -275,6 +275,19 @@ test('a segment without its header is dropped when empty, kept when it has recor
   t.is((await again.append([record(10)]))[0]!.segment, 4, 'it is not appended to')
 })
 
+test('a truncated segment is dropped only if a back end has it', async (t) => {
+  for (const isStored of [false, true]) {
+    const dir = scratchDir(t)
+    const store = openStore(t, dir)
+    await store.append([record(1000), record(1000)])
+    await store.close()
+    const { size } = statSync(store.pathOf(1))
+    truncateSync(store.pathOf(1), 1500)
+    const again = openStore(t, dir, { stored: new Map(isStored ? [[1, size]] : []) })
+    t.alike([again.isHere(1), readdirSync(dir).includes('00000001.seg')], [!isStored, !isStored])
+  }
+})
+
 test('segments of another drive, of a newer format, or no segments are refused', async (t) => {
   const dir = scratchDir(t)
   const store = openStore(t, dir)
