@@ -107,7 +107,8 @@ async function sync(context: Context, only: string | undefined, isJson: boolean)
       mailboxes.push(report)
       const title = `${name}: sent ${formatBytes(report.sentBytes)}, received ${formatBytes(report.receivedBytes)}.`
       if (!isJson) context.say([title, ...mailboxLines(report, Date.now()).slice(1)].map(visible).join('\n  '))
-      if (report.needsLink) context.warn(`${name}: the devices have to connect directly once`)
+      if (report.needsLink)
+        context.warn(`${name}: ${report.advice ? report.needsLink : 'the devices have to connect directly once'}`)
     } catch (error) {
       if (names.length === 1 || !isDfsError(error) || context.signal.aborted) throw error
       context.warn(`${name}: ${error.message}`)

@@ -37,6 +37,8 @@ export interface MailboxStatus {
   waiting: MailboxWaiting[]
   /** Why changes cannot pass until two devices connect directly. */
   needsLink: string | null
+  /** What to do about `needsLink`, if a connection to any full device is not enough. */
+  advice?: string | undefined
   /** Other reasons why changes are held up. */
   delays: string[]
 }

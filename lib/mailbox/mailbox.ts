@@ -16,7 +16,9 @@ import { sizeOf } from './pack-poster.js'
 import { covers, entryCount, positionOf } from './positions.js'
 import { Receiver } from './receiver.js'
 import { isOutdated, type Recipients } from './recipients.js'
+import { describeLostChanges, formerObstacles, hasLostChanges, type FormerPoster } from './restored.js'
 import { Sender, type SenderState } from './sender.js'
+import { strangerObstacle } from './strangers.js'
 
 /** A failed read may have been the provider's bad moment, so it is repeated after this time. */
 const REREAD_MS = 6 * 3_600_000
@@ -31,6 +33,7 @@ export interface MailboxPlan extends Omit<MailboxStatus, 'hasUnposted'>, SenderS
   wasLinked?: boolean
   /** When the last round that collected has ended. `lastSyncMs` includes rounds that only post. */
   collectedMs?: number
+  former?: FormerPoster
 }
 
 export interface RoundOptions {
@@ -60,6 +63,17 @@ export class Mailbox {
     this.#contents = new Contents(host)
     this.#receiver = new Receiver(host, this.#contents)
     this.#sender = new Sender(host, this.#contents, plan)
+    const key = host.device.publicKey.toString('hex')
+    plan.poster ??= { key, letterMs: plan.lastSyncMs ?? 0 }
+    if (plan.poster.key === key) return
+    plan.former = { ...plan.poster, untilMs: host.clock.nowMs() }
+    plan.poster = { key, letterMs: 0 }
+    delete plan.members
+  }
+
+  /** While this holds, the sender must not post or leave, because both remove this device's earlier objects. */
+  get #hasLostChanges(): boolean {
+    return hasLostChanges(this.#host, this.#contents, this.plan.poster!)
   }
 
   /** The ids of the devices that depend on this mailbox now. */
@@ -88,6 +102,7 @@ export class Mailbox {
       isFull,
       waiting,
       needsLink,
+      ...(this.plan.advice !== undefined && { advice: this.plan.advice }),
       delays,
     }
   }
@@ -131,17 +146,33 @@ export class Mailbox {
     if (collects && !(await this.#receiver.takeChunks(target, onProgress)))
       obstacles.push({ kind: 'delay', text: 'this device has no room for the files in the mailbox' })
     await host.former.refresh()
-    const halt = ownObstacle(host) ?? obstacles.find(({ kind }) => kind === 'halt')?.text
-    this.plan.needsLink = halt ?? obstacles.find(({ kind }) => kind === 'link')?.text ?? null
+    obstacles.unshift(...this.#ownObstacles(target))
+    const halt = obstacles.find(({ kind }) => kind === 'halt')
+    const worst = halt ?? obstacles.find(({ kind }) => kind === 'link')
+    Object.assign(this.plan, { needsLink: worst?.text ?? null, advice: worst?.advice })
     this.plan.delays = obstacles.filter(({ kind }) => kind === 'delay').map(({ text }) => text)
     if (this.unlinked.length > 0) this.plan.delays.push(...this.#receiver.shortfalls())
     if (halt) return true
+    const poster = this.plan.poster!
+    poster.letterMs = Math.max(poster.letterMs, this.#contents.ownLetter?.clockMs ?? 0)
     if (collects) await this.#sender.clearOrphanedPacks(target)
     const linked = reason === 'cut off' ? [] : linkedDevices(host)
     const recipients = this.#recipients.list(this.#contents.letters).filter(({ device }) => !linked.includes(device))
     const { isDone, entries } = await this.#sender.post(target, recipients, onProgress)
     if (isDone) Object.assign(this.plan, { postedEntries: entries, wasLinked: false })
     return isDone
+  }
+
+  /** The obstacles that lie with this device, the most urgent first. */
+  #ownObstacles({ prefix }: Target): Obstacle[] {
+    const [host, contents, { poster, former }] = [this.#host, this.#contents, this.plan]
+    if (this.#hasLostChanges) return [{ kind: 'halt', ...describeLostChanges(prefix, poster!) }]
+    const text = ownObstacle(host)
+    if (text) return [{ kind: 'halt', text }]
+    return [
+      former ? formerObstacles(host, contents, prefix, former) : [],
+      strangerObstacle(host, contents.letters) ?? [],
+    ].flat()
   }
 
   async #survey(target: Target): Promise<void> {
@@ -159,7 +190,7 @@ export class Mailbox {
       const isOwn = sender.device.equals(host.device.publicKey)
       // A link has settled whatever is wrong with such a letter.
       const isSettled = isOwn
-        ? this.plan.wasLinked
+        ? this.plan.wasLinked && !this.#hasLostChanges
         : isOutdated(host, sender.device, letter) || linked.includes(encodeZ32(sender.device))
       return { sender, letter, isOwn, isSettled, obstacle: obstacleIn(host, sender, letter) }
     })
@@ -192,7 +223,7 @@ export class Mailbox {
     return this.use(signal, async (target) => {
       const { membership } = this.#host
       await this.#contents.survey(target)
-      const isNew = this.#contents.ownLetter?.hasLeft ?? true
+      const isNew = this.#contents.ownLetter?.hasLeft !== false && !this.#hasLostChanges
       if (isNew && !membership.isRemoved && !ownObstacle(this.#host)) await this.#sender.post(target, [])
     })
   }
@@ -200,7 +231,7 @@ export class Mailbox {
   /** Whether the last round has left this device's latest entries and all these chunks in the mailbox. */
   async offers(nums: Bits, signal: AbortSignal): Promise<boolean> {
     const contents = this.#contents
-    if (!contents.ownLetter || this.plan.needsLink) return false
+    if (!contents.ownLetter || this.plan.needsLink || strangerObstacle(this.#host, contents.letters)) return false
     const { bundles, heads, name } = contents.ownLetter
     if (![{ name }, ...bundles].every((object) => contents.isIntact(object.name))) return false
     if (bundles.length > 0 && !bundles.some(({ to }) => covers(to, positionOf(heads)))) return false
@@ -222,7 +253,8 @@ export class Mailbox {
     return this.use(signal, async (target) => {
       await this.#contents.survey(target)
       const { ownLetter } = this.#contents
-      return !(ownLetter && isAheadOfStore(this.#host, ownLetter)) && this.#sender.leave(target)
+      if (this.#hasLostChanges || (ownLetter && isAheadOfStore(this.#host, ownLetter))) return false
+      return this.#sender.leave(target)
     })
   }
 }

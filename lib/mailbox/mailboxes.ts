@@ -227,8 +227,10 @@ export class Mailboxes {
     const hasWriter = replica.members.writers().some(({ device }) => linked.includes(encodeZ32(device)))
     for (const slot of this.#slots.values()) {
       const { mailbox, jobs, failures, triedMs } = slot
-      if (hasWriter && mailbox.plan.needsLink) {
-        Object.assign(mailbox.plan, { needsLink: null, wasLinked: true })
+      const { needsLink, advice, wasLinked } = mailbox.plan
+      if (hasWriter && needsLink && !(advice && wasLinked)) {
+        // Only a round can tell whether the advice has helped.
+        Object.assign(mailbox.plan, { needsLink: advice ? needsLink : null, wasLinked: true })
         this.#save()
       }
       if (mailbox.status.hasUnposted || slot.signs !== this.#signsOf(mailbox)) slot.changedMs ??= nowMs

@@ -10,6 +10,8 @@ import { differs, lacks } from './positions.js'
 export interface Obstacle {
   kind: 'halt' | 'link' | 'delay'
   text: string
+  /** See MailboxStatus.advice. */
+  advice?: string
 }
 
 /** Why this device must resync before it exchanges entries with anybody. */

@@ -17,6 +17,7 @@ import { FILL, PackPoster, sizeOf } from './pack-poster.js'
 import { headsOf, positionOf } from './positions.js'
 import { wantedChunks } from './receiver.js'
 import type { Recipient } from './recipients.js'
+import type { Poster } from './restored.js'
 
 /** Large files are interrupted this often, to exchange newer changes. */
 const LARGE_MS = 60_000
@@ -30,6 +31,7 @@ export interface SenderState extends Pick<MailboxStatus, 'limitBytes' | 'waiting
   basis?: string | undefined
   /** The object with this device's membership records, and their digest. */
   members?: { name: string; digest: string }
+  poster?: Poster
 }
 
 export class Sender {
@@ -194,6 +196,7 @@ export class Sender {
     if (!isCurrent) {
       letter.report = (await reports.renew()) ?? letter.report
       letter.clockMs = Math.max(Math.floor(clock.nowMs()), reports.of(key)?.clockMs ?? 0, (last?.clockMs ?? 0) + 1)
+      this.#state.poster = { key, letterMs: letter.clockMs }
       contents.letters.set(key, { ...letter, name: await contents.put(target, 'letter', writeLetter(letter)) })
     }
     const needed = new Set([contents.ownLetter!.name, ...letter.bundles.map(({ name }) => name)])

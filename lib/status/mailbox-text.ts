@@ -18,11 +18,11 @@ function waitingText({ name, changes, bytes, sinceMs, isSubscribed }: MailboxWai
 
 /** The state of a mailbox, in sentences. */
 export function mailboxLines(mailbox: MailboxStatus, nowMs: number): string[] {
-  const { lastSyncMs, failure, hasUnposted, isFull, waiting, needsLink, delays } = mailbox
+  const { lastSyncMs, failure, hasUnposted, isFull, waiting, needsLink, advice = CONNECT, delays } = mailbox
   return [
     lastSyncMs === null ? 'Not synced yet.' : `Synced ${spanSince(lastSyncMs, nowMs)} ago.`,
     failure && sentence(failure),
-    needsLink && `Changes cannot pass, because ${needsLink}. ${CONNECT}`,
+    needsLink && `Changes cannot pass, because ${needsLink}. ${advice}`,
     ...waiting.map((one) => waitingText(one, nowMs)),
     hasUnposted && 'The latest changes have not been posted yet.',
     isFull && `It is full. ${FULL}`,
@@ -38,14 +38,14 @@ export function* mailboxFindings(mailboxes: readonly MailboxStatus[], nowMs: num
     text,
     advice,
   })
-  for (const { name, address, lastSyncMs, failure, hasUnposted, isFull, waiting, needsLink } of mailboxes) {
+  for (const { name, address, lastSyncMs, failure, hasUnposted, isFull, waiting, needsLink, advice } of mailboxes) {
     const overdue = waiting.filter(({ sinceMs }) => nowMs - sinceMs > PATIENCE_MS)
     const isJustUnplugged = address.startsWith('file:') && nowMs - (lastSyncMs ?? 0) < PATIENCE_MS
     if (needsLink)
       yield warning(
         'Devices must connect',
         `Changes cannot pass through the mailbox ${name}, because ${needsLink}.`,
-        CONNECT,
+        advice ?? CONNECT,
       )
     else if (failure && hasUnposted && !isJustUnplugged)
       yield warning(

@@ -43,6 +43,11 @@ export class MailboxShifts {
   readonly #provider: SimProvider
   #cache: SimDevice | undefined
   #areAllLinked = false
+  #restoredKey: Buffer | undefined
+  /** The objects that a restored store has posted before it became a new device. */
+  readonly #abandoned = new Set<string>()
+  /** The folders that the latest statuses offer to give up. */
+  #stranded: string[] = []
   /** The chunks in the deleted packs of a removed or restored device, by id in hex. */
   readonly #cleared = new Set<string>()
 
@@ -60,8 +65,7 @@ export class MailboxShifts {
     const world = this.#world
     world.count(variant)
     await this.populate(variant === 'removed' ? 3 : world.between(2, 3))
-    // A restored store that meets a storage device becomes a new device, which has to meet the others again.
-    if (world.chance(0.4) && variant !== 'restored') await this.#addStorageDevice()
+    if (world.chance(0.4)) await this.#addStorageDevice()
     if (variant === 'removed' || world.chance(0.4)) {
       world.count('with a cache')
       await this.#setCache((this.#cache = world.pick(world.devices)), CACHE_BYTES[world.seed % 2])
@@ -82,9 +86,11 @@ export class MailboxShifts {
       world.count('asked for a link')
       await this.#link(world.honest, () => this.#pass(6 * SHIFT_MS))
       await this.#rounds(1)
-      const again = await this.drain()
+      let again = await this.drain()
+      if (variant === 'restored' && this.#giveUp()) again = await this.drain()
       if (again) world.violated(`a second link is needed: ${again}`)
     }
+    if (variant === 'restored') await this.#setFormerAside(one)
     // The former cache has to get everything through the mailbox.
     if (this.#cache && world.honest.includes(this.#cache)) {
       await this.#setCache(this.#cache, 0)
@@ -93,6 +99,29 @@ export class MailboxShifts {
     for (const d of world.honest) d.boot()
     this.#checkMailbox()
     await settle(world)
+  }
+
+  /** Deletes the folders that a status has named, as the user does when their changes cannot be merged. */
+  #giveUp(): boolean {
+    const { objects } = this.#provider
+    const names = [...objects.keys()].filter((name) => this.#stranded.some((folder) => name.startsWith(folder)))
+    for (const name of names) objects.delete(name)
+    if (names.length > 0) this.#world.count('gave up changes')
+    return names.length > 0
+  }
+
+  /** A restored store that meets a storage device may become a new device. Its status then names the former one. */
+  async #setFormerAside(d: SimDevice): Promise<void> {
+    if (d.publicKey.equals(this.#restoredKey!)) return
+    d.boot()
+    await this.#pass(SHIFT_MS / 3)
+    const [{ delays }] = d.s.drive!.mailboxJobs.list()
+    if (delays.some((text) => text.includes('dfs devices aside'))) d.s.replica.roster.setAside(this.#restoredKey!)
+    await this.#unmount(d, 60_000)
+    const asking = await this.drain()
+    if (asking) this.#world.violated(`a further link is needed: ${asking}`)
+    // Its objects stay until the user removes that device.
+    for (const name of this.#inTransit) if (name.includes(folderOf(this.#restoredKey!))) this.#abandoned.add(name)
   }
 
   #checkMailbox(): void {
@@ -187,12 +216,14 @@ export class MailboxShifts {
     for (let round = 0; round < MAX_QUIET_ROUNDS; round++) {
       const before = state()
       const reasons: string[] = []
+      this.#stranded = []
       for (const d of world.honest) {
         d.boot()
         await this.#pass(SHIFT_MS / 3)
         const [status] = d.s.drive!.mailboxJobs.list()
         world.trace(`${d.name} says ${JSON.stringify(status)}`)
         if (status.needsLink) reasons.push(`${d.name}: ${status.needsLink}`)
+        this.#stranded.push(...(status.advice?.match(/(?<=delete the folder )\S+/) ?? []))
         await this.#unmount(d, 60_000)
       }
       if (state() === before) return reasons[0]
@@ -201,7 +232,7 @@ export class MailboxShifts {
   }
 
   get #inTransit(): string[] {
-    return [...this.#provider.objects.keys()].filter((name) => /pack|entries/.test(name))
+    return [...this.#provider.objects.keys()].filter((name) => /pack|entries/.test(name) && !this.#abandoned.has(name))
   }
 
   async #months(devices: SimDevice[]): Promise<void> {
@@ -225,6 +256,7 @@ export class MailboxShifts {
     const backup = d.disk.copy()
     await this.#rounds(this.#world.between(1, 2))
     d.putBack(backup)
+    this.#restoredKey = d.publicKey
     this.#watchPacksOf(d)
   }
 

@@ -1,0 +1,68 @@
+/** Finds what a store has posted and then lost, because it was restored to an earlier state. */
+import type { Log } from '../log/log.js'
+import { encodeZ32 } from '../keys/zbase32.js'
+import type { HeldLog } from '../swarm/messages.js'
+import type { Contents } from './contents.js'
+import { folderOf } from './formats.js'
+import type { MailboxHost } from './host.js'
+import { isAheadOfStore, type Obstacle } from './obstacles.js'
+import { differs } from './positions.js'
+import { isAwaited } from './recipients.js'
+
+/** An identity under which a store has used a mailbox. A restore turns this record back together with the log. */
+export interface Poster {
+  /** The device's key in hex. */
+  key: string
+  /** The store has had the entries of its letters up to this time. */
+  letterMs: number
+}
+
+/** The identity that a store had before it became a separate device. */
+export interface FormerPoster extends Poster {
+  untilMs: number
+}
+
+/** Whether the poster's folder may have the only copy of changes. If so, its letters, bundles and packs must stay. */
+export function hasLostChanges(host: MailboxHost, contents: Contents, { key, letterMs }: Poster): boolean {
+  const [device, letter] = [Buffer.from(key, 'hex'), contents.letters.get(key)]
+  if (!letter) return false
+  const isAnnounced = contents.objects.has(letter.name) && letter.bundles.length + letter.packs.length > 0
+  if (!isAnnounced && contents.of(device, 'entries').length + contents.of(device, 'pack').length === 0) return false
+  // A resync ends the log, and reapplies only the entries that the store had.
+  if (letter.clockMs <= letterMs) return isAheadOfStore(host, letter)
+  return letter.heads.some((head) => head.device.equals(device) && !hasEntry(host.log, head))
+}
+
+function hasEntry(log: Log, head: HeldLog): boolean {
+  const inc = log.find(head.incarnation)
+  if (log.head(inc).seq < head.seq || differs(log, head)) return false
+  return (log.hashAt(inc, head.seq) ?? log.dropped.get(inc, head.seq)) !== undefined
+}
+
+/** `prefix` is the drive's folder in the mailbox. */
+export function describeLostChanges(prefix: string, { key }: Poster): Omit<Obstacle, 'kind'> {
+  return {
+    text: 'this store was restored or copied, and the mailbox may have the only copy of changes that the store lacks',
+    advice:
+      'First run `dfs mailbox sync` on another full device. Then run dfs on both at the same time, and sync the mailbox here again. ' +
+      'If this message stays, the changes cannot be merged. ' +
+      `To give them up, delete the folder ${prefix}${folderOf(Buffer.from(key, 'hex'))} in the mailbox.`,
+  }
+}
+
+/** What the user has to do about a former identity, unless another store goes on using it. */
+export function formerObstacles(
+  host: MailboxHost,
+  contents: Contents,
+  prefix: string,
+  former: FormerPoster,
+): Obstacle[] {
+  const [device, letter] = [Buffer.from(former.key, 'hex'), contents.letters.get(former.key)]
+  const member = host.replica.members.get(device)
+  if (!member || (letter?.clockMs ?? 0) > former.untilMs) return []
+  if (hasLostChanges(host, contents, former)) return [{ kind: 'link', ...describeLostChanges(prefix, former) }]
+  if (!isAwaited(host, device, letter)) return []
+  const command = `dfs devices aside ${encodeZ32(device).slice(0, 8)}`
+  const text = `this store used to be ${member.name}, which is still awaited; unless another machine runs that device, run \`${command}\``
+  return [{ kind: 'delay', text }]
+}
