@@ -21,7 +21,7 @@ export async function confirmRetention(
   const { keep, sets, expiring } = preview
   if (expiring.length === 0) return wanted
   const times = new Set([expiring[0], expiring.at(-1)!].map(({ timeMs }) => formatTime(timeMs)))
-  const loss = `the next run deletes ${expiring.length} of ${plural(sets, 'set')}, from ${[...times].join(' to ')}`
+  const loss = `the backup soon deletes ${expiring.length} of ${plural(sets, 'set')}, from ${[...times].join(' to ')}`
   if (shouldAsk(options))
     await confirmLoss(`With ${keepText(keep)} sets, ${loss}. Use --keep-all to keep them.`, QUESTION)
   else if (!context.quiet) context.notice(loss)

@@ -77,7 +77,7 @@ export interface BackupPreview {
   keep: BackupKeep | null
   /** The number of sets in the target. */
   sets: number
-  /** The sets that the next run would delete. Empty if this backup would delete them all with its present options too. */
+  /** The sets that the runs of the next day would delete. Empty if the backup's present options delete them all too. */
   expiring: BackupSet[]
 }
 

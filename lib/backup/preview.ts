@@ -3,7 +3,7 @@ import type { AddBackupOptions, BackupKeep, BackupPreview } from '../api/backups
 import { nextSetNumber, publicSet, readCatalog } from './catalog.js'
 import { expiredIn } from './expiry.js'
 import { keepFor } from './keep.js'
-import { headName, listedSet, newSetId } from './layout.js'
+import { DAY_MS, headName, listedSet, newSetId } from './layout.js'
 import type { Target } from './target.js'
 import { isWriter, readWriter, type WriterRecord } from './writer.js'
 
@@ -31,8 +31,9 @@ export async function previewTarget(target: Target, options: PreviewOptions): Pr
   const catalog = await readCatalog(target, inventory, { driveId })
   const next = listedSet({ name: headName(newSetId(nextSetNumber(catalog), nowMs)), bytes: 0 })
   const afterRun = { ...catalog, sets: [...catalog.sets, next] }
-  const expired = expiredIn(afterRun, keep, nowMs)
-  const agreed = isRunningHere && known ? expiredIn(afterRun, known, nowMs) : undefined
+  // The sets of the last 24 hours are spared only until they are that old.
+  const expired = expiredIn(afterRun, keep, nowMs + DAY_MS)
+  const agreed = isRunningHere && known ? expiredIn(afterRun, known, nowMs + DAY_MS) : undefined
   const expiring = catalog.sets.filter((set) => expired.has(set))
   const isNews = expiring.some((set) => !agreed?.has(set))
   return { keep, sets: catalog.sets.length, expiring: isNews ? expiring.map(publicSet) : [] }

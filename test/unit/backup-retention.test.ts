@@ -83,6 +83,8 @@ test('a preview names the sets that the next run deletes, and changes nothing', 
   const world = await backedUpDrive(t, { keepAll: true })
   const { drive, clock, target } = world
   const sets = await runAfter(world, 0, 2, 2)
+  const today = await drive.previewBackup('usb', { address: target.address, ...KEEP_ONE })
+  t.alike(today.expiring, sets, 'including one that is less than a day old')
   clock.advance(2 * DAY_MS)
   const options = { address: target.address, ...KEEP_ONE, keepDaily: 2 }
   const objects = target.objects()
