@@ -15,8 +15,10 @@ const CHORES: Record<string, Chore> = {
   gc: (drive) => drive.collect(true),
   status: (drive) => driveStatus(drive),
   restore: (drive, { clock, world }, path) =>
-    drive.restore(path, { atMs: clock.nowMs() - world.below(10_000), force: world.chance(0.5) }),
-  undelete: (drive, _device, path) => drive.undelete(path),
+    drive
+      .restore(path, { atMs: clock.nowMs() - world.below(10_000), force: world.chance(0.5) })
+      .catch(unlessOutOfReach),
+  undelete: (drive, _device, path) => drive.undelete(path).catch(unlessOutOfReach),
   snapshot: async (drive, device, path) => {
     if ((await drive.snapshots()).length > 0) return drive.removeSnapshot('one')
     if ((await drive.createSnapshot('one', { path })).missingFiles) device.world.warned(device)
@@ -26,6 +28,11 @@ const CHORES: Record<string, Chore> = {
     if (conflicts.length === 0) return
     await resolveConflict(drive, drive, world.pick(conflicts).aside.path, world.pick(['mine', 'theirs', 'both']))
   },
+}
+
+/** A restore is refused with EIO if only an absent device has the contents. Any other EIO is a fault. */
+function unlessOutOfReach(error: Error): void {
+  if (!error.message.includes('no connected device has them')) throw error
 }
 
 /** Starts one of the commands, for `path` if it takes one. */
