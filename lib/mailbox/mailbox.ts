@@ -16,7 +16,7 @@ import { sizeOf } from './pack-poster.js'
 import { covers, entryCount, positionOf } from './positions.js'
 import { Receiver } from './receiver.js'
 import { isOutdated, type Recipients } from './recipients.js'
-import { describeLostChanges, formerObstacles, hasLostChanges, type FormerPoster } from './restored.js'
+import { describeLostChanges, formerObstacles, hasLostBundles, hasLostChanges, type FormerPoster } from './restored.js'
 import { Sender, type SenderState } from './sender.js'
 import { strangerObstacle } from './strangers.js'
 
@@ -55,6 +55,7 @@ export class Mailbox {
   #rereadAtMs = 0
   /** Set while a round finds out which chunks the mailbox has. */
   #surveying: Promise<unknown> | undefined
+  #hasLostBundles = false
 
   constructor(host: MailboxHost, recipients: Recipients, plan: MailboxPlan) {
     this.plan = plan
@@ -73,7 +74,7 @@ export class Mailbox {
 
   /** While this holds, the sender must not post or leave, because both remove this device's earlier objects. */
   get #hasLostChanges(): boolean {
-    return hasLostChanges(this.#host, this.#contents, this.plan.poster!)
+    return this.#hasLostBundles || hasLostChanges(this.#host, this.#contents, this.plan.poster!)
   }
 
   /** The ids of the devices that depend on this mailbox now. */
@@ -175,8 +176,13 @@ export class Mailbox {
     ].flat()
   }
 
-  async #survey(target: Target): Promise<void> {
+  async #list(target: Target): Promise<void> {
     await this.#contents.survey(target)
+    this.#hasLostBundles = await hasLostBundles(this.#host, this.#contents, target)
+  }
+
+  async #survey(target: Target): Promise<void> {
+    await this.#list(target)
     if (this.#host.chunks.lacking(1).length > 0) await this.#contents.indexPacks(target)
   }
 
@@ -222,7 +228,7 @@ export class Mailbox {
   announce(signal: AbortSignal): Promise<void> {
     return this.use(signal, async (target) => {
       const { membership } = this.#host
-      await this.#contents.survey(target)
+      await this.#list(target)
       const isNew = this.#contents.ownLetter?.hasLeft !== false && !this.#hasLostChanges
       if (isNew && !membership.isRemoved && !ownObstacle(this.#host)) await this.#sender.post(target, [])
     })
@@ -251,7 +257,7 @@ export class Mailbox {
   /** Returns false if data of this device stays in the mailbox, because it may be the last copy. */
   leave(signal: AbortSignal): Promise<boolean> {
     return this.use(signal, async (target) => {
-      await this.#contents.survey(target)
+      await this.#list(target)
       const { ownLetter } = this.#contents
       if (this.#hasLostChanges || (ownLetter && isAheadOfStore(this.#host, ownLetter))) return false
       return this.#sender.leave(target)

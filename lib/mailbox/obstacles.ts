@@ -23,7 +23,7 @@ export function ownObstacle({ replica, membership }: MailboxHost): string | unde
 }
 
 /** Whether a letter knows entries of this device that its store does not have. */
-export function isAheadOfStore({ replica, log, device }: MailboxHost, { heads }: Letter): boolean {
+export function isAheadOfStore({ replica, log, device }: MailboxHost, { heads }: Pick<Letter, 'heads'>): boolean {
   const isOpen = (head: HeldLog): boolean => !replica.fencing.isEnded(log.find(head.incarnation))
   return heads.some(
     (head) => head.device.equals(device.publicKey) && isOpen(head) && (lacks(replica, head) || differs(log, head)),

@@ -1,9 +1,11 @@
 /** Finds what a store has posted and then lost, because it was restored to an earlier state. */
+import type { Target } from '../backup/target.js'
+import { entryHash } from '../log/entry.js'
 import type { Log } from '../log/log.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { HeldLog } from '../swarm/messages.js'
 import type { Contents } from './contents.js'
-import { folderOf } from './formats.js'
+import { folderOf, readRuns, type Run } from './formats.js'
 import type { MailboxHost } from './host.js'
 import { isAheadOfStore, type Obstacle } from './obstacles.js'
 import { differs } from './positions.js'
@@ -31,6 +33,21 @@ export function hasLostChanges(host: MailboxHost, contents: Contents, { key, let
   // A resync ends the log, and reapplies only the entries that the store had.
   if (letter.clockMs <= letterMs) return isAheadOfStore(host, letter)
   return letter.heads.some((head) => head.device.equals(device) && !hasEntry(host.log, head))
+}
+
+/** Without a readable letter, only the bundles show that this device has posted entries that its store lacks. */
+export async function hasLostBundles(host: MailboxHost, contents: Contents, target: Target): Promise<boolean> {
+  const self = host.device.publicKey
+  for (const { name } of contents.ownLetter ? [] : contents.of(self, 'entries')) {
+    const runs = (await contents.read(target, self, name, readRuns)) ?? []
+    if (isAheadOfStore(host, { heads: runs.map(endOf) })) return true
+  }
+  return false
+}
+
+function endOf({ entries, ...start }: Run): HeldLog {
+  const last = entries.at(-1)
+  return last ? { ...start, seq: start.seq + entries.length, hash: entryHash(last.signed) } : start
 }
 
 function hasEntry(log: Log, head: HeldLog): boolean {

@@ -63,6 +63,11 @@ test('changes that a restored store has lost stay in the mailbox until the user 
   const { group, drives, dir, objects } = await withRestored(t)
   const [other, restored] = drives
   const posted = objects()
+  const letters = objects(/letter/)
+  for (const path of letters) renameSync(path, `${path}.away`)
+  await turns(restored)
+  t.alike(objects(), posted, 'while its letter is missing')
+  for (const path of letters) renameSync(`${path}.away`, path)
   await turns(restored)
   await group.together()
   restored.mailboxJobs.schedule()
