@@ -20,7 +20,7 @@ export function backendOption(): Option {
 
 /** Accepts a path, 'disk', or a URL. Throws USAGE if the address is invalid or the access keys are missing. */
 export async function readBackend(
-  context: Pick<Context, 'notice'>,
+  context: Pick<Context, 'notice'> & { config: { store: string } },
   given: string,
   cache?: string,
 ): Promise<SetBackendOptions> {
@@ -28,8 +28,10 @@ export async function readBackend(
   const cacheBytes = cache === undefined ? {} : { cacheBytes: parseSize('--cache', cache) }
   if (text === 'disk') return { address: null, ...cacheBytes }
   const { tryBackend } = await import('../lib/store/backends/probe.js')
+  const { checkBackendPlace } = await import('../lib/store/backends/folder-place.js')
   const { address, credentials } = await readAddress(given)
   // Test the back end before anything is created or the user is prompted.
+  await checkBackendPlace(address, context.config.store)
   const { notice } = await tryBackend(address, credentials)
   if (notice) context.notice(notice)
   return { address, credentials, ...cacheBytes }

@@ -32,6 +32,7 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
       const options = parseMountOptions(request.options)
       if (!request.via) await refuseStore(request.dir, drive.dir)
       await refuseItself(request.dir, devices)
+      await drive.tiering.admitMount(request.dir, { isAutomount: Boolean(request.via) })
       const filesystem = operationsOf(drive, options)
       let folder: Dir | undefined
       const covered = new CoveredFolder(drive.dir, request.dir)

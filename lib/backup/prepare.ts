@@ -1,11 +1,11 @@
 /** Tests a new target, so that a misconfiguration shows at once, and makes a backup its writer. */
-import { realpath, stat } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { codeOf, fail, isDfsError } from '../errors.js'
 import { BackendError } from '../store/backends/backend.js'
 import type { FolderCalls } from '../store/backends/folder-calls.js'
-import { ignoreFileError, withFolder } from '../store/backends/folder-process.js'
-import { isWithin, mountOf, readMountTable } from '../util/mount-table.js'
+import { refuseDependentFolder } from '../store/backends/folder-place.js'
+import { withFolder } from '../store/backends/folder-process.js'
 import { unavailable, type Target } from './target.js'
 import { becomeWriter, isWriter, readWriter, takenBy, type WriterRecord } from './writer.js'
 
@@ -37,12 +37,8 @@ async function inspectFolder(fs: FolderCalls, folder: string, storeDir: string):
       error,
     )
   })
-  const real = (await fs.realpath(folder).catch(ignoreFileError)) ?? join(parent, basename(folder))
-  if (isWithin(real, await realpath(storeDir)))
-    throw fail('USAGE', `${folder} is inside the store; choose a folder on another disk`)
-  if (mountOf((await readMountTable()) ?? [], real)?.type === 'fuse.dfs')
-    throw fail('USAGE', `${folder} is on a mounted dfs drive; choose a folder on another disk`)
-  const [own, there] = await Promise.all([stat(storeDir), fs.stat(real).catch(() => fs.stat(parent))])
+  await refuseDependentFolder(fs, folder, storeDir)
+  const [own, there] = await Promise.all([stat(storeDir), fs.stat(folder).catch(() => fs.stat(parent))])
   if (!there.isDirectory) throw fail('ENOTDIR', `${folder} is not a folder`)
   if (own.dev !== there.dev) return []
   return [

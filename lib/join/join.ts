@@ -25,6 +25,7 @@ import { chosenDeviceName, deviceNameIn } from '../keys/device-name.js'
 import { createKeyFile, openKeyFile } from '../keys/keyfile.js'
 import { clearUnfinished, syncPath } from '../store/segments/directory.js'
 import { DEVICE_FIELDS, ownMeta, type DeviceField } from '../tree/settings.js'
+import { checkBackendPlace } from '../store/backends/folder-place.js'
 import { sealCredentials } from '../store/backends/providers.js'
 import { Database } from '../store/index/database.js'
 import { StoreLock } from '../store/lock.js'
@@ -84,6 +85,7 @@ export async function prepareJoin(storeDir: string, key: string, options: JoinOp
   const own = ownFields(options)
   const deviceName = chosenDeviceName(options.deviceName)
   const dir = resolve(storeDir)
+  if (options.backend?.address) await checkBackendPlace(options.backend.address, dir)
   if (existsSync(join(dir, 'keys'))) throw fail('STORE_EXISTS', `${dir} already contains a drive; choose a different folder with --store`)
   const made = mkdirSync(dir, { recursive: true, mode: 0o700 })
   const lock = StoreLock.acquire(dir)

@@ -43,7 +43,7 @@ test('a few minutes written as m are pointed out, and M is refused', async (t) =
 })
 
 test('the cache of a back end is a size, not a rate', async (t) => {
-  const context = { notice: () => t.fail('unexpected notice') }
+  const context = { notice: () => t.fail('unexpected notice'), config: { store: 'unused' } }
   t.alike(await readBackend(context, 'disk', '2G'), { address: null, cacheBytes: 2 ** 31 })
   await t.exception(readBackend(context, 'disk', '2G/s'), /--cache/)
 })

@@ -44,10 +44,17 @@ function prefixOf({ name }: SegmentObject): string {
   return name.slice(0, name.indexOf('/') + 1)
 }
 
-/** Checks by reading the last byte, because a listing may be out of date. */
-export async function isMissing(providers: Providers, { backend: id, name, bytes }: SegmentObject): Promise<boolean> {
+/** Checks by reading the last byte, because a listing may be out of date. `precheck` runs as part of the request. */
+export async function isMissing(
+  providers: Providers,
+  { backend: id, name, bytes }: SegmentObject,
+  precheck?: (signal: AbortSignal) => Promise<void>,
+): Promise<boolean> {
   try {
-    await providers.call(id, 'read', (backend, signal) => backend.read(name, bytes - 1, 1, signal))
+    await providers.call(id, 'read', async (backend, signal) => {
+      await precheck?.(signal)
+      await backend.read(name, bytes - 1, 1, signal)
+    })
     return false
   } catch (error) {
     if (faultOf(error) === 'missing') return true

@@ -11,6 +11,7 @@
  *   only after the provider has confirmed the object. If that was a while ago, the provider is asked again.
  * - A copy that replaces an object is first verified, and repaired from that object.
  * - An object is removed only after the transaction that drops it is durable.
+ * - A folder inside the drive's own mount neither receives nor confirms an object.
  * - Every step is idempotent: a crash at any point repeats at most one upload per lane.
  */
 import { open, rename, rm } from 'node:fs/promises'
@@ -30,6 +31,7 @@ import { eraseForeignChunks } from './foreign-chunks.js'
 import type { SegmentStore } from '../segments/segments.js'
 import { faultOf, type Backend } from './backend.js'
 import { BLOCK_BYTES } from './block-cache.js'
+import { checkBackendPlace, refuseHiddenBackend, refuseOwnDrive } from './folder-place.js'
 import { isMissing, missingObjects } from './missing-objects.js'
 import { tryBackend } from './probe.js'
 import { Providers, sealCredentials } from './providers.js'
@@ -95,6 +97,8 @@ export class Tiering {
   #cacheBytes = CACHE_BYTES
   /** The segment numbers and object names that lanes are working on. */
   readonly #busy = new Set<number | string>()
+  /** The folders that the drive has been mounted on since it was opened. */
+  readonly #mountDirs = new Set<string>()
   #lanes = 0
   #droppedCopies = 0
   #failures = 0
@@ -175,6 +179,22 @@ export class Tiering {
     this.#p.journal.touched()
   }
 
+  /** Call before mounting the drive on `dir`. Throws USAGE if the mount would hide a back end that is in use. */
+  async admitMount(dir: string, { isAutomount }: { isAutomount: boolean }): Promise<void> {
+    const used = new Set([this.#target, ...[...this.#stored.values()].map(({ backend }) => backend)])
+    // An automount point hides its folder already, and a look inside would wait for this mount.
+    for (const id of isAutomount ? [] : used) {
+      const address = this.#providers.addressOf(id)
+      if (address !== undefined) await refuseHiddenBackend(address, dir, this.#providers.signal)
+    }
+    this.#mountDirs.add(dir)
+  }
+
+  /** Links and mounts can change after a folder was chosen, so this runs before each upload and confirmation. */
+  #refuseOwnDrive(backend: number, signal: AbortSignal): Promise<void> {
+    return refuseOwnDrive(this.#providers.addressOf(backend)!, this.#mountDirs, signal)
+  }
+
   // --- commands -------------------------------------------------------------
 
   /** Returns undefined if the store has no back end. */
@@ -207,6 +227,7 @@ export class Tiering {
   async set({ address, credentials = {}, cacheBytes }: SetBackendOptions): Promise<void> {
     const { db, journal } = this.#p
     if (address === null && !this.#table) return
+    if (address !== null) await checkBackendPlace(address, this.#p.dir, this.#providers.signal)
     const probed =
       address === null
         ? undefined
@@ -402,7 +423,9 @@ export class Tiering {
 
   /** If the back end has lost the object, the local copy is uploaded again. */
   async #confirm(object: SegmentObject): Promise<void> {
-    const isLost = await isMissing(this.#providers, object).finally(() => this.#unconfirmed.delete(object))
+    const isLost = await isMissing(this.#providers, object, (signal) =>
+      this.#refuseOwnDrive(object.backend, signal),
+    ).finally(() => this.#unconfirmed.delete(object))
     if (!isLost) this.#confirmedMs.set(object, this.#p.timers.nowMs())
     else if (this.#stored.get(object.segment) === object && this.#p.store.isHere(object.segment)) this.#drop(object)
   }
@@ -535,8 +558,10 @@ export class Tiering {
       await this.#repair(segment, path)
       signal.throwIfAborted()
       const throttle = this.#providers.throttleOf(backend)
-      const put = (to: Backend) =>
-        throttle.put(to, bytes, signal, (pace) => to.put(object.name, path, bytes, signal, pace))
+      const put = async (to: Backend): Promise<void> => {
+        await this.#refuseOwnDrive(backend, signal)
+        await throttle.put(to, bytes, signal, (pace) => to.put(object.name, path, bytes, signal, pace))
+      }
       await this.#providers.call(backend, 'put', put, signal)
     } finally {
       release()
