@@ -9,6 +9,8 @@ import { formatTime } from '../time.js'
 type Options = GlobalOptions & { cache?: string; json?: boolean }
 
 const NO_BACKUP = 'This is not a backup: the back end cannot be read without this store. Keep a second device.'
+const CHECK_COPY =
+  'If you copied the objects there yourself, dfs has compared only their sizes. Run `dfs fsck --data` before you delete the originals.'
 
 export function define(command: Command): void {
   command
@@ -66,7 +68,9 @@ Examples:
           await context.working((onProgress) => drive.moveSegments?.(onProgress) ?? Promise.resolve())
           const address = (await drive.status()).backend?.address
           return context.say(
-            address ? `All data is in ${visible(address)}.\n${NO_BACKUP}` : 'All data is on the local disk.',
+            address
+              ? `All data is in ${visible(address)}.\n${CHECK_COPY}\n${NO_BACKUP}`
+              : 'All data is on the local disk.',
           )
         }
         if (action !== undefined && action !== 'status')

@@ -191,8 +191,11 @@ export class Loads {
       if (path === undefined) {
         const plain = Buffer.allocUnsafeSlow(len)
         const id = chunks.identity(num)?.id
-        const sealed = await store.read(seg, off, sealedLength(len))
-        if (!id?.equals(chunkId(sealed))) throw damageError(`chunk ${num} is damaged in the back end; run dfs fsck`)
+        let sealed = await store.read(seg, off, sealedLength(len))
+        if (!id?.equals(chunkId(sealed))) {
+          sealed = await store.reread(seg, off, sealedLength(len))
+          if (!id?.equals(chunkId(sealed))) throw damageError(`chunk ${num} is damaged in the back end; run dfs fsck`)
+        }
         sealer.openRange(h, len, sealed, 0, plain)
         return plain
       }

@@ -20,7 +20,7 @@ export interface StoreParts {
   readonly db: Database
   readonly store: SegmentStore
   readonly chunks: ChunkTable
-  readonly tiering: Pick<Tiering, 'check'>
+  readonly tiering: Pick<Tiering, 'check' | 'verifyCached'>
 }
 
 interface ChunkRow {
@@ -87,6 +87,7 @@ export async function checkChunks(
   const check = new ChunkCheck(parts, problems)
   // This marks the chunks that a back end has lost as damaged.
   await tiering.check().catch((error: Error) => check.noteBackend(error))
+  if (data) await tiering.verifyCached(onProgress).catch((error: Error) => check.noteBackend(error))
   const list = db.sql.prepare('SELECT num, seg, off, len, id FROM chunk WHERE num > ? ORDER BY num LIMIT ?')
   const after = (num: number) => list.all(num, BATCH_CHUNKS.value) as ChunkRow[]
   let done = 0

@@ -71,6 +71,40 @@ test('an object repairs a damaged local copy before a move removes it', async (t
   }
 })
 
+/** The same names and sizes, as an interrupted copy into preallocated files leaves them. */
+function zeroed({ objects }: Provider): Provider['objects'] {
+  return new Map([...objects].map(([name, bytes]) => [name, Buffer.alloc(bytes.length)]))
+}
+
+test('fsck --data replaces a badly copied object while its local copy exists', async (t) => {
+  const [{ dir, provider }, copy] = [await uploaded(t), await Provider.start(t)]
+  copy.objects = zeroed(provider)
+  const drive = await opened(t, dir)
+  await moveTo(drive, copy)
+  t.alike((await drive.fsck({ data: true })).problems, [])
+  await moveTo(drive, copy, 0)
+  await copiesGone(drive)
+  t.ok((await read(drive, '/file')).equals(CONTENT))
+})
+
+test('data that was cached from a bad object is not used once the object is intact', async (t) => {
+  for (const remedy of ['former address', 'copied again']) {
+    const [{ dir, provider }, copy] = [await uploaded(t), await Provider.start(t)]
+    const drive = await opened(t, dir)
+    await moveTo(drive, provider, 0)
+    await copiesGone(drive)
+    copy.objects = zeroed(provider)
+    await moveTo(drive, copy)
+    for (const [segment, bytes] of drive.store.usage()) await drive.store.read(segment, 0, bytes)
+    if (remedy === 'former address') {
+      t.not((await drive.fsck({ data: true })).problems.length, 0)
+      await moveTo(drive, provider)
+    } else copy.objects = provider.objects
+    t.ok((await read(drive, '/file')).equals(CONTENT), remedy)
+    t.alike((await drive.fsck({ data: true })).problems, [], remedy)
+  }
+})
+
 test('a copy of a store does not remove the objects that the original uses', async (t) => {
   const { dir, provider } = await uploaded(t)
   const [copyDir, before] = [join(scratchDir(t), 'copy'), [...provider.objects.keys()]]

@@ -38,6 +38,8 @@ export class RemoteSegments {
   readonly blocks: BlockCache
   readonly #reader: RangeReader
   readonly #copies = new Map<string, Copy>()
+  /** Copies that are no longer handed out. Each is removed when its last user has released it. */
+  readonly #outdated = new Set<Copy>()
 
   constructor(dir: string, providers: Providers) {
     this.#providers = providers
@@ -69,6 +71,7 @@ export class RemoteSegments {
       /* fall back to the block cache */
     } finally {
       copy.lent--
+      this.#tidy()
     }
     return this.#reader.read(object, offset, length)
   }
@@ -76,6 +79,27 @@ export class RemoteSegments {
   /** Like `read`, but bypasses the caches, and counts as background traffic. */
   readDirectly(object: SegmentObject, offset: number, length: number): Promise<Buffer> {
     return this.#request(object, offset, length, 'background', this.#providers.backgroundSignal)
+  }
+
+  /** Like `read`, after that has returned wrong bytes: the caches may be older than a repair of the object. */
+  reread(object: SegmentObject, offset: number, length: number): Promise<Buffer> {
+    this.forget(object)
+    return this.#request(object, offset, length, 'reader', this.#providers.signal)
+  }
+
+  /** Drops all cached data of an object. */
+  forget(object: SegmentObject): void {
+    this.blocks.forget(object.name, object.bytes)
+    this.forgetDownload(object)
+  }
+
+  /** Makes the next `borrow` download the object again. */
+  forgetDownload({ name }: SegmentObject): void {
+    const copy = this.#copies.get(name)
+    if (!copy) return
+    this.#copies.delete(name)
+    this.#outdated.add(copy)
+    this.#tidy()
   }
 
   /** Provides the whole object as a file until `release` is called, bypassing the block cache. Throws like `read`. */
@@ -101,9 +125,14 @@ export class RemoteSegments {
 
   #tidy(): void {
     for (const [name, copy] of this.#copies) {
-      if (this.#copies.size <= MAX_BORROWED) return
+      if (this.#copies.size <= MAX_BORROWED) break
       if (copy.lent > 0) continue
       this.#copies.delete(name)
+      this.#outdated.add(copy)
+    }
+    for (const copy of this.#outdated) {
+      if (copy.lent > 0) continue
+      this.#outdated.delete(copy)
       copy.path.then((path) => rm(path, { force: true })).catch(() => {})
     }
   }

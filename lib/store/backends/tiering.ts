@@ -121,9 +121,15 @@ export class Tiering {
     })
     host.trafficRules.changed.on(() => (this.isPaused ? this.#providers.interrupt() : this.#work()))
     this.#providers.troubled.on(() => this.#warn())
+    host.chunks.bad.found.on((num) => {
+      const object = this.#remote && this.#stored.get(host.chunks.get(num)?.seg ?? 0)
+      if (object) this.#remote?.blocks.forget(object.name, object.bytes)
+    })
     host.store.elsewhere = {
       read: (segment, offset, length) =>
         this.#remoteOf(segment).then(([remote, object]) => remote.read(object, offset, length)),
+      reread: (segment, offset, length) =>
+        this.#remoteOf(segment).then(([remote, object]) => remote.reread(object, offset, length)),
       borrow: (segment) => this.#remoteOf(segment).then(([remote, object]) => remote.borrow(object)),
       removed: (segment) => this.#removed(segment),
     }
@@ -261,6 +267,7 @@ export class Tiering {
    */
   #adopt(names: ReadonlySet<string>): void {
     const adopted = [...this.#stored.values()].filter(({ name }) => names.has(name))
+    for (const object of adopted) if (object.backend !== this.#target) this.#remote!.forget(object)
     const former = new Set(adopted.map(({ backend }) => backend))
     const recovered = new Set(
       adopted.filter((o) => this.#lost.delete(o.segment) || o.backend !== this.#target).map((o) => o.segment),
@@ -325,6 +332,8 @@ export class Tiering {
   async check(): Promise<number[]> {
     if (!this.#table) return []
     this.#checkedMs = this.#p.timers.nowMs()
+    // The checks that follow must see the objects as they are now.
+    for (const object of this.#stored.values()) this.#remote!.forgetDownload(object)
     const lost: number[] = []
     for (const object of await missingObjects(this.#providers, [...this.#stored.values()])) {
       const { segment } = object
@@ -335,6 +344,37 @@ export class Tiering {
     }
     this.#work()
     return lost
+  }
+
+  /**
+   * Verifies the objects that have a local copy, which reads never reach. A damaged one is uploaded again. Rejects if the
+   * back end cannot be used.
+   */
+  async verifyCached(onProgress?: OnProgress): Promise<void> {
+    const { db, store } = this.#p
+    const cached = [...this.#stored.values()].filter(({ segment }) => store.isHere(segment))
+    const isCurrent = (object: SegmentObject): boolean => this.#stored.get(object.segment) === object
+    const total = sum(cached.map(({ bytes }) => bytes))
+    let done = 0
+    for (const object of cached) {
+      onProgress?.({ phase: 'segments', done, total, unit: 'bytes' })
+      done += object.bytes
+      if (!isCurrent(object) || !store.isHere(object.segment)) continue
+      // A borrowed segment stays on this disk.
+      const local = await store.borrow(object.segment)
+      try {
+        const path = await this.#remote!.download(object)
+        const damaged = await eraseForeignChunks(db, object.segment, path).finally(() => rm(path, { force: true }))
+        if (damaged.length === 0) continue
+        await this.#repair(object.segment, local.path)
+        if (isCurrent(object)) this.#drop(object)
+      } catch (error) {
+        if (isCurrent(object)) throw error
+      } finally {
+        local.release()
+      }
+    }
+    this.#work()
   }
 
   async #lose(segment: number): Promise<void> {

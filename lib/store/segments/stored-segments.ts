@@ -16,6 +16,8 @@ export interface Lent {
 export interface SegmentsElsewhere {
   /** Reads exactly these bytes. Rejects with EIO; `isUnreachable` tells whether a later attempt may succeed. */
   read(segment: number, offset: number, length: number): Promise<Buffer>
+  /** Like `read`, but discards the cached data of the segment first. */
+  reread(segment: number, offset: number, length: number): Promise<Buffer>
   /** Rejects like `read`. */
   borrow(segment: number): Promise<Lent>
   /** No index row needs the segment any more. */
@@ -116,6 +118,12 @@ export class StoredSegments {
     if (!s || s.isHere) return this.readers.read(segment, offset, length, out ?? Buffer.allocUnsafeSlow(length))
     const bytes = await this.#away(segment).read(segment, offset, length)
     return out ? (bytes.copy(out), out) : bytes
+  }
+
+  /** Repeats a `read` that has returned wrong bytes, bypassing the caches of a back end. */
+  async reread(segment: number, offset: number, length: number): Promise<Buffer> {
+    const s = this.segments.get(segment)
+    return !s || s.isHere ? this.read(segment, offset, length) : this.#away(segment).reread(segment, offset, length)
   }
 
   /** Provides the segment as a file, downloading it if necessary. Throws EIO if it is unavailable. */
