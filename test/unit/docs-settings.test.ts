@@ -17,6 +17,8 @@ const UNDOCUMENTED = new Set([
   'DFS_KNOBS',
   // The supervisor passes this to its daemon.
   'DFS_SUPERVISED_BY',
+  // A command passes this to the daemon that it starts.
+  'DFS_STARTED_WITH_FILES',
   // dfs only warns that it ignores this one.
   'DFS_PASSPHRASE',
   // A setting of Node, which backends.md describes.
