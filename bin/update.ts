@@ -77,7 +77,17 @@ export async function updateDrive(
     const daemonPid = drive instanceof Client && !node ? drive.pid : undefined
     const needed = move ? new NeededFiles(neededPaths(context.config, status!, daemonPid)) : undefined
     const remover = needed ? new SourceRemover({ host, drive, comparer, needed, sync }) : undefined
-    const parts = { from: host, to: drive, sync, comparer, remover, excludes, freeBytes: node ? undefined : freeBytes }
+    const mergingDrive = move && /^(causal|chain)/.test(status!.order) ? drive : undefined
+    const parts = {
+      mergingDrive,
+      from: host,
+      to: drive,
+      sync,
+      comparer,
+      remover,
+      excludes,
+      freeBytes: node ? undefined : freeBytes,
+    }
     const named = sources.map((path) => ({ path, name: path }))
     await perform(context, { sources: named, target: await context.target(target), copy }, wishes, parts)
   } finally {

@@ -451,6 +451,7 @@ export const OTHER_CALLS = {
     // The handler checks the files against the payload.
     params: [path, arg('files', { unpack: (files) => files }), arg('data', payload)],
   },
+  renewFiles: { access: 'owner', params: [paths] },
   digestFiles: { access: 'owner', params: [paths, abortSignal] },
   copy: {
     access: 'write-folder',

@@ -28,6 +28,7 @@ import { connectNode, type NodeAddress } from './node.js'
 import { RemoteFile } from './remote-file.js'
 import { RemoteWatches } from './remote-watches.js'
 import type { Digest, DigestsFiles } from '../transfer/digest.js'
+import type { Renewal } from '../transfer/renew.js'
 import type { SmallFile, TakesFiles } from '../transfer/small-files.js'
 import { compareProgram } from '../util/program.js'
 
@@ -140,6 +141,10 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
     if (this.#node !== undefined || this.#calls < 1) return false
     await this.#invoke('makeFiles', directory, files.map(packFile), Buffer.concat(files.map(({ data }) => data)))
     return true
+  }
+
+  async renewFiles(paths: Path[]): Promise<Renewal[] | undefined> {
+    return this.#node === undefined ? this.#ifKnown('renewFiles', paths) : undefined
   }
 
   async digestFiles(paths: Path[], signal: AbortSignal): Promise<Digest[] | undefined> {

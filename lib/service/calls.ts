@@ -13,6 +13,7 @@ import { SERVERS, type HttpAnswer, type HttpRequest } from '../client/http-reque
 import type { MountAnswer, LeaveOptions, MountRequest, UnmountAnswer } from '../client/mounting.js'
 import { allDataFrom, MAX_BATCH_ENTRIES, MAX_HANDLES, MAX_PAYLOAD_BYTES, unpackFiles } from '../client/protocol.js'
 import { digestFiles } from '../transfer/digest.js'
+import { renewFiles } from '../transfer/renew.js'
 import { makeSmallFiles } from '../transfer/small-files.js'
 import { SessionWatches } from './session-watches.js'
 
@@ -188,6 +189,7 @@ const HANDLERS: Partial<Handlers> & Pick<Handlers, Exclude<keyof typeof OTHER_CA
     if (await session.release(handle)) await session.drive.told?.()
   },
   makeFiles: ({ drive }, path, files, data) => makeSmallFiles(drive, path, unpackFiles(files, data)),
+  renewFiles: ({ drive }, paths) => renewFiles(drive, paths),
   digestFiles: ({ drive }, paths, signal) => digestFiles(drive, paths, signal),
   temporary: (session, path) => session.temporary(path),
   async rm(session, path, options) {

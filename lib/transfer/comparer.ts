@@ -125,7 +125,7 @@ export class Comparer {
   }
 }
 
-function* inCalls<T extends { to: Path }>(all: readonly T[]): Generator<T[]> {
+export function* inCalls<T extends { to: Path }>(all: readonly T[]): Generator<T[]> {
   for (let start = 0, end = 0; start < all.length; start = end) {
     for (let bytes = 0; end < all.length && end - start < CALL.paths && bytes < CALL.pathBytes; end++)
       bytes += Buffer.byteLength(all[end].to)

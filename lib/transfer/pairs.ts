@@ -35,6 +35,7 @@ export interface Unit {
   readonly members: Pair[]
   /** The member by which the unit is recognized. It is the last to appear in a new copy, and the last to be removed. */
   readonly main: Pair
+  readonly isDatabase: boolean
 }
 
 /** By name in Latin-1. */

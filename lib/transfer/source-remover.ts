@@ -125,7 +125,7 @@ export class SourceRemover {
   /** Whether a file that the drive had already has changed while the rest of its batch was being copied. */
   async #isReplaced({ stats, to, there }: Pair): Promise<boolean> {
     const now = await this.#p.drive.lstat(to)
-    const hasKnownTime = now.mtimeMs === there!.mtimeMs || hasSameTime({ stats, there: now })
+    const hasKnownTime = [there!, stats].some((known) => hasSameTime({ stats: known, there: now }))
     return now.ino !== there!.ino || now.size !== stats.size || !hasKnownTime
   }
 

@@ -43,7 +43,11 @@ export async function reviewUnits(
 ): Promise<void> {
   const sources: Listing = new Map([...children].map(([name, { stats }]) => [name, stats]))
   const unite = (main: string, names: string[]): Pair[] => {
-    const unit = { main: children.get(main)!, members: names.flatMap((name) => children.get(name) ?? []) }
+    const unit = {
+      main: children.get(main)!,
+      members: names.flatMap((name) => children.get(name) ?? []),
+      isDatabase: names !== GIT_STATE,
+    }
     for (const pair of unit.members) pair.unit = unit
     return unit.members
   }

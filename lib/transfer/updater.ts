@@ -2,13 +2,14 @@
  * Brings a copy of a tree up to date, in batches (docs/reference/moving.md). It keeps no state: the difference between the
  * two trees is what remains to be done.
  */
-import type { Path } from '../api.js'
+import type { DriveApi, Path } from '../api.js'
 import { fail, ifThere, isDfsError } from '../errors.js'
 import { knob } from '../knobs.js'
 import { BatchCopy, eachPair, type Destination } from './batch-copy.js'
 import type { Comparer } from './comparer.js'
 import { Copier, destinations, linkKey, type CopyOptions, type CopyReport } from './copy.js'
 import { digestFiles } from './digest.js'
+import { protectCopies } from './found-copies.js'
 import { HostFiles } from './host.js'
 import { hasSameTime, isSkipped, pairsFrom, type Pair, type Skip, type Walk } from './pairs.js'
 import { rivalsAmong } from './rivals.js'
@@ -32,6 +33,8 @@ export interface UpdateOptions extends Walk, Pick<Destination, 'sync'> {
   comparer?: Comparer
   /** Present for a move. */
   remover?: SourceRemover | undefined
+  /** The destination of a move, if other devices can change it while they are disconnected. */
+  mergingDrive?: DriveApi | undefined
   freeBytes?: (() => number) | undefined
   onSkip(source: Path, skip: Skip): void
 }
@@ -119,7 +122,7 @@ export class Updater {
   }
 
   async #batch(pairs: readonly Pair[]): Promise<void> {
-    const { to, sync, copy, remover, dryRun } = this.#options
+    const { to, sync, copy, remover, mergingDrive, dryRun } = this.#options
     if (copy.signal.aborted) throw fail('EINTR', 'interrupted')
     remover?.skipUnfit(pairs)
     const { equal, compared } = await this.#findEqual(pairs.filter(({ there }) => there))
@@ -128,8 +131,10 @@ export class Updater {
     const links = this.#findLinks([...equal], due)
     if (dryRun) for (const { source } of due) await dryRun(source)
     else {
+      const destination = { to, sync, copier: this.copier }
       if (this.#options.replaces) await eachPair([...equal], (pair) => this.#refreshAttributes(pair))
-      if (due.length > 0) await new BatchCopy({ to, sync, copier: this.copier }).run(due, links)
+      if (due.length > 0) await new BatchCopy(destination).run(due, links)
+      if (mergingDrive) await protectCopies(mergingDrive, destination, [...equal])
     }
     for (const pair of pairs) this.#count(pair, equal.has(pair), links.has(pair))
     this.#tellSkipped(pairs)

@@ -45,6 +45,7 @@ export async function moveIn(
     sync,
     comparer,
     remover,
+    mergingDrive: drive,
     copy,
     replaces,
     onSkip: (_, { reason }) => void reasons.push(reason),

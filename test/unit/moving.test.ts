@@ -124,3 +124,34 @@ test('a file that is only named like a journal moves on its own', async (t) => {
   t.alike(await moveIn(drive, [plant(dir, { work: 'newer', 'work-journal': 'Dear diary' })]), ['differs'])
   t.alike(await driveFiles(drive), { work: 'old', 'work-journal': 'Dear diary' })
 })
+
+test('a move keeps its files although a disconnected device has removed or overwritten their copies', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  const [anna, bert] = group.drives
+  const databases = { ...DATABASE, 'app/closed': DATABASE['app/db'] }
+  const files = { 'd/removed': 'removed', 'd/empty': '', 'e/edited': 'old', 'both/f': 'f', ...databases }
+  const [first, second, third] = [1, 2, 3].map(() => {
+    const dir = plant(scratchDir(t), files)
+    symlinkSync('removed', join(dir, 'd/link'))
+    symlinkSync('f', join(dir, 'both/link'))
+    return dir
+  })
+  await moveIn(bert, [first])
+  await group.settled()
+  await until('the contents have arrived', async () => (await anna.status()).chunks.owed === 0)
+  await group.write(
+    async () => {
+      await anna.rm('/d', { recursive: true })
+      await anna.fs.writeFile('/e/edited', 'new')
+      t.alike(await moveIn(anna, [join(second, 'both')]), [])
+    },
+    () => moveIn(bert, [third]),
+  )
+  t.alike(localFiles(third), databases)
+  t.alike(await driveFiles(anna, '/d'), { removed: 'removed', empty: '', link: 'removed' })
+  t.alike(Object.values(await driveFiles(anna, '/e')).sort(), ['new', 'old'])
+  t.alike(await driveFiles(anna, '/both'), { f: 'f', link: 'f' })
+  t.is((await anna.stat('/both/f')).mtimeMs, 1_000_000)
+  await until('the databases move once the devices are in sync', async () => (await moveIn(bert, [third])).length === 0)
+  t.alike(localFiles(third), {})
+})

@@ -1,0 +1,51 @@
+/**
+ * Protects the copies that a move finds in the drive. A disconnected device may have removed or overwritten them, and
+ * only a version that it has not seen survives the merge.
+ */
+import type { DriveApi } from '../api.js'
+import { BatchCopy, eachPair, type Destination } from './batch-copy.js'
+import { inCalls } from './comparer.js'
+import { isSkipped, type Pair, type Skip } from './pairs.js'
+import { renewFiles, type RenewsFiles } from './renew.js'
+
+const UNCONFIRMED: Skip = {
+  reason: 'error',
+  text: 'the drive has this database, but another device may have changed it; repeat the move when all devices are connected and in sync',
+}
+
+/** Gives up the pairs that it cannot protect. The caller has to sync the drive. */
+export async function protectCopies(
+  drive: DriveApi & Partial<RenewsFiles>,
+  destination: Destination,
+  pairs: readonly Pair[],
+): Promise<void> {
+  const ofType = (type: string): Pair[] => pairs.filter((pair) => pair.stats.type === type && !isSkipped(pair))
+  const databases = ofType('file').filter(({ unit }) => unit?.isDatabase)
+  for (const group of inCalls(ofType('file').filter(({ unit }) => !unit?.isDatabase))) {
+    const paths = group.map(({ to }) => to)
+    const results = (await drive.renewFiles?.(paths)) ?? (await renewFiles(drive, paths))
+    for (const [i, result] of results.entries()) {
+      if (result === 'database') databases.push(group[i])
+      else if (result !== 'renewed')
+        group[i].skip = { reason: 'error', text: `its copy in the drive cannot be written (${result.error})` }
+    }
+  }
+  let isCurrent: Promise<boolean> | undefined
+  await eachPair(databases, async (pair) => {
+    if (!(await (isCurrent ??= hasAllChanges(drive)))) pair.skip = UNCONFIRMED
+  })
+  await recreate(destination, ofType('symlink'))
+}
+
+/** A symlink cannot be written, so an equal one takes its place. */
+async function recreate(destination: Destination, symlinks: readonly Pair[]): Promise<void> {
+  if (symlinks.length === 0) return
+  const copies = symlinks.map((pair): Pair => ({ ...pair, stats: pair.there! }))
+  await new BatchCopy(destination).run(copies, new Map())
+  for (const [i, { skip }] of copies.entries()) if (skip) symlinks[i].skip = skip
+}
+
+async function hasAllChanges(drive: DriveApi): Promise<boolean> {
+  const others = (await drive.devices()).filter((one) => one.role === 'full' && !one.isThisDevice && !one.isDiscarded)
+  return others.every(({ isConnected }) => isConnected) && (await drive.peers()).every((one) => one.owedFromPeer === 0)
+}
