@@ -10,6 +10,7 @@ import { fail, ifThere, isDfsError } from '../errors.js'
 import { ACL_ACCESS, ACL_DEFAULT, EMPTY_ACL } from '../tree/acl.js'
 import { nameOf, type Copier } from './copy.js'
 import { HostFiles, join, type Files } from './host.js'
+import { skipOpenCopies } from './open-files.js'
 import { isMainOfUnit, isSkipped, keepUnitsWhole, skipFor, type Pair } from './pairs.js'
 import { forEachAtOnce } from './slots.js'
 
@@ -49,6 +50,7 @@ export class BatchCopy {
       if (!(to instanceof HostFiles)) await this.#setAttributes(folders.splice(0))
       await sync?.()
       const tops = pairs.filter(({ parent }) => !parent || !this.#built.has(parent))
+      if (to instanceof HostFiles) skipOpenCopies(tops)
       await eachPair(
         tops.filter((pair) => !isMainOfUnit(pair)),
         (pair) => this.#place(pair),

@@ -6,10 +6,12 @@ import { constants, lstatSync, readFileSync, statSync } from 'node:fs'
 import { posix } from 'node:path'
 import { deviceNumber } from '../util/mount-table.js'
 import { linksIn, orElse, processFolders } from '../util/processes.js'
-import type { Pair } from './pairs.js'
+import type { Pair, Skip } from './pairs.js'
 
 /** A shared, writable mapping in /proc/PID/maps. It outlives its descriptor. */
 const MAPPED = /^\S+ .w.s \S+ (\w+):(\w+) (\d+) +(\/.*)$/gm
+
+export const COPY_IN_USE: Skip = { reason: 'in-use', text: 'a program has the destination open for writing' }
 
 interface Writer {
   /** As the program sees it, in Latin-1. */
@@ -34,7 +36,7 @@ export class OpenFiles {
     }
   }
 
-  isWritable({ source, stats }: Pair): boolean {
+  isWritable({ source, stats }: Pick<Pair, 'source' | 'stats'>): boolean {
     const writers = stats.type === 'file' ? this.#byInode.get(stats.ino) : undefined
     if (!writers) return false
     // Btrfs and overlayfs report several device numbers for one file, so the same name counts as well.
@@ -45,6 +47,16 @@ export class OpenFiles {
   #add(ino: number, writer: Writer): void {
     if (!this.#byInode.has(ino)) this.#byInode.set(ino, [])
     this.#byInode.get(ino)!.push(writer)
+  }
+}
+
+/** Gives up the pairs whose local destination is open for writing, and the rest of their units. */
+export function skipOpenCopies(pairs: readonly Pair[]): void {
+  let open: OpenFiles | undefined
+  for (const pair of pairs) {
+    if (pair.skip || !pair.there || !(open ??= new OpenFiles()).isWritable({ source: pair.to, stats: pair.there }))
+      continue
+    for (const member of pair.unit?.members ?? [pair]) member.skip ??= COPY_IN_USE
   }
 }
 

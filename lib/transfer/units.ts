@@ -6,6 +6,7 @@ import type { Path, Stats } from '../api.js'
 import { companionKind, JOURNALS, splitSuffix } from '../tree/companions.js'
 import { headerOf } from '../vfs/file-header.js'
 import { HostFiles, join, type Files } from './host.js'
+import { COPY_IN_USE, OpenFiles } from './open-files.js'
 import { hasSameTime, list, type Listing, type Pair, type Skip } from './pairs.js'
 import { dataBlocksOf } from './sparse.js'
 import { isUnedited, STALE } from './stale-copy.js'
@@ -163,6 +164,9 @@ async function settle(
     return rules.to instanceof HostFiles && newer.every((path) => isUnedited(path, folder.stats))
       ? STALE
       : { reason: 'newer', text: `the destination has a newer version of this ${what}` }
+  const open = rules.to instanceof HostFiles ? new OpenFiles() : undefined
+  if ([...copies].some(([name, stats]) => open?.isWritable({ source: below(folder.to, name), stats })))
+    return COPY_IN_USE
   for (const [name, aside] of rules.isDryRun ? [] : overriding)
     await rules.to.rename(below(folder.to, name), below(folder.to, aside))
   return undefined

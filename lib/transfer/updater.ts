@@ -11,6 +11,7 @@ import { Copier, destinations, linkKey, type CopyOptions, type CopyReport } from
 import { digestFiles } from './digest.js'
 import { protectCopies } from './found-copies.js'
 import { HostFiles } from './host.js'
+import { skipOpenCopies } from './open-files.js'
 import { hasSameTime, isSkipped, pairsFrom, type Pair, type Skip, type Walk } from './pairs.js'
 import { rivalsAmong } from './rivals.js'
 import type { SourceRemover } from './source-remover.js'
@@ -127,6 +128,7 @@ export class Updater {
     remover?.skipUnfit(pairs)
     const { equal, compared } = await this.#findEqual(pairs.filter(({ there }) => there))
     for (const pair of pairs) if (pair.there && !equal.has(pair)) pair.skip ??= await this.#whyKept(pair)
+    if (to instanceof HostFiles) skipOpenCopies(pairs.filter((pair) => !equal.has(pair)))
     const due = pairs.filter((pair) => !equal.has(pair) && !isSkipped(pair))
     const links = this.#findLinks([...equal], due)
     if (dryRun) for (const { source } of due) await dryRun(source)

@@ -10,6 +10,15 @@ import { SourceRemover } from '../../lib/transfer/source-remover.js'
 import { Updater } from '../../lib/transfer/updater.js'
 
 const STEPS = ['mkdir', 'open', 'link', 'utimes', 'sync', 'rename', 'rm']
+const COPY = {
+  isRecursive: true,
+  keepOwners: false,
+  modeMask: 0o7777,
+  signal: new AbortController().signal,
+  keepsXattr: () => true,
+  onXattrsLost() {},
+  onProgress() {},
+}
 
 export interface MoveOptions {
   target?: string
@@ -29,15 +38,7 @@ export async function moveIn(
   const [host, sync] = [new HostFiles(hostXattrs()), () => drive.sync()]
   const comparer = new Comparer({ host, drive, signal, fills: false })
   const remover = new SourceRemover({ host, drive, comparer, sync, needed: new NeededFiles([]) })
-  const copy = {
-    isRecursive: true,
-    keepOwners: false,
-    modeMask: 0o7777,
-    signal,
-    keepsXattr: () => true,
-    onXattrsLost() {},
-    onProgress() {},
-  }
+  const copy = { ...COPY, signal }
   const reasons: string[] = []
   const updater = new Updater({
     from: host,
@@ -54,6 +55,19 @@ export async function moveIn(
     sources.map((path) => ({ path, name: path })),
     target,
   )
+  return reasons
+}
+
+/** `dfs get -r --update / TARGET`. Returns the reasons for the files that were skipped. */
+export async function updateCopy(drive: Drive, target: string, before?: MoveOptions['before']): Promise<string[]> {
+  const reasons: string[] = []
+  await new Updater({
+    from: before ? watched(drive, before) : drive,
+    to: new HostFiles(),
+    copy: COPY,
+    replaces: true,
+    onSkip: (_, { reason }) => void reasons.push(reason),
+  }).run([{ path: '/', name: '/' }], target)
   return reasons
 }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { fail } from '../../lib/errors.js'
 import { ACL_DEFAULT } from '../../lib/tree/acl.js'
 import { Group } from '../helpers/group.js'
-import { driveFiles, localFiles, moveIn, plant } from '../helpers/moving.js'
+import { driveFiles, localFiles, moveIn, plant, updateCopy } from '../helpers/moving.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { newDrive } from '../helpers/snapshots.js'
 import { until } from '../helpers/until.js'
@@ -154,4 +154,15 @@ test('a move keeps its files although a disconnected device has removed or overw
   t.is((await anna.stat('/both/f')).mtimeMs, 1_000_000)
   await until('the databases move once the devices are in sync', async () => (await moveIn(bert, [third])).length === 0)
   t.alike(localFiles(third), {})
+})
+
+test('an update replaces no local file that is open for writing, and leaves its journal', async (t) => {
+  const [drive, files] = [await newDrive(t), { ...DATABASE, log: 'old' }]
+  const dir = plant(scratchDir(t), files)
+  await moveIn(drive, [plant(scratchDir(t), { 'app/db': `${DATABASE['app/db']}new`, log: 'new' }, 2000)])
+  const fds = [openSync(join(dir, 'app/db'), 'r+')]
+  t.teardown(() => fds.forEach((fd) => closeSync(fd)))
+  const openDuringCopy = (): unknown => fds.push(openSync(join(dir, 'log'), 'a'))
+  t.alike(await updateCopy(drive, dir, openDuringCopy), ['in-use', 'in-use'])
+  t.alike(localFiles(dir), files)
 })
