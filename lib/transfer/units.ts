@@ -33,7 +33,7 @@ interface Versions {
   asides(extra: string[]): Promise<[from: string, to: string][]>
 }
 
-const below = (folder: Path, name: string): Path => join(folder, Buffer.from(name, 'latin1'))
+export const below = (folder: Path, name: string): Path => join(folder, Buffer.from(name, 'latin1'))
 
 /** Gives up the folder, or some of its `children`, if copying them would mix two versions of a unit. */
 export async function reviewUnits(
@@ -82,7 +82,7 @@ export async function reviewUnits(
 const hasData = (stats: Stats | undefined): boolean => stats?.type === 'file' && stats.size > 0
 
 /** The names of the databases that have a journal in this folder. */
-async function databasesIn(files: Files, folder: Path, listing: Listing): Promise<string[]> {
+export async function databasesIn(files: Files, folder: Path, listing: Listing): Promise<string[]> {
   const found: string[] = []
   for (const [name, stats] of listing) {
     if (!hasData(stats) || !JOURNALS.some((suffix) => name.endsWith(suffix))) continue

@@ -11,12 +11,13 @@ import { Copier, destinations, linkKey, type CopyOptions, type CopyReport } from
 import { digestFiles } from './digest.js'
 import { protectCopies } from './found-copies.js'
 import { HostFiles } from './host.js'
+import { groupByDatabase, reviewNamed } from './named-sources.js'
 import { skipOpenCopies } from './open-files.js'
-import { hasSameTime, isSkipped, pairsFrom, type Pair, type Skip, type Walk } from './pairs.js'
+import { hasSameTime, isMainOfUnit, isSkipped, pairsFrom, type Pair, type Skip, type Walk } from './pairs.js'
 import { rivalsAmong } from './rivals.js'
 import type { SourceRemover } from './source-remover.js'
 import { isUnedited, STALE } from './stale-copy.js'
-import { reviewUnits } from './units.js'
+import { reviewUnits, type UnitRules } from './units.js'
 
 /** Each may need a temporary folder, and a connection can have 1,024 of these. */
 const BATCH_PAIRS = knob('updater.BATCH_PAIRS', 1000)
@@ -45,6 +46,8 @@ export interface UpdateReport extends CopyReport {
   unchanged: number
 }
 
+type Top = Omit<Pair, 'there'> & { isContents: boolean }
+
 export class Updater {
   readonly report: UpdateReport = { files: 0, directories: 0, symlinks: 0, bytes: 0, skipped: 0, unchanged: 0 }
   readonly #options: UpdateOptions
@@ -64,11 +67,10 @@ export class Updater {
     const limit = (): number => Math.min(BATCH_BYTES.value, (freeBytes?.() ?? Infinity) * FREE_SHARE)
     const tops = await this.#tops(sources, target)
     if (remover && this.#options.replaces) remover.rivalsOf = rivalsAmong(tops)
-    for (const top of tops) {
-      const there = await ifThere(top.isContents ? this.#options.to.stat(top.to) : this.#options.to.lstat(top.to))
+    for (const group of groupByDatabase(tops)) {
       const batch: Pair[] = []
       let roomBytes = limit()
-      for await (const pair of pairsFrom({ ...this.#options, review: this.#review }, { ...top, there })) {
+      for await (const pair of this.#walk(group)) {
         const bytes = pair.stats.type === 'file' ? pair.stats.size : 0
         if (batch.length >= BATCH_PAIRS.value || bytes > roomBytes) {
           await this.#batch(batch.splice(0))
@@ -83,24 +85,31 @@ export class Updater {
     return this.report
   }
 
+  async *#walk(group: readonly Top[]): AsyncGenerator<Pair> {
+    const { to, remover } = this.#options
+    const pairs: Pair[] = []
+    for (const top of group)
+      pairs.push({ ...top, there: await ifThere(top.isContents ? to.stat(top.to) : to.lstat(top.to)) })
+    await reviewNamed(this.#unitRules(), pairs, remover !== undefined)
+    for (const pair of pairs.sort((a, b) => Number(isMainOfUnit(a)) - Number(isMainOfUnit(b))))
+      yield* pairsFrom({ ...this.#options, review: this.#review }, pair)
+  }
+
   readonly #review: Walk['review'] = async (folder, children, copies) => {
-    const { from, to, replaces, remover, dryRun } = this.#options
+    const { dryRun } = this.#options
     // The files of a private folder must stay private.
     if (folder.there && copies.size === 0 && (children.size > 0 || folder.parent) && !dryRun)
       await this.#refreshAttributes(folder)
-    const findEqual = async (pairs: readonly Pair[]): Promise<Set<Pair>> => (await this.#findEqual(pairs)).equal
-    await reviewUnits(
-      { from, to, replaces: replaces && !remover, isDryRun: Boolean(dryRun), findEqual },
-      folder,
-      children,
-      copies,
-    )
+    await reviewUnits(this.#unitRules(), folder, children, copies)
   }
 
-  async #tops(
-    sources: readonly { path: Path; name: Path }[],
-    target: Path,
-  ): Promise<(Omit<Pair, 'there'> & { isContents: boolean })[]> {
+  #unitRules(): UnitRules {
+    const { from, to, replaces, remover, dryRun } = this.#options
+    const findEqual = async (pairs: readonly Pair[]): Promise<Set<Pair>> => (await this.#findEqual(pairs)).equal
+    return { from, to, replaces: replaces && !remover, isDryRun: Boolean(dryRun), findEqual }
+  }
+
+  async #tops(sources: readonly { path: Path; name: Path }[], target: Path): Promise<Top[]> {
     const { from, to, copy, remover } = this.#options
     if (sources.length > 1 && (await ifThere(to.stat(target)))?.type !== 'directory')
       throw fail('ENOTDIR', `${target.toString()} is not a folder; with several sources, the target must be a folder`)

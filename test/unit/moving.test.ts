@@ -166,3 +166,16 @@ test('an update replaces no local file that is open for writing, and leaves its 
   t.alike(await updateCopy(drive, dir, openDuringCopy), ['in-use', 'in-use'])
   t.alike(localFiles(dir), files)
 })
+
+test('a database that is named as a source moves only together with its journal', async (t) => {
+  const [drive, dir] = [await newDrive(t), plant(scratchDir(t), DATABASE)]
+  const both = Object.keys(DATABASE).map((name) => join(dir, name))
+  for (const one of both) t.alike(await moveIn(drive, [one]), ['needed'])
+  await drive.fs.writeFile('/db', 'another database')
+  t.alike(await moveIn(drive, both), ['differs', 'differs'])
+  t.alike(localFiles(dir), DATABASE)
+  await drive.rm('/db')
+  await drive.mkdir('/app')
+  t.alike(await moveIn(drive, both, { target: '/app' }), [])
+  t.alike([await driveFiles(drive), localFiles(dir)], [DATABASE, {}])
+})
