@@ -12,6 +12,7 @@ import { checkLocalPath, checkRemovable, realPath, syncToolOf } from '../lib/tra
 import { measure, progressOf } from '../lib/transfer/measure.js'
 import { driveDataIn, NeededFiles } from '../lib/transfer/needed-files.js'
 import type { Pair, Skip } from '../lib/transfer/pairs.js'
+import { roomCheck } from '../lib/transfer/room.js'
 import { SourceRemover } from '../lib/transfer/source-remover.js'
 import { Updater, type UpdateOptions } from '../lib/transfer/updater.js'
 import { usage, type Context } from './context.js'
@@ -89,7 +90,8 @@ export async function updateDrive(
       freeBytes: node ? undefined : freeBytes,
     }
     const named = sources.map((path) => ({ path, name: path }))
-    await perform(context, { sources: named, target: await context.target(target), copy }, wishes, parts)
+    const checked = { ...copy, checkRoom: roomCheck(drive, context.signal) }
+    await perform(context, { sources: named, target: await context.target(target), copy: checked }, wishes, parts)
   } finally {
     await release?.()
   }

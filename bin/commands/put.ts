@@ -4,6 +4,7 @@ import type { Path } from '../../lib/api.js'
 import { Copier } from '../../lib/transfer/copy.js'
 import { HostFiles } from '../../lib/transfer/host.js'
 import { measure, ofWhole } from '../../lib/transfer/measure.js'
+import { roomCheck } from '../../lib/transfer/room.js'
 import { pathOf } from '../arguments.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { hostXattrs, putsXattr } from '../xattrs.js'
@@ -62,7 +63,8 @@ Examples:
       const progress = progressLine(context.quiet)
       const host = new HostFiles(hostXattrs())
       const copier: Copier = new Copier(host, drive, {
-        ...copying, onProgress: (p) => onProgress(p), onSkip: (path, why) => context.warn(`${path.toString()} ${why}; skipped`),
+        ...copying, checkRoom: roomCheck(drive, context.signal),
+        onProgress: (p) => onProgress(p), onSkip: (path, why) => context.warn(`${path.toString()} ${why}; skipped`),
       })
       // Only who sees it needs to know how much there is.
       const onProgress = progress.isShown && sources[0] !== '-' ? ofWhole(measure(host, sources.map(pathOf), context.signal), copier.report, progress.update) : progress.update

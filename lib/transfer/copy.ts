@@ -44,6 +44,8 @@ export interface CopyOptions {
   /** Told once if some cannot be kept: the target's file system refuses them. */
   onXattrsLost: (why: string) => void
   signal: AbortSignal
+  /** Called before the contents of a file are copied. Throws to refuse the file. */
+  checkRoom?: (source: Path, size: number) => Promise<void>
   /** Bytes so far; `total` is 0. */
   onProgress: OnProgress
   /** Of what cannot be copied: fifos, sockets, devices. */
@@ -305,6 +307,7 @@ export class Copier {
   }
 
   async #file(source: Path, to: Path, size: number): Promise<void> {
+    await this.#options.checkRoom?.(source, size)
     const input = await this.#from.open(source, 'r')
     try {
       const output = await this.#to.open(to, 'wx', 0o600)

@@ -1,8 +1,11 @@
 /** Moves whose evidence is incomplete, or becomes stale while they run. */
 import test from 'brittle'
-import { chmodSync, closeSync, linkSync, openSync, symlinkSync, utimesSync } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import { chmodSync, closeSync, linkSync, openSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { DriveStatus } from '../../lib/api.js'
 import { fail } from '../../lib/errors.js'
+import { roomCheck } from '../../lib/transfer/room.js'
 import { ACL_DEFAULT } from '../../lib/tree/acl.js'
 import { Group } from '../helpers/group.js'
 import { driveFiles, localFiles, moveIn, plant, updateCopy } from '../helpers/moving.js'
@@ -178,4 +181,21 @@ test('a database that is named as a source moves only together with its journal'
   await drive.mkdir('/app')
   t.alike(await moveIn(drive, both, { target: '/app' }), [])
   t.alike([await driveFiles(drive), localFiles(dir)], [DATABASE, {}])
+})
+
+test('a file is refused in advance only if its data cannot fit', async (t) => {
+  const [status, path] = [await (await newDrive(t)).status(), join(scratchDir(t), 'f')]
+  const disk = { ...status.disk, freeBytes: 2 << 20, segments: 0 }
+  const check = (distinctBytes: number, change?: Partial<DriveStatus>): Promise<void> => {
+    const data = Buffer.alloc(17 << 20).fill(randomBytes(distinctBytes), 0, 8 << 20)
+    writeFileSync(path, data)
+    return roomCheck({ status: async () => ({ ...status, disk, ...change }) }, new AbortController().signal)(
+      path,
+      data.length,
+    )
+  }
+  t.is(await codeOf(() => check(3 << 20)), 'ENOSPC')
+  await t.execution(check(1 << 20), 'zeros and repetitions')
+  await t.execution(check(3 << 20, { disk: { ...disk, segments: 2 << 20 } }), 'the store may have the contents')
+  await t.execution(check(3 << 20, { cache: { ...status.cache, limitBytes: 1 } }), 'a cache passes them on')
 })
