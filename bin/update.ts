@@ -172,6 +172,12 @@ async function perform(
     replaces: update,
     dryRun: dryRun ? plan : undefined,
     copy: { ...copy, onProgress: ({ phase }) => progress.update(progressOf(phase, updater.copier.report, total)) },
+    onSetAside(path, aside) {
+      progress.clear()
+      context.notice(
+        `renamed ${path.toString()} to ${aside.toString()}: it belongs to the version that is being replaced`,
+      )
+    },
     onSkip(path, { reason, text }) {
       if (json) skips.push({ ...pathFields(path), reason })
       progress.clear()

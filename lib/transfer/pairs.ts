@@ -18,8 +18,8 @@ export interface Pair {
   readonly source: Path
   readonly stats: Stats & { dev?: number }
   readonly to: Path
-  /** What the walk found at `to`. */
-  readonly there: Stats | undefined
+  /** What the walk found at `to`, unless that has been set aside. */
+  there: Stats | undefined
   /** Absent for a source that the user has named. */
   readonly parent?: Pair
   /** Set once the pair has been given up. */

@@ -20,3 +20,9 @@ export function isUnedited(copy: Path, original: Stats): boolean {
   // A copy has the time of its original, which precedes its own creation. Some file systems do not record that.
   return birthtimeMs > 0 && mtimeMs <= ctimeMs ? mtimeMs < birthtimeMs : original.ctimeMs > ctimeMs
 }
+
+/** Stricter than `isUnedited`: false if the file system cannot tell. */
+export function isPlainCopy(path: Path): boolean {
+  const stats = orElse(undefined, () => lstatSync(path))
+  return stats !== undefined && stats.isFile() && stats.mtimeMs < stats.birthtimeMs
+}

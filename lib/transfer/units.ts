@@ -3,13 +3,14 @@
  * old journal or loose ref overrides the newer data beside it, so a mixture of two copies loses changes.
  */
 import type { Path, Stats } from '../api.js'
+import { ifThere } from '../errors.js'
 import { companionKind, JOURNALS, splitSuffix } from '../tree/companions.js'
 import { headerOf } from '../vfs/file-header.js'
 import { HostFiles, join, type Files } from './host.js'
 import { COPY_IN_USE, OpenFiles } from './open-files.js'
 import { hasSameTime, list, type Listing, type Pair, type Skip } from './pairs.js'
 import { dataBlocksOf } from './sparse.js'
-import { isUnedited, STALE } from './stale-copy.js'
+import { isPlainCopy, isUnedited, STALE } from './stale-copy.js'
 
 const GIT_STATE = ['HEAD', 'packed-refs', 'refs', 'reftable']
 
@@ -19,6 +20,7 @@ export interface UnitRules {
   /** Whether a unit replaces an older one. Otherwise both are kept. */
   replaces: boolean
   isDryRun: boolean
+  onSetAside?: ((path: Path, aside: Path) => void) | undefined
   findEqual(pairs: readonly Pair[]): Promise<ReadonlySet<Pair>>
 }
 
@@ -29,7 +31,9 @@ interface Versions {
   main: string
   sources: Listing
   copies: Listing
-  /** New names for those of the destination's extra files that would override the update. */
+  /** Git's index has to follow the refs even if it is newer, or the next commit would undo the update. */
+  index?: Pair | undefined
+  /** Those of the destination's extra files that would override the update, and the stems of their new names. */
   asides(extra: string[]): Promise<[from: string, to: string][]>
 }
 
@@ -54,7 +58,11 @@ export async function reviewUnits(
   }
   if (['HEAD', 'refs', 'objects'].every((name) => sources.has(name))) {
     unite('HEAD', GIT_STATE)
-    if (folder.there) folder.skip = await settle(rules, folder, await repositoryIn(rules, folder, sources, copies))
+    if (folder.there)
+      folder.skip = await settle(rules, folder, {
+        ...(await repositoryIn(rules, folder, sources, copies)),
+        index: children.get('index'),
+      })
   }
   const databases = [
     ...(await databasesIn(rules.from, folder.source, sources)),
@@ -65,7 +73,7 @@ export async function reviewUnits(
     const own = (all: Listing): Listing =>
       new Map(names.flatMap((name) => (hasData(all.get(name)) ? [[name, all.get(name)!]] : [])))
     const asides: Versions['asides'] = async (extra) =>
-      extra.filter((name) => name !== database).map((name) => [name, `${name}.stale`])
+      extra.filter((name) => name !== database).map((name) => [name, name])
     if (sources.get(database)?.type !== 'file') continue
     const skip = await settle(rules, folder, {
       what: 'database',
@@ -109,9 +117,7 @@ async function repositoryIn(
   const asides: Versions['asides'] = async (extra) => {
     if (!hasData(sources.get('packed-refs'))) return []
     const packed = new Set((await textOf(from, below(folder.source, 'packed-refs'))).match(/(?<= )refs\/.*/g))
-    return extra
-      .filter((name) => packed.has(name))
-      .map((name) => [name, `${name.replaceAll('/', '-').slice(-240)}.stale`])
+    return extra.filter((name) => packed.has(name)).map((name) => [name, name.replaceAll('/', '-')])
   }
   return {
     what: 'git repository',
@@ -137,7 +143,7 @@ async function textOf(files: Files, path: Path): Promise<string> {
 async function settle(
   rules: UnitRules,
   folder: Pair,
-  { what, main, sources, copies, asides }: Versions,
+  { what, main, sources, copies, index, asides }: Versions,
 ): Promise<Skip | undefined> {
   const pairs = [...sources].map(([name, stats]): Pair => ({
     source: below(folder.source, name),
@@ -167,7 +173,24 @@ async function settle(
   const open = rules.to instanceof HostFiles ? new OpenFiles() : undefined
   if ([...copies].some(([name, stats]) => open?.isWritable({ source: below(folder.to, name), stats })))
     return COPY_IN_USE
-  for (const [name, aside] of rules.isDryRun ? [] : overriding)
-    await rules.to.rename(below(folder.to, name), below(folder.to, aside))
+  for (const [name, stem] of overriding) await setAside(rules, folder, name, stem)
+  if (index?.there && isNewer(index)) {
+    await setAside(rules, folder, 'index', 'index')
+    index.there = undefined
+  }
   return undefined
+}
+
+/** Renames a file of the destination to a name that the source lacks. It replaces only an unchanged plain copy. */
+async function setAside(rules: UnitRules, folder: Pair, name: string, stem: string): Promise<void> {
+  const { from, to, isDryRun, onSetAside } = rules
+  if (isDryRun) return
+  for (let number = 1; ; number++) {
+    const newName = `${stem.slice(-240)}${number === 1 ? '' : `.${number}`}.stale`
+    const aside = below(folder.to, newName)
+    if (await ifThere(from.lstat(below(folder.source, newName)))) continue
+    if ((await ifThere(to.lstat(aside))) && !(to instanceof HostFiles && isPlainCopy(aside))) continue
+    await to.rename(below(folder.to, name), aside)
+    return onSetAside?.(below(folder.to, name), aside)
+  }
 }

@@ -16,7 +16,7 @@ import { skipOpenCopies } from './open-files.js'
 import { hasSameTime, isMainOfUnit, isSkipped, pairsFrom, type Pair, type Skip, type Walk } from './pairs.js'
 import { rivalsAmong } from './rivals.js'
 import type { SourceRemover } from './source-remover.js'
-import { isUnedited, STALE } from './stale-copy.js'
+import { isPlainCopy, isUnedited, STALE } from './stale-copy.js'
 import { reviewUnits, type UnitRules } from './units.js'
 
 /** Each may need a temporary folder, and a connection can have 1,024 of these. */
@@ -24,8 +24,12 @@ const BATCH_PAIRS = knob('updater.BATCH_PAIRS', 1000)
 const BATCH_BYTES = knob('updater.BATCH_BYTES', 256 << 20)
 /** A batch may fill this share of the free space. */
 const FREE_SHARE = 1 / 4
+const OWN_ASIDE: Skip = {
+  reason: 'differs',
+  text: 'the destination may have local changes; delete it to get this version',
+}
 
-export interface UpdateOptions extends Walk, Pick<Destination, 'sync'> {
+export interface UpdateOptions extends Walk, Pick<Destination, 'sync'>, Pick<UnitRules, 'onSetAside'> {
   copy: Omit<CopyOptions, 'onSkip'>
   /** Whether an older destination is replaced. */
   replaces: boolean
@@ -104,9 +108,9 @@ export class Updater {
   }
 
   #unitRules(): UnitRules {
-    const { from, to, replaces, remover, dryRun } = this.#options
+    const { from, to, replaces, remover, dryRun, onSetAside } = this.#options
     const findEqual = async (pairs: readonly Pair[]): Promise<Set<Pair>> => (await this.#findEqual(pairs)).equal
-    return { from, to, replaces: replaces && !remover, isDryRun: Boolean(dryRun), findEqual }
+    return { from, to, replaces: replaces && !remover, isDryRun: Boolean(dryRun), findEqual, onSetAside }
   }
 
   async #tops(sources: readonly { path: Path; name: Path }[], target: Path): Promise<Top[]> {
@@ -184,7 +188,8 @@ export class Updater {
     if (!this.#options.replaces || (isSameTime && this.#options.comparer))
       return { reason: 'differs', text: 'the drive has a different version' }
     const isNewer = !isSameTime && pair.there!.mtimeMs > pair.stats.mtimeMs
-    if (!isNewer) return undefined
+    const isAside = this.#options.to instanceof HostFiles && pair.to.toString().endsWith('.stale')
+    if (!isNewer) return isAside && !isPlainCopy(pair.to) ? OWN_ASIDE : undefined
     return (await this.#isStale(pair)) ? STALE : { reason: 'newer', text: 'the destination is newer' }
   }
 

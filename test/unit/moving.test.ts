@@ -199,3 +199,16 @@ test('a file is refused in advance only if its data cannot fit', async (t) => {
   await t.execution(check(3 << 20, { disk: { ...disk, segments: 2 << 20 } }), 'the store may have the contents')
   await t.execution(check(3 << 20, { cache: { ...status.cache, limitBytes: 1 } }), 'a cache passes them on')
 })
+
+test('an update sets aside journals and a newer git index, and overwrites none that was written locally', async (t) => {
+  const [drive, dir] = [await newDrive(t), plant(scratchDir(t), { ...PACKED, ...DATABASE })]
+  const newer = { ...ADVANCED, index: 'new', 'app/db': `${DATABASE['app/db']}new` }
+  await moveIn(drive, [plant(scratchDir(t), newer, 2000)])
+  for (const name of ['index', 'app/db-wal.stale']) writeFileSync(join(dir, name), 'mine')
+  const expected = { ...newer, 'index.stale': 'mine', 'app/db-wal.stale': 'mine', 'app/db-wal.2.stale': 'rows' }
+  await updateCopy(drive, dir)
+  t.alike(localFiles(dir), expected)
+  await moveIn(drive, [plant(scratchDir(t), { 'index.stale': 'theirs' }, Date.now() / 1000 + 60)])
+  t.alike(await updateCopy(drive, dir), ['differs'])
+  t.alike(localFiles(dir), expected)
+})
