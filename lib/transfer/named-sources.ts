@@ -13,10 +13,11 @@ const folderOf = (path: Path): Buffer => Buffer.from(posix.dirname(textOf(path))
 const stemOf = (path: Path): string => textOf(splitSuffix(Buffer.from(baseOf(path), 'latin1')).stem)
 
 /** Groups each file with those that are named like its companions. */
-export function groupByDatabase<T extends Pick<Pair, 'source' | 'stats'>>(sources: readonly T[]): T[][] {
+export function groupByDatabase<T extends Pick<Pair, 'source' | 'stats' | 'to'>>(sources: readonly T[]): T[][] {
   const groups = new Map<string | T, T[]>()
   for (const one of sources) {
-    const key = one.stats.type === 'file' ? posix.join(textOf(folderOf(one.source)), stemOf(one.source)) : one
+    const mayBePart = one.stats.type === 'file' && baseOf(one.source) === baseOf(one.to)
+    const key = mayBePart ? `${textOf(folderOf(one.source))}/${stemOf(one.source)}` : one
     const others = groups.get(key)?.filter(({ source }) => baseOf(source) !== baseOf(one.source)) ?? []
     groups.set(key, [...others, one])
   }
