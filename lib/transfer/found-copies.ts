@@ -10,7 +10,7 @@ import { renewFiles, type RenewsFiles } from './renew.js'
 
 const UNCONFIRMED: Skip = {
   reason: 'error',
-  text: 'the drive has this database, but another device may have changed it; repeat the move when all devices are connected and in sync',
+  text: 'the drive has this file, but another device may have changed it; repeat the move when all devices are connected and in sync',
 }
 
 /** Gives up the pairs that it cannot protect. The caller has to sync the drive. */
@@ -20,18 +20,20 @@ export async function protectCopies(
   pairs: readonly Pair[],
 ): Promise<void> {
   const ofType = (type: string): Pair[] => pairs.filter((pair) => pair.stats.type === type && !isSkipped(pair))
-  const databases = ofType('file').filter(({ unit }) => unit?.isDatabase)
+  const unrenewed = ofType('file').filter(({ unit }) => unit?.isDatabase)
   for (const group of inCalls(ofType('file').filter(({ unit }) => !unit?.isDatabase))) {
     const paths = group.map(({ to }) => to)
-    const results = (await drive.renewFiles?.(paths)) ?? (await renewFiles(drive, paths))
-    for (const [i, result] of results.entries()) {
-      if (result === 'database') databases.push(group[i])
+    const results = await (drive.renewFiles ? drive.renewFiles(paths) : renewFiles(drive, paths))
+    // In separate calls to a daemon, the truncation could cut off what a program has just appended.
+    if (!results) unrenewed.push(...group)
+    for (const [i, result] of results?.entries() ?? []) {
+      if (result === 'database') unrenewed.push(group[i])
       else if (result !== 'renewed')
         group[i].skip = { reason: 'error', text: `its copy in the drive cannot be written (${result.error})` }
     }
   }
   let isCurrent: Promise<boolean> | undefined
-  await eachPair(databases, async (pair) => {
+  await eachPair(unrenewed, async (pair) => {
     if (!(await (isCurrent ??= hasAllChanges(drive)))) pair.skip = UNCONFIRMED
   })
   await recreate(destination, ofType('symlink'))
