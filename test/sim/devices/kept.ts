@@ -37,6 +37,7 @@ function told(d: SimDevice, past: Past, atMs: number): string[] {
   const { tree, history } = d.s.replica
   const found: string[] = []
   const seen = new Set<number>()
+  const mayHaveGaps = d.world.isPlaced || d.world.devices.some((one) => one.live?.db.getMeta('cache_bytes') !== undefined)
   const walk = (dir: number): void => {
     if (seen.has(dir)) return
     seen.add(dir)
@@ -44,8 +45,8 @@ function told(d: SimDevice, past: Past, atMs: number): string[] {
       const inode = tree.get(n.ino)
       if (!inode) found.push(`${tree.openName(n.key, n.name)} was inode ${n.ino} at ${atMs}, which is gone`)
       else if (inode.isDir) walk(inode.ino)
-      // A full cache drops versions, and marks the gap (History.#dropVersions). A device that resyncs from it gets the gap too.
-      else if (d.world.devices.some((one) => one.live?.db.getMeta('cache_bytes') !== undefined) && past.contentsOf(inode.ino).some((s) => s.tMs > atMs && s.after === s.version)) continue
+      // A full cache or a drained device drops versions, and marks the gap (History.#dropVersions). A device that resyncs from it gets the gap too.
+      else if (mayHaveGaps && past.contentsOf(inode.ino).some((s) => s.tMs > atMs && s.after === s.version)) continue
       else if (inode.isFile && !past.content(inode.ino, atMs)) found.push(`what ${tree.openName(n.key, n.name)} held at ${atMs} can not be told: ${JSON.stringify(past.contentsOf(inode.ino).map((s) => [s.tMs, s.version, s.after]))}, ${inode.version}`)
     }
   }

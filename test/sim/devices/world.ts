@@ -105,6 +105,7 @@ export class World {
   readonly #removed = new Set<SimDevice>()
   /** When devices dropped chunks that nothing there needed, by the chunks' ids. */
   readonly #dropped = new Map<string, Map<SimDevice, number>>()
+  readonly #goneMs = new Map<SimDevice, number>()
 
   constructor(seed: number) {
     this.seed = seed
@@ -343,7 +344,9 @@ export class World {
     const others = this.honest.filter((o) => o !== d && o.live)
     // Who has crashed since comes back with what it has.
     const h = d.s.chunks.identity(d.s.chunks.findById(id))!.h.toString('hex')
-    const crashed = this.honest.filter((o) => o !== d && !o.live && contentsOf(o.disk, o.disk.image).includes(h))
+    // Nobody can know that a device has gone for good just after its confirmation.
+    const justGone = [...this.#goneMs].filter(([, ms]) => ms >= sinceMs).map(([o]) => o)
+    const crashed = [...this.honest, ...justGone].filter((o) => o !== d && !o.live && contentsOf(o.disk, o.disk.image).includes(h))
     const having = others.filter((o) => this.#has(o, id)).length + crashed.length
     if (having >= copies) return
     this.count('let go after others had dropped it')
@@ -398,6 +401,7 @@ export class World {
   /** A device never comes back: what it alone had is lost, and nothing else. */
   goes(d: SimDevice): void {
     this.gone.add(d)
+    this.#goneMs.set(d, this.net.nowMs)
     const there = this.#onDisks([...this.devices.filter((o) => !this.gone.has(o)), ...this.keepers])
     const had = this.#onDisks([d])
     for (const w of this.#written) if (!there.has(w.h) && (w.device === d || had.has(w.h))) this.#excused.add(w.h)
