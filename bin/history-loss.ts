@@ -1,4 +1,4 @@
-/** Tells the user how much history a shorter retention or a smaller cache drops. */
+/** Tells the user how much history a shorter retention or less space drops. */
 import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { DriveApi } from '../lib/api.js'
@@ -11,7 +11,7 @@ import { canAsk } from './ask.js'
 import { confirmLoss, ifSupported } from './confirm-loss.js'
 import type { Context } from './context.js'
 import { historyText } from './history-text.js'
-import { formatBytes } from './output.js'
+import { formatBytes, visible } from './output.js'
 
 /** Undefined if this value of `retention` drops nothing. */
 export async function retentionLossText(drive: DriveApi, value: string): Promise<string | undefined> {
@@ -26,6 +26,22 @@ export async function retentionLossText(drive: DriveApi, value: string): Promise
   const amount = `${plural(versions, 'previous version')} and ${plural(deletedFiles, 'deleted file')}`
   const rest = becomesAuto ? ' Newer history is dropped too when space is short.' : ''
   return `This drops ${part} on all devices: at least ${amount} (${formatBytes(bytes)}).${rest}`
+}
+
+/** The automatic history does not move to other devices. Undefined if a device loses none with this capacity. */
+export async function capacityLossText(
+  drive: DriveApi,
+  id: string,
+  capacityBytes: number,
+): Promise<string | undefined> {
+  const { history, placement } = await drive.status()
+  const device = (await drive.devices()).find((one) => one.device === id)
+  if (!history?.isAuto || !placement || !device) return undefined
+  if (capacityBytes >= (device.placement?.capacityBytes ?? Infinity)) return undefined
+  if (!device.isThisDevice)
+    return `${visible(device.name)} drops the previous versions and deleted files that no longer fit. dfs status there shows their size.`
+  const bytes = (await ifSupported(drive.previewCache(capacityBytes)))?.historyBytes ?? history.bytes
+  return bytes ? `This device drops up to ${formatBytes(bytes)} of previous versions and deleted files.` : undefined
 }
 
 /** Call it before --cache is applied. Leaves the store closed, so that a daemon can open it. */

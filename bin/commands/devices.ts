@@ -1,6 +1,8 @@
 import { Option, type Command } from 'commander'
 import type { DeviceStatus } from '../../lib/api.js'
 import { parseSize } from '../amounts.js'
+import { confirmLoss, shouldAsk } from '../confirm-loss.js'
+import { capacityLossText } from '../history-loss.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { formatBytes, writeJson } from '../output.js'
 import { findDevice, seen, SHOWN_CHARS } from '../find-device.js'
@@ -40,7 +42,7 @@ of them connects, either rejoin them, or keep the restored state with remove --f
     .option('--trust', 'with set: trust a device again after it failed to prove that it has its data')
     .option('--undo', 'with drain: cancel draining')
     .option('--force', 'with drain or aside: proceed even if the device may have the last copy of a file; with remove: despite a warning')
-    .option('-y, --yes', 'with remove: do not ask for confirmation')
+    .option('-y, --yes', 'with set, drain or remove: do not ask for confirmation')
     .option('--keep <members...>', 'with remove: also keep these members, which the removed device has added; or "all" of them')
     .option('--only <members...>', 'with remove: keep only these devices and keys, and this device')
     .option('--former', 'with remove, on a restored device: remove all devices and keys that the backup knew')
@@ -106,7 +108,7 @@ async function rename(context: Context, device: string | undefined, name: string
   context.say(`Renamed ${former} to ${name}.`)
 }
 
-const OF: Record<string, string> = { role: 'add', name: 'add', capacity: 'set', zone: 'set', trust: 'set', undo: 'drain', force: 'drain|aside|remove', yes: 'remove', former: 'remove', keep: 'remove', only: 'remove' }
+const OF: Record<string, string> = { role: 'add', name: 'add', capacity: 'set', zone: 'set', trust: 'set', undo: 'drain', force: 'drain|aside|remove', yes: 'set|drain|remove', former: 'remove', keep: 'remove', only: 'remove' }
 
 function refuse(options: Options, but: string[]): void {
   if (options.keys && !but.includes('keys')) throw usage('--keys cannot be combined with an action')
@@ -116,13 +118,16 @@ function refuse(options: Options, but: string[]): void {
 }
 
 async function change(context: Context, action: 'set' | 'drain', device: string | undefined, options: Options): Promise<void> {
-  refuse(options, action === 'set' ? ['capacity', 'zone', 'trust'] : ['undo', 'force'])
+  refuse(options, action === 'set' ? ['capacity', 'zone', 'trust', 'yes'] : ['undo', 'force', 'yes'])
   if (device === undefined) throw usage(`dfs devices ${action} requires the name or id of a device`)
   const { capacity, zone, trust, undo } = options
   if (action === 'set' && capacity === undefined && zone === undefined && !trust) throw usage('dfs devices set requires --capacity SIZE, --zone ZONE or --trust')
   const drive = await context.drive()
   const { id, name } = await findDevice(drive, device)
-  await drive.setDevice(id, action === 'drain' ? { isDrained: !undo, ...forced(options) } : { ...(capacity !== undefined && { capacity: capacity.toLowerCase() === 'disk' ? null : String(parseSize('--capacity', capacity, ', or "disk"')) }), ...(zone !== undefined && { zone }), ...(trust && { isTrusted: true as const }) })
+  const capacityBytes = capacity === undefined || capacity.toLowerCase() === 'disk' ? undefined : parseSize('--capacity', capacity, ', or "disk"')
+  const leftBytes = action === 'drain' && !undo ? 0 : capacityBytes
+  if (leftBytes !== undefined && shouldAsk(options)) await confirmLoss(await capacityLossText(drive, id, leftBytes), 'Continue?')
+  await drive.setDevice(id, action === 'drain' ? { isDrained: !undo, ...forced(options) } : { ...(capacity !== undefined && { capacity: capacityBytes?.toString() ?? null }), ...(zone !== undefined && { zone }), ...(trust && { isTrusted: true as const }) })
   const devices = await drive.devices()
   const now = devices.find((d) => d.device === id)
   if (options.json) return writeJson(now ? fields(now) : { device: id })

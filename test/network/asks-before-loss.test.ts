@@ -47,6 +47,16 @@ test('history stays if the user declines a shorter retention, a purge or a small
   t.is((await anna.ok('config', 'get', 'retention')).trim(), '0')
 })
 
+test('a lower capacity asks before it drops history', async (t) => {
+  const anna = await deviceAfter(t, async (drive) => {
+    await drive.setConfig('replication', '1')
+    await writeRandom(drive, '/photo', 2 << 20)
+    await drive.sync()
+    await drive.rm('/photo')
+  })
+  await declines(t, anna, ['devices', 'set', (await anna.status()).device, '--capacity', '0'], /drops up to 2/)
+})
+
 test('a snapshot is removed only if the user agrees', async (t) => {
   const anna = await deviceAfter(t, async (drive) => {
     await writeRandom(drive, '/thesis', 100)
