@@ -47,8 +47,13 @@ test('a pause holds back content in both directions, but not names or reads, and
   await share(laptop, desk, 'later', 500)
   const waiting = laptop.dfs(['sync', '--wait'])
   const acked = laptop.dfs(['sync', '--acks', '1'])
-  const [here, there] = await Promise.all([laptop.ok('status'), desk.ok('status')])
-  t.ok(/^3 files .* only on this device; transfers are paused\./.test(here))
+  // The status may repeat a recent count (lib/placement/sole-copies.ts).
+  const here = await until('the laptop has counted its files', async () => {
+    const text = await laptop.ok('status')
+    if (/^3 files .* only on this device; transfers are paused\./.test(text)) return text
+    throw new Error(text)
+  })
+  const there = await desk.ok('status')
   t.ok(here.includes('Background transfers are paused until'))
   t.ok(there.includes('transfers are paused on laptop') && there.includes('laptop (connected, paused)'))
   t.is((await waiting).code, 4)

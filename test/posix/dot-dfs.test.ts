@@ -251,7 +251,7 @@ test('snapshots that two devices create while apart are all kept', async (t) => 
     t.is(await device.sh('ls -A; cat .dfs/snapshots/only-*/file; cat .dfs/snapshots/both*/file | sort'), '0\n1\n0\n1')
     t.is((await device.attempt('touch .dfs/snapshots/only-0/file || touch .dfs/snapshots/only-1/file')).code, 1)
   }
-  t.is((await a.drive.conflicts()).length, 1, 'only the name of the snapshots is in conflict')
+  t.is((await a.drive.conflicts()).length, 0, 'there is nothing to resolve')
   for (const { name } of await b.drive.snapshots()) await b.drive.removeSnapshot(name)
   await devices.settle()
   t.is(await a.sh('ls .dfs/snapshots'), '')
