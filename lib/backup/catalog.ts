@@ -48,9 +48,9 @@ export async function readCatalog(target: Target, inventory: Inventory, options:
     // A listing may not show a set that has just been written.
     const head = await readSetHead(target, set, driveId)
     if (!head) return undefined
-    const isDamaged =
-      rereads && [...head.parts, ...head.packs].some((object) => !inventory.has(object) || damaged.has(object.name))
-    return { ...set, ...(isIncomplete(head) && { isIncomplete: true }), ...(isDamaged && { isDamaged: true }) }
+    const objects = rereads ? [...head.parts, ...head.packs] : []
+    const names = objects.filter((object) => !inventory.has(object) || damaged.has(object.name)).map(({ name }) => name)
+    return { ...set, ...(isIncomplete(head) && { isIncomplete: true }), ...(names.length > 0 && { damaged: names }) }
   }
   const catalog: Catalog = { sets: [], unreadable: [], missing: [] }
   const candidates = inOrder([...known.values(), ...inventory.sets.filter(({ id }) => !known.has(id))])

@@ -1,7 +1,7 @@
 /** Decides which sets a backup keeps. Days, weeks (from Monday) and months are those of the local time zone. */
 import type { BackupKeep } from '../api/backups.js'
 import { inOrder, type Catalog } from './catalog.js'
-import { DAY_MS, type ListedSet } from './layout.js'
+import { DAY_MS, isPackName, type ListedSet } from './layout.js'
 
 const dayOf = (date: Date): number => Date.UTC(date.getFullYear(), date.getMonth(), date.getDate()) / DAY_MS
 /** 1970 began on a Thursday. */
@@ -23,15 +23,34 @@ export function periodsOf(sets: readonly { timeMs: number }[]): BackupKeep {
 
 /** The entries of a catalog that can be removed. A set is displaced only by sets that are at least as useful. */
 export function expiredIn({ sets, unreadable, missing }: Catalog, keep: BackupKeep, nowMs: number): Set<ListedSet> {
-  const intact = sets.filter(({ isIncomplete, isDamaged }) => !isIncomplete && !isDamaged)
-  const partial = sets.filter(({ isIncomplete, isDamaged }) => isIncomplete ?? isDamaged)
+  const intact = sets.filter(({ isIncomplete, damaged }) => !isIncomplete && !damaged)
+  const partial = sets.filter(({ isIncomplete, damaged }) => isIncomplete ?? damaged)
   const ranks = [intact, partial, missing, unreadable]
-  return new Set(
+  const expired = new Set(
     ranks.flatMap((rank, i) => {
-      const expired = new Set(expiredSets(inOrder(ranks.slice(0, i + 1).flat()), keep, nowMs))
-      return rank.filter((set) => expired.has(set))
+      const displaced = new Set(expiredSets(inOrder(ranks.slice(0, i + 1).flat()), keep, nowMs))
+      return rank.filter((set) => displaced.has(set))
     }),
   )
+  // Oldest first, because a repair may be damaged in turn.
+  for (const [i, set] of sets.entries()) {
+    if (!expired.has(set)) for (const repair of repairsOf(set, sets.slice(i + 1))) expired.delete(repair)
+  }
+  return expired
+}
+
+/**
+ * The sets that may have the only good copy of data that `set` has lost. Heads never change, so a restore finds that
+ * copy in the packs of the runs that did without the damaged pack, up to the first one that was complete.
+ */
+function repairsOf({ damaged = [] }: ListedSet, later: readonly ListedSet[]): ListedSet[] {
+  const unreplaced = new Set(damaged.filter(isPackName))
+  return later.filter((set) => {
+    const shared = new Set(set.damaged)
+    const replaced = [...unreplaced].filter((name) => !shared.has(name))
+    if (!set.isIncomplete) for (const name of replaced) unreplaced.delete(name)
+    return replaced.length > 0
+  })
 }
 
 /**

@@ -15,8 +15,8 @@ const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex')
 export interface ListedSet extends BackupSet {
   number: number
   head: StoredObject
-  /** An object of the set is missing or damaged. This is looked up only before sets are removed. */
-  isDamaged?: true
+  /** The names of its objects that are missing or damaged, if any. This is looked up only before sets are removed. */
+  damaged?: string[]
 }
 
 export function newSetId(number: number, timeMs: number): string {
@@ -33,6 +33,8 @@ export const unusedSinceMs = (name: string): number => Number(name.slice(7, 7 + 
 export function newPackName(setNumber: number): string {
   return `packs/${randomHex(1)}/${digits(setNumber, NUMBER_DIGITS)}${randomHex(8)}`
 }
+
+export const isPackName = (name: string): boolean => name.startsWith('packs/')
 
 /** The number of the set for which a pack or a metadata part was written. */
 export function writtenFor(name: string): number {

@@ -112,6 +112,28 @@ test('a set with missing or damaged objects does not displace an intact one', as
   }
 })
 
+test('the set that repaired a damaged one stays as long as that does', async (t) => {
+  for (const fault of ['missing', 'flipped']) {
+    const world = await backedUpDrive(t, { ...KEEP_ONE, keepMonthly: 3 })
+    const { drive, key, target } = world
+    const { address } = target
+    const [damaged] = await runAfter(world, 0)
+    const tree = await describe(drive)
+    const [pack] = target.objects('packs')
+    if (fault === 'missing') rmSync(pack)
+    else flipByte(pack, 1000)
+    await drive.checkBackup('usb', { data: true })
+    // The repair of the first set is followed by sets without its data.
+    const { set: repair } = await drive.runBackup('usb')
+    await runAfter(world, 0, 4, 2, 2)
+    const { sets } = await drive.backupSets('usb')
+    t.alike(sets.slice(0, 2), [damaged, repair], fault)
+    t.is(await restoredTree(t, key, { address, setId: damaged.id }), tree)
+    await runAfter(world, 31, 31, 31, 2)
+    t.absent((await drive.backupSets('usb')).sets.some(({ id }) => id === repair.id))
+  }
+})
+
 test('objects that looked unused stay if their set is back when they are due', async (t) => {
   const world = await backedUpDrive(t)
   const { drive, key, target } = world
