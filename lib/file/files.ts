@@ -76,6 +76,9 @@ export interface JournaledAppends {
   submit(): void
 }
 
+/** A file has lost all its contents, a write to it has found the disk full, or its last writer has closed it. */
+export type SaveEvent = 'emptied' | 'refused' | 'closed'
+
 export interface FilesHost {
   readonly clock: Clock
   readonly timers: Timers
@@ -104,6 +107,7 @@ export class Files {
   isLive = false
   /** All that programs wrote to the file is in the tree. */
   readonly flushed = new Signal<[inode: Inode]>()
+  readonly saving = new Signal<[ino: number, event: SaveEvent]>()
   named: NamedFiles | null = null
   appends: JournaledAppends | null = null
 
@@ -157,7 +161,7 @@ export class Files {
   /** One handle fewer, as it was opened. */
   release(file: OpenFile, mayWrite: boolean): void {
     file.opens--
-    if (mayWrite) file.writers--
+    if (mayWrite && --file.writers === 0) this.saving.emit(file.inode.ino, 'closed')
     this.#drop(file)
   }
 
@@ -190,10 +194,14 @@ export class Files {
     if (end > MAX_FILE_BYTES) throw fail('EFBIG', `file too large: the maximum size is ${MAX_FILE_BYTES} bytes`)
     try { this.#space.take(data.length, this.#dirtyBytes) } catch (error) {
       const room = isDfsError(error, 'ENOSPC') ? this.#space.roomMaker.to.makeRoom(data.length) : undefined
-      if (!room) throw error
+      const refuse = (): never => {
+        this.saving.emit(inode.ino, 'refused')
+        throw error
+      }
+      if (!room) return refuse()
       const copy = Uint8Array.from(data)
       return room.then((isMade) => {
-        if (!isMade) throw error
+        if (!isMade) refuse()
         return this.#write(inode, at, copy)
       })
     }
@@ -220,6 +228,7 @@ export class Files {
     if (size > MAX_FILE_BYTES) throw fail('EFBIG', `file too large: the maximum size is ${MAX_FILE_BYTES} bytes`)
     const file = this.#change(inode, 'write')
     if (size < inode.size) {
+      if (size === 0) this.saving.emit(inode.ino, 'emptied')
       this.#carve(file, size, Infinity)
       if (size < file.cut) file.cut = size
     } else if (this.cutsUnseen && !isLeast && size < file.cut) file.cut = size

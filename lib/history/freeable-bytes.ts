@@ -23,8 +23,12 @@ export interface FreeableHost {
   readonly collector: Pick<Collector, 'garbageIn'>
 }
 
-/** Includes the garbage that exists already. `pause` is called between segments. */
-export async function freeableBytes(host: FreeableHost, pause: () => Promise<void> | undefined): Promise<number> {
+/** Includes the garbage that exists already, but not the `spared` chunks. `pause` is called between segments. */
+export async function freeableBytes(
+  host: FreeableHost,
+  spared: ReadonlySet<number>,
+  pause: () => Promise<void> | undefined,
+): Promise<number> {
   const { db, chunks, space, store, files, collector } = host
   const chunksOf = db.sql.prepare('SELECT chunk FROM extent WHERE ino = ?').pluck()
   const open = new Set([...files.unlinked()].flatMap(({ ino }) => chunksOf.all(ino) as number[]))
@@ -34,7 +38,7 @@ export async function freeableBytes(host: FreeableHost, pause: () => Promise<voi
     if (!store.isHere(segment)) continue
     let deadBytes = collector.garbageIn(segment)
     for (const [num, len] of spareIn.all(segment) as [number, number][])
-      if (!open.has(num) && !chunks.isHeld(num)) deadBytes += sealedLength(len) + RECORD_BYTES
+      if (!open.has(num) && !spared.has(num) && !chunks.isHeld(num)) deadBytes += sealedLength(len) + RECORD_BYTES
     const bytes = fileBytes - HEADER_BYTES
     const leastBytes = Math.max(bytes * WORTH_SHARE, store.isHead(segment) ? SEAL_BYTES : 0)
     if (deadBytes > leastBytes) segments.push({ liveBytes: bytes - deadBytes, deadBytes })

@@ -5,7 +5,8 @@
  * that is more, so that deleting everything can be undone. It shrinks when less than a tenth of the disk is free, and
  * when a write needs the room. Content of little value goes first (eviction-order.ts), then the oldest changes. Low free
  * space alone does not cost the deletions of the last week, until the disk is almost full. Once the disk refuses
- * writes, the history gives way only if that makes it accept them again: a save that fails may have emptied its file.
+ * writes, the history gives way only if that makes it accept them again. A lack of space never costs the previous version of
+ * a small file whose save is unfinished (unfinished-saves.ts).
  */
 import type { HistoryStatus } from '../api.js'
 import type { Cache } from '../cache/cache.js'
@@ -15,11 +16,12 @@ import { AUTO_RETENTION_MS, HISTORY_FREE_SHARE } from '../limits.js'
 import type { Collector } from '../maintenance/gc.js'
 import type { Replica } from '../replica/replica.js'
 import { IS_SPARE } from '../store/spare-chunks.js'
-import type { CutReason } from '../tree/history.js'
+import type { CutReason, Holding } from '../tree/history.js'
 import { Alarm } from '../util/alarm.js'
 import { evictionOrder } from './eviction-order.js'
 import { freeableBytes, type FreeableHost } from './freeable-bytes.js'
 import { PeakSize } from './peak-size.js'
+import { UnfinishedSaves } from './unfinished-saves.js'
 import type { Tasks } from '../faults/tasks.js'
 
 /** The share of the disk that the history may take, however small the drive is. */
@@ -30,7 +32,7 @@ const SMALL_SHARE = 0.01
 /** Deletions are spared for this long, as long as CRITICAL_FREE_SHARE of the disk is free. */
 const SPARED_MS = 7 * 86_400_000
 const CRITICAL_FREE_SHARE = 0.02
-/** A cut that spares deletions may miss its target. It scans the whole history, so it is not repeated sooner than this. */
+/** A cut that spares something may miss its target. It scans the whole history, so it is not repeated sooner than this. */
 const SPARING_CUT_MS = 600_000
 /** A cache may exceed its limit by this share because of history that no other device has. */
 const CACHE_SHARE = 0.1
@@ -48,7 +50,7 @@ const SLICE_MS = 10
 export interface HistoryBudgetHost extends FreeableHost {
   readonly tasks: Tasks
   readonly replica: Pick<Replica, 'history' | 'journal' | 'tree'>
-  readonly files: Pick<Files, 'dirtyBytes' | 'unlinked'>
+  readonly files: Pick<Files, 'dirtyBytes' | 'unlinked' | 'saving'>
   readonly collector: Pick<Collector, 'reclaimableBytes' | 'duplicateBytes' | 'garbageIn' | 'rouse' | 'makeRoom'>
   readonly cache: Pick<Cache, 'usedBytes' | 'limitBytes'>
   readonly clock: Pick<Clock, 'nowMs'>
@@ -60,13 +62,14 @@ interface Cut {
   reason: CutReason
   /** Deletions that were recorded after this time stay. */
   sparedSinceMs?: number
-  /** Called when it is the turn of this cut, which is skipped if the answer is no. */
+  /** For a cut that is due to a lack of space. Called when it is the turn of the cut, which is skipped if the answer is no. */
   isUseful?: () => Promise<boolean>
 }
 
 export class HistoryBudget {
   readonly #host: HistoryBudgetHost
   readonly #peak: PeakSize
+  readonly #saves: UnfinishedSaves
   readonly #ticker: Alarm
   readonly #grown: Alarm
   /** The bytes of spare chunks at the previous check. Chunks that have become spare since belonged to files. */
@@ -81,6 +84,7 @@ export class HistoryBudget {
     this.#host = host
     this.#pause = slicer(SLICE_MS, host.timers)
     this.#peak = new PeakSize(host.db, AUTO_RETENTION_MS)
+    this.#saves = new UnfinishedSaves(host)
     this.#ticker = new Alarm(host.timers).every(LOOK_MS, () => this.look())
     this.#grown = new Alarm(host.timers)
     this.#spareBefore = host.chunks.spare.totals.bytes
@@ -106,8 +110,9 @@ export class HistoryBudget {
 
   /** Cuts the history if it is over its limit. */
   look(): void {
+    this.#saves.expire()
     if (!this.#isActive || this.#cuts > 0) return
-    const { tasks, clock } = this.#host
+    const { tasks, clock, replica } = this.#host
     tasks.run('history', () => {
       const cut = (limit: number, options?: Partial<Cut>): void =>
         void this.#cut({ targetBytes: limit * LEFT_SHARE, reason: 'space', ...options }).catch((error: Error) =>
@@ -119,9 +124,10 @@ export class HistoryBudget {
       const softLimit = this.#bytesLeavingFree(HISTORY_FREE_SHARE)
       const nowMs = clock.nowMs()
       if (this.#bytes() > cap) cut(cap)
-      if (this.#bytes() > hardLimit) cut(hardLimit, { isUseful })
-      if (this.#bytes() > softLimit && Math.abs(nowMs - this.#sparedMs) >= SPARING_CUT_MS)
-        cut(softLimit, { isUseful, sparedSinceMs: nowMs - SPARED_MS })
+      const maySpare = Math.abs(nowMs - this.#sparedMs) >= SPARING_CUT_MS
+      if (this.#bytes() > hardLimit && (maySpare || this.#saves.isEmpty)) cut(hardLimit, { isUseful })
+      if (this.#bytes() > softLimit && maySpare)
+        cut(softLimit, { isUseful, sparedSinceMs: replica.history.time.read().trustedMs - SPARED_MS })
     })
   }
 
@@ -187,7 +193,8 @@ export class HistoryBudget {
   }
 
   async #freeableBytes(): Promise<number> {
-    return this.#host.tasks.isSuspended('gc') ? 0 : freeableBytes(this.#host, this.#pause)
+    if (this.#host.tasks.isSuspended('gc')) return 0
+    return freeableBytes(this.#host, this.#saves.choose(this.#smallBytes), this.#pause)
   }
 
   /** False if the disk refuses writes, and would still refuse them after a cut in the background. */
@@ -201,12 +208,12 @@ export class HistoryBudget {
   }
 
   #capBytes(): number {
-    const { space, cache, collector, chunks, clock, replica } = this.#host
+    const { space, cache, collector, chunks, replica } = this.#host
     const bytes = this.#bytes()
     const diskBytes = space.totalBytes()
     const storedBytes = cache.usedBytes - collector.reclaimableBytes() - collector.duplicateBytes
     const spare = chunks.spare.totals.bytes
-    if (this.#peak.note(storedBytes - Math.min(this.#spareBefore, spare), clock.nowMs())) {
+    if (this.#peak.note(storedBytes - Math.min(this.#spareBefore, spare), replica.history.time.read())) {
       replica.journal.touched('derived')
     }
     this.#spareBefore = spare
@@ -254,16 +261,26 @@ export class HistoryBudget {
       return isOver()
     }
     if (isUseful && isOver() && !(await isUseful())) return
+    const saves = isUseful && this.#saves
+    saves?.choose(this.#smallBytes)
+    const evict = async (holdings: Holding[]): Promise<void> => {
+      for (const holding of holdings) {
+        if (!(await pause())) break
+        if (holding.kind !== 'overwritten' || !saves?.isSpared(holding.ino, holding.n)) history.evict(holding, reason)
+      }
+    }
     if (targetBytes > 0 && isOver()) {
       replica.tree.rows.flush()
       const host = { history, targetBytes, pause, nowMs: clock.nowMs(), sparedSinceMs: sparedSinceMs ?? Infinity }
-      for (const holding of await evictionOrder(host)) {
-        if (!(await pause())) break
-        history.evict(holding, reason)
-      }
+      await evict(await evictionOrder(host))
     }
-    while (isOver() && history.dropOldest(reason, sparedSinceMs)) await this.#pause()
-    if (sparedSinceMs !== undefined && isOver()) this.#sparedMs = clock.nowMs()
+    while (isOver() && history.dropOldest(reason, sparedSinceMs, saves?.keptSinceMs)) await this.#pause()
+    // Rows go in order, so those around a spared version can only lose their contents.
+    if (saves && sparedSinceMs === undefined && isOver()) {
+      for (let rows = history.holdings(0); rows.length > 0 && isOver(); rows = history.holdings(rows.at(-1)!.n))
+        await evict(rows.filter(({ kind }) => kind !== 'none'))
+    }
+    if (saves && isOver()) this.#sparedMs = clock.nowMs()
     this.#spareBefore = Math.min(this.#spareBefore, chunks.spare.totals.bytes)
     collector.rouse()
   }

@@ -8,6 +8,7 @@
 import type { Clock } from '../clock.js'
 import { AUTO_RETENTION_MS } from '../limits.js'
 import type { Database } from '../store/index/database.js'
+import { RetentionClock, type RetentionTime } from '../store/retention-clock.js'
 
 /** The time of a device's last connection is stored with this precision. */
 const SEEN_STEP_MS = 3_600_000
@@ -28,16 +29,23 @@ export interface HistoryKeepersHost {
 export class HistoryKeepers {
   readonly #host: HistoryKeepersHost
   readonly #state: State
+  readonly #time: RetentionClock
 
   constructor(host: HistoryKeepersHost) {
     this.#host = host
+    this.#time = new RetentionClock({
+      db: host.db,
+      nowMs: () => host.clock.nowMs(),
+      retentionMs: () => AUTO_RETENTION_MS,
+      touched: () => host.journal.touched(),
+    })
     this.#state = JSON.parse(host.db.getMeta('history_keepers') ?? '{"devices":{}}') as State
   }
 
   /** A full device whose dfs can keep an automatic history is connected. */
   seen(device: string): void {
     const known = this.#state.devices[device]
-    const seenMs = this.#host.clock.nowMs()
+    const seenMs = this.#now().recordedMs
     if (known && Math.abs(seenMs - known.seenMs) < SEEN_STEP_MS) return
     this.#state.devices[device] = { cutMs: known?.cutMs ?? 0, seenMs }
     this.#save()
@@ -55,9 +63,14 @@ export class HistoryKeepers {
   mayAnswer(device: string): boolean {
     const { isAuto, devices } = this.#state
     if (isAuto === false) return true
-    const oldestMs = this.#host.clock.nowMs() - AUTO_RETENTION_MS
+    const oldestMs = this.#now().trustedMs - AUTO_RETENTION_MS
     const cutMs = Math.max(devices[device]?.cutMs ?? Infinity, oldestMs)
     return Object.values(devices).every((other) => other.seenMs < oldestMs || Math.max(other.cutMs, oldestMs) >= cutMs)
+  }
+
+  #now(): RetentionTime {
+    const { journal, clock } = this.#host
+    return journal.stopped ? { trustedMs: -Infinity, recordedMs: clock.nowMs() } : this.#time.read()
   }
 
   #save(): void {

@@ -21,6 +21,7 @@ import type { Op } from '../log/ops.js'
 import { INO_HIGH } from '../log/ops.js'
 import type { Database, Statement } from '../store/index/database.js'
 import type { ChunkTable } from '../store/chunk-table.js'
+import { RetentionClock } from '../store/retention-clock.js'
 import { RecentMap } from '../util/recent-map.js'
 import { CLOCK_TOLERANCE_MS, EntryArrivals, type ArrivedEntry } from './arrivals.js'
 import { UnwrittenHistory, type HistoryRow as Row } from './history-rows.js'
@@ -110,6 +111,7 @@ export class History {
   dropped = 0
   /** Ops are noted as they happen, in the order in which they really happened: a quorum decides it. */
   isRealOrder = false
+  readonly time: RetentionClock
   readonly #p: HistoryParts
   readonly #arrivals: EntryArrivals
   #clock = new StepClock(-Infinity)
@@ -141,6 +143,7 @@ export class History {
 
   constructor(parts: HistoryParts) {
     this.#p = parts
+    this.time = new RetentionClock({ ...parts, retentionMs: () => this.retentionMs() })
     this.#arrivals = new EntryArrivals(parts.db)
     const p = (text: string) => parts.db.sql.prepare(text) as unknown as Statement
     const q = (text: string) => parts.db.sql.prepare(text).raw(true) as unknown as Statement
@@ -304,7 +307,7 @@ export class History {
     if (Settings.isPurge(op)) this.#purge()
     if (record.length === 0) return
     const { chunks } = this.#p
-    const { nowMs } = evidence
+    const nowMs = this.time.read().recordedMs
     const kept = new Set<ExtentBefore>()
     const steps = stepsOf(op, id, record, 0)
     this.#followClock()
@@ -435,23 +438,23 @@ export class History {
    */
   sweep(isOver: () => boolean): boolean {
     this.flush()
-    this.isOn()
+    if (this.isOn()) this.time.read()
     this.#followClock()
     if (this.#isEmpty) return false
     return this.#drop(isOver) || this.#thin(isOver)
   }
 
   #drop(isOver: () => boolean): boolean {
-    const { db, touched, nowMs } = this.#p
+    const { db, touched } = this.#p
     const retention = this.retentionMs()
-    const now = nowMs()
+    const { trustedMs, recordedMs: now } = this.time.read()
     const reached = this.#fromMs
     for (;;) {
       const rows = this.#from.all(0, BATCH_ROWS.value) as Row[]
       let dropped = 0
       for (const row of rows) {
         const [n, , , , , , since] = row
-        if (n >= this.#first && since > now - retention) {
+        if (n >= this.#first && since > trustedMs - retention) {
           if (since > now + MAX_AHEAD_MS) db.sql.prepare('UPDATE history SET since=? WHERE since>?').run(Math.floor(now), Math.floor(now))
           break
         }
@@ -514,9 +517,9 @@ export class History {
     touched()
   }
 
-  /** Drops a few of the oldest rows, up to the first one that holds content. Returns false if there are none, or if the next is a deletion that was recorded after `sparedSinceMs`. */
-  dropOldest(reason: CutReason, sparedSinceMs = Infinity): boolean {
-    const rows = this.#droppable(sparedSinceMs)
+  /** Drops a few of the oldest rows, up to the first one that holds content. Returns false if there are none, or if the next is a deletion that was recorded after `sparedSinceMs`, or any row after `keptSinceMs`. */
+  dropOldest(reason: CutReason, sparedSinceMs = Infinity, keptSinceMs = Infinity): boolean {
+    const rows = this.#droppable(sparedSinceMs, keptSinceMs)
     let cutMs = 0
     for (const row of rows) {
       const [n, , what, , , tMs, , , , , , , , , , isGone] = row
@@ -532,10 +535,10 @@ export class History {
     return rows.length > 0
   }
 
-  #droppable(sparedSinceMs: number): Row[] {
+  #droppable(sparedSinceMs: number, keptSinceMs: number): Row[] {
     this.flush()
     const rows = this.#from.all(0, OP_ROWS) as Row[]
-    const end = rows.findIndex(([n, , , , , , since, , , , , , , , , isGone]) => isGone && n >= this.#first && since > sparedSinceMs)
+    const end = rows.findIndex(([n, , , , , , since, , , , , , , , , isGone]) => n >= this.#first && (since > keptSinceMs || (isGone && since > sparedSinceMs)))
     return end < 0 ? rows : rows.slice(0, end)
   }
 

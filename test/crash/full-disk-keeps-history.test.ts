@@ -64,6 +64,30 @@ test('a save in place that cannot succeed leaves the previous version', async (t
   }
 })
 
+test('a save in place does not use the room of its own previous version, also after it has failed', async (t) => {
+  const w = await setUp(t)
+  const text = randomBytes(900 * KIB)
+  const atMs = await w.save('/thesis', text)
+  await w.save('/film', randomBytes(2 * MIB))
+  await w.drive.rm('/film')
+  await w.fill(8.5 * MIB)
+  const saveInPieces = async (path: string): Promise<void> => {
+    const file = await w.drive.fs.open(path, 'w')
+    try {
+      for (;;) {
+        await file.write(randomBytes(128 * KIB))
+        await w.drive.sync()
+      }
+    } finally {
+      await file.close()
+    }
+  }
+  t.is(await codeOf(() => saveInPieces('/thesis')), 'ENOSPC')
+  t.ok((await w.drive.stat('/thesis')).size > 1.5 * MIB, 'the rest of the history has given way')
+  t.is(await codeOf(() => saveInPieces('/other')), 'ENOSPC')
+  t.ok(await w.survives('/thesis', atMs, text))
+})
+
 test('history stays if there is no room to separate it from the files in its segment', async (t) => {
   const w = await setUp(t)
   const [kept, dropped] = [randomBytes(10 * MIB), randomBytes(10 * MIB)]

@@ -46,8 +46,11 @@ function sound(d: TestDevice): void {
 
 /** Nothing of it is left, and the references are those of the tree. */
 function forgotten(d: TestDevice): void {
-  d.clockMs += RETENTION_MS + 1
-  while (d.history.sweep(() => false)) { /* it goes on */ }
+  // A jump of the clock counts only after the new time has held.
+  for (let jump = 0; jump < 2; jump++) {
+    d.clockMs += RETENTION_MS + 1
+    while (d.history.sweep(() => false)) { /* it goes on */ }
+  }
   d.t.rows.flush()
   const left = d.t.db.sql.prepare('SELECT (SELECT count(*) FROM history) + (SELECT count(*) FROM history_extent) AS n').get() as { n: number }
   if (left.n !== 0) throw new Error(`${left.n} rows of the history are left`)

@@ -39,8 +39,17 @@ async function setUp(t: Assert, retention = 'auto') {
       aheadMs += 2000
       return atMs
     },
-    async reopen(): Promise<void> {
+    /** Lets days pass while the device is on. */
+    async live(days: number): Promise<void> {
+      for (let step = 0; step < days * 2; step++) {
+        await world.moment(DAY_MS / 2)
+        await world.drive.retention.sweep()
+      }
+      await world.drive.gc(undefined, { keepHistory: true })
+    },
+    async reopen(offMs = 0): Promise<void> {
       await world.drive.close()
+      aheadMs += offMs
       world.drive = await open()
     },
     async history() {
@@ -185,7 +194,7 @@ test('deleting everything can be undone, for a week even if less than a tenth of
   await shrinksTo(4.6 * MIB)
   t.is(await codeOf(() => w.drive.openThen('/0', times[0])), 'ENOENT')
   t.ok(await w.isBack('/2', times[2], files[2]), 'only until 2% are free')
-  await w.moment(8 * DAY_MS)
+  await w.live(8)
   await shrinksTo(3 * MIB)
   t.ok(await w.isBack('/5', times[5], files[5]), 'the oldest goes first')
 })
@@ -219,13 +228,46 @@ test('history ends after 30 days', async (t) => {
   await write(w.drive, '/old', Buffer.from('old'))
   const before = await w.moment()
   await w.drive.rm('/old')
-  await w.moment(29 * DAY_MS)
-  await w.drive.gc(undefined, { keepHistory: true })
+  await w.live(29)
   t.ok(await w.isBack('/old', before, Buffer.from('old')))
-  await w.moment(2 * DAY_MS)
-  await w.drive.gc(undefined, { keepHistory: true })
+  await w.live(2)
   t.is(await codeOf(() => w.drive.openThen('/old', before)), 'ENOENT')
   t.is((await w.drive.status()).chunks.here, 0)
+})
+
+test('a clock that is wrong for some days expires no history', async (t) => {
+  for (const [retention, wrongDays] of [
+    ['auto', 400],
+    ['20d', -20_000],
+  ] as const) {
+    const w = await setUp(t, retention)
+    await write(w.drive, '/old', Buffer.from('old'))
+    await w.drive.rm('/old')
+    await w.moment()
+    await w.reopen(wrongDays * DAY_MS)
+    await write(w.drive, '/new', Buffer.from('new'))
+    await w.drive.rm('/new')
+    await w.live(3)
+    await w.reopen(2 * DAY_MS)
+    await w.live(1)
+    await w.moment(-wrongDays * DAY_MS)
+    await w.live(10)
+    const trash = async (): Promise<string[]> =>
+      (await w.drive.trash('/', { all: true })).entries.map(({ path }) => String(path))
+    t.alike((await trash()).sort(), ['/new', '/old'], retention)
+  }
+})
+
+test('the time that a device was off counts a week later', async (t) => {
+  const w = await setUp(t)
+  await write(w.drive, '/old', Buffer.from('old'))
+  const before = await w.moment()
+  await w.drive.rm('/old')
+  await w.reopen(60 * DAY_MS)
+  await w.live(6)
+  t.ok(await w.isBack('/old', before, Buffer.from('old')))
+  await w.live(2)
+  t.is(await codeOf(() => w.drive.openThen('/old', before)), 'ENOENT')
 })
 
 test('a fixed retention never gives way, but a purge ends it', async (t) => {

@@ -62,6 +62,10 @@ export interface Meta {
   history_cut_for_space: number
   /** The largest size of the drive on each recent day, JSON. */
   history_peaks: string
+  /** The last reading of the clock, and its recent jumps, JSON. */
+  history_clock: string
+  /** The files that a save has emptied before it found the disk full, JSON. */
+  history_failed_saves: string
   /** On a storage device: how much history the other devices have, JSON. */
   history_keepers: string
 
