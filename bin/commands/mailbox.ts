@@ -1,7 +1,9 @@
 import type { Command } from 'commander'
 import type { MailboxReport } from '../../lib/api/mailboxes.js'
 import { fail, isDfsError } from '../../lib/errors.js'
+import { listFiles } from '../../lib/placement/last-copy.js'
 import { mailboxLines } from '../../lib/status/mailbox-text.js'
+import { plural } from '../../lib/status/wording.js'
 import { shownAddress } from '../../lib/store/backends/load.js'
 import { parseSize } from '../amounts.js'
 import { readAddress } from '../backend-option.js'
@@ -23,7 +25,8 @@ disk. The mailbox holds only encrypted changes that another device has not colle
 each device. The devices must have connected to each other once.
 
 The daemon uses its mailboxes by itself. \`dfs mailbox sync\` does so now, and returns when you can
-eject the disk. See docs/reference/mailboxes.md for the details.`,
+eject the disk. After you have restored a store, \`dfs mailbox recover NAME\` copies the files that only
+the mailbox has into a new folder. See docs/reference/mailboxes.md for the details.`,
     )
     .option('--limit <size>', 'with add: how much this device may store in the mailbox, at least 64M (default: 4G)')
     .option('--json', 'with list or sync: print one JSON object')
@@ -49,10 +52,11 @@ Examples:
           if (json && action !== 'list' && action !== 'sync') throw usage('--json applies only to list and sync')
           if (action === 'add' && name !== undefined && target !== undefined) return add(context, name, target, limit)
           if (action === 'remove' && name !== undefined && target === undefined) return remove(context, name)
+          if (action === 'recover' && name !== undefined && target === undefined) return recover(context, name)
           if (action === 'sync' && target === undefined) return sync(context, name, json)
           if (action === 'list' && name === undefined) return list(context, json)
           throw usage(
-            'use dfs mailbox add NAME TARGET, dfs mailbox sync [NAME], dfs mailbox list, or dfs mailbox remove NAME',
+            'use dfs mailbox add NAME TARGET, dfs mailbox sync [NAME], dfs mailbox list, dfs mailbox recover NAME, or dfs mailbox remove NAME',
           )
         }),
     )
@@ -76,6 +80,21 @@ async function remove(context: Context, name: string): Promise<void> {
     context.notice(
       'some data stays there, because the mailbox could not be reached or may have the only copy; other devices may keep posting for this one',
     )
+}
+
+async function recover(context: Context, name: string): Promise<void> {
+  const drive = await context.drive()
+  const { folder, files, incomplete, hasGap, isCleared } = await context.working((onProgress) =>
+    drive.recoverMailbox(name, onProgress, context.signal),
+  )
+  context.say(folder === null ? 'No files were copied.' : `Copied ${plural(files, 'file')} to ${visible(folder)}.`)
+  if (incomplete.files > 0)
+    context.notice(`skipped ${listFiles(incomplete)}, because some content or the version that was edited is missing`)
+  if (hasGap) context.notice('some changes are missing or damaged, so files may be missing, unfinished or out of date')
+  if (isCleared) return context.say(`Removed the recovered changes from the mailbox ${visible(name)}.`)
+  context.warn(
+    'the changes stay in the mailbox; try again if it was incomplete, or give up the rest by deleting the folder that dfs mailbox names',
+  )
 }
 
 async function list(context: Context, isJson: boolean): Promise<void> {

@@ -1,5 +1,6 @@
 /** Syncing through a bucket or a folder: docs/reference/mailboxes.md. */
 import type { OnProgress } from './basics.js'
+import type { RecoveredFiles } from './members.js'
 
 export interface AddMailboxOptions {
   /** A URL, as for a back end. */
@@ -48,6 +49,15 @@ export interface MailboxReport extends MailboxStatus {
   receivedBytes: number
 }
 
+export interface MailboxRecovery extends Pick<RecoveredFiles, 'folder' | 'files'> {
+  /** Not copied, because some of their content, or the version that was edited, is missing. */
+  incomplete: RecoveredFiles['incomplete']
+  /** Some of the changes may be missing in the mailbox, or are damaged. */
+  hasGap: boolean
+  /** All files were copied, so the changes have been removed from the mailbox. */
+  isCleared: boolean
+}
+
 export interface MailboxesApi {
   mailboxes(): Promise<MailboxStatus[]>
   /** Also changes the limit or the credentials of a mailbox. Throws KEY_KIND, EOPNOTSUPP unless the order is causal, and EEXIST. */
@@ -56,4 +66,9 @@ export interface MailboxesApi {
   removeMailbox(name: string): Promise<{ isCleared: boolean }>
   /** Collects and posts changes. Throws ENOENT, EBUSY during a pause, and the errors of the target. */
   syncMailbox(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<MailboxReport>
+  /**
+   * Copies the files that this store has posted, and has lost in a restore, into a new folder. Throws ENOENT if the mailbox
+   * has no such changes, EBUSY if the device has to resync first, ENOSPC, and like `syncMailbox`.
+   */
+  recoverMailbox(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<MailboxRecovery>
 }

@@ -20,7 +20,7 @@ import type {
   OnProgress,
   Path,
 } from '../api.js'
-import type { AddMailboxOptions, MailboxReport, MailboxStatus } from '../api/mailboxes.js'
+import type { AddMailboxOptions, MailboxRecovery, MailboxReport, MailboxStatus } from '../api/mailboxes.js'
 import { PathApi } from '../vfs/path-api.js'
 import type { Parts } from './assemble.js'
 
@@ -47,6 +47,10 @@ export class UpkeepApi extends PathApi {
 
   syncMailbox(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<MailboxReport> {
     return this.mailboxJobs.sync(name, onProgress, signal)
+  }
+
+  recoverMailbox(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<MailboxRecovery> {
+    return this.mailboxJobs.recover(name, onProgress, signal)
   }
 
   trash(path?: Path, options?: TrashOptions): Promise<TrashListing> {

@@ -25,4 +25,5 @@ export const MAILBOX_CALLS = {
     params: [name, progress, abortSignal],
     rest: { summary: 'Collect changes from a mailbox, and post those of this device' },
   },
+  recoverMailbox: { access: 'owner', changesTree: true, params: [name, progress, abortSignal] },
 } as const satisfies { [Name in keyof MailboxesApi]: CallOf<MailboxesApi[Name]> }

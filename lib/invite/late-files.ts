@@ -1,10 +1,12 @@
 /**
  * Works out which files the late ops of a removed device have written, and what they contain. The ops are laid over the
- * present tree in memory, without the merge rules, so nothing that a thief has signed can change the tree.
+ * present tree in memory, without the merge rules, so nothing that a thief has signed can change the tree. The same serves
+ * for the ops that a restored store has left in a mailbox.
  */
 import type { Time } from '../clock.js'
 import { writtenAt, type ChunkRef, type ContentOp, type Op, type RenameOp } from '../log/ops.js'
-import { ROOT_INO, S_IFMT, S_IFREG } from '../tree/inode.js'
+import { ROOT_INO, S_IFMT, S_IFREG, type Inode } from '../tree/inode.js'
+import type { Extent } from '../tree/rows.js'
 import type { Tree } from '../tree/tree.js'
 
 export interface Run {
@@ -32,14 +34,26 @@ export interface LateFile {
   content?: { size: number; runs: Run[] }
   /** The ops have changed only a part of it, and the version that they changed is no longer in the tree. */
   isMixed?: boolean
+  /** The id of the last op that has written to it, if the caller gives ids. */
+  version?: number | undefined
+}
+
+/** Describes ops from another history of a log, in which the same numbers may stand for other files and versions. */
+export interface Fork {
+  /** Whether an inode number or a version may come from an op that is missing. */
+  isAmbiguous(id: number): boolean
+  /** Undefined if this device no longer has that version. */
+  contentAt(inode: Inode, version: number): { size: number; extents: Extent[] } | undefined
 }
 
 export class LateFiles {
   readonly #tree: Tree
+  readonly #fork: Fork | undefined
   readonly #files = new Map<number, LateFile>()
 
-  constructor(tree: Tree) {
+  constructor(tree: Tree, fork?: Fork) {
     this.#tree = tree
+    this.#fork = fork
   }
 
   /** The files with content and the symlinks that the ops have written, and have not deleted again. */
@@ -68,7 +82,8 @@ export class LateFiles {
     return [...this.upwards(file)].reduce((path, { name }) => `/${name.toString()}${path}`, '')
   }
 
-  apply(op: Op): void {
+  /** The ops of a fork need their `id`. */
+  apply(op: Op, id?: number): void {
     switch (op.type) {
       case 'create': {
         const { ino, parent, name, mode, uid, gid, target, time } = op
@@ -83,7 +98,7 @@ export class LateFiles {
       case 'rename':
         return this.#rename(op)
       case 'content':
-        return this.#write(this.#file(op.ino), op)
+        return this.#write(this.#file(op.ino), op, id)
       case 'setattr': {
         const file = this.#file(op.ino)
         if (op.mode !== undefined) file.mode = (file.mode & S_IFMT) | op.mode
@@ -96,16 +111,20 @@ export class LateFiles {
     const known = this.#files.get(ino)
     if (known) return known
     const tree = this.#tree
-    const inode = tree.get(ino)
+    const inode = this.#inode(ino)
     const { mode, uid, gid } = inode ?? { ...tree.get(ROOT_INO)!, mode: S_IFREG | 0o600 }
     // The history keeps the last name of a file that has been deleted or replaced since.
-    const entry = inode && (inode.nlink > 0 ? tree.rows.findName(inode.parent, ino) : tree.rows.orphan(ino))
-    const places = entry?.name.length
-      ? [{ parent: entry.parent, name: tree.openName(entry.key, entry.name) }]
-      : undefined
-    const file: LateFile = { ino, places, mode, uid, gid }
+    const entries = inode ? (inode.nlink > 0 ? tree.rows.namesOf(inode) : [tree.rows.orphan(ino)]) : []
+    const places = entries.flatMap((entry) =>
+      entry?.name.length ? { parent: entry.parent, name: tree.openName(entry.key, entry.name) } : [],
+    )
+    const file: LateFile = { ino, places: places.length > 0 ? places : undefined, mode, uid, gid }
     this.#files.set(ino, file)
     return file
+  }
+
+  #inode(ino: number): Inode | undefined {
+    return this.#fork?.isAmbiguous(ino) ? undefined : this.#tree.get(ino)
   }
 
   #name(ino: number, { parent, name }: Place): void {
@@ -127,8 +146,12 @@ export class LateFiles {
     if (op.exchange) this.#name(op.over, op)
   }
 
-  #write(file: LateFile, given: ContentOp): void {
+  #write(file: LateFile, given: ContentOp, id: number | undefined): void {
+    // A missing op, or one by another device, may have changed the file in between.
+    if (this.#fork && file.content && given.base !== (file.version ?? 0)) file.isMixed = true
     const content = (file.content ??= this.#baseOf(file, given))
+    if (this.#fork && (given.basis?.file?.size ?? content.size) !== content.size) file.isMixed = true
+    file.version = id
     const op = writtenAt(given, content.size)
     const { runs } = content
     if (op.cut === 0) file.isMixed = false
@@ -142,11 +165,13 @@ export class LateFiles {
 
   #baseOf(file: LateFile, op: ContentOp): { size: number; runs: Run[] } {
     const { rows } = this.#tree
-    const inode = this.#tree.get(file.ino)
+    const inode = this.#fork?.isAmbiguous(op.base) ? undefined : this.#inode(file.ino)
     file.isMixed = inode?.version !== op.base
     if (!inode?.isFile || op.cut === 0) return { size: 0, runs: [] }
-    const runs = rows.allExtents(inode.ino).map((extent) => ({ ...extent, chunk: rows.chunks.identity(extent.chunk)! }))
-    return { size: inode.size, runs }
+    const earlier = file.isMixed ? this.#fork?.contentAt(inode, op.base) : undefined
+    if (earlier) file.isMixed = false
+    const { size, extents } = earlier ?? { size: inode.size, extents: rows.allExtents(inode.ino) }
+    return { size, runs: extents.map((extent) => ({ ...extent, chunk: rows.chunks.identity(extent.chunk)! })) }
   }
 }
 

@@ -30,6 +30,8 @@ export interface RecoveryHost {
   readonly network: Pick<DriveNetwork, 'late'> | null
 }
 
+type FolderHost = Pick<RecoveryHost, 'replica' | 'posix' | 'clock'>
+
 /** See MembersApi.recoverFiles. */
 export async function recoverFiles(
   host: RecoveryHost,
@@ -49,22 +51,47 @@ export async function recoverFiles(
     await pause()
     if (++done % 1000 === 0) onProgress?.({ phase: 'reading changes', done, total: 0, unit: 'rows' })
   }
+  const held = async (ids: readonly Buffer[]): Promise<Set<string>> => {
+    const found = await late.held(ids)
+    // Without the storage device, all content counts as missing, and the changes would still be marked as recovered.
+    if (!late.list().some(({ device, position }) => device.equals(changes.device) && position >= changes.position))
+      throw fail('EIO', 'the connection to the storage device was interrupted; try again')
+    return found
+  }
+  const copied = await copyLateFiles(host, files, { deviceName: changes.name, held, onProgress })
+  replica.settings.setOfDevice(changes.device, 'recovered', String(changes.position))
+  await replica.journal.durable()
+  late.fetchMissing()
+  return { ...copied, hasGap: changes.hasGap() }
+}
+
+interface CopyOptions extends Pick<LateSource, 'held'> {
+  /** For the name of the folder. */
+  deviceName: string
+  /** Whether files that may mix two versions count as incomplete. */
+  skipsMixed?: boolean
+  onProgress?: OnProgress | undefined
+}
+
+/** Copies the complete files into a new folder. The caller makes it durable, and fetches the chunks. */
+export async function copyLateFiles(
+  host: FolderHost,
+  files: LateFiles,
+  { deviceName, held, skipsMixed, onProgress }: CopyOptions,
+): Promise<Omit<RecoveredFiles, 'hasGap'>> {
   const { written } = files
-  const isMissing = await missingAmong(replica, late, written)
-  // Without the storage device, all content counts as missing, and the changes would still be marked as recovered.
-  if (!late.list().some(({ device, position }) => device.equals(changes.device) && position >= changes.position))
-    throw fail('EIO', 'the connection to the storage device was interrupted; try again')
-  const incomplete = new Set(written.filter((file) => !isValid(file) || chunksOf(file).some(isMissing)))
+  const isMissing = await missingAmong(host.replica, held, written)
+  const incomplete = new Set(
+    written.filter((file) => !isValid(file) || (skipsMixed && file.isMixed) || chunksOf(file).some(isMissing)),
+  )
   const complete = written.filter((file) => !incomplete.has(file))
-  const folder = new RecoveredFolder(host, changes.name)
+  const folder = new RecoveredFolder(host, deviceName)
+  const pause = slicer()
   for (const [index, file] of complete.entries()) {
     await folder.add(file, files.upwards(file))
     await pause()
     onProgress?.({ phase: 'recovering files', done: index + 1, total: complete.length, unit: 'files' })
   }
-  replica.settings.setOfDevice(changes.device, 'recovered', String(changes.position))
-  await replica.journal.durable()
-  late.fetchMissing()
   const named = (some: LateFile[]): NamedFiles => ({
     files: some.length,
     paths: some.slice(0, MAX_PATHS).map((file) => files.pathOf(file)),
@@ -74,7 +101,6 @@ export async function recoverFiles(
     files: complete.length,
     incomplete: named([...incomplete]),
     mixed: named(complete.filter(({ isMixed }) => isMixed)),
-    hasGap: changes.hasGap(),
   }
 }
 
@@ -97,10 +123,10 @@ function chunksOf({ content }: LateFile): ChunkRef[] {
   return content?.runs.map(({ chunk }) => chunk) ?? []
 }
 
-/** A chunk is missing if it is not here, no connected device has it, and no file of the drive refers to it. */
+/** A chunk is missing if it is not here, its source does not have it, and no file of the drive refers to it. */
 async function missingAmong(
   { tree }: Replica,
-  late: LateSource,
+  heldAmong: LateSource['held'],
   files: readonly LateFile[],
 ): Promise<(chunk: ChunkRef) => boolean> {
   const { chunks } = tree.rows
@@ -114,7 +140,7 @@ async function missingAmong(
     for (const chunk of chunksOf(file)) if (!isKept(chunk)) others.set(keyOf(chunk.id), chunk.id)
     await pause()
   }
-  const held = await late.held([...others.values()])
+  const held = await heldAmong([...others.values()])
   return ({ id }) => others.has(keyOf(id)) && !held.has(keyOf(id))
 }
 
@@ -122,13 +148,13 @@ async function missingAmong(
 class RecoveredFolder {
   /** Null while it has no file. */
   path: string | null = null
-  readonly #host: RecoveryHost
+  readonly #host: FolderHost
   readonly #deviceName: string
   /** By the number of the original folder. */
   readonly #dirs = new Map<number, Inode>()
   readonly #pause = slicer()
 
-  constructor(host: RecoveryHost, deviceName: string) {
+  constructor(host: FolderHost, deviceName: string) {
     this.#host = host
     this.#deviceName = deviceName
   }

@@ -19,6 +19,7 @@ import type { Database } from '../store/index/database.js'
 import type { Arrivals } from '../swarm/chunks/received-chunks.js'
 import type { DriveNetwork } from '../swarm/host.js'
 import type { TrafficRules } from '../traffic/traffic-rules.js'
+import type { Posix } from '../vfs/posix.js'
 
 /** The parts of a device that its mailboxes use. */
 export type MailboxHost = ChunkReaderHost & {
@@ -42,7 +43,7 @@ export type MailboxHost = ChunkReaderHost & {
   readonly soles: Pick<SoleCopies, 'find' | 'files'>
   readonly trafficRules: TrafficRules
   readonly order: { readonly name: string }
-  readonly posix: { sync(): Promise<void> }
+  readonly posix: Posix
   readonly connection: { readonly network: DriveNetwork | null }
   owed(): Owed
 }

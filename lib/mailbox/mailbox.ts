@@ -1,7 +1,7 @@
 /** One mailbox of this device, and its rounds: docs/internals/protocol.md, "Mailboxes". */
 import { join } from 'node:path'
 import type { OnProgress } from '../api.js'
-import type { MailboxReport, MailboxStatus } from '../api/mailboxes.js'
+import type { MailboxRecovery, MailboxReport, MailboxStatus } from '../api/mailboxes.js'
 import { Target } from '../backup/target.js'
 import { slicer } from '../clock.js'
 import { fail } from '../errors.js'
@@ -11,12 +11,20 @@ import { openCredentials } from '../store/backends/providers.js'
 import { Bits } from '../util/bits.js'
 import { Contents } from './contents.js'
 import { linkedDevices, type MailboxHost } from './host.js'
+import { LostFiles } from './lost-files.js'
 import { isAheadOfStore, obstacleIn, ownObstacle, type Obstacle } from './obstacles.js'
 import { sizeOf } from './pack-poster.js'
 import { covers, entryCount, positionOf } from './positions.js'
 import { Receiver } from './receiver.js'
 import { isOutdated, type Recipients } from './recipients.js'
-import { describeLostChanges, formerObstacles, hasLostBundles, hasLostChanges, type FormerPoster } from './restored.js'
+import {
+  describeLostChanges,
+  formerObstacles,
+  hasLostBundles,
+  hasLostChanges,
+  isAbandoned,
+  type FormerPoster,
+} from './restored.js'
 import { Sender, type SenderState } from './sender.js'
 import { strangerObstacle } from './strangers.js'
 
@@ -167,11 +175,12 @@ export class Mailbox {
   /** The obstacles that lie with this device, the most urgent first. */
   #ownObstacles({ prefix }: Target): Obstacle[] {
     const [host, contents, { poster, former }] = [this.#host, this.#contents, this.plan]
-    if (this.#hasLostChanges) return [{ kind: 'halt', ...describeLostChanges(prefix, poster!) }]
+    const place = { name: this.plan.name, prefix }
+    if (this.#hasLostChanges) return [{ kind: 'halt', ...describeLostChanges(place, poster!) }]
     const text = ownObstacle(host)
     if (text) return [{ kind: 'halt', text }]
     return [
-      former ? formerObstacles(host, contents, prefix, former) : [],
+      former ? formerObstacles(host, contents, place, former) : [],
       strangerObstacle(host, contents.letters) ?? [],
     ].flat()
   }
@@ -209,6 +218,42 @@ export class Mailbox {
     return letters.flatMap(({ sender, obstacle, isSettled }) => {
       return !obstacle || isSettled || (obstacle.kind === 'delay' && fencing.isAway(sender.device)) ? [] : obstacle
     })
+  }
+
+  /** See MailboxesApi.recoverMailbox. It must not run beside `sync`. */
+  recover({ signal, onProgress }: RoundOptions): Promise<MailboxRecovery> {
+    const [host, contents] = [this.#host, this.#contents]
+    contents.damaged.clear()
+    return this.use(signal, async (target) => {
+      await this.#list(target)
+      host.membership.refuseIfRemoved('use a mailbox')
+      const obstacle = ownObstacle(host)
+      if (obstacle) throw fail('EBUSY', `${obstacle}; first run dfs here and on another full device at the same time`)
+      const key = this.#lostKey
+      if (!key) throw fail('ENOENT', `the mailbox ${this.plan.name} has no changes that this store has lost`)
+      const device = Buffer.from(key, 'hex')
+      const copied = await new LostFiles(host, contents, target, device).copy(onProgress)
+      if (!(await this.#receiver.takeChunks(target, onProgress)))
+        throw fail('ENOSPC', 'this device has no room for the recovered files; free some space, and try again')
+      await host.journal.durable()
+      await host.journal.settle()
+      signal.throwIfAborted()
+      const isCleared = !copied.hasGap && copied.incomplete.files === 0
+      // The packs are left to pack-guard.ts. The letter goes first, so that no device waits for its bundles.
+      for (const kind of isCleared ? (['letter', 'entries'] as const) : [])
+        await contents.remove(target, contents.of(device, kind))
+      if (isCleared) contents.letters.delete(key)
+      return { ...copied, isCleared }
+    })
+  }
+
+  /** The identity under which this store has posted changes that it has lost. */
+  get #lostKey(): string | undefined {
+    const [host, contents, { poster, former }] = [this.#host, this.#contents, this.plan]
+    if (this.#hasLostChanges) return poster!.key
+    return former && isAbandoned(host, contents, former) && hasLostChanges(host, contents, former)
+      ? former.key
+      : undefined
   }
 
   /** Reads one chunk, for a program that cannot wait for its pack. Undefined if the mailbox does not have it. */

@@ -1,7 +1,7 @@
 /** The mailboxes of one device: their settings, their schedule, and the calls of the API. */
 import { resolve } from 'node:path'
 import type { HandOverOptions, OnlyHere, OnProgress } from '../api.js'
-import type { AddMailboxOptions, MailboxReport, MailboxStatus } from '../api/mailboxes.js'
+import type { AddMailboxOptions, MailboxRecovery, MailboxReport, MailboxStatus } from '../api/mailboxes.js'
 import { checkName } from '../backup/plan.js'
 import { checkFolder } from '../backup/prepare.js'
 import { fail } from '../errors.js'
@@ -155,6 +155,22 @@ export class Mailboxes {
     return this.#run(slot, { reason: 'asked', onProgress, signal })
   }
 
+  /** See MailboxesApi.recoverMailbox. */
+  async recover(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<MailboxRecovery> {
+    const slot = this.#slotOf(name)
+    await this.#host.posix.sync()
+    return this.#enqueue(slot, signal, async (signal) => {
+      const options = { reason: 'asked', onProgress, signal } as const
+      await this.#host.trafficRules.checkRunning('use a mailbox')
+      const recovery = await slot.mailbox.recover(options).catch((error: unknown) => {
+        throw signal.aborted ? fail('EINTR', 'the recovery was interrupted; run it again') : error
+      })
+      // The round updates the status, and posts the new folder. The plan records a failure.
+      await this.#attempt(slot, options).catch(() => {})
+      return recovery
+    })
+  }
+
   /** Posts pending changes before the daemon ends, after the handover to connected devices and within the same time limit. */
   async handOver(
     overLinks: Promise<OnlyHere>,
@@ -254,21 +270,30 @@ export class Mailboxes {
     ].join()
   }
 
-  async #run(slot: Slot, options: Partial<RoundOptions> & Pick<RoundOptions, 'reason'>): Promise<MailboxReport> {
+  #run(slot: Slot, options: Partial<RoundOptions> & Pick<RoundOptions, 'reason'>): Promise<MailboxReport> {
+    return this.#enqueue(slot, options.signal, (signal) => this.#attempt(slot, { ...options, signal }))
+  }
+
+  /** Runs `work` after the earlier jobs of the mailbox. */
+  async #enqueue<T>(
+    slot: Slot,
+    signal: AbortSignal | undefined,
+    work: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
     if (this.#isClosed) throw fail('EINTR', 'the drive is closing')
     const abort = new AbortController()
     const cancel = (): void => abort.abort(fail('EINTR', 'interrupted; the next sync continues from here'))
-    if (options.signal?.aborted) cancel()
-    options.signal?.addEventListener('abort', cancel)
+    if (signal?.aborted) cancel()
+    signal?.addEventListener('abort', cancel)
     const earlier = untilAborted(abort.signal, Promise.all(slot.jobs.values()))
-    const working = earlier.then(() => this.#attempt(slot, { ...options, signal: abort.signal }))
+    const working = earlier.then(() => work(abort.signal))
     slot.jobs.set(
       abort,
       working.catch(() => {}),
     )
     return working.finally(() => {
       slot.jobs.delete(abort)
-      options.signal?.removeEventListener('abort', cancel)
+      signal?.removeEventListener('abort', cancel)
     })
   }
 

@@ -50,34 +50,46 @@ function endOf({ entries, ...start }: Run): HeldLog {
   return last ? { ...start, seq: start.seq + entries.length, hash: entryHash(last.signed) } : start
 }
 
-function hasEntry(log: Log, head: HeldLog): boolean {
+export function hasEntry(log: Log, head: Pick<HeldLog, 'incarnation' | 'seq' | 'hash'>): boolean {
   const inc = log.find(head.incarnation)
   if (log.head(inc).seq < head.seq || differs(log, head)) return false
   return (log.hashAt(inc, head.seq) ?? log.dropped.get(inc, head.seq)) !== undefined
 }
 
-/** `prefix` is the drive's folder in the mailbox. */
-export function describeLostChanges(prefix: string, { key }: Poster): Omit<Obstacle, 'kind'> {
+/** The name of a mailbox, and the drive's folder in it. */
+export interface MailboxPlace {
+  name: string
+  prefix: string
+}
+
+export function describeLostChanges({ name, prefix }: MailboxPlace, { key }: Poster): Omit<Obstacle, 'kind'> {
   return {
     text: 'this store was restored or copied, and the mailbox may have the only copy of changes that the store lacks',
     advice:
       'First run `dfs mailbox sync` on another full device. Then run dfs on both at the same time, and sync the mailbox here again. ' +
-      'If this message stays, the changes cannot be merged. ' +
-      `To give them up, delete the folder ${prefix}${folderOf(Buffer.from(key, 'hex'))} in the mailbox.`,
+      `If this message stays, the changes cannot be merged: run \`dfs mailbox recover ${name}\` to copy their files into a new folder. ` +
+      `To give up any that it cannot copy, delete the folder ${prefix}${folderOf(Buffer.from(key, 'hex'))} in the mailbox.`,
   }
 }
 
-/** What the user has to do about a former identity, unless another store goes on using it. */
+/** Whether a former identity is still a member, and no other store goes on using it. */
+export function isAbandoned(host: MailboxHost, contents: Contents, { key, untilMs }: FormerPoster): boolean {
+  return (
+    Boolean(host.replica.members.get(Buffer.from(key, 'hex'))) && (contents.letters.get(key)?.clockMs ?? 0) <= untilMs
+  )
+}
+
+/** What the user has to do about a former identity. */
 export function formerObstacles(
   host: MailboxHost,
   contents: Contents,
-  prefix: string,
+  place: MailboxPlace,
   former: FormerPoster,
 ): Obstacle[] {
   const [device, letter] = [Buffer.from(former.key, 'hex'), contents.letters.get(former.key)]
   const member = host.replica.members.get(device)
-  if (!member || (letter?.clockMs ?? 0) > former.untilMs) return []
-  if (hasLostChanges(host, contents, former)) return [{ kind: 'link', ...describeLostChanges(prefix, former) }]
+  if (!member || !isAbandoned(host, contents, former)) return []
+  if (hasLostChanges(host, contents, former)) return [{ kind: 'link', ...describeLostChanges(place, former) }]
   if (!isAwaited(host, device, letter)) return []
   const command = `dfs devices aside ${encodeZ32(device).slice(0, 8)}`
   const text = `this store used to be ${member.name}, which is still awaited; unless another machine runs that device, run \`${command}\``

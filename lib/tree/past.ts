@@ -159,7 +159,7 @@ export function takeBack(extents: Map<number, Extent>, s: ContentStep): void {
 }
 
 /** Rows that came from others, or that a disk gave, are believed when they can be. */
-export function isSound({ size, extents }: ContentThen): boolean {
+export function isSound({ size, extents }: Omit<ContentThen, 'mtime'>): boolean {
   let end = 0
   for (const e of extents) {
     if (e.off < end || e.len < 1) return false

@@ -76,6 +76,7 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   mailboxes: (c) => c.mailboxes(),
   addMailbox: (c) => c.addMailbox('usb', { address: 'file:///usb', limitBytes: 7 }),
   removeMailbox: (c) => c.removeMailbox('usb'),
+  recoverMailbox: (c) => c.recoverMailbox('usb', onProgress, signal),
   syncMailbox: (c) => c.syncMailbox('usb', onProgress, signal),
   snapshots: (c) => c.snapshots(),
   createSnapshot: (c, path) => c.createSnapshot('one', { path }, onProgress),

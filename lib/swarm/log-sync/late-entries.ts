@@ -18,7 +18,7 @@ const ANSWER_MS = 60_000
 /** The log sync numbers its requests from 1, and never gets this far. */
 const FIRST_REQUEST = 2 ** 48
 /** Inodes of logs that this device does not know are numbered from this incarnation on. */
-const FIRST_UNKNOWN_LOG = 2 ** 20
+export const FIRST_UNKNOWN_LOG = 2 ** 20
 
 /** The entries of a log that a peer can send. */
 export interface Offer {
