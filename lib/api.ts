@@ -716,6 +716,11 @@ export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, Invitation
    */
   restore(path: Path, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport>
   fsck(options: FsckOptions, onProgress?: OnProgress): Promise<FsckReport>
+  /**
+   * Lets a device that has offered a repair replace the tree of this one, once they are connected. `device` is its name, or the
+   * start of its ID. Throws ENOENT if it has made no offer, and EBUSY after too many resyncs.
+   */
+  acceptRepair(device: string): Promise<TreeDifference>
   /** Verifies all that is here; goes on with the pass that is under way (`restart`: begins another), then waits for what is damaged to be mended. Ends with what `onProgress` throws. */
   scrub(options: { restart?: boolean }, onProgress?: OnProgress): Promise<ScrubReport>
   /** Bytes a second for the scrub in the background; 0: off. Remembered on this device. */

@@ -5,7 +5,7 @@
  * `close` may be called twice. A store has one owner: it is locked while open.
  */
 import { join } from 'node:path'
-import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FsckReport,
+import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FsckReport, TreeDifference,
   GcOptions, GcReport, HandOverOptions, Keep, KeyCheck, NamedFiles, MoveOrderOptions, OnlyHere, OnProgress, Path, RecordAnswer, RecordRequest, SettingStatus, VersionLog } from './api.js'
 import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
 import type { Conversion, ConvertOptions, LocalFolder, LocalPatterns } from './api/local.js'
@@ -267,6 +267,8 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     this.treeChecks.forgetDigest()
     return withComparisons(report, await network!.compareTrees!(repair, onProgress))
   }
+
+  acceptRepair(device: string): Promise<TreeDifference> { return this.treeChecks.acceptRepair(device) }
 
   offerContent(parts: OfferedPart[], data: Buffer): Promise<number[]> { return this.#filler.offer(parts, data) }
 

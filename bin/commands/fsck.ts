@@ -1,11 +1,11 @@
 import type { Command } from 'commander'
 import type { FsckOptions, FsckReport, TreeComparison } from '../../lib/api.js'
 import { fail } from '../../lib/errors.js'
-import { run, type GlobalOptions } from '../context.js'
+import { run, type Context, type GlobalOptions } from '../context.js'
 import { EXIT } from '../exit-codes.js'
 import { formatBytes, progressLine, visible, writeJson, writeLine } from '../output.js'
 
-type Options = GlobalOptions & FsckOptions & { json?: boolean }
+type Options = GlobalOptions & FsckOptions & { json?: boolean; acceptRepair?: string }
 
 function comparisonText({ result, name, reason }: TreeComparison): string {
   switch (result) {
@@ -16,6 +16,14 @@ function comparisonText({ result, name, reason }: TreeComparison): string {
   }
 }
 
+async function accept(context: Context, device: string, isJson: boolean): Promise<void> {
+  const offer = await (await context.drive()).acceptRepair(device)
+  if (isJson) return writeJson(offer)
+  for (const path of offer.paths) await writeLine(visible(path))
+  context.say(`This device will take the tree of ${visible(offer.name)} as soon as they are connected, and remount the drive. ` +
+    `Its own versions of the paths above${offer.hasMore ? ', and of all others that differ,' : ''} will be in a folder "recovered (conflict, ...)". Check the result with \`dfs fsck --compare\`.`)
+}
+
 export function define(command: Command): void {
   command
     .description(`Checks this device's store for damage: the folder tree, the log of changes, and that all data is
@@ -24,7 +32,8 @@ Exits with code 5 if it finds damage that it has not repaired, and with code 1 i
 a device.`)
     .option('--data', 'also read and verify all file contents')
     .option('--compare', 'also compare the tree with those of the other devices')
-    .option('--repair', "repair the problems that can be repaired; with --compare, give the others this device's tree")
+    .option('--repair', "repair the problems that can be repaired; with --compare, offer the others this device's tree")
+    .option('--accept-repair <device>', "replace this device's tree with the one that another device has offered")
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -32,7 +41,12 @@ Examples:
   dfs fsck --data
   dfs fsck --compare
   dfs fsck --json | jq -r '.problems[].path'`)
-    .action(({ data = false, repair = false, compare = false, json = false }: Options) => run(command, async (context) => {
+    .action(({ data = false, repair = false, compare = false, json = false, acceptRepair }: Options) => run(command, async (context) => {
+      if (acceptRepair !== undefined) {
+        if (data || repair || compare) throw fail('USAGE', '--accept-repair cannot be combined with --data, --compare or --repair')
+        await accept(context, acceptRepair, json)
+        return EXIT.ok
+      }
       const drive = await context.drive()
       const progress = progressLine(context.quiet)
       let report: FsckReport

@@ -8,6 +8,8 @@ export interface TreeDifference {
   paths: string[]
   /** More paths differ than are listed. */
   hasMore: boolean
+  /** In the status: that device has offered its tree for a repair, which `acceptRepair` begins. */
+  isRepairOffered?: true
 }
 
 export interface TreeComparison extends TreeDifference {
@@ -19,7 +21,7 @@ export interface TreeComparison extends TreeDifference {
 export interface FsckOptions {
   /** Also reads and verifies every chunk. */
   data?: boolean
-  /** Repairs what can be repaired. With `compare`, the devices that differ take the tree of this one. */
+  /** Repairs what can be repaired. With `compare`, it also offers this device's tree to the devices that differ. */
   repair?: boolean
   /** Also compares the tree with those of the connected devices. */
   compare?: boolean

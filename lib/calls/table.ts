@@ -341,6 +341,7 @@ export const DRIVE_CALLS = {
     ],
     rest: { summary: 'Check the consistency of the drive' },
   },
+  acceptRepair: { access: 'owner', params: [arg('device', text)] },
   scrub: {
     access: 'write-drive',
     isKeyless: true,

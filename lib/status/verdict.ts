@@ -181,13 +181,15 @@ function* faults(situation: Situation): Generator<Finding> {
       'Diverged',
       'This device and another one have different histories, and cannot sync: see the warning below.',
     )
-  for (const { name, paths, hasMore } of status.treeDifferences ?? [])
+  for (const { device, name, paths, hasMore, isRepairOffered } of status.treeDifferences ?? [])
     yield finding(
       'danger',
       'trees-differ',
       'Devices differ',
       `This device and ${name} have the same changes, but different files${paths.length > 0 ? `: ${listOf(paths)}` : ''}${hasMore ? ', among others' : ''}.`,
-      'Run `dfs fsck --compare` to list them, and add `--repair` on the device whose files are right.',
+      isRepairOffered
+        ? `That device offers to replace these files with its own. If you have started that repair, run \`dfs fsck --accept-repair ${device.slice(0, 12)}\`.`
+        : 'Run `dfs fsck --compare` to list them, and add `--repair` on the device whose files are right.',
     )
   if (status.traffic?.pausedBy)
     yield finding('warning', 'paused', 'Paused', `${pauseText(status.traffic)}.`, 'Run `dfs resume` to continue.')

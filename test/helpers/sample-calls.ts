@@ -74,6 +74,7 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   runBackup: (c) => c.runBackup('usb', onProgress, signal),
   checkBackup: (c) => c.checkBackup('usb', { data: true }, onProgress, signal),
   mailboxes: (c) => c.mailboxes(),
+  acceptRepair: (c) => c.acceptRepair('desk'),
   addMailbox: (c) => c.addMailbox('usb', { address: 'file:///usb', limitBytes: 7 }),
   removeMailbox: (c) => c.removeMailbox('usb'),
   recoverMailbox: (c) => c.recoverMailbox('usb', onProgress, signal),

@@ -93,6 +93,23 @@ test('each kind of difference is found, and named on both devices', async (t) =>
   }
 })
 
+test('an offered repair changes nothing by itself, and lapses if other paths differ', async (t) => {
+  const { devices, desk, lap } = await pair(t, 'echo 1111 >invoice; echo 6666 >scratch')
+  const [invoice, scratch] = ['invoice', 'scratch'].map((path) => inodeAt(lap.drive, path).ino)
+  tamper(lap.drive, `UPDATE inode SET mtime = 1 WHERE ino = ${invoice}`)
+  const [{ result }] = (await lap.drive.fsck({ compare: true, repair: true })).comparisons!
+  t.alike([result, desk.drive.treeChecks.repairSource], ['different', undefined])
+  await devices.part()
+  await desk.stop()
+  await desk.start()
+  await devices.meet()
+  t.is((await desk.drive.status()).treeDifferences![0].isRepairOffered, true)
+  tamper(lap.drive, `UPDATE inode SET mtime = 1 WHERE ino = ${scratch}`)
+  await until('they have compared again', async () => (await compared(lap.drive))[0].paths.length === 2)
+  await t.exception(desk.drive.acceptRepair(lap.drive.deviceName), /has offered a repair/)
+  t.not(await desk.sh('stat -c %Y invoice'), '1')
+})
+
 test('devices compare by themselves, and list only the first of many differences', async (t) => {
   const { devices, desk, lap } = await pair(t, 'seq 300 | xargs touch')
   await devices.part()
@@ -141,11 +158,18 @@ test('a repair gives all devices one tree, and both versions survive', async (t)
   const found = await anna.dfs(['fsck', '--compare'])
   t.is(found.code, 5)
   t.ok(/\/docs\/both: differs on bert.*cleo has the same tree/s.test(found.stdout), found.stdout)
-  const report = await anna.json<FsckReport>('fsck', '--compare', '--repair')
-  t.alike(report.comparisons!.map(({ name, result, paths }) => [name, result, paths]).sort(), [
-    ['bert', 'repaired', ['/docs/both', '/docs/on-bert', '/on-anna']],
+  t.ok(
+    (await bert.dfs(['fsck', '--accept-repair', 'anna'])).stderr.includes('has offered'),
+    'no repair without an offer',
+  )
+  const { comparisons } = JSON.parse((await anna.dfs(['fsck', '--compare', '--repair', '--json'])).stdout) as FsckReport
+  t.alike(comparisons!.map(({ name, result, paths }) => [name, result, paths]).sort(), [
+    ['bert', 'different', ['/docs/both', '/docs/on-bert', '/on-anna']],
     ['cleo', 'same', []],
   ])
+  const [command, id] = /dfs fsck --accept-repair (\w+)/.exec(comparisons!.find(({ reason }) => reason)!.reason!)!
+  t.ok((await bert.dfs(['status'])).stdout.replace(/\s+/g, ' ').includes(command))
+  t.is((await bert.dfs(['fsck', '--accept-repair', id])).code, 0)
   await sameTree(anna, bert, cleo)
   const [saved] = readdirSync(cleo.dir).filter((name) => name.startsWith('recovered (conflict, bert'))
   const contents = (dir: string) =>
@@ -186,8 +210,8 @@ test('a damaged device repairs no other, and is itself repaired', async (t) => {
   const refused = await anna.dfs(['fsck', '--compare', '--repair'])
   t.ok(refused.code === 5 && refused.stdout.includes('own index is damaged'), refused.stdout)
   t.is(await bert.tree(), tree)
-  const { comparisons } = await bert.json<FsckReport>('fsck', '--compare', '--repair')
-  t.is(comparisons![0].result, 'repaired')
+  await bert.dfs(['fsck', '--compare', '--repair'])
+  t.is((await anna.dfs(['fsck', '--accept-repair', 'bert'])).code, 0)
   await sameTree(anna, bert)
   t.alike([readFileSync(anna.path('link/intro'), 'utf8'), (await anna.dfs(['fsck'])).code], ['one\n', 0])
 })

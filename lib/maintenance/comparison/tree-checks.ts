@@ -1,4 +1,5 @@
 /** This device's side of comparing trees: it makes digests in a thread, and remembers the results. */
+import { isDeepStrictEqual } from 'node:util'
 import type { Worker } from 'node:worker_threads'
 import type { TreeDifference } from '../../api.js'
 import type { Clock, Timers } from '../../clock.js'
@@ -18,6 +19,7 @@ const SCRIPT = new URL('./digest-worker.js', import.meta.url)
 /** A digest stays in memory for this long, for further questions and other devices. */
 const KEEP_MS = 120_000
 const MAX_PATH_CHARS = 1000
+const MIN_ID_CHARS = 6
 const SEAL_CONTEXT = Buffer.from('comparisons')
 
 export interface TreeChecksHost {
@@ -34,6 +36,8 @@ export type Differing = Pick<TreeDifference, 'paths' | 'hasMore'>
 interface Result {
   atMs: number
   differing?: Differing | undefined
+  /** The device has asked to replace this one's tree. */
+  isRepairOffered?: true | undefined
 }
 
 /** Whether the tree of this device is meant to be that of any other device with the same entries. */
@@ -107,9 +111,22 @@ export class TreeChecks {
   }
 
   note(device: string, differing: Differing | undefined): void {
-    const { db, clock, replica } = this.#host
+    const before = this.#results.get(device)
+    // An offer holds only for the differences that the user may have looked at.
+    const isSame = differing !== undefined && isDeepStrictEqual(differing, before?.differing)
+    const isRepairOffered = isSame ? before?.isRepairOffered : undefined
+    this.#store(device, { atMs: Math.floor(this.#host.clock.nowMs()), differing, isRepairOffered })
+  }
+
+  /** Another device may have edited its index, so its offer changes nothing until this device's user accepts it. */
+  noteOffer(device: string): void {
+    this.#store(device, { ...this.#results.get(device)!, isRepairOffered: true })
+  }
+
+  #store(device: string, result: Result): void {
+    const { db, replica } = this.#host
     if (this.#isClosed || replica.journal.stopped) return
-    this.#results.set(device, { atMs: Math.floor(clock.nowMs()), differing })
+    this.#results.set(device, result)
     const text = Buffer.from(JSON.stringify([...this.#results]))
     db.setMeta('comparisons', this.#sealer.sealValue('meta', SEAL_CONTEXT, text))
     replica.journal.touched('derived')
@@ -119,8 +136,9 @@ export class TreeChecks {
   differences(): TreeDifference[] {
     const { members, fencing } = this.#host.replica
     return members.all().flatMap(({ device, name }) => {
-      const differing = this.#results.get(device.toString('hex'))?.differing
-      return differing && !fencing.isAway(device) ? [{ device: encodeZ32(device), name, ...differing }] : []
+      const { differing, isRepairOffered } = this.#results.get(device.toString('hex')) ?? {}
+      if (!differing || fencing.isAway(device)) return []
+      return [{ device: encodeZ32(device), name, ...differing, ...(isRepairOffered && { isRepairOffered }) }]
     })
   }
 
@@ -129,12 +147,29 @@ export class TreeChecks {
     return this.#host.db.getMeta('repair_from')
   }
 
-  /** Resolves when any resync from now on will keep the files that differ (lib/join/differing-files.ts). */
-  async beginRepair(source: string): Promise<void> {
+  /**
+   * See DriveApi.acceptRepair. This is the only way to begin a repair. It resolves when any resync from now on will keep
+   * the files that differ (lib/join/differing-files.ts).
+   */
+  async acceptRepair(wanted: string): Promise<TreeDifference> {
     const { db, replica } = this.#host
-    db.setMeta('repair_from', source)
+    // A device chooses its own name, so an ID counts first, and a name only if no other member has it.
+    const members = replica.members.all()
+    const byId = members.filter(({ device }) => wanted.length >= MIN_ID_CHARS && encodeZ32(device).startsWith(wanted))
+    const named = byId.length > 0 ? byId : members.filter(({ name }) => name === wanted)
+    if (named.length > 1) throw fail('USAGE', `'${wanted}' matches several devices; use the ID that dfs status shows`)
+    const source = named.at(0)?.device
+    const offer = source && this.differences().find(({ device }) => device === encodeZ32(source))
+    if (!offer?.isRepairOffered)
+      throw fail(
+        'ENOENT',
+        `no device '${wanted}' has offered a repair; first run dfs fsck --compare --repair on the device whose files are right`,
+      )
+    if (!replica.mayGiveWay) throw fail('EBUSY', 'this device has resynced too often; try again in ten minutes')
+    db.setMeta('repair_from', source!.toString('hex'))
     replica.journal.touched()
     await replica.journal.durable()
+    return offer
   }
 
   async close(): Promise<void> {

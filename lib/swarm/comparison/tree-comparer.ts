@@ -4,6 +4,7 @@
  */
 import type { Certificate } from '../../keys/certificate.js'
 import { fail } from '../../errors.js'
+import { encodeZ32 } from '../../keys/zbase32.js'
 import { knob } from '../../knobs.js'
 import type { Differing, TreeChecks } from '../../maintenance/comparison/tree-checks.js'
 import {
@@ -128,7 +129,7 @@ export class TreeComparer {
     return differing ?? 'same'
   }
 
-  /** Tells a peer that was found to differ to take this device's tree. Throws EIO with the reason for a refusal. */
+  /** Offers this device's tree to a peer that was found to differ. Unless the peer takes it, this throws EIO with the reason. */
   async requestRepair(peer: Peer): Promise<void> {
     await this.#ask(peer, { for: 'repair' })
   }
@@ -170,7 +171,7 @@ export class TreeComparer {
   async #answer(peer: Peer, question: Fields): Promise<Fields> {
     const { checks } = this.#host
     if (this.obstacleTo(peer)) throw fail('EPERM', 'this device is not enrolled')
-    if (question.for === 'repair') return this.#beginRepair(peer)
+    if (question.for === 'repair') return this.#answerOffer(peer)
     if (question.for === 'result') {
       const paths = question.paths === undefined ? undefined : listIn(question.paths, MAX_PATHS, isText)
       this.#note(peer, paths && { paths, hasMore: question.hasMore === true })
@@ -193,12 +194,14 @@ export class TreeComparer {
     return { items: itemsOf(digest.items, bucket).toString('base64', 0, (MAX_ITEMS.value + 1) * ITEM_BYTES) }
   }
 
-  async #beginRepair(peer: Peer): Promise<Fields> {
+  /** The refusal is an error, so that a device of release 1.0 shows it too, and does not wait for the repair. */
+  #answerOffer(peer: Peer): Fields {
     const { drive, checks } = this.#host
     if (!this.#host.isWriter(peer) || !checks.resultOf(peer)?.differing) throw fail('EPERM', 'no repair is due')
     if (!drive.keys.canWrite || drive.follower) throw fail('EROFS', 'it cannot save its own versions')
-    if (!drive.replica.mayGiveWay) throw fail('EBUSY', 'it has resynced too often; try again in ten minutes')
-    await checks.beginRepair(peer)
-    return {}
+    if (checks.repairSource === peer) return {}
+    checks.noteOffer(peer)
+    const id = encodeZ32(Buffer.from(peer, 'hex')).slice(0, 12)
+    return { error: `its user has to agree; run \`dfs fsck --accept-repair ${id}\` there` }
   }
 }
