@@ -70,7 +70,7 @@ function filesOf(room) {
 
 /** The merge rules, and the modules without state that they may use. Everything else reaches them through MergeState. */
 const MERGE_RULES = '^lib/tree/merge(\\.ts$|/)'
-const STATELESS = '^lib/(log/(basis|fields|ops)|tree/(companions|conflict-name)|util/search)\\.ts$'
+const STATELESS = '^lib/(log/(basis|fields|ops)|tree/(acl|companions|conflict-name|permissions)|util/search)\\.ts$'
 const TYPES = '^lib/(clock|errors)\\.ts$'
 const INODE = '^lib/tree/inode\\.ts$'
 

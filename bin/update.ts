@@ -16,6 +16,7 @@ import { roomCheck } from '../lib/transfer/room.js'
 import { SourceRemover } from '../lib/transfer/source-remover.js'
 import { Updater, type UpdateOptions } from '../lib/transfer/updater.js'
 import { usage, type Context } from './context.js'
+import { privacyOptions } from './copy-permissions.js'
 import { comparable } from './local-text.js'
 import { neededPaths } from './needed-paths.js'
 import { formatBytes, pathFields, progressLine, visible, writeJson, writeLine } from './output.js'
@@ -56,6 +57,7 @@ export async function updateDrive(
       throw usage(
         'after the move, you may need the key to get your files back; save a copy of it and run dfs key --check, or add --force',
       )
+    copy = { ...copy, ...(await privacyOptions(context, drive)) }
     const host = new HostFiles(hostXattrs())
     const sync = (): Promise<void> => drive.sync()
     const comparer = new Comparer({

@@ -5,6 +5,7 @@ import { Copier } from '../../lib/transfer/copy.js'
 import { HostFiles } from '../../lib/transfer/host.js'
 import { measure, ofWhole } from '../../lib/transfer/measure.js'
 import { pathOf } from '../arguments.js'
+import { privacyOptions } from '../copy-permissions.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { hostXattrs, getsXattr } from '../xattrs.js'
 import { progressLine, write, writeJson } from '../output.js'
@@ -55,6 +56,7 @@ Examples:
       const copying = {
         // A drive may be shared: others must not be able to place programs that run as root.
         isRecursive: options.recursive ?? false, keepOwners: process.geteuid?.() === 0, modeMask: 0o1777, signal: context.signal,
+        ...await privacyOptions(context, drive),
         keepsXattr: getsXattr, onXattrsLost: (why: string) => context.notice(`${why}; skipping this attribute and others like it`),
       }
       const copier: Copier = new Copier(drive, new HostFiles(hostXattrs()), {

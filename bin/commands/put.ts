@@ -6,6 +6,7 @@ import { HostFiles } from '../../lib/transfer/host.js'
 import { measure, ofWhole } from '../../lib/transfer/measure.js'
 import { roomCheck } from '../../lib/transfer/room.js'
 import { pathOf } from '../arguments.js'
+import { privacyOptions } from '../copy-permissions.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { hostXattrs, putsXattr } from '../xattrs.js'
 import { progressLine, writeJson } from '../output.js'
@@ -63,7 +64,7 @@ Examples:
       const progress = progressLine(context.quiet)
       const host = new HostFiles(hostXattrs())
       const copier: Copier = new Copier(host, drive, {
-        ...copying, checkRoom: roomCheck(drive, context.signal),
+        ...copying, ...await privacyOptions(context, drive), checkRoom: roomCheck(drive, context.signal),
         onProgress: (p) => onProgress(p), onSkip: (path, why) => context.warn(`${path.toString()} ${why}; skipped`),
       })
       // Only who sees it needs to know how much there is.

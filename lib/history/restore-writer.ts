@@ -9,6 +9,7 @@ import type { ChunkTable } from '../store/chunk-table.js'
 import { wholeContent } from '../tree/clone-content.js'
 import { HAS_XATTRS, type Inode } from '../tree/inode.js'
 import type { ContentThen } from '../tree/past.js'
+import { closing, type Permissions } from '../tree/permissions.js'
 import { isReservedXattr } from '../tree/settings.js'
 import type { Tree } from '../tree/tree.js'
 import { text, type PathApi } from '../vfs/path-api.js'
@@ -37,14 +38,15 @@ export class RestoreWriter {
     this.#host = host
   }
 
-  /** Creates an inode with the attributes of `model`, without content. */
-  async make(goal: Goal, model: Inode): Promise<number> {
+  /** Creates an inode with the attributes of `model`, without content. It lacks the `closed` bits of the mode. */
+  async make(goal: Goal, model: Inode, closed = 0): Promise<number> {
     const { tree, posix } = this.#host
-    const { mode, uid, gid, rdev } = model
+    const { uid, gid, rdev } = model
+    const mode = model.isLink ? model.mode : closing(model.mode, closed)
     const details = { rdev, ...(model.isLink && { target: tree.readlink(model) }) }
     const made = created(await posix.make(goal.parent, goal.name, mode, 0, { uid, gid }, details), goal.path)
     // The new inode may have inherited a group or an ACL from its folder.
-    await this.#copyAttributes(model, made, goal.path)
+    await this.#copyAttributes(model, made, goal.path, mode)
     this.#announce(goal, made)
     return made.ino
   }
@@ -93,18 +95,25 @@ export class RestoreWriter {
     this.#host.posix.watchers.events.changed('attributes', inode.ino)
   }
 
+  /** Takes the `closed` bits from the mode of an existing inode. */
+  async close(inode: Inode, closed: number, path: Buffer): Promise<void> {
+    if (inode.isLink || (inode.mode & closed) === 0) return
+    created(await this.#host.posix.setattr(inode.ino, { mode: closing(inode.mode, closed) & 0o7777 }), path)
+    this.#api.changed(inode)
+  }
+
   hasAttributes(model: Inode, inode: Inode): boolean {
     return hasModeAndOwner(model, inode) && this.#xattrChanges(model, inode).length === 0
   }
 
-  async #copyAttributes(model: Inode, inode: Inode, path: Buffer): Promise<void> {
+  async #copyAttributes(model: Inode, inode: Inode, path: Buffer, mode = model.mode): Promise<void> {
     const { posix } = this.#host
     for (const [name, value] of this.#xattrChanges(model, inode)) {
       const outcome = await posix.setXattr(inode.ino, name, value, 0, false)
       if (outcome !== '') throw fail(outcome, `cannot set the attributes of ${text(path)}`)
     }
-    if (inode.isLink || hasModeAndOwner(model, inode)) return
-    const { mode, uid, gid } = model
+    const { uid, gid } = model
+    if (inode.isLink || hasModeAndOwner({ mode, uid, gid }, inode)) return
     created(await posix.setattr(inode.ino, { mode: mode & 0o7777, uid, gid }), path)
   }
 
@@ -134,7 +143,7 @@ export function sibling({ parent, name, path }: Goal, other: Buffer): Goal {
   return { parent, name: other, path: Buffer.concat([path.subarray(0, path.length - name.length), other]) }
 }
 
-function hasModeAndOwner(a: Inode, b: Inode): boolean {
+function hasModeAndOwner(a: Permissions, b: Inode): boolean {
   return a.mode === b.mode && a.uid === b.uid && a.gid === b.gid
 }
 

@@ -92,7 +92,7 @@ class Restore {
     await this.#check(dir, top, goal)
     const journals = isFile ? await this.#checkJournals(await this.#source.placeOf(dir, top), goal) : []
     await this.#contents?.finish()
-    await restorer.restore(ino, names, to === undefined ? way : [], journals)
+    await restorer.restore(ino, names, { inos: way, isSame: to === undefined }, journals)
     return restorer.report
   }
 

@@ -21,8 +21,10 @@ import {
   type Suffix,
 } from '../tree/companions.js'
 import { markedName } from '../tree/conflict-name.js'
+import { foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
 import { ROOT_INO, S_IFMT, type Inode } from '../tree/inode.js'
 import type { ContentThen } from '../tree/past.js'
+import { closedByFolders, type Permissions } from '../tree/permissions.js'
 import type { Tree } from '../tree/tree.js'
 import { split, text, type PathApi } from '../vfs/path-api.js'
 import { RestoreWriter, sibling, type Goal, type WriterHost } from './restore-writer.js'
@@ -86,6 +88,10 @@ export class Restorer {
   readonly #restored = new Map<number, number>()
   /** Files with several names that turned out to equal a file of the source. Each can stand for only one. */
   readonly #adopted = new Set<number>()
+  /** The folders that were above the current file in the source. */
+  #formerFolders: Permissions[] = []
+  /** The permissions that the folders above the current file had before this restore reset them. */
+  readonly #resetFolders: Permissions[] = []
 
   constructor(api: PathApi, host: RestorerHost, source: Source, options: RestorerOptions) {
     this.#api = api
@@ -150,11 +156,19 @@ export class Restorer {
   }
 
   /**
-   * Restores `ino` at the path `names`. Missing parent folders are created like the inodes in `models`, which start
-   * with the root, or else like their own parent. `journals` are restored into the same folder.
+   * Restores `ino` at the path `names`. `way` has the inodes of its former path, from the root on. Missing parent
+   * folders are created like these if the path is the same, or else like their own parent. `journals` are restored into the
+   * same folder.
    */
-  async restore(ino: number, names: Buffer[], models: number[], journals: Named[] = []): Promise<void> {
+  async restore(
+    ino: number,
+    names: Buffer[],
+    way: { inos: number[]; isSame: boolean },
+    journals: Named[] = [],
+  ): Promise<void> {
     const goal = this.goal(names)
+    const models = way.isSame ? way.inos : []
+    const above = way.inos.slice(0, -1).map((dir) => permissionsOf(this.#host.tree, this.#source.inode(dir)))
     let parent = ROOT_INO
     let path: Buffer = EMPTY
     for (const [i, name] of names.slice(0, -1).entries()) {
@@ -164,6 +178,7 @@ export class Restorer {
       parent = there?.ino ?? (await this.#make({ parent, name, path }, models.at(i + 1) ?? (parent || ROOT_INO)))
     }
     const along = journalNames(journals.map(({ name }) => name))
+    this.#formerFolders = above
     await this.#bring(ino, { ...goal, parent }, along)
     for (const journal of journals) await this.#bring(journal.ino, sibling({ ...goal, parent }, journal.name), along)
   }
@@ -200,11 +215,17 @@ export class Restorer {
 
   async #directory(ino: number, goal: Goal, there: Inode | undefined): Promise<void> {
     const model = this.#source.inode(ino)
+    const { tree } = this.#host
+    const resets = this.#resetFolders.length
     if (there && this.#options.resetsFolders && !this.#writer.hasAttributes(model, there)) {
+      this.#resetFolders.push(permissionsOf(tree, there))
       await this.#change(goal, 'directories', () => this.#writer.setAttributes(model, there, goal.path))
     } else if (there) this.report.unchanged++
+    const own = permissionsOf(tree, model)
     const children = [...(await this.#source.list(ino))]
+    if (there) await this.#closeAdded(there.ino, children, goal.path)
     const parent = there?.ino ?? (await this.#make(goal, ino))
+    this.#formerFolders.push(own)
     const journals = journalNames(children.map(({ name }) => name))
     const byName = new Map(journals.size > 0 ? children.map((child) => [child.name.toString('latin1'), child.ino]) : [])
     for (const { name, ino: child } of children) {
@@ -213,6 +234,30 @@ export class Restorer {
       if (onSkipped && (await this.#isOutdatedJournal(child, at, byName))) onSkipped(at.path)
       else await this.#bring(child, at, journals)
     }
+    this.#formerFolders.pop()
+    this.#resetFolders.length = resets
+  }
+
+  /** The files that were added to a private folder must stay private when it gets a more open mode back. */
+  async #closeAdded(dir: number, restored: Named[], path: Buffer): Promise<void> {
+    const { tree } = this.#host
+    if (this.#resetFolders.length === 0 || this.#options.dryRun) return
+    const [known, added] = [new Set(restored.map(({ name }) => name.toString('latin1'))), new Array<number>()]
+    tree.list(tree.get(dir)!, 0, (name, ino) => known.has(name.toString('latin1')) || added.push(ino) > 0)
+    for (const ino of added) {
+      const inode = tree.get(ino)
+      if (inode) await this.#writer.close(inode, this.#closedIn(dir, inode, this.#resetFolders), path)
+    }
+  }
+
+  /** The bits that an inode must not have in the folder `dir`, if it was below the folders `left`. */
+  #closedIn(dir: number, inode: Inode, left = this.#formerFolders): number {
+    const { tree } = this.#host
+    return closedByFolders(permissionsOf(tree, inode), left, foldersFrom(tree, dir))
+  }
+
+  #create(goal: Goal, model: Inode): Promise<number> {
+    return this.#writer.make(goal, model, this.#closedIn(goal.parent, model))
   }
 
   /** Whether `ino` is a journal whose database does not come back, because a newer one has its name. */
@@ -245,7 +290,7 @@ export class Restorer {
       return
     }
     const create = async (at: Goal): Promise<number> => {
-      const made = file ?? (await this.#writer.make(at, this.#source.inode(ino)))
+      const made = file ?? (await this.#create(at, this.#source.inode(ino)))
       if (!isCurrent) await this.#writer.write(made, content(), goal.path)
       return file === undefined || isInPlace ? made : this.#writer.link(file, at)
     }
@@ -296,7 +341,7 @@ export class Restorer {
   /** Creates a folder or a special file. Returns 0 in a dry run. */
   async #make(goal: Goal, ino: number): Promise<number> {
     const model = this.#source.inode(ino)
-    return (await this.#change(goal, model.isDir ? 'directories' : 'files', () => this.#writer.make(goal, model))) ?? 0
+    return (await this.#change(goal, model.isDir ? 'directories' : 'files', () => this.#create(goal, model))) ?? 0
   }
 
   /** Counts a change, and makes it unless this is a dry run. */

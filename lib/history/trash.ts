@@ -116,7 +116,7 @@ export class Trash implements TrashApi {
       const content = source.content(source.inode(ino), goal.path)
       if (await isJournal(this.#host, suffix, content)) journals.push({ name: withSuffix(goal.name, suffix), ino })
     }
-    await restorer.restore(plan.top, names, to === undefined ? plan.path : [], journals)
+    await restorer.restore(plan.top, names, { inos: plan.path, isSame: to === undefined }, journals)
     return { ...restorer.report, startMs, skipped, skippedPaths, hasOlder, mayBeIncomplete }
   }
 

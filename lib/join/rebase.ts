@@ -21,6 +21,8 @@ import { INO_HIGH, type Op, type SetAttrOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import type { Database } from '../store/index/database.js'
 import { COMPANIONS, withSuffix } from '../tree/companions.js'
+import { closingOp, foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
+import { closedBy, closedByFolders } from '../tree/permissions.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { SNAPSHOT_XATTR, SystemFolder } from '../tree/system-folder.js'
@@ -69,6 +71,8 @@ class Rebase {
   /** What has been made for an inode of before, by earlier runs too; `isWhole`: with all that it had. */
   readonly #made = new Map<number, { ino: number; isWhole: boolean }>()
   readonly #noteMade
+  /** The files that have got contents which not everybody could read. */
+  readonly #guarded = new Set<number>()
   readonly #mayAppend: boolean
   readonly #keys: DriveKeys
   #ops = 0
@@ -285,6 +289,9 @@ class Rebase {
   #change(ino: number, now: Inode, place: Name | undefined): void {
     const was = this.#old.tree.get(ino)!
     const { fields, xattrs, base, appended, isAppended } = this.#changes.touched.get(ino)!
+    // Contents that this device has not seen must not be opened by its older idea of the permissions.
+    const isUnseen = () => (now.isDir ? !this.#old.now(ino) : !this.#wasSeen(now.version))
+    const theirs = fields.size + xattrs.size > 0 && isUnseen() ? permissionsOf(this.#m.tree, now) : undefined
     if (was.isFile && now.isFile && this.#changes.isChangedHere(was) && !this.#old.isEqual(was, now)) {
       // The version of a file does not tell all that was appended to it.
       const extends_ = base !== undefined && this.#old.isThere(base) && this.#old.number(base) === now.version && this.#old.wasSeen(now.version) && !(now.flags & WAS_APPENDED_TO)
@@ -302,6 +309,8 @@ class Rebase {
       this.#submit(op)
     }
     for (const name of xattrs.values()) this.#xattr(was, now, name)
+    if (theirs) this.#close(now, closedBy(permissionsOf(this.#m.tree, now), theirs))
+    if (fields.size + xattrs.size > 0 && this.#guarded.has(now.ino)) this.#keepPrivate(was, now)
   }
 
   /** Reapplies the attributes of an inode that has no known counterpart to the folder, or the equal file, at its path. */
@@ -417,6 +426,20 @@ class Rebase {
     this.#m.journal.touched()
   }
 
+  /** Call it before `now` gets the contents of `was`. It may have other permissions, or lie below more open folders. */
+  #keepPrivate(was: Inode, now: Inode): void {
+    const [old, { tree }] = [this.#old.tree, this.#m]
+    const subject = permissionsOf(tree, now)
+    const closed = closedBy(subject, permissionsOf(old, was)) | closedByFolders(subject, foldersFrom(old, was.parent), foldersFrom(tree, now.parent))
+    if (closed !== 0) this.#guarded.add(now.ino)
+    this.#close(now, closed)
+  }
+
+  #close(inode: Inode, closed: number): void {
+    const op = closingOp(this.#m.tree, inode, closed, this.#m.clock.now())
+    if (op) this.#submit(op)
+  }
+
   #xattr(was: Inode, now: Inode, name: Buffer): void {
     const value = this.#old.tree.getXattr(was, name) ?? null
     const there = this.#m.tree.getXattr(now, name)
@@ -426,12 +449,14 @@ class Rebase {
 
   #write(was: Inode, ino: number, { size, extents }: Content = { size: was.size, extents: this.#old.tree.rows.allExtents(was.ino) }): void {
     const ctime = { sec: was.ctime, nsec: was.ctimeNs }
+    this.#keepPrivate(was, this.#m.tree.get(ino)!)
     const base = () => this.#m.tree.get(ino)!.version
     for (const op of wholeContent({ ino, base, size, extents, chunk: (num) => this.#old.chunk(num), mtime: this.#time(was), ctime })) this.#submit(op)
   }
 
   #append(appends: readonly Append[], was: Inode, now: Inode): boolean {
     const { tree, log, journal } = this.#m
+    this.#keepPrivate(was, now)
     return reapplyAppends({
       old: this.#old.tree, now: tree, incarnationId: (i) => this.#old.log.incarnationId(i), chunk: (num) => this.#old.chunk(num), submit: (op) => void this.#submit(op),
       mayHaveCopies: [...this.#old.splits.values()].some(({ isExact }) => !isExact) || log.incarnations.some((id, inc) => inc !== journal.incarnation && this.#old.log.find(id) < 0),

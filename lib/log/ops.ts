@@ -73,8 +73,11 @@ export interface RenameOp extends SeenContent, Based {
   time: Time
 }
 
+/** With the feature `merge-3`, a change of permissions has the bits that its device saw (lib/tree/permission-changes.ts). */
+export interface SeenMode { formerMode?: number | undefined }
+
 /** Only fields that are present change. */
-export interface SetAttrOp {
+export interface SetAttrOp extends SeenMode {
   type: 'setattr'
   ino: number
   /** Permission bits, without the type. */
@@ -180,7 +183,7 @@ export interface StampOp { type: 'stamp'; ino: number; version: number; stamp: B
 export interface RecordOp { type: 'record'; action: 'create' | 'append' | 'delete'; name: Buffer; data: Buffer }
 
 /** value null: removed. */
-export interface XattrOp { type: 'xattr'; ino: number; name: Buffer; value: Buffer | null; mode?: number; ctime: Time }
+export interface XattrOp extends SeenMode { type: 'xattr'; ino: number; name: Buffer; value: Buffer | null; mode?: number; ctime: Time }
 
 export type Op = CreateOp | LinkOp | UnlinkOp | RenameOp | SetAttrOp | ContentOp | XattrOp | AuthorOp | AsideOp | CallOp | LockOp | EndOp | BlockOp | StampOp | RecordOp
 
@@ -198,6 +201,7 @@ const BASIS = 17
 /** The same for the rules, which precede the basis. Their flags are a uint, so later rules have room. */
 const RULES = 18
 const REVIVES = 1
+const FORMER_MODE = 2
 const BASED_TYPES = [TYPE.create, TYPE.link, TYPE.unlink, TYPE.rename, TYPE.content, APPEND]
 
 const RECORD_ACTIONS = ['create', 'append', 'delete'] as const
@@ -273,6 +277,11 @@ export function encodeOp(w: Writer, op: Op, codec: InodeCodec): void {
     w.byte(RULES)
     w.uint(op.rules.revives ? REVIVES : 0)
     if (op.rules.revives) putIno(w, op.rules.revives, codec)
+  }
+  if ('formerMode' in op && op.formerMode !== undefined) {
+    w.byte(RULES)
+    w.uint(FORMER_MODE)
+    w.uint(op.formerMode)
   }
   if ('basis' in op && op.basis) {
     w.byte(BASIS)
@@ -378,7 +387,9 @@ export function decodeAside(r: Reader): AsideOp {
 /** Reads one op; EIO for anything that no encoder writes. */
 export function decodeOp(r: Reader, codec: InodeCodec): Op {
   let type = r.byte()
-  const rules = type === RULES ? getRules(r, codec) : undefined
+  const flags = type === RULES ? r.uint() : undefined
+  if (flags === FORMER_MODE) return decodeWithFormerMode(r, codec)
+  const rules = flags === undefined ? undefined : getRules(flags, r, codec)
   if (rules) type = r.byte()
   const basis = type === BASIS ? decodeBasis(r, () => getIno(r, codec)) : undefined
   if (basis) type = r.byte()
@@ -390,8 +401,13 @@ export function decodeOp(r: Reader, codec: InodeCodec): Op {
   return op
 }
 
-function getRules(r: Reader, codec: InodeCodec): Rules {
-  const flags = r.uint()
+function decodeWithFormerMode(r: Reader, codec: InodeCodec): Op {
+  const [formerMode, type] = [r.uint(), r.byte()]
+  if (formerMode > 0o777 || (type !== TYPE.setattr && type !== TYPE.xattr)) throw fail('EIO', 'log entry: unknown merge rules')
+  return { ...decodeFields(type, r, codec) as SetAttrOp | XattrOp, formerMode }
+}
+
+function getRules(flags: number, r: Reader, codec: InodeCodec): Rules {
   if (flags === 0) return {}
   const revives = flags === REVIVES ? getIno(r, codec) : 0
   if (revives === 0) throw fail('EIO', 'log entry: unknown merge rules')

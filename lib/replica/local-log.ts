@@ -24,6 +24,8 @@ import { INO_HIGH, writtenAt, type ContentOp, type LinkOp, type Op, type RenameO
 import type { Admission } from './members/admission.js'
 import { S_IFREG } from '../log/fields.js'
 import type { Database } from '../store/index/database.js'
+import { closingOp } from '../tree/inode-permissions.js'
+import { ALL_READERS } from '../tree/permissions.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFDIR, S_IFLNK, S_IFMT, type Inode } from '../tree/inode.js'
 import { COPY_INO } from '../tree/merge.js'
@@ -399,10 +401,13 @@ export class LocalLog {
     const made = this.#ops.submitNow({ type: 'create', parent: parent.ino, name, ino: back, mode: was?.mode ?? S_IFREG | 0o600, uid, gid, rdev: was?.rdev ?? 0, time, ...target })
     if (made !== '') return undefined
     if (!was) return back
+    for (const n of was.flags & HAS_XATTRS ? tree.xattrNames(was) : []) this.#ops.submitNow({ type: 'xattr', ino: back, name: n, value: tree.getXattr(was, n)!, ctime: time })
+    // Its folder may have been private.
+    const closing = closingOp(tree, tree.get(back)!, isThere ? 0 : ALL_READERS, time)
+    if (closing) this.#ops.submitNow(closing)
     const chunk = (num: number) => ({ ...tree.rows.chunks.identity(num)!, num })
     const base = () => tree.get(back)!.version
     if (was.isFile) for (const op of wholeContent({ ino: back, base, size: (was.pending ?? was).size, extents: tree.rows.allExtents(was.ino), chunk, mtime: time, ctime: time })) this.#ops.submitNow(op)
-    for (const n of was.flags & HAS_XATTRS ? tree.xattrNames(was) : []) this.#ops.submitNow({ type: 'xattr', ino: back, name: n, value: tree.getXattr(was, n)!, ctime: time })
     return back
   }
 }

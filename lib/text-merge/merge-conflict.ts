@@ -3,7 +3,9 @@ import type { Conflict, MergePreview, Path } from '../api.js'
 import { fail } from '../errors.js'
 import type { Files } from '../file/files.js'
 import { inodeBelow, isInGitDirectory } from '../git/directories.js'
+import { permissionsOf } from '../tree/inode-permissions.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { letsOwnerIn, modeForBoth } from '../tree/permissions.js'
 import { blake3 } from '../util/blake3.js'
 import { conflictAt, keepsAside, type ConflictParts } from '../vfs/conflicts.js'
 import type { PathApi } from '../vfs/path-api.js'
@@ -48,10 +50,20 @@ export async function mergeConflict(
     throw fail('EINVAL', `${text(file)} has hard links, which a merge would separate; ${CHOOSE}`)
   const result = from === undefined ? preview.merged : await readText(paths, from, MAX_RESULT_BYTES)
   if (result === null) throw fail('EINVAL', `cannot merge ${text(file)}: ${preview.obstacle}; use --tool, or ${CHOOSE}`)
-  const merged = await paths.createUnnamed(file)
+  const [own, other] = [file, copy].map((one) => permissionsOf(host.tree, inodeAt(host, one)!))
+  if (letsOwnerIn(own, other))
+    throw fail(
+      'EINVAL',
+      `the conflict copy of ${text(file)} is private, and has another owner than the file; ${CHOOSE}`,
+    )
+  const merged = await paths.createUnnamed(file, 0o600)
   try {
     await merged.write(0, Buffer.from(result))
     await merged.sync()
+    check()
+    // The result takes over the permissions of the file.
+    const mode = modeForBoth(own, other)
+    if (mode !== own.mode) await paths.chmod(file, mode & 0o7777)
     await merged.place('replace', check)
   } finally {
     await merged.close()

@@ -44,10 +44,11 @@ export class BatchCopy {
     const created = to instanceof HostFiles ? new Set<Pair>() : await this.#createFolders(all)
     const pairs = all.filter((pair) => !created.has(pair))
     const folders = pairs.filter(({ stats }) => stats.type === 'directory')
+    // A local folder must stay writable until it has been renamed.
+    const readOnly = folders.filter((folder) => this.#isReadOnly(folder))
     try {
       await this.#build(pairs, links)
-      // A local folder must stay writable until it has been renamed.
-      if (!(to instanceof HostFiles)) await this.#setAttributes(folders.splice(0))
+      await this.#setAttributes(folders.filter((folder) => !this.#isReadOnly(folder)))
       await sync?.()
       const tops = pairs.filter(({ parent }) => !parent || !this.#built.has(parent))
       if (to instanceof HostFiles) skipOpenCopies(tops)
@@ -63,7 +64,7 @@ export class BatchCopy {
     } finally {
       for (const path of this.#temporaries.values()) await to.rm(path, { recursive: true, force: true }).catch(() => {})
     }
-    await this.#setAttributes(folders)
+    await this.#setAttributes(readOnly)
     await this.#restoreAll(this.#temporaries.keys())
   }
 

@@ -13,8 +13,11 @@
  */
 import type { Dirent, OnProgress, Path, Stats } from '../api.js'
 import { fail, ifThere, isDfsError, type DfsErrorCode } from '../errors.js'
+import { ACL_ACCESS } from '../tree/acl.js'
+import { closedBy, closing, modeForBoth } from '../tree/permissions.js'
 import { bytes as bytesOf } from '../vfs/paths.js'
 import { HostFiles, join, type Files } from './host.js'
+import { modeWith, permissionsAt, UNKNOWN_GID } from './private-copies.js'
 import { Group, Slots } from './slots.js'
 import { Gatherer, SMALL_FILE_BYTES } from './small-files.js'
 import { copyContent } from './sparse.js'
@@ -37,6 +40,10 @@ export interface CopyOptions {
   isRecursive: boolean
   /** Owners too: for root alone. */
   keepOwners: boolean
+  /** Without `keepOwners`: the groups of sources that count as the group of a new file. */
+  ownGids?: readonly number[]
+  /** Told once if an existing destination stays less readable than its source. */
+  onKeptPrivate?: (path: Path) => void
   /** Bits of the mode that are kept. */
   modeMask: number
   /** Which extended attributes are kept, by name; ACLs are system.posix_acl_*. */
@@ -75,6 +82,7 @@ export class Copier {
   /** What the copy of a directory has failed with: those beside it end, too. */
   #failure: { error: unknown } | undefined
   #isLossTold = false
+  #isPrivacyTold = false
 
   constructor(from: Files, to: Files, options: CopyOptions) {
     this.#from = from
@@ -99,8 +107,10 @@ export class Copier {
 
   /** Copies a stream to the file `target`, replacing it. */
   async fromStream(stream: AsyncIterable<Buffer>, target: Path): Promise<CopyReport> {
+    const there = await ifThere(this.#to.lstat(target))
+    const closed = there?.type === 'file' ? closedBy({ ...there, gid: UNKNOWN_GID }, await permissionsAt(this.#to, target, there)) : 0
     await this.#throughTemporary(target, async (temporary) => {
-      const file = await this.#to.open(temporary, 'wx', 0o644)
+      const file = await this.#to.open(temporary, 'wx', closing(0o644, closed))
       try {
         let offset = 0
         for await (const block of blocks(stream)) {
@@ -148,6 +158,27 @@ export class Copier {
     this.#count(bytes, source)
   }
 
+  /** The mode that a copy gets. If it cannot have the group of its source, that group's access does not pass to another. */
+  modeOf(stats: Stats): number {
+    const { keepOwners, ownGids, modeMask } = this.#options
+    return (keepOwners || (ownGids?.includes(stats.gid) ?? true) ? stats.mode : modeWith(stats, { gid: UNKNOWN_GID })) & modeMask
+  }
+
+  /** `stats` with a mode that lets nobody read `to` who cannot read what is `there` now. */
+  async over<T extends Stats>(source: Path, stats: T, to: Path, there: Stats | undefined): Promise<T> {
+    if (there?.type !== stats.type || stats.type === 'symlink') return stats
+    const { keepOwners, ownGids, onKeptPrivate } = this.#options
+    const existing = await permissionsAt(this.#to, to, there)
+    if (closedBy({ ...stats, gid: UNKNOWN_GID }, existing) === 0) return stats
+    const isSameGroup = stats.type === 'directory' || (ownGids?.includes(there.gid) ?? true)
+    const gid = keepOwners ? stats.gid : isSameGroup ? there.gid : UNKNOWN_GID
+    const closed = closedBy({ ...await permissionsAt(this.#from, source, stats), gid }, existing)
+    if ((this.modeOf(stats) & closed) === 0) return stats
+    if (!this.#isPrivacyTold) onKeptPrivate?.(to)
+    this.#isPrivacyTold = true
+    return { ...stats, mode: closing(stats.mode, closed) }
+  }
+
   /** Whether `to` has the extended attributes that a copy of `source` would get. */
   async hasXattrsOf(source: Path, stats: Stats, to: Path): Promise<boolean> {
     return stats.type === 'symlink' || stats.hasXattrs === false || hasSameXattrs(this.#from, source, this.#to, to, this.#options.keepsXattr)
@@ -157,6 +188,7 @@ export class Copier {
   async #one(source: Path, stats: Stats, to: Path): Promise<void> {
     this.#check()
     const there = await ifThere(this.#to.lstat(to))
+    stats = await this.over(source, stats, to, there)
     if (stats.type !== 'directory') {
       if (there?.type === 'directory') throw fail('EISDIR', `${to.toString()} is a folder, but ${source.toString()} is not; remove or rename one of them`)
       const key = linkKey(stats)
@@ -186,6 +218,16 @@ export class Copier {
       // A folder that belongs to another user can be writable, although its attributes are not.
       if (!isDfsError(error, 'EPERM')) throw error
     })
+  }
+
+  /** Makes an existing file or folder as private as `source`, whose contents it has or is going to get. */
+  async closeLike(source: Path, stats: Stats, to: Path, there: Stats): Promise<void> {
+    if (stats.type === 'symlink') return
+    const { keepOwners, ownGids } = this.#options
+    const [kept, wanted] = [await permissionsAt(this.#to, to, there), await permissionsAt(this.#from, source, stats)]
+    const isOwnGroup = !keepOwners && [wanted.gid, kept.gid].every((gid) => ownGids?.includes(gid))
+    const mode = modeForBoth(kept, isOwnGroup ? { ...wanted, gid: kept.gid } : wanted)
+    if (mode !== there.mode) await this.#to.chmod(to, mode & 0o7777)
   }
 
   /** At a path that does not exist. False if it is of a kind that cannot be copied. */
@@ -228,13 +270,16 @@ export class Copier {
   async copyAttributes(source: Path, stats: Stats, to: Path, ownBits = 0): Promise<void> {
     if (this.#options.keepOwners) await this.#to.chown(to, stats.uid, stats.gid)
     // While it may be written, and before chmod, which must have the last word where an ACL says something of the mode.
-    if (stats.type !== 'symlink' && stats.hasXattrs !== false) await this.#xattrs(source, to)
+    const lostAcl = stats.type !== 'symlink' && stats.hasXattrs !== false ? await this.#xattrs(source, to) : undefined
+    if (lostAcl) stats = { ...stats, mode: modeWith({ ...stats, acl: lostAcl }, { acl: undefined }) }
     // After chown, which clears bits. A symlink has no mode of its own.
-    if (stats.type !== 'symlink') await this.#to.chmod(to, (stats.mode & this.#options.modeMask) | ownBits)
+    if (stats.type !== 'symlink') await this.#to.chmod(to, this.modeOf(stats) | ownBits)
     await this.#to.utimes(to, stats.atimeMs, stats.mtimeMs)
   }
 
-  async #xattrs(source: Path, to: Path): Promise<void> {
+  /** Returns the access ACL if the copy could not get it. */
+  async #xattrs(source: Path, to: Path): Promise<Buffer | undefined> {
+    let lostAcl: Buffer | undefined
     for (const name of await this.#from.listXattrs(source)) {
       if (!this.#options.keepsXattr(name.toString('latin1'))) continue
       try {
@@ -242,10 +287,12 @@ export class Copier {
       } catch (error) {
         if (isDfsError(error, 'ENODATA')) continue // gone meanwhile
         if (!isDfsError(error) || !REFUSED.has(error.code)) throw error
+        if (name.equals(ACL_ACCESS)) lostAcl = await this.#from.getXattr(source, name)
         if (!this.#isLossTold) this.#options.onXattrsLost(`${source.toString()}: cannot set the extended attribute ${name.toString('latin1')} on the copy (${error.code})`)
         this.#isLossTold = true
       }
     }
+    return lostAcl
   }
 
   async #directory(source: Path, to: Path): Promise<void> {
@@ -284,9 +331,9 @@ export class Copier {
     if (stats.hasXattrs !== false && (await this.#from.listXattrs(source)).some((xattr) => this.#options.keepsXattr(xattr.toString('latin1')))) return false
     const data = await this.#small(source, stats.size)
     if (!data) return false
-    const { keepOwners, modeMask } = this.#options
-    const { uid, gid, mode, atimeMs, mtimeMs } = stats
-    const isTime = gatherer.add({ name, mode: mode & modeMask, atimeMs, mtimeMs, data, ...(keepOwners && { owner: { uid, gid } }) })
+    const { keepOwners } = this.#options
+    const { uid, gid, atimeMs, mtimeMs } = stats
+    const isTime = gatherer.add({ name, mode: this.modeOf(stats), atimeMs, mtimeMs, data, ...(keepOwners && { owner: { uid, gid } }) })
     this.report.files++
     this.#count(data.length, source)
     await isTime?.()

@@ -16,12 +16,15 @@ const TIME_STEPS_MS = [10, 1000, 2000]
 
 export interface Pair {
   readonly source: Path
-  readonly stats: Stats & { dev?: number }
+  /** Its mode is lowered if the destination is more private. */
+  stats: Stats & { dev?: number }
   readonly to: Path
   /** What the walk found at `to`, unless that has been set aside. */
   there: Stats | undefined
   /** Absent for a source that the user has named. */
   readonly parent?: Pair
+  /** It is a folder that the user has named for its contents. */
+  readonly isContents?: boolean
   /** Set once the pair has been given up. */
   skip?: Skip
   /** It belongs with other files (units.ts). A move removes these last, so that a resumed move sees all of them. */

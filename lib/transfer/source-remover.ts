@@ -10,6 +10,7 @@ import type { Files, HostFiles } from './host.js'
 import type { NeededFiles } from './needed-files.js'
 import { OpenFiles } from './open-files.js'
 import { hasSameTime, isSkipped, keepUnitsWhole, type Pair, type Skip } from './pairs.js'
+import { modeWith, UNKNOWN_GID } from './private-copies.js'
 
 const NEEDED: Skip = { reason: 'needed', text: 'dfs needs it to open, read or restore a drive' }
 const CONTESTED: Skip = { reason: 'differs', text: 'another source has a newer file for the same destination' }
@@ -133,6 +134,9 @@ export class SourceRemover {
     const { host, drive } = this.#p
     if (![0, stats.uid].includes(process.geteuid!()))
       return { reason: 'attributes', text: 'it was copied, but belongs to another user' }
+    const losesGroup = stats.type === 'file' && process.geteuid!() !== 0 && stats.gid !== process.getegid!()
+    if (losesGroup && modeWith(stats, { gid: UNKNOWN_GID }) !== stats.mode)
+      return { reason: 'attributes', text: 'it was copied, but its group cannot read the copy' }
     if (stats.type === 'symlink')
       return (await host.readlink(source)).equals(await drive.readlink(to)) ? undefined : CHANGED
     if (await hasSameXattrs(host, source, drive, to, (name) => !LABEL.test(name))) return undefined

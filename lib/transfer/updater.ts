@@ -50,7 +50,7 @@ export interface UpdateReport extends CopyReport {
   unchanged: number
 }
 
-type Top = Omit<Pair, 'there'> & { isContents: boolean }
+type Top = Omit<Pair, 'there'>
 
 export class Updater {
   readonly report: UpdateReport = { files: 0, directories: 0, symlinks: 0, bytes: 0, skipped: 0, unchanged: 0 }
@@ -100,10 +100,14 @@ export class Updater {
   }
 
   readonly #review: Walk['review'] = async (folder, children, copies) => {
-    const { dryRun } = this.#options
+    const { to, dryRun } = this.#options
     // The files of a private folder must stay private.
-    if (folder.there && copies.size === 0 && (children.size > 0 || folder.parent) && !dryRun)
+    if (folder.there && copies.size === 0 && (children.size > 0 || folder.parent) && !dryRun) {
+      // An interrupted run may have left a folder that nobody else can open. The user has chosen the mode of the target.
+      if (folder.isContents) await this.#keepPrivate(folder)
       await this.#refreshAttributes(folder)
+      folder.there = await (folder.isContents ? to.stat(folder.to) : to.lstat(folder.to))
+    }
     await reviewUnits(this.#unitRules(), folder, children, copies)
   }
 
@@ -147,7 +151,13 @@ export class Updater {
     if (dryRun) for (const { source } of due) await dryRun(source)
     else {
       const destination = { to, sync, copier: this.copier }
-      if (this.#options.replaces) await eachPair([...equal], (pair) => this.#refreshAttributes(pair))
+      const { replaces } = this.#options
+      if (replaces) await eachPair([...equal, ...due], (pair) => this.#keepPrivate(pair))
+      await eachPair([...equal], async (pair) => {
+        const isRefreshed = replaces && (await this.#refreshAttributes(pair))
+        if (remover && !isRefreshed && !pair.isContents)
+          await this.copier.closeLike(pair.source, pair.stats, pair.to, pair.there!)
+      })
       if (due.length > 0) await new BatchCopy(destination).run(due, links)
       if (mergingDrive) await protectCopies(mergingDrive, destination, [...equal])
     }
@@ -215,21 +225,30 @@ export class Updater {
     return links
   }
 
-  async #refreshAttributes(pair: Pair): Promise<void> {
+  async #keepPrivate(pair: Pair): Promise<void> {
+    pair.stats = await this.copier.over(pair.source, pair.stats, pair.to, pair.there)
+  }
+
+  /** Returns false if the destination keeps other attributes than those of the source. */
+  async #refreshAttributes(pair: Pair): Promise<boolean> {
     const { modeMask, keepOwners } = this.#options.copy
     const { source, stats, to } = pair
     const there = pair.there!
-    if (stats.type !== 'directory' && !hasSameTime(pair) && there.mtimeMs > stats.mtimeMs) return
+    if (stats.type !== 'directory' && !hasSameTime(pair) && there.mtimeMs > stats.mtimeMs) return false
     const isCurrent =
       hasSameTime(pair) &&
-      ((stats.mode ^ there.mode) & modeMask) === 0 &&
+      this.copier.modeOf(stats) === (there.mode & modeMask) &&
       (!keepOwners || (stats.uid === there.uid && stats.gid === there.gid)) &&
       (await this.copier.hasXattrsOf(source, stats, to))
-    if (isCurrent) return
+    if (isCurrent) return true
     const ownBits = stats.type === 'directory' ? there.mode & 0o7777 & ~modeMask : 0
-    await this.copier.copyAttributes(source, stats, to, ownBits).catch((error: unknown) => {
+    try {
+      await this.copier.copyAttributes(source, stats, to, ownBits)
+      return true
+    } catch (error) {
       if (!isDfsError(error, 'EPERM')) throw error
-    })
+      return false
+    }
   }
 
   #count(pair: Pair, isEqual: boolean, isLink: boolean): void {

@@ -6,6 +6,7 @@ import { splitSuffix } from './companions.js'
 import { isConflictName, plainName } from './conflict-name.js'
 import { S_IFDIR, S_IFMT, type Inode } from './inode.js'
 import { copyOf } from './merge/numbers.js'
+import { changesPermissions } from './permission-changes.js'
 import type { Rows } from './rows.js'
 import { describe, extentsOf } from './seen-file.js'
 import { SystemFolder } from './system-folder.js'
@@ -54,6 +55,11 @@ export class BasisNotes {
 
   /** Says by which rules an op of this device is to be merged. */
   addRules(op: Op): void {
+    if ((op.type === 'setattr' || op.type === 'xattr') && changesPermissions(op)) {
+      const inode = this.hasBegun('merge-3') ? this.#rows.get(op.ino) : undefined
+      // An op that is submitted again keeps the mode that its program saw.
+      if (inode || op.formerMode !== undefined) op.formerMode = inode && (op.formerMode ?? inode.mode & 0o777)
+    }
     if (!isBased(op)) return
     const revives = this.removalBefore(op)
     const rules = this.hasBegun('merge-3') ? (revives ? { revives } : {}) : undefined

@@ -22,9 +22,12 @@ import {
 } from '../log/ops.js'
 import type { Port } from '../util/port.js'
 import { earlierVersion, type EarlierVersion } from './earlier-version.js'
+import { permissionsOf } from './inode-permissions.js'
 import { NEVER_LINKED, ROOT_INO, type Inode } from './inode.js'
 import { LAST, type MergeOrder, type Position } from './merge-order.js'
 import type { Choice, Conflict, Extent, MergeState, Place, Replacement, Run, View, Wanted } from './merge/state.js'
+import { setMode } from './permission-changes.js'
+import type { Permissions } from './permissions.js'
 import type { Rows, Place as SealedPlace } from './rows.js'
 import { digestOf, extentsOf, hasSameContent, rootOf } from './seen-file.js'
 import { changed, stamp, type Outcome, type Tree, type TreeSealer } from './tree.js'
@@ -198,6 +201,18 @@ export class HorizonState implements MergeState {
 
   touch(inode: Inode): void {
     this.#rows.touch(inode)
+  }
+
+  get keepsPrivate(): boolean {
+    return this.#rules !== undefined
+  }
+
+  permissionsOf(inode: Inode): Permissions {
+    return permissionsOf(this.#tree, inode)
+  }
+
+  setMode(inode: Inode, mode: number): void {
+    setMode(this.#tree, inode, mode)
   }
 
   copyXattrs(from: Inode, to: Inode): void {

@@ -18,6 +18,7 @@ export const NEVER_LINKED = 1
 export const HAS_XATTRS = 2
 /** By an op that appends, once others took part. */
 export const WAS_APPENDED_TO = 4
+// The next six bits hold the ceiling of a directory (merge/privacy.ts).
 
 export const ROOT_INO = 1
 export { INO_HIGH }

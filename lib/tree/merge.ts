@@ -18,6 +18,7 @@ import type { DfsErrorCode } from '../errors.js'
 import type { Time } from '../clock.js'
 import { S_IFDIR, S_IFMT } from '../log/fields.js'
 import { INO_HIGH, type BasedOp, type ChunkRef, type ContentOp, type CreateOp, type LinkOp, type RenameOp, type SeenContent, type UnlinkOp } from '../log/ops.js'
+import { ACL_ACCESS } from './acl.js'
 import { MergeChoices } from './merge/choices.js'
 import { MergeCopies } from './merge/copies.js'
 import { linkedCopies, listCopies, listIfMarked } from './merge/listing.js'
@@ -25,6 +26,7 @@ import { MergeLogs } from './merge/logs.js'
 import { MergeMoves, type Move } from './merge/moves.js'
 import { MergeNames } from './merge/names.js'
 import { COPY_INO, copyOf } from './merge/numbers.js'
+import { admitContents, leaveDirectory, uniteDirectories } from './merge/privacy.js'
 import { MergeRemovals } from './merge/removals.js'
 import { MergeSaves } from './merge/saves.js'
 import { WAS_APPENDED_TO, type Appendix, type MergeInode as Inode, type MergeState, type Outcome, type View } from './merge/state.js'
@@ -103,7 +105,8 @@ export class Merge {
     const there = this.#state.at(parent, name)
     if (there) {
       const other = this.#state.get(there.ino)!
-      if (isDir && other.isDir && there.op >= 0) {
+      const acl = op.xattrs?.find(([xattr]) => xattr.equals(ACL_ACCESS))?.[1]
+      if (isDir && other.isDir && there.op >= 0 && uniteDirectories(this.#state, other, { ...op, acl }, name)) {
         // Two made the same directory: it is one.
         this.#state.setAlias(op.ino, other.ino)
         return ''
@@ -225,6 +228,7 @@ export class Merge {
       // Moved by another meanwhile: the later move is where it ends.
       const place = this.#state.placeOf(inode)
       if (place) source = { dir: this.#state.get(place.parent)!, name: place.name }
+      if (source && source.dir !== from) leaveDirectory(this.#state, inode, source.dir, to)
     }
     let name = op.newName
     let isBeside = false
@@ -274,7 +278,7 @@ export class Merge {
     if (op.basis && !op.unnamed) {
       const log = op.appends && this.#logs.successorOf(inode, op.basis, view)
       // Both get the lines: a program may still have the file open.
-      if (log) return this.#state.write(op, id, chunkNumber) || this.#append(log, { ...write, isSuperseded: false })
+      if (log && admitContents(this.#state, log, inode)) return this.#state.write(op, id, chunkNumber) || this.#append(log, { ...write, isSuperseded: false })
       this.#saves.edited(inode, op, id, view)
     }
     if (inode.nlink === 0 && !op.unnamed) {

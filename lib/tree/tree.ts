@@ -19,6 +19,7 @@ import type { Time } from '../clock.js'
 import { increment } from '../util/short-bytes.js'
 import { CompanionFiles } from './companion-files.js'
 import { globalIdOf, HAS_XATTRS, Inode, INO_HIGH, NEVER_LINKED, ROOT_INO, S_IFDIR, S_IFMT, WAS_APPENDED_TO } from './inode.js'
+import { mergePermissions } from './permission-changes.js'
 import type { Rows } from './rows.js'
 import type { Grave } from './undo-record.js'
 import { Signal } from '../util/signal.js'
@@ -409,6 +410,7 @@ export class Tree {
   #setattr(op: SetAttrOp): Outcome {
     const inode = this.rows.get(op.ino)
     if (!inode) return 'ENOENT'
+    if (op.formerMode !== undefined) return (mergePermissions(this, inode, op, (plain) => this.#setattr({ ...plain, formerMode: undefined })), '')
     this.rows.touch(inode)
     if (op.mode !== undefined) inode.mode = (inode.mode & S_IFMT) | (op.mode & 0o7777)
     if (op.uid !== undefined) inode.uid = op.uid
@@ -471,6 +473,7 @@ export class Tree {
   #xattr(op: XattrOp): Outcome {
     const inode = this.rows.get(op.ino)
     if (!inode) return 'ENOENT'
+    if (op.formerMode !== undefined) return (mergePermissions(this, inode, op, (plain) => this.#xattr({ ...plain, formerMode: undefined })), '')
     this.rows.touch(inode)
     if (op.value) this.putXattr(inode, op.name, op.value)
     else this.rows.setXattr(inode.ino, this.xattrKey(inode, op.name), null)

@@ -339,6 +339,8 @@ export class PathApi {
   async #takeOver(from: Inode, to: Inode, path: Path): Promise<void> {
     const { mode, uid, gid } = from
     if (to.uid !== uid || to.gid !== gid) await this.#want(this.posix.setattr(to.ino, { uid, gid }), path)
+    // An ACL that was inherited from the folder may let more people in.
+    await this.#ok(this.posix.setXattr(to.ino, ACL_ACCESS, this.tree.getXattr(from, ACL_ACCESS) ?? null, 0, false), path)
     if (to.mode !== mode) await this.#want(this.posix.setattr(to.ino, { mode: mode & 0o7777 }), path)
     const own = new Set(this.tree.xattrNames(to).map((name) => name.toString('latin1')))
     for (const name of this.tree.xattrNames(from)) {

@@ -379,6 +379,8 @@ export class Posix {
     if (!original) {
       const outcome = engine.submit(op)
       const follow = (known: Outcome) => (this.standIns?.attributesChanged(op.ino), known)
+      // A chmod can close the file's conflict copies too.
+      for (const copy of tree.rows.conflictsOf(op.ino) ?? []) this.watchers.tell(null, (w) => w.inodeChanged(copy, -1, 0))
       return typeof outcome === 'string' ? follow(outcome) : outcome.then(follow)
     }
     return replica.applyLocal(op) || (original.nlink > 0 ? engine.submit({ ...op, ino: original.ino }) : '')
@@ -426,7 +428,7 @@ export class Posix {
       const to = value && Buffer.from(value)
       return this.#later(ready, name, (copy) => this.setXattr(ino, copy, to, flags, killSgid))
     }
-    const op: Op = { type: 'xattr', ino, name: copyOf(name), value: value && Buffer.from(value), ctime: clock.now() }
+    const op: Op = { type: 'xattr', ino: inode.ino, name: copyOf(name), value: value && Buffer.from(value), ctime: clock.now() }
     if (name.equals(ACL_ACCESS) && value !== null) {
       const acl = aclMode(value)
       if (!acl) return 'EINVAL'

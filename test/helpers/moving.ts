@@ -4,13 +4,14 @@ import { dirname, join } from 'node:path'
 import { hostXattrs } from '../../bin/xattrs.js'
 import type { Drive } from '../../lib/drive.js'
 import { Comparer } from '../../lib/transfer/comparer.js'
+import type { CopyOptions } from '../../lib/transfer/copy.js'
 import { HostFiles } from '../../lib/transfer/host.js'
 import { NeededFiles } from '../../lib/transfer/needed-files.js'
 import { SourceRemover } from '../../lib/transfer/source-remover.js'
 import { Updater } from '../../lib/transfer/updater.js'
 
 const STEPS = ['mkdir', 'open', 'link', 'utimes', 'sync', 'rename', 'rm']
-const COPY = {
+export const COPY: Omit<CopyOptions, 'onSkip'> = {
   isRecursive: true,
   keepOwners: false,
   modeMask: 0o7777,

@@ -167,7 +167,7 @@ test('a repair gives all devices one tree, and both versions survive', async (t)
     ['bert', 'different', ['/docs/both', '/docs/on-bert', '/on-anna']],
     ['cleo', 'same', []],
   ])
-  const [command, id] = /dfs fsck --accept-repair (\w+)/.exec(comparisons!.find(({ reason }) => reason)!.reason!)!
+  const [command, id] = /fsck --accept-repair (\w+)/.exec(comparisons!.find(({ reason }) => reason)!.reason!)!
   t.ok((await bert.dfs(['status'])).stdout.replace(/\s+/g, ' ').includes(command))
   t.is((await bert.dfs(['fsck', '--accept-repair', id])).code, 0)
   await sameTree(anna, bert, cleo)

@@ -140,3 +140,24 @@ test('diff, --merge and --tool work after a restart', async (t) => {
   t.alike((await fs.readdir(a.dir)).sort(), ['f', 'g'])
   for (const name of ['f', 'g']) t.ok((await fs.readFile(a.path(name), 'utf8')) === long + MERGED)
 })
+
+test('a merge keeps a file private or executable if either side was', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  const modes = { '/settings': 0o600, '/script': 0o755 }
+  const replace = async (drive: Drive, text: string, modeOf: (path: string) => number) => {
+    for (const path of Object.keys(modes)) {
+      await drive.fs.writeFile('/tmp', text, { mode: modeOf(path) })
+      await drive.rename('/tmp', path)
+    }
+  }
+  await group.write((a) => replace(a, BASE, () => 0o644))
+  await group.write(
+    (a) => replace(a, ANNA, (path) => modes[path as keyof typeof modes]),
+    (b) => replace(b, BERT, () => 0o644),
+  )
+  const [anna] = group.drives
+  for (const [path, mode] of Object.entries(modes)) {
+    await merge(anna, path)
+    t.alike([await get(anna, path), (await anna.stat(path)).mode & 0o777], [MERGED, mode])
+  }
+})

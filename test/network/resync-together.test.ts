@@ -56,3 +56,28 @@ test('a device that resyncs after the author brings back no outdated versions', 
   await household.comeBack(lap, { resyncs: true })
   t.alike(await filesOf(lap), { edited: 'three', saved: 'two' })
 })
+
+test('a resync makes nothing readable to more people', async (t) => {
+  const household = new Household(t)
+  const [home, lap] = [await household.add('home'), await household.add('lap')]
+  await writeFiles(home.drive, { '/settings': 'one' })
+  await home.drive.waitPlaced()
+  await household.setAside(home, await household.leave(lap))
+  await home.drive.chmod('/settings', 0o600)
+  await home.drive.mkdir('/of-home', { mode: 0o700 })
+  await home.drive.mkdir('/of-lap', { mode: 0o755 })
+  await writeFiles(home.drive, { '/settings': 'password' })
+  await household.leave(home)
+  await household.comeBack(lap)
+  await lap.drive.chmod('/settings', 0o755)
+  for (const folder of ['/of-home', '/of-lap']) await lap.drive.mkdir(folder, { mode: 0o700 })
+  await lap.drive.chmod('/of-home', 0o755)
+  await writeFiles(lap.drive, { '/of-lap/diary': 'secret' })
+  await household.leave(lap)
+  await household.comeBack(home)
+  await household.comeBack(lap, { resyncs: true })
+  const modes = ['/settings', '/of-home', '/of-lap/diary'].map(
+    async (path) => (await lap.drive.stat(path)).mode & 0o777,
+  )
+  t.alike(await Promise.all(modes), [0o700, 0o700, 0o600])
+})

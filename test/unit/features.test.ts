@@ -164,8 +164,22 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
     t.is(ruled.take().toString('hex'), `${prefix}1180${link}`)
     t.alike(decodeOp(new Reader(Buffer.from(`${prefix}1180${link}`, 'hex')), codec), { ...revised, rules })
   }
+  const chmod = {
+    type: 'setattr',
+    ino: INO_HIGH + 9,
+    mode: 0o600,
+    ctime: { sec: 1, nsec: 0 },
+    formerMode: 0o644,
+  } as const
+  const [seen, plain] = [new Writer(), new Writer()]
+  encodeOp(seen, chmod, codec)
+  encodeOp(plain, { ...chmod, formerMode: undefined }, codec)
+  const encoded = `1202a403${plain.take().toString('hex')}`
+  t.is(seen.take().toString('hex'), encoded)
+  t.alike(decodeOp(new Reader(Buffer.from(encoded, 'hex')), codec), chmod)
   const malformed = {
-    'unknown rules': `1202${link}`,
+    'unknown rules': `1204${link}`,
+    'a former mode of another op': `120200${link}`,
     'rules after the basis': `11001200${link}`,
     'rules of another op': '12000800',
     'appended lines without a file': `1102${link}`,

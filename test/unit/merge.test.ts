@@ -602,7 +602,7 @@ rule('of attributes the last writer of each counts', (t, w, later) => {
   set(p.earlier, 'user.two', 'early')
   const d = w.meet()
   const inode = d.t.tree.get(ino)!
-  t.alike([inode.mode & 0o777, inode.uid, inode.gid, inode.atime, inode.mtime, inode.mtimeNs, inode.ctime, inode.ctimeNs], [0o640, 7, 9, 3, 4, 2, 9, 0])
+  t.alike([inode.mode & 0o777, inode.uid, inode.gid, inode.atime, inode.mtime, inode.mtimeNs, inode.ctime, inode.ctimeNs], [0o600, 7, 9, 3, 4, 2, 9, 0])
   t.alike(['one', 'two'].map((n) => d.t.tree.getXattr(inode, Buffer.from(`user.${n}`))!.toString()), ['late', 'early'])
 })
 

@@ -280,8 +280,10 @@ test('a deletion whose beginning has expired is reported as incomplete', async (
   await drive.rm('/d/a')
   wait(500)
   await removeTree(drive, '/d')
-  wait(30 * 24 * HOUR - 250)
-  await drive.retention.sweep()
+  for (let step = 1; step <= 60; step++) {
+    wait(12 * HOUR - (step === 60 ? 250 : 0))
+    await drive.retention.sweep()
+  }
   const { files, mayBeIncomplete } = await drive.undelete('/d')
   t.alike([files, mayBeIncomplete], [1, true])
 })

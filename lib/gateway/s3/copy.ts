@@ -1,4 +1,6 @@
 /** CopyObject, and the source of UploadPartCopy. A copy shares the extents of its source. */
+import { permissionsOf } from '../../tree/inode-permissions.js'
+import { closedBy } from '../../tree/permissions.js'
 import type { FastifyReply } from 'fastify'
 import type { UnnamedFile } from '../../api.js'
 import { percentDecode } from '../../util/percent.js'
@@ -101,8 +103,11 @@ export async function copyObject(call: Call, bucket: string, key: string): Promi
     if (table) await file.setXattr(PART_TABLE, table)
     if (inode.isFile) await cloneSource(call, source, file, 0, stats.size)
   }
+  // The copy may get another group, so it is public only if its source is.
+  const isPublic = closedBy({ mode: inode.mode, uid: 0, gid: -1 }, permissionsOf(tree.tree, inode)) === 0
+  const mode = isPublic ? undefined : 0o600
   const { mtimeMs } = await onTheWay(tree, drive, bucket, key, () =>
-    storeClone(tree, path, note, fill, (file, whole) => placeObject(call, path, file, whole)),
+    storeClone(tree, path, note, fill, (file, whole) => placeObject(call, path, file, whole), mode),
   )
   await settle(gateway.host.drive, 'names')
   return answer(mtimeMs, note)

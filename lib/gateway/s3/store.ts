@@ -56,8 +56,9 @@ export async function storeClone<T>(
   note: Note,
   fill: (file: UnnamedFile) => Promise<void>,
   finish: Finish<T>,
+  mode?: number,
 ): Promise<T> {
-  const file = await drive.createUnnamed(path)
+  const file = await drive.createUnnamed(path, mode)
   try {
     await fill(file)
     return await finish(file, await annotate(file, note))

@@ -70,6 +70,8 @@ export class MergeCopies {
     copy.mode = original?.mode ?? S_IFREG | 0o600
     copy.uid = like.uid
     copy.gid = like.gid
+    // Without its ACL, the group would get the permissions of the ACL's mask.
+    if (original && state.keepsPrivate) state.copyXattrs(original, copy)
     // The copy depends on this inode, so it belongs to the op's footprint.
     state.touch(like)
     if (before) {

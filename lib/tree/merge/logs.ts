@@ -8,6 +8,7 @@ import type { Time } from '../../clock.js'
 import type { Basis } from '../../log/basis.js'
 import { sizeOf, split } from './contents.js'
 import { isCopyNumber } from './numbers.js'
+import { admitContents } from './privacy.js'
 import { WAS_APPENDED_TO, type Conflict, type MergeInode, type MergeState, type View } from './state.js'
 import type { MergeSteps } from './steps.js'
 
@@ -35,6 +36,7 @@ export class MergeLogs {
       .filter((other) => other.nlink === 1 && sizeOf(other) > 0 && state.rootOf(other) === 0)
       .map((other) => ({ other, parts: split(state, other, view) }))
       .filter(({ parts }) => parts.seen.size === 0)
+      .filter(({ other }) => admitContents(state, log, other))
     if (others.length === 0) return
     state.touch(log)
     log.flags |= WAS_APPENDED_TO

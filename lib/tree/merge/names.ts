@@ -1,6 +1,7 @@
 /** The steps by which a merge restores removed files and directories, and moves files aside. */
 import type { Time } from '../../clock.js'
 import { conflictName } from '../conflict-name.js'
+import { leaveDirectory, uniteDirectories } from './privacy.js'
 import { authorOf, ROOT_INO, type MergeInode, type MergeState } from './state.js'
 
 /** Maximum number of ancestor directories that are restored. */
@@ -28,7 +29,10 @@ export class MergeNames {
     const grave = this.#state.graveOf(inode)
     let dir = grave && grave.name.length > 0 && depth < MAX_RESURRECTED ? this.#state.get(grave.parent) : undefined
     let name = dir ? grave!.name : Buffer.from('recovered')
-    if (!dir?.isDir || (inode.isDir && this.#state.isWithin(dir, inode))) dir = this.#state.get(ROOT_INO)!
+    if (!dir?.isDir || (inode.isDir && this.#state.isWithin(dir, inode))) {
+      dir = this.#state.get(ROOT_INO)!
+      leaveDirectory(this.#state, inode, undefined, dir)
+    }
     if (dir.nlink === 0) {
       this.resurrect(dir, id, time, depth + 1)
       dir = this.#state.get(dir.ino)!
@@ -37,7 +41,7 @@ export class MergeNames {
     let beside = false
     if (there) {
       const other = this.#state.get(there.ino)!
-      if (inode.isDir && other.isDir) {
+      if (inode.isDir && other.isDir && uniteDirectories(this.#state, other, this.#state.permissionsOf(inode), name)) {
         // The directory was created again meanwhile, so the old number becomes an alias of the new one.
         this.#state.setAlias(inode.ino, other.ino)
         return

@@ -9,6 +9,7 @@ import type { Time } from '../../clock.js'
 import type { DfsErrorCode } from '../../errors.js'
 import type { ChunkRef, ContentOp, CreateOp, Op } from '../../log/ops.js'
 import type { Inode } from '../inode.js'
+import type { Permissions } from '../permissions.js'
 
 export { authorOf, ROOT_INO, WAS_APPENDED_TO } from '../inode.js'
 
@@ -141,6 +142,11 @@ export interface MergeState {
   setAlias(ino: number, target: number): void
   /** Call it before you assign to a field of an inode that is not new. */
   touch(inode: MergeInode): void
+  /** Whether the rules in privacy.ts apply to the current op. */
+  readonly keepsPrivate: boolean
+  permissionsOf(inode: MergeInode): Permissions
+  /** Also adjusts the ACL. */
+  setMode(inode: MergeInode, mode: number): void
   copyXattrs(from: MergeInode, to: MergeInode): void
   conflictOf(ino: number): Conflict | undefined
   setConflict(ino: number, to: Conflict | null): void

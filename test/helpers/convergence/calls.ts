@@ -108,6 +108,7 @@ function open(d: Device, ino: number | undefined): boolean {
 export const CALLS: Record<string, Call> = {
   create: making(S_IFREG | 0o644),
   mkdir: making(S_IFDIR | 0o755),
+  mkprivate: making(S_IFDIR | 0o700),
   write: writing(() => ({ cut: 0 })),
   patch: writing((size) => ({ size: Math.max(size, LINE_BYTES) })),
   append: writing(() => ({ appends: true })),

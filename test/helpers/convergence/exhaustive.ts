@@ -34,6 +34,14 @@ export const FAMILIES: Record<string, Family> = {
   },
   moves: { start: FILE, calls: 'mv f g, mv f f~, create g, write g 1, rm g' },
   unnamed: { start: `${FILE}, 1 tmpfile, 2 tmpfile`, calls: 'append @, ln @ g, mv g f, patch f' },
+  'private-folders': {
+    start: `${FILE} &, 1 mkprivate e`,
+    calls: 'mkdir d, mkprivate d, chmod d 0o755, mv f e/f, mv f g, chmod e 0o755',
+  },
+  'private-files': {
+    start: `${FILE}, 1 sync, 1 write f 2, 2 write f 3`,
+    calls: 'chmod f 0o600, chmod f 0o755, write f, mv 0 g, chmod 0 0o644',
+  },
   folders: { start: '1 mkdir d &, 1 mkdir e', calls: 'mkdir d, rm d, create d/f, rm d/f, mv d e/d, mv e d/e' },
 }
 

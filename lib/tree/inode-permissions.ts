@@ -1,0 +1,39 @@
+/** Reads and lowers the permissions of inodes in a tree. permissions.ts decides by how much. */
+import type { Time } from '../clock.js'
+import type { SetAttrOp, XattrOp } from '../log/ops.js'
+import { ACL_ACCESS, chmodAcl } from './acl.js'
+import { ROOT_INO, type Inode } from './inode.js'
+import { closing, type Permissions } from './permissions.js'
+
+export interface PermissionsTree {
+  get(ino: number): Inode | undefined
+  getXattr(inode: Inode, name: Buffer): Buffer | undefined
+}
+
+export function permissionsOf(tree: PermissionsTree, inode: Inode): Permissions {
+  const { mode, uid, gid } = inode
+  return { mode, uid, gid, acl: tree.getXattr(inode, ACL_ACCESS) }
+}
+
+/** The permissions of a folder, and of those above it. */
+export function foldersFrom(tree: PermissionsTree, ino: number): Permissions[] {
+  const folders = new Set<Inode>()
+  for (let at = tree.get(ino); at && !folders.has(at); at = at.ino === ROOT_INO ? undefined : tree.get(at.parent))
+    folders.add(at)
+  return [...folders].map((folder) => permissionsOf(tree, folder))
+}
+
+/** The op that takes the `closed` bits from an inode, unless it has none of them. */
+export function closingOp(
+  tree: PermissionsTree,
+  inode: Inode,
+  closed: number,
+  ctime: Time,
+): SetAttrOp | XattrOp | undefined {
+  if (inode.isLink || (inode.mode & closed) === 0) return undefined
+  const [{ ino }, mode] = [inode, closing(inode.mode, closed) & 0o7777]
+  const acl = tree.getXattr(inode, ACL_ACCESS)
+  return acl
+    ? { type: 'xattr', ino, name: ACL_ACCESS, value: chmodAcl(acl, mode), mode, ctime }
+    : { type: 'setattr', ino, mode, ctime }
+}

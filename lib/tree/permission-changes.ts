@@ -1,0 +1,67 @@
+/**
+ * Applies a change of mode, owner or ACL that has `formerMode` (docs/internals/merging.md, "Permissions"). It does not undo
+ * a restriction that its device had not seen. It reads only the inode and its named copies, and records all of them as
+ * changed, so it needs no horizon.
+ */
+import type { SetAttrOp, XattrOp } from '../log/ops.js'
+import { ACL_ACCESS, aclMode, chmodAcl } from './acl.js'
+import { S_IFMT, type Inode } from './inode.js'
+import { isCopyNumber } from './merge/numbers.js'
+import { ceilingOf, withCeiling } from './merge/privacy.js'
+import { ALL_READERS, closing, readingBits } from './permissions.js'
+import type { Rows } from './rows.js'
+
+export interface ChangedTree {
+  readonly rows: Rows
+  getXattr(inode: Inode, name: Buffer): Buffer | undefined
+  putXattr(inode: Inode, name: Buffer, value: Buffer): void
+}
+
+export function changesPermissions(op: SetAttrOp | XattrOp): boolean {
+  return op.type === 'xattr' ? op.name.equals(ACL_ACCESS) : (op.mode ?? op.uid ?? op.gid) !== undefined
+}
+
+/** `apply` makes a change as it is. */
+export function mergePermissions<Op extends SetAttrOp | XattrOp>(
+  tree: ChangedTree,
+  inode: Inode,
+  op: Op,
+  apply: (op: Op) => void,
+): void {
+  const { rows } = tree
+  const formerMode = op.formerMode!
+  const wanted = op.mode ?? (op.type === 'xattr' && op.value ? aclMode(op.value)?.bits : undefined)
+  let closed = formerMode & ~inode.mode
+  // An op that names an alias was made without knowledge of the files in the other folder.
+  const ceiling = op.ino === inode.ino ? 0 : ceilingOf(inode)
+  if (ceiling !== 0 && changesClasses(tree, inode, op)) {
+    rows.touch(inode)
+    inode.flags = withCeiling(inode.flags, ALL_READERS)
+    if (op.type === 'setattr') apply({ ...op, uid: undefined, gid: undefined })
+    closed = ALL_READERS
+  } else apply(op)
+  setMode(tree, inode, closing(inode.mode, closed | ceiling))
+
+  // An earlier version may have moved into a copy before its author made the file private.
+  const removed = formerMode & ~(wanted ?? formerMode) & readingBits(inode.mode)
+  for (const ino of removed !== 0 && inode.nlink > 0 ? (rows.conflictsOf(inode.ino) ?? []) : []) {
+    const copy = isCopyNumber(ino) ? rows.get(ino) : undefined
+    if (copy && copy.nlink > 0) setMode(tree, copy, closing(copy.mode, removed))
+  }
+}
+
+/** Whether the op changes which users the bits of the mode apply to. */
+function changesClasses(tree: ChangedTree, inode: Inode, op: SetAttrOp | XattrOp): boolean {
+  if (op.type === 'setattr') return (op.uid ?? inode.uid) !== inode.uid || (op.gid ?? inode.gid) !== inode.gid
+  const entriesOf = (acl: Buffer | null | undefined): Buffer => (acl ? chmodAcl(acl, 0) : Buffer.alloc(0))
+  return !entriesOf(op.value).equals(entriesOf(tree.getXattr(inode, ACL_ACCESS)))
+}
+
+/** The kernel checks the ACL instead of the mode, so both must agree. */
+export function setMode(tree: ChangedTree, inode: Inode, mode: number): void {
+  tree.rows.touch(inode)
+  inode.mode = (inode.mode & S_IFMT) | (mode & 0o7777)
+  const acl = tree.getXattr(inode, ACL_ACCESS)
+  const matching = acl && chmodAcl(acl, mode)
+  if (matching && !matching.equals(acl)) tree.putXattr(inode, ACL_ACCESS, matching)
+}

@@ -1,0 +1,103 @@
+/** Restores, copies and moves make nothing readable to more people. */
+import test from 'brittle'
+import { chmodSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import type { Drive } from '../../lib/drive.js'
+import { Copier } from '../../lib/transfer/copy.js'
+import { HostFiles, type Files } from '../../lib/transfer/host.js'
+import { ACL_ACCESS, ACL_DEFAULT } from '../../lib/tree/acl.js'
+import { COPY, moveIn, plant, updateCopy } from '../helpers/moving.js'
+import { scratchDir } from '../helpers/scratch.js'
+import { newDrive } from '../helpers/snapshots.js'
+
+/** u::rw, u:5:r, g::-, m::r, o::- */
+const ONE_READER = Buffer.from(
+  Uint16Array.of(2, 0, 1, 6, 0, 0, 2, 4, 5, 0, 4, 0, 0, 0, 16, 4, 0, 0, 32, 0, 0, 0).buffer,
+)
+
+const octal = ({ mode }: { mode: number }): string => (mode & 0o777).toString(8)
+const modesIn = async (drive: Drive, ...paths: string[]): Promise<string[]> =>
+  Promise.all(paths.map(async (path) => octal(await drive.lstat(path))))
+const copier = (from: Files, to: Files, ownGids?: number[]): Copier =>
+  new Copier(from, to, { ...COPY, ownGids, onSkip() {} })
+
+test('a move keeps the stricter permissions of a file or folder that the drive has already', async (t) => {
+  for (const replaces of [false, true]) {
+    const [drive, dir] = [await newDrive(t), scratchDir(t)]
+    const files = { secret: '1', script: '2', closed: '3', 'folder/old': '4' }
+    await moveIn(drive, [plant(dir, files)])
+    await drive.chmod('/closed', 0o600)
+    plant(dir, { ...files, 'folder/new': '5' })
+    for (const [name, mode] of Object.entries({ secret: 0o600, script: 0o755, folder: 0o700 }))
+      chmodSync(join(dir, name), mode)
+    t.alike(await moveIn(drive, [`${dir}/`], { replaces }), [])
+    t.alike(await modesIn(drive, '/secret', '/script', '/closed', '/folder'), ['600', '755', '600', '700'])
+  }
+})
+
+test('no copy or update opens a destination that exists', async (t) => {
+  const [drive, dir] = [await newDrive(t), scratchDir(t)]
+  await drive.chmod('/', 0o755)
+  await drive.mkdir('/folder')
+  for (const path of ['/same', '/changed', '/folder/f']) await drive.fs.writeFile(path, '1', { mode: 0o644 })
+  await updateCopy(drive, `${dir}/`)
+  for (const name of ['same', 'changed']) chmodSync(join(dir, name), 0o600)
+  chmodSync(join(dir, 'folder'), 0o750)
+  await drive.fs.writeFile('/changed', 'longer')
+  const modes = (): string[] => ['', 'same', 'changed', 'folder'].map((name) => octal(statSync(join(dir, name))))
+  await updateCopy(drive, `${dir}/`)
+  t.alike(modes(), ['700', '600', '600', '750'])
+  await copier(drive, new HostFiles()).copy(['/same', '/changed', '/folder'], dir)
+  t.alike(modes(), ['700', '600', '600', '750'])
+  await drive.chmod('/same', 0o600)
+  await copier(new HostFiles(), drive).fromStream(Readable.from([Buffer.from('2')]), '/same')
+  t.alike(await modesIn(drive, '/same'), ['600'])
+})
+
+test('a copy that loses its group or its ACL does not pass their access on', async (t) => {
+  const [drive, dir] = [await newDrive(t), scratchDir(t)]
+  for (const name of ['own', 'foreign', 'acl']) await drive.fs.writeFile(`/${name}`, '1', { mode: 0o640 })
+  await drive.chown('/foreign', 0, 77)
+  await drive.setXattr('/acl', ACL_ACCESS, ONE_READER)
+  // Without its addon, HostFiles stores no extended attributes.
+  await copier(drive, new HostFiles(), [(await drive.stat('/own')).gid]).copy(['/own', '/foreign', '/acl'], dir)
+  t.alike(
+    ['own', 'foreign', 'acl'].map((name) => octal(statSync(join(dir, name)))),
+    ['640', '600', '600'],
+  )
+})
+
+test('a file that replaces another does not keep the ACL that it has inherited', async (t) => {
+  const drive = await newDrive(t)
+  await drive.fs.writeFile('/f', '1', { mode: 0o640 })
+  await drive.setXattr('/', ACL_DEFAULT, ONE_READER)
+  const file = await drive.createUnnamed('/f')
+  await file.place('replace').finally(() => file.close())
+  t.alike([await modesIn(drive, '/f'), await drive.listXattrs('/f')], [['640'], []])
+})
+
+test('a restore keeps the protection that a private folder gave', async (t) => {
+  const drive = await newDrive(t)
+  await drive.setConfig('retention', '1d')
+  await drive.mkdir('/private/sub', { recursive: true })
+  await drive.mkdir('/open/sub', { recursive: true })
+  await drive.chmod('/private', 0o700)
+  for (const path of ['/private/diary', '/private/sub/note']) await drive.fs.writeFile(path, '1', { mode: 0o644 })
+  await drive.createSnapshot('first')
+  await drive.restore('/private/diary', { snapshot: 'first', to: '/diary' })
+  await drive.restore('/private/sub', { snapshot: 'first', to: '/sub' })
+  await drive.restore('/private', { snapshot: 'first', to: '/whole' })
+  t.alike(await modesIn(drive, '/diary', '/sub', '/sub/note'), ['600', '700', '644'])
+  t.alike(await modesIn(drive, '/whole', '/whole/diary'), ['700', '644'])
+
+  await drive.rm('/private', { recursive: true })
+  await drive.mkdir('/private')
+  await drive.undelete('/private/diary')
+  t.alike(await modesIn(drive, '/private', '/private/diary'), ['755', '600'])
+
+  await drive.chmod('/open', 0o700)
+  await drive.fs.writeFile('/open/sub/added', '1', { mode: 0o644 })
+  await drive.restore('/open', { snapshot: 'first' })
+  t.alike(await modesIn(drive, '/open', '/open/sub', '/open/sub/added'), ['755', '755', '600'])
+})
