@@ -31,8 +31,29 @@ export function* foldersUpFrom(tree: Tree, ino: number): Generator<Inode> {
 
 /** Whether the folder is a repository, bare or not, or holds the state of a linked work tree. */
 export function isGitDirectory(tree: Tree, dir: Inode): boolean {
-  const has = (name: string): boolean => inodeBelow(tree, dir, name) !== undefined
-  return has('HEAD') && ((has('objects') && has('refs')) || has('commondir'))
+  return commonDirOf(tree, dir) !== undefined
+}
+
+/**
+ * The git directory that has the objects and branches of `dir`: `dir` itself, or for a linked work tree, the repository
+ * that has it in its folder `worktrees`. The path in `commondir` is never followed. Undefined for any other folder.
+ */
+export function commonDirOf(tree: Tree, dir: Inode): Inode | undefined {
+  if (!inodeBelow(tree, dir, 'HEAD')) return undefined
+  if (isRepository(tree, dir)) return dir
+  const above = inodeBelow(tree, dir, 'commondir') && inodeBelow(tree, dir, '../..')
+  return above && inodeBelow(tree, above, 'worktrees')?.ino === dir.parent && isRepository(tree, above)
+    ? above
+    : undefined
+}
+
+function isRepository(tree: Tree, dir: Inode): boolean {
+  return inodeBelow(tree, dir, 'HEAD') !== undefined && hasFolder(tree, dir, 'objects') && hasFolder(tree, dir, 'refs')
+}
+
+/** A symlink counts, as it does for git. A file does not, so the visitor of an upload link cannot make a repository. */
+function hasFolder(tree: Tree, dir: Inode, name: string): boolean {
+  return inodeBelow(tree, dir, name)?.isFile === false
 }
 
 /** Finds the git directories of many folders. Use it only while the tree does not change. */
@@ -79,7 +100,7 @@ export function isInGitDirectory(tree: Tree, ino: number): boolean {
   for (const dir of foldersUpFrom(tree, ino)) {
     const has = (name: string): boolean => inodeBelow(tree, dir, name) !== undefined
     const name = nameOf(tree, dir)
-    if ((name.endsWith('.git') && !has('.git')) || (has('HEAD') && has('refs'))) return true
+    if ((name.endsWith('.git') && !has('.git')) || (has('HEAD') && hasFolder(tree, dir, 'refs'))) return true
     if (name === 'refs' && dir.ino === ino) return true
   }
   return false

@@ -1,48 +1,119 @@
-/** Parsers for the files of a git directory. Texts and names are in Latin-1, and object ids are in hex. */
+/**
+ * Parsers for the files of a git directory. Texts and names are in Latin-1, and object ids are in hex. Any member can
+ * write these files, so the work is linear in their size, and `pause` is called for each line or entry.
+ */
 import { MAX_NAME_BYTES } from '../limits.js'
+import { MAX_PACKED_NAMES, MAX_REF_BYTES, MAX_REF_DEPTH, MAX_TRACKED_FOLDER_BYTES } from './limits.js'
+
+/** As returned by `slicer`. */
+export type Pause = () => Promise<void> | undefined
 
 const ID = '([0-9a-f]{40}|[0-9a-f]{64})'
 const LOOSE_REF = new RegExp(`^${ID}\\s*$`)
 const PACKED_REF = new RegExp(`^${ID} (refs/.+)$`)
 const REFLOG_LINE = new RegExp(`^${ID} ${ID} [^>]*> (\\d+)`)
+/** From git-check-ref-format(1). Without spaces, a ref cannot be named like a conflict copy. */
+const NOT_IN_REF = /[^!-~\x80-\xff]|\/[./]|\/$|\.lock(\/|$)/
 
 /** The commit or tag in a ref's own file. Undefined for a symbolic ref. */
 export function tipIn(text: string): string | undefined {
   return LOOSE_REF.exec(text)?.[1]
 }
 
-/** The tips in `packed-refs`, by ref. Undefined if the file is malformed. */
-export function packedRefsIn(text: string): Map<string, string> | undefined {
-  const tips = new Map<string, string>()
-  for (const line of text.split('\n')) {
-    if (line === '' || line[0] === '#' || line[0] === '^') continue
-    const [, tip, ref] = PACKED_REF.exec(line) ?? []
-    if (!ref?.split('/').every((name) => /^[^.\0][^\0]*$/.test(name) && name.length <= MAX_NAME_BYTES)) return undefined
-    tips.set(ref, tip)
+/** Calls `take` with each line that is not empty, until it returns false. Returns whether it has reached the end. */
+export async function eachLine(text: string, pause: Pause, take: (line: string) => unknown): Promise<boolean> {
+  for (const [line] of text.matchAll(/[^\n]+/g)) {
+    if (take(line) === false) return false
+    const paused = pause()
+    if (paused) await paused
   }
-  return tips
+  return true
 }
 
-/** A ref has moved from one tip to another. */
-export interface Move {
-  readonly from: string
-  readonly to: string
-  readonly atSec: number
+export interface PackedRefs {
+  /** By ref. */
+  readonly tips: ReadonlyMap<string, string>
+  /** The result of `foldersOf` for all refs. */
+  readonly folders: ReadonlySet<string>
 }
 
-/** Lines that several versions of a reflog have in common count once. */
-export function movesIn(...reflogs: string[]): Move[] {
-  return [...new Set(reflogs.flatMap((text) => text.split('\n')))].flatMap((line) => {
-    const [, from, to, atSec] = REFLOG_LINE.exec(line) ?? []
-    return from === to ? [] : [{ from, to, atSec: Number(atSec) }]
+/** Undefined if the file is malformed or exceeds a limit. */
+export async function packedRefsIn(text: string, pause: Pause): Promise<PackedRefs | undefined> {
+  const [tips, folders] = [new Map<string, string>(), new Set<string>()]
+  const isValid = await eachLine(text, pause, (line) => {
+    if (line[0] === '#' || line[0] === '^') return true
+    const [, tip, ref] = PACKED_REF.exec(line) ?? []
+    if (!ref || !isRefName(ref)) return false
+    tips.set(ref, tip)
+    for (const folder of foldersOf(ref)) folders.add(folder)
+    return tips.size + folders.size <= MAX_PACKED_NAMES
   })
+  return isValid ? { tips, folders } : undefined
 }
 
-/** Whether git has moved the ref away from `tip` on each device that had it, by a commit, a rebase or a reset. */
-export function hasLeft(moves: readonly Move[], tip: string): boolean {
-  const [departures, arrivals] = [moves.filter(({ from }) => from === tip), moves.filter(({ to }) => to === tip)]
-  const lastSec = (some: Move[]): number => some.reduce((latest, { atSec }) => Math.max(latest, atSec), 0)
-  return departures.length >= Math.max(1, arrivals.length) && lastSec(departures) >= lastSec(arrivals)
+function isRefName(ref: string): boolean {
+  if (ref.length > MAX_REF_BYTES || NOT_IN_REF.test(ref)) return false
+  const names = ref.split('/')
+  return names.length <= MAX_REF_DEPTH && names.every((name) => name.length <= MAX_NAME_BYTES)
+}
+
+/** For `refs/heads/a/b`: `refs`, `refs/heads` and `refs/heads/a`. */
+export function foldersOf(ref: string): string[] {
+  return [...ref.matchAll(/\//g)].map(({ index }) => ref.slice(0, index))
+}
+
+/** How often a ref has moved to or from a tip, and when it last did. */
+interface Moves {
+  readonly count: number
+  readonly lastSec: number
+}
+
+const NO_MOVES: Moves = { count: 0, lastSec: 0 }
+
+/** The moves of one ref, by tip. */
+export class Reflog {
+  readonly #arrivals = new Map<string, Moves>()
+  readonly #departures = new Map<string, Moves>()
+  /** The tip after the last move. */
+  newest: string | undefined
+
+  /** Lines that several versions of a reflog have in common count once. */
+  static async of(texts: readonly string[], pause: Pause): Promise<Reflog> {
+    const [log, seen] = [new Reflog(), new Set<string>()]
+    for (const text of texts) {
+      await eachLine(text, pause, (line) => {
+        const [, from, to, atSec] = REFLOG_LINE.exec(line) ?? []
+        // V8 gives very long strings of one length the same hash.
+        const key = line.slice(0, MAX_REF_BYTES)
+        if (from === to || seen.has(key)) return
+        seen.add(key)
+        addMove(log.#departures, from, Number(atSec))
+        addMove(log.#arrivals, to, Number(atSec))
+        log.newest = to
+      })
+    }
+    return log
+  }
+
+  /** The tips that the ref has moved to. */
+  get tips(): string[] {
+    return [...this.#arrivals.keys()]
+  }
+
+  lists(tip: string): boolean {
+    return this.#arrivals.has(tip)
+  }
+
+  /** Whether git has moved the ref away from `tip` on each device that had it, by a commit, a rebase or a reset. */
+  hasLeft(tip: string): boolean {
+    const [departures, arrivals] = [this.#departures.get(tip) ?? NO_MOVES, this.#arrivals.get(tip) ?? NO_MOVES]
+    return departures.count >= Math.max(1, arrivals.count) && departures.lastSec >= arrivals.lastSec
+  }
+}
+
+function addMove(moves: Map<string, Moves>, tip: string, atSec: number): void {
+  const { count, lastSec } = moves.get(tip) ?? NO_MOVES
+  moves.set(tip, { count: count + 1, lastSec: Math.max(lastSec, atSec) })
 }
 
 const INDEX_HEADER_BYTES = 12
@@ -50,12 +121,36 @@ const STAT_BYTES = 40
 const IS_EXTENDED = 0x4000
 const SKIPS_WORK_TREE = 0x4000
 const MAX_PATH_BYTES = 4096
+/** The memory that a member of a Set takes beside its characters. */
+const SET_ENTRY_BYTES = 64
+const LEAVES_WORK_TREE = /(^|\/)\.{0,2}(\/|$)/
 
 /**
- * The paths in an index of version 2 to 4 (gitformat-index(5)), except those that a sparse checkout leaves out.
- * It stops at the first malformed entry.
+ * The folders that contain a file of an index, parents first, except the files that a sparse checkout leaves out.
+ * It stops at the first malformed entry, and at the limit.
  */
-export function* pathsInIndex(index: Buffer, idBytes: 20 | 32): Generator<string> {
+export async function foldersInIndex(index: Buffer, idBytes: 20 | 32, pause: Pause): Promise<Set<string>> {
+  const folders = new Set<string>()
+  let leftBytes = MAX_TRACKED_FOLDER_BYTES
+  for (const { path, isSkipped } of entriesInIndex(index, idBytes)) {
+    const added: string[] = []
+    for (let end = isSkipped ? -1 : path.lastIndexOf('/'); end > 0; end = path.lastIndexOf('/', end - 1)) {
+      const folder = path.slice(0, end)
+      if (folders.has(folder)) break
+      added.push(folder)
+      // A slice keeps the whole path in memory.
+      leftBytes -= path.length + SET_ENTRY_BYTES
+    }
+    if (leftBytes < 0 || (added.length > 0 && LEAVES_WORK_TREE.test(path))) break
+    for (const folder of added.reverse()) folders.add(folder)
+    const paused = pause()
+    if (paused) await paused
+  }
+  return folders
+}
+
+/** The entries of an index of version 2 to 4 (gitformat-index(5)), up to the first malformed one. */
+function* entriesInIndex(index: Buffer, idBytes: 20 | 32): Generator<{ path: string; isSkipped: boolean }> {
   if (index.length < INDEX_HEADER_BYTES || index.toString('latin1', 0, 4) !== 'DIRC') return
   const isCompressed = index.readUInt32BE(4) === 4
   let path = ''
@@ -67,12 +162,13 @@ export function* pathsInIndex(index: Buffer, idBytes: 20 | 32): Generator<string
     at += isExtended ? 4 : 2
     let dropped = path.length
     if (isCompressed) {
-      for (dropped = index[at] & 0x7f; index[at++] & 0x80;) dropped = (dropped + 1) * 128 + (index[at] & 0x7f)
+      for (dropped = index[at] & 0x7f; index[at++] & 0x80 && dropped <= path.length;)
+        dropped = (dropped + 1) * 128 + (index[at] & 0x7f)
     }
     const end = index.indexOf(0, at)
     if (end < 0 || dropped > path.length || path.length - dropped + end - at > MAX_PATH_BYTES) return
     path = path.slice(0, path.length - dropped) + index.toString('latin1', at, end)
     start = isCompressed ? end + 1 : start + 8 * Math.ceil((end + 1 - start) / 8)
-    if (!isSkipped) yield path
+    yield { path, isSkipped }
   }
 }

@@ -1,25 +1,35 @@
 /** Reads the files of a git directory. */
+import { turn } from '../clock.js'
 import { fail } from '../errors.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Inode } from '../tree/inode.js'
 
 const STEP_BYTES = 1 << 20
-/** Larger than the index of a million files. */
-const MAX_BYTES = 256 << 20
 /** How long to wait for content that is on another device. */
 const WAIT_MS = 3000
 
-/** Returns no bytes for anything but a regular file. Throws EIO and EFBIG. */
-export async function readWhole(reader: Pick<ReadEngine, 'start'>, file: Inode | undefined): Promise<Buffer> {
-  const parts: Buffer[] = []
-  if (file && file.size > MAX_BYTES) throw fail('EFBIG', 'a file of a git directory is too large')
-  for (let at = 0; file?.isFile && at < file.size; at += STEP_BYTES) {
+/** Returns no bytes for anything but a regular file. Throws EIO, and EFBIG before it has read anything. */
+export async function readWhole(
+  reader: Pick<ReadEngine, 'start'>,
+  file: Inode | undefined,
+  limitBytes: number,
+): Promise<Buffer> {
+  if (!file?.isFile) return Buffer.alloc(0)
+  if (file.size > limitBytes) throw fail('EFBIG', 'a file of a git directory is too large')
+  const whole = Buffer.alloc(file.size)
+  let length = 0
+  for (let at = 0; at < whole.length; at += STEP_BYTES) {
+    if (at > 0) await turn()
     const read = reader.start(file, at, STEP_BYTES, { waitMs: WAIT_MS })
-    parts.push(Buffer.concat(Array.isArray(read) ? read : await read.done))
+    for (const part of Array.isArray(read) ? read : await read.done) length += part.copy(whole, length)
   }
-  return Buffer.concat(parts)
+  return whole.subarray(0, length)
 }
 
-export async function readText(reader: Pick<ReadEngine, 'start'>, file: Inode | undefined): Promise<string> {
-  return (await readWhole(reader, file)).toString('latin1')
+export async function readText(
+  reader: Pick<ReadEngine, 'start'>,
+  file: Inode | undefined,
+  limitBytes: number,
+): Promise<string> {
+  return (await readWhole(reader, file, limitBytes)).toString('latin1')
 }

@@ -4,36 +4,33 @@
  * It never replaces a ref, so it cannot overwrite a ref that git is writing. The names that it chooses depend only on
  * the tree, so two devices that do this at once make the same changes.
  */
-import { slicer, type Clock, type Timers } from '../clock.js'
-import { fail } from '../errors.js'
-import type { ReadEngine } from '../file/read.js'
-import type { LocalChunk } from '../log/ops.js'
-import { wholeContent } from '../tree/clone-content.js'
+import { slicer, type Timers } from '../clock.js'
+import { fail, isDfsError } from '../errors.js'
 import { conflictName, isConflictName, plainName } from '../tree/conflict-name.js'
 import { authorOf, type Inode } from '../tree/inode.js'
-import type { Outcome, Tree } from '../tree/tree.js'
-import type { Posix } from '../vfs/posix.js'
-import { inodeBelow, nameOf } from './directories.js'
-import { hasLeft, movesIn, packedRefsIn, tipIn, type Move } from './formats.js'
+import type { Tree } from '../tree/tree.js'
+import { nameOf } from './directories.js'
+import { eachLine, foldersOf, packedRefsIn, Reflog, tipIn, type PackedRefs, type Pause } from './formats.js'
+import { GitFiles, type GitFilesHost } from './git-files.js'
+import { MAX_LINE_FILE_BYTES, MAX_PACKED_REFS_BYTES, MAX_REFLOG_BYTES, MAX_SHALLOW_BYTES } from './limits.js'
 import { isObject } from './pruned-objects.js'
-import { readText } from './read-whole.js'
 
 export const PACKED_REFS = 'packed-refs'
 const SHALLOW = 'shallow'
 const STASH = 'refs/stash'
 const LOGS = 'logs/'
-const RENAME_NOREPLACE = 1
 /** An older lock file was left by a git that crashed. */
 const LOCK_SEC = 60
 /** These leave room for git's suffix ".lock" in a name of 255 bytes. */
 const MAX_STEM_BYTES = 160
 const MAX_DEVICE_BYTES = 40
+/** The number of conflict names that are tried for one entry. */
+const MAX_NAME_TRIES = 100
+/** A limit is exceeded, the copy is gone, or something that git never creates is in the way. A retry would not help. */
+const LASTING_ERRORS = ['EFBIG', 'EINVAL', 'ENAMETOOLONG', 'ENOTDIR', 'EISDIR', 'EPERM'] as const
 
-export interface RepositoryHost {
-  readonly tree: Tree
-  readonly posix: Posix
-  readonly reader: Pick<ReadEngine, 'start'>
-  readonly clock: Clock
+/** Repository reaches files only through GitFiles. */
+export interface RepositoryHost extends GitFilesHost {
   readonly timers: Timers
 }
 
@@ -66,106 +63,157 @@ export function isTransientFolder(path: string): boolean {
 }
 
 export class Repository {
-  readonly #host: RepositoryHost
-  readonly #gitDir: Inode
-  /** The git directory that has the branches. It differs for a linked work tree. */
-  readonly #commonDir: Inode
+  readonly #host: Pick<RepositoryHost, 'clock'> & { readonly tree: Pick<Tree, 'globalId' | 'rows'> }
+  readonly #files: GitFiles
   readonly #versions: readonly Version[]
-  readonly #moves = new Map<string, Move[]>()
-  #packed: { of: Inode | undefined; tips: Map<string, string>; folders: Set<string> } | undefined
+  readonly #pause: Pause
+  /** The copies of reflogs, by path. */
+  readonly #logCopies = new Map<string, Inode[]>()
+  readonly #reflogs = new Map<string, Reflog>()
+  /** Each version of `packed-refs` is parsed once. */
+  readonly #packed = new Map<Inode | undefined, PackedRefs | undefined>()
 
+  /** Throws EBUSY if `gitDir` is no longer a git directory. */
   constructor(host: RepositoryHost, gitDir: Inode, versions: readonly Version[]) {
     this.#host = host
-    this.#gitDir = gitDir
-    const isLinked = inodeBelow(host.tree, gitDir, 'commondir') !== undefined
-    this.#commonDir = (isLinked && inodeBelow(host.tree, gitDir, '../..')) || gitDir
+    this.#files = new GitFiles(host, gitDir)
     this.#versions = versions
+    this.#pause = slicer(8, host.timers)
+    for (const { path, file } of versions.filter(isLog)) {
+      if (!this.#logCopies.has(path)) this.#logCopies.set(path, [])
+      this.#logCopies.get(path)!.push(file)
+    }
   }
 
-  /** Throws a DfsError if it has to be repeated later, because content is missing or git holds a lock. */
+  /**
+   * Throws a DfsError if it has to be repeated later, because content is missing or git holds a lock. A version that
+   * cannot be tidied at all stays as it is.
+   */
   async tidy(): Promise<void> {
-    const isLog = ({ path }: Version): boolean => path.startsWith(LOGS)
-    const pause = slicer(8, this.#host.timers)
     const files = this.#versions.filter(({ file }) => file.isFile)
-    for (const version of this.#versions) if (version.file.isDir) await this.#joinFolder(version, pause)
-    for (const version of files) if (isObject(version.path)) await this.#bringBack(version).then(pause)
+    const folders = this.#versions.filter(({ file }) => file.isDir)
+    const objects = files.filter(({ path }) => isObject(path))
+    const shallow = files.filter(({ path }) => path === SHALLOW)
+    const refs = files.filter((version) => !isLog(version) && !isObject(version.path) && version.path !== SHALLOW)
+    await this.#each(folders, (version) => this.#joinFolder(version))
+    await this.#each(objects, ({ file, path }) => this.#files.bringBack(file, this.#files.own + path))
+    await this.#each(refs, (version) => this.#tidyRefs(version))
+    await this.#each(shallow.length > 0 ? [shallow] : [], (versions) => this.#addShallow(versions))
     // The reflogs come last, because they tell which of the other versions are outdated.
-    for (const version of files) if (!isLog(version) && !isObject(version.path)) await this.#tidyRefs(version)
-    for (const version of files) if (isLog(version)) await this.#tidyLog(version)
+    await this.#each(files.filter(isLog), (version) => this.#tidyLog(version))
+  }
+
+  async #each<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
+    for (const item of items) {
+      try {
+        await work(item)
+      } catch (error) {
+        if (!LASTING_ERRORS.some((code) => isDfsError(error, code))) throw error
+      }
+      await this.#pause()
+    }
   }
 
   /** Moves the entries of a folder's copy into the folder. One whose name is taken becomes a copy for a later pass. */
-  async #joinFolder({ file: copy, path }: Version, pause: () => unknown): Promise<void> {
-    const { tree } = this.#host
+  async #joinFolder({ file: copy, path }: Version): Promise<void> {
+    const files = this.#files
+    const from = this.#pathOfCopy(copy)
     const pathOf = (name: Buffer): string => `${path}/${name.toString('latin1')}`
-    const isTaken = (name: Buffer): boolean => inodeBelow(tree, this.#gitDir, pathOf(name)) !== undefined
-    for (const [key, sealed, ino] of tree.rows.listDentries(copy.ino, Buffer.alloc(0), Number.MAX_SAFE_INTEGER)) {
-      const [entry, name] = [tree.get(ino), tree.openName(key, sealed)]
-      if (entry?.parent !== copy.ino) continue
-      const free = isTaken(name) ? conflictName(name, tree.rows.author(authorOf(entry)), entry.mtime, isTaken) : name
-      if (isTaken(name) && isObject(pathOf(name))) await this.#remove(entry)
-      else await this.#rename(entry, this.#gitDir, pathOf(free))
-      await pause()
+    for (const [name, entry] of files.list(from)) {
+      let tries = 0
+      const isTaken = (wanted: Buffer): boolean => {
+        if (++tries > MAX_NAME_TRIES) throw fail('EFBIG', 'a file of a git directory has too many copies')
+        return files.at(files.own + pathOf(wanted)) !== undefined
+      }
+      const free = isTaken(name) ? conflictName(name, this.#authorOf(entry), entry.mtime, isTaken) : name
+      const source = `${from}/${name.toString('latin1')}`
+      if (free !== name && entry.isFile && isObject(pathOf(name))) await files.remove(entry, source)
+      else await files.rename(entry, source, files.own + pathOf(free))
+      await this.#pause()
     }
-    await this.#remove(this.#stillCopy(copy))
+    await files.remove(copy, from)
   }
 
-  async #tidyRefs(version: Version): Promise<void> {
-    const { file, path, onlyRef, isCopy } = version
-    const text = await readText(this.#host.reader, file)
-    if (path === SHALLOW) {
-      await this.#addShallow(text)
-    } else if (path === PACKED_REFS) {
-      const tips = packedRefsIn(text)
-      if (!tips) return
+  async #tidyRefs({ file, path, onlyRef, isCopy }: Version): Promise<void> {
+    if (path === PACKED_REFS) {
+      const { tips } = await this.#parsed(file)
       if (onlyRef) await this.#separate(onlyRef)
       const current = isCopy ? (await this.#packedRefs()).tips : undefined
-      const differing = [...tips].filter(([ref, tip]) => (onlyRef ?? ref) === ref && current?.get(ref) !== tip)
+      const differing: [string, string][] = []
+      for (const ref of onlyRef ? [onlyRef] : tips.keys()) {
+        const tip = tips.get(ref)
+        if (tip && current?.get(ref) !== tip) differing.push([ref, tip])
+        await this.#pause()
+      }
       await this.#keepAll(differing, file)
     } else {
-      const tip = tipIn(text)
+      const tip = await this.#tipIn(file)
       const name = tip && (await this.#nameFor(path, tip, file))
-      if (name && isCopy && name !== path) return this.#rename(this.#stillCopy(file), this.#dirOf(name), name)
+      if (name && isCopy && name !== path) return this.#files.rename(file, this.#pathOfCopy(file), this.#placeOf(name))
       if (name) await this.#keepAll([[path, tip]], file)
     }
-    if (isCopy) await this.#remove(this.#stillCopy(file))
+    if (isCopy) await this.#files.remove(file, this.#pathOfCopy(file))
   }
 
-  /** Git looks for the parents of every commit that this file does not list, so it needs the lines of both versions. */
-  async #addShallow(text: string): Promise<void> {
-    const { tree, reader } = this.#host
-    const current = inodeBelow(tree, this.#commonDir, SHALLOW)
-    const lines = new Set((await readText(reader, current)).split('\n'))
-    const missing = text.split('\n').filter((line) => tipIn(line) && !lines.has(line))
-    if (missing.length === 0) return
-    const all = [...lines, ...missing].filter((line) => line !== '').sort()
-    const lock = await this.#write(`${SHALLOW}.lock`, all.join('\n'))
-    if (inodeBelow(tree, this.#commonDir, SHALLOW) === current) return this.#rename(lock, this.#commonDir, SHALLOW, 0)
-    await this.#remove(lock)
-    check('EBUSY')
+  /** Git looks for the parents of every commit that this file does not list, so it needs the lines of all versions. */
+  async #addShallow(versions: readonly Version[]): Promise<void> {
+    const files = this.#files
+    const current = files.at(SHALLOW)
+    const lines = new Set<string>()
+    let bytes = 0
+    const add = async (file: Inode | undefined): Promise<boolean> => {
+      const before = lines.size
+      await eachLine(await files.read(file, MAX_SHALLOW_BYTES), this.#pause, (line) => {
+        const tip = tipIn(line)
+        if (!tip || lines.has(tip)) return
+        lines.add(tip)
+        if ((bytes += tip.length + 1) > MAX_SHALLOW_BYTES) throw fail('EFBIG', 'the file shallow would be too large')
+      })
+      return lines.size > before
+    }
+    await add(current)
+    const sources = current?.isFile ? [current] : []
+    const known = lines.size
+    for (const { file } of versions) if (await add(file)) sources.push(file)
+    if (lines.size > known) {
+      const lockPath = `${SHALLOW}.lock`
+      if (current?.isDir) throw fail('EISDIR', 'the file shallow cannot be replaced')
+      const lock = await files.write(lockPath, [...lines].sort().join('\n'), sources, () => this.#refuseLocked(SHALLOW))
+      if (files.at(SHALLOW) !== current) {
+        await files.remove(lock, lockPath)
+        throw fail('EBUSY', 'git is running')
+      }
+      await files.rename(lock, lockPath, SHALLOW, { replaces: true })
+    }
+    const copies = versions.filter(({ isCopy }) => isCopy)
+    await this.#each(copies, ({ file }) => files.remove(file, this.#pathOfCopy(file)))
   }
 
   /** Renames a loose ref that a packed one leaves no room for. */
   async #separate(ref: string): Promise<void> {
     const loose = this.#at(ref)
-    const tip = loose?.isFile && (await this.#clashes(ref)) && tipIn(await readText(this.#host.reader, loose))
+    const tip = loose?.isFile && (await this.#clashes(ref)) && (await this.#tipIn(loose))
     if (!tip) return
     this.#refuseLocked(ref)
     const name = this.#marked(flattened(ref), loose, tip.slice(0, 7))
+    if (this.#at(name)) return
     await this.#moveLog(ref, name)
-    await this.#rename(loose, this.#dirOf(name), name)
+    await this.#files.rename(loose, this.#placeOf(ref), this.#placeOf(name))
   }
 
   /** Git complains about the name of a reflog's copy. Under a valid name, its entries expire as usual. */
   async #tidyLog({ file, path }: Version): Promise<void> {
-    const { tree, reader } = this.#host
     if (path === LOGS + STASH) {
-      const stashes = movesIn(await readText(reader, file)).map(({ to }): [string, string] => [STASH, to])
-      await this.#keepAll(stashes, file)
+      const { tips } = await Reflog.of([await this.#files.read(file, MAX_REFLOG_BYTES)], this.#pause)
+      await this.#keepAll(
+        tips.map((tip) => [STASH, tip]),
+        file,
+      )
     }
-    const id = tree.globalId(file)
+    const id = this.#host.tree.globalId(file)
     const mark = `${id.toString('hex', 0, 2)}${id.readUIntLE(16, 6).toString(16)}`
-    await this.#rename(this.#stillCopy(file), this.#gitDir, this.#marked(path, file, mark))
+    const to = this.#files.own + this.#marked(path, file, mark)
+    if (!this.#files.at(to)) await this.#files.rename(file, this.#pathOfCopy(file), to)
   }
 
   /**
@@ -173,17 +221,16 @@ export class Repository {
    * next pass notices that.
    */
   async #keepAll(tips: readonly [ref: string, tip: string][], source: Inode): Promise<void> {
-    const pause = slicer(8, this.#host.timers)
     for (let hasWritten = true; hasWritten;) {
       hasWritten = false
       for (const [ref, tip] of tips) {
         const name = await this.#nameFor(ref, tip, source)
         if (name && (await this.#clashes(ref))) await this.#moveLog(ref, name)
-        if (name) await this.#write(name, tip)
+        if (name) await this.#files.write(this.#placeOf(name), tip, [source], () => this.#refuseLocked(name))
         hasWritten ||= name !== undefined
-        await pause()
+        await this.#pause()
       }
-      if (hasWritten) await this.#host.posix.watchers.told()
+      if (hasWritten) await this.#files.announced()
     }
   }
 
@@ -191,39 +238,60 @@ export class Repository {
   async #nameFor(ref: string, tip: string, source: Inode): Promise<string | undefined> {
     this.#refuseLocked(ref)
     const loose = this.#at(ref)
-    const current = loose?.isFile ? tipIn(await readText(this.#host.reader, loose)) : await this.#packedTip(ref)
+    const current = loose?.isFile ? await this.#tipIn(loose) : await this.#packedTip(ref)
     if (current === tip) return undefined
-    const moves = await this.#movesOf(ref)
-    if (ref === STASH && isListed(moves, tip)) return !loose && isNewestStash(moves, tip, current) ? ref : undefined
-    if (ref !== STASH && hasLeft(moves, tip)) return undefined
+    const log = await this.#reflogOf(ref)
+    if (ref === STASH && log.lists(tip)) return !loose && isNewestStash(log, tip, current) ? ref : undefined
+    if (ref !== STASH && log.hasLeft(tip)) return undefined
     // The stash and a detached HEAD become branches.
     const home = ref.split('/').length > 2 ? ref : `refs/heads/${ref.replace('refs/', '')}`
     const clashes = await this.#clashes(home)
     const marked = this.#marked(clashes ? flattened(home) : home, source, tip.slice(0, 7))
     if (this.#at(marked) || (await this.#packedTip(marked))) return undefined
     const isFree = home === ref && !loose && !clashes
-    return isFree && (current === undefined || hasLeft(moves, current)) ? ref : marked
+    return isFree && (current === undefined || log.hasLeft(current)) ? ref : marked
   }
 
   #marked(path: string, source: Inode, mark: string): string {
-    const device = this.#host.tree.rows.author(authorOf(source)).replace(/\W+/g, '-').slice(0, MAX_DEVICE_BYTES)
+    const device = this.#authorOf(source).replace(/\W+/g, '-').slice(0, MAX_DEVICE_BYTES)
     return `${path.slice(0, path.lastIndexOf('/') + 1 + MAX_STEM_BYTES)}-conflict-${device || 'unknown'}-${mark}`
   }
 
+  #authorOf(file: Inode): string {
+    return this.#host.tree.rows.author(authorOf(file))
+  }
+
   #refuseLocked(ref: string): void {
-    const locks = [this.#at(`${ref}.lock`), inodeBelow(this.#host.tree, this.#commonDir, `${PACKED_REFS}.lock`)]
+    const locks = [this.#at(`${ref}.lock`), this.#files.at(`${PACKED_REFS}.lock`)]
     const nowSec = this.#host.clock.now().sec
     if (locks.some((lock) => lock && Math.abs(nowSec - lock.mtime) < LOCK_SEC)) throw fail('EBUSY', 'git is running')
   }
 
+  /** The log of a ref that has given way would be in the way of the other ref's log. */
+  async #moveLog(ref: string, newRef: string): Promise<void> {
+    const [from, to] = [this.#placeOf(ref, LOGS), this.#placeOf(newRef, LOGS)]
+    const log = this.#files.at(from)
+    if (log?.isFile && !this.#files.at(to)) await this.#files.rename(log, from, to)
+  }
+
   // --- reading --------------------------------------------------------------
 
-  #dirOf(ref: string): Inode {
-    return /^(HEAD|refs\/(bisect|worktree|rewritten)\/)/.test(ref) ? this.#gitDir : this.#commonDir
+  /** The path of a ref, or with `LOGS`, of its log. Each work tree has some refs of its own. */
+  #placeOf(ref: string, folder = ''): string {
+    return (/^(HEAD|refs\/(bisect|worktree|rewritten)\/)/.test(ref) ? this.#files.own : '') + folder + ref
+  }
+
+  /** Throws EINVAL if another device has tidied up the copy meanwhile. */
+  #pathOfCopy(copy: Inode): string {
+    return this.#files.pathOf(copy, isConflictName)
   }
 
   #at(ref: string): Inode | undefined {
-    return inodeBelow(this.#host.tree, this.#dirOf(ref), ref)
+    return this.#files.at(this.#placeOf(ref))
+  }
+
+  async #tipIn(file: Inode): Promise<string | undefined> {
+    return tipIn(await this.#files.read(file, MAX_LINE_FILE_BYTES))
   }
 
   /** The branches `a` and `a/b` leave no room for each other. */
@@ -232,140 +300,52 @@ export class Repository {
     return folders.has(ref) || foldersOf(ref).some((path) => tips.has(path) || this.#at(path)?.isDir === false)
   }
 
-  async #packedRefs(): Promise<{ tips: Map<string, string>; folders: Set<string> }> {
-    const of = inodeBelow(this.#host.tree, this.#commonDir, PACKED_REFS)
-    if (!this.#packed || this.#packed.of !== of) {
-      const tips = packedRefsIn(await readText(this.#host.reader, of)) ?? new Map<string, string>()
-      this.#packed = { of, tips, folders: new Set([...tips.keys()].flatMap(foldersOf)) }
-    }
-    return this.#packed
+  #packedRefs(): Promise<PackedRefs> {
+    return this.#parsed(this.#files.at(PACKED_REFS))
+  }
+
+  /** Throws EINVAL for a malformed file. Taking it for an empty one would hide its tips behind new loose refs. */
+  async #parsed(file: Inode | undefined): Promise<PackedRefs> {
+    if (!this.#packed.has(file))
+      this.#packed.set(file, await packedRefsIn(await this.#files.read(file, MAX_PACKED_REFS_BYTES), this.#pause))
+    const packed = this.#packed.get(file)
+    if (!packed) throw fail('EINVAL', 'packed-refs is malformed')
+    return packed
   }
 
   async #packedTip(ref: string): Promise<string | undefined> {
     return (await this.#packedRefs()).tips.get(ref)
   }
 
-  /** The moves in a ref's log and in its copies. For the stash, only the entries that `git stash list` shows. */
-  async #movesOf(ref: string): Promise<Move[]> {
-    if (!this.#moves.has(ref)) {
-      const { tree, reader } = this.#host
-      const copies = this.#versions.filter(({ path }) => ref !== STASH && path === LOGS + ref).map(({ file }) => file)
-      const logs = [inodeBelow(tree, this.#dirOf(ref), LOGS + ref), ...copies]
-      this.#moves.set(ref, movesIn(...(await Promise.all(logs.map((log) => readText(reader, log))))))
-    }
-    return this.#moves.get(ref)!
-  }
-
-  // --- changing ---------------------------------------------------------------
-
-  async #write(ref: string, text: string): Promise<Inode> {
-    const { posix, clock } = this.#host
-    const [dir, name] = await this.#placeFor(this.#dirOf(ref), ref)
-    this.#refuseLocked(ref)
-    const content = { data: Buffer.from(`${text}\n`), xattrs: [], mtime: clock.now() }
-    return this.#created(dir, name, posix.makeWhole(dir.ino, name, dir, content) ?? 'EBUSY')
-  }
-
-  /** The new file has the present time, so that `git gc` spares it for two weeks even if nothing refers to it yet. */
-  async #bringBack({ file, path }: Version): Promise<void> {
-    const { tree, posix, clock } = this.#host
-    if (inodeBelow(tree, this.#gitDir, path)) return
-    const [dir, name] = await this.#placeFor(this.#gitDir, path)
-    if (!tree.get(file.ino)) return
-    const copy = posix.makeUnlinked(dir.ino, file.mode, 0, file)
-    if (typeof copy === 'string') return check(copy)
-    try {
-      const chunk = (num: number): LocalChunk => ({ ...tree.rows.chunks.identity(num)!, num, seg: 0, off: 0 })
-      const content = {
-        size: file.size,
-        extents: tree.rows.allExtents(file.ino),
-        mtime: clock.now(),
-        ctime: clock.now(),
+  /**
+   * A ref's log and its copies. For the stash, only the entries that `git stash list` shows. Logs that are too large
+   * count as empty, so that no tip is taken for outdated.
+   */
+  async #reflogOf(ref: string): Promise<Reflog> {
+    if (!this.#reflogs.has(ref)) {
+      const copies = (ref !== STASH && this.#logCopies.get(LOGS + ref)) || []
+      const logs = [this.#files.at(this.#placeOf(ref, LOGS)), ...copies]
+      const isTooLarge = logs.reduce((bytes, log) => bytes + (log?.size ?? 0), 0) > MAX_REFLOG_BYTES
+      const texts: string[] = []
+      for (const log of isTooLarge ? [] : logs) {
+        texts.push(await this.#files.read(log, MAX_REFLOG_BYTES))
+        await this.#pause()
       }
-      for (const op of wholeContent({ ...content, ino: copy.ino, base: () => copy.version, chunk }))
-        check(posix.content(op) as Outcome)
-      this.#created(dir, name, await posix.link(copy.ino, dir.ino, name))
-    } finally {
-      if (copy.nlink === 0) posix.forget(copy.ino)
+      this.#reflogs.set(ref, await Reflog.of(texts, this.#pause))
     }
-  }
-
-  /** The log of a ref that has given way would be in the way of the other ref's log. */
-  async #moveLog(ref: string, newRef: string): Promise<void> {
-    const log = inodeBelow(this.#host.tree, this.#dirOf(ref), LOGS + ref)
-    if (log?.isFile) await this.#rename(log, this.#dirOf(newRef), LOGS + newRef)
-  }
-
-  async #rename(file: Inode, top: Inode, path: string, flags = RENAME_NOREPLACE): Promise<void> {
-    const { tree, posix } = this.#host
-    const formerName = nameOf(tree, file)
-    const [dir, name] = await this.#placeFor(top, path)
-    const [from, oldName] = this.#placeOf(file, formerName)
-    check(await posix.rename(from, oldName, dir.ino, name, flags))
-    posix.watchers.tell(null, (watcher) => watcher.entryChanged(from, oldName))
-    posix.watchers.tell(null, (watcher) => watcher.entryChanged(dir.ino, name))
-    posix.watchers.events.moved(from, oldName, dir.ino, name, file.ino, undefined)
-  }
-
-  async #remove(file: Inode): Promise<void> {
-    const { tree, posix } = this.#host
-    const [dir, name] = this.#placeOf(file, nameOf(tree, file))
-    check(await posix.unlink(dir, name, file.isDir))
-    posix.watchers.tell(null, (watcher) => watcher.entryChanged(dir, name))
-    posix.watchers.events.removed(dir, name, file.ino, file.isDir)
-  }
-
-  /** Throws EBUSY if another device has tidied up the copy meanwhile. */
-  #stillCopy(copy: Inode): Inode {
-    if (!hasConflictName(this.#host.tree, copy)) check('EBUSY')
-    return copy
-  }
-
-  /** Throws EBUSY if the file has lost that name, or if a previous version is shown under it. */
-  #placeOf(file: Inode, expected: string): [dir: number, name: Buffer] {
-    const name = Buffer.from(expected, 'latin1')
-    if (this.#host.posix.lookup(file.parent, name) !== file) check('EBUSY')
-    return [file.parent, name]
-  }
-
-  /** Creates the missing folders of a path, each with the owner and permissions of its parent. */
-  async #placeFor(top: Inode, path: string): Promise<[dir: Inode, name: Buffer]> {
-    const { tree, posix } = this.#host
-    const names = path.split('/').map((name) => Buffer.from(name, 'latin1'))
-    let dir = top
-    for (const name of names.slice(0, -1))
-      dir =
-        tree.get(tree.lookup(dir, name)) ?? this.#created(dir, name, await posix.make(dir.ino, name, dir.mode, 0, dir))
-    return [dir, names.at(-1)!]
-  }
-
-  #created(dir: Inode, name: Buffer, made: Inode | Outcome): Inode {
-    const { watchers } = this.#host.posix
-    if (typeof made === 'string') throw fail(made || 'EIO', 'cannot create a file in a git directory')
-    watchers.tell(null, (watcher) => watcher.entryChanged(dir.ino, name))
-    watchers.events.created(dir.ino, name, made)
-    return made
+    return this.#reflogs.get(ref)!
   }
 }
 
-function isListed(stashes: readonly Move[], tip: string): boolean {
-  return stashes.some(({ to }) => to === tip)
+function isLog({ path }: Version): boolean {
+  return path.startsWith(LOGS)
 }
 
 /** Whether `tip` should take the place of the `packed` stash. Without the ref, git ignores the list of stashes. */
-function isNewestStash(stashes: readonly Move[], tip: string, packed: string | undefined): boolean {
-  return stashes.at(-1)?.to === tip && (packed === undefined || isListed(stashes, packed))
-}
-
-/** For `refs/heads/a/b`: `refs`, `refs/heads` and `refs/heads/a`. */
-function foldersOf(ref: string): string[] {
-  return [...ref.matchAll(/\//g)].map(({ index }) => ref.slice(0, index))
+function isNewestStash(stashes: Reflog, tip: string, packed: string | undefined): boolean {
+  return stashes.newest === tip && (packed === undefined || stashes.lists(packed))
 }
 
 function flattened(ref: string): string {
   return `refs/heads/${ref.split('/').slice(2).join('-')}`
-}
-
-function check(outcome: Outcome): void {
-  if (outcome !== '') throw fail(outcome, 'cannot rename or remove the copy of a ref')
 }

@@ -6,12 +6,14 @@ import { ROOT_INO, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { BoundedMap } from '../util/bounded-map.js'
 import type { Posix } from '../vfs/posix.js'
-import { foldersUpFrom, inodeBelow, isGitDirectory, nameOf } from './directories.js'
-import { pathsInIndex } from './formats.js'
+import { commonDirOf, foldersUpFrom, inodeBelow, isGitDirectory, nameOf } from './directories.js'
+import { foldersInIndex } from './formats.js'
+import { MAX_CONFIG_BYTES, MAX_INDEX_BYTES, MAX_LINE_FILE_BYTES } from './limits.js'
 import { readText, readWhole } from './read-whole.js'
 
 const MAX_CACHED_INDEXES = knob('work-trees.MAX_CACHED_INDEXES', 8)
-const MAX_LINK_BYTES = 4096
+/** The number of folders in the path of a mount point. */
+const MAX_MOUNT_DEPTH = 32
 export const INDEX = Buffer.from('index')
 
 export interface WorkTreesHost {
@@ -43,18 +45,20 @@ export class WorkTrees {
   async gitDirOf(top: Inode): Promise<Inode | undefined> {
     const { tree, reader } = this.#host
     const entry = inodeBelow(tree, top, '.git')
-    if (!entry?.isFile || entry.size > MAX_LINK_BYTES) return entry?.isDir ? entry : undefined
-    const path = /^gitdir: (.+)/.exec(await readText(reader, entry))?.[1]
+    if (!entry?.isFile || entry.size > MAX_LINE_FILE_BYTES) return entry?.isDir ? entry : undefined
+    const path = /^gitdir: (.+)/.exec(await readText(reader, entry, MAX_LINE_FILE_BYTES))?.[1]
     return this.#follow(top, path, (found) => found.isDir && isGitDirectory(tree, found))
   }
 
-  /** The reverse of `gitDirOf`. */
+  /** The reverse of `gitDirOf`. Throws EIO and EFBIG. */
   async topOf(gitDir: Inode): Promise<Inode | undefined> {
     const { tree, reader } = this.#host
     if (nameOf(tree, gitDir) === '.git') return tree.get(gitDir.parent)
-    const text = (name: string): Promise<string> => readText(reader, inodeBelow(tree, gitDir, name))
+    const text = (name: string, limitBytes: number): Promise<string> =>
+      readText(reader, inodeBelow(tree, gitDir, name), limitBytes)
     // A linked work tree, or else a submodule.
-    const path = (/^(.+)\/\.git$/m.exec(await text('gitdir')) ?? /^\s*worktree = (.+)/m.exec(await text('config')))?.[1]
+    const path = (/^(.+)\/\.git$/m.exec(await text('gitdir', MAX_LINE_FILE_BYTES)) ??
+      /^[ \t]*worktree = (.+)/m.exec(await text('config', MAX_CONFIG_BYTES)))?.[1]
     return this.#follow(gitDir, path, (found) => inodeBelow(tree, found, '.git') !== undefined)
   }
 
@@ -66,18 +70,9 @@ export class WorkTrees {
     const key = `${index.ino} ${index.version} ${index.size}`
     const known = this.#cached.get(key)
     if (known) return known
-    const config = await readText(
-      reader,
-      inodeBelow(tree, gitDir, 'config') ?? inodeBelow(tree, gitDir, '../../config'),
-    )
-    const folders = new Set<string>()
-    const pause = slicer()
-    for (const path of pathsInIndex(await readWhole(reader, index), /objectformat = sha256/i.test(config) ? 32 : 20)) {
-      for (let slash = path.indexOf('/'); slash > 0; slash = path.indexOf('/', slash + 1))
-        folders.add(path.slice(0, slash))
-      const paused = pause()
-      if (paused) await paused
-    }
+    const config = inodeBelow(tree, commonDirOf(tree, gitDir) ?? gitDir, 'config')
+    const idBytes = /objectformat = sha256/i.test(await readText(reader, config, MAX_CONFIG_BYTES)) ? 32 : 20
+    const folders = await foldersInIndex(await readWhole(reader, index, MAX_INDEX_BYTES), idBytes, slicer())
     this.#cached.set(key, folders)
     return folders
   }
@@ -85,10 +80,12 @@ export class WorkTrees {
   /** An absolute path begins with the mount point of some device, so its longest ending that fits is taken. */
   #follow(from: Inode, path: string | undefined, fits: (found: Inode) => boolean): Inode | undefined {
     const { tree } = this.#host
-    if (path === undefined) return undefined
+    if (path === undefined || path.length > MAX_LINE_FILE_BYTES) return undefined
     const names = path.split('/')
     const candidates = path.startsWith('/')
-      ? [...names.keys(), names.length].map((n) => inodeBelow(tree, tree.get(ROOT_INO)!, names.slice(n).join('/')))
+      ? [...names.keys(), names.length]
+          .slice(0, MAX_MOUNT_DEPTH + 2)
+          .map((n) => inodeBelow(tree, tree.get(ROOT_INO)!, names.slice(n).join('/')))
       : [inodeBelow(tree, from, path)]
     return candidates.find((found) => found && fits(found))
   }

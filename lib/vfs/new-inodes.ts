@@ -10,20 +10,33 @@ export interface Owner {
   gid: number
 }
 
+/** The permissions of a new file that inherits nothing from its folder. `mode` has no file type. */
+export interface Access extends Owner {
+  mode: number
+  acl: Buffer | undefined
+}
+
+type Attributes = Pick<CreateOp, 'mode' | 'uid' | 'gid' | 'time'> & { xattrs?: [Buffer, Buffer][] }
+
 export interface NewInodesHost {
   readonly clock: Clock
   readonly tree: Tree
 }
 
-/** `umask` applies unless the parent has a default ACL. */
+/** `umask` applies unless the parent has a default ACL. With `access`, only the file type is taken from elsewhere. */
 export function freshAttributes(
   host: NewInodesHost,
   parent: Inode,
   mode: number,
   umask: number,
   owner: Owner,
-): Pick<CreateOp, 'mode' | 'uid' | 'gid' | 'time'> & { xattrs?: [Buffer, Buffer][] } {
+  access?: Access,
+): Attributes {
   const { tree, clock } = host
+  if (access) {
+    const exact = { mode: (mode & S_IFMT) | access.mode, uid: access.uid, gid: access.gid, time: clock.now() }
+    return access.acl ? { ...exact, xattrs: [[ACL_ACCESS, access.acl]] } : exact
+  }
   const dir = (mode & S_IFMT) === S_IFDIR
   const xattrs: [Buffer, Buffer][] = []
   const inherited = (mode & S_IFMT) !== S_IFLNK ? tree.getXattr(parent, ACL_DEFAULT) : undefined

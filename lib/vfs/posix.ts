@@ -32,7 +32,7 @@ import { Watchers } from './watchers.js'
 import { copyOf } from '../util/short-bytes.js'
 import { copyExtents, nextData, seekExtents } from './extent-calls.js'
 import { opsIntroducing } from '../tree/introduce.js'
-import { freshAttributes, type Owner } from './new-inodes.js'
+import { freshAttributes, type Access, type Owner } from './new-inodes.js'
 import type { OpenViews, StandIns } from './posix-ports.js'
 import type { Tasks } from '../faults/tasks.js'
 
@@ -45,6 +45,7 @@ export interface MakeOptions {
   rdev?: number
   target?: Buffer
   xattrs?: [Buffer, Buffer][]
+  access?: Access | undefined
   /** May be called with the new inode before its name is there (early-answers.ts). */
   answer?: ((inode: Inode) => void) | undefined
 }
@@ -152,7 +153,7 @@ export class Posix {
     this.#writable(parent)
     this.#p.space.takeMeta()
     if (extra.target && extra.target.length > MAX_SYMLINK_BYTES) return 'ENAMETOOLONG'
-    const fresh = freshAttributes(this.#p, parent, mode, umask, owner)
+    const fresh = freshAttributes(this.#p, parent, mode, umask, owner, extra.access)
     // Field by field: to copy an object takes longer than all else here.
     const op: CreateOp = {
       type: 'create', parent: parentIno, name: copyOf(name), ino: journal.newIno(), mode: fresh.mode, uid: fresh.uid, gid: fresh.gid, time: fresh.time, rdev: extra.rdev ?? 0,
@@ -168,12 +169,12 @@ export class Posix {
    * A file with its content and attributes, as one step: after a crash all of it is there, or nothing. For a name that nothing has. Undefined:
    * that takes more than a moment now.
    */
-  makeWhole(parentIno: number, name: Buffer, owner: Owner, { data, xattrs, mtime }: { data: Buffer; xattrs: [Buffer, Buffer][]; mtime: Time }): Result<Inode> | undefined {
+  makeWhole(parentIno: number, name: Buffer, owner: Owner, { data, xattrs, mtime, access }: { data: Buffer; xattrs: [Buffer, Buffer][]; mtime: Time; access?: Access }): Result<Inode> | undefined {
     const { engine, journal, space, clock } = this.#p
     // Two may be inherited.
     if (engine.isHeld || space.isLow || xattrs.length + 2 > MAX_CREATE_XATTRS) return undefined
     return journal.together(() => {
-      const made = this.make(parentIno, name, S_IFREG | 0o644, 0, owner, { xattrs }) as Result<Inode>
+      const made = this.make(parentIno, name, S_IFREG | 0o644, 0, owner, { xattrs, access }) as Result<Inode>
       if (typeof made === 'string') return made
       const pieces = data.length > 0 ? [{ off: 0, data }] : []
       const outcome = engine.submit(opOfWrite(this.#p, { ino: made.ino, pieces, mtime, ctime: clock.now() })!)
@@ -183,14 +184,14 @@ export class Posix {
   }
 
   /** An unnamed file (O_TMPFILE), local until it is linked. */
-  makeUnlinked(parentIno: number, mode: number, umask: number, owner: Owner): Result<Inode> {
+  makeUnlinked(parentIno: number, mode: number, umask: number, owner: Owner, access?: Access): Result<Inode> {
     const { tree, journal } = this.#p
     const parent = tree.get(parentIno)
     if (!parent) return 'ENOENT'
     if (!parent.isDir) return 'ENOTDIR'
     this.#writable(parent)
     this.#p.space.takeMeta()
-    const inode = tree.createUnlinked({ ino: journal.newIno(), ...freshAttributes(this.#p, parent, S_IFREG | (mode & 0o7777), umask, owner), rdev: 0 })
+    const inode = tree.createUnlinked({ ino: journal.newIno(), ...freshAttributes(this.#p, parent, S_IFREG | (mode & 0o7777), umask, owner, access), rdev: 0 })
     journal.touched()
     return inode
   }

@@ -1,0 +1,198 @@
+/**
+ * The only way in which tidying reads or changes files. It confines tidying to one repository's git directory: each call
+ * resolves its path downwards from there, follows no symlink and no `..`, and does not wait between that and the change.
+ * Paths are in Latin-1, and start at the directory that has the branches, also for a linked work tree.
+ */
+import type { Clock } from '../clock.js'
+import { fail } from '../errors.js'
+import type { ReadEngine } from '../file/read.js'
+import { knob } from '../knobs.js'
+import type { LocalChunk } from '../log/ops.js'
+import { wholeContent } from '../tree/clone-content.js'
+import type { Inode } from '../tree/inode.js'
+import type { Outcome, Tree } from '../tree/tree.js'
+import type { Posix } from '../vfs/posix.js'
+import { accessFor, isExposedIn, OWNER_ONLY } from './access.js'
+import { commonDirOf, inodeBelow, nameOf } from './directories.js'
+import { MAX_PATH_DEPTH } from './limits.js'
+import { readText } from './read-whole.js'
+
+const RENAME_NOREPLACE = 1
+const LIST_ENTRIES = knob('git-files.LIST_ENTRIES', 1000)
+
+export interface GitFilesHost {
+  readonly tree: Tree
+  readonly posix: Posix
+  readonly reader: Pick<ReadEngine, 'start'>
+  readonly clock: Clock
+}
+
+/** All methods throw EINVAL for a path or file that is not inside, and EBUSY if a file has moved meanwhile. */
+export class GitFiles {
+  /** The path of the work tree's own state: empty, or `worktrees/NAME/`. */
+  readonly own: string
+  readonly #host: GitFilesHost
+  readonly #root: Inode
+  /** The results of `at`. Reading them needs no search among their hard links. */
+  readonly #found = new WeakSet<Inode>()
+
+  constructor(host: GitFilesHost, gitDir: Inode) {
+    const root = commonDirOf(host.tree, gitDir)
+    if (!root) throw fail('EBUSY', 'the folder is no longer a git directory')
+    this.#host = host
+    this.#root = root
+    this.own = root === gitDir ? '' : `${this.pathOf(gitDir)}/`
+  }
+
+  at(path: string): Inode | undefined {
+    namesIn(path)
+    const inode = inodeBelow(this.#host.tree, this.#root, path)
+    if (inode) this.#found.add(inode)
+    return inode
+  }
+
+  /** The first path of a file whose last name `fits`. A file with hard links has several. */
+  pathOf(file: Inode, fits: (name: Buffer) => boolean = () => true): string {
+    const { tree } = this.#host
+    for (const { parent, key, name } of tree.rows.namesOf(file)) {
+      const last = tree.openName(key, name)
+      if (!fits(last)) continue
+      const names = [last.toString('latin1')]
+      for (let dir = tree.get(parent); dir && names.length <= MAX_PATH_DEPTH; dir = tree.get(dir.parent)) {
+        if (dir.ino === this.#root.ino) return names.reverse().join('/')
+        names.push(nameOf(tree, dir))
+      }
+    }
+    throw fail('EINVAL', 'the file has been renamed, or is outside of the git directory')
+  }
+
+  *list(path: string): Generator<[name: Buffer, entry: Inode]> {
+    const { tree } = this.#host
+    for (let from = Buffer.alloc(0); ;) {
+      const dir = this.at(path)
+      const page = dir?.isDir ? tree.rows.listDentries(dir.ino, from, LIST_ENTRIES.value) : []
+      if (page.length === 0) return
+      for (const [key, sealed, ino] of page) {
+        const entry = tree.get(ino)
+        if (entry) yield [tree.openName(key, sealed), entry]
+      }
+      from = Buffer.concat([page.at(-1)![0], Buffer.of(0)])
+    }
+  }
+
+  /** `file` may be a version that git has replaced, which has no name anywhere. Throws EIO and EFBIG. */
+  async read(file: Inode | undefined, limitBytes: number): Promise<string> {
+    if (file?.nlink && !this.#found.has(file)) this.pathOf(file)
+    return readText(this.#host.reader, file, limitBytes)
+  }
+
+  /** Creates a file for the readers of all `sources`. `guard` runs right before that, and may throw. */
+  async write(path: string, line: string, sources: readonly Inode[], guard?: () => void): Promise<Inode> {
+    const { tree, posix, clock } = this.#host
+    await this.#makeFolders(path)
+    guard?.()
+    const [dir, name] = this.#placeOf(path)
+    const access = accessFor(tree, sources, dir)
+    const content = { data: Buffer.from(`${line}\n`), xattrs: [], mtime: clock.now(), access }
+    return this.#created(dir, name, posix.makeWhole(dir.ino, name, access, content) ?? 'EBUSY')
+  }
+
+  /**
+   * Creates a copy of a removed file, unless the path is taken. The copy has the present time, so that `git gc` spares it
+   * for two weeks even if nothing refers to it yet.
+   */
+  async bringBack(file: Inode, path: string): Promise<void> {
+    const { tree, posix, clock } = this.#host
+    if (this.at(path)) return
+    await this.#makeFolders(path)
+    if (tree.get(file.ino)?.nlink !== 0) return
+    const [dir, name] = this.#placeOf(path)
+    const access = accessFor(tree, [file], dir)
+    const copy = posix.makeUnlinked(dir.ino, access.mode, 0, access, access)
+    if (typeof copy === 'string') return check(copy)
+    try {
+      const chunk = (num: number): LocalChunk => ({ ...tree.rows.chunks.identity(num)!, num, seg: 0, off: 0 })
+      const content = {
+        size: file.size,
+        extents: tree.rows.allExtents(file.ino),
+        mtime: clock.now(),
+        ctime: clock.now(),
+      }
+      for (const op of wholeContent({ ...content, ino: copy.ino, base: () => copy.version, chunk }))
+        check(posix.content(op) as Outcome)
+      this.#created(dir, name, await posix.link(copy.ino, dir.ino, name))
+    } finally {
+      if (copy.nlink === 0) posix.forget(copy.ino)
+    }
+  }
+
+  /** A file that leaves a private folder becomes private itself. Throws EPERM if that would affect its other names. */
+  async rename(file: Inode, from: string, to: string, { replaces = false } = {}): Promise<void> {
+    const { tree, posix } = this.#host
+    await this.#makeFolders(to)
+    if (!file.isLink && file.mode & 0o077 && isExposedIn(tree, this.#placeOf(from, file)[0], this.#placeOf(to)[0])) {
+      if (!file.isDir && file.nlink > 1) check('EPERM')
+      const changed = await posix.setattr(file.ino, { mode: file.mode & OWNER_ONLY })
+      if (typeof changed === 'string') check(changed)
+    }
+    const [[oldDir, oldName], [dir, name]] = [this.#placeOf(from, file), this.#placeOf(to)]
+    check(await posix.rename(oldDir.ino, oldName, dir.ino, name, replaces ? 0 : RENAME_NOREPLACE))
+    posix.watchers.tell(null, (watcher) => watcher.entryChanged(oldDir.ino, oldName))
+    posix.watchers.tell(null, (watcher) => watcher.entryChanged(dir.ino, name))
+    posix.watchers.events.moved(oldDir.ino, oldName, dir.ino, name, file.ino, undefined)
+  }
+
+  async remove(file: Inode, path: string): Promise<void> {
+    const { posix } = this.#host
+    const [dir, name] = this.#placeOf(path, file)
+    check(await posix.unlink(dir.ino, name, file.isDir))
+    posix.watchers.tell(null, (watcher) => watcher.entryChanged(dir.ino, name))
+    posix.watchers.events.removed(dir.ino, name, file.ino, file.isDir)
+  }
+
+  /** Resolves when programs on a mount see the changes so far. */
+  async announced(): Promise<void> {
+    await this.#host.posix.watchers.told()
+  }
+
+  /** Throws EBUSY if `expected` has lost that name, or if a previous version is shown under it. */
+  #placeOf(path: string, expected?: Inode): [dir: Inode, name: Buffer] {
+    const { tree, posix } = this.#host
+    const names = namesIn(path)
+    const name = Buffer.from(names.pop()!, 'latin1')
+    const dir = inodeBelow(tree, this.#root, names.join('/'))
+    if (!dir?.isDir) throw fail(dir ? 'ENOTDIR' : 'EBUSY', 'a folder of a git directory is missing')
+    if (expected && posix.lookup(dir.ino, name) !== expected) check('EBUSY')
+    return [dir, name]
+  }
+
+  /** Creates the missing folders above a path, each with the owner and permissions of its parent. */
+  async #makeFolders(path: string): Promise<void> {
+    const names = namesIn(path)
+    for (let depth = 1; depth < names.length; depth++) {
+      const folder = names.slice(0, depth).join('/')
+      if (this.at(folder)) continue
+      const [dir, name] = this.#placeOf(folder)
+      this.#created(dir, name, await this.#host.posix.make(dir.ino, name, dir.mode, 0, dir))
+    }
+  }
+
+  #created(dir: Inode, name: Buffer, made: Inode | Outcome): Inode {
+    const { watchers } = this.#host.posix
+    if (typeof made === 'string') throw fail(made || 'EIO', 'cannot create a file in a git directory')
+    watchers.tell(null, (watcher) => watcher.entryChanged(dir.ino, name))
+    watchers.events.created(dir.ino, name, made)
+    return made
+  }
+}
+
+function namesIn(path: string): string[] {
+  const names = path.split('/')
+  if (names.length > MAX_PATH_DEPTH || names.some((name) => /^\.{0,2}$|\0/.test(name)))
+    throw fail('EINVAL', 'the path is too deep, or leads out of the git directory')
+  return names
+}
+
+function check(outcome: Outcome): void {
+  if (outcome !== '') throw fail(outcome, 'cannot change a file in a git directory')
+}
