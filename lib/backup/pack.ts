@@ -113,7 +113,7 @@ function trailerBytes(tail: Buffer): number {
 export function listIn(target: Target, pack: StoredObject, tail: Buffer): PackEntry[] | undefined {
   const listAt = tail.length - trailerBytes(tail)
   const list = listAt < 0 ? undefined : target.open(pack.name, tail.subarray(listAt, -LENGTH_BYTES))
-  if (!list) return undefined
+  if (!list || list.length > MAX_PACK_CHUNKS * ENTRY_BYTES) return undefined
   const entries: PackEntry[] = []
   let offset = LENGTH_BYTES
   for (let at = 0; at + ENTRY_BYTES <= list.length; at += ENTRY_BYTES) {
@@ -130,7 +130,7 @@ export function* chunksIn(bytes: Buffer, list: readonly PackEntry[] | undefined)
     for (const { offset, length } of list) yield bytes.subarray(offset, offset + length)
     return
   }
-  for (let at = LENGTH_BYTES; at < bytes.length;) {
+  for (let at = LENGTH_BYTES, count = 0; at < bytes.length && count < MAX_PACK_CHUNKS; count++) {
     const length = bytes.readUInt32LE(at - LENGTH_BYTES)
     if (length === 0) return
     yield bytes.subarray(at, at + length)

@@ -3,7 +3,7 @@
  * last: the set exists from then on. A part is a series of (length u32 || sealed piece of the snapshot).
  */
 import { slicer } from '../clock.js'
-import { fail } from '../errors.js'
+import { fail, isDfsError } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { readHead, type VerifiedHead } from '../replica/snapshot/manifest.js'
 import { SnapshotReader, type SnapshotGift } from '../replica/snapshot/snapshot.js'
@@ -20,6 +20,8 @@ const PART_BYTES = 8 << 20
 const LENGTH_BYTES = 4
 const FINGERPRINT_BYTES = 32
 const MAX_NAME_BYTES = 80
+/** Enough packs for 128 TiB. */
+const MAX_OBJECTS = 1 << 23
 
 /** The fingerprint of a set that lacks the contents of some files. No run takes such a set for the current state. */
 export const INCOMPLETE = Buffer.alloc(FINGERPRINT_BYTES)
@@ -58,13 +60,22 @@ export async function writeSetHead(target: Target, setId: string, head: SetHead)
 /** Undefined if the head is missing or damaged, or if no device with the full key has signed the snapshot. */
 export async function readSetHead(target: Target, set: ListedSet, driveId: Buffer): Promise<VerifiedSet | undefined> {
   const plain = await target.readRecord(set.head)
-  if (!plain) return undefined
-  const r = new Reader(plain)
-  const objects = (): StoredObject[] =>
-    Array.from({ length: r.count(Infinity) }, () => ({ name: r.bytes(MAX_NAME_BYTES).toString(), bytes: r.uint() }))
-  const head = { fingerprint: r.fixed(FINGERPRINT_BYTES), signed: r.bytes(r.left), parts: objects(), packs: objects() }
-  const snapshot = readHead(head.signed, driveId)
+  const head = plain && parseSetHead(plain)
+  const snapshot = head && readHead(head.signed, driveId)
   return snapshot && { ...head, snapshot }
+}
+
+/** Any holder of a key can seal a head, including a removed device. Undefined if it is malformed. */
+function parseSetHead(plain: Buffer): SetHead | undefined {
+  const r = new Reader(plain)
+  const object = (): StoredObject => ({ name: r.bytes(MAX_NAME_BYTES).toString(), bytes: r.uint() })
+  const objects = (): StoredObject[] => Array.from({ length: r.count(MAX_OBJECTS) }, object)
+  try {
+    return { fingerprint: r.fixed(FINGERPRINT_BYTES), signed: r.bytes(r.left), parts: objects(), packs: objects() }
+  } catch (error) {
+    if (isDfsError(error, 'EIO')) return undefined
+    throw error
+  }
 }
 
 /** Uploads a snapshot, and returns its signed head. Calls `onPart` for each part that is stored. */

@@ -26,7 +26,7 @@ const RETRY_MS = 120_000
 const PREFIX_BYTES = 8
 const FORMAT = 1
 /** The head of a set of 100 TiB fits. A larger object is not loaded into memory. */
-const MAX_RECORD_BYTES = 256 << 20
+const MAX_READ_BYTES = 256 << 20
 
 export interface TargetOptions {
   address: string
@@ -135,10 +135,10 @@ export class Target {
     }
   }
 
-  /** Reads an object from `offset` to its end. Undefined if it is missing, too short, or on a bad sector. */
+  /** Reads an object from `offset` to its end. Undefined if it is missing, too short, too large, or on a bad sector. */
   read({ name, bytes }: StoredObject, offset = 0): Promise<Buffer | undefined> {
     return this.#request(async (backend) => {
-      if (offset >= bytes) return undefined
+      if (offset >= bytes || bytes - offset > MAX_READ_BYTES) return undefined
       try {
         const read = await this.#throttle.read(offset, bytes - offset, this.signal, (from, length) =>
           backend.read(this.prefix + name, from, length, this.signal),
@@ -196,7 +196,7 @@ export class Target {
 
   /** Undefined if the object is missing or damaged. */
   async readRecord(object: StoredObject): Promise<Buffer | undefined> {
-    const sealed = object.bytes > MAX_RECORD_BYTES ? undefined : await this.read(object)
+    const sealed = await this.read(object)
     return sealed && this.open(object.name, sealed)
   }
 

@@ -8,6 +8,8 @@ import { fail } from '../errors.js'
 import type { Inventory } from './layout.js'
 import type { Target } from './target.js'
 
+const MAX_WRITER_BYTES = 4096
+
 export interface WriterRecord {
   /** The device's public key, in hex. */
   device: string
@@ -28,8 +30,15 @@ export function isWriter({ writer }: Inventory, own: WriterRecord): boolean {
 
 /** Undefined if the target has no writer, or its record is damaged. */
 export async function readWriter(target: Target, { writer }: Inventory): Promise<WriterRecord | undefined> {
-  const plain = writer && (await target.readRecord(writer))
-  return plain && (JSON.parse(plain.toString()) as WriterRecord)
+  const plain = writer && writer.bytes <= MAX_WRITER_BYTES ? await target.readRecord(writer) : undefined
+  if (!plain) return undefined
+  try {
+    const record = JSON.parse(plain.toString()) as WriterRecord
+    const isValid = [record.device, record.deviceName, record.backupName].every((field) => typeof field === 'string')
+    return isValid ? record : undefined
+  } catch {
+    return undefined
+  }
 }
 
 /** Makes `own` the writer. Throws EIO if the target does not return what was written. */

@@ -15,6 +15,9 @@ import { idOf, type Position } from './positions.js'
 /** No device writes a larger object, so none is loaded into memory. */
 export const MAX_OBJECT_BYTES = 32 << 20
 const MAX_ITEMS = 1 << 17
+/** These two limit nested lists, whose items take a byte in an object and a hundred in memory. */
+const MAX_LOGS_TIMES_BUNDLES = 1 << 20
+const MAX_BUNDLE_ENTRIES = 1 << 18
 
 export type Kind = 'letter' | 'members' | 'entries' | 'pack'
 export const OBJECT_NAME = /^[\da-f]{16}\/(letter|members|entries|pack)\d{14}[\da-f]{16}$/
@@ -64,7 +67,9 @@ function writeList<T>(w: Writer, items: readonly T[], write: (item: T) => void):
   for (const item of items) write(item)
 }
 
-const readList = <T>(r: Reader, read: () => T): T[] => Array.from({ length: r.count(MAX_ITEMS) }, read)
+function readList<T>(r: Reader, read: () => T, limit = MAX_ITEMS): T[] {
+  return Array.from({ length: r.count(Math.min(limit, MAX_ITEMS)) }, read)
+}
 
 function writeHead(w: Writer, { incarnation, device, hash, first, seq }: HeldLog): void {
   for (const bytes of [incarnation, device, hash]) w.fixed(bytes)
@@ -101,8 +106,10 @@ export function readLetter(r: Reader): Letter {
   const [clockMs, report, hello, hasLeft] = [r.uint(), bytes(), readHello(bytes()), r.byte() === 1]
   if (!hello) throw fail('EIO', 'malformed letter')
   const heads = readList(r, () => readHead(r))
-  const position = (): Position => new Map(heads.map((head) => [idOf(head), r.uint()]))
-  const bundles = readList(r, () => ({ name: bytes().toString(), from: position(), to: position() }))
+  const ids = heads.map(idOf)
+  const position = (): Position => new Map(ids.map((id) => [id, r.uint()]))
+  const bundle = (): Bundle => ({ name: bytes().toString(), from: position(), to: position() })
+  const bundles = readList(r, bundle, MAX_LOGS_TIMES_BUNDLES / heads.length)
   const [begun, packs, damaged] = Array.from({ length: 3 }, () => readList(r, bytes).map(String))
   const [certificates, wants] = [readList(r, bytes), readList(r, () => r.fixed(32))]
   return {
@@ -132,7 +139,12 @@ export function writeRuns(runs: readonly Run[]): Buffer {
 
 export function readRuns(r: Reader): Run[] {
   const entry = (): SignedEntry => ({ signed: r.bytes(MAX_OBJECT_BYTES), sealed: r.bytes(MAX_OBJECT_BYTES) })
-  return readList(r, () => ({ ...readHead(r), entries: readList(r, entry) }))
+  let left = MAX_BUNDLE_ENTRIES
+  return readList(r, () => {
+    const run = { ...readHead(r), entries: readList(r, entry, left) }
+    left -= run.entries.length
+    return run
+  })
 }
 
 export function writeRecords(records: readonly { bytes: Buffer }[]): Buffer {

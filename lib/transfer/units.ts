@@ -13,6 +13,8 @@ import { dataBlocksOf } from './sparse.js'
 import { isPlainCopy, isUnedited, STALE } from './stale-copy.js'
 
 const GIT_STATE = ['HEAD', 'packed-refs', 'refs', 'reftable']
+/** Longer than an object id and any path. */
+const MAX_LINE_BYTES = 8192
 
 export interface UnitRules {
   from: Files
@@ -116,7 +118,7 @@ async function repositoryIn(
   }
   const asides: Versions['asides'] = async (extra) => {
     if (!hasData(sources.get('packed-refs'))) return []
-    const packed = new Set((await textOf(from, below(folder.source, 'packed-refs'))).match(/(?<= )refs\/.*/g))
+    const packed = await packedAmong(from, below(folder.source, 'packed-refs'), new Set(extra))
     return extra.filter((name) => packed.has(name)).map((name) => [name, name.replaceAll('/', '-')])
   }
   return {
@@ -128,12 +130,27 @@ async function repositoryIn(
   }
 }
 
-async function textOf(files: Files, path: Path): Promise<string> {
+/** Those of `refs` that the file `packed-refs` at `path` lists. The memory does not depend on the size of the file. */
+export async function packedAmong(
+  files: Pick<Files, 'open'>,
+  path: Path,
+  refs: ReadonlySet<string>,
+): Promise<Set<string>> {
+  const found = new Set<string>()
+  const search = (lines: string): void => {
+    for (const [ref] of lines.matchAll(/(?<= )refs\/.*/g)) if (refs.has(ref)) found.add(ref)
+  }
   const file = await files.open(path)
-  let text = ''
   try {
-    for await (const { block } of dataBlocksOf(file, (await file.stat()).size)) text += block.toString('latin1')
-    return text
+    let rest = ''
+    for await (const { block } of dataBlocksOf(file, (await file.stat()).size)) {
+      const text = rest + block.toString('latin1')
+      const end = text.lastIndexOf('\n') + 1
+      search(text.slice(0, end))
+      rest = text.slice(end, end + MAX_LINE_BYTES)
+    }
+    search(rest)
+    return found
   } finally {
     await file.close()
   }

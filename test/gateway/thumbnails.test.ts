@@ -12,10 +12,12 @@ import { ThumbnailCache } from '../../lib/gateway/thumbnails/cache.js'
 import { Renderer } from '../../lib/gateway/thumbnails/renderer.js'
 import { createToken } from '../../lib/gateway/tokens.js'
 import { driveElsewhere } from '../helpers/elsewhere.js'
+import { mutated } from '../helpers/fuzzing.js'
 import { ask, httpNode, type Node } from '../helpers/http.js'
 import { isAlive, kill } from '../helpers/mount.js'
 import { describePicture, landscape, redAndBlue, withExifThumbnail } from '../helpers/photos.js'
 import { need } from '../helpers/programs.js'
+import fc from '../helpers/properties.js'
 import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
@@ -115,6 +117,20 @@ test('files that are not pictures get an error, and do not affect the others', a
   await writeFile(node.drive, '/good.jpg', good)
   t.is(await shown(node, '/files/good.jpg'), 'webp 800x400 red blue blue')
   t.alike(node.faults, [])
+})
+
+test('a damaged EXIF header never crashes or stalls the renderer', async (t) => {
+  const renderer = new Renderer()
+  t.teardown(() => renderer.close())
+  const small = await redAndBlue({ width: 16, height: 8 })
+  const outcomes = new Set<string>()
+  const check = fc.asyncProperty(mutated(withExifThumbnail(small, small), 70), async (head) => {
+    const outcome = await renderer.render({ kind: 'header', size: 'small', head })
+    outcomes.add(Object.keys(outcome)[0])
+    return 'picture' in outcome || !/crashed|too long/.test(outcome.problem)
+  })
+  await fc.assert(check, { numRuns: 150 })
+  t.alike([...outcomes].sort(), ['picture', 'problem'])
 })
 
 test('a renderer has limits, and is replaced when it crashes or takes too long', async (t) => {

@@ -11,8 +11,28 @@ import { hashOf } from '../route.js'
 const TAGS = /^(p|h[1-6]|blockquote|ul|ol|li|em|strong|s|table|thead|tbody|tr|th|td)$/
 const parser = markdownIt({ html: false, linkify: true })
 
+/** A table can have far more cells than characters, emphasis nests without end, and many links can share one target. */
+const MAX_BLOCK_TOKENS = 300_000
+const MAX_DEPTH = 200
+const MAX_ATTRIBUTE_CHARS = 4096
+
+parser.block.ruler.before('table', 'limit', ({ tokens }) => {
+  if (tokens.length > MAX_BLOCK_TOKENS) throw new RangeError('the text has too many elements')
+  return false
+})
+
 export function Markdown({ text, url }: { text: string; url: string }): JSX.Element {
-  return useMemo(() => <div class="markdown">{nodesOf(parser.parse(text, {}), url)}</div>, [text, url])
+  return useMemo(() => rendered(text, url), [text, url])
+}
+
+/** A text that exceeds a limit is shown as it is. */
+export function rendered(text: string, url: string): JSX.Element {
+  try {
+    return <div class="markdown">{nodesOf(parser.parse(text, {}), url)}</div>
+  } catch (error) {
+    if (error instanceof RangeError) return <pre>{text}</pre>
+    throw error
+  }
 }
 
 /** `url` is that of the file. */
@@ -20,7 +40,7 @@ function nodesOf(tokens: readonly Token[], url: string): ComponentChild[] {
   const open: { token?: Token; children: ComponentChild[] }[] = [{ children: [] }]
   for (const token of tokens) {
     if (token.nesting === 1) {
-      open.push({ token, children: [] })
+      if (open.push({ token, children: [] }) > MAX_DEPTH) throw new RangeError('the text is nested too deeply')
       continue
     }
     const closed = token.nesting === -1 ? open.pop()! : undefined
@@ -75,7 +95,7 @@ function linkTo(target: string, children: ComponentChild, url: string): Componen
 /** The address of the file that a relative link names. Undefined if it leads out of the drive or share. */
 function fileAt(target: string, url: string): string | undefined {
   const root = /^.*?\/files\//.exec(url)?.[0]
-  if (!root || target.startsWith('#')) return undefined
+  if (!root || target === '' || target.startsWith('#')) return undefined
   try {
     const { origin, pathname } = new URL(target, location.origin + url)
     return origin === location.origin && pathname.startsWith(root) ? pathname : undefined
@@ -84,6 +104,8 @@ function fileAt(target: string, url: string): string | undefined {
   }
 }
 
+/** Empty if it is too long, so that such a link is shown as text. */
 function attribute(token: Token, name: string): string {
-  return String(token.attrGet(name) ?? '')
+  const value = String(token.attrGet(name) ?? '')
+  return value.length > MAX_ATTRIBUTE_CHARS ? '' : value
 }
