@@ -42,7 +42,7 @@ const OTHER_TIER = new Set([
   // Not quick: they start processes or mounts.
   ...within('unit', 'aws-settings backends cli completion copy env-file etcd-client examples file-commands grown'),
   ...within('unit', 'journaled-writes launch-command other-version package path-argument private-interfaces'),
-  ...within('unit', 'commands-page runner segments service three-way updating without-addon'),
+  ...within('unit', 'commands-page hostile-folder runner segments service three-way updating without-addon'),
   // Quick tier.
   ...within('order', 'address chain linearizable lock-table proposer submission-order'),
   ...within('sim', 'agreement chain fork own-log snapshot'),
@@ -64,7 +64,7 @@ export const CORE = new Set([
   ...within('network', 'aside backup conflicts namespaces released-9a4394ee released-dfdd1394 released-stores'),
   ...within('network', 'link-faults resync-after-merge stress'),
   ...within('gateway', 'files page-typing s3 webdav'),
-  ...within('unit', 'journaled-writes runner segments'),
+  ...within('unit', 'hostile-folder journaled-writes runner segments'),
   'order/drives',
   'sim/variation',
 ])

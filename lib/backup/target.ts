@@ -7,6 +7,7 @@ import { fail, isDfsError, type DfsError } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { openRandom, sealRandom } from '../seal/random-nonce.js'
 import {
+  BackendError,
   faultOf,
   isArchived,
   type Backend,
@@ -27,6 +28,8 @@ const PREFIX_BYTES = 8
 const FORMAT = 1
 /** The head of a set of 100 TiB fits. A larger object is not loaded into memory. */
 const MAX_READ_BYTES = 256 << 20
+/** Devices combine their objects, so a real mailbox has far fewer. */
+const MAX_MAILBOX_OBJECTS = 500_000
 
 export interface TargetOptions {
   address: string
@@ -101,6 +104,8 @@ export class Target {
       for await (const { name, bytes } of backend.list(this.prefix, this.signal)) {
         this.signal.throwIfAborted()
         objects.push({ name: name.slice(this.prefix.length), bytes })
+        if (this.#options.mailbox && objects.length > MAX_MAILBOX_OBJECTS)
+          throw new BackendError('refused', `it has more than ${MAX_MAILBOX_OBJECTS} objects`)
       }
       return objects
     })

@@ -1,7 +1,7 @@
 /** Recognizes the local files without which a drive cannot be opened, read or restored. A move leaves them alone. */
 import { lstatSync, readlinkSync } from 'node:fs'
 import { dirname, isAbsolute, join } from 'node:path'
-import { MARKER } from '../store/backends/folder.js'
+import { MARKER } from '../store/backends/confined-folder.js'
 import { orElse } from '../util/processes.js'
 import type { Pair } from './pairs.js'
 

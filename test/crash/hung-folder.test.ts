@@ -118,6 +118,7 @@ test('a slow folder does not time out, and retries after a hang leave no process
 test('an aborted remove does not delete an object that is put afterwards', async (t) => {
   const nas = await mountNas(t)
   const backend = new FolderBackend(nas.dir, { isMarked: false })
+  await backend.begin(signal)
   await backend.putBytes('aa/01', Buffer.from('data'), signal)
   nas.hang()
   await t.exception(backend.remove('aa/01', AbortSignal.timeout(100)))

@@ -137,7 +137,7 @@ test('after a kill at any request, the former or the new set restores, and the n
     renameSync(dir, target.dir)
     // A device that had been killed there would not remember the later sets.
     await drive.addBackup('usb', { address: target.address, ...keep })
-    const unfinished = `${target.objects('packs')[0]}.0000.part`
+    const unfinished = `${target.objects('packs')[0]}.0123abcd.part`
     writeFileSync(unfinished, 'half')
     const { isUnchanged } = await drive.runBackup('usb')
     t.ok(isUnchanged || !existsSync(unfinished))

@@ -2,7 +2,7 @@
  * A back end stores whole segments in place of the store's disk. This is the contract that every back end must keep,
  * and test/unit/backends.test.ts checks it for each. docs/reference/backends.md explains how to write one.
  *
- * dfs chooses the names: lower-case letters, digits and slashes, at most 80 characters. An object is written once and
+ * dfs chooses the names: lower-case letters, digits and slashes, at most 100 characters. An object is written once and
  * never changed.
  */
 

@@ -3,25 +3,8 @@
  * dfs has been replaced on disk. The functions in this file must therefore use only their arguments and globals.
  */
 import type * as NodeFs from 'node:fs'
-
-/** Each call is a small step, so that an answer shows progress. `fd` is valid only in the process that returned it. */
-export interface FolderCalls {
-  open(path: string, flags: string): Promise<number>
-  close(fd: number): Promise<void>
-  /** Fills `out`, unless the file ends first. Returns the number of bytes read. */
-  read(fd: number, offset: number, out: Buffer): Promise<number>
-  append(fd: number, bytes: Buffer): Promise<void>
-  sync(fd: number): Promise<void>
-  writeText(path: string, text: string): Promise<void>
-  /** Creates missing parents too. Returns whether it created anything. */
-  mkdir(path: string): Promise<boolean>
-  readdir(path: string): Promise<{ files: string[]; folders: string[] }>
-  stat(path: string): Promise<{ size: number; dev: number; isDirectory: boolean }>
-  realpath(path: string): Promise<string>
-  rename(from: string, to: string): Promise<void>
-  /** Succeeds even if the file does not exist. */
-  remove(path: string): Promise<void>
-}
+import type { Fault } from './backend.js'
+import { confinedFolder, MARKER, type FolderCalls } from './confined-folder.js'
 
 /**
  * File contents bypass Node's message channel, which copies them several times. The data of `append` goes to standard
@@ -40,56 +23,14 @@ export interface Request {
 export interface Answer {
   id: number
   result?: unknown
-  error?: { code: string | undefined; message: string }
+  error?: { code: string | undefined; fault: Fault | undefined; message: string }
 }
 
-export function folderCalls({ promises: fs }: typeof NodeFs): FolderCalls {
-  const files = new Map<number, NodeFs.promises.FileHandle>()
-  return {
-    async open(path, flags) {
-      const file = await fs.open(path, flags, 0o600)
-      files.set(file.fd, file)
-      return file.fd
-    },
-    close(fd) {
-      const file = files.get(fd)!
-      files.delete(fd)
-      return file.close()
-    },
-    async read(fd, offset, out) {
-      const { length } = out
-      for (let done = 0; done < length;) {
-        const { bytesRead } = await files.get(fd)!.read(out, done, length - done, offset + done)
-        if (bytesRead === 0) return done
-        done += bytesRead
-      }
-      return length
-    },
-    async append(fd, bytes) {
-      for (let done = 0; done < bytes.length;) done += (await files.get(fd)!.write(bytes, done)).bytesWritten
-    },
-    sync: (fd) => files.get(fd)!.sync(),
-    writeText: (path, text) => fs.writeFile(path, text),
-    mkdir: async (path) => (await fs.mkdir(path, { recursive: true, mode: 0o700 })) !== undefined,
-    async readdir(path) {
-      const entries = await fs.readdir(path, { withFileTypes: true })
-      return {
-        files: entries.filter((entry) => entry.isFile()).map(({ name }) => name),
-        folders: entries.filter((entry) => entry.isDirectory()).map(({ name }) => name),
-      }
-    },
-    async stat(path) {
-      const stats = await fs.stat(path)
-      return { size: stats.size, dev: stats.dev, isDirectory: stats.isDirectory() }
-    },
-    realpath: (path) => fs.realpath(path),
-    rename: (from, to) => fs.rename(from, to),
-    remove: (path) => fs.rm(path, { force: true }),
-  }
-}
-
-function serve(fs: typeof NodeFs, makeCalls: typeof folderCalls, headerBytes: number): void {
-  const calls = makeCalls(fs) as Record<keyof FolderCalls, (...args: unknown[]) => Promise<unknown>>
+function serve(fs: typeof NodeFs, makeCalls: typeof confinedFolder, marker: string, headerBytes: number): void {
+  const calls = makeCalls(fs, process.argv[1], marker) as Record<
+    keyof FolderCalls,
+    (...args: unknown[]) => Promise<unknown>
+  >
   // A normal exit would wait for threads that are stuck.
   const die = (): void => void process.kill(process.pid, 'SIGKILL')
   const answer = (message: Answer): void => void process.send!(message)
@@ -118,13 +59,13 @@ function serve(fs: typeof NodeFs, makeCalls: typeof folderCalls, headerBytes: nu
   }
   process.on('message', (request: Request) => {
     if (!process.connected) die()
-    handle(request).catch(({ code, message }: NodeJS.ErrnoException) =>
-      answer({ id: request.id, error: { code, message } }),
+    handle(request).catch(({ code, fault, message }: NonNullable<Answer['error']>) =>
+      answer({ id: request.id, error: { code, fault, message } }),
     )
   })
 }
 
-/** The script for `node -e`. */
+/** The script for `node -e`. Its argument is the folder. */
 export function helperProgram(): string {
-  return `(${serve.toString()})(require('node:fs'), ${folderCalls.toString()}, ${HEADER_BYTES})`
+  return `(${serve.toString()})(require('node:fs'), ${confinedFolder.toString()}, '${MARKER}', ${HEADER_BYTES})`
 }

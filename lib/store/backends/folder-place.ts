@@ -5,9 +5,8 @@ import { fail } from '../../errors.js'
 import { isWithin, mountOf, readMountTable } from '../../util/mount-table.js'
 import { within } from '../../util/wait.js'
 import { BackendError } from './backend.js'
-import type { FolderCalls } from './folder-calls.js'
+import type { FolderCalls } from './confined-folder.js'
 import { ignoreFileError, withFolder } from './folder-process.js'
-import { MARKER } from './folder.js'
 import { parseAddress, shownAddress } from './load.js'
 
 /** How long a mount waits for a back end whose address is outside the mount point, but may be a link into it. */
@@ -39,7 +38,7 @@ export async function refuseHiddenBackend(address: string, dir: string, signal: 
   const folder = folderOf(address)
   if (folder === undefined) return
   const isHidden = withFolder(folder, signal, async (fs) => {
-    await fs.stat(join(folder, MARKER))
+    if (!(await fs.isMarked())) return false
     for (let at = folder; at !== '/'; at = dirname(at)) if (isWithin(await fs.realpath(at), dir)) return true
     return false
   }).catch(() => false)

@@ -18,17 +18,14 @@ import { freeNow } from '../../util/free-now.js'
 import { untilAborted } from '../../util/until-aborted.js'
 import { within } from '../../util/wait.js'
 import { BackendError } from './backend.js'
-import {
-  folderCalls,
-  HEADER_BYTES,
-  helperProgram,
-  type Answer,
-  type FolderCalls,
-  type Request,
-} from './folder-calls.js'
+import { confinedFolder, MARKER, type FolderCalls } from './confined-folder.js'
+import { HEADER_BYTES, helperProgram, type Answer, type Request } from './folder-calls.js'
 
-/** Only tests change these. The timeout leaves time for sleeping disks to spin up. */
-export const folderAccess = { timeoutMs: 60_000, usesHelper: true }
+/**
+ * Only tests change these. The timeout leaves time for sleeping disks to spin up, and a listing has room for the packs of
+ * a backup of 100 TiB.
+ */
+export const folderAccess = { timeoutMs: 60_000, maxListedEntries: 8_000_000, usesHelper: true }
 
 /** The timeout is counted in ticks, so that a pause of this process is not blamed on the folder. */
 const TIMEOUT_TICKS = 12
@@ -50,8 +47,8 @@ export async function withFolder<T>(
   work: (calls: FolderCalls) => Promise<T>,
 ): Promise<T> {
   signal?.throwIfAborted()
-  if (!folderAccess.usesHelper) return work(folderCalls(fs))
   const path = resolve(folder)
+  if (!folderAccess.usesHelper) return work(confinedFolder(fs, path, MARKER))
   const exiting = helpers.get(path)?.exiting
   if (exiting) await exiting
   const helper = helpers.get(path) ?? new FolderProcess(path, () => helpers.delete(path))

@@ -2,22 +2,19 @@
  * Stores objects as files in a folder: on another disk, a NAS, or anything else that is mounted.
  *
  * An unmounted file system leaves an empty folder on the underlying disk. So a folder that is in use has a marker file,
- * without which nothing is read or written. The folder may also hang, so every access goes through `withFolder`.
+ * without which nothing is read or written. The folder may also hang or be hostile, so every access goes through
+ * `withFolder`, to the calls of confined-folder.ts.
  */
 import { randomBytes } from 'node:crypto'
-import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { systemTimers } from '../../clock.js'
 import { codeOf } from '../../errors.js'
-import { BackendError, type Backend, type BackendModule, type Pace, type StoredObject } from './backend.js'
+import { BackendError, type Backend, type BackendModule, type Fault, type Pace, type StoredObject } from './backend.js'
 import { pacedStreamOf, type Body } from './body.js'
-import type { FolderCalls } from './folder-calls.js'
+import { MARKER, type FileKind, type FolderCalls } from './confined-folder.js'
 import { folderAccess, ignoreFileError, withFolder } from './folder-process.js'
 
-export const MARKER = '.dfs-backend'
-/** Suffix of files that are being written. */
-const PART = '.part'
-const PARALLEL_STATS = 32
+const PARALLEL_LISTINGS = 32
 const PARALLEL_READS = 8
 /** Even a slow folder must transfer this much within the timeout. */
 const STEP_BYTES = 256 << 10
@@ -45,12 +42,10 @@ export class FolderBackend implements Backend {
   begin(signal?: AbortSignal): Promise<void> {
     return understood(() =>
       withFolder(this.#dir, signal, async (fs) => {
-        await fs.mkdir(this.#dir)
-        await fs.writeText(
-          join(this.#dir, MARKER),
+        await fs.mark(
           'dfs stores encrypted data in this folder. Do not delete this file: without it, dfs assumes that the folder is not mounted.\n',
         )
-        await syncDirectory(fs, this.#dir)
+        await fs.syncFolder('')
       }),
     )
   }
@@ -66,35 +61,32 @@ export class FolderBackend implements Backend {
   #store(name: string, body: Body, signal: AbortSignal): Promise<void> {
     return this.#use(signal, async (fs) => {
       await this.#removeLeftovers(fs)
-      const target = join(this.#dir, name)
-      const part = `${target}.${randomBytes(4).toString('hex')}${PART}`
-      const isInNewFolder = await fs.mkdir(dirname(target))
+      const part = `${name}.${randomBytes(4).toString('hex')}.part`
+      const changed = [folderOf(name)]
       try {
-        const fd = await fs.open(part, 'wx')
-        await this.#write(fs, fd, body, signal).finally(() => fs.close(fd))
+        const { handle, isInNewFolder } = await fs.create(part)
+        while (isInNewFolder && changed[0] !== '') changed.unshift(folderOf(changed[0].slice(0, -1)))
+        await this.#write(fs, handle, body, signal).finally(() => fs.close(handle))
         signal.throwIfAborted()
-        await fs.rename(part, target)
+        await fs.finish(part)
       } catch (error) {
         this.#syncBytes = STEP_BYTES
         this.#leftovers.add(part)
         await this.#removeLeftovers(fs).catch(() => {})
         throw error
       }
-      await syncDirectory(fs, dirname(target))
-      if (isInNewFolder)
-        for (let at = dirname(dirname(target)); at.length >= this.#dir.length; at = dirname(at))
-          await syncDirectory(fs, at)
+      for (const folder of changed.reverse()) await fs.syncFolder(folder)
     })
   }
 
-  async #write(fs: FolderCalls, fd: number, body: Body, signal: AbortSignal): Promise<void> {
+  async #write(fs: FolderCalls, handle: number, body: Body, signal: AbortSignal): Promise<void> {
     // After an abort, the caller may have released the body.
     signal.throwIfAborted()
     let unsyncedBytes = 0
     let startMs = systemTimers.nowMs()
     const sync = async (): Promise<void> => {
       signal.throwIfAborted()
-      await fs.sync(fd)
+      await fs.sync(handle)
       const share = (systemTimers.nowMs() - startMs) / folderAccess.timeoutMs
       if (share < FAST_SHARE) this.#syncBytes = Math.max(this.#syncBytes, 2 * unsyncedBytes)
       else if (share > SLOW_SHARE) this.#syncBytes = Math.max(STEP_BYTES, Math.floor(unsyncedBytes / 2))
@@ -108,7 +100,7 @@ export class FolderBackend implements Backend {
         const slice = bytes.subarray(done, done + this.#syncBytes - unsyncedBytes)
         done += slice.length
         unsyncedBytes += slice.length
-        await fs.append(fd, slice)
+        await fs.append(handle, slice)
       }
     }
     await sync()
@@ -123,12 +115,17 @@ export class FolderBackend implements Backend {
 
   read(name: string, offset: number, length: number, signal?: AbortSignal): Promise<Buffer> {
     return this.#use(signal, async (fs) => {
-      const out = Buffer.allocUnsafeSlow(length)
-      const fd = await fs.open(join(this.#dir, name), 'r').catch(async (error: unknown) => {
+      const { handle, bytes } = await fs.open(name).catch(async (error: unknown) => {
         // The folder may have been unmounted since the check.
         await this.#check(fs)
         throw error
       })
+      const tooShort = (): Error => new BackendError('missing', `${name} ends before byte ${offset + length}`)
+      if (offset + length > bytes) {
+        await fs.close(handle)
+        throw tooShort()
+      }
+      const out = Buffer.allocUnsafeSlow(length)
       let next = 0
       const lane = async (): Promise<void> => {
         while (next < length) {
@@ -136,43 +133,48 @@ export class FolderBackend implements Backend {
           const at = next
           const wanted = Math.min(STEP_BYTES, length - at)
           next += wanted
-          const count = await fs.read(fd, offset + at, out.subarray(at, next))
-          if (count < wanted) throw new BackendError('missing', `${name} ends before byte ${offset + length}`)
+          const count = await fs.read(handle, offset + at, out.subarray(at, next))
+          if (count < wanted) throw tooShort()
         }
       }
       const lanes = await Promise.allSettled(
         Array.from({ length: PARALLEL_READS }, () => lane().finally(() => (next = length))),
       )
-      await fs.close(fd)
+      await fs.close(handle)
       for (const ended of lanes) if (ended.status === 'rejected') throw ended.reason
       return out
     })
   }
 
   async *list(prefix: string, signal?: AbortSignal): AsyncGenerator<StoredObject> {
-    const names = (await this.#files(prefix, signal)).filter((name) => !name.endsWith(PART))
-    for (let at = 0; at < names.length; at += PARALLEL_STATS) {
-      const batch = names.slice(at, at + PARALLEL_STATS)
-      const found = await this.#use(signal, (fs) =>
-        Promise.all(batch.map((name) => fs.stat(join(this.#dir, name)).catch(ignoreFileError))),
-      )
-      for (const [i, stats] of found.entries()) if (stats) yield { name: batch[i], bytes: stats.size }
-    }
+    yield* await this.#files(prefix, 'object', signal)
   }
 
   async removeUnfinished(prefix: string, signal?: AbortSignal): Promise<void> {
-    for (const name of await this.#files(prefix, signal)) if (name.endsWith(PART)) await this.remove(name, signal)
+    for (const { name } of await this.#files(prefix, 'unfinished', signal)) await this.remove(name, signal)
   }
 
-  #files(prefix: string, signal: AbortSignal | undefined): Promise<string[]> {
+  #files(prefix: string, kind: FileKind, signal: AbortSignal | undefined): Promise<StoredObject[]> {
     return this.#use(signal, async (fs) => {
-      const names: string[] = []
-      const unread = [prefix.slice(0, prefix.lastIndexOf('/') + 1)]
-      const read = async (below: string): Promise<void> => {
+      const found: StoredObject[] = []
+      const unread = [folderOf(prefix)]
+      let entries = 0
+      const readPages = async (handle: number): Promise<void> => {
+        for (let isLast = false; !isLast;) {
+          signal?.throwIfAborted()
+          const page = await fs.nextPage(handle)
+          entries += page.entries
+          if (entries > folderAccess.maxListedEntries)
+            throw new BackendError('refused', `${this.#dir} has more than ${folderAccess.maxListedEntries} files`)
+          found.push(...page.files.filter(({ name }) => name.startsWith(prefix)))
+          unread.push(...page.folders)
+          isLast = page.isLast
+        }
+      }
+      const read = async (folder: string): Promise<void> => {
         try {
-          const { files, folders } = await fs.readdir(join(this.#dir, below))
-          for (const name of files) if (name !== MARKER) names.push(below + name)
-          for (const name of folders) unread.push(`${below}${name}/`)
+          const handle = await fs.openListing(folder, kind)
+          await readPages(handle).finally(() => fs.close(handle))
         } catch (error) {
           if (codeOf(error) !== 'ENOENT') throw error
           // The folder may have been unmounted since the check.
@@ -180,15 +182,15 @@ export class FolderBackend implements Backend {
         }
       }
       while (unread.length > 0) {
-        signal?.throwIfAborted()
-        await Promise.all(unread.splice(0, PARALLEL_STATS).map(read))
+        const listings = await Promise.allSettled(unread.splice(-PARALLEL_LISTINGS).map(read))
+        for (const ended of listings) if (ended.status === 'rejected') throw ended.reason
       }
-      return names.filter((name) => name.startsWith(prefix))
+      return found
     })
   }
 
   remove(name: string, signal?: AbortSignal): Promise<void> {
-    return this.#use(signal, (fs) => fs.remove(join(this.#dir, name)))
+    return this.#use(signal, (fs) => fs.remove(name))
   }
 
   /** Waits for the aborted requests, whose callers may still need the store. */
@@ -210,7 +212,7 @@ export class FolderBackend implements Backend {
   }
 
   async #check(fs: FolderCalls): Promise<void> {
-    if (this.#isMarked && !(await fs.stat(join(this.#dir, MARKER)).catch(ignoreFileError)))
+    if (this.#isMarked && !(await fs.isMarked()))
       throw new BackendError(
         'temporary',
         `${this.#dir} is not mounted or has been replaced: the file ${MARKER} is missing`,
@@ -225,8 +227,10 @@ async function understood<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work()
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException
-    if (error instanceof BackendError || code === undefined) throw error
+    const { code, fault, message } = error as NodeJS.ErrnoException & { fault?: Fault }
+    if (error instanceof BackendError) throw error
+    if (fault !== undefined) throw new BackendError(fault, message)
+    if (code === undefined) throw error
     throw new BackendError(
       code === 'ENOENT' ? 'missing' : FULL.has(code) ? 'full' : DENIED.has(code) ? 'denied' : 'temporary',
       message,
@@ -235,16 +239,9 @@ async function understood<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-async function syncDirectory(fs: FolderCalls, path: string): Promise<void> {
-  const fd = await fs.open(path, 'r')
-  // Some network file systems refuse to sync a directory, and offer no alternative.
-  try {
-    await fs.sync(fd).catch((e: NodeJS.ErrnoException) => {
-      if (e.code !== 'EINVAL' && e.code !== 'ENOTSUP') throw e
-    })
-  } finally {
-    await fs.close(fd)
-  }
+/** The part of `name` up to and including its last slash. */
+function folderOf(name: string): string {
+  return name.slice(0, name.lastIndexOf('/') + 1)
 }
 
 /** file:///mnt/nas/dfs */
