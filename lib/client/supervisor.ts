@@ -41,11 +41,12 @@ export interface Supervision {
   lastStatus?: number
 }
 
-/** The command line that runs `daemon` under a supervisor, and the variables that it needs. */
+/** The command line that runs `daemon` under a supervisor, and the variables to set or unset for it. */
 export function supervised(store: string, daemon: string[]): { command: string[]; env: NodeJS.ProcessEnv } {
   // In the environment, the script does not clutter the list of processes.
   const command = ['/bin/sh', '-c', 'eval "$DFS_SUPERVISOR_SCRIPT"', NAME, store, ...daemon]
-  return { command, env: { DFS_SUPERVISOR_SCRIPT: SCRIPT } }
+  // bash takes its options from SHELLOPTS, where xtrace would print the order, and allexport would export it.
+  return { command, env: { DFS_SUPERVISOR_SCRIPT: SCRIPT, SHELLOPTS: undefined, BASHOPTS: undefined } }
 }
 
 /** The supervisor of this process, if it has one. Call it only once. */
