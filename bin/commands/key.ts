@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { fail, isDfsError } from '../../lib/errors.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { writeJson, writeLine } from '../output.js'
+import { makeOutputPrivate } from '../private-output.js'
 
 interface Options extends GlobalOptions { readOnly?: boolean; storage?: boolean; print?: boolean; check?: boolean; json?: boolean }
 
@@ -15,7 +16,8 @@ export function define(command: Command): void {
   command
     .description(`Prints a key of the drive, for \`dfs join\` and for recovery. The key alone gives full access to the
 drive. Keep a copy in a safe place, and share it only with people you trust with all your files.
-For less access, share the read-only key or the storage key.
+For less access, share the read-only key or the storage key. If you redirect the output into a
+file, dfs makes that file private.
 
 If all devices are lost, you need the full key to recover the drive from a backup or a storage
 device. Put it on paper with --print, then type it in with --check to make sure that the copy is
@@ -42,6 +44,7 @@ Examples:
       if (options.print && options.json) throw usage('use either --print or --json, not both')
       const kind = options.readOnly ? 'read-only' : options.storage ? 'storage' : 'full'
       const drive = await context.drive()
+      if (!makeOutputPrivate()) context.notice('other users may be able to read the file with the key, and its permissions cannot be changed; keep it where only you can reach it')
       if (options.print) {
         const { formatKeySheet } = await import('../key-sheet.js')
         const { name: driveName, drive: driveId } = await drive.status()
