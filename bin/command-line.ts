@@ -46,7 +46,7 @@ A path inside a mount of the drive refers to the file there. Any other path star
 
 ${EXIT_TEXT}
 
-Environment variables, which can also be set in a .env file in the current folder:
+Environment variables, which can also be set in a .env file in the current folder, outside of drives:
   DFS_STORE             the default for --store
   DFS_PASSPHRASE_FILE   the default for --passphrase-file
   DFS_KEY_FILE          a file with the key of a drive to join

@@ -9,6 +9,7 @@ import { PathArguments, type Last } from '../lib/client/path-argument.js'
 import { hasWildcards, inPlace, matches, type MatchOptions } from '../lib/client/wildcards.js'
 import { loadConfig, type Config, type ConfigOptions, type ConfigSources } from '../lib/config.js'
 import { DfsError, fail, isDfsError } from '../lib/errors.js'
+import { dropRelativeSearchPaths, programFolder } from '../lib/util/program-folder.js'
 import { explained } from '../lib/util/system-errors.js'
 import { onlooker } from '../lib/service/onlooker.js'
 import { pathOf } from './arguments.js'
@@ -170,7 +171,7 @@ export class Context {
   async #readPassphrase(): Promise<Buffer> {
     const { readPassphrase } = await import('../lib/keys/passphrase.js')
     const { passphraseFile: path, passphraseCommand: command } = this.config
-    if (command) return readPassphrase({ from: 'command', command })
+    if (command) return readPassphrase({ from: 'command', command: programFolder() ? `cd / || exit\n${command}` : command })
     if (path === '-') return readPassphrase({ from: 'stdin' })
     if (path) return readPassphrase({ from: 'file', path })
     return readPassphrase({ from: 'prompt', prompt: `Passphrase for ${this.config.store}: ` })
@@ -256,6 +257,7 @@ export async function run(command: Command, work: (context: Context) => Promise<
   let context: Context | undefined
   let code: number
   try {
+    dropRelativeSearchPaths()
     context = new Context(command.optsWithGlobals<GlobalOptions>(), storeCommands(command))
     if (!context.quiet) context.config.notices.forEach((text) => context!.notice(text))
     refuseNode(command, context.config)

@@ -1,6 +1,6 @@
 /** Commands that act on this machine, and cannot be sent to a remote node. */
 import type { Command } from 'commander'
-import type { Config } from '../lib/config.js'
+import { refuseStoreInDrive, type Config } from '../lib/config.js'
 import { fail } from '../lib/errors.js'
 import { checkStorePath } from './path-errors.js'
 
@@ -47,11 +47,12 @@ export function refuseNode(command: Command, { node }: Pick<Config, 'node'>): vo
   )
 }
 
-/** Throws if the command needs a store, and the store's path cannot be a folder. */
-export function checkStore(command: Command, { node, store }: Pick<Config, 'node' | 'store'>): void {
+/** Throws if the command needs a store, and the store is in a drive or its path cannot be a folder. */
+export function checkStore(command: Command, config: Pick<Config, 'node' | 'store' | 'storeFrom'>): void {
   const name = nameOf(command)
-  if (node || WITHOUT_DRIVE.has(name) || WITH_ANY_STORE.has(name)) return
-  checkStorePath(store, CREATING.has(name) ? 'ENOTDIR' : 'STORE_MISSING')
+  if (config.node || WITHOUT_DRIVE.has(name)) return
+  refuseStoreInDrive(config)
+  if (!WITH_ANY_STORE.has(name)) checkStorePath(config.store, CREATING.has(name) ? 'ENOTDIR' : 'STORE_MISSING')
 }
 
 /** The names of all commands that work on a store. `command` is any command of the program. */

@@ -7,6 +7,7 @@ import { createTwoFilesPatch, FILE_HEADERS_ONLY } from 'diff'
 import type { DriveApi, MergePreview, Path } from '../lib/api.js'
 import { fail, isDfsError } from '../lib/errors.js'
 import { untilAborted } from '../lib/util/until-aborted.js'
+import { programFolder } from '../lib/util/program-folder.js'
 import { askYesOrNo, canAsk } from './ask.js'
 import type { Context } from './context.js'
 import { printable, write, writeJson } from './output.js'
@@ -59,7 +60,7 @@ async function runTool(tool: string, files: string[], { mine, base, theirs }: Me
   for (const [i, text] of [mine, base ?? '', theirs].entries())
     await writeFile(files[i], text, { mode: i === 1 ? 0o600 : 0o400 })
   await utimes(files[1], 1, 1)
-  const child = spawn('/bin/sh', ['-c', `${tool} "$@"`, 'dfs', ...files], { stdio: 'inherit' })
+  const child = spawn('/bin/sh', ['-c', `${tool} "$@"`, 'dfs', ...files], { stdio: 'inherit', cwd: programFolder() })
   const [code, signal] = (await once(child, 'exit')) as [number | null, string | null]
   if (code !== 0) throw fail('EIO', `${tool} ended with ${signal ?? `exit code ${code}`}; nothing was changed`)
   if (((await stat(files[1]).catch(() => undefined))?.mtimeMs ?? 1000) === 1000)

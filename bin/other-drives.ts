@@ -1,18 +1,16 @@
 /** Finds the user's other mounted drives, and lets the paths of a command select one. */
-import { readlinkSync } from 'node:fs'
 import { posix } from 'node:path'
 import type { Command } from 'commander'
 import { Client } from '../lib/client/client.js'
+import { DFS_TYPE, mountsAlong } from '../lib/util/in-drive.js'
 import { mountOf, readMountTable, type Mount } from '../lib/util/mount-table.js'
 import { readNote } from '../lib/util/note-file.js'
-import { linksIn, orElse, processFolders } from '../lib/util/processes.js'
+import { linksIn, processFolders } from '../lib/util/processes.js'
 import { within } from '../lib/util/wait.js'
 import { pathOf } from './arguments.js'
 
-const DFS = 'fuse.dfs'
 /** A daemon that hangs must not hold up a command for another drive. */
 const ANSWER_MS = 2000
-const MAX_SYMLINKS = 40
 
 /** The arguments that are paths in the drive, as a range for `slice`. */
 const PATH_ARGUMENTS: [commands: string, from: number, to?: number][] = [
@@ -49,7 +47,7 @@ export async function mountedDrives(ownPid?: number): Promise<MountedDrive[]> {
         ANSWER_MS,
         answer.catch(() => undefined),
       )) ?? []
-    return { store, mountpoints: dirs.filter((dir) => mountAt(table, dir)?.type === DFS) }
+    return { store, mountpoints: dirs.filter((dir) => mountAt(table, dir)?.type === DFS_TYPE) }
   }
   return (await Promise.all([...new Set(stores)].sort().map(ask))).filter(({ mountpoints }) => mountpoints.length > 0)
 }
@@ -60,16 +58,11 @@ export async function mountedDrives(ownPid?: number): Promise<MountedDrive[]> {
  */
 export async function storeOfPaths(paths: readonly string[]): Promise<string | undefined> {
   const table = (paths.length > 0 && (await readMountTable())) || []
-  if (!table.some(({ type }) => type === DFS)) return undefined
+  if (!table.some(({ type }) => type === DFS_TYPE)) return undefined
   const [device, ...others] = new Set(paths.map((path) => driveMountOf(table, path)?.device))
   if (device === undefined || others.length > 0) return undefined
   const drives = await mountedDrives()
   return drives.find(({ mountpoints }) => mountpoints.some((dir) => mountAt(table, dir)?.device === device))?.store
-}
-
-/** Whether a path leads into a mounted drive, even if a symlink there leads out again. */
-export async function leadsIntoDrive(path: string): Promise<boolean> {
-  return driveMountOf((await readMountTable()) ?? [], path) !== undefined
 }
 
 export function pathsOf(command: Command): string[] {
@@ -84,20 +77,7 @@ function mountAt(table: Mount[], dir: string): Mount | undefined {
   return mountOf(table, Buffer.from(dir).toString('latin1'))
 }
 
-/** Follows the symlinks outside of drives. It never touches a drive, which may not respond. */
 function driveMountOf(table: Mount[], argument: string): Mount | undefined {
-  const linkAt = (path: string): string | undefined =>
-    orElse(undefined, () => readlinkSync(Buffer.from(path, 'latin1'), 'latin1'))
-  const names = Buffer.from(pathOf(argument)).toString('latin1').split('/')
-  let at = argument.startsWith('/') ? '/' : (linkAt('/proc/self/cwd') ?? '/')
-  for (let links = 0; names.length > 0 && links < MAX_SYMLINKS;) {
-    at = posix.join(at, names.shift()!)
-    const target = mountOf(table, at)?.type === DFS ? undefined : linkAt(at)
-    if (target === undefined) continue
-    links++
-    at = target.startsWith('/') ? '/' : posix.dirname(at)
-    names.unshift(...target.split('/'))
-  }
-  const mount = mountOf(table, at)
-  return mount?.type === DFS ? mount : undefined
+  const mount = mountsAlong(table, pathOf(argument)).at(-1)
+  return mount?.type === DFS_TYPE ? mount : undefined
 }

@@ -3,13 +3,15 @@
  * come from the environment. Options beat the environment, the environment
  * beats a `.env` file in the current directory, and that beats the default.
  */
-import { existsSync } from 'node:fs'
+import { existsSync, lstatSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { homedir } from 'node:os'
 import { isAbsolute, join, resolve } from 'node:path'
 import { cleanVariable, likely, parseEnvLines, readEnvText, type EnvLines } from './config/env-file.js'
 import { fail } from './errors.js'
 import { formatAddress, parseAddress } from './swarm/net/address.js'
+import { leadsIntoDrive, settingPath } from './util/in-drive.js'
+import { orElse } from './util/processes.js'
 import { isFromDeadMount } from './util/system-errors.js'
 
 /** The credential by which systemd hands over a passphrase. */
@@ -130,9 +132,9 @@ export function loadConfig({ options = {}, env = process.env, cwd = process.cwd(
     storeFrom: store?.from ?? (folderStore ? '.env' : 'default'),
     isNode: deviceName !== undefined && Number(pick(undefined, 'NODE_PORT')?.value) > 0,
     isDefaultKept: !store && !folderStore && namesNode(file),
-    ...(keyFile && { keyFile: resolve(cwd, expandHome(keyFile.value, env)) }),
+    ...(keyFile && { keyFile: settingPath('DFS_KEY_FILE', expandHome(keyFile.value, env), cwd) }),
     ...(node && { node }),
-    ...(passphraseCommand ? { passphraseCommand } : passphrase ? { passphraseFile: passphrase.value === '-' ? '-' : resolve(cwd, expandHome(passphrase.value, env)) } : credential(env)),
+    ...(passphraseCommand ? { passphraseCommand } : passphrase ? { passphraseFile: passphrase.value === '-' ? '-' : passphrase.from === 'option' ? resolve(cwd, expandHome(passphrase.value, env)) : settingPath('DFS_PASSPHRASE_FILE', expandHome(passphrase.value, env), cwd) } : credential(env)),
     ...(deviceName && { deviceName: deviceName.value }),
     ...(replication && { replication: replication.value }),
     ...(http && { http: http.value }),
@@ -145,6 +147,11 @@ export function loadConfig({ options = {}, env = process.env, cwd = process.cwd(
     },
     notices: [...notices.map((notice) => `${join(cwd, '.env')}: ${notice}`), ...mistyped(env)],
   }
+}
+
+/** Throws USAGE if the store is in a drive, unless an option names it. A store has settings, such as the alert command. */
+export function refuseStoreInDrive({ store, storeFrom }: Pick<Config, 'store' | 'storeFrom'>): void {
+  if (storeFrom !== 'option' && leadsIntoDrive(store)) throw fail('USAGE', `the store ${store} is in a drive, where other devices could change it; choose a store with --store`)
 }
 
 /** Never from a `.env` file: that of a folder of somebody else would have the token sent to where it says. */
@@ -237,6 +244,7 @@ function storeAt(value: string, literal: string, cwd: string, env: NodeJS.Proces
 }
 
 function readEnvFile(path: string, env: NodeJS.ProcessEnv): EnvLines {
+  if (leadsIntoDrive(path)) return { entries: new Map(), notices: orElse(false, () => !lstatSync(path).isDirectory()) ? ['ignored because it is in a drive, where other devices could change it'] : [] }
   let text: string | undefined
   try {
     text = readEnvText(path)

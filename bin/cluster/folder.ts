@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { fail } from '../../lib/errors.js'
 import { isWithin, readMountTable } from '../../lib/util/mount-table.js'
 import type { Context } from '../context.js'
+import { leadsIntoDrive } from '../../lib/util/in-drive.js'
 import { usage } from '../context.js'
 
 export interface Node {
@@ -30,8 +31,9 @@ export function addressOf({ port }: Node): string {
   return `${HOST}:${port}`
 }
 
-/** Returns the nodes, sorted by number. */
+/** Returns the nodes, sorted by number. Throws USAGE if the cluster, or a part of it, is in a drive. */
 export function nodesIn(context: Context, dir: string): Node[] {
+  refuseInDrive(dir)
   if (!existsSync(join(dir, KEY_FILE))) return []
   const numbers = readdirSync(dir)
     .flatMap((name) => /^node([1-9]\d{0,3})$/.exec(name)?.[1] ?? [])
@@ -42,9 +44,17 @@ export function nodesIn(context: Context, dir: string): Node[] {
     .map((number) => {
       const name = `node${number}`
       const folder = join(dir, name)
+      // The file would be ignored, and the user's own store taken for the node's.
+      refuseInDrive(join(folder, '.env'))
       const { store, network } = context.ofNode(folder).config
+      refuseInDrive(store)
       return { number, name, folder, store, mountpoint: join(folder, 'drive'), port: network.port ?? 0 }
     })
+}
+
+function refuseInDrive(path: string): void {
+  if (leadsIntoDrive(path))
+    throw usage(`${path} is in a drive, where other devices could change it; choose a different folder with --dir`)
 }
 
 /** Throws USAGE if the folder has files but is not a cluster. */

@@ -11,10 +11,10 @@ import {
 } from '../../lib/alerts/channels.js'
 import { fail } from '../../lib/errors.js'
 import { storeMissing } from '../../lib/service/launch.js'
+import { leadsIntoDrive } from '../../lib/util/in-drive.js'
 import { orElse } from '../../lib/util/processes.js'
 import { shellWord } from '../../lib/util/shell-word.js'
 import { run, usage, type Context } from '../context.js'
-import { leadsIntoDrive } from '../other-drives.js'
 import { visible, writeJson, writeLine } from '../output.js'
 import { formatTime } from '../time.js'
 
@@ -50,7 +50,7 @@ Examples:
         if (action === 'desktop' || action === 'command') {
           if (statSync(store).uid !== process.geteuid?.())
             throw fail('EACCES', 'only the owner of the store can change its alerts')
-          changeSettings(store, action === 'desktop' ? desktopIn(words) : await commandIn(words))
+          changeSettings(store, action === 'desktop' ? desktopIn(words) : commandIn(words))
         } else if (!['list', 'test'].includes(action) || words.length > 0)
           throw usage('use dfs alerts, dfs alerts desktop on|off, dfs alerts command PROGRAM|off, or dfs alerts test')
         return action === 'test' ? test(context, json) : show(context, json)
@@ -65,13 +65,13 @@ function desktopIn(words: string[]): AlertSettings {
   return { desktop: words[0] === 'on' }
 }
 
-async function commandIn(words: string[]): Promise<AlertSettings> {
+function commandIn(words: string[]): AlertSettings {
   if (words.length === 0) throw usage('use dfs alerts command PROGRAM, or dfs alerts command off')
   if (words.join() === 'off') return { command: undefined }
   const program = findProgram(words[0])
   if (!program) throw fail('ENOENT', `${words[0]} is not an executable program; give its arguments as separate words`)
   for (const path of [program, ...words.filter((word) => word.startsWith('/'))])
-    if (await leadsIntoDrive(path))
+    if (leadsIntoDrive(path))
       throw usage(`${path} is in a drive, where other devices could change it; copy it to a local folder`)
   return { command: [program, ...words.slice(1)] }
 }

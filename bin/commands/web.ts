@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { spawn } from 'node:child_process'
 import { createToken, LOGIN_MS } from '../../lib/gateway/tokens.js'
 import { openAccess } from '../access.js'
+import { programFolder } from '../../lib/util/program-folder.js'
 import { run, type GlobalOptions } from '../context.js'
 import { httpBase } from '../http-base.js'
 import { writeJson } from '../output.js'
@@ -54,7 +55,11 @@ Examples:
 
 /** Errors are ignored, because the address has been printed. */
 function openBrowser(url: string): void {
-  const child = spawn(process.platform === 'darwin' ? 'open' : 'xdg-open', [url], { stdio: 'ignore', detached: true })
+  const child = spawn(process.platform === 'darwin' ? 'open' : 'xdg-open', [url], {
+    stdio: 'ignore',
+    detached: true,
+    cwd: programFolder(),
+  })
   child.on('error', () => {})
   child.unref()
 }

@@ -7,6 +7,7 @@ import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { codeOf } from '../errors.js'
+import { leadsIntoDrive } from '../util/in-drive.js'
 import { readNote, writeNote } from '../util/note-file.js'
 import { orElse } from '../util/processes.js'
 import type { Alert, Channel } from './alert.js'
@@ -42,6 +43,8 @@ export function deliver(
   channel: Channel,
   origin: { store: string; device: string },
 ): Promise<string | null> {
+  if (channel === 'command' && leadsIntoDrive(join(origin.store, SETTINGS)))
+    return Promise.resolve('the store is in a drive, where other devices could change the command')
   if (channel === 'command')
     return run(readSettings(origin.store).command ?? [], `${JSON.stringify({ ...alert, ...origin })}\n`)
   // notify-send expands backslashes in the body, and notification daemons interpret markup.

@@ -1,7 +1,7 @@
 /** Connects to a drive through the daemon of its store, or opens the store directly if no daemon is running. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DriveApi } from '../api.js'
-import { loadConfig } from '../config.js'
+import { loadConfig, refuseStoreInDrive } from '../config.js'
 import { fail, isDfsError } from '../errors.js'
 import { Client } from './client.js'
 import type { DriveFs } from '../node-fs/drive-fs.js'
@@ -45,8 +45,11 @@ export async function connect(
     })
   if ((token ?? fingerprint) !== undefined)
     throw fail('USAGE', 'a token or fingerprint requires the URL of a remote device, such as http://HOST:PORT')
-  const { store, node } = where === undefined ? loadConfig() : { store: where }
-  return node ? Client.connectNode(node) : connectStore(store, passphrase)
+  if (where !== undefined) return connectStore(where, passphrase)
+  const config = loadConfig()
+  if (config.node) return Client.connectNode(config.node)
+  refuseStoreInDrive(config)
+  return connectStore(config.store, passphrase)
 }
 
 async function connectStore(storeDir: string, passphrase: ConnectOptions['passphrase']): Promise<ConnectedDrive> {

@@ -22,6 +22,7 @@ import type { HttpRequest } from '../client/http-request.js'
 import type { MountRequest } from '../client/mounting.js'
 import type { MountAnswer } from '../client/mounting.js'
 import { supervised } from '../client/supervisor.js'
+import { programFolder } from '../util/program-folder.js'
 
 export interface Order {
   store: string
@@ -132,6 +133,7 @@ async function launch(options: LaunchOptions): Promise<{ pid: number; created: b
   const child = spawn(program!, args, {
     // Its own session: ctrl-C reaches the command alone, which then ends the daemon in order.
     detached: true,
+    cwd: programFolder(),
     stdio: ['pipe', foreground ? 'inherit' : log, log, 'pipe'],
     env: { ...process.env, ...env, UV_THREADPOOL_SIZE: process.env.UV_THREADPOOL_SIZE ?? POOL_THREADS },
   })

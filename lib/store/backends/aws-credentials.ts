@@ -5,10 +5,11 @@
  * seals include the relevant variables, and renewal uses these to look for keys again.
  */
 import { execFile } from 'node:child_process'
-import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { fail } from '../../errors.js'
+import { settingPath } from '../../util/in-drive.js'
+import { programFolder } from '../../util/program-folder.js'
 import { readProfile, type AwsProfile } from './aws-profile.js'
 import { BackendError, type Credentials } from './backend.js'
 import { routeOf } from './http-route.js'
@@ -35,7 +36,7 @@ export async function awsCredentials(given: NodeJS.ProcessEnv): Promise<Credenti
   const environment = Object.fromEntries(
     Object.entries(given)
       .filter(([name, value]) => value && KEPT_VARIABLES.test(name))
-      .map(([name, value]) => [name, PATH_VARIABLES.test(name) ? resolve(value!) : value]),
+      .map(([name, value]) => [name, PATH_VARIABLES.test(name) ? settingPath(name, value!, '.') : value]),
   )
   const profile = await readProfile(environment)
   const { region, endpoint, addressing, caBundle } = profile
@@ -70,7 +71,7 @@ async function askProviders(environment: NodeJS.ProcessEnv, profile: AwsProfile)
     AWS_PROFILE: profile.name,
   }
   const program = fileURLToPath(new URL('./aws-providers-main.js', import.meta.url))
-  const asked = promisify(execFile)(process.execPath, [program], { env, timeout: PROVIDER_MS })
+  const asked = promisify(execFile)(process.execPath, [program], { env, cwd: programFolder(), timeout: PROVIDER_MS })
   const { stdout } = await asked.catch((e: Error & { stderr?: string; killed?: boolean }) => {
     const why = e.killed ? `no response within ${PROVIDER_MS / 1000} s` : e.stderr?.trim().slice(-500) || e.message
     throw fail(
