@@ -12,7 +12,7 @@ import { wholeContent } from '../tree/clone-content.js'
 import type { Inode } from '../tree/inode.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 import type { Posix } from '../vfs/posix.js'
-import { accessFor, isExposedIn, OWNER_ONLY } from './access.js'
+import { accessFor, modeAfterMove } from './access.js'
 import { commonDirOf, inodeBelow, nameOf } from './directories.js'
 import { MAX_PATH_DEPTH } from './limits.js'
 import { readText } from './read-whole.js'
@@ -130,9 +130,10 @@ export class GitFiles {
   async rename(file: Inode, from: string, to: string, { replaces = false } = {}): Promise<void> {
     const { tree, posix } = this.#host
     await this.#makeFolders(to)
-    if (!file.isLink && file.mode & 0o077 && isExposedIn(tree, this.#placeOf(from, file)[0], this.#placeOf(to)[0])) {
+    const mode = modeAfterMove(tree, file, this.#placeOf(from, file)[0], this.#placeOf(to)[0])
+    if (mode !== file.mode) {
       if (!file.isDir && file.nlink > 1) check('EPERM')
-      const changed = await posix.setattr(file.ino, { mode: file.mode & OWNER_ONLY })
+      const changed = await posix.setattr(file.ino, { mode: mode & 0o7777 })
       if (typeof changed === 'string') check(changed)
     }
     const [[oldDir, oldName], [dir, name]] = [this.#placeOf(from, file), this.#placeOf(to)]
