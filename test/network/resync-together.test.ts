@@ -48,6 +48,8 @@ test('a device that resyncs after the author brings back no outdated versions', 
   const { household, home, desk, lap } = await setAsideTogether(t)
   await household.leave(desk)
   await household.comeBack(home)
+  // Without a history, the outdated versions are known only until they are final.
+  await home.drive.setConfig('retention', '1d')
   await household.comeBack(desk, { resyncs: true })
   await until('home has the changes', async () => (await filesOf(home)).new)
   await writeFiles(home.drive, { '/edited': 'three' })
