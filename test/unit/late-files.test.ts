@@ -1,6 +1,6 @@
 /** The files that the late ops of a removed device come to. */
 import test from 'brittle'
-import { LateFiles } from '../../lib/invite/late-files.js'
+import { LateFiles } from '../../lib/join/late-files.js'
 import type { ContentOp } from '../../lib/log/ops.js'
 import { ROOT_INO, S_IFDIR, S_IFREG } from '../../lib/tree/inode.js'
 import { random, TestTree } from '../helpers/tree.js'

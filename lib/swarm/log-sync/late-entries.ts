@@ -1,6 +1,6 @@
 /**
  * Reads the entries that a storage device has received from a removed device after the end of its log. They never enter
- * the log or the tree. The user can have their files copied into a folder (lib/invite/recover-files.ts).
+ * the log or the tree. The user can have their files copied into a folder (lib/join/recover-files.ts).
  */
 import { fail, isDfsError } from '../../errors.js'
 import { encodeZ32 } from '../../keys/zbase32.js'
