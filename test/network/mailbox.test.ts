@@ -34,6 +34,35 @@ test('a file arrives on the first trip, and counts as a second copy only after t
   t.is((await a.syncMailbox('box')).sentBytes, 0)
 })
 
+test('objects that the holder of a mailbox changes, exchanges or puts back change no file', async (t) => {
+  const {
+    drives: [a, b],
+    objects,
+  } = await withMailbox(t)
+  const posted = () => objects(/letter|pack|entries/).map((path) => ({ path, bytes: readFileSync(path) }))
+  await put(a, '/f', 'first')
+  await turns(a)
+  const first = posted()
+  await turns(b, a)
+  await put(a, '/f', 'second')
+  await turns(a)
+  const second = posted()
+  for (const forge of [
+    (i: number) => second[i].bytes.map((byte, at) => byte ^ Number(at % 50 === 30)),
+    (i: number) => second.at(i - 1)!.bytes,
+    (i: number) => first[i % first.length].bytes,
+  ]) {
+    for (const [i, { path }] of second.entries()) writeFileSync(path, forge(i))
+    await turns(b)
+    t.is(await get(b, '/f'), 'first')
+  }
+  await turns(a, b, a, b)
+  t.is(await get(b, '/f'), 'second', 'the sender posts them again')
+  for (const { path, bytes } of first) writeFileSync(path, bytes)
+  await turns(b, a)
+  t.alike([await get(a, '/f'), await get(b, '/f'), await names(b)], ['second', 'second', ['f']])
+})
+
 test('a file is readable while its content is still in the mailbox', async (t) => {
   const [a, b] = (await withMailbox(t)).drives
   const content = randomBytes(1 << 20)

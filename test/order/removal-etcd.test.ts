@@ -164,6 +164,27 @@ test('two removals while all write: every change takes effect once, and all devi
   t.is(await codeOf(() => first.drive.moveOrder({ force: true })), 'KEY_KIND')
 })
 
+test('voters can neither read, change, exchange nor replay a call', WITH_ETCD, async (t) => {
+  const { cluster, devices } = await family(t, 1)
+  const [{ drive }] = devices
+  await write(drive, '/secret-name', Buffer.from('secret text'))
+  await drive.mkdir('/removed')
+  const calls = await callsIn(cluster)
+  t.absent(calls.some(({ value }) => value.includes('secret')))
+  await drive.rm('/removed', { recursive: true })
+  for (const [i, { name, value }] of calls.entries()) {
+    const changed = Buffer.from(value)
+    changed[changed.length >> 1] ^= 1
+    const { session, number } = parseName(name)!
+    for (const other of [value, changed, calls.at(i - 1)!.value])
+      for (const key of [nameOf(session, number), nameOf(session, number + 1000), nameOf(randomBytes(16), 1)])
+        await put(cluster, { name: key, value: other })
+  }
+  await makes(devices[0], '/goes on')
+  t.is(await codeOf(() => drive.stat('/removed')), 'ENOENT')
+  t.is(String(await read(drive, '/secret-name')), 'secret text')
+})
+
 test('the keys of a removed device open nothing new, and nothing that they seal counts', WITH_ETCD, async (t) => {
   const { cluster, devices } = await family(t, 4)
   const [anna, bert, earlier, thief] = devices

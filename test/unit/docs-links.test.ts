@@ -99,3 +99,18 @@ test('every place that deletes data names its code and its test', (t) => {
   t.ok(rows.length > 0)
   t.alike(broken, [])
 })
+
+test('each section of the threat model names tests, and they exist', (t) => {
+  const testsIn = (text: string): string[] =>
+    [...text.matchAll(/`((?:unit|network|posix|crash|order|gateway|sim|properties)\/[\w-]+)`/g)].map(([, name]) => name)
+  const page = read('docs/internals/threat-model.md')
+  const sections = page.split(/^#{2,3} /m).slice(1)
+  t.alike(
+    sections.filter((section) => testsIn(section).length === 0).map((section) => section.split('\n')[0]),
+    [],
+  )
+  t.alike(
+    testsIn(page).filter((name) => !exists(`test/${name}.test.ts`)),
+    [],
+  )
+})
