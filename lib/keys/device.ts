@@ -43,7 +43,7 @@ export function deviceFromSeed(seed: Uint8Array, incarnation: Buffer): Device {
 
 /**
  * The device that goes on with the store of `device`, when that one runs elsewhere, too. Its key follows from the former one
- * and `salt` (16 random bytes, not secret), so that a key file under a passphrase need not be opened for it.
+ * and `salt` (16 random bytes). The original knows the former key, so the salt is secret (sealed-salts.ts).
  */
 export function anotherDevice(device: Device, salt: Buffer, incarnation: Buffer): Device {
   const seed = Buffer.alloc(32)

@@ -19,9 +19,10 @@ import { DriveKeys } from './derive.js'
 import { anotherDevice, deviceFromSeed, deviceSeed, type Device } from './device.js'
 import { rescueAdvice } from './lost-key.js'
 import { normalPassphrase, passphraseForms } from './passphrase-forms.js'
+import { openSalt, saltKeys, sealSalt, type SaltKeys } from './sealed-salts.js'
 
-/** Version 2 has the layout of version 1. It marks a key of a later epoch, so that an older dfs asks for an upgrade. */
-const MAX_VERSION = 2
+/** Version 2 has the layout of version 1. It marks a key of a later epoch, so that an older dfs asks for an upgrade. Version 3 has `sealedAnother`. */
+const MAX_VERSION = 3
 const SALT_BYTES = 16
 const NONCE_BYTES = 24
 const TAG_BYTES = 16
@@ -37,7 +38,7 @@ export interface KeyFileContents {
 /** What one Argon2id costs. Stored in the file. */
 export interface PassphraseCost { passes: number; memoryBytes: number }
 
-interface Kdf { algorithm: string; passes: number; memoryBytes: number; salt: string }
+interface Kdf { algorithm: string; passes: number; memoryBytes: number; salt: string; publicKey?: string }
 interface Secrets { key: string; deviceSeed: string }
 interface KeyFile {
   format: 'dfs-key-file'
@@ -46,6 +47,8 @@ interface KeyFile {
   incarnation: string
   /** The store went on as another device, so many times: what the keys of these follow from (anotherDevice), hex. */
   another?: string[]
+  /** With a passphrase, these salts are sealed to `kdf.publicKey`. They follow any that an older dfs has left in `another`. */
+  sealedAnother?: string[]
   /** Without a passphrase. */
   secrets?: Secrets
   kdf?: Kdf
@@ -78,20 +81,44 @@ export async function createKeyFile(path: string, { keys, device, passphrase, co
 /**
  * Opens a key file. `passphrase` is asked once, and only if the file is sealed; what it gives is wiped.
  * STORE_MISSING, EACCES (readable by others: says which chmod to run), PASSPHRASE_NEEDED (sealed, and no way to ask),
- * PASSPHRASE_WRONG, STORE_NEWER, STORE_DAMAGED.
+ * PASSPHRASE_WRONG, STORE_NEWER, STORE_DAMAGED. A sealed file of an older dfs is brought up to date if it can be written.
  */
 export async function openKeyFile(path: string, options: { passphrase?: () => Promise<Buffer> } = {}): Promise<KeyFileContents> {
   const file = await readKeyFile(path)
-  const secrets = await unpack(file, path, options.passphrase)
+  const { secrets, opener } = await unpack(file, path, options.passphrase)
   const incarnation = hex(file.incarnation, 16, path)
   const seed = hex(secrets.deviceSeed, 32, path)
   try {
     let device = deviceFromSeed(seed, incarnation)
-    for (const salt of file.another ?? []) device = anotherDevice(device, hex(salt, SALT_BYTES, path), incarnation)
-    return { keys: keysOf(secrets, path), device, isSealed: file.sealed !== undefined }
+    for (const salt of saltsIn(file, path, opener)) device = anotherDevice(device, hex(salt, SALT_BYTES, path), incarnation)
+    const keys = keysOf(secrets, path)
+    // A full or read-only disk must not keep the store from opening. The next opening tries again.
+    if (opener && (file.another || file.kdf!.publicKey !== opener.publicKey)) await sealSalts(path, file, opener).catch(() => {})
+    return { keys, device, isSealed: file.sealed !== undefined }
   } finally {
     sodium.sodium_memzero(seed)
+    opener?.secretKey.fill(0)
   }
+}
+
+/** Adds the public key to a file that an older dfs has sealed, and seals the salts that it has left readable. */
+async function sealSalts(path: string, opened: KeyFile, opener: SaltKeys): Promise<void> {
+  await rewrite(path, (file) => file.sealed !== opened.sealed
+    ? file
+    : withSalts({ ...file, kdf: { ...file.kdf!, publicKey: opener.publicKey } }, saltsIn(file, path, opener)))
+}
+
+/** In hex, oldest first. */
+function saltsIn({ another = [], sealedAnother = [] }: KeyFile, path: string, opener: SaltKeys | undefined): string[] {
+  const salts = [...another, ...sealedAnother.map((box) => (opener && openSalt(box, opener)) ?? '')]
+  return salts.map((salt) => hex(salt, SALT_BYTES, path).toString('hex'))
+}
+
+/** Replaces the salts of a file. They are sealed if the file is. */
+function withSalts({ another: _, sealedAnother: __, ...file }: KeyFile, salts: string[]): KeyFile {
+  if (salts.length === 0) return file
+  if (file.sealed === undefined) return { ...file, version: Math.min(file.version, 2), another: salts }
+  return { ...file, version: 3, sealedAnother: salts.map((salt) => sealSalt(salt, file.kdf!.publicKey!)) }
 }
 
 /** Whether a passphrase is needed to open the file. Errors as openKeyFile. */
@@ -104,9 +131,18 @@ export async function setIncarnation(path: string, incarnation: Buffer): Promise
   await rewrite(path, (file) => ({ ...file, incarnation: incarnation.toString('hex') }))
 }
 
-/** The store goes on as the device that `anotherDevice` gives for `salt` (16 bytes). Needs no passphrase. */
+/**
+ * The store goes on as the device that `anotherDevice` gives for `salt` (16 bytes). Needs no passphrase, but throws
+ * PASSPHRASE_NEEDED if openKeyFile has not brought a sealed file up to date.
+ */
 export async function setAnother(path: string, salt: Buffer, incarnation: Buffer): Promise<void> {
-  await rewrite(path, (file) => ({ ...file, incarnation: incarnation.toString('hex'), another: [...file.another ?? [], salt.toString('hex')] }))
+  await rewrite(path, (file) => {
+    const next = { ...file, incarnation: incarnation.toString('hex') }
+    if (file.sealed === undefined) return { ...next, another: [...file.another ?? [], salt.toString('hex')] }
+    const publicKey = file.kdf?.publicKey
+    if (publicKey === undefined) throw fail('PASSPHRASE_NEEDED', `a new device key cannot be saved in ${path} without the passphrase; start dfs again`)
+    return { ...next, version: 3, sealedAnother: [...file.sealedAnother ?? [], sealSalt(salt.toString('hex'), publicKey)] }
+  })
 }
 
 /**
@@ -121,15 +157,15 @@ export async function changePassphrase(path: string, { current, next, cost }: {
 }): Promise<void> {
   // Typing and key derivation take long, so they happen before the lock is taken.
   const before = await readKeyFile(path)
-  const secrets = await unpack(before, path, current)
+  const { secrets, opener } = await unpack(before, path, current)
   const passphrase = await next()
   const packed = await pack(secrets, passphrase, cost).finally(() => passphrase?.fill(0))
   await rewrite(path, ({ secrets: plain, kdf: _, sealed, ...head }) => {
     if (sealed !== before.sealed || JSON.stringify(plain) !== JSON.stringify(before.secrets)) {
       throw fail('EBUSY', `another program changed the key file ${path} in the meantime; run the command again`)
     }
-    return { ...head, ...packed }
-  })
+    return withSalts({ ...head, ...packed }, saltsIn(head, path, opener))
+  }).finally(() => opener?.secretKey.fill(0))
 }
 
 async function rewrite(path: string, change: (file: KeyFile) => KeyFile): Promise<void> {
@@ -157,15 +193,15 @@ async function pack(secrets: Secrets, passphrase?: Buffer, cost?: PassphraseCost
   const nonce = sealed.subarray(0, NONCE_BYTES)
   sodium.randombytes_buf(nonce)
   sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(sealed.subarray(NONCE_BYTES), plain, associated(kdf), null, nonce, key)
-  sodium.sodium_memzero(key)
-  sodium.sodium_memzero(plain)
-  return { kdf, sealed: sealed.toString('base64') }
+  const { publicKey, secretKey } = saltKeys(key)
+  for (const secret of [key, plain, secretKey]) sodium.sodium_memzero(secret)
+  return { kdf: { ...kdf, publicKey }, sealed: sealed.toString('base64') }
 }
 
-async function unpack(file: KeyFile, path: string, ask?: () => Promise<Buffer>): Promise<Secrets> {
+async function unpack(file: KeyFile, path: string, ask?: () => Promise<Buffer>): Promise<{ secrets: Secrets; opener: SaltKeys | undefined }> {
   if (file.sealed === undefined) {
     if (!isSecrets(file.secrets)) throw damaged(path)
-    return file.secrets
+    return { secrets: file.secrets, opener: undefined }
   }
   if (!file.kdf) throw damaged(path)
   const kdf = checkCost(file.kdf)
@@ -176,30 +212,30 @@ async function unpack(file: KeyFile, path: string, ask?: () => Promise<Buffer>):
   const forms = passphraseForms(passphrase)
   sodium.sodium_memzero(passphrase)
   const plain = Buffer.alloc(sealed.length - NONCE_BYTES - TAG_BYTES)
+  let opener: SaltKeys | undefined
   try {
-    let isOpen = false
-    for (const form of forms) if ((isOpen = await unseal(plain, sealed, form, kdf))) break
-    if (!isOpen) throw fail('PASSPHRASE_WRONG', `wrong passphrase for the key file ${path}`)
+    for (const form of forms) if ((opener = await unseal(plain, sealed, form, kdf))) break
+    if (!opener) throw fail('PASSPHRASE_WRONG', `wrong passphrase for the key file ${path}`)
   } finally {
     for (const form of forms) sodium.sodium_memzero(form)
   }
   try {
     const secrets = JSON.parse(plain.toString('utf8')) as unknown
     if (!isSecrets(secrets)) throw damaged(path)
-    return secrets
+    return { secrets, opener }
   } finally {
     sodium.sodium_memzero(plain)
   }
 }
 
-/** Into `plain`; false if it is not the passphrase. */
-async function unseal(plain: Buffer, sealed: Buffer, passphrase: Buffer, kdf: Kdf): Promise<boolean> {
+/** Into `plain`; undefined if it is not the passphrase. */
+async function unseal(plain: Buffer, sealed: Buffer, passphrase: Buffer, kdf: Kdf): Promise<SaltKeys | undefined> {
   const key = await stretch(passphrase, kdf)
   try {
     sodium.crypto_aead_xchacha20poly1305_ietf_decrypt(plain, null, sealed.subarray(NONCE_BYTES), associated(kdf), sealed.subarray(0, NONCE_BYTES), key)
-    return true
+    return saltKeys(key)
   } catch {
-    return false
+    return undefined
   } finally {
     sodium.sodium_memzero(key)
   }
@@ -227,7 +263,7 @@ function checkCost(kdf: Kdf): Kdf {
   return { algorithm, passes, memoryBytes, salt }
 }
 
-/** The same in both versions of the file. */
+/** The same in all versions of the file. */
 function associated(kdf: Kdf): Buffer {
   return Buffer.from(`dfs-key-file 1 ${kdf.algorithm} ${kdf.passes} ${kdf.memoryBytes} ${kdf.salt}`)
 }
@@ -259,7 +295,9 @@ async function readKeyFile(path: string): Promise<KeyFile> {
   if (file === null || typeof file !== 'object' || file.format !== 'dfs-key-file' || typeof file.version !== 'number') throw damaged(path)
   if (file.version > MAX_VERSION) throw fail('STORE_NEWER', `the key file has format ${file.version}, but this version of dfs supports only up to ${MAX_VERSION}; upgrade dfs`)
   if (typeof file.incarnation !== 'string' || (file.sealed !== undefined && typeof file.sealed !== 'string') || (file.kdf !== undefined && (file.kdf === null || typeof file.kdf !== 'object'))) throw damaged(path)
-  if (file.another !== undefined && !(Array.isArray(file.another) && file.another.every((salt) => typeof salt === 'string'))) throw damaged(path)
+  for (const salts of [file.another, file.sealedAnother]) {
+    if (salts !== undefined && !(Array.isArray(salts) && salts.every((salt) => typeof salt === 'string'))) throw damaged(path)
+  }
   return file as KeyFile
 }
 

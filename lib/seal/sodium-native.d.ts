@@ -23,6 +23,7 @@ declare module 'sodium-native' {
     /** Throws for a key that is not on the curve. */
     crypto_sign_ed25519_pk_to_curve25519(out: Bytes, publicKey: Bytes): void
     crypto_sign_ed25519_sk_to_curve25519(out: Bytes, secretKey: Bytes): void
+    crypto_box_seed_keypair(publicKey: Bytes, secretKey: Bytes, seed: Bytes): void
     crypto_box_seal(out: Bytes, plain: Bytes, publicKey: Bytes): void
     crypto_box_seal_open(out: Bytes, sealed: Bytes, publicKey: Bytes, secretKey: Bytes): boolean
     crypto_pwhash_async(out: Bytes, password: Bytes, salt: Bytes, passes: number, memoryBytes: number, algorithm: number): Promise<void>

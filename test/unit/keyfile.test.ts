@@ -1,10 +1,12 @@
 import test from 'brittle'
 import { chmodSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { becomeAnother } from '../../lib/keys/another-device.js'
 import { createDevice, newIncarnation } from '../../lib/keys/device.js'
 import { DriveKeys } from '../../lib/keys/derive.js'
-import { createKeyFile, isKeyFileSealed, openKeyFile, setIncarnation } from '../../lib/keys/keyfile.js'
+import { changePassphrase, createKeyFile, isKeyFileSealed, openKeyFile, setIncarnation } from '../../lib/keys/keyfile.js'
 import { readPassphrase } from '../../lib/keys/passphrase.js'
+import { REPOSITORY } from '../helpers/run.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 const keys = DriveKeys.create()
@@ -79,7 +81,7 @@ test('newer, damaged, missing and greedy key files are told apart', async (t) =>
   const good = JSON.parse(readFileSync(path, 'utf8'))
   const put = (file: unknown) => writeFileSync(path, typeof file === 'string' ? file : JSON.stringify(file), { mode: 0o600 })
   const code = () => codeOf(() => openKeyFile(path, { passphrase: say('one') }))
-  put({ ...good, version: 3 })
+  put({ ...good, version: 4 })
   t.is(await code(), 'STORE_NEWER')
   put({ ...good, kdf: { ...good.kdf, algorithm: 'argon3' } })
   t.is(await code(), 'STORE_NEWER')
@@ -108,4 +110,44 @@ test('a passphrase from a file loses one newline and nothing else', async (t) =>
   writeFileSync(path, 'x'.repeat(2000))
   t.is(await codeOf(() => readPassphrase({ from: 'file', path })), 'PASSPHRASE_WRONG')
   t.is(await codeOf(() => readPassphrase({ from: 'file', path: path + '-no' })), 'PASSPHRASE_NEEDED')
+})
+
+test('a passphrase protects the key of a copy from the original, whenever it is set', async (t) => {
+  const steps = ['copy', 'one', 'none', 'two'] as const
+  for (const first of ['none', 'one'] as const) for (const a of steps) for (const b of steps) for (const c of steps) {
+    const path = join(scratchDir(t), 'key')
+    let [passphrase, own]: [string, typeof device] = [first, device]
+    const bytes = () => (passphrase === 'none' ? undefined : Buffer.from(passphrase))
+    await createKeyFile(path, { keys, device, cost, ...(bytes() && { passphrase: bytes()! }) })
+    for (const step of [a, b, c]) {
+      if (step === 'copy') own = await becomeAnother(path, own)
+      else await changePassphrase(path, { current: say(passphrase), next: async () => ((passphrase = step), bytes()), cost })
+    }
+    const file = JSON.parse(readFileSync(path, 'utf8'))
+    const opened = (await openKeyFile(path, { passphrase: say(passphrase) })).device
+    const isSealed = passphrase !== 'none' && own !== device
+    t.alike(
+      [opened.publicKey, opened.former?.length, passphrase !== 'none' && 'another' in file, file.version === 3],
+      [own.publicKey, own.former?.length, false, isSealed],
+      [first, a, b, c].join(' '),
+    )
+  }
+})
+
+test('the key of a copy that a release has separated stays the same, and is sealed at the next opening', async (t) => {
+  const fixture = (name: string) => readFileSync(join(REPOSITORY, 'test/fixtures/key-file-3', name), 'utf8')
+  const path = join(scratchDir(t), 'key')
+  const opened = async () => (await openKeyFile(path, { passphrase: say('one') })).device
+  const id = async () => (await opened()).publicKey.toString('hex')
+  writeFileSync(path, fixture('released.json'), { mode: 0o600 })
+  t.is(await codeOf(() => becomeAnother(path, device)), 'PASSPHRASE_NEEDED')
+  t.is(await id(), fixture('device.txt').trim())
+  t.absent(readFileSync(path, 'utf8').includes(JSON.parse(fixture('released.json')).another[0]))
+  t.is(await id(), fixture('device.txt').trim())
+  t.alike((await becomeAnother(path, await opened())).publicKey, (await opened()).publicKey)
+
+  writeFileSync(path, fixture('sealed.json'))
+  t.is(await id(), fixture('device.txt').trim())
+  writeFileSync(path, JSON.stringify({ ...JSON.parse(fixture('sealed.json')), sealedAnother: ['A'.repeat(86)] }))
+  t.is(await codeOf(opened), 'STORE_DAMAGED')
 })

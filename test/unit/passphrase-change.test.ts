@@ -52,7 +52,7 @@ test("concurrent writers of the key file keep each other's changes", async (t) =
   const opened = await open(path, 'one')
   t.ok(opened.isSealed)
   t.alike(opened.device.incarnation, incarnation)
-  t.is((fieldsOf(path).another as string[]).length, 5)
+  t.is(opened.device.former?.length, 5)
 })
 
 test('a change of the passphrase does not overwrite one that overtook it', async (t) => {
