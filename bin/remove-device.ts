@@ -41,7 +41,11 @@ export async function removeDevice(
   if (!options.yes && !(await askYesOrNo(`Remove ${list(targets)}?`))) return context.say('Nothing was removed.')
   const connected = (await drive.devices()).filter(({ isConnected }) => isConnected)
   const removed = await drive.removeDevice(id, { isForced, keep: plan.staying.map((member) => member.id) })
-  const key = await replacementKey(drive, removed)
+  const key = await replacementKey(drive, removed).catch((error: unknown) => {
+    if (!isDfsError(error, 'ENOSPC')) throw error
+    process.stderr.write(`The removal is done, but dfs cannot issue a new key: ${error.message}\n`)
+    return undefined
+  })
   const uninformed = await awaitInformed(drive, connected)
   if (options.json) return writeJson({ ...plan, removed, key, uninformed: uninformed.map(({ device }) => device) })
   context.say(`Removed ${list(targets)}. From now on, this device encrypts with a new secret.`)

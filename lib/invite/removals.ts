@@ -7,12 +7,13 @@ import { encodeZ32 } from '../keys/zbase32.js'
 import type { Mailboxes } from '../mailbox/mailboxes.js'
 import { nameOf } from '../membership/member-keys.js'
 import type { Membership } from '../membership/membership.js'
-import type { Member } from '../membership/record.js'
+import { isGenerationMark, type Member } from '../membership/record.js'
 import { keysOf, type Plan } from '../membership/removal-plan.js'
 import { hex } from '../membership/standing.js'
 import type { OrderServices } from '../order/services/order-services.js'
 import { deviceKey, type DrivePlacement } from '../placement/drive-placement.js'
 import { weakRemovalText, type RecordUpgrade } from './record-upgrade.js'
+import { FEATURES, type Feature } from '../replica/members/features.js'
 import type { Replica } from '../replica/replica.js'
 import { listOf } from '../status/wording.js'
 import type { Tiering } from '../store/backends/tiering.js'
@@ -59,7 +60,7 @@ export async function planRemoval(host: RemovalHost, id: string, options: Remove
     onlyThere,
     notices: [
       ...earlierRemovals(plan),
-      ...deviceNotices(host, removed, staying),
+      ...deviceNotices(host, removed, staying, plan.isCheckpoint ? 'checkpoints' : 'removal'),
       ...(outdated.length > 0 ? [`Warning: ${weakRemovalText(outdated)}.`] : []),
       ...orderNotices,
       ...(deviceKeysOf(removed).length > 0 ? host.mailboxJobs.checkRemoval(options) : []),
@@ -76,21 +77,27 @@ export async function removeDevice(host: RemovalHost, id: string, options: Remov
   if (deviceKeysOf(removed).length > 0) host.mailboxJobs.checkRemoval(options)
   const remove = (): void => {
     const confirmed = { keep: staying.map(({ key }) => key), isForOlder: recordUpgrade.outdated(staying).length > 0 }
-    replica.remove(targetsOf(host, id, options), confirmed)
+    const avoidsCheckpoint = lacking(host, staying, 'checkpoints').length > 0
+    replica.remove(targetsOf(host, id, options), { ...confirmed, avoidsCheckpoint })
   }
   await order.remove(deviceKeysOf(removed), remove, options)
   await replica.journal.durable()
   return names
 }
 
-function checked(host: RemovalHost, id: string, options: RemoveOptions): Plan {
+function checked(host: RemovalHost, id: string, options: RemoveOptions): Plan & { isCheckpoint: boolean } {
   const { membership, replica } = host
   const keep = options.keep?.map((one) => deviceKey(one))
   const removed = targetsOf(host, id, options)
   const target = removed.find(({ key }) => keep?.some((kept) => kept.equals(key)))
   if (target) throw fail('EINVAL', `${target.name} cannot both stay and be removed`)
   const ends = replica.engine.ownLog ? replica.removedLogs.heads() : []
-  const plan = membership.plan({ removed, keep, ends })
+  const planFor = (kept: Buffer[] | undefined): Plan & { isCheckpoint: boolean } => {
+    const plan = membership.plan({ removed, keep: kept, ends })
+    if (!plan.isCheckpoint || lacking(host, plan.staying, 'checkpoints').length === 0) return plan
+    return membership.plan({ removed, keep: kept, ends, avoidsCheckpoint: true })
+  }
+  const plan = planFor(keep)
   if (id !== FORMER_MEMBERS || keep) return plan
   // Any other device has joined with a former key.
   const isOwn = ({ key, kind }: Member): boolean =>
@@ -98,7 +105,7 @@ function checked(host: RemovalHost, id: string, options: RemoveOptions): Plan {
     membership.isolation.hasEnrolled(key) ||
     (kind === 'key' && membership.standing.member(key) !== undefined)
   const unvouched = [...plan.unvouched, ...plan.staying.filter((one) => !isOwn(one))]
-  return { ...membership.plan({ removed, keep: plan.staying.filter(isOwn).map(({ key }) => key), ends }), unvouched }
+  return { ...planFor(plan.staying.filter(isOwn).map(({ key }) => key)), unvouched }
 }
 
 /** Starts with the member that `id` names. */
@@ -197,14 +204,25 @@ function described({ replica }: RemovalHost, member: Member): MemberName {
 function earlierRemovals({ counting, removed }: Plan): string[] {
   const going = keysOf(removed)
   const names = counting.flatMap((record) =>
-    going.has(hex(record.author)) ? record.removed.map(({ name }) => name) : [],
+    going.has(hex(record.author)) ? record.removed.filter(({ key }) => !isGenerationMark(key)).map(({ name }) => name) : [],
   )
   return names.length > 0
     ? [`These members were removed earlier by a device that you are removing, and stay removed: ${listOf(names)}.`]
     : []
 }
 
-function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: readonly Member[]): string[] {
+/** The other devices among `members` that are not known to have a feature. */
+function lacking({ device, replica, network }: RemovalHost, members: readonly Member[], feature: Feature): Member[] {
+  const connected = new Map(network?.peers().map((peer) => [peer.device, peer.features]))
+  return members.filter(({ key, kind, role }) => {
+    if (kind === 'key' || key.equals(device.publicKey) || replica.settings.isDiscarded(key)) return false
+    // Older versions did not record what storage devices support.
+    const stated = [...replica.settings.known(key), ...(role === 'storage' ? ['removal'] : [])]
+    return !(connected.get(encodeZ32(key)) ?? stated).includes(feature)
+  })
+}
+
+function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: readonly Member[], needed: Feature): string[] {
   const { device, replica, network } = host
   const peers = network?.peers() ?? []
   const peerOf = (key: Buffer): (typeof peers)[number] | undefined =>
@@ -214,12 +232,7 @@ function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: r
   const connected = new Set([...peers, ...(network?.indirect() ?? [])].map((one) => one.device))
   const isAbsent = ({ key }: Member): boolean => !connected.has(encodeZ32(key)) && !replica.settings.isDiscarded(key)
   const absent = namesOf(others.filter(isAbsent))
-  const tooOld = namesOf(
-    others.filter(({ key, role }) => {
-      const features = peerOf(key)?.features ?? (role === 'storage' ? ['removal'] : replica.settings.known(key))
-      return !features.includes('removal') && !replica.settings.isDiscarded(key)
-    }),
-  )
+  const tooOld = namesOf(lacking(host, staying, needed))
   const guests = peers
     .filter(({ role, device: id }) => role === 'guest' && !removed.some(({ key }) => encodeZ32(key) === id))
     .filter(({ keyKind }) => removed.some(({ kind, role }) => kind === 'key' && role === keyKind))
@@ -246,7 +259,7 @@ function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: r
           'If a device has joined through one of those and is not listed here, it loses its membership. To keep it, sync first.',
         ]
       : []),
-    ...about(tooOld, 'not known to run a version of dfs that supports removal, and cannot sync until it does.'),
+    ...about(tooOld, `not known to run a version of dfs that supports ${needed === 'removal' ? needed : FEATURES[needed]}, and cannot sync until it does.`),
     ...about(guests, 'a guest whose key may end. To keep it, enroll it first with dfs devices add.'),
   ]
 }

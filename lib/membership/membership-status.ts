@@ -14,7 +14,7 @@ export const SEALS_PRIVATELY =
 export function membershipStatus(membership: Membership): MembershipStatus | undefined {
   const { records, ownRemoval, standing } = membership
   if (records.length === 0) return undefined
-  const removals = records.filter(({ removed }) => removed.length > 0).length
+  const removals = [...membership.superseded, ...records].filter(({ removed }) => removed.length > 0).length
   if (!membership.isRemoved) return { removals }
   const record = ownRemoval ?? records[0]
   const by = standing.listed(record.author)?.name ?? encodeZ32(record.author).slice(0, ID_CHARS)

@@ -14,6 +14,7 @@ import { Epoch } from '../keys/epochs.js'
 import type { Database } from '../store/index/database.js'
 import { blake3 } from '../util/blake3.js'
 import { Signal } from '../util/signal.js'
+import { checkpointDraft, withoutFutureGenerations } from './checkpoint.js'
 import { openEpochs, preferredEpoch, privateEpoch, Reach, unsafeEpochs } from './epoch-secrets.js'
 import { identitiesOf, issuerOf, originalKeys, signPass, type KeyPair, type OwnDevice } from './identities.js'
 import { Isolation } from './isolation.js'
@@ -30,6 +31,7 @@ import { newRecord, uncarried, type Draft } from './new-record.js'
 import { loadRecords, saveRecords, type VoidRecord } from './record-table.js'
 import {
   isSigned,
+  isUnconfirmed,
   parseRecord,
   readRecord,
   recordId,
@@ -45,6 +47,12 @@ import { hex, Standing } from './standing.js'
 const VOIDED_SHARE = 4
 /** The share of the limits that users' changes may take. The rest is for the records that devices must sign by themselves. */
 const USER_SHARE = 0.8
+/** A removal that would take more is a checkpoint, so that there is room for the new key and device that follow it. */
+const REMOVAL_SHARE = 0.75
+/** The same while a device that stays would have to be upgraded for a checkpoint. */
+const LAST_REMOVAL_SHARE = 0.95
+/** A checkpoint has to list them all. */
+const MAX_MEMBERS = 2048
 
 export interface MembershipHost {
   readonly db: Database
@@ -60,6 +68,8 @@ export interface Change extends Partial<Removal> {
   ends?: LogEnd[]
   /** For a removal: a device that stays needs records of version 1. */
   isForOlder?: boolean
+  /** For a removal: a device that stays is not known to support checkpoints. */
+  avoidsCheckpoint?: boolean
 }
 
 export class Membership {
@@ -115,6 +125,17 @@ export class Membership {
     return [...this.#counting, ...this.#voidedRecords].some(({ version }) => version > 1)
   }
 
+  /** The feature without which another device cannot count the same records. */
+  get requiredFeature(): 'removal' | 'grants' | 'checkpoints' {
+    if (this.#standing.generation > 0) return 'checkpoints'
+    return this.isUpgraded ? 'grants' : 'removal'
+  }
+
+  /** The records whose place a checkpoint has taken, oldest first. */
+  get superseded(): MembershipRecord[] {
+    return this.#voided.filter(({ isSuperseded }) => isSuperseded).map(({ record }) => record)
+  }
+
   /** Whether no other member can open what this device seals now. It must not sync or back up then. */
   get sealsPrivately(): boolean {
     return this.#privateEpoch !== undefined && this.#p.db.getMeta('joining') !== 1
@@ -168,20 +189,20 @@ export class Membership {
   }
 
   /** What a removal would do. Throws like `change`. */
-  plan(change: Change & Removal): Plan {
-    const plan = planRemoval(this.#situation(), change, (one) => {
-      const record = this.#removalRecord(one, change)
-      return record !== undefined && fits([...ancestors(one.counting, [record]), record], USER_SHARE)
-    })
+  plan(change: Change & Removal): Plan & { isCheckpoint: boolean } {
+    const situation = this.#situation()
+    const plan =
+      (change.avoidsCheckpoint && planRemoval(situation, change, (one) => this.#removalRecord(one, change)?.generation === 0)) ||
+      planRemoval(situation, change, (one) => this.#removalRecord(one, change) !== undefined)
     if (!plan) throw this.#refusal()
     if (plan.removed.some(({ key }) => key.equals(this.#p.device.publicKey)))
       throw fail('EINVAL', "that store is a copy of this one and has this device's key; remove both on another device")
-    return plan
+    return { ...plan, isCheckpoint: this.#removalRecord(plan, change)!.generation > 0 }
   }
 
   /** Takes the records that count on another device. Returns false if one of them is invalid. */
   merge(offer: readonly Buffer[], from?: Pick<Rival, 'device' | 'name'>): boolean {
-    const { keys, db } = this.#p
+    const { keys, db, clock } = this.#p
     if (!fits(offer.map((bytes) => ({ bytes })))) return false
     const unknown = offer.filter((bytes) => !this.#standing.has(recordId(bytes)))
     const parsed = unknown.flatMap((bytes) => parseRecord(bytes) ?? [])
@@ -192,7 +213,7 @@ export class Membership {
     // Members that run an older version count copies, and must be able to sync.
     const takesCopies = !this.isUpgraded && (!from || this.#standing.includes(from.device))
     const offered = takesCopies ? parsed : withoutNewCopies(this.#counting, parsed, isByMember)
-    const all = mergeRecords(this.#counting, offered, keys.driveId, isGenuine)
+    const all = mergeRecords(this.#counting, withoutFutureGenerations(offered, clock.nowMs()), keys.driveId, isGenuine)
     if (!isValid) return false
     const merged = all.some(({ version }) => version > 1) ? withoutUnusedCopies(all) : all
     if (this.isAwaited) {
@@ -203,7 +224,10 @@ export class Membership {
     const hasRoom = fits(merged) && (dropped.length === 0 || fits([...this.#voidedRecords, ...dropped], VOIDED_SHARE))
     if (hasRoom && merged.some(({ id }) => !this.#standing.has(id))) this.#update(() => this.#replace(merged))
     if (!from) return true
-    const refused = offered.filter(({ id, removed }) => !this.#standing.has(id) && (removed.length > 0 || !hasRoom))
+    const superseded = new Set(this.superseded.map(({ id }) => id))
+    const refused = offered.filter(
+      ({ id, removed }) => !this.#standing.has(id) && !superseded.has(id) && (removed.length > 0 || !hasRoom),
+    )
     const isKnown = this.#standing.listed(from.device) ?? this.#standing.removalOf(from.device)
     this.#rivals.note({ ...from, offer, refused: refused.map(({ id }) => id) }, isKnown !== undefined)
     return true
@@ -239,10 +263,11 @@ export class Membership {
     const { name, offer, device } = this.#rivals.find(id)
     const theirs = mergeRecords(
       [],
-      offer.flatMap((bytes) => readRecord(bytes, driveId) ?? []),
+      withoutFutureGenerations(offer.flatMap((bytes) => readRecord(bytes, driveId) ?? []), this.#p.clock.nowMs()),
       driveId,
     )
-    const both = mergeRecords(theirs, this.#counting, driveId)
+    const isNewer = this.#standing.generation > new Standing(theirs, driveId).generation
+    const both = mergeRecords(theirs, isNewer ? [] : this.#counting, driveId)
     const records = fits(both, USER_SHARE) ? both : theirs
     const standing = new Standing(records, driveId)
     if (!this.#actingIdentity(standing))
@@ -310,7 +335,12 @@ export class Membership {
 
   #refusal(): Error {
     if (this.isRemoved) return fail('KEY_KIND', 'this device has been removed from the drive')
-    if (this.#author()) return fail('ENOSPC', 'the drive has reached its limit of members or membership changes')
+    if (this.#author())
+      return fail(
+        'ENOSPC',
+        'the drive has reached its limit of members or membership changes. To make room, upgrade dfs on all devices, ' +
+          'and remove a device or key that you no longer need; dfs devices --keys lists the keys',
+      )
     return fail('KEY_KIND', 'changing the members of the drive requires a device with the full key')
   }
 
@@ -319,7 +349,8 @@ export class Membership {
     return {
       driveId: keys.driveId,
       counting: this.#counting,
-      voided: this.#voided.filter(({ sinceMs }) => sinceMs > 0).map(({ record }) => record),
+      voided: this.#voided.filter((one) => one.sinceMs > 0 && !one.isSuperseded).map(({ record }) => record),
+      superseded: this.superseded,
       originals: originalKeys(keys),
       certified: this.#certified(),
       self: { key: device.publicKey, role: 'full', kind: 'certified', name: deviceNameIn(db), knows: [] },
@@ -364,9 +395,11 @@ export class Membership {
   #replace(counting: readonly MembershipRecord[], isOverruled?: (record: MembershipRecord) => boolean): void {
     const nowMs = Math.max(1, Math.floor(this.#p.clock.nowMs()))
     const ids = new Set(counting.map(({ id }) => id))
+    // A side that the user has left says nothing about the members.
+    const isSuperseded = !isOverruled && counting.some(({ generation }) => generation > this.#standing.generation)
     this.#voided = [
       ...this.#voided.filter(({ record }) => !ids.has(record.id)),
-      ...this.#droppedBy(counting).map((record) => ({ record, sinceMs: isOverruled?.(record) ? 0 : nowMs })),
+      ...this.#droppedBy(counting).map((record) => ({ record, sinceMs: isOverruled?.(record) ? 0 : nowMs, isSuperseded })),
     ]
     this.#counting = counting
     this.#evaluate()
@@ -419,13 +452,10 @@ export class Membership {
     const { record, sinceMs } = voided
     const isOwn = record.author.equals(device.publicKey)
     if (sinceMs === 0 || !this.#standing.mayAuthor(record.author) || (!isOwn && record.removed.length === 0)) return
-    // The record may also have served members that a thief had added.
-    const built = lineage([...this.#counting, ...this.#voidedRecords], [record])
-    const earlier = keysOf((built ?? [record]).flatMap(({ grants }) => grants))
-    const isNew = ({ key, kind }: Member): boolean =>
-      kind !== 'certified' && !earlier.has(hex(key)) && !this.#standing.listed(key) && !this.#standing.removalOf(key)
     this.#voided = this.#voided.map((one) => (one === voided ? { ...one, sinceMs: 0 } : one))
-    const added = record.removed.length === 0 ? record.grants.filter(isNew) : []
+    // The author of a checkpoint has restated all that it wants. Another device must not sign for a thief what it has left out.
+    if (voided.isSuperseded && this.#counting.some(({ generation, author }) => generation > 0 && author.equals(record.author))) return
+    const added = record.removed.length === 0 ? this.#lostAdditions(record) : []
     if (added.length > 0) this.#sign({ added }, USER_SHARE)
     const [named, listed] = [keysOf(record.removed), keysOf(record.grants)]
     const removed = named.size > 0 ? this.members().filter(({ key }) => named.has(hex(key))) : []
@@ -435,9 +465,26 @@ export class Membership {
     const proposed = keysOf(plan.staying.filter(({ kind }) => !isClosing || kind !== 'certified'))
     const stays = ({ key }: Member): boolean => !named.has(hex(key)) && (listed.has(hex(key)) || proposed.has(hex(key)))
     const all = [...plan.removed, ...plan.staying]
-    const repeated = { ...plan, staying: all.filter(stays), removed: all.filter((member) => !stays(member)) }
+    const confirmed = keysOf(record.grants.filter((one) => !isUnconfirmed(one)))
+    const unconfirmed = keysOf(all.filter(({ key }) => !confirmed.has(hex(key))))
+    const repeated = { ...plan, unconfirmed, staying: all.filter(stays), removed: all.filter((member) => !stays(member)) }
     if (repeated.staying.some(({ key }) => key.equals(device.publicKey)))
-      this.#remove(repeated, { ends: record.ends, isForOlder: true })
+      this.#remove(repeated, { ends: record.ends, isForOlder: true, avoidsCheckpoint: true })
+  }
+
+  /** The members that a void record has added, and that have been neither listed nor removed since. */
+  #lostAdditions(record: MembershipRecord): Member[] {
+    const lost = record.grants.filter(
+      ({ key, kind }) => kind !== 'certified' && !this.#standing.listed(key) && !this.#standing.removalOf(key),
+    )
+    if (lost.length === 0) return []
+    // The record may also have served members that a thief had added.
+    const built = lineage([...this.#counting, ...this.#voidedRecords], [record])
+    const earlier = keysOf([
+      ...(built ?? [record]).flatMap(({ grants }) => grants),
+      ...this.superseded.flatMap(({ removed }) => removed),
+    ])
+    return lost.filter(({ key }) => !earlier.has(hex(key)))
   }
 
   /** A device that has joined with a later key, or that is the copy of a member, enrolls itself. */
@@ -458,21 +505,31 @@ export class Membership {
     )
   }
 
-  #removalRecord({ counting, staying, removed }: Plan, { ends, isForOlder }: Change): MembershipRecord | undefined {
+  /** A checkpoint if the records leave no room. Undefined if this device cannot sign it, or it is too large by itself. */
+  #removalRecord(plan: Plan, { ends, isForOlder, avoidsCheckpoint }: Change): MembershipRecord | undefined {
+    const { counting, staying, removed, unconfirmed } = plan
     const author = this.#author(new Standing(counting, this.#p.keys.driveId), counting.length > 0)
+    if (!author) return undefined
     const version = isForOlder && !this.isUpgraded ? 1 : 2
-    const draft = { counting, held: this.#held, epoch: Epoch.random(), listed: staying, removed, ends }
-    return author && newRecord(this.#p, { ...draft, version, author })
+    const draft = { counting, held: this.#held, epoch: Epoch.random(), listed: staying, removed, ends, unconfirmed }
+    const record = newRecord(this.#p, { ...draft, version, author })
+    const share = avoidsCheckpoint ? LAST_REMOVAL_SHARE : REMOVAL_SHARE
+    if (fits([...ancestors(counting, [record]), record], share)) return record
+    const restated = checkpointDraft(this.#situation(), plan, record)
+    const checkpoint = newRecord(this.#p, { ...draft, ...restated, version: 2, author })
+    return fits([checkpoint]) ? checkpoint : undefined
   }
 
   #remove(plan: Plan, change: Change): void {
-    this.#append(plan.counting, this.#removalRecord(plan, change)!, 1)
+    const record = this.#removalRecord(plan, change)
+    if (record) this.#append(plan.counting, record, 1)
   }
 
   /** Returns false at the limit of records, and if the record would pass on secrets that this device must keep. */
   #sign({ added, ends }: Change, share = 1, version: Draft['version'] = this.isUpgraded ? 2 : 1): boolean {
     const isProven = !this.#isUnproven
     if (!isProven && !this.#epoch) return false
+    if (added?.length && this.#standing.members.length + added.length > MAX_MEMBERS) return false
     const epoch = ((version === 1 || this.isUpgraded) && this.#epoch) || Epoch.random()
     const shared = isProven ? { listed: this.#unserved(epoch), held: this.#held } : { listed: [], held: new Map() }
     const draft = { ...shared, version, author: this.#author()!, counting: this.#counting, epoch, added, ends }

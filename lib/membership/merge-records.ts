@@ -54,13 +54,6 @@ export function lineage(records: Records, children: Records): MembershipRecord[]
   return [...ids].every((id) => byId.has(id)) ? records.filter(({ id }) => ids.has(id)) : undefined
 }
 
-/** Those of the records that are among `bases`, or are built on them. */
-export function builtOn(records: Records, bases: Records): MembershipRecord[] {
-  const ids = new Set(bases.map(({ id }) => id))
-  for (const { id, parents } of records) if (parents.some((parent) => ids.has(hex(parent)))) ids.add(id)
-  return records.filter(({ id }) => ids.has(id))
-}
-
 /** The records that no other is built on. */
 export function heads(records: Records): MembershipRecord[] {
   const parents = parentsOf(records)

@@ -23,6 +23,7 @@ export interface Draft {
   /** New members, which get it too. */
   added?: readonly Member[] | undefined
   removed?: readonly Member[]
+  unconfirmed?: ReadonlySet<string> | undefined
   ends?: LogEnd[] | undefined
 }
 
@@ -33,13 +34,18 @@ export function newRecord(
   const { version, author, counting, held, epoch, listed, added = [], removed = [], ends = [] } = draft
   // The end of the original full key removes all certified devices that are not listed.
   const isClosing = removed.some(({ key }) => key.equals(keys.driveId))
+  const grants = [...listed.map((member) => ({ ...member, knows: [] })), ...added].map((one) => ({
+    ...one,
+    knows: draft.unconfirmed?.has(one.key.toString('hex')) ? [...one.knows, one.key] : one.knows,
+    box: NO_BYTES,
+  }))
   const body = {
     version,
     parents: heads(version > 1 ? withoutUnusedCopies(counting) : counting).map(({ id }) => Buffer.from(id, 'hex')),
     author: author.publicKey,
     clockMs: Math.max(0, Math.floor(clock.nowMs())),
     epoch: epoch.id,
-    grants: [...listed.map((member) => ({ ...member, knows: [] })), ...added].map((one) => ({ ...one, box: NO_BYTES })),
+    grants,
     removed: removed.filter(({ kind }, i) => !isClosing || kind !== 'certified' || i < MAX_NAMED_CERTIFIED),
     carried: uncarried(counting, held, epoch)
       .slice(0, MAX_CARRIED)

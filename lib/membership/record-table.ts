@@ -8,6 +8,8 @@ export interface VoidRecord {
   record: MembershipRecord
   /** When it stopped counting. 0 if the user has voided it, or this device has repeated it. */
   sinceMs: number
+  /** A checkpoint has taken its place. It still tells who has added or removed a member. */
+  isSuperseded?: boolean
 }
 
 export interface StoredRecords {
@@ -23,6 +25,7 @@ export function loadRecords(db: Database, driveId: Buffer): StoredRecords {
     const record = readRecord(bytes, driveId)
     if (!record) throw fail('STORE_DAMAGED', 'a membership record in the index is damaged; join the drive again')
     if (sinceMs === null) stored.counting.push(record)
+    else if (sinceMs < 0) stored.voided.push({ record, sinceMs: -1 - sinceMs, isSuperseded: true })
     else stored.voided.push({ record, sinceMs })
   }
   return stored
@@ -35,6 +38,6 @@ export function saveRecords({ sql }: Database, { counting, voided }: StoredRecor
     sql.exec('DELETE FROM membership')
     const insert = sql.prepare('INSERT INTO membership(record, void_ms) VALUES (?, ?)')
     for (const { bytes } of counting) insert.run(bytes, null)
-    for (const { record, sinceMs } of voided) insert.run(record.bytes, sinceMs)
+    for (const { record, sinceMs, isSuperseded } of voided) insert.run(record.bytes, isSuperseded ? -1 - sinceMs : sinceMs)
   })()
 }

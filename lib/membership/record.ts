@@ -23,6 +23,11 @@ export interface Member {
   knows: Buffer[]
 }
 
+/** A removal that a device has repeated by itself marks the members that the user did not see: each names its own key. */
+export function isUnconfirmed({ key, knows }: Member): boolean {
+  return knows.some((known) => known.equals(key))
+}
+
 export interface Grant extends Member {
   /** The epoch's read secret, or for the role 'storage' its storage secret, in a sealed box for `key`. */
   box: Buffer
@@ -63,6 +68,8 @@ export interface MembershipRecord extends RecordBody {
   fieldsHash: string
   /** What each box must contain after the secret. Empty in version 1. */
   binding: Buffer
+  /** Above 0 for a checkpoint, which takes the place of the records of lower generations. */
+  generation: number
   bytes: Buffer
 }
 
@@ -75,6 +82,24 @@ const KINDS: readonly MemberKind[] = ['certified', 'added', 'key']
 export const NO_BYTES: Buffer = Buffer.alloc(0)
 const SIGNATURE_BYTES = 64
 const MAX_SEALED_SECRET_BYTES = 96
+const GENERATION_PREFIX = Buffer.from('dfs membership checkpoint\0')
+const GENERATION_BYTES = 6
+
+/** A checkpoint states its generation in the place of the first removed key. */
+export function generationMark(generation: number): Buffer {
+  const mark = Buffer.concat([GENERATION_PREFIX], GENERATION_PREFIX.length + GENERATION_BYTES)
+  mark.writeUIntBE(Math.min(generation, 256 ** GENERATION_BYTES - 1), GENERATION_PREFIX.length, GENERATION_BYTES)
+  return mark
+}
+
+export function isGenerationMark(key: Buffer): boolean {
+  return key.subarray(0, GENERATION_PREFIX.length).equals(GENERATION_PREFIX)
+}
+
+function generationOf({ version, parents, removed: [first] }: RecordBody): number {
+  const isCheckpoint = version === 2 && parents.length === 0 && first && isGenerationMark(first.key)
+  return isCheckpoint ? first.key.readUIntBE(GENERATION_PREFIX.length, GENERATION_BYTES) : 0
+}
 
 /** The author's signature says who wrote the record. The authority's proves that the author had a full key. */
 export function signRecord(
@@ -168,7 +193,7 @@ function bindingOf(head: Buffer): Buffer {
   return blake3(head).subarray(0, BINDING_BYTES)
 }
 
-function readBody(fields: Buffer): RecordBody & { binding: Buffer } {
+function readBody(fields: Buffer): RecordBody & { binding: Buffer; generation: number } {
   const r = new Reader(fields)
   const list = <T>(read: () => T): T[] => Array.from({ length: r.count(r.left) }, read)
   const oneOf = <T>(values: readonly T[]): T => values[r.byte()] ?? malformed()
@@ -196,7 +221,7 @@ function readBody(fields: Buffer): RecordBody & { binding: Buffer } {
   }
   const binding = version === 1 ? NO_BYTES : bindingOf(fields.subarray(0, fields.length - r.left))
   if (version === 2) for (const grant of body.grants) grant.box = secret()
-  return r.left === 0 ? { ...body, binding } : malformed()
+  return r.left === 0 ? { ...body, binding, generation: generationOf(body) } : malformed()
 }
 
 /** Replacement characters can make a name longer than it was in its certificate. */

@@ -1,7 +1,7 @@
 /** Decides who stays after a removal, without believing its targets (docs/internals/removal.md, "The proposed list"). */
 import { fail } from '../errors.js'
-import { ancestors, builtOn, fits, lineage, mergeRecords } from './merge-records.js'
-import { ROLES, type Member, type MembershipRecord } from './record.js'
+import { ancestors, fits, lineage, mergeRecords } from './merge-records.js'
+import { isUnconfirmed, ROLES, type Member, type MembershipRecord } from './record.js'
 import { hex, Standing } from './standing.js'
 
 /** The share of the limits that the members who go may leave used up. */
@@ -14,6 +14,8 @@ export interface Situation {
   counting: readonly MembershipRecord[]
   /** The records that other records have voided. */
   voided: readonly MembershipRecord[]
+  /** The records whose place a checkpoint has taken, oldest first. */
+  superseded: readonly MembershipRecord[]
   originals: readonly Member[]
   /** All devices with a certificate, whether they are members or not. */
   certified: readonly Member[]
@@ -34,6 +36,8 @@ export interface Plan {
   removed: Member[]
   /** The members for which only the targets vouch. */
   unvouched: Member[]
+  /** In a removal that a device repeats by itself: the keys in hex of the staying members that no user has confirmed. */
+  unconfirmed?: ReadonlySet<string>
 }
 
 /** All members, including those that no record lists yet. */
@@ -52,26 +56,31 @@ export function planRemoval(
   isPossible: (plan: Plan) => boolean,
 ): Plan | undefined {
   const first = new Planner(situation).plan(removal)
-  const { counting, voided, driveId, self } = situation
+  const { superseded, voided, driveId, self } = situation
+  const history = [...superseded, ...situation.counting]
   const staying = keysOf(first.staying)
-  const confirmed = counting.filter(
+  const confirmed = history.filter(
     ({ author, removed, grants }) =>
       staying.has(hex(author)) && removed.length > 0 && keysOf(grants).has(hex(self.key)),
   )
-  const settled = new Set(ancestors(counting, confirmed))
-  const suspects = counting.filter((record) => !staying.has(hex(record.author)) && !settled.has(record))
-  const isGood = (plan: Plan): boolean => fits(builtOn(plan.counting, suspects), SUSPECTS_SHARE) && isPossible(plan)
+  const settled = new Set(ancestors(history, confirmed))
+  const suspects = history.filter((record) => !staying.has(hex(record.author)) && !settled.has(record))
+  const isSuspect = new Set(suspects)
+  const isGood = (plan: Plan): boolean => {
+    const left = plan.counting.filter((record) => isSuspect.has(record) && record.generation === 0)
+    return fits(left, SUSPECTS_SHARE) && isPossible(plan)
+  }
   if (isGood(first)) return first
   const undone = voided.filter(({ author }) => staying.has(hex(author)))
-  const bases = new Set(lineage([...counting, ...voided], undone))
+  const bases = new Set(lineage([...history, ...voided], undone))
   const planWithout = (count: number): Plan | undefined => {
     const dropped = new Set(suspects.slice(suspects.length - count))
-    const offered = [
-      ...counting.filter((record) => !dropped.has(record)),
-      ...voided.filter((record) => bases.has(record)),
-      ...undone,
-    ]
-    const plan = new Planner({ ...situation, counting: mergeRecords([], offered, driveId) }).plan(removal)
+    const kept = history.filter((record) => !dropped.has(record))
+    const offered = [...kept, ...voided.filter((record) => bases.has(record)), ...undone]
+    const counting = mergeRecords([], offered.sort((a, b) => b.generation - a.generation), driveId)
+    const start = counting[0]?.generation ? kept.indexOf(counting[0]) : 0
+    const earlier = kept.slice(0, Math.max(0, start))
+    const plan = new Planner({ ...situation, counting, superseded: earlier }).plan(removal)
     return isGood(plan) ? plan : undefined
   }
   let best = planWithout(suspects.length)
@@ -92,18 +101,21 @@ class Planner {
   /** The devices that a certificate could make members, because the original full key was still valid. */
   readonly #byCertificate: Map<string, Member>
   readonly #authors: Set<string>
+  /** A checkpoint may be a thief's, so the records before it still say where the members have come from. */
+  readonly #history: MembershipRecord[]
   /** The first listing of each key. */
   readonly #enrollments = new Map<string, { member: Member; record: MembershipRecord }>()
 
   constructor(situation: Situation) {
-    const { counting, driveId, originals, certified, self } = (this.#situation = situation)
+    const { counting, superseded, driveId, originals, certified, self } = (this.#situation = situation)
+    const history = (this.#history = [...superseded, ...counting])
     this.#standing = new Standing(counting, driveId)
     this.#certified = byKey(certified)
-    this.#authors = new Set(counting.map(({ author }) => hex(author)))
-    for (const record of counting.toReversed())
+    this.#authors = new Set(history.map(({ author }) => hex(author)))
+    for (const record of history.toReversed())
       for (const member of record.grants) this.#enrollments.set(hex(member.key), { member, record })
-    const closing = counting.findIndex(({ removed }) => keysOf(removed).has(hex(driveId)))
-    const early = keysOf(counting.slice(0, closing + 1).flatMap(({ grants, removed }) => [...grants, ...removed]))
+    const closing = history.findIndex(({ removed }) => keysOf(removed).has(hex(driveId)))
+    const early = keysOf(history.slice(0, closing + 1).flatMap(({ grants, removed }) => [...grants.filter((one) => !isUnconfirmed(one)), ...removed]))
     this.#byCertificate = byKey(
       certified.filter(({ key }) => closing < 0 || early.has(hex(key))).map((one) => this.#withKind(one)),
     )
@@ -142,7 +154,7 @@ class Planner {
   /** The former full devices that the suspects have removed, directly or through each other. */
   #removedBy(suspects: ReadonlyMap<string, Member>): Map<string, Member> {
     const former = new Map<string, Member>()
-    for (const { author, removed } of this.#situation.counting.toReversed()) {
+    for (const { author, removed } of this.#history.toReversed()) {
       for (const id of suspects.has(hex(author)) || former.has(hex(author)) ? keysOf(removed) : []) {
         const member = this.#certified.get(id) ?? this.#enrollments.get(id)?.member
         if (member && !this.#members.has(id) && ROLES[this.#rankOf(member)] === 'full') former.set(id, member)
@@ -153,12 +165,15 @@ class Planner {
 
   /** The present and former members for which somebody other than the suspects vouches, as that member describes them. */
   #vouched(suspects: ReadonlyMap<string, Member>): Map<string, Member> {
-    const { counting, voided, originals, self } = this.#situation
+    const { superseded, voided, originals, self } = this.#situation
     const roots = byKey([...this.#byCertificate.values(), ...originals, this.#withKind(self)])
     const vouched = new Map(roots)
     const isTrusted = (key: Buffer): boolean => vouched.has(hex(key)) && !suspects.has(hex(key))
-    for (const record of counting) {
-      for (const member of isTrusted(record.author) ? record.grants : []) {
+    // A thief's checkpoint can list members that had been removed.
+    const gone = new Set<string>()
+    for (const [i, record] of this.#history.entries()) {
+      if (i < superseded.length) for (const { key } of record.removed) gone.add(hex(key))
+      for (const member of isTrusted(record.author) ? record.grants.filter((one) => !isUnconfirmed(one)) : []) {
         const id = hex(member.key)
         const [isRemoval, isFirst] = [record.removed.length > 0, this.#enrollments.get(id)!.record === record]
         // Release 9a4394ee did not show a device without a certificate to the user.
@@ -167,8 +182,10 @@ class Planner {
             ? isFirst && this.#standing.includes(record.author)
             : isFirst || isRemoval
         if (isNamed && !roots.has(id)) vouched.set(id, member)
+        if (isNamed && isRemoval) gone.delete(id)
       }
     }
+    for (const id of gone) if (id !== hex(self.key)) vouched.delete(id)
     // By removing its author with a backdated record, a thief can void an earlier removal.
     for (const { author, removed } of voided) {
       const removal = this.#standing.removalOf(author)

@@ -22,6 +22,7 @@ export class Standing {
   /** The records that have removed the original full key, and whom they list. */
   readonly #closings: { record: MembershipRecord; kept: Set<string> }[] = []
   #ends: Map<string, LogEnd> | undefined
+  #generation = 0
 
   constructor(records: readonly MembershipRecord[], driveId: Buffer) {
     this.#driveId = driveId
@@ -35,6 +36,7 @@ export class Standing {
     this.#records.push(record)
     this.#depths.set(id, depth)
     this.#ends = undefined
+    this.#generation = Math.max(this.#generation, record.generation)
     const isConfirmed = version > 1 && removed.length > 0
     for (const member of grants) {
       // The latest list that a user has confirmed counts, or else the first enrollment.
@@ -53,8 +55,14 @@ export class Standing {
     return this.#depths.has(id)
   }
 
-  /** Whether the parents of a record count, and its author is a full member. */
-  accepts({ parents, author }: MembershipRecord): boolean {
+  /** That of the latest checkpoint, or 0. */
+  get generation(): number {
+    return this.#generation
+  }
+
+  /** Whether the parents of a record count, its author is a full member, and no checkpoint has taken its place. */
+  accepts({ parents, author, generation }: MembershipRecord): boolean {
+    if (parents.length === 0 && generation < this.#generation) return false
     return this.mayAuthor(author) && parents.every((parent) => this.has(hex(parent)))
   }
 
@@ -98,6 +106,10 @@ export class Standing {
   /** The last entry that counts of a log whose device is no longer a member. Undefined if none does. */
   endOf(incarnation: Buffer): LogEnd | undefined {
     return (this.#ends ??= this.#statedEnds()).get(hex(incarnation))
+  }
+
+  get ends(): LogEnd[] {
+    return [...(this.#ends ??= this.#statedEnds()).values()]
   }
 
   #statedEnds(): Map<string, LogEnd> {

@@ -398,7 +398,7 @@ export class Replica {
   // --- devices that are away ------------------------------------------------
 
   /** Removes members from the drive. Their logs end with the entries that this device has. Throws as Membership.change. */
-  remove(removed: Member[], options: Pick<Change, 'keep' | 'isForOlder'> = {}): void {
+  remove(removed: Member[], options: Pick<Change, 'keep' | 'isForOlder' | 'avoidsCheckpoint'> = {}): void {
     this.share()
     this.#p.membership.change({ ...options, removed, ends: this.engine.ownLog ? this.removedLogs.heads() : [] })
   }

@@ -104,7 +104,7 @@ export class MemberGate {
       this.#exchanging.get(link)?.()
       this.#exchanging.delete(link)
     }
-    if (!features?.includes(membership.isUpgraded ? 'grants' : 'removal')) return link.close(TOO_OLD)
+    if (!features?.includes(membership.requiredFeature)) return link.close(TOO_OLD)
     this.#exchanging.set(
       link,
       timers.after(EXCHANGE_MS, () => link.close(MEMBERS_CHANGED)),

@@ -6,7 +6,10 @@ import { certify } from '../../lib/keys/certificate.js'
 import { DriveKeys } from '../../lib/keys/derive.js'
 import { createDevice } from '../../lib/keys/device.js'
 import { encodeZ32 } from '../../lib/keys/zbase32.js'
+import { MAX_MEMBERSHIP_BYTES } from '../../lib/limits.js'
 import { Membership, type Change } from '../../lib/membership/membership.js'
+import { heads } from '../../lib/membership/merge-records.js'
+import { NO_BYTES, signRecord } from '../../lib/membership/record.js'
 import { Database } from '../../lib/store/index/database.js'
 import { scratchDir } from './scratch.js'
 
@@ -115,4 +118,16 @@ export function gossip(...stores: MemberStore[]): void {
     before = state()
     for (const store of stores) for (const other of stores) if (other !== store) store.hear(other)
   }
+}
+
+/** Uses up this share of the room for records with one large record of a member, which changes nothing else. */
+export function fillRecords({ membership, keys, device }: Pick<MemberStore, 'membership' | 'keys' | 'device'>, share = 0.8): void {
+  const usedBytes = membership.records.reduce((sum, { bytes }) => sum + bytes.length, 0)
+  const parents = heads(membership.records).map(({ id }) => Buffer.from(id, 'hex'))
+  const length = Math.floor((MAX_MEMBERSHIP_BYTES * share - usedBytes - 300 - 32 * parents.length) / 32)
+  const knows = Array<Buffer>(length).fill(device.publicKey)
+  const grants = [{ ...membership.standing.member(device.publicKey)!, knows, box: NO_BYTES }]
+  const empty = { version: 2 as const, clockMs: 0, removed: [], carried: [], ends: [] }
+  const body = { ...empty, parents, grants, author: device.publicKey, epoch: keys.epochs.current.id }
+  membership.merge([signRecord(body, device.secretKey, keys.authoritySecretKey!).bytes])
 }

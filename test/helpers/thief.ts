@@ -8,7 +8,7 @@ import { carry, grant, openEpochs } from '../../lib/membership/epoch-secrets.js'
 import { identitiesOf, originalKeys, type KeyPair } from '../../lib/membership/identities.js'
 import type { Membership } from '../../lib/membership/membership.js'
 import { heads } from '../../lib/membership/merge-records.js'
-import { NO_BYTES, parseRecord, ROLES, signRecord } from '../../lib/membership/record.js'
+import { generationMark, NO_BYTES, parseRecord, ROLES, signRecord } from '../../lib/membership/record.js'
 import type { Grant, Member, MembershipRecord, RecordBody } from '../../lib/membership/record.js'
 
 export type Victim = Pick<Membership, 'merge' | 'records' | 'members'>
@@ -135,6 +135,14 @@ export class Thief {
       carry(other, this.#chance(0.5) ? epoch : other),
     )
     const removed = this.#chance(0.3) ? this.#some(members.filter(mayRemove), 0.4) : []
+    // Members repeat a superseded removal by another key of the thief, and the user cannot overrule that.
+    const isByOther = (record: MembershipRecord): boolean =>
+      !record.author.equals(author.publicKey) && this.identities.some(({ publicKey }) => publicKey.equals(record.author))
+    if (version === 2 && this.#chance(0.2) && !this.heard.some((one) => one.removed.length > 0 && isByOther(one))) {
+      const mark = listing(generationMark(this.#pick([1, 2, 3, 2 ** 48])))
+      const all = [puppet, ...members.map((one) => ({ ...one, box: NO_BYTES }))]
+      return this.sign({ grants: all, carried, removed: [mark, ...removed] }, [], author, epoch)
+    }
     return this.sign({ version, grants, carried, removed }, after, author, epoch)
   }
 

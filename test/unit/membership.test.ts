@@ -7,7 +7,7 @@ import { MAX_MEMBERSHIP_BYTES } from '../../lib/limits.js'
 import { invitationKey, issueKey, keyIdentifier, listKeys } from '../../lib/membership/member-keys.js'
 import { membershipStatus, membershipWarnings } from '../../lib/membership/membership-status.js'
 import { readRecord, signRecord } from '../../lib/membership/record.js'
-import { gossip, Stores, type MemberStore } from '../helpers/members.js'
+import { fillRecords, gossip, Stores, type MemberStore } from '../helpers/members.js'
 import { codeOf } from '../helpers/scratch.js'
 import fc from '../helpers/properties.js'
 
@@ -173,6 +173,44 @@ test('a thief that uses up the room for records can still be removed', async (t)
   ada.hear(bob)
   ada.remove('bob')
   t.is(ada.names, 'ada')
+})
+
+test('honest records never use up the room for a removal', async (t) => {
+  const stores = new Stores(t)
+  const [ada, bob, cyd, box, old, dan] = stores.drive('ada', 'bob', 'cyd', 'box:storage', 'old', 'dan')
+  const end = { incarnation: newIncarnation(), seq: 7, hash: Buffer.alloc(32) }
+  ada.remove('old', { ends: [end] })
+  const [early, key, ownKey] = [ada.keys.epochs.current, issueKey(ada, 'full', 0), issueKey(ada, 'full', 0)]
+  gossip(ada, bob, cyd, box, dan, stores.add('eve', ownKey))
+  fillRecords(ada)
+  t.is(await codeOf(() => issueKey(ada, 'full', 0)), 'ENOSPC')
+  gossip(ada, bob, cyd, box)
+  const replayed = ada.membership.records.map(({ bytes }) => bytes)
+  cyd.remove('dan', { avoidsCheckpoint: true })
+  t.is(cyd.membership.requiredFeature, 'grants', 'older devices can follow while the reserve lasts')
+
+  ada.remove('bob', { ends: [{ ...end, seq: 3 }] })
+  t.alike([ada.membership.records.length, ada.membership.requiredFeature], [1, 'checkpoints'])
+  const fay = stores.add('fay', key)
+  ada.reopen()
+  gossip(ada, bob, cyd, box, old, dan, fay)
+  for (const store of [ada, cyd, box, fay]) {
+    const { digest } = store.membership
+    store.membership.merge(replayed.slice(0, 2))
+    t.alike([store.names, store.reads(ada), store.membership.digest], ['ada box cyd eve fay', true, digest])
+    t.is(store.membership.standing.endOf(end.incarnation)?.seq, 7)
+  }
+  t.alike([bob.reads(ada), old.reads(ada), dan.reads(ada)], [false, false, false])
+  t.ok(fay.keys.epochs.find(early.id, 0) && issueKey(ada, 'full', 0))
+  for (const store of [ada, cyd, box]) fay.meet(store)
+  const eve = fay.membership.members().filter(({ name }) => name === 'eve')
+  t.is(fay.membership.plan({ removed: eve }).removed.length, 2, 'a later member knows which key a device has')
+
+  fillRecords(ada, 1)
+  cyd.hear(ada)
+  cyd.remove('eve', { avoidsCheckpoint: true })
+  gossip(ada, cyd, box, fay)
+  t.alike([box.names, box.membership.standing.generation, box.reads(cyd)], ['ada box cyd fay', 2, true])
 })
 
 test('a removal that cannot be stored changes no key', async (t) => {

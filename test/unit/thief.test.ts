@@ -8,7 +8,8 @@ import { MAX_MEMBERSHIP_RECORDS } from '../../lib/limits.js'
 import { carry } from '../../lib/membership/epoch-secrets.js'
 import { issueKey } from '../../lib/membership/member-keys.js'
 import { membershipWarnings } from '../../lib/membership/membership-status.js'
-import { gossip, Stores, type MemberStore } from '../helpers/members.js'
+import { generationMark } from '../../lib/membership/record.js'
+import { fillRecords, gossip, Stores, type MemberStore } from '../helpers/members.js'
 import { listing, Thief } from '../helpers/thief.js'
 import { random } from '../helpers/tree.js'
 
@@ -217,6 +218,35 @@ test("a device does not repeat a grant to a thief's member, in whatever order th
   ada.remove('bob')
   gossip(cyd, ada)
   t.is(ada.names, 'ada cyd')
+})
+
+test("a thief's checkpoint brings nobody onto the list, and blocks no removal", (t) => {
+  const stores = new Stores(t)
+  for (const generation of [1, 2 ** 30, 2 ** 48])
+    for (const ousts of [false, true]) {
+      const { ada, rest, thief } = driveOf(stores, 'cyd', 'old', 'gone', 'dan', 'early')
+      const [cyd, old, gone] = rest
+      gone.remove('old')
+      ada.hear(gone)
+      ada.remove('gone')
+      ada.remove('early')
+      const puppet = stores.add('puppet')
+      ada.meet(puppet)
+      const added = [old, puppet, rest[4]].map(({ key, name }) => listing(key, { name, kind: 'certified' }))
+      const grants = [...everybody(ada), ...added].filter(({ key }) => !ousts || !key.equals(ada.key))
+      for (const mark of [generation, generation + 1].map(generationMark)) {
+        const removed = [mark, ada.keys.driveId, gone.key].map((key) => listing(key))
+        thief.offer(ada.membership, [thief.sign({ grants, removed })])
+      }
+      ada.remove('bob')
+      t.is(ada.names, 'ada cyd dan', `generation ${generation}, ousts ${ousts}`)
+      fillRecords(ada)
+      ada.remove('dan')
+      gossip(ada, cyd, old, puppet)
+      thief.hear(ada.membership.records)
+      t.alike([cyd.names, cyd.membership.records.length], ['ada cyd', 1])
+      t.alike([old.reads(ada), puppet.reads(ada), thief.opens(current(ada))], [false, false, false])
+    }
 })
 
 test('a false carry hides no epoch from later members', (t) => {

@@ -40,6 +40,8 @@ export const FEATURES = {
   removal: 'removing devices',
   /** Never begins: the first membership record of version 2 takes its place (record-upgrade.ts). */
   grants: 'removals that hold against a modified dfs',
+  /** Never begins: the first checkpoint among the membership records takes its place. */
+  checkpoints: 'removals on a drive at its limit of membership changes',
   pause: 'telling other devices of a pause',
   /** Never begins: it only tells which devices follow the patterns. */
   local: 'folders that stay on one device',
@@ -63,6 +65,7 @@ const ON_DEMAND: readonly Feature[] = [
   'snapshots',
   'removal',
   'grants',
+  'checkpoints',
   'pause',
   'local',
   'mesh',
