@@ -42,7 +42,7 @@ of them connects, either rejoin them, or keep the restored state with remove --f
     .option('--trust', 'with set: trust a device again after it failed to prove that it has its data')
     .option('--undo', 'with drain: cancel draining')
     .option('--force', 'with drain or aside: proceed even if the device may have the last copy of a file; with remove: despite a warning')
-    .option('-y, --yes', 'with set, drain or remove: do not ask for confirmation')
+    .option('-y, --yes', 'with set, drain, remove or follow: do not ask for confirmation')
     .option('--keep <members...>', 'with remove: also keep these members, which the removed device has added; or "all" of them')
     .option('--only <members...>', 'with remove: keep only these devices and keys, and this device')
     .option('--former', 'with remove, on a restored device: remove all devices and keys that the backup knew')
@@ -159,14 +159,12 @@ async function setAside(context: Context, device: string | undefined, options: O
 }
 
 async function changeMembers(context: Context, action: 'remove' | 'follow', device: string | undefined, options: Options): Promise<void> {
-  refuse(options, action === 'remove' ? ['force', 'yes', 'former', 'keep', 'only'] : [])
+  refuse(options, action === 'remove' ? ['force', 'yes', 'former', 'keep', 'only'] : ['yes'])
   if (options.former && device !== undefined) throw usage('--former cannot be combined with a device')
   if (options.former) return (await import('../remove-device.js')).removeDevice(context, undefined, options)
   if (device === undefined) throw usage(`dfs devices ${action} requires the ${action === 'remove' ? 'name or id' : 'id'} of a device`)
   if (action === 'remove') return (await import('../remove-device.js')).removeDevice(context, device, options)
-  await (await context.drive()).followDevice(device.toLowerCase())
-  if (options.json) return writeJson({ device })
-  context.say('This device now has the same members as that one.')
+  return (await import('../follow-device.js')).followDevice(context, device, options)
 }
 
 async function recover(context: Context, device: string | undefined, options: Options): Promise<void> {

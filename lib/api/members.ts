@@ -36,6 +36,24 @@ export interface RemoveOptions {
   keep?: string[]
 }
 
+/** What following a device would do. Known members have the names with which they joined, which a thief cannot change. */
+export interface FollowPlan {
+  /** `name` is null for a device that is not known here. */
+  device: { id: string; name: string | null; state: 'member' | 'removed' | 'unknown' }
+  leaving: MemberName[]
+  /** Removed members that would be members again. */
+  returning: MemberName[]
+  /** Members that this device has never heard of, under the names that the other side gives them. */
+  joining: MemberName[]
+  /** The ids of those that would return or join, and of the device itself unless it is a member. */
+  toConfirm: string[]
+}
+
+export interface FollowOptions {
+  /** `toConfirm` of the plan that the user has agreed to. */
+  confirmed?: string[]
+}
+
 /** The result of `recoverFiles`. Each list has the number of files, and the first of their original paths. */
 export interface RecoveredFiles {
   /** The new folder, or null if there was nothing to copy. */
@@ -74,8 +92,13 @@ export interface MembersApi {
    * changes, and KEY_KIND without the full key.
    */
   recoverFiles(device: string, onProgress?: OnProgress): Promise<RecoveredFiles>
-  /** After members have removed each other: takes the side of the given device. ENOENT if it is not on another side. */
-  followDevice(id: string): Promise<void>
+  /** Changes nothing. Throws ENOENT if the device is not on another side, and EINVAL if that side has removed this device. */
+  planFollow(id: string): Promise<FollowPlan>
+  /**
+   * After members have removed each other: takes the side of the given device. Throws like `planFollow`, and EPERM unless
+   * `confirmed` has all the ids in the plan's `toConfirm`.
+   */
+  followDevice(id: string, options?: FollowOptions): Promise<void>
   /**
    * On an isolated device: saves the drive in a named snapshot, and starts to resync from the devices that the backup knew.
    * Throws EINVAL if it is not isolated, ENOENT if none of them has connected, EOPNOTSUPP with a read-only key or strong

@@ -1,7 +1,8 @@
 /** The API calls that are the same on every kind of device. `Drive` and `StoragePeer` add their own. */
 import type { MendReport, OnProgress, PeerStatus, ScrubReport, SetBackendOptions } from '../api.js'
-import type { MemberName } from '../api/members.js'
+import type { FollowOptions, FollowPlan, MemberName } from '../api/members.js'
 import type { TrafficLimits, TrafficStatus } from '../api/traffic.js'
+import { followDevice, planFollow } from '../membership/follow-plan.js'
 import { listKeys } from '../membership/member-keys.js'
 import type { DriveNetwork } from '../swarm/host.js'
 import { addPeers, forgetPeer } from '../swarm/known-peers.js'
@@ -58,8 +59,12 @@ export function withDeviceCalls<T extends Class>(Base: T) {
       return listKeys(this.membership)
     }
 
-    async followDevice(id: string): Promise<void> {
-      this.membership.follow(id)
+    async planFollow(id: string): Promise<FollowPlan> {
+      return planFollow(this.membership, id)
+    }
+
+    async followDevice(id: string, options?: FollowOptions): Promise<void> {
+      followDevice(this.membership, id, options)
       await this.journal.durable()
     }
 

@@ -82,6 +82,7 @@ export function ownJournal(
   life.own('disk', platform.makeCheckpointer(db, journal))
   store.failed.on((error) => journal.stop(error))
   membership.changed.on(() => journal.touched())
+  membership.rivalStored.on(() => journal.touched())
   trafficRules.commits.bind(journal)
   tasks.journal.bind(journal)
   journal.failed.on((error) => life.isClosing || tasks.noteFatal(error))

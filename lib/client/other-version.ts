@@ -7,7 +7,7 @@ import { CALLS, type CallName } from '../calls/table.js'
 import { DfsError, fail } from '../errors.js'
 
 /** Sent in the greeting; released daemons that omit it have version 0. Raise it for a new field with `since`. */
-export const CALLS_VERSION = 6
+export const CALLS_VERSION = 7
 
 /** Whether a daemon with this calls `version` supports all of `args`. */
 export function isUnderstood(call: CallName, args: Args, version: number): boolean {

@@ -40,6 +40,7 @@ import { ChangeSet } from '../tree/changes.js'
 import { treeSealer } from '../tree/sealer.js'
 import { loadRecords, saveRecords } from '../membership/record-table.js'
 import { activity } from '../faults/activity.js'
+import { loadRivals, saveRivals } from '../membership/rival-table.js'
 import type { Membership } from '../membership/membership.js'
 
 const TAKEN = 'anew.db'
@@ -90,6 +91,7 @@ const CARRIERS: Record<TableOf<'device'>, (old: Database, taken: Database, keys:
   backend: carryObjects,
   object: carryObjects,
   membership: (old, taken, keys) => saveRecords(taken, loadRecords(old, keys.driveId)),
+  rival: (old, taken) => saveRivals(taken, loadRivals(old)),
   fork: (old, taken) => new Forks(taken).addAll(new Forks(old).all()),
 }
 

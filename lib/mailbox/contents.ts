@@ -55,7 +55,7 @@ export class Contents {
       known = replica.members.certificates().length
       for (const sender of replica.members.writers())
         for await (const [, records] of this.#unread(target, sender, 'members', readRecords))
-          membership.merge(records, { device: sender.device, name: sender.name })
+          membership.merge(records, { device: sender.device })
       // New records bring new keys.
       if (this.#digest !== (this.#digest = membership.digest?.toString('hex'))) this.damaged.clear()
       for (const sender of replica.members.writers())

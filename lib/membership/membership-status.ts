@@ -12,12 +12,12 @@ export const SEALS_PRIVATELY =
   'another full device, or check `dfs devices` and remove any device that you no longer have or do not recognize'
 
 export function membershipStatus(membership: Membership): MembershipStatus | undefined {
-  const { records, ownRemoval, standing } = membership
+  const { records, ownRemoval } = membership
   if (records.length === 0) return undefined
   const removals = [...membership.superseded, ...records].filter(({ removed }) => removed.length > 0).length
   if (!membership.isRemoved) return { removals }
   const record = ownRemoval ?? records[0]
-  const by = standing.listed(record.author)?.name ?? encodeZ32(record.author).slice(0, ID_CHARS)
+  const by = membership.knownName(record.author) ?? encodeZ32(record.author).slice(0, ID_CHARS)
   return { removals, removed: { by, atMs: record.clockMs } }
 }
 
@@ -48,19 +48,26 @@ function falseRemovals(membership: Membership): string[] {
   })
 }
 
+function rivalWarning(membership: Membership, device: Buffer): string {
+  const id = encodeZ32(device).slice(0, ID_CHARS)
+  const state = membership.stateOf(device)
+  const who =
+    state === 'unknown'
+      ? `an unknown device (${id})`
+      : `the ${state === 'removed' ? 'removed ' : ''}device that joined as ${membership.knownName(device)} (${id})`
+  return (
+    `${who} has a different list of members, because two removals contradict each other. Never follow a lost device. ` +
+    `If you have this one and its list is right, run \`dfs devices follow ${id}\`, which shows who would leave and return`
+  )
+}
+
 export function membershipWarnings(membership: Membership, nowMs: number): string[] {
-  const rivals = membership.rivals.map(({ device, name }) => {
-    const id = encodeZ32(device).slice(0, ID_CHARS)
-    return (
-      `the device ${name} (${id}) has a different list of members, because two removals contradict each other. ` +
-      `If it is yours and its list is right, run \`dfs devices follow ${id}\` and check \`dfs devices\`; never follow a lost device`
-    )
-  })
+  const rivals = membership.rivals.map(({ device }) => rivalWarning(membership, device))
   const returned = membership.voided
     .filter(({ sinceMs }) => sinceMs > 0 && nowMs - sinceMs < VOIDED_MS)
     .flatMap(({ record }) => record.removed)
     .filter(({ key }) => membership.standing.member(key) !== undefined)
-    .map(({ name }) => name)
+    .map(({ key, name }) => membership.knownName(key) ?? name)
   const warnings = [
     ...isolationWarnings(membership),
     ...(membership.sealsPrivately ? [SEALS_PRIVATELY] : []),

@@ -16,6 +16,7 @@ import { blake3 } from '../util/blake3.js'
 import { Signal } from '../util/signal.js'
 import { checkpointDraft, withoutFutureGenerations } from './checkpoint.js'
 import { openEpochs, preferredEpoch, privateEpoch, Reach, unsafeEpochs } from './epoch-secrets.js'
+import { planFollowing, type Following } from './following.js'
 import { identitiesOf, issuerOf, originalKeys, signPass, type KeyPair, type OwnDevice } from './identities.js'
 import { Isolation } from './isolation.js'
 import {
@@ -33,14 +34,14 @@ import {
   isSigned,
   isUnconfirmed,
   parseRecord,
-  readRecord,
   recordId,
   type LogEnd,
   type Member,
   type MembershipRecord,
 } from './record.js'
 import { keysOf, membersIn, planRemoval, type Plan, type Removal, type Situation } from './removal-plan.js'
-import { Rivals, type Rival } from './rivals.js'
+import type { Rival } from './rival-table.js'
+import { Rivals } from './rivals.js'
 import { hex, Standing } from './standing.js'
 
 /** Void records can take this multiple of the limits. After that, only the user can void more. */
@@ -75,7 +76,7 @@ export interface Change extends Partial<Removal> {
 export class Membership {
   readonly #p: MembershipHost
   #held = new Map<string, Epoch>()
-  readonly #rivals = new Rivals()
+  readonly #rivals: Rivals
   #knownIdentities: KeyPair[] | undefined
   #counting: readonly MembershipRecord[]
   #voided: VoidRecord[]
@@ -91,6 +92,7 @@ export class Membership {
 
   constructor(host: MembershipHost) {
     this.#p = host
+    this.#rivals = new Rivals(host.db, host.clock)
     this.isolation = new Isolation(host.db, this, host.keys.canRead)
     const { counting, voided } = loadRecords(host.db, host.keys.driveId)
     this.#counting = counting
@@ -113,6 +115,10 @@ export class Membership {
 
   get rivals(): Rival[] {
     return this.#rivals.all.filter(({ refused }) => refused.some((id) => !this.#standing.has(id)))
+  }
+
+  get rivalStored(): Rivals['stored'] {
+    return this.#rivals.stored
   }
 
   /** Identifies the records that count. Undefined before the first removal. */
@@ -181,6 +187,18 @@ export class Membership {
     return membersIn(this.#standing, () => [...originalKeys(this.#p.keys), ...this.#certified()])
   }
 
+  /** The name with which a present or former member has joined. Unlike its present name, a thief cannot change it. */
+  knownName(key: Buffer): string | undefined {
+    const records = [...this.superseded, ...this.#counting]
+    const named = [...this.#certified(), ...originalKeys(this.#p.keys), ...records.flatMap(({ grants, removed }) => [...grants, ...removed])]
+    return named.find((one) => one.key.equals(key))?.name
+  }
+
+  stateOf(key: Buffer): 'member' | 'removed' | 'unknown' {
+    if (this.members().some((member) => member.key.equals(key))) return 'member'
+    return this.knownName(key) === undefined ? 'unknown' : 'removed'
+  }
+
   /** The full devices that other devices have removed, as their certificates describe them. */
   formerDevices(): Member[] {
     const isRemovedElsewhere = (key: Buffer): boolean =>
@@ -200,8 +218,11 @@ export class Membership {
     return { ...plan, isCheckpoint: this.#removalRecord(plan, change)!.generation > 0 }
   }
 
-  /** Takes the records that count on another device. Returns false if one of them is invalid. */
-  merge(offer: readonly Buffer[], from?: Pick<Rival, 'device' | 'name'>): boolean {
+  /**
+   * Takes the records that count on another device, by whatever path they have come, and notes a rival if a removal among
+   * them is refused. `from` is the device that has vouched for the offer, if any. Returns false if a record is invalid.
+   */
+  merge(offer: readonly Buffer[], from?: Pick<Rival, 'device'>): boolean {
     const { keys, db, clock } = this.#p
     if (!fits(offer.map((bytes) => ({ bytes })))) return false
     const unknown = offer.filter((bytes) => !this.#standing.has(recordId(bytes)))
@@ -223,13 +244,14 @@ export class Membership {
     const dropped = this.#droppedBy(merged)
     const hasRoom = fits(merged) && (dropped.length === 0 || fits([...this.#voidedRecords, ...dropped], VOIDED_SHARE))
     if (hasRoom && merged.some(({ id }) => !this.#standing.has(id))) this.#update(() => this.#replace(merged))
-    if (!from) return true
     const superseded = new Set(this.superseded.map(({ id }) => id))
     const refused = offered.filter(
       ({ id, removed }) => !this.#standing.has(id) && !superseded.has(id) && (removed.length > 0 || !hasRoom),
     )
-    const isKnown = this.#standing.listed(from.device) ?? this.#standing.removalOf(from.device)
-    this.#rivals.note({ ...from, offer, refused: refused.map(({ id }) => id) }, isKnown !== undefined)
+    const device = from?.device ?? refused.find(({ author }) => !author.equals(this.#p.device.publicKey))?.author
+    if (!device || (!from && !isSigned(refused.find(({ author }) => author.equals(device))!, keys.driveId))) return true
+    const rival = { device, offer, refused: refused.map(({ id }) => id), isFirstHand: from !== undefined }
+    this.#rivals.note(rival, refused.length > 0 && this.knownName(device) !== undefined)
     return true
   }
 
@@ -257,34 +279,26 @@ export class Membership {
     if (this.#author() && !this.#isUnproven) this.#update(() => this.#sign({}, 1, 2))
   }
 
-  /** Adopts the records of a rival in place of those that contradict them. `id` is the start of its id, as the status shows it. */
+  /** What `follow` would do. `id` is the start of the rival's id, as the status shows it. Throws ENOENT and EINVAL. */
+  planFollow(id: string): Following {
+    const limits = { nowMs: this.#p.clock.nowMs(), share: USER_SHARE, canRepeat: this.#p.keys.canWrite }
+    const following = planFollowing(this.#situation(), this.#rivals.find(id), limits)
+    if (!this.#actingIdentity(following.standing))
+      throw fail('EINVAL', 'that device counts this device as removed; run dfs invite there to join again')
+    return following
+  }
+
+  /** Adopts the records of a rival in place of those that contradict them. Users reach this through follow-plan.ts. */
   follow(id: string): void {
-    const { driveId } = this.#p.keys
-    const { name, offer, device } = this.#rivals.find(id)
-    const theirs = mergeRecords(
-      [],
-      withoutFutureGenerations(offer.flatMap((bytes) => readRecord(bytes, driveId) ?? []), this.#p.clock.nowMs()),
-      driveId,
-    )
-    const isNewer = this.#standing.generation > new Standing(theirs, driveId).generation
-    const both = mergeRecords(theirs, isNewer ? [] : this.#counting, driveId)
-    const records = fits(both, USER_SHARE) ? both : theirs
-    const standing = new Standing(records, driveId)
-    if (!this.#actingIdentity(standing))
-      throw fail('EINVAL', `${name} counts this device as removed; run dfs invite there to join again`)
-    // A removal by a member that has nothing against the rival is repeated.
-    const opponent = this.#standing.removalOf(device)?.author
-    const isOverruled = ({ author, removed }: MembershipRecord): boolean =>
-      removed.length === 0 ||
-      keysOf(removed).has(hex(device)) ||
-      !standing.mayAuthor(author) ||
-      opponent?.equals(author) === true
+    const { records, isOverruled, device } = this.planFollow(id)
     this.#update(() => this.#replace(records, isOverruled))
+    this.#rivals.forget(device)
   }
 
   /** Writes the records to another index, or again after a rollback. */
   saveTo(db: Database): void {
     saveRecords(db, { counting: this.#counting, voided: this.#voided })
+    this.#rivals.saveTo(db)
   }
 
   get #identities(): KeyPair[] {
@@ -416,7 +430,7 @@ export class Membership {
       change()
       this.#signDue()
       if (this.#counting === counting && this.#voided === voided) return
-      this.saveTo(this.#p.db)
+      saveRecords(this.#p.db, { counting: this.#counting, voided: this.#voided })
     } catch (error) {
       this.#counting = counting
       this.#voided = voided

@@ -96,7 +96,7 @@ export class MemberGate {
     this.#exchange(link, readHello(link.hello)!)
   }
 
-  #exchange(link: Link, { name, features }: Hello): void {
+  #exchange(link: Link, { features }: Hello): void {
     const { membership, timers } = this.#p
     link.onLent = undefined
     link.onMessage = link.onDrain = link.onFileError = (): void => {}
@@ -120,7 +120,7 @@ export class MemberGate {
       if (message?.type !== 'records' || state.hasOffered) return endIfDone()
       state.hasOffered = true
       try {
-        if (!membership.merge(message.records, { device: link.peer, name })) return link.close('protocol')
+        if (!membership.merge(message.records, { device: link.peer })) return link.close('protocol')
       } catch {
         return link.close('this device cannot store the list of members')
       }

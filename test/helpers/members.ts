@@ -59,7 +59,7 @@ export class MemberStore {
 
   hear(other: MemberStore): void {
     const records = other.membership.records.map(({ bytes }) => bytes)
-    this.membership.merge(records, { device: other.key, name: other.name })
+    this.membership.merge(records, { device: other.key })
   }
 
   follow(other: MemberStore): void {
@@ -99,7 +99,7 @@ export class Stores {
 
   add(name: string, key = this.keys.capability(), device = createDevice()): MemberStore {
     const db = (this.#databases[this.#used++] ??= this.#create())
-    db.sql.exec("DROP TABLE IF EXISTS membership; DELETE FROM device; DELETE FROM meta WHERE key = 'anchor_unproven'")
+    db.sql.exec("DROP TABLE IF EXISTS membership; DROP TABLE IF EXISTS rival; DELETE FROM device; DELETE FROM meta WHERE key = 'anchor_unproven'")
     return new MemberStore(db, name, key, device)
   }
 

@@ -46,7 +46,7 @@ export class Thief {
   offer(victim: Victim, records: readonly { bytes: Buffer }[]): void {
     victim.merge(
       records.map(({ bytes }) => bytes),
-      { device: this.key, name: 'thief' },
+      { device: this.key },
     )
     this.hear(victim.records)
   }

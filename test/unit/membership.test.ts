@@ -4,6 +4,8 @@ import assert from 'node:assert'
 import { parseKey } from '../../lib/keys/capability.js'
 import { anotherDevice, createDevice, newIncarnation } from '../../lib/keys/device.js'
 import { MAX_MEMBERSHIP_BYTES } from '../../lib/limits.js'
+import { encodeZ32 } from '../../lib/keys/zbase32.js'
+import { followDevice, planFollow } from '../../lib/membership/follow-plan.js'
 import { invitationKey, issueKey, keyIdentifier, listKeys } from '../../lib/membership/member-keys.js'
 import { membershipStatus, membershipWarnings } from '../../lib/membership/membership-status.js'
 import { readRecord, signRecord } from '../../lib/membership/record.js'
@@ -103,6 +105,36 @@ test('of two that remove each other the first stays, until the user follows the 
   cyd.follow(ada)
   gossip(ada, bob, cyd)
   t.alike([ada.names, cyd.names, bob.reads(cyd)], ['ada cyd', 'ada cyd', false])
+})
+
+test('a rival is kept however its records arrive, and is followed only for the members that were confirmed', async (t) => {
+  const stores = new Stores(t)
+  const names = (members: { name: string }[]) => members.map(({ name }) => name).sort()
+  for (const path of ['itself', 'a new key', 'a member', 'a backup'] as const) {
+    const [ada, bob, cyd, box] = stores.drive('ada', 'bob', 'cyd', 'box:storage')
+    ada.remove('bob')
+    cyd.hear(ada)
+    bob.db.setMeta('device_name', 'ada')
+    bob.remove('ada')
+    const device = { itself: bob.key, 'a new key': createDevice().publicKey, 'a member': box.key, 'a backup': undefined }[path]
+    const offer = () => cyd.membership.merge(bob.membership.records.map(({ bytes }) => bytes), device && { device })
+    offer()
+    if (path !== 'a new key') cyd.reopen()
+    const id = encodeZ32(device ?? bob.key)
+    const who = { itself: 'removed device that joined as bob', 'a new key': 'unknown', 'a member': 'the device that joined as box', 'a backup': 'removed device that joined as bob' }
+    t.ok(membershipWarnings(cyd.membership, NOW_MS)[0].includes(who[path]), path)
+    const plan = planFollow(cyd.membership, id)
+    t.alike([plan.leaving, plan.returning, plan.joining].map(names), [['ada'], ['bob'], []])
+    t.is(await codeOf(() => followDevice(cyd.membership, id)), 'EPERM')
+    invite(stores, bob, 'puppet')
+    offer()
+    t.is(await codeOf(() => followDevice(cyd.membership, id, { confirmed: plan.toConfirm })), 'EPERM')
+    const { joining, toConfirm } = planFollow(cyd.membership, id)
+    t.alike([names(joining), cyd.names], [['puppet'], 'ada box cyd'])
+    followDevice(cyd.membership, id, { confirmed: toConfirm })
+    cyd.reopen()
+    t.alike([cyd.membership.standing.includes(bob.key), cyd.membership.rivals], [true, []])
+  }
 })
 
 test('a thief has removed everybody: the owner removes it on one device, and the rest follow', (t) => {

@@ -94,9 +94,9 @@ test('a removed device changes no record, and cannot displace a rival', (t) => {
     const junk = Array.from({ length: 50 }, () => thief.sign({ removed: [listing(randomBytes(32))] }))
     const copies = Array.from({ length: 20 }, () => thief.resigned(records[0]))
     const offer = [...copies, thief.sign({}, copies), ...junk].map(({ bytes }) => bytes)
-    for (let n = 0; n < 30; n++) ada.membership.merge(offer, { device: randomBytes(32), name: 'stranger' })
+    for (let n = 0; n < 30; n++) ada.membership.merge(offer, { device: randomBytes(32) })
     t.is(ada.membership.records, records)
-    t.alike([ada.membership.voided.length, ada.membership.rivals[0].name], [0, 'bob'])
+    t.alike([ada.membership.voided.length, ada.membership.rivals[0].device], [0, bob.key])
   }
 })
 

@@ -67,6 +67,7 @@ export const TABLE_SCOPE = {
   ...all('drive', 'chunk', 'meta'),
 
   ...all('device', 'chunk_inline', 'chunk_bad', 'pin', 'pinned_name', 'backend', 'object', 'membership', 'fork'),
+  ...all('device', 'rival'),
 
   ...all('index', 'counter', 'retired', 'arrival', 'former', 'chunk_use', 'lacking', 'factor_dir', 'chunk_factor'),
   ...all('index', 'report', 'heard', 'met', 'rescued', 'conflict_base'),
