@@ -11,14 +11,17 @@ export async function followDevice(context: Context, given: string, options: Con
   const drive = await context.drive()
   const plan = await ifSupported(drive.planFollow(given.toLowerCase()))
   if (!plan && !options.yes)
-    throw usage('the daemon runs an older version of dfs, and cannot say who would leave or return; restart it, or add --yes')
+    throw usage(
+      'the daemon runs an older version of dfs, and cannot say who would leave or return; restart it, or add --yes',
+    )
   const text = plan && describe(plan)
   if (shouldAsk(options)) await confirmLoss(text, 'Follow that device?')
   else if (text && !(options.yes && options.json)) process.stderr.write(`${text}\n`)
   if (plan?.toConfirm.length && !options.yes && !shouldAsk(options))
     throw usage('this gives the drive to removed or unknown members; check the ids, and add --yes to confirm')
   await drive.followDevice(plan?.device.id ?? given.toLowerCase(), plan && { confirmed: plan.toConfirm })
-  if (options.json) return writeJson({ device: given, leaving: plan?.leaving, returning: plan?.returning, joining: plan?.joining })
+  if (options.json)
+    return writeJson({ device: given, leaving: plan?.leaving, returning: plan?.returning, joining: plan?.joining })
   context.say('This device now has the same members as that one.')
 }
 
@@ -28,7 +31,9 @@ function label({ id, name }: { id: string; name: string | null }): string {
 
 function describe({ device, leaving, returning, joining }: FollowPlan): string {
   const section = (title: string, members: FollowPlan['leaving']): string[] =>
-    members.length > 0 ? [title, ...members.map((one) => `  ${label(one)}, ${one.role} ${one.isKey ? 'key' : 'device'}`)] : []
+    members.length > 0
+      ? [title, ...members.map((one) => `  ${label(one)}, ${one.role} ${one.isKey ? 'key' : 'device'}`)]
+      : []
   const states = {
     member: 'is a member of the drive.',
     removed: 'has been removed from the drive. Do not follow it if it is lost or stolen.',
@@ -38,7 +43,10 @@ function describe({ device, leaving, returning, joining }: FollowPlan): string {
     `The device ${label(device)} ${states[device.state]}`,
     ...section('These members would leave the drive:', leaving),
     ...section('These removed members would return, and could read all files, including new ones:', returning),
-    ...section('These unknown members would join, and could read all files. The other side has chosen their names:', joining),
+    ...section(
+      'These unknown members would join, and could read all files. The other side has chosen their names:',
+      joining,
+    ),
     'Known members appear under the names with which they joined. Compare the ids with dfs status on your devices.',
   ].join('\n')
 }

@@ -11,6 +11,10 @@ export const MEMBER_CALLS = {
   removeDevice: { access: 'owner', params: [...removal] },
   recoverFiles: { access: 'owner', changesTree: true, params: [arg('device', text), progress] },
   planFollow: { access: 'owner', isKeyless: true, survivesReopen: true, params: [arg('id', text)] },
-  followDevice: { access: 'owner', isKeyless: true, params: [arg('id', text), options({ confirmed: since(7, optional(texts())) })] },
+  followDevice: {
+    access: 'owner',
+    isKeyless: true,
+    params: [arg('id', text), options({ confirmed: since(7, optional(texts())) })],
+  },
   rejoinDevices: { access: 'owner', changesTree: true, params: [progress] },
 } satisfies Record<string, Call>

@@ -204,7 +204,9 @@ function described({ replica }: RemovalHost, member: Member): MemberName {
 function earlierRemovals({ counting, removed }: Plan): string[] {
   const going = keysOf(removed)
   const names = counting.flatMap((record) =>
-    going.has(hex(record.author)) ? record.removed.filter(({ key }) => !isGenerationMark(key)).map(({ name }) => name) : [],
+    going.has(hex(record.author))
+      ? record.removed.filter(({ key }) => !isGenerationMark(key)).map(({ name }) => name)
+      : [],
   )
   return names.length > 0
     ? [`These members were removed earlier by a device that you are removing, and stay removed: ${listOf(names)}.`]
@@ -222,7 +224,12 @@ function lacking({ device, replica, network }: RemovalHost, members: readonly Me
   })
 }
 
-function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: readonly Member[], needed: Feature): string[] {
+function deviceNotices(
+  host: RemovalHost,
+  removed: readonly Member[],
+  staying: readonly Member[],
+  needed: Feature,
+): string[] {
   const { device, replica, network } = host
   const peers = network?.peers() ?? []
   const peerOf = (key: Buffer): (typeof peers)[number] | undefined =>
@@ -259,7 +266,10 @@ function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: r
           'If a device has joined through one of those and is not listed here, it loses its membership. To keep it, sync first.',
         ]
       : []),
-    ...about(tooOld, `not known to run a version of dfs that supports ${needed === 'removal' ? needed : FEATURES[needed]}, and cannot sync until it does.`),
+    ...about(
+      tooOld,
+      `not known to run a version of dfs that supports ${needed === 'removal' ? needed : FEATURES[needed]}, and cannot sync until it does.`,
+    ),
     ...about(guests, 'a guest whose key may end. To keep it, enroll it first with dfs devices add.'),
   ]
 }

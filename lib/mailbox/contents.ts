@@ -53,7 +53,8 @@ export class Contents {
     // A letter can introduce further members.
     for (let known = -1; known !== replica.members.certificates().length;) {
       known = replica.members.certificates().length
-      for (const sender of replica.members.writers())
+      // A device that counts as removed here may be the owner's, and its records those that the user has to follow.
+      for (const sender of [...replica.members.writers(), ...replica.members.removedWriters()])
         for await (const [, records] of this.#unread(target, sender, 'members', readRecords))
           membership.merge(records, { device: sender.device })
       // New records bring new keys.
@@ -65,6 +66,7 @@ export class Contents {
     journal.check()
   }
 
+  /** The newest list of members comes last, because it decides whether its sender is a rival. */
   async *#unread<T>(
     target: Target,
     { device }: Certificate,
@@ -72,9 +74,10 @@ export class Contents {
     parse: (r: Reader) => T,
   ): AsyncGenerator<[string, T]> {
     const unread = this.of(device, kind).filter(({ name }) => !this.#read.has(name) && !this.damaged.has(name))
-    for (const { name } of unread.reverse().slice(0, MAX_READS)) {
+    const latest = unread.slice(-MAX_READS)
+    for (const { name } of kind === 'members' ? latest : latest.reverse()) {
       const value = await this.read(target, device, name, parse)
-      if (value === undefined || !this.#host.replica.members.get(device)) continue
+      if (value === undefined || (kind !== 'members' && !this.#host.replica.members.get(device))) continue
       yield [name, value]
       this.#read.add(name)
     }

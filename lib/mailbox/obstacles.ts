@@ -36,6 +36,8 @@ export function obstacleIn(host: MailboxHost, { device, name }: Certificate, let
   if (isAheadOfStore(host, letter))
     return { kind: 'halt', text: 'this store is a copy, or was restored to an earlier state' }
   if (device.equals(host.device.publicKey)) return undefined
+  if (membership.standing.generation > 0 && !hello.features?.includes('checkpoints'))
+    return { kind: 'delay', text: `${name} runs a version of dfs that is too old for this drive; upgrade dfs there` }
   if (hello.standing?.digest.toString('hex') !== membership.digest?.toString('hex'))
     return { kind: 'delay', text: `${name} has yet to confirm the latest change of the drive's members` }
   if (hello.view?.ended.some((id) => replica.localLog.lineage.includes(log.find(id))))

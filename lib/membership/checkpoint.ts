@@ -49,7 +49,11 @@ function withKnownKeys(staying: readonly Member[], records: readonly MembershipR
   const keyStrings = keysOf(staying.filter(({ kind }) => kind === 'key'))
   const known = new Map<string, Buffer[]>()
   for (const { author, grants } of records.toReversed())
-    for (const { key, knows } of grants) known.set(hex(key), [...knows, author].filter((one) => !one.equals(key)))
+    for (const { key, knows } of grants)
+      known.set(
+        hex(key),
+        [...knows, author].filter((one) => !one.equals(key)),
+      )
   return staying.map((member) => ({
     ...member,
     knows: (known.get(hex(member.key)) ?? []).filter((key) => keyStrings.has(hex(key))),

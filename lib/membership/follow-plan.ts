@@ -9,7 +9,8 @@ import type { Member } from './record.js'
 /** See MembersApi.planFollow. */
 export function planFollow(membership: Membership, id: string): FollowPlan {
   const { device, leaving, entering } = membership.planFollow(id)
-  const described = (member: Member): MemberName => nameOf({ ...member, name: membership.knownName(member.key) ?? member.name })
+  const described = (member: Member): MemberName =>
+    nameOf({ ...member, name: membership.knownName(member.key) ?? member.name })
   const isKnown = ({ key }: Member): boolean => membership.knownName(key) !== undefined
   const state = membership.stateOf(device)
   return {
@@ -17,7 +18,11 @@ export function planFollow(membership: Membership, id: string): FollowPlan {
     leaving: leaving.map(described),
     returning: entering.filter(isKnown).map(described),
     joining: entering.filter((member) => !isKnown(member)).map(described),
-    toConfirm: [...new Set([...(state === 'member' ? [] : [device]), ...entering.map(({ key }) => key)].map((key) => encodeZ32(key)))],
+    toConfirm: [
+      ...new Set(
+        [...(state === 'member' ? [] : [device]), ...entering.map(({ key }) => key)].map((key) => encodeZ32(key)),
+      ),
+    ],
   }
 }
 

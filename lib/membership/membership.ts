@@ -190,7 +190,11 @@ export class Membership {
   /** The name with which a present or former member has joined. Unlike its present name, a thief cannot change it. */
   knownName(key: Buffer): string | undefined {
     const records = [...this.superseded, ...this.#counting]
-    const named = [...this.#certified(), ...originalKeys(this.#p.keys), ...records.flatMap(({ grants, removed }) => [...grants, ...removed])]
+    const named = [
+      ...this.#certified(),
+      ...originalKeys(this.#p.keys),
+      ...records.flatMap(({ grants, removed }) => [...grants, ...removed]),
+    ]
     return named.find((one) => one.key.equals(key))?.name
   }
 
@@ -210,7 +214,8 @@ export class Membership {
   plan(change: Change & Removal): Plan & { isCheckpoint: boolean } {
     const situation = this.#situation()
     const plan =
-      (change.avoidsCheckpoint && planRemoval(situation, change, (one) => this.#removalRecord(one, change)?.generation === 0)) ||
+      (change.avoidsCheckpoint &&
+        planRemoval(situation, change, (one) => this.#removalRecord(one, change)?.generation === 0)) ||
       planRemoval(situation, change, (one) => this.#removalRecord(one, change) !== undefined)
     if (!plan) throw this.#refusal()
     if (plan.removed.some(({ key }) => key.equals(this.#p.device.publicKey)))
@@ -249,7 +254,15 @@ export class Membership {
       ({ id, removed }) => !this.#standing.has(id) && !superseded.has(id) && (removed.length > 0 || !hasRoom),
     )
     const device = from?.device ?? refused.find(({ author }) => !author.equals(this.#p.device.publicKey))?.author
-    if (!device || (!from && !isSigned(refused.find(({ author }) => author.equals(device))!, keys.driveId))) return true
+    if (
+      !device ||
+      (!from &&
+        !isSigned(
+          refused.find(({ author }) => author.equals(device))!,
+          keys.driveId,
+        ))
+    )
+      return true
     const rival = { device, offer, refused: refused.map(({ id }) => id), isFirstHand: from !== undefined }
     this.#rivals.note(rival, refused.length > 0 && this.knownName(device) !== undefined)
     return true
@@ -413,7 +426,11 @@ export class Membership {
     const isSuperseded = !isOverruled && counting.some(({ generation }) => generation > this.#standing.generation)
     this.#voided = [
       ...this.#voided.filter(({ record }) => !ids.has(record.id)),
-      ...this.#droppedBy(counting).map((record) => ({ record, sinceMs: isOverruled?.(record) ? 0 : nowMs, isSuperseded })),
+      ...this.#droppedBy(counting).map((record) => ({
+        record,
+        sinceMs: isOverruled?.(record) ? 0 : nowMs,
+        isSuperseded,
+      })),
     ]
     this.#counting = counting
     this.#evaluate()
@@ -468,7 +485,11 @@ export class Membership {
     if (sinceMs === 0 || !this.#standing.mayAuthor(record.author) || (!isOwn && record.removed.length === 0)) return
     this.#voided = this.#voided.map((one) => (one === voided ? { ...one, sinceMs: 0 } : one))
     // The author of a checkpoint has restated all that it wants. Another device must not sign for a thief what it has left out.
-    if (voided.isSuperseded && this.#counting.some(({ generation, author }) => generation > 0 && author.equals(record.author))) return
+    if (
+      voided.isSuperseded &&
+      this.#counting.some(({ generation, author }) => generation > 0 && author.equals(record.author))
+    )
+      return
     const added = record.removed.length === 0 ? this.#lostAdditions(record) : []
     if (added.length > 0) this.#sign({ added }, USER_SHARE)
     const [named, listed] = [keysOf(record.removed), keysOf(record.grants)]
@@ -481,7 +502,12 @@ export class Membership {
     const all = [...plan.removed, ...plan.staying]
     const confirmed = keysOf(record.grants.filter((one) => !isUnconfirmed(one)))
     const unconfirmed = keysOf(all.filter(({ key }) => !confirmed.has(hex(key))))
-    const repeated = { ...plan, unconfirmed, staying: all.filter(stays), removed: all.filter((member) => !stays(member)) }
+    const repeated = {
+      ...plan,
+      unconfirmed,
+      staying: all.filter(stays),
+      removed: all.filter((member) => !stays(member)),
+    }
     if (repeated.staying.some(({ key }) => key.equals(device.publicKey)))
       this.#remove(repeated, { ends: record.ends, isForOlder: true, avoidsCheckpoint: true })
   }

@@ -38,6 +38,7 @@ export function saveRecords({ sql }: Database, { counting, voided }: StoredRecor
     sql.exec('DELETE FROM membership')
     const insert = sql.prepare('INSERT INTO membership(record, void_ms) VALUES (?, ?)')
     for (const { bytes } of counting) insert.run(bytes, null)
-    for (const { record, sinceMs, isSuperseded } of voided) insert.run(record.bytes, isSuperseded ? -1 - sinceMs : sinceMs)
+    for (const { record, sinceMs, isSuperseded } of voided)
+      insert.run(record.bytes, isSuperseded ? -1 - sinceMs : sinceMs)
   })()
 }

@@ -77,7 +77,11 @@ export function planRemoval(
     const dropped = new Set(suspects.slice(suspects.length - count))
     const kept = history.filter((record) => !dropped.has(record))
     const offered = [...kept, ...voided.filter((record) => bases.has(record)), ...undone]
-    const counting = mergeRecords([], offered.sort((a, b) => b.generation - a.generation), driveId)
+    const counting = mergeRecords(
+      [],
+      offered.sort((a, b) => b.generation - a.generation),
+      driveId,
+    )
     const start = counting[0]?.generation ? kept.indexOf(counting[0]) : 0
     const earlier = kept.slice(0, Math.max(0, start))
     const plan = new Planner({ ...situation, counting, superseded: earlier }).plan(removal)
@@ -115,7 +119,11 @@ class Planner {
     for (const record of history.toReversed())
       for (const member of record.grants) this.#enrollments.set(hex(member.key), { member, record })
     const closing = history.findIndex(({ removed }) => keysOf(removed).has(hex(driveId)))
-    const early = keysOf(history.slice(0, closing + 1).flatMap(({ grants, removed }) => [...grants.filter((one) => !isUnconfirmed(one)), ...removed]))
+    const early = keysOf(
+      history
+        .slice(0, closing + 1)
+        .flatMap(({ grants, removed }) => [...grants.filter((one) => !isUnconfirmed(one)), ...removed]),
+    )
     this.#byCertificate = byKey(
       certified.filter(({ key }) => closing < 0 || early.has(hex(key))).map((one) => this.#withKind(one)),
     )

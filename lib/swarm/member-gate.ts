@@ -6,6 +6,7 @@
 import type { Timers } from '../clock.js'
 import { NO_TAG } from '../membership/isolation.js'
 import type { Membership } from '../membership/membership.js'
+import type { Rival } from '../membership/rival-table.js'
 import { readHello, type Hello } from './hello.js'
 import type { Message } from './messages.js'
 import type { Link } from './net/link.js'
@@ -17,6 +18,7 @@ export const MEMBERS_CHANGED = 'the members of the drive have changed'
 const NOT_A_MEMBER = 'one of the two devices has been removed from the drive'
 const ISOLATED = 'one of the two devices was restored from a backup, and is isolated; see dfs status there'
 const NO_SECRET = 'one of the two devices cannot share its current secret; see dfs status there'
+const CANNOT_STORE = 'this device cannot store the list of members'
 const TOO_OLD = 'a device was removed from this drive: update dfs here'
 
 export interface MemberGateHost {
@@ -24,17 +26,24 @@ export interface MemberGateHost {
   readonly timers: Timers
   /** Resolves when the records are on the disk. */
   durable(): Promise<unknown>
+  /** For a storage device. Nobody reads its status, and it may be all that two sides have in common. */
+  readonly passesRivalsOn?: boolean
 }
 
 export class MemberGate {
   readonly #p: MemberGateHost
   readonly #admitted = new Set<Link>()
   readonly #exchanging = new Map<Link, () => void>()
-  readonly #stop: () => void
+  readonly #stops: (() => void)[]
 
   constructor(host: MemberGateHost) {
     this.#p = host
-    this.#stop = host.membership.changed.on(() => this.#recall())
+    this.#stops = [
+      host.membership.changed.on(() => this.#recall()),
+      host.membership.rivalStored.on((rival) => {
+        if (rival) for (const link of this.#admitted) this.#passOn(link, rival)
+      }),
+    ]
   }
 
   /**
@@ -80,10 +89,30 @@ export class MemberGate {
     void link.onMessage(bytes)
   }
 
+  /** Call it once an admitted link is in use. */
+  tellRivals(link: Link): void {
+    for (const rival of this.#p.membership.rivals) this.#passOn(link, rival)
+  }
+
+  /** Call it when a `rival` message arrives on an admitted link. */
+  heardOfRival(link: Link, records: readonly Buffer[]): void {
+    try {
+      this.#p.membership.merge(records)
+    } catch {
+      link.close(CANNOT_STORE)
+    }
+  }
+
   close(): void {
-    this.#stop()
+    for (const stop of this.#stops) stop()
     for (const stopTimer of this.#exchanging.values()) stopTimer()
     this.#exchanging.clear()
+  }
+
+  /** Only what a rival has sent itself is passed on, so that storage devices do not keep each other's warnings alive. */
+  #passOn(link: Link, { offer, isFirstHand }: Rival): void {
+    if (this.#p.passesRivalsOn && isFirstHand && this.has(link) && readHello(link.hello)!.features?.includes('rivals'))
+      link.send(encode({ type: 'rival', records: [...offer] }), 'bulk')
   }
 
   #recall(): void {
@@ -122,7 +151,7 @@ export class MemberGate {
       try {
         if (!membership.merge(message.records, { device: link.peer })) return link.close('protocol')
       } catch {
-        return link.close('this device cannot store the list of members')
+        return link.close(CANNOT_STORE)
       }
       this.#p.durable().then(
         () => {

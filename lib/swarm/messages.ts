@@ -232,6 +232,8 @@ export interface ReportMessage { type: 'report'; report: Buffer }
 
 /** All membership records that count for the sender, parents first. Sent instead of everything else (member-gate.ts), and answered by `bye`. */
 export interface Records { type: 'records'; records: Buffer[] }
+/** From a storage device: the records of a device that contradicts it. */
+export interface RivalRecords { type: 'rival'; records: Buffer[] }
 
 /** The keys under which the two sides of the sender's open invitations connect to a relay (invitation-relays.ts). */
 export interface RelayFor { type: 'relayFor'; keys: Buffer[] }
@@ -261,7 +263,7 @@ export interface Factors { type: 'factors'; buckets: { bucket: number; chunks: {
 
 export type PlacementMessage = PlanMessage | ReportMessage | AskFactors | Factors
 export type ReleaseMessage = AskReleases | Releases
-export type PeerMessage = Status | Records | RelayFor | SmallChunks | Compare | Bye
+export type PeerMessage = Status | Records | RivalRecords | RelayFor | SmallChunks | Compare | Bye
 export type Message = StreamMessage | LockMessage | MeshMessage | SyncMessage | SnapshotMessage | ChunkMessage | CustodyMessage | PlacementMessage | ReleaseMessage | PeerMessage
 
 /** Map key of an id or a log's name. */

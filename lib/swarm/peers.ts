@@ -111,7 +111,7 @@ export class Peers {
   constructor(drive: SwarmHost) {
     this.#drive = drive
     const { device, log, journal } = drive
-    this.#gate = new MemberGate({ membership: drive.membership, timers: drive.timers, durable: () => journal.settle() })
+    this.#gate = new MemberGate({ membership: drive.membership, timers: drive.timers, durable: () => journal.settle(), passesRivalsOn: !drive.keys.canRead })
     const mesh = this.mesh = new Mesh({
       drive, peers: this.#peers, send: (peer, m) => this.#send(peer, m, m.kind === 'report' ? 'bulk' : 'now'), lying: (peer, why) => this.#lying(peer, why),
     })
@@ -332,6 +332,7 @@ export class Peers {
     this.#comparer?.up(peer)
     this.#mayGive(peer)
     if (hello.takesStreams) this.#streams?.up(peer)
+    this.#gate.tellRivals(link)
   }
 
   #mayGive(peer: Peer): void {
@@ -463,6 +464,7 @@ export class Peers {
       case 'compare': return this.#comparer?.received(peer, m) ? undefined : this.#lying(peer, NO_MESSAGE)
       case 'relayFor': return this.invitations.received(peer, m)
       case 'records': return this.#gate.received(link, bytes)
+      case 'rival': return this.#gate.heardOfRival(link, m.records)
       case 'bye': link.close('the other device is shutting down')
     }
   }

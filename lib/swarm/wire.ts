@@ -27,7 +27,7 @@ const TYPES = {
   wantSnapshot: 8, snapshotBegin: 9, snapshotPiece: 10, snapshotCredit: 11, snapshotEnd: 12, snapshotRefused: 13, snapshotCancel: 14,
   wantChunks: 16, chunk: 17, noChunks: 18, cancelChunks: 19,
   haveChunks: 20, askChunks: 21, challenge: 22, proof: 23,
-  status: 24, bye: 25, hurryChunks: 26, plan: 27, report: 28, askReleases: 29, releases: 30, askFactors: 31, factors: 15, records: 38, relayFor: 48, smallChunks: 49, compare: 50,
+  status: 24, bye: 25, hurryChunks: 26, plan: 27, report: 28, askReleases: 29, releases: 30, askFactors: 31, factors: 15, records: 38, relayFor: 48, smallChunks: 49, compare: 50, rival: 51,
   ...STREAM_TYPES, ...LOCK_TYPES, ...MESH_TYPES,
 } as const satisfies Record<Message['type'], number>
 
@@ -106,6 +106,7 @@ export function encode(m: Message): Buffer {
       for (const key of m.keys) w.bytes(key)
       break
     case 'records':
+    case 'rival':
       w.uint(m.records.length)
       for (const record of m.records) w.bytes(record)
       break
@@ -211,7 +212,7 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
     case 'proof': return { type, id: r.fixed(ID_BYTES), mac: r.fixed(HASH_BYTES) }
     case 'status': return { type, capacityBytes: r.uint(), usedBytes: r.uint(), owedBytes: r.uint(), keepsEverything: r.flag(), plan: r.fixed(HASH_BYTES), ...(r.left > 0 && { traffic: { isPaused: r.flag(), isLimited: r.flag() } }) }
     case 'relayFor': return { type, keys: r.list(0, MAX_RELAY_KEYS, 33, () => r.string(32, 32)) }
-    case 'records': return { type, records: r.list(0, MAX_MEMBERSHIP_RECORDS, 2, () => r.string(1, MAX_MEMBERSHIP_BYTES)) }
+    case 'records': case 'rival': return { type, records: r.list(0, MAX_MEMBERSHIP_RECORDS, 2, () => r.string(1, MAX_MEMBERSHIP_BYTES)) }
     case 'compare': return { type, sealed: r.string(1, MAX_MESSAGE_BYTES) }
     case 'plan': return { type, plan: r.string(0, MAX_PLAN_BYTES) }
     case 'report': return { type, report: r.string(1, MAX_REPORT_BYTES) }

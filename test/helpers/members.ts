@@ -99,7 +99,9 @@ export class Stores {
 
   add(name: string, key = this.keys.capability(), device = createDevice()): MemberStore {
     const db = (this.#databases[this.#used++] ??= this.#create())
-    db.sql.exec("DROP TABLE IF EXISTS membership; DROP TABLE IF EXISTS rival; DELETE FROM device; DELETE FROM meta WHERE key = 'anchor_unproven'")
+    db.sql.exec(
+      "DROP TABLE IF EXISTS membership; DROP TABLE IF EXISTS rival; DELETE FROM device; DELETE FROM meta WHERE key = 'anchor_unproven'",
+    )
     return new MemberStore(db, name, key, device)
   }
 
@@ -121,7 +123,10 @@ export function gossip(...stores: MemberStore[]): void {
 }
 
 /** Uses up this share of the room for records with one large record of a member, which changes nothing else. */
-export function fillRecords({ membership, keys, device }: Pick<MemberStore, 'membership' | 'keys' | 'device'>, share = 0.8): void {
+export function fillRecords(
+  { membership, keys, device }: Pick<MemberStore, 'membership' | 'keys' | 'device'>,
+  share = 0.8,
+): void {
   const usedBytes = membership.records.reduce((sum, { bytes }) => sum + bytes.length, 0)
   const parents = heads(membership.records).map(({ id }) => Buffer.from(id, 'hex'))
   const length = Math.floor((MAX_MEMBERSHIP_BYTES * share - usedBytes - 300 - 32 * parents.length) / 32)

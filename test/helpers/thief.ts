@@ -137,7 +137,8 @@ export class Thief {
     const removed = this.#chance(0.3) ? this.#some(members.filter(mayRemove), 0.4) : []
     // Members repeat a superseded removal by another key of the thief, and the user cannot overrule that.
     const isByOther = (record: MembershipRecord): boolean =>
-      !record.author.equals(author.publicKey) && this.identities.some(({ publicKey }) => publicKey.equals(record.author))
+      !record.author.equals(author.publicKey) &&
+      this.identities.some(({ publicKey }) => publicKey.equals(record.author))
     if (version === 2 && this.#chance(0.2) && !this.heard.some((one) => one.removed.length > 0 && isByOther(one))) {
       const mark = listing(generationMark(this.#pick([1, 2, 3, 2 ** 48])))
       const all = [puppet, ...members.map((one) => ({ ...one, box: NO_BYTES }))]

@@ -172,6 +172,23 @@ test('a removal travels through the mailbox, and the removed device opens nothin
   t.alike([await names(a), await get(b, '/new')], [['new'], 'new'])
 })
 
+test('a mailbox shows a removal by a device that counts as removed, and the user can follow it', async (t) => {
+  const {
+    drives: [a, b, thief],
+  } = await withMailbox(t, { devices: ['anna', 'bert', 'thief'] })
+  await turns(a, b, thief, a, b, thief, a, b, thief, a, b)
+  const [anna, stolen] = [(await a.status()).device, (await thief.status()).device]
+  await thief.removeDevice(anna, { isForced: true })
+  await turns(thief, b)
+  await a.removeDevice(stolen, { isForced: true })
+  await turns(a, b, b)
+  t.ok((await b.status()).warnings?.some((text) => text.includes(`dfs devices follow ${anna.slice(0, 12)}`)))
+  await b.followDevice(anna, { confirmed: (await b.planFollow(anna)).toConfirm })
+  await put(a, '/new', 'new')
+  await turns(b, a, b, a, b)
+  t.alike([await get(b, '/new'), b.membership.standing.includes(thief.device.publicKey)], ['new', false])
+})
+
 test('posting at an unmount does not count as the sync that a removal requires', async (t) => {
   const [a, b] = (await withMailbox(t)).drives
   const { device } = await b.status()

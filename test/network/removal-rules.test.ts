@@ -3,7 +3,7 @@ import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { RemovalPlan } from '../../lib/api.js'
+import type { FollowPlan, RemovalPlan } from '../../lib/api.js'
 import { Drive } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import { openKeyFile } from '../../lib/keys/keyfile.js'
@@ -209,4 +209,35 @@ test('a chunk that was sealed again in a back end is never read, also after its 
   await drive.setBackend({ address: null })
   await drive.moveSegments()
   t.is(await codeOf(() => read(drive, '/unread')), 'EIO')
+})
+
+test("a storage device on the thief's side passes the owner's removal on, and the command asks before it follows", async (t) => {
+  const anna = await first(t)
+  const [bert, thief] = [await joined(t, anna), await joined(t, anna)]
+  const box = await storing(t, await anna.drive.key('storage'), [anna.address])
+  const all = [anna, bert, thief, box]
+  await until('all know each other', () => all.every(({ drive }) => drive.members.writers().length === 3))
+  await anna.drive.addDevice((await box.drive.status()).device, 'storage', 'box')
+  await until('all know the box', () => all.every(({ drive }) => drive.members.all().length === 4))
+  const [annaId, thiefId] = [(await anna.drive.status()).device, (await thief.drive.status()).device]
+  await Promise.all(all.map(({ swarm }) => swarm.close()))
+  await thief.drive.removeDevice(annaId)
+  await anna.drive.removeDevice(thiefId)
+  const recordsOf = ({ drive }: typeof anna) => drive.membership.records.map(({ bytes }) => bytes)
+  for (const { drive } of [bert, box]) drive.membership.merge(recordsOf(thief))
+  box.drive.membership.merge(recordsOf(anna), { device: anna.drive.device.publicKey })
+  await Promise.all(all.map((one) => one.stop()))
+  await box.start()
+  bert.peers = [box.address]
+  await bert.start()
+  await until('bert warns', async () => (await bert.drive.status()).warnings!.join().includes(annaId.slice(0, 12)))
+  await bert.stop()
+
+  const follow = (...more: string[]) =>
+    new TestDevice(t, 'command').dfs(['--store', bert.dir, 'devices', 'follow', annaId.slice(0, 12), ...more])
+  const { code, stderr } = await follow()
+  const lists = new RegExp(`would leave.*${thiefId.slice(0, 12)}.*would return.*${annaId.slice(0, 12)}.*--yes`, 's')
+  t.ok(code !== 0 && lists.test(stderr), stderr)
+  const { returning } = JSON.parse((await follow('--yes', '--json')).stdout) as FollowPlan
+  t.is(returning[0].id, annaId)
 })

@@ -116,12 +116,26 @@ test('a rival is kept however its records arrive, and is followed only for the m
     cyd.hear(ada)
     bob.db.setMeta('device_name', 'ada')
     bob.remove('ada')
-    const device = { itself: bob.key, 'a new key': createDevice().publicKey, 'a member': box.key, 'a backup': undefined }[path]
-    const offer = () => cyd.membership.merge(bob.membership.records.map(({ bytes }) => bytes), device && { device })
+    const device = {
+      itself: bob.key,
+      'a new key': createDevice().publicKey,
+      'a member': box.key,
+      'a backup': undefined,
+    }[path]
+    const offer = () =>
+      cyd.membership.merge(
+        bob.membership.records.map(({ bytes }) => bytes),
+        device && { device },
+      )
     offer()
     if (path !== 'a new key') cyd.reopen()
     const id = encodeZ32(device ?? bob.key)
-    const who = { itself: 'removed device that joined as bob', 'a new key': 'unknown', 'a member': 'the device that joined as box', 'a backup': 'removed device that joined as bob' }
+    const who = {
+      itself: 'removed device that joined as bob',
+      'a new key': 'unknown',
+      'a member': 'the device that joined as box',
+      'a backup': 'removed device that joined as bob',
+    }
     t.ok(membershipWarnings(cyd.membership, NOW_MS)[0].includes(who[path]), path)
     const plan = planFollow(cyd.membership, id)
     t.alike([plan.leaving, plan.returning, plan.joining].map(names), [['ada'], ['bob'], []])
