@@ -43,7 +43,7 @@ export async function removeDevice(
   const removed = await drive.removeDevice(id, { isForced, keep: plan.staying.map((member) => member.id) })
   const key = await replacementKey(drive, removed).catch((error: unknown) => {
     if (!isDfsError(error, 'ENOSPC')) throw error
-    process.stderr.write(`The removal is done, but dfs cannot issue a new key: ${error.message}\n`)
+    process.stderr.write(`Warning: ${error.message}\n`)
     return undefined
   })
   const uninformed = await awaitInformed(drive, connected)

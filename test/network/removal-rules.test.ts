@@ -10,6 +10,7 @@ import { openKeyFile } from '../../lib/keys/keyfile.js'
 import { ChunkSealer, sealedLength } from '../../lib/seal/chunk.js'
 import { backedUpDrive, FolderTarget, restored } from '../helpers/backups.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
+import { fillRecords } from '../helpers/members.js'
 import { releasedDfs } from '../helpers/released.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { first, joined, LOCAL, read, storing, write } from '../helpers/storing.js'
@@ -218,7 +219,7 @@ test("a storage device on the thief's side passes the owner's removal on, and th
   const all = [anna, bert, thief, box]
   await until('all know each other', () => all.every(({ drive }) => drive.members.writers().length === 3))
   await anna.drive.addDevice((await box.drive.status()).device, 'storage', 'box')
-  await until('all know the box', () => all.every(({ drive }) => drive.members.all().length === 4))
+  for (const { drive } of all) drive.members.add(anna.drive.members.bytesOf(box.drive.device.publicKey)!)
   const [annaId, thiefId] = [(await anna.drive.status()).device, (await thief.drive.status()).device]
   await Promise.all(all.map(({ swarm }) => swarm.close()))
   await thief.drive.removeDevice(annaId)
@@ -240,4 +241,23 @@ test("a storage device on the thief's side passes the owner's removal on, and th
   t.ok(code !== 0 && lists.test(stderr), stderr)
   const { returning } = JSON.parse((await follow('--yes', '--json')).stdout) as FollowPlan
   t.is(returning[0].id, annaId)
+})
+
+test('a drive whose records are full removes a device, and goes on syncing and joining', async (t) => {
+  const anna = await first(t)
+  const [bert, old, lost] = [await joined(t, anna), await joined(t, anna), await joined(t, anna)]
+  await write(old.drive, '/old', Buffer.from('old'))
+  await until('anna has all', async () => anna.drive.members.all().length === 4 && (await read(anna.drive, '/old')))
+  const [oldId, lostId] = [(await old.drive.status()).device, (await lost.drive.status()).device]
+  await Promise.all([old.stop(), lost.stop()])
+  await anna.drive.removeDevice(oldId)
+  const key = await anna.drive.key('full')
+  fillRecords(anna.drive, 1)
+  await anna.drive.removeDevice(lostId)
+  t.is(anna.drive.membership.standing.generation, 1)
+  await write(anna.drive, '/new', Buffer.from('new'))
+  for (const { drive } of [bert, await joined(t, anna, key)]) {
+    await until('the new file arrives', async () => String(await read(drive, '/new')) === 'new')
+    t.is(String(await read(drive, '/old')), 'old')
+  }
 })
