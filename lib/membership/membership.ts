@@ -484,7 +484,7 @@ export class Membership {
     const isOwn = record.author.equals(device.publicKey)
     if (sinceMs === 0 || !this.#standing.mayAuthor(record.author) || (!isOwn && record.removed.length === 0)) return
     this.#voided = this.#voided.map((one) => (one === voided ? { ...one, sinceMs: 0 } : one))
-    // The author of a checkpoint has restated all that it wants. Another device must not sign for a thief what it has left out.
+    // A checkpoint restates the records of its own author. A thief must not get others to sign what it has left out.
     if (
       voided.isSuperseded &&
       this.#counting.some(({ generation, author }) => generation > 0 && author.equals(record.author))
