@@ -5,9 +5,11 @@ import type { Server as HttpsServer } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
 import { Readable } from 'node:stream'
 import type { ServerSettings } from '../client/http-request.js'
+import { systemTimers } from '../clock.js'
 import { fail } from '../errors.js'
 import { HTTP_LINGER_MS } from '../limits.js'
 import { formatAddress, parseAddress } from '../swarm/net/address.js'
+import { Alarm } from '../util/alarm.js'
 import type { AccessFile } from './access-file.js'
 import type { Host, OnFault } from './host.js'
 import { lingeringClose } from './lingering-close.js'
@@ -15,6 +17,8 @@ import { isLoopback } from './peer-user.js'
 import { Site } from './site.js'
 import { Certificate } from './tls.js'
 import { listTokens } from './tokens.js'
+
+const RENEWAL_CHECK_MS = 3_600_000
 
 declare module 'fastify' {
   interface FastifyInstance {
@@ -81,10 +85,19 @@ function keepTls(app: FastifyInstance, certificate: Certificate, onFault: OnFaul
   const server = app.server as unknown as HttpsServer
   // The HTTP server does not track a connection until its handshake is done, so closing would wait for it.
   const sockets = new Set<Socket>()
+  const renew = (): void =>
+    void certificate
+      .renew()
+      .then((isRenewed) => isRenewed && server.setSecureContext(certificate.pem))
+      .catch((error: unknown) => onFault('renewing the TLS certificate', error))
+  const renewal = new Alarm(systemTimers).every(RENEWAL_CHECK_MS, renew)
   app.addHook('preClose', async () => {
+    renewal.close()
     for (const socket of sockets) socket.destroy()
   })
   server.prependListener('connection', (socket: Socket) => {
+    // Timers stand still while the machine is suspended.
+    renew()
     sockets.add(socket.once('close', () => sockets.delete(socket)))
     try {
       if (certificate.reload()) server.setSecureContext(certificate.pem)

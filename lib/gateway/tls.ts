@@ -17,6 +17,7 @@ const DAY_MS = 86_400_000
 /** Apple's systems refuse a certificate that is valid for more than 825 days. */
 const VALID_MS = 800 * DAY_MS
 const RENEW_BEFORE_MS = 30 * DAY_MS
+const RETRY_MS = 3_600_000
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
 
 export interface Pem {
@@ -28,6 +29,9 @@ export class Certificate {
   #pem: Pem
   readonly #files: Pem | undefined
   #stamp: string | undefined
+  /** Only for the store's own certificate. */
+  #current: (() => Promise<Pem>) | undefined
+  #renewAtMs: number | undefined
 
   private constructor(pem: Pem, files?: Pem, stamp?: string) {
     this.#pem = pem
@@ -37,7 +41,13 @@ export class Certificate {
 
   /** `names` are the server's host names. Throws USAGE if the files cannot be used. */
   static async open(settings: TlsSettings, access: AccessFile, names: Iterable<string>): Promise<Certificate> {
-    if (settings === 'own') return new Certificate(await ownCertificate(access, names))
+    if (settings === 'own') {
+      const all = [...names]
+      const current = (): Promise<Pem> => inTurn(() => ownCertificate(access, all))
+      const certificate = new Certificate(await current())
+      certificate.#current = current
+      return certificate
+    }
     const stamp = stampOf(settings)
     return new Certificate(readPem(settings), settings, stamp)
   }
@@ -62,6 +72,29 @@ export class Certificate {
     this.#pem = readPem(this.#files!)
     return true
   }
+
+  /** Replaces the store's own certificate if it is about to expire, and returns whether it has. */
+  async renew(): Promise<boolean> {
+    if (!this.#current || Date.now() < (this.#renewAtMs ??= renewalTime(new X509Certificate(this.#pem.cert))))
+      return false
+    this.#renewAtMs = Date.now() + RETRY_MS
+    this.#pem = await this.#current()
+    this.#renewAtMs = undefined
+    return true
+  }
+}
+
+let lastTurn: Promise<unknown> = Promise.resolve()
+
+/** The servers of a store must not each generate a certificate of their own. */
+function inTurn<T>(work: () => Promise<T>): Promise<T> {
+  const turn = lastTurn.then(work)
+  lastTurn = turn.catch(() => {})
+  return turn
+}
+
+function renewalTime(certificate: X509Certificate): number {
+  return Date.parse(certificate.validTo) - RENEW_BEFORE_MS
 }
 
 function stampOf({ cert, key }: Pem): string {
@@ -103,7 +136,7 @@ async function ownCertificate(access: AccessFile, given: Iterable<string>): Prom
   const known = access.read().certificate
   const old = known && new X509Certificate(known.cert)
   const isCovered = (name: string): boolean => (isIP(name) ? old?.checkIP(name) : old?.checkHost(name)) !== undefined
-  const isGood = old && Date.parse(old.validTo) > Date.now() + RENEW_BEFORE_MS && names.every(isCovered)
+  const isGood = old && Date.now() < renewalTime(old) && names.every(isCovered)
   const pem = isGood
     ? known
     : await selfSigned([...names, ...namesIn(old), hostname(), `${hostname()}.local`, ...ownAddresses('::')])

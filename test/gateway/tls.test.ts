@@ -19,6 +19,7 @@ import { makeCertificate } from '../helpers/proxies.js'
 import { must } from '../helpers/run.js'
 import { keysFor, presigned } from '../helpers/s3-gateway.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const MARKER = 'plaintext marker'
 const portOf = (address: string): number => Number(address.split(':')[1])
@@ -145,4 +146,20 @@ test('certificate files are read again when they change', async (t) => {
   await makeCertificate(dir)
   t.is(await shown(), new X509Certificate(readFileSync(files.cert)).fingerprint256)
   t.is(node.server.fingerprint, await shown())
+})
+
+test('running servers replace their own certificate before it expires, and go on sharing it', async (t) => {
+  const node = await httpNode(t, [], { tls: 'own' })
+  const dav = await serveWebDav({ ...optionsOf(node), tls: 'own' })
+  t.teardown(() => dav.close())
+  const shown = async () =>
+    Promise.all([node.server, dav].map(async ({ address }) => (await get(address, '/')).fingerprint))
+  const [before] = await shown()
+  const { now } = Date
+  t.teardown(() => void (Date.now = now), { force: true })
+  Date.now = () => now() + 780 * 86_400_000
+  await until('both have renewed it', async () => !(await shown()).includes(before))
+  const { fingerprint256 } = new X509Certificate(readFileSync(join(node.access.store, CERTIFICATE_FILE)))
+  t.alike([...(await shown()), dav.fingerprint], [fingerprint256, fingerprint256, fingerprint256])
+  t.alike(node.faults, [])
 })
