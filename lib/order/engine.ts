@@ -73,6 +73,8 @@ export interface LogFollower {
   unsettled(index: number): { key: number; ops: { op: Op; id: number; record: UndoRecord }[] } | undefined
   /** Between the first and the last of them. */
   readonly unsettledMs: number
+  /** The first of them that has ops. */
+  readonly firstUnsettled?: { inc: number; seq: number } | undefined
   /** What our own last entry says that is here; empty before the first. */
   stated(): Vector
   /** Whether others wait to hear that: since `sinceMs`, or for `entries` of theirs. */

@@ -1,8 +1,11 @@
 /** What a person says of devices that come and go: that one is gone, and what one that joins offers. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
+import { Drive } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
+import { DAY_MS, MovableClock } from '../helpers/backups.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
+import { settled } from '../helpers/settled.js'
 import { Device, first, joined, LOCAL, read, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
@@ -46,6 +49,27 @@ test('what was removed is given back once a device that is gone was set aside; i
   await write(a.drive, '/later', Buffer.from('since'))
   await until('it is one of them again', async () => (await read(c.drive, '/later').catch(() => Buffer.alloc(0))).toString() === 'since')
   t.is((await read(c.drive, '/of c')).toString(), OF_C.toString())
+})
+
+test('a device that is gone is set aside after 60 days, although the drive has changed only once', async (t) => {
+  const clock = new MovableClock()
+  const dir = scratchDir(t)
+  await (await Drive.create(dir)).close()
+  const a = await new Device(t, dir, [], { clock, aside: { afterMs: 60 * DAY_MS, upMs: 0 } }).start()
+  const b = await joined(t, a)
+  await until('both know each other', () => a.drive.members.writers().length === 2)
+  await settled([a.drive, b.drive])
+  await b.stop()
+  await until('it is disconnected', () => a.swarm.peers().length === 0)
+  const isAsideAfter = async (days: number) => {
+    clock.advance(days * DAY_MS)
+    a.drive.replica.roster.review()
+    return (await a.drive.devices()).some(({ isAway }) => isAway)
+  }
+  await write(a.drive, '/diary', randomBytes(10))
+  await a.drive.sync()
+  a.drive.journal.commit()
+  t.alike([await isAsideAfter(59), await isAsideAfter(2)], [false, true])
 })
 
 test('what a device offers can be said when it joins', async (t) => {

@@ -452,6 +452,8 @@ export class CausalEngine implements DriveEngine, LocalOps {
     return last ? last.key - this.timeline.baseKey : 0
   }
 
+  get firstUnsettled(): { inc: number; seq: number } | undefined { return this.timeline.tail.find(({ count }) => count > 0) }
+
   /** Last entry of an incarnation that is applied. */
   applied(inc: number): number { return this.#applied.get(inc) ?? 0 }
 

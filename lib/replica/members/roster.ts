@@ -4,6 +4,7 @@ import { fail } from '../../errors.js'
 import type { DriveKeys } from '../../keys/derive.js'
 import type { Device } from '../../keys/device.js'
 import { type Fencing, MAX_TOLD_ENDED, type DeviceView } from './fencing.js'
+import { headerIn } from '../../log/entry.js'
 import { type Journal } from '../../log/journal.js'
 import { type Log } from '../../log/log.js'
 import { type Members } from './members.js'
@@ -141,7 +142,7 @@ export class Roster {
       .filter((c) => !c.device.equals(this.#p.device.publicKey) && !fencing.isAway(c.device))
     const now = this.#p.clock.nowMs()
     const silent = others.filter((c) => now - liveness.heardMs(c.device) >= afterMs)
-    if (silent.length === 0 || !liveness.isSure(upMs) || this.#p.engine.unsettledMs < afterMs) return
+    if (silent.length === 0 || !liveness.isSure(upMs) || this.#waitedMs(now) < afterMs) return
     for (const { device } of silent)
       this.#end(
         device,
@@ -149,6 +150,17 @@ export class Roster {
         silent.map((c) => c.device),
       )
     this.#p.journal.commit()
+  }
+
+  /**
+   * How long entries have waited to become final. Sort keys advance by at most a day for each entry, so on a quiet drive
+   * only the clock of the first entry's device shows that. If that clock was ahead, the keys still do.
+   */
+  #waitedMs(nowMs: number): number {
+    const { engine, log } = this.#p
+    const first = engine.firstUnsettled
+    const entry = first && log.stored(first.inc, first.seq, 0).at(0)
+    return Math.max(engine.unsettledMs, entry ? nowMs - headerIn(entry.signed).clockMs : 0)
   }
 
   /**
