@@ -61,6 +61,9 @@ const MOST_GARBAGE = 0.1
 /** So much new garbage is worth a round whoever writes; less of it waits for MAX_WAIT_MS. On a full disk nothing waits. */
 const MUCH_GARBAGE_BYTES = 16 << 20
 const MAX_WAIT_MS = 60_000
+/** The running totals miss some garbage, such as that of a failed flush, so all chunks are scanned this often, or on a small drive always. */
+const RESCAN_MS = 6 * 3_600_000
+const ALWAYS_SCANNED_CHUNKS = knob('gc.ALWAYS_SCANNED_CHUNKS', 2000)
 /** After a round that nobody asked for it rests for so many times as long as that took. */
 const REST_TIMES = 20
 /** A writer who finds the disk full waits so long at most... */
@@ -112,6 +115,7 @@ export class Collector {
   #leftBytes = 0
   #stuckBytes = 0
   #endedMs = 0
+  #scannedMs = -Infinity
   #restUntilMs = 0
   #makingRoom: Promise<boolean> | null = null
   /** What could not be given back although somebody waited for it. */
@@ -126,7 +130,10 @@ export class Collector {
     const isStored = (segment: number) => host.tiering?.has(segment) ?? false
     // Of what a back end has, too, the whole copy may go.
     const garbage = this.#garbage = new Garbage(() => store.usage(), (segment) => store.isHere(segment) && !isStored(segment))
-    this.#compactor = new Compactor({ db, chunks, store, journal, writing: flusher, isStored, isPaused: () => host.tiering?.isPaused ?? false, removed: (path) => pool.forget(path), measured: (used) => garbage.measured(used) })
+    this.#compactor = new Compactor({ db, chunks, store, journal, writing: flusher, isStored, isPaused: () => host.tiering?.isPaused ?? false, removed: (path) => pool.forget(path), measured: (used) => {
+      this.#scannedMs = this.#timers.nowMs()
+      garbage.measured(used)
+    } })
     this.#index = new IndexCompactor({ db, journal })
     this.#removals = new RecentRemovals(db, host.tree.rows, host.replica.history)
     chunks.useChanged.on((segment, bytes, isUsed) => garbage.note(segment, bytes, isUsed))
@@ -433,6 +440,14 @@ export class Collector {
 
   async #segments(why: Round, report: GcReport, onProgress?: OnProgress): Promise<void> {
     if (!this.#p.tree.rows.dirtyCount) await turn()
-    await this.#compactor.run(why, report, onProgress)
+    if (why === 'idle' && this.#maySkipScan) this.#compactor.postponed = []
+    else await this.#compactor.run(why, report, onProgress)
+  }
+
+  /** Compaction reads the rows of all chunks. On a large drive, it waits until the running totals show that it is needed. */
+  get #maySkipScan(): boolean {
+    const { chunks, space } = this.#p
+    if (chunks.last <= ALWAYS_SCANNED_CHUNKS.value || space.isLow || this.#timers.nowMs() - this.#scannedMs >= RESCAN_MS) return false
+    return !this.#compactor.isDue((segment) => this.garbageIn(segment))
   }
 }

@@ -95,6 +95,16 @@ export class Compactor {
     return [...this.#copied.values()].reduce((sum, bytes) => sum + bytes, 0)
   }
 
+  /** Whether a background round would have anything to do, if each segment has this much garbage. */
+  isDue(garbageIn: (segment: number) => number): boolean {
+    const { store, isStored } = this.#p
+    return [...store.usage()].some(([n, size]) => {
+      const dead = garbageIn(n)
+      const isThin = dead >= (size - HEADER_BYTES) * (1 - (isStored(n) ? BELOW_STORED : BELOW).idle)
+      return isThin && (!store.isHead(n) || dead >= IDLE_SEAL_BYTES)
+    })
+  }
+
   async run(why: Round, report: GcReport, onProgress?: OnProgress): Promise<void> {
     const { db, chunks, store, journal, writing } = this.#p
     const sealed = await this.#sealHeads(why)

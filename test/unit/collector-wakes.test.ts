@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { systemTimers } from '../../lib/clock.js'
 import { Drive } from '../../lib/drive.js'
 import { Collector } from '../../lib/maintenance/gc.js'
+import { setKnobs } from '../helpers/knobs.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 const MIB = 1 << 20
@@ -96,4 +97,36 @@ test('once nobody has written for long, segments that are mostly alive are copie
   const rested = await round(30_000)
   t.ok(rested < 15 * MIB * 1.15, `${rested} bytes for 15 files of 1 MiB`)
   t.alike((await drive.fsck({ data: true })).problems, [])
+})
+
+test('background rounds on a large drive scan its chunks only when there is something to compact', async (t) => {
+  setKnobs(t, { 'gc.ALWAYS_SCANNED_CHUNKS': 1 })
+  const drive = await Drive.create(scratchDir(t))
+  t.teardown(() => drive.close())
+  await drive.collector.stop()
+  let [laterMs, scans, look] = [0, 0, () => {}]
+  const every = (_: number, run: () => void) => ((look = run), () => {})
+  const timers = { ...systemTimers, nowMs: () => performance.now() + laterMs, every }
+  const collector = new Collector(Object.create(drive, { timers: { value: timers } }) as Drive)
+  t.teardown(() => collector.stop(), { order: -1 })
+  const { sql } = drive.db
+  const prepare = sql.prepare.bind(sql)
+  sql.prepare = ((text: string) => ((scans += Number(text.includes('num, seg, len, refs'))), prepare(text))) as never
+  collector.start()
+  const scansAfter = async (change: () => Promise<unknown>): Promise<number> => {
+    scans = 0
+    await change()
+    await drive.sync()
+    for (let step = 0; step < 2; step++) {
+      laterMs += 6000
+      look()
+      await collector.spill()
+    }
+    return scans
+  }
+  t.ok((await scansAfter(() => drive.fs.writeFile('/film', randomBytes(8 * MIB)))) > 0, 'the first round measures')
+  t.is(await scansAfter(() => drive.fs.writeFile('/note', randomBytes(100_000))), 0)
+  t.is(await scansAfter(() => drive.rm('/note')), 0)
+  await scansAfter(() => drive.rm('/film'))
+  t.ok((await drive.status()).disk.segments < MIB)
 })
