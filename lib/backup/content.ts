@@ -9,7 +9,7 @@ import type { Bits } from '../util/bits.js'
 import { ChunkReader, type ChunkPlace, type ChunkReaderHost, type Shortage } from './chunk-reader.js'
 import type { NeededChunks } from './needed-chunks.js'
 import { newPackName } from './layout.js'
-import { PackWriter, readList } from './pack.js'
+import { PACK_BYTES, PackWriter, readList } from './pack.js'
 import { prefetch } from './prefetch.js'
 import type { Target } from './target.js'
 
@@ -22,6 +22,11 @@ export const PARALLEL_LISTS = 8
  * sets, so no set ever has to be changed.
  */
 const MIN_USED_SHARE = 0.25
+/** Most runs leave a pack below this size. Once a set has this many of them, the next run combines them in the same way. */
+const SMALL_PACK_BYTES = PACK_BYTES / 4
+const MAX_SMALL_PACKS = knob('content.MAX_SMALL_PACKS', 32, 2)
+
+const isSmall = ({ bytes }: StoredObject): boolean => bytes < SMALL_PACK_BYTES
 
 export interface ContentHost extends ChunkReaderHost {
   readonly db: Database
@@ -32,6 +37,8 @@ export interface ContentOptions {
   setNumber: number
   /** Whether packs are ever deleted. If not, writing a chunk again frees nothing. */
   isPruned: boolean
+  /** The packs of the previous set. */
+  previous: readonly StoredObject[]
   onProgress: OnProgress
 }
 
@@ -60,7 +67,8 @@ export class SetContent {
   /** Takes the chunks that these packs hold out of `needed`. Earlier packs are preferred. */
   async reuse(packs: readonly StoredObject[], needed: NeededChunks): Promise<void> {
     const { chunks } = this.#host
-    const { target, isPruned, onProgress } = this.#options
+    const { target, isPruned, previous, onProgress } = this.#options
+    const combines = previous.filter(isSmall).length >= MAX_SMALL_PACKS.value
     const pause = slicer()
     let done = 0
     for await (const [pack, list] of prefetch(packs, PARALLEL_LISTS, (pack) => readList(target, pack))) {
@@ -73,7 +81,7 @@ export class SetContent {
       }
       onProgress({ phase: 'comparing with the target', done: (done += list?.length ?? 0), total: 0, unit: 'chunks' })
       const usefulBytes = [...useful.values()].reduce((sum, bytes) => sum + bytes, 0)
-      const isSparse = isPruned && usefulBytes < pack.bytes * MIN_USED_SHARE
+      const isSparse = isPruned && (usefulBytes < pack.bytes * MIN_USED_SHARE || (combines && isSmall(pack)))
       if (useful.size === 0 || (isSparse && (await this.#areReadable([...useful.keys()])))) continue
       this.reused.push(pack)
       for (const [num, length] of useful) this.#noteStored(needed, num, length)

@@ -165,11 +165,15 @@ export class BackupRun {
     return createHash('sha256').update(logs.sort().join('\n')).digest()
   }
 
+  async #newestHead({ sets }: Catalog): Promise<SetHead | undefined> {
+    const newest = sets.at(-1)
+    return newest && readSetHead(this.#options.target, newest, this.#host.keys.driveId)
+  }
+
   /** The newest set, if it is complete and has this fingerprint. */
   async #currentSet({ inventory, catalog }: Listing, fingerprint: Buffer): Promise<ListedSet | undefined> {
-    const { target, damaged } = this.#options
-    const newest = catalog.sets.at(-1)
-    const head = newest && (await readSetHead(target, newest, this.#host.keys.driveId))
+    const { damaged } = this.#options
+    const [newest, head] = [catalog.sets.at(-1), await this.#newestHead(catalog)]
     if (!newest || !head?.fingerprint.equals(fingerprint)) return undefined
     const objects = [newest.head, ...head.parts, ...head.packs]
     return objects.every((object) => inventory.has(object) && !damaged.has(object.name)) ? newest : undefined
@@ -179,8 +183,9 @@ export class BackupRun {
     const { chunks, clock, collector, journal } = this.#host
     const { target, keep, damaged, onProgress } = this.#options
     const setNumber = nextSetNumber(catalog)
+    const previous = (await this.#newestHead(catalog))?.packs ?? []
     journal.end()
-    const options = { target, setNumber, isPruned: keep !== null, onProgress }
+    const options = { target, setNumber, isPruned: keep !== null, previous, onProgress }
     const content = new SetContent(this.#host, options, new Bits())
     const parts: StoredObject[] = []
     let release: (() => void) | undefined

@@ -17,6 +17,7 @@ import {
   writeRandom,
   type BackedUp,
 } from '../helpers/backups.js'
+import { setKnobs } from '../helpers/knobs.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 const KEEP_ONE = { keepDaily: 1, keepWeekly: 0, keepMonthly: 0 }
@@ -163,4 +164,16 @@ test('an unreadable list of members stays until a check has reported it', async 
   await drive.checkBackup('usb')
   await runAfter(world, 0)
   t.alike([existsSync(older), target.objects('members').length], [false, 1])
+})
+
+test('the small packs of many runs are combined', async (t) => {
+  setKnobs(t, { 'content.MAX_SMALL_PACKS': 4 })
+  const { drive, clock, key, target } = await backedUpDrive(t, KEEP_ONE)
+  for (let day = 0; day < 14; day++) {
+    clock.advance(2 * DAY_MS)
+    await writeRandom(drive, `/note-${day}`, 50_000)
+    await drive.runBackup('usb')
+  }
+  t.ok(target.objects('packs').length <= 5, 'instead of 14')
+  t.is(await restoredTree(t, key, { address: target.address }), await describe(drive))
 })
