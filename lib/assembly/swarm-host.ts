@@ -2,6 +2,7 @@
 import { GitFolders } from '../git/directories.js'
 import { mayBeginResync } from '../join/resync.js'
 import { filesOfChunks } from '../maintenance/affected-paths.js'
+import { FreedChunks } from '../maintenance/freed-chunks.js'
 import { deadChunks } from '../maintenance/unreferenced-chunks.js'
 import type { ReaderHost } from '../swarm/host.js'
 import { within } from '../util/wait.js'
@@ -81,6 +82,7 @@ export function swarmHostOf(
 ): ReaderHost {
   const { files, source, arrivals, receipts, cache, ownShare, fleet, reports, factors, repair, order } = parts
   const { delegations, follower, voter } = order
+  const freed = new FreedChunks(parts.chunks)
   const host = metadataHostOf(
     parts,
     {
@@ -98,6 +100,11 @@ export function swarmHostOf(
       follower,
       voter,
       deadChunks: (ids, withoutHistory) => deadChunks(parts, ids, withoutHistory),
+      freedChunks: (cursor, limit) => {
+        parts.replica.tree.rows.flush()
+        parts.replica.journal.touched('derived')
+        return freed.after(cursor, limit)
+      },
       ...options,
     },
     restarts,

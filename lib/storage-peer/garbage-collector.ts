@@ -1,7 +1,7 @@
 /**
  * Giving back, on a device that cannot read the drive, what nobody needs any more. Devices with the full key are asked:
  *
- *   mark      all chunks are gone through; what one of them calls dead is marked, and
+ *   mark      the chunks that they have freed lately are gone through, or else all; what one of them calls dead is marked, and
  *             not fetched any more
  *   wait      for longer than a proof of having a chunk counts (swarm/chunks/confirm-copies.ts)
  *   release   what is still marked is asked about again; what is dead still goes
@@ -20,9 +20,6 @@
  * Content that only the automatic history refers to stays if it is here and there is room, and is never fetched.
  *
  * Marks are in the index (refs = 0), so that a restart goes on with them.
- *
- * Asking about 1,000 ids costs 32 KiB and some milliseconds of lookups, so going through all chunks every few minutes
- * is cheap.
  */
 import type { GcReport, OnProgress } from '../api.js'
 import type { Timers } from '../clock.js'
@@ -33,6 +30,7 @@ import { headerIn } from '../log/entry.js'
 import type { Log } from '../log/log.js'
 import type { VerifiedHead } from '../replica/snapshot/manifest.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
+import type { FreedHints } from '../swarm/host.js'
 import { keyOf, SENT_IDS } from '../swarm/messages.js'
 import { RELEASE_AFTER_MS } from '../limits.js'
 import { Alarm } from '../util/alarm.js'
@@ -45,6 +43,8 @@ const SOON_ROUND_MS = 60_000
 const ROUND_MS = 5 * 60_000
 const ROUND_TIMES = 20
 const IDLE_ROUND_MS = 6 * 3_600_000
+/** The hints miss a few chunks, such as those that no full device has ever known. */
+const ALL_CHUNKS_MS = 86_400_000
 /** Nobody answered: tried again after this. */
 const RETRY_MS = 60_000
 const TICK_MS = 3000
@@ -58,6 +58,8 @@ const MAX_BEHIND_BYTES = 8 << 20
 
 /** Asks a connected device with the full key; undefined: none is there, or none answers. */
 export type AskReleases = (ids: Buffer[], withoutHistory: boolean) => Promise<DeadChunks | undefined>
+
+interface AskedRow { num: number; id: Buffer; isNeeded: boolean }
 
 export interface ReleaseParts {
   readonly tasks: Tasks
@@ -85,11 +87,15 @@ export class GarbageCollector {
   readonly #p: ReleaseParts
   /** Set by whoever connects this device to others. */
   ask: AskReleases | null = null
+  askFreed: (() => Promise<FreedHints>) | null = null
+  /** When all chunks were last asked about. */
+  #askedAllMs = -Infinity
   #running: Promise<unknown> | null = null
   /** Somebody waits for a round of their own. */
   #isHurried = false
   /** The current round frees the automatic history too. */
   #freesHistory = false
+  #mayHaveGarbage = false
   #isClosed = false
   /** The last mark that was made; what is marked when the store is opened counts as marked then. */
   #markedMs: number
@@ -196,22 +202,47 @@ export class GarbageCollector {
 
   /** False: nobody answered all of it, or it was broken off. */
   async #round(isAsked: boolean, report: GcReport, onProgress?: OnProgress): Promise<boolean> {
-    const { chunks } = this.#p
+    const { chunks, timers } = this.#p
     if (!this.#p.knowsAllChunks()) return false
-    const { last } = chunks
+    const hints = await this.askFreed?.()
+    if (this.#isClosed || this.#p.journal.stopped) return false
+    const startMs = timers.nowMs()
+    // No device frees what only its history refers to.
+    const hinted = isAsked || this.#freesHistory || startMs - this.#askedAllMs >= ALL_CHUNKS_MS ? undefined : hints?.ids
     let done = 0
-    for (let from = 0; from < last;) {
-      const rows = chunks.scan(from, SENT_IDS.value)
-      if (rows.length === 0) break
-      from = rows[rows.length - 1]!.num
+    for (const rows of hinted ? this.#rowsOf(hinted) : this.#allRows()) {
       const live = rows.filter((r) => r.isNeeded)
       if (live.length === 0) continue
       if (!await this.#markDead(live, isAsked, this.#freesHistory)) return false
       onProgress?.({ phase: 'asking which chunks are in use', done: done += live.length, total: 0, unit: 'chunks' })
     }
+    hints?.confirm()
+    if (!hinted) this.#askedAllMs = startMs
+    // A round that was broken off may have left something to compact.
+    this.#mayHaveGarbage ||= !hinted || chunks.dead(0, 1).length > 0
     if (chunks.dead(0, 1).length > 0 && !await this.#release(isAsked, report, onProgress)) return false
-    await this.#p.compact(isAsked, report, onProgress)
+    if (this.#mayHaveGarbage) await this.#p.compact(isAsked, report, onProgress)
+    this.#mayHaveGarbage = false
     return true
+  }
+
+  *#allRows(): Generator<AskedRow[]> {
+    const { chunks } = this.#p
+    for (let from = 0, { last } = chunks; from < last;) {
+      const rows = chunks.scan(from, SENT_IDS.value)
+      if (rows.length === 0) return
+      from = rows[rows.length - 1]!.num
+      yield rows
+    }
+  }
+
+  *#rowsOf(ids: Buffer[]): Generator<AskedRow[]> {
+    const { chunks } = this.#p
+    const unique = [...new Map(ids.map((id) => [keyOf(id), id])).values()]
+    while (unique.length > 0) {
+      const nums = unique.splice(-SENT_IDS.value).map((id) => chunks.findById(id))
+      yield nums.flatMap((num) => (num === 0 ? [] : { num, ...chunks.identity(num)! }))
+    }
   }
 
   async #release(isAsked: boolean, report: GcReport, onProgress?: OnProgress): Promise<boolean> {

@@ -360,6 +360,9 @@ export class ChunkTable {
   /** Told when the last reference to a chunk in a segment has gone, it has one again, or it moves there without one. */
   readonly useChanged = new Signal<[seg: number, len: number, isUsed: boolean, num: number]>()
 
+  /** Told of a chunk whose row is about to go. */
+  readonly removing = new Signal<[num: number]>()
+
   /** Told of chunks that are no more. */
   readonly removed = new Signal<[num: number]>()
 
@@ -406,6 +409,7 @@ export class ChunkTable {
   }
 
   remove(num: number): void {
+    this.removing.emit(num)
     this.ownShare?.came(num)
     this.bad.delete(num)
     this.#remove.run(num)

@@ -16,6 +16,7 @@ import type { StreamHost } from '../order/quorum/member/link.js'
 import type { Pins } from '../cache/pins.js'
 import type { OwnShare } from '../placement/own-share.js'
 import type { Reports } from '../placement/reports.js'
+import type { FreedCursor, FreedPage } from '../maintenance/freed-chunks.js'
 import type { DeadChunks } from '../maintenance/unreferenced-chunks.js'
 import type { Features } from '../replica/members/features.js'
 import type { SnapshotGift } from '../replica/snapshot/snapshot.js'
@@ -155,11 +156,20 @@ interface StorageParts {
   /** Asks the readers which chunks nobody needs. */
   readonly garbageCollector: {
     ask: ((ids: Buffer[], withoutHistory: boolean) => Promise<DeadChunks | undefined>) | null
+    askFreed: (() => Promise<FreedHints>) | null
     /** Somebody counts on this chunk. */
     counted(num: number): void
     /** As lib/storage-peer/history-keepers.ts. */
     readonly keepers: { seen(device: string): void; answered(device: string, cutMs: number | undefined): void; mayAnswer(device: string): boolean }
   }
+}
+
+/** The chunks that full devices have freed since the last confirmed hints. */
+export interface FreedHints {
+  /** Undefined if some may be missing, so that all chunks have to be asked about. */
+  ids: Buffer[] | undefined
+  /** Call it when the chunks have been asked about. */
+  confirm(): void
 }
 
 /** Every real device has these. A simulated reader without the upper layers has no plan, and keeps everything. */
@@ -182,4 +192,6 @@ interface ReaderUpkeep {
   readonly receipts: Receipts
   /** Which of these chunks nobody needs; undefined: it cannot say. */
   deadChunks(ids: Buffer[], withoutHistory?: boolean): DeadChunks | undefined
+  /** As FreedChunks.after. */
+  freedChunks(cursor: FreedCursor, limit: number): FreedPage
 }

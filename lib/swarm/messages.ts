@@ -8,6 +8,7 @@
  * lane only, so no message may rely on one sent in the other lane before it.
  */
 import { knob } from '../knobs.js'
+import type { FreedCursor, FreedPage } from '../maintenance/freed-chunks.js'
 import type { AnsweredLog } from '../maintenance/unreferenced-chunks.js'
 import { MAX_CHUNK_BYTES, MAX_ENTRY_OPS_BYTES } from '../limits.js'
 import type { LogName } from '../log/log.js'
@@ -203,6 +204,10 @@ export interface AskReleases { type: 'askReleases'; ids: Buffer[]; withoutHistor
 /** Of those that were asked about: to which nothing refers that is in these logs, nor can refer again. No logs: the sender cannot say. */
 export interface Releases { type: 'releases'; logs: AnsweredLog[]; ids: Buffer[]; historyCutMs?: number }
 
+/** From a storage device: which chunks has the full device freed since this cursor? Answered by one `freed`. */
+export interface AskFreed extends FreedCursor { type: 'askFreed' }
+export interface Freed extends FreedPage { type: 'freed' }
+
 // --- the peer itself: the host ---
 
 /** At connect and when it has changed much: what placement and the asking for chunks go by. */
@@ -264,7 +269,7 @@ export interface Factors { type: 'factors'; buckets: { bucket: number; chunks: {
 export type PlacementMessage = PlanMessage | ReportMessage | AskFactors | Factors
 export type ReleaseMessage = AskReleases | Releases
 export type PeerMessage = Status | Records | RivalRecords | RelayFor | SmallChunks | Compare | Bye
-export type Message = StreamMessage | LockMessage | MeshMessage | SyncMessage | SnapshotMessage | ChunkMessage | CustodyMessage | PlacementMessage | ReleaseMessage | PeerMessage
+export type Message = StreamMessage | LockMessage | MeshMessage | SyncMessage | SnapshotMessage | ChunkMessage | CustodyMessage | PlacementMessage | ReleaseMessage | AskFreed | Freed | PeerMessage
 
 /** Map key of an id or a log's name. */
 export function keyOf(id: Buffer): string {

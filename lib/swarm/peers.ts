@@ -40,6 +40,7 @@ import { decode, encode, isChunk } from './wire.js'
 import { KNOWN } from '../replica/members/features.js'
 import { PlanGossip } from './plan-gossip.js'
 import { FactorLink } from './factor-sync.js'
+import { FreedQuery } from './freed-query.js'
 import { ReleaseLink } from './unreferenced-query.js'
 import { Streams } from './streams/streams.js'
 import { Ticker } from '../util/ticker.js'
@@ -96,6 +97,7 @@ export class Peers {
   readonly #gossip: PlanGossip | undefined
   readonly #audit: Audit | undefined
   readonly #garbageCollector: ReleaseLink
+  readonly #freed: FreedQuery
   readonly #factors: FactorLink
   readonly #streams: Streams | undefined
   readonly #ends: LogEnds
@@ -193,6 +195,7 @@ export class Peers {
       drive, mesh, peers: this.#peers, isReplaced: () => this.#anew.taking !== null, send: (peer, m) => this.#send(peer, m, 'bulk'),
       holds: (peer, log, seq) => this.#sync.holds(peer, log, seq),
     })
+    this.#freed = new FreedQuery({ drive, peers: this.#peers, send: (peer, m) => this.#send(peer, m, 'bulk') })
     this.#factors = new FactorLink({ drive, peers: this.#peers, nowMs: () => this.#now(), send: (peer, m) => this.#send(peer, m, 'bulk') })
     this.#streams = drive.voter ? new Streams({
       host: drive.voter, send: (peer, m) => this.#send(peer, m, 'now'), lying: (peer, why) => this.#lying(peer, why),
@@ -276,6 +279,7 @@ export class Peers {
     for (const peer of this.#peers.keys()) this.#drive.receipts?.down(peer)
     for (const peer of this.#peers.keys()) this.late?.down(peer)
     this.#garbageCollector.close()
+    this.#freed.close()
     this.#comparer?.close()
     this.#snapshots.close()
     this.chunks.close()
@@ -372,6 +376,7 @@ export class Peers {
     if (giver) this.#drive.inbox.abandon?.(giver)
     this.#keeper?.down(peer)
     this.#garbageCollector.down(peer)
+    this.#freed.down(peer)
     this.#factors.down(peer)
     if (link) this.#anew.down(link, reason)
     if (link && !this.#isClosed) this.left.emit(encodeZ32(link.peer))
@@ -436,6 +441,8 @@ export class Peers {
         // Elsewhere nobody asked for it.
         this.#keeper?.message(peer, m)
         return
+      case 'askFreed': return this.#freed.asked(peer, m)
+      case 'freed': return this.#freed.answered(peer, m)
       case 'askReleases':
         this.#garbageCollector.asked(peer, m.ids, m.withoutHistory)
         return

@@ -7,6 +7,7 @@
  * EIO for anything that `encode` does not write, allocates no more than a small
  * multiple of the bytes that it was given, and checks every length first.
  */
+import { SESSION_BYTES } from '../maintenance/freed-chunks.js'
 import { LOG_ENDS } from '../maintenance/unreferenced-chunks.js'
 import { MAX_BUCKET_CHUNKS, MAX_COPIES, MAX_MEMBERSHIP_BYTES, MAX_MEMBERSHIP_RECORDS, MAX_MESSAGE_BYTES, MAX_PLAN_BYTES, MAX_REPORT_BYTES } from '../limits.js'
 import { Writer } from '../util/codec.js'
@@ -27,7 +28,7 @@ const TYPES = {
   wantSnapshot: 8, snapshotBegin: 9, snapshotPiece: 10, snapshotCredit: 11, snapshotEnd: 12, snapshotRefused: 13, snapshotCancel: 14,
   wantChunks: 16, chunk: 17, noChunks: 18, cancelChunks: 19,
   haveChunks: 20, askChunks: 21, challenge: 22, proof: 23,
-  status: 24, bye: 25, hurryChunks: 26, plan: 27, report: 28, askReleases: 29, releases: 30, askFactors: 31, factors: 15, records: 38, relayFor: 48, smallChunks: 49, compare: 50, rival: 51,
+  status: 24, bye: 25, hurryChunks: 26, plan: 27, report: 28, askReleases: 29, releases: 30, askFactors: 31, factors: 15, records: 38, relayFor: 48, smallChunks: 49, compare: 50, rival: 51, askFreed: 52, freed: 53,
   ...STREAM_TYPES, ...LOCK_TYPES, ...MESH_TYPES,
 } as const satisfies Record<Message['type'], number>
 
@@ -116,6 +117,14 @@ export function encode(m: Message): Buffer {
     case 'askReleases':
       writeIds(w, m.ids)
       if (m.withoutHistory !== undefined) w.byte(Number(m.withoutHistory))
+      break
+    case 'askFreed': case 'freed':
+      w.fixed(m.session)
+      w.uint(m.position)
+      if (m.type === 'askFreed') break
+      writeIds(w, m.ids)
+      w.byte(Number(m.hasGap))
+      w.byte(Number(m.hasMore))
       break
     case 'askFactors': w.fixed(m.hashes); break
     case 'factors':
@@ -217,6 +226,8 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
     case 'plan': return { type, plan: r.string(0, MAX_PLAN_BYTES) }
     case 'report': return { type, report: r.string(1, MAX_REPORT_BYTES) }
     case 'askReleases': return { type, ids: readIds(r), ...(r.left > 0 && { withoutHistory: r.flag() }) }
+    case 'askFreed': return { type, session: r.fixed(SESSION_BYTES), position: r.uint() }
+    case 'freed': return { type, session: r.fixed(SESSION_BYTES), position: r.uint(), ids: readIds(r, 0), hasGap: r.flag(), hasMore: r.flag() }
     case 'askFactors': return { type, hashes: r.fixed(FACTOR_BUCKETS * 8) }
     case 'factors': return { type, buckets: r.list(0, FACTOR_BUCKETS, 2, () => readBucket(r)) }
     case 'releases': {
@@ -295,6 +306,7 @@ function sizeHint(m: Message): number {
     case 'report': return m.report.length + 16
     case 'askFactors': return m.hashes.length + 16
     case 'factors': return m.buckets.reduce((n, { chunks }) => n + 8 + chunks.length * (ID_BYTES + 1), 16)
+    case 'freed': return 32 + m.ids.length * ID_BYTES
     case 'releases': return 32 + m.logs.length * 64 + m.ids.length * ID_BYTES
     case 'wantChunks': case 'hurryChunks': case 'noChunks': case 'cancelChunks': case 'haveChunks': case 'askChunks': case 'askReleases': return 16 + m.ids.length * ID_BYTES
     default: return 128

@@ -52,6 +52,8 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
   fc.record({ type: type('plan'), plan: bytes(0, 200) }),
   fc.record({ type: type('report'), report: bytes(1, 200) }),
   fc.record({ type: fc.constantFrom('records' as const, 'rival' as const), records: fc.array(bytes(1, 300), { maxLength: 4 }) }),
+  fc.record({ type: type('askFreed'), session: bytes(8, 8), position: fc.nat() }),
+  fc.record({ type: type('freed'), session: bytes(8, 8), position: fc.nat(), ids: fc.array(bytes(32, 32), { maxLength: 20 }), hasGap: fc.boolean(), hasMore: fc.boolean() }),
   fc.record({ type: type('askReleases'), ids, withoutHistory: fc.boolean() }, { requiredKeys: ['type', 'ids'] }),
   fc.record({ type: type('releases'), logs: fc.array(fc.record({ ...name, seq, end: fc.constantFrom('open', 'ended', 'replaced') }), { maxLength: 10 }), ids: fc.array(bytes(32, 32), { maxLength: 20 }), historyCutMs: seq }, { requiredKeys: ['type', 'logs', 'ids'] }),
   fc.record({ type: type('releases'), logs: fc.array(fc.record({ ...name, seq }), { maxLength: 10 }), ids: fc.array(bytes(32, 32), { maxLength: 20 }) }),

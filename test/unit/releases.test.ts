@@ -17,7 +17,9 @@ import { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import type { SwarmHost } from '../../lib/swarm/host.js'
 import { SENT_IDS, type Peer, type ReleaseMessage } from '../../lib/swarm/messages.js'
 import { ReleaseLink } from '../../lib/swarm/unreferenced-query.js'
+import { setKnobs } from '../helpers/knobs.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { first, keepsAll, storing, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 import { Tasks } from '../../lib/faults/tasks.js'
 
@@ -181,6 +183,60 @@ test('what is lacked for a while is asked about before its turn: nobody waits fo
   garbageCollector.ask = async (ids) => ({ logs: [{ ...name, seq: 3 }], ids })
   for (const seconds of [3, 12]) await after(seconds)
   await until('more than fit into one question are given up together', () => s.chunks.lacking(1).length === 0)
+})
+
+test('a round asks only about the chunks that were freed, unless the hints have a gap or a day has passed', async (t) => {
+  let nowMs = 0
+  let tick = () => {}
+  const every = (_ms: number, run: () => void) => ((tick = run), () => {})
+  const { s, garbageCollector, name, entry } = await sealed(t, { ...systemTimers, nowMs: () => nowMs, every })
+  const ids = Array.from({ length: 20 }, () => randomBytes(32))
+  await entry(ids)
+  const round = async (hours: number, hinted: Buffer[] | undefined, isAnswered = true) => {
+    const seen = { asked: 0, isConfirmed: false }
+    garbageCollector.askFreed = async () => ({ ids: hinted, confirm: () => { seen.isConfirmed = true } })
+    garbageCollector.ask = async (asked) => {
+      seen.asked += asked.length
+      return isAnswered ? { logs: [{ ...name, seq: s.log.head(s.log.find(name.incarnation)).seq }], ids: [] } : undefined
+    }
+    nowMs += hours * 3_600_000
+    tick()
+    await until('the round has asked', () => seen.asked > 0 && (seen.isConfirmed || !isAnswered))
+    await new Promise((go) => setImmediate(go))
+    return seen
+  }
+  const hinted = [ids[3]!, ids[3]!, ids[7]!, randomBytes(32)]
+  t.is((await round(7, hinted)).asked, 20, 'after a start')
+  t.is((await round(7, hinted)).asked, 2)
+  t.alike(await round(7, hinted, false), { asked: 2, isConfirmed: false })
+  t.is((await round(1, undefined)).asked, 20)
+  t.is((await round(25, hinted)).asked, 20)
+})
+
+test('a storage device hears which chunks a full device has freed, and notices when it has missed some', async (t) => {
+  setKnobs(t, { 'freed-chunks.KEPT_IDS': 16, 'messages.SENT_IDS': 3 })
+  const a = await first(t)
+  const box = await storing(t, await a.drive.key('storage'), [a.address])
+  await a.drive.addDevice((await box.drive.status()).device, 'storage', 'box')
+  const free = async (count: number): Promise<string[]> => {
+    for (let i = 0; i < count; i++) await write(a.drive, `/${i}`, randomBytes(100))
+    await keepsAll(box, a)
+    const ids = a.drive.chunks.scan(0, 100).map(({ id }) => id.toString('hex'))
+    for (let i = 0; i < count; i++) await a.drive.rm(`/${i}`)
+    await until('they are freed', async () => (await a.drive.gc(), a.drive.chunks.scan(0, 1).length === 0))
+    return ids.sort()
+  }
+  const hints = async (confirms = true) => {
+    const { ids, confirm } = await box.drive.garbageCollector.askFreed!()
+    if (confirms) confirm()
+    return ids && [...new Set(ids.map((id) => id.toString('hex')))].sort()
+  }
+  await free(1)
+  t.is(await hints(), undefined, 'the first time')
+  const freed = await free(8)
+  t.alike([await hints(false), await hints(), await hints()], [freed, freed, []])
+  await free(17)
+  t.alike([await hints(), await hints()], [undefined, []])
 })
 
 test('only devices with the full key are asked, each in turn; what others say, and what was not asked about, counts for nothing', async (t) => {

@@ -52,6 +52,7 @@ export const FEATURES = {
   relay: 'relaying invitations, and resyncing through a storage device',
   small: 'sending small files to a storage device during a pause',
   compare: 'comparing trees',
+  freed: 'telling a storage device which chunks have been freed',
   rivals: 'hearing of contradicting removals through a storage device',
   /** Each release adds such a name, by which others recognize it. */
   'release-1-0': 'release 1.0',
@@ -73,6 +74,7 @@ const ON_DEMAND: readonly Feature[] = [
   'relay',
   'small',
   'compare',
+  'freed',
   'rivals',
   'release-1-0',
 ]
