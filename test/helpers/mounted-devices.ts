@@ -7,7 +7,7 @@
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process'
 import { join } from 'node:path'
 import type { Assert } from 'brittle'
-import { Drive, type CreateOptions } from '../../lib/drive.js'
+import { Drive, type CreateOptions, type OpenOptions } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import { ServedNetwork } from '../../lib/service/network.js'
 import { operationsOf } from '../../mount/router.js'
@@ -68,12 +68,13 @@ export class MountedDevice {
     readonly t: Assert,
     readonly store: string,
     readonly dir: string,
+    readonly options: OpenOptions = {},
   ) {
     t.teardown(() => this.stop().then(() => checkAgreement(store)), { force: true, order: -2 })
   }
 
   async start(): Promise<void> {
-    this.drive = await Drive.open(this.store)
+    this.drive = await Drive.open(this.store, this.options)
     const mount = await mountKernel({ dir: this.dir, operations: operationsOf(this.drive) })
     this.#unmount = async () => {
       await mount.unmount().catch(() => mount.unmount({ lazy: true }))
