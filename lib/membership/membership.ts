@@ -256,6 +256,8 @@ export class Membership {
     const device = from?.device ?? refused.find(({ author }) => !author.equals(this.#p.device.publicKey))?.author
     if (
       !device ||
+      // A mailbox still has the records that this device counted before it followed another.
+      device.equals(this.#p.device.publicKey) ||
       (!from &&
         !isSigned(
           refused.find(({ author }) => author.equals(device))!,

@@ -145,7 +145,9 @@ test('a rival is kept however its records arrive, and is followed only for the m
     t.is(await codeOf(() => followDevice(cyd.membership, id, { confirmed: plan.toConfirm })), 'EPERM')
     const { joining, toConfirm } = planFollow(cyd.membership, id)
     t.alike([names(joining), cyd.names], [['puppet'], 'ada box cyd'])
+    const former = cyd.membership.records.map(({ bytes }) => bytes)
     followDevice(cyd.membership, id, { confirmed: toConfirm })
+    cyd.membership.merge(former, { device: cyd.key })
     cyd.reopen()
     t.alike([cyd.membership.standing.includes(bob.key), cyd.membership.rivals], [true, []])
   }
