@@ -16,7 +16,7 @@ export async function privacyOptions(
     ownGids: [process.getegid!(), ...(root ? [root.gid] : [])],
     onKeptPrivate: (path: Path) =>
       context.notice(
-        `${path.toString()} stays more private than its source, and so may other files; use chmod to change that`,
+        `${path.toString()} stays more private than its source, and so may other files; use chmod or chown to change that`,
       ),
   }
 }

@@ -14,10 +14,10 @@
 import type { Dirent, OnProgress, Path, Stats } from '../api.js'
 import { fail, ifThere, isDfsError, type DfsErrorCode } from '../errors.js'
 import { ACL_ACCESS } from '../tree/acl.js'
-import { closedBy, closing, modeForBoth } from '../tree/permissions.js'
+import { closedBy, closing, letsOwnerIn, modeForBoth } from '../tree/permissions.js'
 import { bytes as bytesOf } from '../vfs/paths.js'
 import { HostFiles, join, type Files } from './host.js'
-import { modeWith, permissionsAt, UNKNOWN_GID } from './private-copies.js'
+import { checkOwner, isEmpty, modeWith, permissionsAt, UNKNOWN_GID } from './private-copies.js'
 import { Group, Slots } from './slots.js'
 import { Gatherer, SMALL_FILE_BYTES } from './small-files.js'
 import { copyContent } from './sparse.js'
@@ -167,16 +167,25 @@ export class Copier {
   /** `stats` with a mode that lets nobody read `to` who cannot read what is `there` now. */
   async over<T extends Stats>(source: Path, stats: T, to: Path, there: Stats | undefined): Promise<T> {
     if (there?.type !== stats.type || stats.type === 'symlink') return stats
-    const { keepOwners, ownGids, onKeptPrivate } = this.#options
+    const { keepOwners, ownGids } = this.#options
     const existing = await permissionsAt(this.#to, to, there)
+    if (keepOwners && stats.type === 'directory' && letsOwnerIn(stats, existing) && !(await isEmpty(this.#to, to))) {
+      checkOwner(to, existing, await permissionsAt(this.#from, source, stats))
+      stats = { ...stats, uid: there.uid }
+      this.#tellPrivacy(to)
+    }
     if (closedBy({ ...stats, gid: UNKNOWN_GID }, existing) === 0) return stats
     const isSameGroup = stats.type === 'directory' || (ownGids?.includes(there.gid) ?? true)
     const gid = keepOwners ? stats.gid : isSameGroup ? there.gid : UNKNOWN_GID
     const closed = closedBy({ ...await permissionsAt(this.#from, source, stats), gid }, existing)
     if ((this.modeOf(stats) & closed) === 0) return stats
-    if (!this.#isPrivacyTold) onKeptPrivate?.(to)
-    this.#isPrivacyTold = true
+    this.#tellPrivacy(to)
     return { ...stats, mode: closing(stats.mode, closed) }
+  }
+
+  #tellPrivacy(to: Path): void {
+    if (!this.#isPrivacyTold) this.#options.onKeptPrivate?.(to)
+    this.#isPrivacyTold = true
   }
 
   /** Whether `to` has the extended attributes that a copy of `source` would get. */
@@ -225,6 +234,7 @@ export class Copier {
     if (stats.type === 'symlink') return
     const { keepOwners, ownGids } = this.#options
     const [kept, wanted] = [await permissionsAt(this.#to, to, there), await permissionsAt(this.#from, source, stats)]
+    if (keepOwners && stats.type === 'directory') checkOwner(to, kept, wanted)
     const isOwnGroup = !keepOwners && [wanted.gid, kept.gid].every((gid) => ownGids?.includes(gid))
     const mode = modeForBoth(kept, isOwnGroup ? { ...wanted, gid: kept.gid } : wanted)
     if (mode !== there.mode) await this.#to.chmod(to, mode & 0o7777)

@@ -1,7 +1,8 @@
 /** Keeps a copy from being readable to more people than its source, or than the file that it replaces. */
 import type { Path, Stats } from '../api.js'
+import { fail } from '../errors.js'
 import { ACL_ACCESS } from '../tree/acl.js'
-import { closedBy, closing, type Permissions } from '../tree/permissions.js'
+import { closedBy, closing, letsOwnerIn, type Permissions } from '../tree/permissions.js'
 import type { Files } from './host.js'
 
 /** Stands for the group that a file system gives to a new file. */
@@ -16,4 +17,18 @@ export async function permissionsAt(files: Files, path: Path, stats: Stats): Pro
 /** The mode for a copy of `source` that has another group, or no ACL. */
 export function modeWith(source: Permissions, change: Partial<Permissions>): number {
   return closing(source.mode, closedBy({ ...source, ...change }, source))
+}
+
+/** Throws EPERM if the owner of the existing folder at `path` must not get the files of `source`. */
+export function checkOwner(path: Path, existing: Permissions, source: Permissions): void {
+  if (letsOwnerIn(existing, source))
+    throw fail(
+      'EPERM',
+      `${path.toString()} belongs to another user than its private source; choose another target, or use chown first`,
+    )
+}
+
+export async function isEmpty(files: Files, folder: Path): Promise<boolean> {
+  for await (const _ of files.opendir(folder)) return false
+  return true
 }

@@ -101,3 +101,23 @@ test('a restore keeps the protection that a private folder gave', async (t) => {
   await drive.restore('/open', { snapshot: 'first' })
   t.alike(await modesIn(drive, '/open', '/open/sub', '/open/sub/added'), ['755', '755', '600'])
 })
+
+test('a copy that keeps owners lets no user into the private folder of another', async (t) => {
+  const drive = await newDrive(t)
+  const folder = async (path: string, uid: number, mode: number, file?: string): Promise<string> => {
+    await drive.mkdir(`${path}/docs`, { recursive: true })
+    if (file) await drive.fs.writeFile(`${path}/docs/${file}`, '1')
+    await drive.chown(`${path}/docs`, uid, uid)
+    await drive.chmod(`${path}/docs`, mode)
+    return path
+  }
+  const copy = async (from: string, to: string): Promise<[uid: number, mode: string, files: number]> => {
+    await new Copier(drive, drive, { ...COPY, keepOwners: true, onSkip() {} }).copy([`${from}/docs`], to)
+    const stats = await drive.lstat(`${to}/docs`)
+    return [stats.uid, octal(stats), (await drive.fs.readdir(`${to}/docs`)).length]
+  }
+  const [ada, bob] = [await folder('/ada', 5, 0o700, 'a'), await folder('/bob', 6, 0o700, 'b')]
+  await t.exception(copy(bob, ada), /belongs to another user/)
+  t.alike(await copy(await folder('/public', 6, 0o755, 'p'), ada), [5, '700', 2])
+  t.alike(await copy(bob, await folder('/empty', 5, 0o700)), [6, '700', 1])
+})
