@@ -195,7 +195,11 @@ async function check(request: Request): Promise<number> {
   const { context, options } = request
   const { data = false } = options
   const drive = await context.drive()
-  const tell = async (name: string, { sets, problems, paths, readBytes }: BackupCheck): Promise<void> => {
+  const tell = async (
+    name: string,
+    { sets, problems, repaired = [], paths, readBytes }: BackupCheck,
+  ): Promise<void> => {
+    for (const object of repaired) context.say(`damaged, but replaced by a later run: ${visible(object)}`)
     if (problems.length === 0)
       return context.say(`${name}: checked ${counted(sets.length)}, ${formatBytes(readBytes)} read: no problems found.`)
     for (const { object, problem } of problems) await writeLine(`${problem}: ${visible(object)}`)

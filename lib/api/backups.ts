@@ -96,6 +96,8 @@ export interface BackupCheck {
   sets: (BackupSet & { isDamaged: boolean })[]
   /** `object` is the name of the object in the target. Empty if the backup is intact. */
   problems: { object: string; problem: string }[]
+  /** Damaged or missing packs that are not in `problems`, because later runs have uploaded their data again. */
+  repaired?: string[]
   /** Up to 200 files whose contents are damaged in at least one set. */
   paths: string[]
   readBytes: number

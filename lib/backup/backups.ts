@@ -301,11 +301,16 @@ export class Backups {
         const known = new Set(plan.damaged)
         if (report.sets.at(-1)?.isDamaged || found.some((object) => !known.has(object))) plan.isDamaged = true
         plan.damaged = [
-          ...new Set([...found, ...plan.damaged.filter((object) => inventory.bytesOf(object) !== undefined)]),
+          ...new Set([
+            ...found,
+            ...(report.repaired ?? []),
+            ...plan.damaged.filter((object) => inventory.bytesOf(object) !== undefined),
+          ]),
         ]
         await this.#save()
         return {
           ...report,
+          ...(report.repaired && { repaired: report.repaired.map((object) => target.prefix + object) }),
           problems: report.problems.map(({ object, problem }) => ({ object: target.prefix + object, problem })),
         }
       })

@@ -48,6 +48,8 @@ export class BackupChecker {
   readonly #packs = new Map<string, UsedPack>()
   /** For each damaged pack, the ids of its intact chunks. */
   readonly #intact = new Map<string, Buffer>()
+  /** The sets that have turned out to lack no chunk. */
+  readonly #whole = new Set<ListedSet>()
 
   constructor(options: CheckOptions) {
     this.#options = options
@@ -75,15 +77,29 @@ export class BackupChecker {
       for (const path of await this.#missingFiles(set)) paths.add(path)
     }
 
+    const repaired = paths.size === 0 ? await this.#takeRepaired(catalog.sets, damaged) : []
+
     const sets: BackupCheck['sets'] = []
     for (const set of inOrder([...catalog.sets, ...catalog.missing, ...unreadable]))
       sets.push({ ...publicSet(set), isDamaged: await this.#isDamaged(set) })
     return {
       sets,
       problems: [...this.#problems].map(([object, problem]) => ({ object, problem })),
+      ...(repaired.length > 0 && { repaired }),
       paths: [...paths].sort().slice(0, MAX_NAMED_FILES),
       readBytes: target.readBytes,
     }
+  }
+
+  /** Damaged packs are no problem once the newest set does without them, and other packs have all that the older sets need. */
+  async #takeRepaired(sets: readonly ListedSet[], damaged: readonly UsedPack[]): Promise<string[]> {
+    const spans = damaged.map(({ oldest, newest }) => [sets.indexOf(oldest), sets.indexOf(newest)])
+    if (spans.some(([, last]) => last === sets.length - 1)) return []
+    for (const set of sets.filter((_, i) => spans.some(([first, last]) => i >= first && i <= last))) {
+      if (!this.#whole.has(set)) await this.#missingFiles(set)
+      if (!this.#whole.has(set)) return []
+    }
+    return damaged.map(({ name }) => name).filter((name) => this.#problems.delete(name))
   }
 
   /** Heads are read again when they are needed, because all of them together may not fit in memory. */
@@ -150,7 +166,7 @@ export class BackupChecker {
     return (await readList(this.#options.target, pack))?.map(({ id }) => id) ?? []
   }
 
-  /** Loads the set into a temporary index, and returns the files whose contents are not all in its packs. */
+  /** Loads the set into a temporary index, and returns the files whose contents a restore would not find. */
   async #missingFiles(set: ListedSet): Promise<string[]> {
     const { target, keys, scratchDir } = this.#options
     const head = await this.#headOf(set)
@@ -171,13 +187,16 @@ export class BackupChecker {
       }
       const { required } = await neededChunks(db.sql, target.signal)
       const pause = slicer()
-      for await (const [, ids] of prefetch(head.packs, PARALLEL_LISTS, (pack) => this.#idsIn(pack))) {
+      const isExplained = head.packs.some(({ name }) => this.#problems.has(name))
+      // A restore looks for a damaged chunk in the other packs too.
+      const packs = isExplained ? [...this.#packs.values()] : head.packs
+      for await (const [, ids] of prefetch(packs, PARALLEL_LISTS, (pack) => this.#idsIn(pack))) {
         for (const id of ids) {
           required.delete(chunks.findById(id))
           await pause()
         }
       }
-      const isExplained = head.packs.some(({ name }) => this.#problems.has(name))
+      if (required.size === 0) this.#whole.add(set)
       if (set.isIncomplete && !isExplained) return []
       if (required.size > 0 && !isExplained) this.#noteDamage(set.head.name, 'incomplete')
       return (await filesIn(db, chunks, keys, required)).paths

@@ -166,7 +166,9 @@ test('check names the file with a flipped byte, a restore saves the rest, and th
   t.ok((await copy.fs.readFile('/spared')).equals(spared))
 
   t.absent((await drive.runBackup('usb')).isUnchanged)
-  t.absent((await drive.checkBackup('usb', { data: true })).sets[1].isDamaged)
+  const after = await drive.checkBackup('usb', { data: true })
+  t.alike([after.problems, after.paths, after.repaired], [[], [], [problems[0].object]])
+  t.absent(after.sets.some(({ isDamaged }) => isDamaged))
   const tree = await describe(drive)
   t.is(await restoredTree(t, key, { address }), tree)
   t.is(await restoredTree(t, key, { address, atMs: sets[0].timeMs }), tree, 'the older set uses the new pack')
