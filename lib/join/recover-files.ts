@@ -198,8 +198,9 @@ class RecoveredFolder {
       }
       missing.push(step)
     }
+    // The user may move a folder back to its place, where it may have been private.
     for (const { ino, name } of missing.slice(1).reverse()) {
-      this.#dirs.set(ino, (dir = await this.#make(dir, this.#freeName(dir, name), S_IFDIR | 0o755, root)))
+      this.#dirs.set(ino, (dir = await this.#make(dir, this.#freeName(dir, name), S_IFDIR | 0o700, root)))
       await this.#pause()
     }
     return [dir, missing[0].name]
