@@ -97,7 +97,8 @@ test('a device that has joined through a storage device stays until a full devic
   a.peers = [box.address]
   await a.start()
   await discard(b, [box, a])
-  t.ok((await read(a.drive, '/thesis')).equals(content))
+  // The storage device may be the only one that has the change so far.
+  t.ok((await until('the file arrives', () => read(a.drive, '/thesis'))).equals(content))
 })
 
 test('a cache does not count, and a refused device is no longer drained', async (t) => {
