@@ -74,7 +74,11 @@ export interface RenameOp extends SeenContent, Based {
 }
 
 /** With the feature `merge-3`, a change of permissions has the bits that its device saw (lib/tree/permission-changes.ts). */
-export interface SeenMode { formerMode?: number | undefined }
+export interface SeenMode {
+  formerMode?: number | undefined
+  /** With `formerMode`: the digest of the ACL that its device saw, if there was one. */
+  formerAcl?: number | undefined
+}
 
 /** Only fields that are present change. */
 export interface SetAttrOp extends SeenMode {
@@ -282,6 +286,7 @@ export function encodeOp(w: Writer, op: Op, codec: InodeCodec): void {
     w.byte(RULES)
     w.uint(FORMER_MODE)
     w.uint(op.formerMode)
+    w.uint(op.formerAcl ?? 0)
   }
   if ('basis' in op && op.basis) {
     w.byte(BASIS)
@@ -402,9 +407,9 @@ export function decodeOp(r: Reader, codec: InodeCodec): Op {
 }
 
 function decodeWithFormerMode(r: Reader, codec: InodeCodec): Op {
-  const [formerMode, type] = [r.uint(), r.byte()]
+  const [formerMode, formerAcl, type] = [r.uint(), r.uint(), r.byte()]
   if (formerMode > 0o777 || (type !== TYPE.setattr && type !== TYPE.xattr)) throw fail('EIO', 'log entry: unknown merge rules')
-  return { ...decodeFields(type, r, codec) as SetAttrOp | XattrOp, formerMode }
+  return { ...decodeFields(type, r, codec) as SetAttrOp | XattrOp, formerMode, ...(formerAcl !== 0 && { formerAcl }) }
 }
 
 function getRules(flags: number, r: Reader, codec: InodeCodec): Rules {

@@ -1,12 +1,13 @@
 /** Adds the basis (lib/log/basis.ts) to the ops of this device, just before they are applied. */
 import { MAX_KEPT, type Basis } from '../log/basis.js'
 import { isBased, type BasedOp, type ContentOp, type Op, type RenameOp, type UnlinkOp } from '../log/ops.js'
+import { ACL_ACCESS } from './acl.js'
 import { writing } from './clone-content.js'
 import { splitSuffix } from './companions.js'
 import { isConflictName, plainName } from './conflict-name.js'
 import { S_IFDIR, S_IFMT, type Inode } from './inode.js'
 import { copyOf } from './merge/numbers.js'
-import { changesPermissions } from './permission-changes.js'
+import { aclDigest, changesPermissions } from './permission-changes.js'
 import type { Rows } from './rows.js'
 import { describe, extentsOf } from './seen-file.js'
 import { SystemFolder } from './system-folder.js'
@@ -57,7 +58,9 @@ export class BasisNotes {
   addRules(op: Op): void {
     if ((op.type === 'setattr' || op.type === 'xattr') && changesPermissions(op)) {
       const inode = this.hasBegun('merge-3') ? this.#rows.get(op.ino) : undefined
-      // An op that is submitted again keeps the mode that its program saw.
+      // An op that is submitted again keeps the permissions that its program saw.
+      const acl = inode && op.formerMode === undefined ? this.#tree.getXattr(inode, ACL_ACCESS) : undefined
+      if (acl) op.formerAcl = aclDigest(acl)
       if (inode || op.formerMode !== undefined) op.formerMode = inode && (op.formerMode ?? inode.mode & 0o777)
     }
     if (!isBased(op)) return

@@ -4,21 +4,29 @@
  * changed, so it needs no horizon.
  */
 import type { SetAttrOp, XattrOp } from '../log/ops.js'
+import { blake3 } from '../util/blake3.js'
 import { ACL_ACCESS, aclMode, chmodAcl } from './acl.js'
+import { permissionsOf, type PermissionsTree } from './inode-permissions.js'
 import { S_IFMT, type Inode } from './inode.js'
 import { isCopyNumber } from './merge/numbers.js'
 import { ceilingOf, withCeiling } from './merge/privacy.js'
-import { ALL_READERS, closing, readingBits } from './permissions.js'
+import { ALL_READERS, closedBy, closing, readingBits } from './permissions.js'
 import type { Rows } from './rows.js'
 
-export interface ChangedTree {
+const ROOT_UID = 0
+
+export interface ChangedTree extends PermissionsTree {
   readonly rows: Rows
-  getXattr(inode: Inode, name: Buffer): Buffer | undefined
   putXattr(inode: Inode, name: Buffer, value: Buffer): void
 }
 
 export function changesPermissions(op: SetAttrOp | XattrOp): boolean {
   return op.type === 'xattr' ? op.name.equals(ACL_ACCESS) : (op.mode ?? op.uid ?? op.gid) !== undefined
+}
+
+/** Identifies the entries of an ACL, leaving out the bits that the mode shows. It is 0 only if there is no ACL. */
+export function aclDigest(acl: Buffer | undefined): number {
+  return acl ? blake3(chmodAcl(acl, 0)).readUInt32LE(0) || 1 : 0
 }
 
 /** `apply` makes a change as it is. */
@@ -31,15 +39,21 @@ export function mergePermissions<Op extends SetAttrOp | XattrOp>(
   const { rows } = tree
   const formerMode = op.formerMode!
   const wanted = op.mode ?? (op.type === 'xattr' && op.value ? aclMode(op.value)?.bits : undefined)
+  const present = permissionsOf(tree, inode)
   let closed = formerMode & ~inode.mode
   // An op that names an alias was made without knowledge of the files in the other folder.
   const ceiling = op.ino === inode.ino ? 0 : ceilingOf(inode)
   if (ceiling !== 0 && changesClasses(tree, inode, op)) {
     rows.touch(inode)
     inode.flags = withCeiling(inode.flags, ALL_READERS)
-    if (op.type === 'setattr') apply({ ...op, uid: undefined, gid: undefined })
+    // The folder has the files of two owners, and no mode keeps an owner out.
+    const uid = op.type === 'setattr' && (op.uid ?? inode.uid) !== inode.uid ? ROOT_UID : undefined
+    if (op.type === 'setattr') apply({ ...op, uid, gid: undefined })
     closed = ALL_READERS
   } else apply(op)
+  // The op has replaced an ACL that its device had not seen, and that may have shut somebody out.
+  if (op.type === 'xattr' && aclDigest(present.acl) !== (op.formerAcl ?? 0))
+    closed |= closedBy(permissionsOf(tree, inode), present)
   setMode(tree, inode, closing(inode.mode, closed | ceiling))
 
   // An earlier version may have moved into a copy before its author made the file private.

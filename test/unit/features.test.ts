@@ -170,16 +170,17 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
     mode: 0o600,
     ctime: { sec: 1, nsec: 0 },
     formerMode: 0o644,
+    formerAcl: 7,
   } as const
   const [seen, plain] = [new Writer(), new Writer()]
   encodeOp(seen, chmod, codec)
   encodeOp(plain, { ...chmod, formerMode: undefined }, codec)
-  const encoded = `1202a403${plain.take().toString('hex')}`
+  const encoded = `1202a40307${plain.take().toString('hex')}`
   t.is(seen.take().toString('hex'), encoded)
   t.alike(decodeOp(new Reader(Buffer.from(encoded, 'hex')), codec), chmod)
   const malformed = {
     'unknown rules': `1204${link}`,
-    'a former mode of another op': `120200${link}`,
+    'a former mode of another op': `12020000${link}`,
     'rules after the basis': `11001200${link}`,
     'rules of another op': '12000800',
     'appended lines without a file': `1102${link}`,

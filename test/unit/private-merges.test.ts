@@ -5,7 +5,7 @@ import { closedBy, closedByFolders, closing, type Permissions } from '../../lib/
 import { parse, playing } from '../helpers/convergence/play.js'
 import fc from '../helpers/properties.js'
 
-/** The octal modes of the names in the root, after the devices have met. */
+/** The octal modes of the names in the root, with any owner other than root, after the devices have met. */
 function modesAfter(script: string): Record<string, string> {
   return playing([{}, {}], (play) => {
     for (const step of parse(script)) if (!play.step(step)) throw new Error(`impossible: ${step}`)
@@ -13,7 +13,8 @@ function modesAfter(script: string): Record<string, string> {
     const { tree } = play.devices[0]
     const modes: Record<string, string> = {}
     tree.list(tree.get(ROOT_INO)!, 0, (name, ino) => {
-      modes[name.toString().replace(/ \(.*/, ' copy')] = (tree.get(ino)!.mode & 0o777).toString(8)
+      const { mode, uid } = tree.get(ino)!
+      modes[name.toString().replace(/ \(.*/, ' copy')] = (mode & 0o777).toString(8) + (uid ? ` of ${uid}` : '')
       return true
     })
     return modes
@@ -40,6 +41,11 @@ test('a merge leaves the stricter permissions', (t) => {
     [`${FILE}, 1 write f, 2 write f, 1 chmod f 0o600`, { f: '600', 'f copy': '600' }],
     [`1 mkprivate d, ${FILE}, 1 mv f d/f, 1 write d/f, 2 mv f g`, { d: '700', g: '600' }],
     [`1 mkdir d, ${FILE}, 1 mv f d/f, 1 write d/f, 2 mv f g`, { d: '755', g: '644' }],
+    [`${FILE}, 1 share f 5, 1 sync, 1 share f 6, 1 write f, 2 share f 5`, { f: '600' }],
+    [`${FILE}, 1 share f 5, 1 sync, 1 share f 6, 2 share f 6`, { f: '640' }],
+    [`${FILE}, 1 share f 5, 1 sync, 2 share f 6, 2 share f 7`, { f: '640' }],
+    ['1 mkprivate d, 1 chown d 5, 2 mkprivate d, 2 chown d 5', { d: '700 of 5' }],
+    ['1 mkprivate d, 1 chown d 5, 2 mkprivate d, 2 chown d 6', { d: '700' }],
   ]
   for (const [script, modes] of cases) t.alike(modesAfter(script), modes, script)
 })

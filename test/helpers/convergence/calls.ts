@@ -4,6 +4,7 @@
  * the file that the device has open. A write takes the number of its text.
  */
 import type { ContentOp, Op } from '../../../lib/log/ops.js'
+import { ACL_ACCESS } from '../../../lib/tree/acl.js'
 import { isConflictName } from '../../../lib/tree/conflict-name.js'
 import { NEVER_LINKED, ROOT_INO, S_IFDIR, S_IFREG, type Inode } from '../../../lib/tree/inode.js'
 import { opsIntroducing } from '../../../lib/tree/introduce.js'
@@ -134,6 +135,17 @@ export const CALLS: Record<string, Call> = {
   chmod(d, file, mode) {
     const { inode } = find(d, file)
     return !!inode && submit(d, { type: 'setattr', ino: inode.ino, mode: Number(mode), ctime: timeOf(d) }, inode)
+  },
+  chown(d, file, uid) {
+    const { inode } = find(d, file)
+    return !!inode && submit(d, { type: 'setattr', ino: inode.ino, uid: Number(uid), ctime: timeOf(d) }, inode)
+  },
+  /** Lets only the owner and one other user read the file. */
+  share(d, file, uid) {
+    const { inode } = find(d, file)
+    const entries = [2, 0, 1, 6, 0, 0, 2, 4, Number(uid), 0, 4, 0, 0, 0, 16, 4, 0, 0, 32, 0, 0, 0]
+    const acl = { name: ACL_ACCESS, value: Buffer.from(Uint16Array.from(entries).buffer), mode: 0o640 }
+    return !!inode && submit(d, { type: 'xattr', ino: inode.ino, ...acl, ctime: timeOf(d) }, inode)
   },
   setxattr(d, file, length) {
     const { inode } = find(d, file)

@@ -25,6 +25,7 @@ const PROGRAMS = [
   'open 0, write f 1, write @ 1, ln @ G, append @ T',
   'open F, append @ T, write @ T, patch @ T',
   'mkprivate d, mv F d/f, chmod d 0o755, chmod d/f 0o600, chmod F 0o644',
+  'mkprivate d, chown d T, share F T',
   'mkdir d, create d/f, write d/f T, rm d/f, rm d',
   'mkdir d, mv F d/f, mkdir e, mv d e/d, mv e/d d, mv e d/e, mv d/f F',
 ].map(parse)
