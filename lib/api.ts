@@ -16,7 +16,7 @@ import type { OnProgress, Path } from './api/basics.js'
 import type { FsckOptions, TreeComparison, TreeDifference } from './api/comparison.js'
 import type { FaultStatus } from './api/faults.js'
 import type { FillingApi } from './api/filling.js'
-import type { GcOptions, HistoryApi, HistoryStatus } from './api/history.js'
+import type { GcOptions, HistoryApi, HistoryStatus, OverwrittenParts } from './api/history.js'
 import type { InvitationsApi } from './api/invitations.js'
 import type { KeysApi } from './api/keys.js'
 import type { MembersApi, MembershipStatus } from './api/members.js'
@@ -241,7 +241,7 @@ export interface DriveStatus {
    * Content that files had and have no more: at least so many bytes, which stay until these devices have seen the changes, or until the
    * drive's retention is over. Absent: little, or not known.
    */
-  former?: { bytes: number; waitsFor: { name: string; lastSeenMs: number | null }[]; retentionMs: number } | undefined
+  former?: { bytes: number; waitsFor: { name: string; lastSeenMs: number | null }[]; retentionMs: number; inFiles?: OverwrittenParts } | undefined
   /** The backups of this device. Absent on a storage device. */
   backups?: BackupStatus[]
   /** Absent if this device has none. */

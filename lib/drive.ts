@@ -292,7 +292,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     this.conflictBases.sweep({ isAll: purgeHistory })
     await this.retention.sweep()
     if (!keepHistory) await this.historyBudget.free()
-    return this.local.gc(await this.collector.run(onProgress), onProgress)
+    return this.local.gc(await this.repacker.run(() => this.collector.run(onProgress), onProgress), onProgress)
   }
 
   checkKey(text: string): Promise<KeyCheck> { return checkKey(text, keyIdentifier(this), this) }

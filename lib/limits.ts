@@ -9,6 +9,8 @@
 export const PIECE_BYTES = 4 * 1024
 /** Format. Plaintext bytes of a chunk: bounds what a peer can make us hold to verify an id. */
 export const MAX_CHUNK_BYTES = 1024 * 1024
+/** Extents that one repack replaces. Applying it then takes some milliseconds. */
+export const MAX_REPACK_EXTENTS = 1024
 /** Suggested FastCDC average: dedup of small edits against 100 B of metadata a chunk. */
 export const CHUNK_AVERAGE_BYTES = 128 * 1024
 /** Below this a cut costs more in records than it can save. */

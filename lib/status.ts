@@ -50,6 +50,7 @@ import type { Tasks } from './faults/tasks.js'
 import { faultWarnings } from './status/fault-text.js'
 import { awaitsAcceptance } from './placement/acceptance.js'
 import { strayFindings, type MountedOn } from './status/stray-files.js'
+import type { Repacker } from './maintenance/repack/repacker.js'
 
 export interface DeviceList {
   readonly db: Database
@@ -154,6 +155,7 @@ export interface DriveStatusHost extends StatusHost {
   readonly backupJobs: { list(): NonNullable<DriveStatus['backups']>; readonly copyOfMs: number | undefined }
   readonly mailboxJobs: { list(): NonNullable<DriveStatus['mailboxes']> }
   readonly historyBudget: { status(): DriveStatus['history'] }
+  readonly repacker: Pick<Repacker, 'status'>
   readonly fleet: Fleet
   readonly ownShare: OwnShare
   readonly reports: Reports
@@ -307,7 +309,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     cache: { limitBytes: d.cache.limitBytes, usedBytes: d.cache.usedBytes, pins: d.cache.pins.count },
     placement: await d.placement.status(),
     onlyHere: await d.soles.status(),
-    former: backupCopyMs === undefined ? formerContent(d, counts, common.peers, history) : undefined,
+    former: backupCopyMs === undefined ? await formerContent(d, counts, common.peers, history) : undefined,
     log: { entries: head.seq - head.first + 1, bytes: head.bytes, seq: head.seq },
     features: d.features.begun,
   }
@@ -352,12 +354,13 @@ export async function fileCopies(d: DriveStatusHost & FileChunksHost, file: Inod
 const MUCH_FORMER_BYTES = 4 << 20
 
 /** Chunks that several files share are counted once here, and often there: so it is at least so much. */
-function formerContent(d: DriveStatusHost, { chunks, logicalBytes }: Counts, peers: PeerStatus[], history: DriveStatus['history']): DriveStatus['former'] {
+async function formerContent(d: DriveStatusHost, { chunks, logicalBytes }: Counts, peers: PeerStatus[], history: DriveStatus['history']): Promise<DriveStatus['former']> {
   const bytes = chunks.hereBytes - logicalBytes - (history?.bytes ?? 0)
   if (d.cache.limitBytes !== null || bytes < MUCH_FORMER_BYTES) return undefined
   const isHeldUp = d.engine.unsettled(0) !== undefined
   const waitsFor = isHeldUp ? listDevices(d, peers).filter((device) => device.role === 'full' && !device.isThisDevice && !device.isConnected && !device.isAway) : []
-  return { bytes, waitsFor: waitsFor.map(({ name, lastSeenMs }) => ({ name, lastSeenMs })), retentionMs: history?.isAuto ? 0 : d.settings.retentionMs }
+  const inFiles = await d.repacker.status()
+  return { bytes, ...(inFiles && { inFiles: { ...inFiles, bytes: Math.min(bytes, inFiles.bytes) } }), waitsFor: waitsFor.map(({ name, lastSeenMs }) => ({ name, lastSeenMs })), retentionMs: history?.isAuto ? 0 : d.settings.retentionMs }
 }
 
 /** Of a device that cannot read the drive. `head`: the snapshot that it keeps. */

@@ -13,7 +13,8 @@ type Options = GlobalOptions & { json?: boolean; keepHistory?: boolean; history?
 export function define(command: Command): void {
   command
     .description(`Frees the disk space of deleted and overwritten data (garbage collection). The daemon does this
-automatically when it is idle; this command frees all that it can right now.
+automatically when it is idle; this command frees all that it can right now. It also repacks
+databases, disk images and logs, whose space returns once the other devices have confirmed that.
 
 With \`retention auto\`, it also frees the history on this device, so deleted files can no longer be
 restored here. On a terminal it asks first. History with a fixed retention is kept, and so is data

@@ -38,3 +38,14 @@ export interface HistoryApi {
   /** The most automatic history that this device would drop to meet this cache limit. */
   previewCache(bytes: number): Promise<{ historyBytes: number }>
 }
+
+/** The part of the overwritten data that is stored together with data in use. Only repacking can free it. */
+export interface OverwrittenParts {
+  bytes: number
+  /**
+   * 'off': the setting `repack` is off. 'outdated': the `devices` need a newer dfs. 'waiting': they have not confirmed
+   * the repacked data.
+   */
+  repacking: 'on' | 'off' | 'outdated' | 'waiting'
+  devices: string[]
+}

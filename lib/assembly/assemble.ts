@@ -39,6 +39,8 @@ export function start(parts: Parts): void {
   // Unlinked files were held open by programs of the previous session.
   for (const ino of tree.rows.orphans()) posix.forget(ino)
   collector.start()
+  parts.pendingRepacks.start()
+  parts.repacker.start()
   clearLeftovers(parts, parts.life.own('intake', new Alarm(parts.timers)))
 }
 

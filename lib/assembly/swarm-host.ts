@@ -96,6 +96,7 @@ export function swarmHostOf(
       reports,
       factors,
       repair,
+      pendingRepacks: parts.pendingRepacks,
       delegations,
       follower,
       voter,

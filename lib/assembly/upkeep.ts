@@ -12,6 +12,8 @@ import { Trash } from '../history/trash.js'
 import { Mailboxes } from '../mailbox/mailboxes.js'
 import { Collector } from '../maintenance/gc.js'
 import type { Owed } from '../maintenance/missing-chunks.js'
+import { PendingRepacks } from '../maintenance/repack/pending-repacks.js'
+import { Repacker } from '../maintenance/repack/repacker.js'
 import { Repair } from '../maintenance/repair.js'
 import type { OrderServices } from '../order/services/order-services.js'
 import { DrivePlacement } from '../placement/drive-placement.js'
@@ -35,6 +37,8 @@ export interface UpkeepOptions {
 export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'reports' | 'factors'> {
   readonly tiering: Tiering
   readonly collector: Collector
+  readonly pendingRepacks: PendingRepacks
+  readonly repacker: Repacker
   readonly placement: DrivePlacement
   readonly cache: Cache
   readonly repair: Repair
@@ -106,6 +110,9 @@ export function openUpkeep(
   const cache: Cache = life.own('upkeep', new Cache({ ...below, collector, ownShare, fleet, graceMs }))
   const owed = (): Owed => (ownShare.plan ? 'planned or pinned' : cache.keepsEverything ? 'everything' : 'pinned')
   const repair: Repair = life.own('upkeep', new Repair({ ...below, owed, onNotice, verifier: platform.makeVerifier() }))
+  const pendingRepacks = life.own('intake', new PendingRepacks({ ...below, collector, copies: placement.copies }))
+  below.source.repacks.bind(pendingRepacks)
+  const repacker = life.own('intake', new Repacker({ ...below, ownShare, pendingRepacks }))
   const soles = new SoleCopies({ ...below, placement, ownShare, reports })
   const leaving = new HandOver({ ...below, soles, reports })
   const former = life.own('intake', new FormerContent({ ...below, cache }))
@@ -173,6 +180,8 @@ export function openUpkeep(
   return {
     tiering,
     collector,
+    pendingRepacks,
+    repacker,
     placement,
     ownShare,
     fleet,

@@ -37,6 +37,10 @@ export class SourceSlot implements ChunkSource {
   provider: ChunkSource | null
   /** Starts a verified read in each mailbox that may have a chunk. */
   readonly mailboxes = new Port({ fetch: (_id: Buffer, _signal: AbortSignal): Promise<Buffer>[] => [] })
+  /** Builds a repacked chunk from its sources, or else calls `download`. */
+  readonly repacks = new Port({ supply: (_id: Buffer, signal: AbortSignal, download: (signal: AbortSignal) => Promise<Buffer>) => download(signal) })
+  /** The same source without `repacks`. */
+  readonly stored: ChunkSource = { fetch: (id, how) => this.#download(id, how) }
 
   constructor(provider: ChunkSource | null) {
     this.provider = provider
@@ -46,6 +50,10 @@ export class SourceSlot implements ChunkSource {
   get isKept(): boolean { return this.provider?.isKept ?? false }
 
   fetch(id: Buffer, how: { urgency: Urgency; signal: AbortSignal }): Promise<Buffer> {
+    return this.repacks.to.supply(id, how.signal, (signal) => this.#download(id, { ...how, signal }))
+  }
+
+  #download(id: Buffer, how: { urgency: Urgency; signal: AbortSignal }): Promise<Buffer> {
     const reads = this.mailboxes.to.fetch(id, how.signal)
     if (reads.length === 0) return this.#fromProvider(id, how)
     const done = new AbortController()

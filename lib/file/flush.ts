@@ -28,9 +28,8 @@ import type { DirtyRange } from './dirty.js'
 import { CALL_CONTENT_BYTES } from '../limits.js'
 import { lowestHead } from '../store/segments/heads.js'
 import { RECORD_BYTES } from '../store/segments/record.js'
-import type { Inode } from '../tree/inode.js'
 import { pushed } from '../util/short-lists.js'
-import { OpenFile, type FileFlush } from './file.js'
+import type { OpenFile, FileFlush } from './file.js'
 import { asError, lockLost, type Files, type Flusher } from './files.js'
 import { HeldChunks, type HeldChunk } from './held-chunks.js'
 import { Lines, type LinesHost } from './lines.js'
@@ -39,10 +38,8 @@ import { gather, isAlike, joined, plan, type Run } from './runs.js'
 /** Largest piece of an inline flush that is one chunk. */
 const INLINE_CHUNK_BYTES = 256 << 10
 
-/** A flush with more pieces scatters its file. */
-const SCATTERED_PIECES = 16
-/** Files remembered for compaction; beyond, the list is not worth its memory. */
-const MAX_SCATTERED = knob('flush.MAX_SCATTERED', 10_000)
+/** Further files are found by the next search of the whole drive. */
+const MAX_EDITED = knob('flush.MAX_EDITED', 10_000)
 
 /** Jobs that hold sealed bytes at a time, up to a slab each: enough for the workers and the disk to be busy. */
 const SEALING_JOBS = 4
@@ -122,8 +119,8 @@ export class FlushEngine implements Flusher {
   readonly pinned: ReadonlyMap<number, number> = this.#held.pinned
   /** For others who are about to name chunks. */
   readonly held: Pick<HeldChunks, 'hold' | 'letGo'> = this.#held
-  /** Files that a flush left in many small extents: for idle compaction. */
-  readonly scattered = new Set<number>()
+  /** Files whose stored content was changed in part. They may be worth repacking. */
+  readonly edited = new Set<number>()
   readonly #gate = new Gate(SEALING_JOBS)
   readonly #jobs = new Set<Job>()
   /** Told when one of them has ended. */
@@ -256,23 +253,6 @@ export class FlushEngine implements Flusher {
     return out
   }
 
-  /** Chunks `ranges` of a clean file anew; applied only if nothing changed until the chunks are durable. */
-  async rewrite(inode: Inode, ranges: DirtyRange<FileFlush>[], unchanged: () => boolean): Promise<void> {
-    const flush = new Flush(new OpenFile(inode, this.#files.pool))
-    flush.ranges = ranges
-    const job = this.#begin(false)
-    try {
-      const out = (await this.#write([flush], job)).get(flush)!
-      try {
-        if (unchanged()) await this.#apply(flush, out)
-      } finally {
-        for (const c of out.chunks) this.#held.letGo(c)
-      }
-    } finally {
-      this.#end(job)
-    }
-  }
-
   /** Until the function given is called, gc leaves segments alone that are written to from now on. */
   guard(): () => void {
     const job = this.#begin(false)
@@ -400,8 +380,7 @@ export class FlushEngine implements Flusher {
     if (flush.isOvertaken) return ''
     const { inode } = flush.file
     if (out.pieces.length > 1) out.pieces.sort((a, b) => a.off - b.off)
-    if (out.pieces.length > SCATTERED_PIECES || (out.chunks[0]?.data && flush.size > out.chunks[0].len)) this.scattered.add(inode.ino)
-    if (this.scattered.size > MAX_SCATTERED.value) this.scattered.clear()
+    if (inode.bytes > 0 && flush.cut > 0 && this.edited.size < MAX_EDITED.value) this.edited.add(inode.ino)
     const isAppended = flush.appendedAt !== undefined
     // It may have moved since.
     const start = isAppended ? flush.ranges[0]!.off : 0

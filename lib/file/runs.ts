@@ -1,4 +1,5 @@
 /** Plans a flush: finds which of its ranges are contiguous in memory, and which are cut or packed together. No I/O. */
+import { knob } from '../knobs.js'
 import type { Piece } from '../log/ops.js'
 import { averageFor } from '../seal/chunker.js'
 import { pushed } from '../util/short-lists.js'
@@ -10,6 +11,12 @@ import type { Slab } from './slab.js'
 const CUT_FROM_BYTES = 64 << 10
 /** A packed chunk holds at most this much. */
 const PACK_BYTES = 256 << 10
+/**
+ * One live page keeps a whole packed chunk, so pages get chunks of their own. That costs time for each, and is done only
+ * if the flush has at most so many runs.
+ */
+const MAX_SINGLE_RUNS = knob('runs.MAX_SINGLE_RUNS', 128)
+const PAGE_BYTES = 4096
 
 /** A run of memory that becomes chunks, and where its bytes belong in files. */
 export interface Run {
@@ -52,8 +59,9 @@ export function plan(flushes: FileFlush[], piecesOf: (flush: FileFlush) => Piece
       runs.push(small[0])
       continue
     }
-    runs.push(...small.filter((r) => r.len >= CUT_FROM_BYTES))
-    const scattered = small.filter((r) => r.len < CUT_FROM_BYTES)
+    const packBelowBytes = small.length <= MAX_SINGLE_RUNS.value ? PAGE_BYTES : CUT_FROM_BYTES
+    runs.push(...small.filter((r) => r.len >= packBelowBytes))
+    const scattered = small.filter((r) => r.len < packBelowBytes)
     scattered.sort((a, b) => (a.slab === b.slab ? a.pos - b.pos : slabOrder(a.slab) - slabOrder(b.slab)))
     let pack: Run | null = null
     for (const r of scattered) {

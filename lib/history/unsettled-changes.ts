@@ -11,7 +11,7 @@ export function unsettledChanges({ engine, tree }: Replica, known: ReadonlyMap<n
   for (let i = 0, images = 0; images < MAX_IMAGES; i++) {
     const entry = engine.unsettled(i)
     if (!entry) break
-    for (const im of entry.ops.flatMap(({ record }) => record)) {
+    for (const im of entry.ops.flatMap(({ op, record }) => (op.type === 'repack' ? [] : record))) {
       images++
       if (im.t === 'dentry') {
         if (!known.has(tree.rows.dentry(im.parent, im.key))) changes.dentry(im.parent, im.key, im.old)

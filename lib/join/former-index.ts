@@ -16,7 +16,8 @@ import type { Replica } from '../replica/replica.js'
 import { EntrySealer } from '../seal/entry.js'
 import { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
-import { S_IFMT, type Inode } from '../tree/inode.js'
+import { S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
+import { IDENTITY_XATTR } from '../tree/repack.js'
 import { Rows } from '../tree/rows.js'
 import { Tree, type TreeSealer } from '../tree/tree.js'
 import { sharedPrefix, type SharedPrefix } from './shared-prefix.js'
@@ -268,6 +269,7 @@ export class FormerIndex {
     if (was.isLink) return this.tree.readlink(was).equals(this.#replica.tree.readlink(now))
     if (!was.isFile) return was.rdev === now.rdev
     if (was.size !== now.size) return false
+    if (this.#isRepacked(was, now)) return true
     const a = this.tree.rows.allExtents(was.ino)
     const b = this.#replica.tree.rows.allExtents(now.ino)
     return (
@@ -282,6 +284,15 @@ export class FormerIndex {
         )
       })
     )
+  }
+
+  /** Whether two files of one size can differ only by repacks. Two histories of a log do not write at the same instant. */
+  #isRepacked(was: Inode, now: Inode): boolean {
+    if (![this.tree.getXattr(was, IDENTITY_XATTR), this.#replica.tree.getXattr(now, IDENTITY_XATTR)].some(Boolean))
+      return false
+    const isSameWrite =
+      this.number(was.version) === now.version && was.ctime === now.ctime && was.ctimeNs === now.ctimeNs
+    return isSameWrite && !((was.flags | now.flags) & WAS_APPENDED_TO)
   }
 }
 

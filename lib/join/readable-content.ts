@@ -5,8 +5,9 @@
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Inode } from '../tree/inode.js'
+import { endOf, lengthOf } from '../tree/repack.js'
 import type { Extent } from '../tree/rows.js'
-import { slice } from '../tree/seen-file.js'
+import { extentsOf, slice } from '../tree/seen-file.js'
 import type { FormerIndex } from './former-index.js'
 import type { Append } from './reapply-appends.js'
 
@@ -42,8 +43,9 @@ export class ReadableContent {
     const { rows } = this.#old.tree
     // A repair also copies from a damaged index.
     const extents = rows.allExtents(was.ino).filter(({ chunk }) => this.#old.chunks.placeOf(chunk))
-    const isAbsent = ({ chunk }: Extent): boolean => this.#old.chunks.get(chunk)!.seg === ELSEWHERE
-    const absent = rows.appended.of(was.ino).filter(({ off, len }) => slice(extents, off, off + len).some(isAbsent))
+    const absent = rows.appended
+      .of(was.ino)
+      .filter(({ off, len }) => slice(extents, off, off + len).some(this.#isAbsent))
     const kept: Extent[][] = []
     let [from, size] = [0, 0]
     for (const { off, len } of [...absent, { off: was.size, len: 0 }]) {
@@ -53,6 +55,21 @@ export class ReadableContent {
     }
     return { size, extents: kept.flat() }
   }
+
+  /**
+   * The content of `was`, which this device has made from the version that `now` still has. A part that it has neither
+   * written nor stored may have been repacked elsewhere, and is then taken from `now`. Such chunks get negative numbers.
+   */
+  over(was: Inode, now: Inode, clonedChunks: ReadonlySet<number>): Content {
+    const extents = this.#old.tree.rows.allExtents(was.ino).flatMap((extent) => {
+      if (!this.#isAnyGone([extent]) || clonedChunks.has(extent.chunk)) return extent
+      const theirs = extentsOf(this.#replica.tree.rows, now, extent.off, endOf(extent))
+      return lengthOf(theirs) === extent.len ? theirs.map((one) => ({ ...one, chunk: -one.chunk })) : extent
+    })
+    return { size: was.size, extents }
+  }
+
+  readonly #isAbsent = ({ chunk }: Extent): boolean => this.#old.chunks.get(chunk)!.seg === ELSEWHERE
 
   #isAnyGone(extents: readonly Extent[]): boolean {
     const { chunks } = this.#replica.tree.rows

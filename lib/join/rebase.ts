@@ -296,7 +296,8 @@ class Rebase {
       // The version of a file does not tell all that was appended to it.
       const extends_ = base !== undefined && this.#old.isThere(base) && this.#old.number(base) === now.version && this.#old.wasSeen(now.version) && !(now.flags & WAS_APPENDED_TO)
       const isOnlyAppended = this.#mayAppend && isAppended && appended.length > 0 && !this.#changes.others.has(ino)
-      if (isOnlyAppended && this.#append(appended, was, now)) { /* the lines are in the file of the others */ } else if (extends_ || this.#common.mayReplace(was, now) || Math.floor(now.version / INO_HIGH) === this.#m.journal.incarnation) this.#write(was, now.ino)
+      if (isOnlyAppended && this.#append(appended, was, now)) { /* the lines are in the file of the others */ } else if (extends_ && !this.#changes.others.has(ino)) this.#write(was, now.ino, new ReadableContent(this.#old, this.#m).over(was, now, this.#changes.clonedChunks))
+      else if (extends_ || this.#common.mayReplace(was, now) || Math.floor(now.version / INO_HIGH) === this.#m.journal.incarnation) this.#write(was, now.ino)
       else this.#make(was, place?.parent ?? ROOT_INO, place?.name ?? Buffer.from('recovered'))
     }
     if (fields.size > 0) {
@@ -451,7 +452,8 @@ class Rebase {
     const ctime = { sec: was.ctime, nsec: was.ctimeNs }
     this.#keepPrivate(was, this.#m.tree.get(ino)!)
     const base = () => this.#m.tree.get(ino)!.version
-    for (const op of wholeContent({ ino, base, size, extents, chunk: (num) => this.#old.chunk(num), mtime: this.#time(was), ctime })) this.#submit(op)
+    const chunk = (num: number) => (num > 0 ? this.#old.chunk(num) : { ...this.#m.tree.rows.chunks.identity(-num)!, num: -num })
+    for (const op of wholeContent({ ino, base, size, extents, chunk, mtime: this.#time(was), ctime })) this.#submit(op)
   }
 
   #append(appends: readonly Append[], was: Inode, now: Inode): boolean {

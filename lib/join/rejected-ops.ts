@@ -11,16 +11,20 @@ import { undo } from '../tree/undo.js'
 import type { FormerIndex } from './former-index.js'
 
 /** Leaves a transaction open, which closing the index rolls back. The file stays as it was for another attempt. */
-export function undoRejected({ db: { sql }, tree, isRejected, hasRemovedLogs }: FormerIndex): void {
+export function undoRejected(old: FormerIndex): void {
+  const [{ sql }, { tree, isRejected, hasRemovedLogs }] = [old.db, old]
   if (!hasRemovedLogs) return
-  const entries = sql.prepare('SELECT key, id, inc, first FROM placed ORDER BY key DESC, id DESC').raw(true).all()
+  const entries = sql.prepare('SELECT key, id, inc, seq, first FROM placed ORDER BY key DESC, id DESC').raw(true).all()
   const undoOf = sql.prepare('SELECT undo FROM placed WHERE key = ? AND id = ?').pluck()
   const changed = new Set<string>()
   sql.exec('BEGIN')
-  for (const [key, id, inc, first] of entries as [number, Buffer, number, number][]) {
+  for (const [key, id, inc, seq, first] of entries as [number, Buffer, number, number, number][]) {
     const records = decodeUndo(undoOf.get(key, id) as Buffer)
+    const ops = tree.rows.repacks.size > 0 ? old.readableOps(inc, seq) : []
     for (let i = records.length - 1; i >= 0; i--) {
-      if (isRejected(inc * INO_HIGH + first + i) && !isBuiltOn(records[i], changed)) undo(tree.rows, records[i])
+      // A member's repack of a rejected write is no reason to keep that write.
+      const isUnwanted = isRejected(inc * INO_HIGH + first + i) || ops[i]?.type === 'repack'
+      if (isUnwanted && !isBuiltOn(records[i], changed)) undo(tree.rows, records[i])
       else for (const image of records[i]) changed.add(rowOf(image))
     }
   }

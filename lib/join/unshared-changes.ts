@@ -34,6 +34,8 @@ export class UnsharedChanges {
   readonly #withRefusedLines = new Set<number>()
   /** Versions that only the former index had turned into conflict copies, by their numbers in the new index. */
   readonly displaced = new Set<number>()
+  /** The former numbers of the chunks that this device has copied into a file without having them. */
+  readonly clonedChunks = new Set<number>()
   /** The hashes of the chunks in rejected ops. */
   readonly #rejectedChunks = new Set<string>()
   readonly #old: FormerIndex
@@ -222,6 +224,8 @@ export class UnsharedChanges {
         const t = this.#touch(op.appends ? this.#holderOf(op.ino, id) : op.ino)
         if (t.base === undefined && this.#isOnlyInTree(op.base)) t.isAppended = false
         t.base ??= op.base
+        for (const num of op.chunks.map(({ h }) => this.#old.chunks.findByHash(h)))
+          if (this.#old.chunks.placeOf(num)?.seg === ELSEWHERE) this.clonedChunks.add(num)
         if (op.appends) t.appended.push({ id, op })
         else t.isAppended = false
         return

@@ -18,6 +18,7 @@ import { DOT_DFS } from '../tree/system-folder.js'
 import type { Outcome } from '../tree/tree.js'
 import { decodeUndo } from '../tree/undo-record.js'
 import type { FormerIndex } from './former-index.js'
+import { noteRepack, withRepacks, type Replaced } from '../tree/repack.js'
 
 /** Each version is a whole file. For a large database that changes all the time, only the latest ones are kept. */
 const MAX_EXTENTS_PER_FILE = 100_000
@@ -41,6 +42,8 @@ export class UnsharedHistory {
   readonly #topName: Buffer
   /** The copy of each former folder. Undefined for those whose files are not kept. */
   readonly #folders = new Map<number, number | undefined>()
+  /** The repacks that are not final, by file. It is filled together with `#knownRecent`. */
+  readonly #repacks = new Map<number, Replaced[]>()
   #knownRecent: Map<number, ContentStep[]> | undefined
 
   constructor(host: UnsharedHistoryHost) {
@@ -109,6 +112,7 @@ export class UnsharedHistory {
     for (const [inc, seq, first, undo] of entries.iterate() as Iterable<[number, number, number, Buffer]>) {
       const records = decodeUndo(undo)
       for (const [i, op] of old.readableOps(inc, seq).entries()) {
+        if (op.type === 'repack') noteRepack(this.#repacks, records[i] ?? [])
         if (op.type !== 'content') continue
         for (const step of stepsOf(
           op,
@@ -127,7 +131,7 @@ export class UnsharedHistory {
 
   /** The unshared versions of a file, newest first. As in the history, writes in quick succession count as one. */
   *#versions(file: Inode, final: ContentStep[], recent: ContentStep[]): Generator<Version> {
-    const steps = [...final, ...recent]
+    const steps = withRepacks([...final, ...recent], this.#repacks.get(file.ino))
     const extents = new Map(this.#host.old.tree.rows.allExtents(file.ino).map((extent) => [extent.off, extent]))
     const sorted = (): ContentThen['extents'] => [...extents.values()].sort((a, b) => a.off - b.off)
     let { version, size } = file

@@ -3,7 +3,7 @@ import type { Clock } from '../clock.js'
 import { Reader, Writer } from '../util/codec.js'
 import { encodeHeader, entryAad, hashOf } from './entry.js'
 import type { EntrySealer, Log } from './log.js'
-import { decodeOp, encodeOp, type InodeCodec, type Op } from './ops.js'
+import { chunksOf, decodeOp, encodeOp, type InodeCodec, type Op } from './ops.js'
 import { RedoTail } from './redo-tail.js'
 
 export interface OpBatchParts {
@@ -42,7 +42,7 @@ export class OpBatch {
   add(op: Op): void {
     encodeOp(this.#ops, op, this.#codec)
     this.count++
-    if (op.type === 'content') for (const chunk of op.chunks) this.#chunks.push(chunk.id)
+    for (const chunk of chunksOf(op)) this.#chunks.push(chunk.id)
   }
 
   /** `nextOp` is the counter of the op after the batch. */

@@ -16,7 +16,7 @@ import {
   MAX_SYMLINK_BYTES, MAX_VOTERS, MAX_XATTR_NAME_BYTES, MAX_XATTR_VALUE_BYTES, RECORD_BYTES,
 } from '../limits.js'
 import { Reader, Writer } from '../util/codec.js'
-import { decodeBasis, encodeBasis, type Basis } from './basis.js'
+import { decodeBasis, DIGEST_BYTES, encodeBasis, type Basis } from './basis.js'
 import { isMode, MAX_U32, nameFault } from './fields.js'
 
 /** An op that may state its basis, and is then merged by the rules of the feature `saves`. */
@@ -138,6 +138,28 @@ export function writtenAt(op: ContentOp, end: number): ContentOp {
   return appends ? { ...rest, size: end + op.size, pieces: op.pieces.map((p) => ({ ...p, off: p.off + end })) } : op
 }
 
+/** Moves the bytes of a file's extents in [from, to) into one new chunk (lib/tree/repack.ts). */
+export interface RepackOp {
+  type: 'repack'
+  ino: number
+  from: number
+  to: number
+  /** Of those extents. If the file has other ones, the op has no effect. */
+  digest: Buffer
+  chunk: ChunkRef
+  /** See lib/vfs/content-identity.ts. Empty if the file kept changing. */
+  identity: Buffer
+}
+
+export const IDENTITY_BYTES = 64
+
+/** The chunks that an op adds to a file. */
+export function chunksOf(op: Op): readonly ChunkRef[] {
+  return op.type === 'content' ? op.chunks : op.type === 'repack' ? [op.chunk] : NO_CHUNKS
+}
+
+const NO_CHUNKS: readonly ChunkRef[] = []
+
 /** The name of the device that writes this log; the first op of each. */
 export interface AuthorOp { type: 'author'; name: Buffer }
 
@@ -189,7 +211,7 @@ export interface RecordOp { type: 'record'; action: 'create' | 'append' | 'delet
 /** value null: removed. */
 export interface XattrOp extends SeenMode { type: 'xattr'; ino: number; name: Buffer; value: Buffer | null; mode?: number; ctime: Time }
 
-export type Op = CreateOp | LinkOp | UnlinkOp | RenameOp | SetAttrOp | ContentOp | XattrOp | AuthorOp | AsideOp | CallOp | LockOp | EndOp | BlockOp | StampOp | RecordOp
+export type Op = CreateOp | LinkOp | UnlinkOp | RenameOp | SetAttrOp | ContentOp | XattrOp | AuthorOp | AsideOp | CallOp | LockOp | EndOp | BlockOp | StampOp | RecordOp | RepackOp
 
 export type BasedOp = CreateOp | LinkOp | UnlinkOp | RenameOp | ContentOp
 
@@ -197,7 +219,7 @@ export function isBased(op: Op): op is BasedOp {
   return op.type === 'content' || op.type === 'create' || op.type === 'rename' || op.type === 'unlink' || op.type === 'link'
 }
 
-const TYPE: Record<Op['type'], number> = { create: 1, link: 2, unlink: 3, rename: 4, setattr: 5, content: 6, xattr: 7, author: 8, aside: 9, call: 11, lock: 12, end: 13, block: 14, stamp: 15, record: 16 }
+const TYPE: Record<Op['type'], number> = { create: 1, link: 2, unlink: 3, rename: 4, setattr: 5, content: 6, xattr: 7, author: 8, aside: 9, call: 11, lock: 12, end: 13, block: 14, stamp: 15, record: 16, repack: 19 }
 /** A content op that appends: of a type of its own, for who does not know it must not take it for one that writes. */
 const APPEND = 10
 /** Not an op of its own: a basis, followed by the op that it belongs to. */
@@ -351,6 +373,10 @@ export function encodeOp(w: Writer, op: Op, codec: InodeCodec): void {
       if (op.value) w.bytes(op.value)
       if (op.mode !== undefined) w.uint(op.mode)
       putTime(w, op.ctime)
+      return
+    case 'repack':
+      putIno(w, op.ino, codec); w.uint(op.from); w.uint(op.to); w.fixed(op.digest)
+      w.fixed(op.chunk.id); w.fixed(op.chunk.h); w.uint(op.chunk.len); w.bytes(op.identity)
       return
     case 'author': w.bytes(op.name); return
     case 'aside': encodeAside(w, op); return
@@ -506,6 +532,11 @@ function decodeFields(type: number, r: Reader, codec: InodeCodec): Op {
       const action = RECORD_ACTIONS[r.byte()]
       if (!action) throw fail('EIO', 'log entry: unknown record action')
       return { type: 'record', action, name: r.bytes(MAX_RECORD_NAME_BYTES), data: r.bytes(RECORD_BYTES) }
+    }
+    case 19: {
+      const ino = getIno(r, codec), from = r.uint(), to = r.uint(), digest = r.fixed(DIGEST_BYTES)
+      if (from >= to || to > MAX_FILE_BYTES) throw fail('EIO', 'log entry: a repacked range is invalid')
+      return { type: 'repack', ino, from, to, digest, chunk: { id: r.fixed(32), h: r.fixed(32), len: chunkLength(r) }, identity: r.bytes(IDENTITY_BYTES) }
     }
     default: throw fail('EIO', `log entry: unknown op type ${type}`)
   }

@@ -10,6 +10,7 @@ import { isStorableTime, type Time } from '../clock.js'
 import {
   MAX_ASIDE_LOGS,
   MAX_BLOCK_BYTES,
+  MAX_CHUNK_BYTES,
   MAX_CREATE_XATTRS,
   MAX_DEVICE_NAME_BYTES,
   MAX_FILE_BYTES,
@@ -23,7 +24,7 @@ import {
   RECORD_BYTES,
 } from '../limits.js'
 import { isMode, isWithin, MAX_U32, nameFault, S_IFLNK, S_IFMT, type Fault } from './fields.js'
-import type { Op } from './ops.js'
+import { IDENTITY_BYTES, type Op } from './ops.js'
 
 const MAX_PERMISSIONS = 0o7777
 const NUL = 0
@@ -76,6 +77,11 @@ export function faultOf(op: Op): Fault {
     case 'end':
     case 'stamp':
       return ''
+    case 'repack': {
+      const isRange = isWithin(op.to, MAX_FILE_BYTES) && isWithin(op.from, op.to - 1)
+      const isChunk = op.chunk.len > 0 && isWithin(op.chunk.len, MAX_CHUNK_BYTES)
+      return isRange && isChunk && op.identity.length <= IDENTITY_BYTES ? '' : 'EINVAL'
+    }
     case 'block':
       return op.bytes.length <= MAX_BLOCK_BYTES ? '' : 'EINVAL'
     case 'lock': {

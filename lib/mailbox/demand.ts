@@ -11,6 +11,7 @@ import { entriesOf } from './bundles.js'
 import type { MailboxHost } from './host.js'
 import { idOf } from './positions.js'
 import type { Recipient } from './recipients.js'
+import { chunksOf } from '../log/ops.js'
 
 /** This includes most documents and photos, and git's index. */
 const SMALL_FILE_BYTES = knob('demand.SMALL_FILE_BYTES', 8 << 20, 400)
@@ -109,8 +110,8 @@ export class Demand {
     const behind = this.#recipients.filter((recipient) => seq > (recipient.chunks.get(id) ?? 0))
     let bytes = 0
     for (const op of named.length > 0 && seq >= log.head(inc).first ? log.ops(inc, seq) : []) {
-      if (op.type !== 'content') continue
-      for (const chunk of op.chunks) {
+      if (!('ino' in op)) continue
+      for (const chunk of chunksOf(op)) {
         const num = chunks.findById(chunk.id)
         if (!this.#chunks.has(num)) bytes += chunk.len
         this.#chunks.set(num, op.ino)

@@ -5,7 +5,6 @@
  *   spill     content that an fsync left in the index goes into segments
  *   compact   segments that are mostly dead are copied together (maintenance/segment-compaction.ts)
  *   refill    what a full disk took of the reserve is taken again
- *   rewrite   files in many small extents are cut anew (maintenance/defragment.ts)
  *   shrink    free pages of the index go back to the disk (maintenance/index-compaction.ts)
  *
  * It runs when nobody writes, when much has become garbage, also by what others do, and when a writer finds the disk
@@ -24,8 +23,6 @@ import type { ReadEngine } from '../file/read.js'
 import { knob } from '../knobs.js'
 import { Alarm } from '../util/alarm.js'
 import { delay } from '../util/wait.js'
-import { compactFile } from './defragment.js'
-import type { ContentHashes } from '../vfs/content-hashes.js'
 import type { Journal } from '../log/journal.js'
 import type { Posix } from '../vfs/posix.js'
 import { chunkId } from '../seal/chunk.js'
@@ -88,10 +85,8 @@ export interface CollectorHost {
   readonly files: Files
   readonly pool: SealPool
   readonly posix: Posix
-  readonly contentHashes: Pick<ContentHashes, 'across'>
   readonly tiering?: { has(segment: number): boolean; readonly isPaused?: boolean }
   readonly timers: Timers
-  /** `history`: while what was is kept, a file that is cut anew would keep its former chunks, too. */
   readonly replica: Pick<Replica, 'isShared' | 'history'>
 }
 
@@ -108,8 +103,6 @@ export class Collector {
   #quietSince = 0
   #roundAt = 0
   #isRoused = false
-  /** The last round gave way to programs. */
-  #isUnfinished = false
   readonly #garbage: Garbage
   /** The garbage that a background round, and a round at rest, could not free. Only more than this is worth another. */
   #leftBytes = 0
@@ -295,7 +288,7 @@ export class Collector {
       this.#quietSince = now
     }
     if (this.#running || journal.stopped) return
-    if (now - this.#quietSince >= QUIET_MS && (op !== this.#roundAt || this.#isRoused || this.#isUnfinished)) this.#begin(() => this.#round(false))
+    if (now - this.#quietSince >= QUIET_MS && (op !== this.#roundAt || this.#isRoused)) this.#begin(() => this.#round(false))
     else if (now >= this.#restUntilMs && this.#isWorthIt(now)) this.#begin(() => this.#tidy(this.#p.space.isTight ? 'full' : 'idle'))
     else if (now >= this.#restUntilMs && now - this.#quietSince >= REST_MS && this.#isWasteful) this.#begin(() => this.#rest())
     else if (now - this.#quietSince >= QUIET_MS && this.#index.isWorthIt) this.#begin(() => this.#shrinkIndex())
@@ -354,32 +347,12 @@ export class Collector {
     if (full) await this.#p.posix.sync()
     await this.#drop(report, onProgress)
     await this.#spill(full, onProgress)
-    this.#isUnfinished = !(await this.#defragment(full))
     if (this.#stopped) return report
     await this.#drop(report, onProgress)
     await this.#segments(full ? 'full' : 'idle', report, onProgress)
     if (full && this.#index.isWorthIt) await this.#index.run(() => this.#stopped)
     report.bytesFreed = Math.max(0, before - this.#compactor.totalBytes)
     return report
-  }
-
-  /** False: it stopped early. Unless somebody asked for it, it gives way to programs, which it would slow to a third. */
-  async #defragment(isAsked: boolean): Promise<boolean> {
-    const { flusher: { scattered }, replica, tree, contentHashes } = this.#p
-    const mustStop = (isBusy: boolean) => this.#stopped || (isBusy && !isAsked)
-    for (const ino of [...scattered]) {
-      // To others it would be a write like any other, and a conflict with theirs.
-      if (replica.isShared || replica.history.isOn()) break
-      scattered.delete(ino)
-      const inode = tree.get(ino)
-      let isDone = true
-      if (inode) await contentHashes.across(inode, async () => { isDone = await compactFile(this.#p, inode, mustStop) })
-      if (isDone) continue
-      scattered.add(ino)
-      this.#quietSince = this.#timers.nowMs()
-      return false
-    }
-    return true
   }
 
   /** Chunks that nothing names. */

@@ -8,6 +8,7 @@ import type { NamedFiles } from '../api.js'
 import { turn } from '../clock.js'
 import type { Device } from '../keys/device.js'
 import { knob } from '../knobs.js'
+import { ASIDE_AFTER_MS } from '../limits.js'
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import { Bits } from '../util/bits.js'
@@ -30,7 +31,7 @@ interface Chunk {
 export interface KnownCopiesHost {
   readonly device: Pick<Device, 'publicKey'>
   readonly chunks: ChunkTable
-  readonly replica: Pick<Replica, 'log' | 'members' | 'fencing' | 'tree'>
+  readonly replica: Pick<Replica, 'log' | 'members' | 'fencing' | 'tree' | 'liveness'>
   readonly cache: { readonly keepsEverything: boolean; readonly givenBytes: number | null }
   /** See swarm/receipts.ts. */
   readonly receipts: {
@@ -108,6 +109,46 @@ export class KnownCopies {
     const copies = await this.#copiesByGroup(this.staying())
     const own = this.#ownGroups(copies.length, isAllHere)
     return copies.reduce((least, n, group) => Math.min(least, n + own[group]), Infinity)
+  }
+
+  get isThisKeeper(): boolean {
+    return this.#placement.ownShare.plan?.isTakingPart ?? this.#host.cache.givenBytes === null
+  }
+
+  /** Whether this device is meant to hold a chunk. */
+  isOwed(id: Buffer): boolean {
+    return this.isThisKeeper && (this.#placement.ownShare.plan?.isMine(id) ?? true)
+  }
+
+  /**
+   * Returns a function that gives the keys of the other devices to wait for, before a new chunk may take the place of
+   * older ones. These devices are meant to hold it, and have not reported that they do.
+   *
+   * A device that was set aside counts too, unless it had everything. It may have edited a file without having
+   * its old chunks, and then needs them when it returns.
+   */
+  async awaitedHolders(nowMs: number): Promise<(id: Buffer) => Buffer[]> {
+    const { fencing, liveness } = this.#host.replica
+    const { ownShare, fleet, reports } = this.#placement
+    const { plan } = ownShare
+    const dependents = fleet.devices().filter((d) => {
+      const report = reports.of(hexOf(d))
+      return fencing.isAway(d.key) && report?.stage !== 'left' && (plan !== null || !this.isKeeper(d))
+    })
+    const keepers = new Map<FleetDevice, Uint16Array>()
+    for (const d of this.staying()) {
+      // Storage devices and read-only devices are never set aside.
+      const isSilent = nowMs - liveness.heardMs(d.key) >= ASIDE_AFTER_MS
+      if (!this.#isSelf(d) && this.isKeeper(d) && !isSilent) keepers.set(d, await this.#copiesByGroup([d]))
+    }
+    return (id) => {
+      const group = groupIn(plan, id)
+      const holders = plan?.holders(group).map((index) => plan.peers[index])
+      const lacking = [...keepers].flatMap(([d, held]) =>
+        !held[group] && (holders?.includes(hexOf(d)) ?? true) ? d : [],
+      )
+      return [...dependents, ...lacking].map(({ key }) => key)
+    }
   }
 
   /** The files with content that none of `devices` is known to have. */

@@ -23,6 +23,7 @@ import { isWhole, NO_PLAN, type Report } from './report.js'
 import type { Reports } from './reports.js'
 import type { Device } from '../keys/device.js'
 import type { Replica } from '../replica/replica.js'
+import { chunksOf } from '../log/ops.js'
 
 /** Limits for one turn of the event loop. */
 const SLICE_ROWS = knob('sole-copies.SLICE_ROWS', 1024)
@@ -362,7 +363,7 @@ export class SoleCopies {
         if (wait) await wait
         if (!headerIn(signed).chunks.some(isSole)) continue
         for (const op of log.ops(inc, seq))
-          if (op.type === 'content' && op.chunks.some((c) => isSole(c.id))) found.add(tree.rows.resolve(op.ino))
+          if ('ino' in op && chunksOf(op).some((c) => isSole(c.id))) found.add(tree.rows.resolve(op.ino))
       }
     }
     yield* found

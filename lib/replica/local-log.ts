@@ -315,7 +315,7 @@ export class LocalLog {
       const outcome = this.#redo(op, inos)
       const file = op.type === 'create' ? tree.get(op.ino) : undefined
       if (file) this.renumbered.emit(made, file)
-      if (outcome !== '' && op.type !== 'unlink') process.emitWarning(`cannot reapply a ${op.type} operation after recovering lost log entries (${outcome})`)
+      if (outcome !== '' && op.type !== 'unlink' && op.type !== 'repack') process.emitWarning(`cannot reapply a ${op.type} operation after recovering lost log entries (${outcome})`)
     })
     this.#ops.goOn((op) => (isOfNothing(again(op)) ? 'ENOENT' : this.#ops.submitNow(op)))
     journal.touched()
@@ -418,6 +418,6 @@ function renumber(op: Op, ino: (n: number) => number): Op {
     case 'stamp': return { ...op, ino: ino(op.ino) }
     case 'create': case 'link': case 'unlink': return { ...op, ino: ino(op.ino), parent: ino(op.parent) }
     case 'rename': return { ...op, ino: ino(op.ino), parent: ino(op.parent), newParent: ino(op.newParent), over: ino(op.over) }
-    case 'content': case 'setattr': case 'xattr': return { ...op, ino: ino(op.ino) }
+    case 'content': case 'setattr': case 'xattr': case 'repack': return { ...op, ino: ino(op.ino) }
   }
 }

@@ -1,5 +1,6 @@
 /** What the swarm needs of the device that it connects: a Drive, or what a simulator has in its place. */
 import type { Cache } from '../cache/cache.js'
+import type { PendingRepacks } from '../maintenance/repack/pending-repacks.js'
 import type { Repair } from '../maintenance/repair.js'
 import type { Clock, Timers } from '../clock.js'
 import type { ChunkSource } from '../file/fetch.js'
@@ -182,6 +183,7 @@ interface Upkeep {
   readonly factors: FactorTable
   /** Who waits for chunks to be mended. */
   readonly repair: { readonly repairProgress: Pick<Repair['repairProgress'], 'chunkFetcher'> }
+  readonly pendingRepacks?: Pick<PendingRepacks, 'isBuilding' | 'gaveUp'>
 }
 
 /** Every real reader has these. */

@@ -9,6 +9,7 @@ import { Merge } from './merge.js'
 import { linkedCopies, listCopies } from './merge/listing.js'
 import type { Content } from './merge/state.js'
 import { LAST, NO_ORDER, type Position } from './merge-order.js'
+import { applyRepack, unsettledRepacks } from './repack.js'
 import type { Outcome, Tree, TreeSealer } from './tree.js'
 
 export class OpApplier {
@@ -43,6 +44,7 @@ export class OpApplier {
 
   /** Applies an op that its device has accepted, and merges it with those that the device had not seen. */
   merge(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, position: Position): Outcome {
+    if (op.type === 'repack') return applyRepack(this.#tree, op, opId, chunkNumber, position)
     if (!isBased(op)) return this.#tree.applyNew(op, opId, chunkNumber)
     this.#state.begin(op, opId, position)
     if (op.type === 'content' && op.rules) {
@@ -55,7 +57,8 @@ export class OpApplier {
 
   /** The content of a file at an earlier version, if this device still has the undo records. */
   versionOf(inode: Inode, version: number): Content | undefined {
-    return earlierVersion(this.#tree.rows, this.order.to, inode, { version })
+    const [{ rows }, order] = [this.#tree, this.order.to]
+    return earlierVersion(rows, { ...order, repacks: unsettledRepacks(rows, order, inode.ino) }, inode, { version })
   }
 
   /**

@@ -6,6 +6,7 @@
 import type { Database } from '../store/index/database.js'
 import { ROOT_INO } from './inode.js'
 import { HISTORY_REFERENCES } from './retired.js'
+import { REPACK_REFERENCES } from './repack-table.js'
 
 export interface Finding {
   kind: 'nlink' | 'orphan' | 'cycle' | 'refs' | 'extent' | 'index' | 'chunk-missing' | 'history'
@@ -81,7 +82,7 @@ export function checkTree(db: Database): Finding[] {
     out.push({ kind: 'history', ino: r['ino']!, detail: `the history extent at offset ${r['off']} of step ${r['n']} extends past the end of its chunk` })
   }
   // Undo records refer to chunks too.
-  const named = 'SELECT chunk FROM extent UNION ALL SELECT chunk FROM history_extent WHERE len > 0'
+  const named = `SELECT chunk FROM extent UNION ALL SELECT chunk FROM history_extent WHERE len > 0 UNION ALL ${REPACK_REFERENCES}`
   for (const r of rows(`SELECT c.num, c.refs, count(e.chunk) AS n FROM chunk c LEFT JOIN (${named}) e ON e.chunk = c.num GROUP BY c.num HAVING c.refs < n OR (c.refs > n AND NOT EXISTS (SELECT 1 FROM placed))`)) {
     out.push({
       kind: 'refs', ino: 0, detail: `chunk ${r['num']} has a reference count of ${r['refs']}, but it should be ${r['n']}`,

@@ -2,6 +2,7 @@
 import type { Inode } from './inode.js'
 import { slice } from './merge/contents.js'
 import type { Appendix, Run, Snapshot, Wanted } from './merge/state.js'
+import type { Replaced } from './repack.js'
 import type { Rows } from './rows.js'
 import type { UndoRecord } from './undo-record.js'
 
@@ -11,6 +12,8 @@ const VERSION = 8
 
 export interface Records {
   recordOf(op: number): UndoRecord | undefined
+  /** Of the file, newest first. */
+  repacks: readonly Replaced[]
   /** Whether to treat an op as final. */
   hides?(op: number): boolean
 }
@@ -46,6 +49,9 @@ export function earlierVersion(rows: Rows, records: Records, inode: Inode, wante
     if (run && by && (run.isLoose || by.sees(at)))
       since.push({ op: at, len: run.len, extents: slice(sorted(extents), run.off, run.off + run.len, 0) })
     const from = at
+    // The record lists extents by their offsets, so it fits only the extents that its op has left.
+    for (const repack of records.repacks)
+      if (repack.version === at) for (const e of repack.extents) extents.set(e.off, e)
     for (const image of record.toReversed()) {
       if (image.t === 'dentry' || image.ino !== inode.ino) continue
       if (image.t === 'extent') {

@@ -17,7 +17,7 @@
  * becomes history at once.
  */
 import { knob } from '../knobs.js'
-import type { Op } from '../log/ops.js'
+import type { Op, RepackOp } from '../log/ops.js'
 import { INO_HIGH } from '../log/ops.js'
 import type { Database, Statement } from '../store/index/database.js'
 import type { ChunkTable } from '../store/chunk-table.js'
@@ -25,6 +25,7 @@ import { RetentionClock } from '../store/retention-clock.js'
 import { RecentMap } from '../util/recent-map.js'
 import { CLOCK_TOLERANCE_MS, EntryArrivals, type ArrivedEntry } from './arrivals.js'
 import { UnwrittenHistory, type HistoryRow as Row } from './history-rows.js'
+import { movedTo, replacedIn } from './repack.js'
 import type { Rows } from './rows.js'
 import { Settings } from './settings.js'
 import { StepClock, type Evidence, type Recorded } from './step-clock.js'
@@ -306,6 +307,7 @@ export class History {
     this.#arrivals.release(id)
     if (Settings.isPurge(op)) this.#purge()
     if (record.length === 0) return
+    if (op.type === 'repack') return this.#noteRepack(op, record)
     const { chunks } = this.#p
     const nowMs = this.time.read().recordedMs
     const kept = new Set<ExtentBefore>()
@@ -327,6 +329,15 @@ export class History {
     })
     // By identity: an op may come to an offset twice.
     for (const im of record) if (im.t === 'extent' && im.old && !kept.has(im.old)) chunks.ref(im.old.chunk, -1)
+  }
+
+  /** A repack gets no row. The file's last row gets the old boundaries of the extents, within the new chunk (see `withRepacks`). */
+  #noteRepack(op: RepackOp, record: UndoRecord): void {
+    const { chunks } = this.#p
+    const { ino, version, extents } = replacedIn(record)!
+    const [last, chunk] = [this.#lastOf(ino, Infinity), chunks.findByHash(op.chunk.h)]
+    if (last?.after === version) chunks.ref(chunk, this.#addExtents(last, new Map(movedTo(chunk, extents).map((e) => [e.off, e]))).length)
+    for (const old of extents) chunks.ref(old.chunk, -1)
   }
 
   #move(from: number, to: number, toMs: number): void {

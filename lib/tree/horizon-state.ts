@@ -28,6 +28,7 @@ import { LAST, type MergeOrder, type Position } from './merge-order.js'
 import type { Choice, Conflict, Extent, MergeState, Place, Replacement, Run, View, Wanted } from './merge/state.js'
 import { setMode } from './permission-changes.js'
 import type { Permissions } from './permissions.js'
+import { concatenated, unpacked, unsettledRepacks } from './repack.js'
 import type { Rows, Place as SealedPlace } from './rows.js'
 import { digestOf, extentsOf, hasSameContent, rootOf } from './seen-file.js'
 import { changed, stamp, type Outcome, type Tree, type TreeSealer } from './tree.js'
@@ -325,8 +326,14 @@ export class HorizonState implements MergeState {
     return extentsOf(this.#rows, inode, from, to)
   }
 
-  digestOf(extents: readonly Extent[]): Buffer {
-    return digestOf(this.#rows, extents)
+  hasDigest(inode: Inode, extents: readonly Extent[], digest: Buffer): boolean {
+    if (digestOf(this.#rows, extents).equals(digest)) return true
+    // A conflict copy has taken over the extents of the file that the op names.
+    const unseen = [...new Set([inode.ino, this.#subject])]
+      .flatMap((ino) => unsettledRepacks(this.#rows, this.#order.to, ino, this.#id))
+      .filter(({ op }) => !this.#position.sees(op))
+    const seen = unseen.reduce((all, repack) => unpacked(all, repack.chunk, concatenated(repack.extents)), extents)
+    return unseen.length > 0 && digestOf(this.#rows, seen).equals(digest)
   }
 
   hasSameContent(a: Inode, b: Inode, from: number): boolean {
@@ -361,7 +368,8 @@ export class HorizonState implements MergeState {
   }
 
   rewind(inode: Inode, wanted: Wanted): EarlierVersion | undefined {
-    return earlierVersion(this.#rows, { ...this.#order.to, hides: (op) => this.#hides(op) }, inode, wanted)
+    const repacks = unsettledRepacks(this.#rows, this.#order.to, inode.ino, this.#id)
+    return earlierVersion(this.#rows, { ...this.#order.to, repacks, hides: (op) => this.#hides(op) }, inode, wanted)
   }
 
   write(op: ContentOp, id: number, chunkNumber: (ref: ChunkRef) => number, isLoose?: boolean): Outcome {

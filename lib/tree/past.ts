@@ -11,6 +11,7 @@
 import type { Op } from '../log/ops.js'
 import type { Time } from '../clock.js'
 import type { History } from './history.js'
+import { noteRepack, withRepacks, type Replaced } from './repack.js'
 import type { Extent } from './rows.js'
 import type { StepClock } from './step-clock.js'
 import { notBefore, stepsOf, type ContentStep, type NameStep, type Step } from './steps.js'
@@ -39,6 +40,8 @@ export class Past {
   readonly #together = new Map<number, NameStep[]>()
   /** The inodes that have lost their last name in the tail. */
   readonly #deleted = new Set<number>()
+  /** By file. */
+  readonly #repacks = new Map<number, Replaced[]>()
   /** So many entries of it are in there. */
   #known = 0
   #revision = -1
@@ -58,6 +61,7 @@ export class Past {
       this.#tail.clear()
       this.#together.clear()
       this.#deleted.clear()
+      this.#repacks.clear()
       this.#known = 0
       this.#clock = undefined
     }
@@ -65,6 +69,10 @@ export class Past {
     for (let e = engine.unsettled(this.#known); e; e = engine.unsettled(this.#known)) {
       for (const { op, id, record } of e.ops) {
         if (record.length === 0) continue
+        if (op.type === 'repack') {
+          noteRepack(this.#repacks, record)
+          continue
+        }
         const steps = stepsOf(op, id, record, 0)
         clock.place(op, history.evidence(id, e.key), (proposedMs) => {
           let tMs = proposedMs
@@ -105,7 +113,7 @@ export class Past {
     return tail ? [...final, ...tail] : final
   }
 
-  contentsOf(ino: number): ContentStep[] { return this.stepsOf(ino).filter((s) => s.what === 'content') }
+  contentsOf(ino: number): ContentStep[] { return withRepacks(this.stepsOf(ino).filter((s) => s.what === 'content'), this.#repacks.get(ino)) }
 
   birthOf(ino: number): (Step & { what: 'birth' }) | undefined {
     return this.#p.history.birthOf(ino) ?? this.#tail.get(ino)?.find((s) => s.what === 'birth')

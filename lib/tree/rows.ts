@@ -20,6 +20,7 @@ import type { ChangeSet } from './changes.js'
 import { bound, OVERLAPPING, ReadExtents, type Extent, type ReadExtent } from './read-extents.js'
 import { Dentries, type Place } from './dentries.js'
 import { ReapedInodes } from './reaped.js'
+import { RepackTable } from './repack-table.js'
 import { RetiredFiles } from './retired.js'
 import type { Conflict, Grave, Named, Stamp, UndoRecorder } from './undo-record.js'
 import { Signal } from '../util/signal.js'
@@ -66,6 +67,7 @@ export class Rows {
   readonly #dentries: Dentries
   readonly #reaped: ReapedInodes
   readonly retired: RetiredFiles
+  readonly repacks: RepackTable
 
   readonly #db: Database
   readonly #overlap: Statement
@@ -91,6 +93,7 @@ export class Rows {
     this.#dentries = new Dentries(db)
     this.#reaped = new ReapedInodes(db, chunks)
     this.retired = new RetiredFiles(db, chunks)
+    this.repacks = new RepackTable(db, chunks)
     this.#inodes = new InodeCache(db, this.#reaped)
     this.#orphans = new Orphans(db)
     this.appended = new Appended(db, () => this.recorder)
@@ -129,6 +132,7 @@ export class Rows {
     this.#conflicts.clear()
     this.#conflictsOf.clear()
     this.appended.reload()
+    this.repacks.reload()
     for (const [ino, target] of this.#db.sql.prepare('SELECT ino,target FROM alias').raw(true).all() as [number, number][]) this.#aliases.set(ino, target)
     for (const [ino, of, op] of this.#db.sql.prepare('SELECT ino,of,op FROM conflict').raw(true).all() as [number, number, number][]) this.#noteConflict(ino, { of, op })
   }

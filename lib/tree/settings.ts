@@ -101,6 +101,14 @@ export const SETTINGS = {
       return text
     },
   },
+  repack: {
+    about: 'whether dfs frees the overwritten parts of databases and disk images, and combines the lines of logs: "on" or "off"',
+    default: 'on',
+    normal: (text) => {
+      if (text !== 'on' && text !== 'off') throw fail('USAGE', `repack expects "on" or "off", not "${text}"`)
+      return text
+    },
+  },
   git: {
     about: 'whether dfs turns conflicts in git repositories into branches, and keeps tracked files out of local folders: "on" or "off"',
     default: 'on',

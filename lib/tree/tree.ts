@@ -20,6 +20,7 @@ import { increment } from '../util/short-bytes.js'
 import { CompanionFiles } from './companion-files.js'
 import { globalIdOf, HAS_XATTRS, Inode, INO_HIGH, NEVER_LINKED, ROOT_INO, S_IFDIR, S_IFMT, WAS_APPENDED_TO } from './inode.js'
 import { mergePermissions } from './permission-changes.js'
+import { applyRepack } from './repack.js'
 import type { Rows } from './rows.js'
 import type { Grave } from './undo-record.js'
 import { Signal } from '../util/signal.js'
@@ -212,6 +213,7 @@ export class Tree {
       case 'rename': return this.#rename(op, opId, merge)
       case 'setattr': return this.#setattr(op)
       case 'content': return merge && this.rows.get(op.ino) ? merge() : this.content(op, opId, chunkNumber)
+      case 'repack': return applyRepack(this, op, opId, chunkNumber)
       case 'xattr': return this.#xattr(op)
       case 'author': return this.#author(op, opId)
       // Of devices, not of the tree.

@@ -21,11 +21,13 @@ import { knob } from '../knobs.js'
 import type { DriveEngine } from '../order/engine.js'
 import type { Database } from '../store/index/database.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { IDENTITY_XATTR } from '../tree/repack.js'
 import type { ReadExtent } from '../tree/rows.js'
 import type { Tree } from '../tree/tree.js'
 import { extentsOf } from '../tree/walk.js'
 import { RecentMap } from '../util/recent-map.js'
 import { Sqlite } from '../util/sqlite.js'
+import { encodeExtent, Fingerprint, numbers } from './content-identity.js'
 
 const NAME = Buffer.from('dfs.sha256')
 const HASH_BYTES = 32
@@ -117,14 +119,12 @@ export class ContentHashes {
     return hash
   }
 
-  /**
-   * Runs `rewrite`, which moves the same content to other chunks, and preserves the hash unless a program keeps
-   * writing.
-   */
-  async across(inode: Inode, rewrite: () => Promise<void>): Promise<void> {
-    const hash = await this.#settled(inode)
-    await rewrite()
-    if (hash && !(await this.#settled(inode))) await this.compute(inode).catch(unlessBusy)
+  /** The digest that a repack has to preserve, and the present fingerprint. Undefined if the file keeps changing. */
+  identityOf(inode: Inode): Promise<{ digest: Buffer; fingerprint: Fingerprint } | undefined> {
+    return this.#steady(inode, async () => {
+      const fingerprint = new Fingerprint(inode.size)
+      return { fingerprint, digest: await this.#digestExtents(inode, fingerprint) }
+    }).catch(unlessBusy)
   }
 
   /** Yields the files that have a name and whose current content has this hash. */
@@ -241,15 +241,18 @@ export class ContentHashes {
   }
 
   /** Digests the file's size and extents. Adjacent parts of an extent that was split count as one extent. */
-  async #digestExtents(inode: Inode): Promise<Buffer> {
+  async #digestExtents(inode: Inode, fingerprint?: Fingerprint): Promise<Buffer> {
+    const identity = this.#p.tree.getXattr(inode, IDENTITY_XATTR)
+    if (identity) fingerprint ??= new Fingerprint(inode.size)
     const hasher = new blake.Blake3Hasher()
     const pause = slicer()
     let last: Pick<ReadExtent, 'off' | 'len' | 'coff' | 'chunk' | 'h'> | undefined
     const add = (): void => {
-      if (last) hasher.update(Buffer.concat([numbers(last.off, last.len, last.coff), last.h]))
+      if (last) hasher.update(encodeExtent(last))
     }
     hasher.update(numbers(inode.size))
     for await (const { off, len, coff, chunk, h } of extentsOf(this.#p.tree, inode)) {
+      fingerprint?.toggle({ off, len, coff, h })
       if (last?.chunk === chunk && last.off + last.len === off && last.coff + last.len === coff) last.len += len
       else {
         add()
@@ -259,7 +262,7 @@ export class ContentHashes {
       if (wait) await wait
     }
     add()
-    return hasher.digestBuffer()
+    return (identity && fingerprint?.digestIn(identity)) ?? hasher.digestBuffer()
   }
 
   // --- the index --------------------------------------------------------------
@@ -332,11 +335,4 @@ export class ContentHashes {
 
 function unlessBusy(error: unknown): undefined {
   if (!isDfsError(error, 'EBUSY')) throw error
-}
-
-/** Encodes each value in 8 bytes. */
-function numbers(...values: number[]): Buffer {
-  const bytes = Buffer.alloc(values.length * 8)
-  values.forEach((value, i) => bytes.writeBigUInt64LE(BigInt(value), i * 8))
-  return bytes
 }

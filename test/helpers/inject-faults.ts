@@ -34,6 +34,10 @@ const PLACES: Record<string, [string, string, string, ((args: unknown[]) => bool
   'superseded-copies': ['lib/vfs/superseded/name-changes', 'NameChanges', 'readEntry'],
   alerts: ['lib/alerts/mass-changes', 'MassChanges', 'received'],
   mailboxes: ['lib/mailbox/contents', 'Contents', 'survey'],
+  'repack-stored': ['lib/swarm/chunks/received-chunks', 'Arrivals', 'keep'],
+  'repack-applied': ['lib/tree/repack-table', 'RepackTable', 'add'],
+  'repack-built': ['lib/maintenance/repack/chunk-builder', 'ChunkBuilder', 'sealAs'],
+  'repack-released': ['lib/tree/repack-table', 'RepackTable', 'remove'],
   reopen: ['lib/drive', 'Drive', 'reopen'],
 }
 
@@ -42,6 +46,10 @@ function failAt(place: string): void {
   if (how === 'throw') throw new RangeError('a bug with secret-name.txt\n    at secret-name.txt')
   if (how === 'disk') throw Object.assign(new Error('i/o error'), { code: 'EIO', syscall: 'write' })
   if (how === 'crash') process.kill(process.pid, 'SIGSEGV')
+  if (how === 'kill-once') {
+    fs.rmSync(join(process.env.TEST_FAULTS!, place))
+    process.kill(process.pid, 'SIGKILL')
+  }
   if (how === 'loop') spin(Infinity)
   if (how === 'work') spin(6000)
   if (how === 'deadlock') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)

@@ -4,6 +4,8 @@ import { checkSchedules, enumerate, FAMILIES } from '../helpers/convergence/exha
 import { RELEASED_FAULTS } from '../helpers/convergence/faults.js'
 import { failureOf, parse, playing } from '../helpers/convergence/play.js'
 import { checkSeed, scriptOf } from '../helpers/convergence/random.js'
+import { visibleFiles } from '../helpers/convergence/repacks.js'
+import { Programs } from '../helpers/device.js'
 import { IS_LONG } from '../helpers/long.js'
 
 /** Three devices play a script, and the second finalizes all that it can. Returns what the first one ends with. */
@@ -43,6 +45,29 @@ test('random scripts converge', (t) => {
       undefined,
       `seed ${seed}`,
     )
+})
+
+test('programs see the same files with and without repacks', (t) => {
+  const on = (device: number, calls: string) => parse(`${calls}, pull ${3 - device}`).map((call) => `${device} ${call}`)
+  const edits = 'repack f, repack f 2, patch f, download f, rm f, mv f g, restart'
+  const cases = {
+    repacks: [...on(1, edits), ...on(2, edits)],
+    'repacked-logs': [...on(1, 'append f, patch f, shorten f, rm f'), ...on(2, 'repack f, repack f 2, restart')],
+  }
+  for (const [name, steps] of Object.entries(cases)) {
+    const filesAfter = (script: string[]): string =>
+      playing([{}, {}], (play) => {
+        for (const step of [...parse(FAMILIES[name].start), '1 sync', ...script]) play.step(step)
+        play.meet()
+        return visibleFiles(play.devices[0]).join('\n')
+      })
+    const random = new Programs(1)
+    const scripts = Array.from({ length: IS_LONG ? 5000 : 150 }, () =>
+      Array.from({ length: 8 }, () => random.pick(steps)),
+    )
+    const without = (script: string[]) => script.map((step) => step.replace('repack f', 'repack nothing'))
+    t.alike(scripts.filter((script) => filesAfter(script) !== filesAfter(without(script))).slice(0, 3), [], name)
+  }
 })
 
 test('an unrelated late entry undoes no ordinary work', (t) => {

@@ -19,7 +19,7 @@ test(`seeds 1 to ${SEEDS}: whoever drops, lets go of or releases a chunk, nothin
     const { counts } = await runRace(seed, { hasAutoHistory: seed > 8 && seed <= SEEDS })
     for (const [what, n] of Object.entries(counts)) total[what] = (total[what] ?? 0) + n
   }
-  for (const what of ['chunk dropped', 'chunk let go', 'chunk released', 'restored', 'copy', 'crash', 'open', 'setting']) t.ok((total[what] ?? 0) > 0, `${what}: ${total[what]}`)
+  for (const what of ['chunk dropped', 'chunk let go', 'chunk released', 'repacked', 'restored', 'copy', 'crash', 'open', 'setting']) t.ok((total[what] ?? 0) > 0, `${what}: ${total[what]}`)
 })
 
 test('a seed replays exactly', async (t) => {

@@ -61,9 +61,9 @@ async function compare(t: Assert, family: Family, day: number): Promise<void> {
 test('a drive that is used for years keeps its files', LIMIT, async (t) => {
   const family = await Family.start(t)
   await setUp(family.desk)
+  await family.settle()
   let [visits, visitDay] = [0, ABSENCES[0]]
   for (let day = 1; day <= days; day++) {
-    await family.settle()
     await live(day % 7 < 5 ? family.desk : family.laptop, day)
     await family.settle()
     await family.desk.drive.runBackup('usb')
@@ -73,6 +73,7 @@ test('a drive that is used for years keeps its files', LIMIT, async (t) => {
       await family.visitAttic()
       visitDay += ABSENCES[++visits % ABSENCES.length]
     }
+    if (day % 30 === 0) t.comment(`day ${day}, after ${Math.round(process.uptime())} s`)
     if (day % every === 0 || day === days) await compare(t, family, day)
   }
 })

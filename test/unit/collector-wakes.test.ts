@@ -61,7 +61,7 @@ test('once nobody has written for long, segments that are mostly alive are copie
       return () => {}
     },
   }
-  const { db, tree, chunks, store, space, journal, flusher, reader, files, pool, posix, contentHashes, replica } = drive
+  const { db, tree, chunks, store, space, journal, flusher, reader, files, pool, posix, replica } = drive
   const collector = new Collector({
     tasks: drive.tasks,
     db,
@@ -75,7 +75,6 @@ test('once nobody has written for long, segments that are mostly alive are copie
     files,
     pool,
     posix,
-    contentHashes,
     replica,
     timers,
   })

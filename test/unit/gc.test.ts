@@ -2,11 +2,7 @@
 import test from 'brittle'
 import { createHash, randomFillSync } from 'node:crypto'
 import { Drive } from '../../lib/drive.js'
-import { compactFile } from '../../lib/maintenance/defragment.js'
-import { Collector } from '../../lib/maintenance/gc.js'
-import { systemTimers } from '../../lib/clock.js'
 import type { FileHandle } from '../../lib/api.js'
-import { random } from '../helpers/tree.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 const MIB = 1 << 20
@@ -174,81 +170,6 @@ test('content that fsync left in the index goes into segments', async (t) => {
   await drive.gc()
   t.is((await drive.status()).chunks.inline, 0)
   t.is(await digest(drive, '/log'), before)
-  await clean(t, drive)
-})
-
-test('a file in many small extents is cut anew, with its times as they were', async (t) => {
-  const drive = await openDrive(t)
-  const rand = random(1)
-  const f = await drive.open('/db', 'w')
-  await fill(f, 8)
-  await f.sync()
-  for (let i = 0; i < 1500; i++) await f.write(Math.floor(rand() * 2000) * 4096, randomFillSync(Buffer.alloc(4096)))
-  await f.sync()
-  const stat = await f.stat()
-  const inode = drive.tree.get(stat.ino)!
-  const count = () => drive.tree.rows.extents(stat.ino, 0, Infinity, 1e6).length
-  const scattered = count()
-  const before = await digest(drive, '/db')
-  await compactFile(drive, inode)
-  t.ok(count() < scattered / 10, `${scattered} extents became ${count()}`)
-  t.is(await digest(drive, '/db'), before)
-  t.is((await f.stat()).mtimeMs, stat.mtimeMs)
-  await f.close()
-  await clean(t, drive)
-})
-
-test('defragmenting in the background gives way to a program, and goes on when it is quiet again', async (t) => {
-  const drive = await openDrive(t)
-  await drive.collector.stop()
-  let nowMs = 0
-  let look = () => {}
-  const timers = { ...systemTimers, nowMs: () => nowMs, every: (_ms: number, run: () => void) => { look = run; return () => {} } }
-  const collector = new Collector(new Proxy(drive, { get: (of, name) => (name === 'timers' ? timers : Reflect.get(of, name)) }))
-  collector.start()
-  const quiet = () => {
-    nowMs += 6000
-    look()
-    return collector.spill()
-  }
-  const f = await drive.open('/db', 'w')
-  await fill(f, 12)
-  await f.sync()
-  for (let at = 0; at < 12 * MIB; at += 16_384) await f.write(at, randomFillSync(Buffer.alloc(4096)))
-  await f.sync()
-  const { ino } = await f.stat()
-  await f.close()
-  const scattered = () => [0, 4, 8].map((mib) => drive.tree.rows.extents(ino, mib * MIB, (mib + 4) * MIB).length > 400)
-  const rewrite = drive.flusher.rewrite.bind(drive.flusher)
-  drive.flusher.rewrite = async (...args) => {
-    drive.flusher.rewrite = rewrite
-    await drive.mkdir('/meanwhile')
-    return rewrite(...args)
-  }
-  await quiet()
-  await quiet()
-  t.alike(scattered(), [false, true, true])
-  await quiet()
-  t.alike(scattered(), [false, false, false])
-  await clean(t, drive)
-})
-
-test('a write during compaction wins', async (t) => {
-  const drive = await openDrive(t)
-  const f = await drive.open('/db', 'w')
-  await fill(f, 4)
-  await f.sync()
-  for (let i = 0; i < 300; i++) await f.write(i * 8192, randomFillSync(Buffer.alloc(4096)))
-  await f.sync()
-  const { ino } = await f.stat()
-  const compacting = compactFile(drive, drive.tree.get(ino)!)
-  const mine = Buffer.alloc(5000, 'mine')
-  await f.write(100_000, mine)
-  await compacting
-  t.alike(await f.read(100_000, 5000), mine)
-  await f.sync()
-  t.alike(await f.read(100_000, 5000), mine)
-  await f.close()
   await clean(t, drive)
 })
 

@@ -137,6 +137,14 @@ const OPS: Record<Op['type'], fc.Arbitrary<object>> = {
   }),
   end: fc.record({ session: fc.nat() }),
   block: fc.record({ bytes }),
+  repack: fc.record({
+    ino,
+    from: number,
+    to: number,
+    digest: fc.constant(Buffer.alloc(16, 1)),
+    chunk: fc.record({ id: fc.constant(Buffer.alloc(32, 2)), h: fc.constant(Buffer.alloc(32, 3)), len: number }),
+    identity: bytes,
+  }),
   stamp: fc.record({ ino, version: ino, stamp: fc.constant(Buffer.alloc(32, 6)) }),
   record: fc.record({
     action: fc.constantFrom('create', 'append', 'delete'),

@@ -241,7 +241,7 @@ function subjectsOf(op: Op): number[] {
 
 function ownSubjectsOf(op: Op): number[] {
   switch (op.type) {
-    case 'create': case 'link': case 'unlink': case 'setattr': case 'content': case 'xattr': return [op.ino]
+    case 'create': case 'link': case 'unlink': case 'setattr': case 'content': case 'xattr': case 'repack': return [op.ino]
     case 'rename': return op.over === 0 ? [op.ino] : [op.ino, op.over]
     case 'author': case 'aside': case 'call': case 'lock': case 'end': case 'block': case 'stamp': case 'record': return []
   }

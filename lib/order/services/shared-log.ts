@@ -11,7 +11,7 @@ import { isDfsError } from '../../errors.js'
 import { knob } from '../../knobs.js'
 import { encodeHeader, entryAad, hashOf } from '../../log/entry.js'
 import type { Head, Log } from '../../log/log.js'
-import { encodeOp, type ChunkRef, type InodeCodec, type LocalChunk, type Op } from '../../log/ops.js'
+import { chunksOf, encodeOp, type ChunkRef, type InodeCodec, type LocalChunk, type Op } from '../../log/ops.js'
 import type { CallKeys } from '../quorum/call-keys.js'
 import { decodeCall, parseName, type Call, type CallName, type SessionTable } from '../quorum/call.js'
 import type { QuorumEngine } from '../quorum/engine.js'
@@ -205,7 +205,7 @@ export class SharedLog implements Follower {
       opCount: ops.length,
       incarnations: table.map((i) => log.incarnationId(i)),
       context: [],
-      chunks: call.ops.flatMap((op) => (op.type === 'content' ? op.chunks.map((c) => c.id) : [])),
+      chunks: call.ops.flatMap((op) => chunksOf(op).map((c) => c.id)),
       opsHash: hashOf(sealed),
     })
     const signed = Buffer.concat([header, signEntry(header, this.#identity.secretKey)])

@@ -37,6 +37,7 @@ export const FEATURES = {
   'merge-3': 'the merge rules of release 1.1',
   history: 'purging the history',
   snapshots: 'creating snapshots',
+  repack: 'freeing the overwritten parts of files',
   removal: 'removing devices',
   /** Never begins: the first membership record of version 2 takes its place (record-upgrade.ts). */
   grants: 'removals that hold against a modified dfs',
@@ -65,6 +66,7 @@ export const KNOWN = Object.keys(FEATURES) as Feature[]
 const ON_DEMAND: readonly Feature[] = [
   'history',
   'snapshots',
+  'repack',
   'removal',
   'grants',
   'checkpoints',

@@ -76,6 +76,8 @@ export const TABLES: Table[] = [
     name: 'dropped_hash', columns: ['inc', 'seq', 'hash'],
     query: `SELECT inc,seq,hash FROM dropped_hash UNION ALL SELECT l.inc,l.seq,substr(l.hash,1,${SHORT_HASH_BYTES}) FROM log l WHERE l.seq < ifnull(${LOG_FROM}, l.seq + 1)`,
   },
+  { name: 'repack', columns: ['n', 'op', 'ino', 'chunk'], query: 'SELECT n,op,ino,chunk FROM repack' },
+  { name: 'repack_source', columns: ['n', 'off', 'len', 'chunk', 'coff'], query: 'SELECT n,off,len,chunk,coff FROM repack_source' },
 ]
 
 /** Rows that are read in one turn of the loop: some milliseconds. */
@@ -183,6 +185,8 @@ const NONSENSE: [what: string, query: string][] = [
   ['a history record is malformed', "SELECT 1 FROM history WHERE n < 1 OR what NOT IN (0, 1, 2) OR how NOT IN (0, 1, 2, 3, 4) OR typeof(t) != 'integer' OR typeof(since) != 'integer' OR typeof(size) != 'integer' OR size < 0 OR typeof(mtime) != 'integer' OR typeof(mtime_ns) != 'integer' OR typeof(was) != 'integer' OR (what = 2 AND (typeof(key) != 'blob' OR length(key) != 16 OR typeof(name) != 'blob'))"],
   ['the start of the history is invalid', "SELECT 1 FROM meta WHERE key IN ('history_on', 'history_first', 'history_from') AND typeof(value) NOT IN ('integer', 'real')"],
   ['an extent is malformed or refers to missing data', "SELECT 1 FROM extent e WHERE NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = e.chunk) OR NOT EXISTS (SELECT 1 FROM inode i WHERE i.ino = e.ino)"],
+  ['a repack is malformed or refers to missing data', "SELECT 1 FROM repack r WHERE typeof(op) != 'integer' OR typeof(ino) != 'integer' OR NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = r.chunk)"],
+  ['a source of a repack is malformed or refers to missing data', "SELECT 1 FROM repack_source s WHERE typeof(off) != 'integer' OR typeof(len) != 'integer' OR typeof(coff) != 'integer' OR off < 0 OR len < 1 OR coff < 0 OR NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = s.chunk) OR NOT EXISTS (SELECT 1 FROM repack r WHERE r.n = s.n)"],
   ['an append record is malformed', "SELECT 1 FROM appended WHERE typeof(op) != 'integer' OR typeof(off) != 'integer' OR typeof(len) != 'integer' OR typeof(root) != 'integer' OR off < 0 OR len < 1 OR root < 0"],
   ['a chunk record is malformed', "SELECT 1 FROM chunk WHERE typeof(id) != 'blob' OR length(id) != 32 OR typeof(h) != 'blob' OR length(h) != 32 OR typeof(len) != 'integer' OR len < 1"],
   ['the hash of a dropped entry is malformed', `SELECT 1 FROM dropped_hash WHERE typeof(seq) != 'integer' OR seq < 1 OR typeof(hash) != 'blob' OR length(hash) != ${SHORT_HASH_BYTES}`],

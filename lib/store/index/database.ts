@@ -140,6 +140,13 @@ CREATE TABLE IF NOT EXISTS record(file INTEGER NOT NULL, n INTEGER NOT NULL, op 
 CREATE INDEX IF NOT EXISTS record_op ON record(op);
 `
 
+/** Empty until the feature `repack` has begun (lib/tree/repack-table.ts). */
+const REPACKS = `
+CREATE TABLE IF NOT EXISTS repack(n INTEGER PRIMARY KEY, op INTEGER NOT NULL, ino INTEGER NOT NULL, chunk INTEGER NOT NULL);
+CREATE TABLE IF NOT EXISTS repack_source(n INTEGER NOT NULL, off INTEGER NOT NULL, len INTEGER NOT NULL, chunk INTEGER NOT NULL,
+  coff INTEGER NOT NULL, PRIMARY KEY(n, off)) WITHOUT ROWID;
+`
+
 /** Finds the names of an inode. Older versions keep it up to date without knowing it, so it needs no new version. */
 const NAMES_BY_INODE = 'CREATE INDEX IF NOT EXISTS dentry_ino ON dentry(ino)'
 
@@ -223,6 +230,7 @@ export class Database {
       db.#openWal()
       if (version < INDEX_VERSION || !hasTable(sql, 'retired')) db.#upgrade(version, row.value - version)
       db.#add(CHAIN)
+      db.#add(REPACKS)
       db.#add(NAMES_BY_INODE)
       return db
     } catch (e) {
@@ -408,6 +416,7 @@ function fill(sql: Db): void {
   sql.exec(APPENDED)
   sql.exec(SPARE)
   sql.exec(CHAIN)
+  sql.exec(REPACKS)
   sql.exec(NAMES_BY_INODE)
   sql.prepare('INSERT INTO meta VALUES (?, ?)').run('index_version', INDEX_VERSION)
   sql.exec('COMMIT')

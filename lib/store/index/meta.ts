@@ -42,6 +42,8 @@ export interface Meta {
   base_key: number
   /** A version vector. The entries up to it are final, even if the table `placed` still has some of them. */
   settling_to: Buffer
+  /** When all files were last searched for ranges to repack. */
+  repack_scanned_ms: number
   /** The end of this device's log when the drive was first shared. */
   shared_seq: number
   /** 1: the store was restored to a state from before the drive was shared. */

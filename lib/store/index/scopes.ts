@@ -55,7 +55,7 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
     'checked_anew_at',
   ),
   ...all('index', 'anew', 'another', 'formerly', 'trusts_removed', 'from_rejoin', 'snapshot_view'),
-  ...all('index', 'git_tips', 'git_indexes', 'comparisons', 'repair_from', 'settling_to'),
+  ...all('index', 'git_tips', 'git_indexes', 'comparisons', 'repair_from', 'settling_to', 'repack_scanned_ms'),
 }
 
 /** lib/replica/snapshot/tables.ts sends the `drive` tables, and lib/join/resync.ts carries the `device` tables. */
@@ -63,6 +63,7 @@ export const TABLE_SCOPE = {
   ...all('drive', 'incarnation', 'inode', 'dentry', 'extent', 'xattr', 'symlink', 'orphan', 'alias', 'conflict'),
   ...all('drive', 'author', 'placed', 'seen', 'appended', 'log', 'log_head', 'dropped_hash', 'device', 'aside'),
   ...all('drive', 'history', 'history_extent', 'block', 'block_place', 'stamp', 'record_file', 'record'),
+  ...all('drive', 'repack', 'repack_source'),
   // These two are mixed: the locations of chunks belong to the device, and each key has its own scope.
   ...all('drive', 'chunk', 'meta'),
 

@@ -64,6 +64,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   readonly answered = new Signal<[peer: Peer, ids: Buffer[], isHeld: boolean]>()
   readonly #drive: SwarmHost
   readonly #stopHearing: () => void
+  readonly #stopBuilding: (() => void) | undefined
   readonly #stopReviving: () => void
   readonly #stopFetching: (() => void) | undefined
   readonly #links: ChunkLinks
@@ -135,6 +136,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     })
     if (drive.cache) drive.cache.holders = this
     this.#stopFetching = drive.ownShare?.moreToFetch.on(() => this.moreMissing())
+    this.#stopBuilding = drive.pendingRepacks?.gaveUp.on(() => this.moreMissing())
     // The signal comes in the middle of a commit.
     this.#stopReviving = drive.chunks.spare.revived.on(() => drive.timers.soon(() => { if (!this.#isClosed) this.moreMissing() }))
     if (drive.repair) drive.repair.repairProgress.chunkFetcher = this
@@ -183,14 +185,16 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   #nextMissing(limit: number): WantedChunk[] {
     for (;;) {
       const missing = this.#missing.next(limit)
-      const due = missing.filter(({ id }) => !this.#crowd.spreading.has(id) && !this.#storing.has(keyOf(id)))
+      const due = missing.filter(({ id }) => !this.#crowd.spreading.has(id) && !this.#isComing(id))
       if (due.length > 0 || missing.length === 0) return due
     }
   }
 
+  #isComing(id: Buffer): boolean { return this.#storing.has(keyOf(id)) || this.#drive.pendingRepacks?.isBuilding(id) === true }
+
   /** It should be here, and is not. */
   #isLacking(id: Buffer): boolean {
-    if (this.#storing.has(keyOf(id))) return false
+    if (this.#isComing(id)) return false
     const { chunks, cache, ownShare } = this.#drive
     const num = chunks.findById(id)
     if (num === 0 || chunks.placeOf(num)?.seg !== ELSEWHERE) return false
@@ -284,6 +288,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
       const call = a.ops[0]
       const author = (call?.type === 'call' ? call.device : log.deviceOf(a.inc)).toString('hex')
       for (const op of a.ops) {
+        if (op.type === 'repack') this.#known.add(author, op.chunk.id)
         if (op.type !== 'content') continue
         if (op.chunks.length > 0 && !named.has(author)) named.set(author, [])
         const fileBytes = op.appends ? Infinity : this.#passing.isSmallForGit(op) ? 0 : op.size
@@ -384,6 +389,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#stopHearing()
     this.#stopFetching?.()
     this.#stopReviving()
+    this.#stopBuilding?.()
     if (this.#drive.cache?.holders === this) this.#drive.cache.holders = null
     if (this.#drive.repair?.repairProgress.chunkFetcher === this) this.#drive.repair.repairProgress.chunkFetcher = null
     for (const waiters of this.#waiters.values()) for (const w of waiters) w.reject(fail('EIO', 'the drive is being closed'))

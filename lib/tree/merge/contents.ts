@@ -38,7 +38,7 @@ export function endsAs(state: MergeState, inode: MergeInode, parts: Split, file:
   if (!file.appended) return true
   const start = digestStart(file.appended.from)
   const extents = [...state.extents(inode, start, parts.from), ...slice(parts.seen.extents, start, file.size)]
-  return state.digestOf(extents).equals(file.appended.digest)
+  return state.hasDigest(inode, extents, file.appended.digest)
 }
 
 export function split(state: MergeState, inode: MergeInode, view: View): Split {

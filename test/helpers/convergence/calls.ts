@@ -9,6 +9,7 @@ import { isConflictName } from '../../../lib/tree/conflict-name.js'
 import { NEVER_LINKED, ROOT_INO, S_IFDIR, S_IFREG, type Inode } from '../../../lib/tree/inode.js'
 import { opsIntroducing } from '../../../lib/tree/introduce.js'
 import type { Device } from './device.js'
+import { repackOf } from './repacks.js'
 
 const LINE_BYTES = 10
 
@@ -116,6 +117,16 @@ export const CALLS: Record<string, Call> = {
   /** Appends something other than lines. */
   download: writing((size) => ({ size: size + LINE_BYTES, pieces: lineAt(size), isRaw: true })),
   empty: writing(() => ({ cut: 0, size: 0, chunks: [], pieces: [] })),
+  /** Cuts off the last line. */
+  shorten: writing((size) => {
+    const cut = Math.max(0, size - LINE_BYTES)
+    return { cut, size: cut, chunks: [], pieces: [] }
+  }),
+  /** Repacks the first extents, up to the given number. */
+  repack(d, file, count) {
+    const op = repackOf(d, find(d, file).inode, Number(count))
+    return !!op && submit(d, op)
+  },
   mv: renaming(false),
   swap: renaming(true),
   rm(d, file) {

@@ -42,6 +42,14 @@ export const FAMILIES: Record<string, Family> = {
     start: `${FILE}, 1 sync, 1 write f 2, 2 write f 3`,
     calls: 'chmod f 0o600, chmod f 0o755, write f, mv 0 g, chmod 0 0o644',
   },
+  repacks: {
+    start: `${FILE} &, 1 download f &, 1 download f`,
+    calls: 'repack f, patch f, shorten f, rm f, mv f g',
+  },
+  'repacked-logs': {
+    start: '1 create f &, 1 append f &, 1 append f &, 1 append f',
+    calls: 'repack f 2, append f, patch f, shorten f, rm f',
+  },
   folders: { start: '1 mkdir d &, 1 mkdir e', calls: 'mkdir d, rm d, create d/f, rm d/f, mv d e/d, mv e d/e' },
 }
 

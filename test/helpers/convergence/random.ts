@@ -18,6 +18,7 @@ const PROGRAMS = [
   'mv F f~, create F, write F T',
   'mv F f~, create F, write F T, rm f~',
   'mv f f.1, create f, append f T',
+  'append F T, repack F, download F T, repack F 2, shorten F',
   'create g, write g 1, rm g',
   'rm f~, ln F f~, create tmp, write tmp T, mv tmp F',
   'tmpfile, append @ T, setxattr @ T, ln @ tmp, mv tmp F',

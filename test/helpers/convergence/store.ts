@@ -19,7 +19,7 @@ const ROWS = `SELECT key, name, concat_ws(' ', 'in', ${id('d.parent')}, 'by', ${
     mode, nlink, size, bytes, flags, mtime, ctime, ${id('i.parent')}, 'version', ${id('version')},
     (SELECT 'copy of ' || ${id('c."of"')} || ' by ' || ${id('c.op')} FROM conflict c WHERE c.ino = i.ino),
     (SELECT group_concat(hex(x.key) || length(value)) FROM xattr x WHERE x.ino = i.ino),
-    (SELECT group_concat(e.off || '+' || e.len || '=' || hex(substr(h, 1, 1)) || '@' || coff)
+    (SELECT group_concat(e.off || '+' || e.len || '=' || hex(substr(h, 1, 2)) || '@' || coff)
       FROM extent e JOIN chunk ON num = e.chunk WHERE e.ino = i.ino))
   FROM inode i LEFT JOIN dentry d USING (ino) WHERE nlink > 0`
 
@@ -67,6 +67,8 @@ export class Store {
   /** The chunks stay, so that their numbers differ between devices. */
   release(): void {
     const { sql } = this.db
+    // A released build has no repacks.
+    for (const repack of this.rows.repacks?.all() ?? []) this.rows.repacks.remove(repack)
     this.rows.flush()
     for (const table of TABLES) sql.prepare(`DELETE FROM ${table}`).run()
     sql.prepare('UPDATE chunk SET refs = 0 WHERE refs != 0').run()

@@ -4,6 +4,7 @@ import { Past } from '../../../lib/tree/past.js'
 import { decodeUndo } from '../../../lib/tree/undo-record.js'
 import { namesThen } from '../../helpers/past.js'
 import type { SimDevice } from './device.js'
+import { REPACK_REFERENCES } from '../../../lib/tree/repack-table.js'
 
 /** References are what the tree, the history and undo records hold, each to one; and every moment that is known can be told. */
 export function keptFindings(d: SimDevice, moments: number[]): string[] {
@@ -24,7 +25,7 @@ export function keptFindings(d: SimDevice, moments: number[]): string[] {
 function wrongRefs({ s: { db } }: SimDevice): string[] {
   const held = new Map<number, number>()
   const hold = (chunk: number) => held.set(chunk, (held.get(chunk) ?? 0) + 1)
-  for (const { chunk } of db.sql.prepare('SELECT chunk FROM extent UNION ALL SELECT chunk FROM history_extent WHERE len > 0').all() as { chunk: number }[]) hold(chunk)
+  for (const { chunk } of db.sql.prepare(`SELECT chunk FROM extent UNION ALL SELECT chunk FROM history_extent WHERE len > 0 UNION ALL ${REPACK_REFERENCES}`).all() as { chunk: number }[]) hold(chunk)
   for (const { undo } of db.sql.prepare('SELECT undo FROM placed').all() as { undo: Buffer }[]) {
     for (const record of decodeUndo(undo)) for (const im of record) if (im.t === 'extent' && im.old) hold(im.old.chunk)
   }

@@ -66,6 +66,10 @@ export class RacePrograms {
       world.count(what)
       if (world.isVerbose) world.trace(`${d.name} ${what} ${path}`)
     }
+    if (kind < 0.06 && drive.settings.get('repack') !== 'off') {
+      told('scatter')
+      return this.#scatter(drive, path)
+    }
     if (kind < 0.3) {
       told('write')
       return this.#write(drive, path)
@@ -114,6 +118,15 @@ export class RacePrograms {
     await h.write(isAdded && size < 60_000 ? size : 0, this.#body(drive))
     if (world.chance(0.1)) await h.sync()
     await h.close()
+  }
+
+  /** Leaves a file in enough extents to be worth repacking, and runs `dfs gc`. */
+  async #scatter(drive: SimDrive, path: string): Promise<void> {
+    const h = await drive.open(path, 'r+')
+    for (let at = 0; at < 640; at += 40) await h.write(at, Buffer.alloc(10, this.#world.pick(['p', 'q'])))
+    await h.sync()
+    await h.close()
+    await drive.collect(true)
   }
 
   /** Mostly what is on its way out. */

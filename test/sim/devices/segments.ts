@@ -116,9 +116,10 @@ export class SimSegments {
     throw new Error('there is no such chunk')
   }
 
-  read(segment: number, offset: number, length: number): Promise<Buffer> {
-    const sealed = this.at(segment, offset)
-    return sealed?.length === length ? Promise.resolve(Buffer.from(sealed)) : Promise.reject(new Error('there is no such chunk'))
+  async read(segment: number, offset: number, length: number): Promise<Buffer> {
+    const out = Buffer.alloc(length)
+    this.readSync(segment, offset, length, out)
+    return out
   }
 }
 

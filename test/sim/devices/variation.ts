@@ -42,6 +42,7 @@ type Drawn = Exclude<SettingName, 'git' | 'pause-allowance' | 'late-files'>
 const VALUES: Record<Drawn, string[]> = {
   retention: ['auto', 'auto', '0', '3s', '20s', '30d'],
   locks: ['connected', 'local'],
+  repack: ['on', 'on', 'on', 'off'],
   prefetch: ['on', 'off'],
   links: ['few', 'all'],
   'repair-rate': ['unlimited', '64K'],

@@ -22,6 +22,7 @@ export class SimDrive extends UpkeepApi {
     this.#of = device
     const unlinked = this.files.unlinked.bind(this.files)
     this.files.unlinked = () => this.#noted([...unlinked()]).values()
+    parts.tree.rows.repacks.added.on(() => device.world.count('repacked'))
     parts.notices.on((text) => {
       device.world.trace(`${device.name} notices: ${text}`)
       if (text.includes('failed to prove')) device.world.broken(device, new Error(text))
@@ -54,7 +55,7 @@ export class SimDrive extends UpkeepApi {
   /** What is past the retention goes, and what nothing names: as `dfs gc`, or (`isFull` false) as room is made in a cache. */
   async collect(isFull: boolean): Promise<void> {
     await this.retention.sweep()
-    if (isFull) await this.collector.run()
+    if (isFull) await this.repacker.run(() => this.collector.run())
     else await this.collector.shrink()
   }
 }

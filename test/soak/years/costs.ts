@@ -16,11 +16,13 @@ export type Costs = Record<string, number>
 export async function costsOf(t: Assert, family: Family, idleSeconds: number): Promise<Costs> {
   const { drive } = family.desk
   await family.visitAttic()
-  await drive.gc(undefined, { keepHistory: true })
+  // Unlike `dfs gc`, this does not repack, so the figures show what the drive has done by itself.
+  await drive.collector.run()
   await until('the storage device has collected its garbage', () =>
     family.box.drive.gc(undefined, { keepHistory: true }),
   )
-  const [{ disk, history, chunks }, box] = [await drive.status(), await family.box.drive.status()]
+  const [{ disk, history }, box] = [await drive.status(), await family.box.drive.status()]
+  const count = (query: string): number => drive.db.sql.prepare(query).pluck().get() as number
   const spareBytes = drive.chunks.spare.totals.bytes
   await drive.runBackup('usb')
   return {
@@ -28,7 +30,9 @@ export async function costsOf(t: Assert, family: Family, idleSeconds: number): P
     'history, MiB': (history?.bytes ?? 0) / MIB,
     'storage device, MiB': box.disk.segments / MIB,
     'index, MiB': disk.index / MIB,
-    chunks: chunks.here,
+    'log entries in the index, MiB': count('SELECT total(bytes) FROM log_head') / MIB,
+    'chunks in use': count('SELECT count(*) FROM chunk WHERE refs > past'),
+    extents: count('SELECT count(*) FROM extent'),
     ...(await backupCosts(t, family)),
     'traffic for one line, KiB': (await idleTraffic(family, idleSeconds)) / 1024,
     ...(await newcomerCosts(family)),

@@ -7,6 +7,7 @@ import type { StoragePeer } from '../../../lib/storage-peer/storage-peer.js'
 import { DAY_MS, FolderTarget, MovableClock } from '../../helpers/backups.js'
 import { mountpoint } from '../../helpers/memmount.js'
 import { MountedDevice } from '../../helpers/mounted-devices.js'
+import { hurry, released } from '../../helpers/repacking.js'
 import { scratchDir } from '../../helpers/scratch.js'
 import { settled } from '../../helpers/settled.js'
 import { Device, LOCAL, storing } from '../../helpers/storing.js'
@@ -55,7 +56,7 @@ export class Family {
   }
 
   async settle(...others: Device[]): Promise<void> {
-    await settled([this.desk, this.laptop, this.cache, ...others].map(({ drive }) => drive))
+    await settled(this.#drives(others))
   }
 
   /** Two steps, because the history doubts a clock that jumps by more than a day. */
@@ -64,6 +65,17 @@ export class Family {
       this.clock.advance(DAY_MS / 2)
       for (const { drive } of [this.desk, this.laptop, this.cache]) await drive.retention.sweep()
     }
+    await this.#rest()
+  }
+
+  /** Does what the devices do by themselves in an idle hour. Their timers follow the steady clock, which does not move. */
+  async #rest(...others: Device[]): Promise<void> {
+    await hurry(this.#drives(others))
+    for (const { drive } of [this.desk, this.laptop]) await (drive.repacker.look() ?? drive.repacker.look())
+  }
+
+  #drives(others: Device[]): Drive[] {
+    return [this.desk, this.laptop, this.cache, ...others].map(({ drive }) => drive)
   }
 
   /** Lets the attic catch up, with a resync if it has been set aside. */
@@ -78,7 +90,13 @@ export class Family {
       await attic.stop()
       await attic.start()
     }
-    await this.settle(attic)
+    for (let hour = 0; hour < 2; hour++) {
+      await this.settle(attic)
+      this.clock.advance(DAY_MS / 24)
+      await this.#rest(attic)
+      await this.settle(attic)
+      await released(this.#drives([attic]))
+    }
     await attic.stop()
   }
 
@@ -86,6 +104,7 @@ export class Family {
     await device.stop()
     await device.start()
     await device.connect(device === this.desk ? [] : [this.#address])
+    await this.settle()
   }
 
   async #joinedStore(deviceName: string, cacheBytes?: number): Promise<string> {
