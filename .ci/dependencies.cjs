@@ -44,6 +44,7 @@ const FLOORS = [
   'order/services',
   'swarm',
   'status',
+  'whole-folders',
   'alerts',
   'storage-peer',
   'join',

@@ -374,7 +374,19 @@ export interface ConflictSide {
 }
 
 /** `aside` was put beside `plain`, which kept the name; null: that is gone. */
-export interface Conflict { aside: ConflictSide; plain: ConflictSide | null }
+export interface Conflict {
+  aside: ConflictSide
+  plain: ConflictSide | null
+  /**
+   * Present if `plain` is a whole folder, and `aside` the first of its saved versions. `kind` is for people. A folder that
+   * is not mixed is among the `versions` itself. `missing` names the devices whose versions have not arrived.
+   */
+  folder?: { kind: string; isMixed: boolean; versions: FolderVersion[]; missing: string[] }
+  /** Present if `aside` is a ref of the git directory `plain`. Only git can resolve it. */
+  branch?: { name: string }
+}
+/** `mtimeMs` is when it was saved. It is complete if this device or a connected one has all its contents. */
+export interface FolderVersion extends ConflictSide { isComplete: boolean }
 export type Keep = 'mine' | 'theirs' | 'both'
 
 /** Why a device is not connected. Newer versions may add codes. */

@@ -42,7 +42,6 @@ import type { SwarmHost } from './swarm/host.js'
 import type { MergePreview } from './api/merging.js'
 import { mergeConflict, previewMerge } from './text-merge/merge-conflict.js'
 import { ROOT_INO } from './tree/inode.js'
-import { listConflicts, resolveConflict } from './vfs/conflicts.js'
 import { text } from './vfs/path-api.js'
 import { issueKey, keyIdentifier } from './membership/member-keys.js'
 import { rejoinDevices } from './backup/rejoin.js'
@@ -246,9 +245,9 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   deleteLocal(id: number): Promise<void> { return this.local.delete(id) }
 
-  async conflicts(): Promise<Conflict[]> { return listConflicts(this) }
+  async conflicts(): Promise<Conflict[]> { return this.allConflicts.list() }
 
-  resolveConflict(path: Path, keep: Keep): Promise<Buffer[]> { return resolveConflict(this.paths, this, Buffer.from(path), keep) }
+  resolveConflict(path: Path, keep: Keep): Promise<Buffer[]> { return this.allConflicts.resolve(Buffer.from(path), keep) }
 
   previewMerge(path: Path): Promise<MergePreview> { return previewMerge(this, path) }
 

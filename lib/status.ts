@@ -43,7 +43,8 @@ import { backupWarnings } from './status/backup-warnings.js'
 import { formatSpan } from './status/wording.js'
 import { verdictOf } from './status/verdict.js'
 import type { Inode } from './tree/inode.js'
-import { countConflicts } from './vfs/conflicts.js'
+import { reftablesText, type ConflictCounts } from './status/conflict-findings.js'
+import { pathOf } from './vfs/conflicts.js'
 import type { Membership } from './membership/membership.js'
 import { membershipStatus, membershipWarnings } from './membership/membership-status.js'
 import type { Tasks } from './faults/tasks.js'
@@ -155,6 +156,8 @@ export interface DriveStatusHost extends StatusHost {
   readonly backupJobs: { list(): NonNullable<DriveStatus['backups']>; readonly copyOfMs: number | undefined }
   readonly mailboxJobs: { list(): NonNullable<DriveStatus['mailboxes']> }
   readonly historyBudget: { status(): DriveStatus['history'] }
+  readonly allConflicts: { counts(): Promise<ConflictCounts> }
+  readonly repositories: { withReftables(): Promise<Inode[]> }
   readonly repacker: Pick<Repacker, 'status'>
   readonly fleet: Fleet
   readonly ownShare: OwnShare
@@ -215,10 +218,11 @@ async function commonStatus(d: StatusHost, voter: Voter | undefined) {
 const SUGGEST_LOCKS = 'file locks apply on one device only; run `dfs config set locks connected` to protect databases that several ' +
   'devices use, or `dfs config set locks local` to keep local locks and hide this suggestion'
 
-function suggestionsFor(d: DriveStatusHost): string[] {
+function suggestionsFor(d: DriveStatusHost, reftables: Inode[]): string[] {
   const hasOtherWriters = d.keys.canWrite && d.engine.ownLog && d.replica.members.writers().length > 1
   return [
     ...(hasOtherWriters && d.settings.get('locks') === undefined ? [SUGGEST_LOCKS] : []),
+    ...(hasOtherWriters && reftables.length > 0 ? [reftablesText(reftables.map((gitDir) => String(pathOf(d.replica.tree, gitDir))))] : []),
     ...(d.keys.canWrite && d.settings.get('retention') === undefined ? [SUGGEST_HISTORY] : []),
     ...(d.backupJobs.copyOfMs === undefined && !d.membership.isRemoved ? keyReminders(keyIdentifier(d), d) : []),
   ]
@@ -279,7 +283,8 @@ async function count(d: DriveStatusHost, mayRepeat = true): Promise<Counts & { d
 }
 
 export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
-  const [strays, local, split = [], conflicts] = await Promise.all([strayFindings(d.dir, d.mountpoints, d.clock.nowMs()), d.local?.status(), d.local?.tracked.warnings(), countConflicts({ tree: d.replica.tree, settings: d.replica.settings, log: d.log, device: d.device })])
+  const [strays, local, split = [], conflicts] = await Promise.all([strayFindings(d.dir, d.mountpoints, d.clock.nowMs()), d.local?.status(), d.local?.tracked.warnings(), d.allConflicts.counts()])
+  const reftables = await d.repositories.withReftables()
   const applied = appliedEntries(d)
   const counts = await count(d)
   const head = d.log.head(d.replica.writtenLog)
@@ -300,9 +305,9 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     ...(mailboxes.length > 0 && { mailboxes }),
     backupCopyMs,
     ...(local && { local, dirtyBytes: counts.dirtyBytes + local.dirtyBytes }),
-    conflicts,
+    conflicts: conflicts.files + conflicts.branches + conflicts.folders.length,
     ...(treeDifferences.length > 0 && { treeDifferences }),
-    suggestions: suggestionsFor(d),
+    suggestions: suggestionsFor(d, reftables),
     isKeyChecked: isKeyChecked(keyIdentifier(d), d),
     order: d.order.name,
     mountpoints: d.mountpoints.map(({ dir, driver }) => ({ dir, driver })),
@@ -317,6 +322,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     status, devices: placedDevices(d, listDevices(d, status.peers)), nowMs: d.clock.nowMs(), daemon: d.network ? 'running' : 'stopped',
     keepers: keepersOf(d.placement.copies),
     strays,
+    conflictCounts: conflicts,
     lacksPinned: status.cache.pins > 0 && pauseReason(d) !== undefined && d.repair.repairProgress.missing().chunks > 0,
     resync: d.network?.resync ?? (d.replica.isEnded ? 'waiting' : undefined),
     awaitsAcceptance: awaitsAcceptance(d),

@@ -4,7 +4,7 @@
  */
 import type { Drive } from '../lib/drive.js'
 import { isDfsError } from '../lib/errors.js'
-import { entriesOf } from '../lib/history/snapshots/remove-tree.js'
+import { entriesOf } from '../lib/tree/walk.js'
 import { MAX_NAME_BYTES } from '../lib/limits.js'
 import type { Anchors } from '../lib/local/anchors.js'
 import { announce, inodeAt, RENAME_NOREPLACE, type Place } from '../lib/local/side.js'

@@ -27,6 +27,7 @@ import { storedXattr, unknownName, xattrList } from './xattrs.js'
 import type {
   Attr, Caller, Created, DirSink, Errno, Interrupt, Notifier, Opened, Operations, Reply, SetAttr, StatFs, Writing,
 } from './operations.js'
+import { formerGitName, repositoryLockedBy } from '../lib/git/lock-files.js'
 
 const O_EXCL = 0o200, O_TRUNC = 0o1000, O_ACCMODE = 3, O_APPEND = 0o2000
 const FALLOC_KEEP_SIZE = 1, FALLOC_PUNCH_HOLE = 2, FALLOC_ZERO_RANGE = 16
@@ -276,6 +277,9 @@ export class Filesystem implements Operations {
     const inode = this.#drive.tree.get(ino)
     if (!inode?.nlink && this.#kernel.ordered?.mustLookAgain(caller.pid, node)) return this.#stale(caller)
     if (!inode) return E.ENOENT
+    const former = inode.nlink === 0 && inode.isFile ? formerGitName(this.#drive, inode) : undefined
+    if (former && this.#names.lookup(former.parent, former.name) !== inode) return this.#stale(caller)
+    if (this.#drive.arrivingPacks.isStalled(inode)) return E.EIO
     if (inode.isDir && (flags & O_ACCMODE) !== 0) return E.EISDIR
     // By a name that the kernel still has, and merging has put away: it looks it up again.
     if ((flags & O_ACCMODE) !== 0 ? this.#names.isStale(inode) : this.#names.isDropped(inode)) return this.#stale(caller)
@@ -292,6 +296,13 @@ export class Filesystem implements Operations {
   }
 
   create(parent: number, name: Buffer, mode: number, flags: number, umask: number, caller: Caller, answer?: (made: Created) => void): Reply<Created> {
+    const repository = flags & O_EXCL && !this.#kernel.isReplay(caller.pid) ? repositoryLockedBy(this.#drive, parent, name) : undefined
+    if (!repository) return this.#create(parent, name, mode, flags, umask, caller, answer)
+    const [keptName, keptCaller] = [Buffer.from(name), { ...caller }]
+    return this.#drive.order.exclusively(repository, () => this.#create(parent, keptName, mode, flags, umask, keptCaller))
+  }
+
+  #create(parent: number, name: Buffer, mode: number, flags: number, umask: number, caller: Caller, answer?: (made: Created) => void): Reply<Created> {
     let answered: Created | undefined
     const early = answer && !this.#kernel.isWatched ? (inode: Inode) => answer((answered = this.#created(inode, flags))) : undefined
     const result = this.#names.make(parent, name, S_IFREG | (mode & 0o7777), umask, caller, { answer: early })

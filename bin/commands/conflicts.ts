@@ -4,6 +4,7 @@ import { listOf } from '../../lib/status/wording.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { namesIn, type NameOf } from '../device-names.js'
 import { formatBytes, pathFields, printable, visible, write, writeJson, writeLine } from '../output.js'
+import { withSides } from '../../lib/calls/results.js'
 
 interface Options extends GlobalOptions { json?: boolean; keep?: Keep; merge?: boolean; tool?: string; yes?: boolean }
 
@@ -24,7 +25,10 @@ For a text file, \`dfs conflicts diff PATH\` shows the differences, and \`--merg
 of both devices unless they overlap. \`--tool\` runs a program with three files: your version, the
 last common version, and the other version. Save the result in the middle one.
 
-Conflicts inside a git directory need no attention, and are not listed.`)
+A folder that makes sense only as a whole, such as a Mercurial repository or a browser profile, is
+listed as one conflict. Specify that folder as PATH to get the version of one device, or both.
+
+In a git repository, conflict branches are listed. Merge or delete them with git.`)
     .addOption(new Option('--keep <side>', 'with resolve: the version to keep').choices(['mine', 'theirs', 'both']))
     .option('--merge', 'with resolve: show the merged text, and save it')
     .option('--tool <command>', 'with resolve: merge by hand with a program such as meld or vimdiff')
@@ -38,6 +42,7 @@ Examples:
   dfs conflicts resolve /notes.md --tool meld
   dfs conflicts resolve /report.odt --keep mine
   dfs conflicts resolve /photos --keep both
+  dfs conflicts resolve /project/.hg --keep theirs
   dfs conflicts resolve '/a (conflict, desk, 2026-05-01).txt' --keep both`)
     .action((action: string | undefined, path: string | undefined, options: Options) => run(command, async (context) => {
       const ways = (['keep', 'merge', 'tool'] as const).filter((way) => options[way] !== undefined)
@@ -46,7 +51,7 @@ Examples:
       if (action === undefined || (action === 'list' && path === undefined)) {
         const drive = await context.drive()
         const conflicts = await drive.conflicts()
-        if (options.json) return writeJson({ conflicts: conflicts.map((c) => ({ ...fields(c.aside), with: c.plain && fields(c.plain) })) })
+        if (options.json) return writeJson({ conflicts: conflicts.map((c) => withSides(c, fields)).map(({ aside, plain, ...rest }) => ({ ...aside, with: plain, ...rest })) })
         if (conflicts.length === 0) return context.say('There are no conflicts.')
         const nameOf = await namesIn(drive)
         for (const c of conflicts) await show(c, nameOf)
@@ -73,7 +78,18 @@ function fields({ path, mtimeMs, ...rest }: ConflictSide) {
   return { ...pathFields(path), ...rest, mtime: new Date(mtimeMs).toISOString(), mtimeMs }
 }
 
-async function show({ aside, plain }: Conflict, nameOf: NameOf): Promise<void> {
+async function showFolder(path: Buffer, { kind, isMixed, versions, missing }: NonNullable<Conflict['folder']>, nameOf: NameOf): Promise<void> {
+  await writeLine(`${visible(path)}  ${kind}, changed on several devices${isMixed ? '; do not use it until you have chosen a version' : ''}`)
+  for (const version of versions) {
+    if (version.device === null) await writeLine(`  version ${visible(version.path)}  in use, counts as ${version.isThisDevice ? 'mine' : 'theirs'}`)
+    else await line(version, version.isComplete ? '  version ' : '  incomplete version ', nameOf)
+  }
+  for (const name of missing) await writeLine(`  the version from ${visible(name)} has not arrived`)
+}
+
+async function show({ aside, plain, folder, branch }: Conflict, nameOf: NameOf): Promise<void> {
+  if (folder) return showFolder((plain ?? aside).path, folder, nameOf)
+  if (branch) return writeLine(`${visible((plain ?? aside).path)}  has the conflict branch ${visible(branch.name)}; merge it with git, and then delete it`)
   await line(aside, '', nameOf)
   if (plain) await line(plain, '  conflicts with ', nameOf)
   else await writeLine('  the file that it conflicted with no longer exists')

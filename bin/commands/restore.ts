@@ -87,7 +87,7 @@ async function tellDetails(context: Context, { files, directories, paths, rename
   for (const path of paths ?? []) await writeLine(visible(path))
   if (paths && files + directories > paths.length) await writeLine(`and ${files + directories - paths.length} more`)
   for (const { from, to } of renamedJournals) {
-    context.notice(`${paths ? 'would rename' : 'renamed'} ${visible(from)} to ${visible(to)}, because it is newer than the restored database`)
+    context.notice(`${paths ? 'would rename' : 'renamed'} ${visible(from)} to ${visible(to)}, because it is newer than the restored files that it belongs with`)
   }
 }
 

@@ -1,5 +1,5 @@
 /** Runs the checks of `dfs doctor`. It never opens the store, because that needs the passphrase and writes to it. */
-import type { DeviceStatus, DriveStatus } from '../../lib/api.js'
+import type { DeviceStatus, DriveStatus, SettingStatus } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
 import { OtherProtocol } from '../../lib/client/other-version.js'
 import type { Config } from '../../lib/config.js'
@@ -14,13 +14,14 @@ import { readStored, type Stored } from './stored.js'
 import { FaultLog } from '../../lib/faults/fault-log.js'
 import { faultWarnings, suspensionFindings } from '../../lib/status/fault-text.js'
 import { StateFile } from '../../lib/client/daemon-state.js'
+import { isMerged } from '../../lib/order/engines.js'
 
 export type CheckName =
-  'fuse' | 'store' | 'daemon' | 'clock' | 'port' | 'dht' | 'devices' | 'versions' | 'faults' | 'indexers'
+  'fuse' | 'store' | 'daemon' | 'clock' | 'port' | 'dht' | 'devices' | 'versions' | 'faults' | 'indexers' | 'settings'
 export type Check = Outcome & { name: CheckName }
 
 type Daemon =
-  | { state: 'running'; status: DriveStatus; devices: DeviceStatus[] }
+  | { state: 'running'; status: DriveStatus; devices: DeviceStatus[]; settings: SettingStatus[] }
   | { state: 'stopped' }
   | { state: 'broken'; outcome: Outcome }
 
@@ -65,6 +66,9 @@ export async function runChecks({ store, network: config }: Config): Promise<Che
       : skipped('This check requires a running daemon.'),
     faults: disk ? checkFaults(store, nowMs) : skipped('The disk of the store does not respond.'),
     indexers: await checkIndexers(running?.status),
+    settings: running
+      ? checkSettings(running.status, running.settings)
+      : skipped('This check requires a running daemon.'),
   }
   return Object.entries(outcomes).map(([name, outcome]) => ({ name: name as CheckName, ...outcome }))
 }
@@ -75,7 +79,7 @@ async function askDaemon(store: string): Promise<Daemon> {
     if (!client) return { state: 'stopped' }
     try {
       const [status, devices] = await Promise.all([client.status(), client.devices()])
-      return { state: 'running', status, devices }
+      return { state: 'running', status, devices, settings: status.keyKind === 'full' ? await client.config() : [] }
     } finally {
       await client.close()
     }
@@ -104,6 +108,16 @@ function checkRunning({ verdict, warnings = [] }: DriveStatus): Outcome {
   if (warnings.length === 0) return ok('The daemon is running.')
   const count = warnings.length === 1 ? 'a warning' : `${warnings.length} warnings`
   return warning(`The daemon is running, and reports ${count}.`, 'Run `dfs status` for the details.')
+}
+
+/** A setting that the user has turned off is not suggested again. */
+function checkSettings({ order = 'causal' }: DriveStatus, settings: SettingStatus[]): Outcome {
+  if (!isMerged(order) || !settings.some(({ name, value }) => name === 'whole-folders' && value === null))
+    return ok('There are no settings to suggest.')
+  return warning(
+    'Repositories, browser profiles and databases of many files can be damaged if two devices change them at once.',
+    'Run `dfs config set whole-folders on` to keep the version of each device, or set it to `off` to hide this warning.',
+  )
 }
 
 function checkFaults(store: string, nowMs: number): Outcome {

@@ -21,7 +21,10 @@ const DELAYS: [afterMs: number, codes: Finding['code'][]][] = [
 export function conditionsOf(status: DriveStatus, devices: readonly DeviceStatus[], nowMs: number): Condition[] {
   const { verdict, conflicts = 0, lost } = status
   const special: Partial<Record<Finding['code'], Partial<Condition>>> = {
-    conflicts: { count: conflicts },
+    conflicts: {
+      count: conflicts,
+      text: `Changes on two devices at once have caused ${plural(conflicts, 'conflict')}.`,
+    },
     lost: {
       count: lost?.files,
       text: `No device has the contents of ${plural(lost?.files ?? 0, 'file')}.`,

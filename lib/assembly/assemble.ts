@@ -35,6 +35,7 @@ export function start(parts: Parts): void {
   order.start()
   parts.backupJobs.start()
   parts.gitRefs.start()
+  parts.arrivingPacks.start()
   parts.supersededCopies.start()
   // Unlinked files were held open by programs of the previous session.
   for (const ino of tree.rows.orphans()) posix.forget(ino)

@@ -39,6 +39,8 @@ export interface CreateOptions extends Pick<AssemblyOptions, 'sequencer' | 'asid
   retention?: string
   /** The setting `late-files`. By default it is not set, which means 'drop'. */
   lateFiles?: string
+  /** The setting `whole-folders`. By default it is not set, which means 'off'. */
+  wholeFolders?: string
   /** Internal: the store of the local folders uses the log of its drive. */
   faultLog?: FaultLog
 }
@@ -48,6 +50,7 @@ const FIRST_SETTINGS = [
   ['locks', 'locks'],
   ['retention', 'retention'],
   ['lateFiles', 'late-files'],
+  ['wholeFolders', 'whole-folders'],
 ] as const
 
 /** Throws STORE_EXISTS, STORE_LOCKED, or USAGE for an unknown order or a bad setting. */

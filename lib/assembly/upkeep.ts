@@ -1,6 +1,8 @@
 /** The upkeep layer: placement, the cache, garbage collection, repair, history, and back ends. */
 import { Backups } from '../backup/backups.js'
 import { Cache } from '../cache/cache.js'
+import { ArrivingPacks } from '../git/arriving-packs.js'
+import { NotableRepositories } from '../git/notable-repositories.js'
 import { RefKeeper } from '../git/ref-keeper.js'
 import { FormerAvailability } from '../history/former-availability.js'
 import { FormerContent } from '../history/former-content.js'
@@ -25,6 +27,9 @@ import { ConflictBases } from '../text-merge/conflict-bases.js'
 import { PathApi } from '../vfs/path-api.js'
 import { SupersededCopies } from '../vfs/superseded/superseded-copies.js'
 import { SyncWishes } from '../vfs/sync-wishes.js'
+import { savedVersions } from '../whole-folders/folder-conflicts.js'
+import { VersionSaver } from '../whole-folders/version-saver.js'
+import { AllConflicts } from './all-conflicts.js'
 import type { Content } from './content.js'
 import type { Disk } from './disk.js'
 import type { Metadata } from './metadata.js'
@@ -56,6 +61,9 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly pastFolders: PastFolders
   readonly namedSnapshots: NamedSnapshots
   readonly gitRefs: RefKeeper
+  readonly arrivingPacks: ArrivingPacks
+  readonly repositories: NotableRepositories
+  readonly allConflicts: AllConflicts
   readonly conflictBases: ConflictBases
   readonly supersededCopies: SupersededCopies
   /** Which chunks should be on this device. */
@@ -145,6 +153,16 @@ export function openUpkeep(
   const historyBudget = life.own('intake', new HistoryBudget({ ...below, collector, cache }))
   const gitRefs = life.own('intake', new RefKeeper(below))
   below.inbox.applied.on((_arrived, changes) => gitRefs.received(changes))
+  const arrivingPacks = life.own('intake', new ArrivingPacks({ ...below, cache }))
+  const repositories = new NotableRepositories(below)
+  below.tree.accepted.on((op) => repositories.notice(op))
+  below.inbox.applied.on((arrived, changes) => {
+    arrivingPacks.received(changes)
+    for (const { ops } of arrived) for (const op of ops) repositories.notice(op)
+  })
+  const versions = savedVersions(replica)
+  below.inbox.gate.bind(life.own('intake', new VersionSaver({ ...below, paths, versions })))
+  const allConflicts = new AllConflicts({ ...below, paths, versions, repositories })
   const conflictBases = life.own('intake', new ConflictBases(below))
   below.inbox.applied.on((_arrived, changes) => conflictBases.received(changes))
   const supersededCopies = life.own('intake', new SupersededCopies(below))
@@ -164,7 +182,7 @@ export function openUpkeep(
     statesLater: () => cache.pins.open.isAwaiting,
     mayBeFinal: () => {
       conflictBases.capture()
-      return supersededCopies.mayBeFinal() && former.mayBeFinal()
+      return [supersededCopies, former, gitRefs, arrivingPacks].every((part) => part.mayBeFinal())
     },
   })
   // If the order does not merge content, a name refers only to the decided version.
@@ -202,6 +220,9 @@ export function openUpkeep(
     pastFolders,
     namedSnapshots,
     gitRefs,
+    arrivingPacks,
+    repositories,
+    allConflicts,
     conflictBases,
     supersededCopies,
     owed,

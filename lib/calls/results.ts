@@ -57,12 +57,19 @@ export const watchBatches = converted(
     })),
 )
 
-const packSide = (side: ConflictSide) => ({ ...side, path: toText(side.path) })
-const unpackSide = (side: ReturnType<typeof packSide>): ConflictSide => ({ ...side, path: toBytes(side.path) })
+/** Converts all sides of a conflict. */
+export function withSides<From, To>(
+  { aside, plain, folder, ...rest }: { aside: From; plain: From | null; folder?: { versions: From[] } },
+  convert: (side: From) => To,
+): { aside: To; plain: To | null; folder?: { versions: To[] } } {
+  const sides = { aside: convert(aside), plain: plain === null ? null : convert(plain) }
+  return { ...sides, ...(folder && { folder: { ...folder, versions: folder.versions.map(convert) } }), ...rest }
+}
 
 export const conflicts = converted(
-  (list: Conflict[]) => list.map(({ aside, plain }) => ({ aside: packSide(aside), plain: plain && packSide(plain) })),
-  (list) => list.map(({ aside, plain }) => ({ aside: unpackSide(aside), plain: plain && unpackSide(plain) })),
+  (list: Conflict[]) =>
+    list.map((one) => withSides(one, (side: ConflictSide) => ({ ...side, path: toText(side.path) }))),
+  (list) => list.map((one) => withSides(one, (side) => ({ ...side, path: toBytes(side.path) })) as Conflict),
 )
 
 export const versionLog = converted(

@@ -24,6 +24,7 @@ export const TASKS: Record<Task, { title: string; changesDrive: boolean }> = {
   'merge-bases': { title: 'finding the common versions of conflicts', changesDrive: false },
   'superseded-copies': { title: 'removing outdated conflict copies', changesDrive: true },
   alerts: { title: 'sending alerts', changesDrive: false },
+  'whole-folders': { title: 'saving the versions of folders in conflict', changesDrive: true },
 }
 const NAMES = Object.keys(TASKS) as Task[]
 

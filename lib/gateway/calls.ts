@@ -22,6 +22,7 @@ import { permit } from './permit.js'
 import { copyWithin, moveWithin } from './relocate.js'
 import { scopedTo } from './scoped-drive.js'
 import { trashAnswer, undeleteAnswer } from './trash-answers.js'
+import { withSides } from '../calls/results.js'
 
 /** `drive` is confined to the folder of the token. */
 type Served = { drive: DriveApi; host: Host }
@@ -41,8 +42,9 @@ const HANDLERS: Handlers = {
   snapshots: async ({ drive }) => (await drive.snapshots()).map(snapshotFields),
   createSnapshot: async ({ drive }, ...params) => snapshotFields(await drive.createSnapshot(...params)),
   async conflicts({ drive }) {
-    const side = (s: ConflictSide | null): object | null => s && { ...s, ...pathFields(s.path) }
-    return (await drive.conflicts()).map(({ aside, plain }) => ({ aside: side(aside), plain: side(plain) }))
+    return (await drive.conflicts()).map((one) =>
+      withSides(one, (side: ConflictSide) => ({ ...side, ...pathFields(side.path) })),
+    )
   },
   async versions({ drive }, path, options) {
     const log = await drive.versions(path, options)

@@ -56,6 +56,11 @@ function hasFolder(tree: Tree, dir: Inode, name: string): boolean {
   return inodeBelow(tree, dir, name)?.isFile === false
 }
 
+/** A work tree holds the user's own files, even if it lies inside a bare repository. */
+function isWorkTree(tree: Tree, dir: Inode): boolean {
+  return inodeBelow(tree, dir, '.git') !== undefined
+}
+
 /** Finds the git directories of many folders. Use it only while the tree does not change. */
 export class GitFolders {
   readonly #tree: Tree
@@ -73,6 +78,7 @@ export class GitFolders {
       found = this.#known.get(dir.ino)
       if (found === undefined && isGitDirectory(this.#tree, dir))
         this.#known.set(dir.ino, (found = { gitDir: dir, path: '' }))
+      if (found === undefined && isWorkTree(this.#tree, dir)) this.#known.set(dir.ino, (found = null))
       if (found !== undefined) break
       below.push(dir)
     }
@@ -101,6 +107,7 @@ export function isInGitDirectory(tree: Tree, ino: number): boolean {
     const has = (name: string): boolean => inodeBelow(tree, dir, name) !== undefined
     const name = nameOf(tree, dir)
     if ((name.endsWith('.git') && !has('.git')) || (has('HEAD') && hasFolder(tree, dir, 'refs'))) return true
+    if (isWorkTree(tree, dir)) return false
     if (name === 'refs' && dir.ino === ino) return true
   }
   return false

@@ -2,6 +2,7 @@
  * Parsers for the files of a git directory. Texts and names are in Latin-1, and object ids are in hex. Any member can
  * write these files, so the work is linear in their size, and `pause` is called for each line or entry.
  */
+import { createHash } from 'node:crypto'
 import { MAX_NAME_BYTES } from '../limits.js'
 import { MAX_PACKED_NAMES, MAX_REF_BYTES, MAX_REF_DEPTH, MAX_TRACKED_FOLDER_BYTES } from './limits.js'
 
@@ -118,6 +119,7 @@ function addMove(moves: Map<string, Moves>, tip: string, atSec: number): void {
 
 const INDEX_HEADER_BYTES = 12
 const STAT_BYTES = 40
+const MODE_AT = 24
 const IS_EXTENDED = 0x4000
 const SKIPS_WORK_TREE = 0x4000
 const MAX_PATH_BYTES = 4096
@@ -149,8 +151,44 @@ export async function foldersInIndex(index: Buffer, idBytes: 20 | 32, pause: Pau
   return folders
 }
 
+/** The length of an object id, from the text of `config`. */
+export function idBytesIn(config: string): 20 | 32 {
+  return /objectformat = sha256/i.test(config) ? 32 : 20
+}
+
+/** A digest of what an index has staged, without the data that git only caches there. Undefined if it is malformed. */
+export async function digestOfIndex(index: Buffer, idBytes: 20 | 32, pause: Pause): Promise<string | undefined> {
+  if (index.length < INDEX_HEADER_BYTES || index.toString('latin1', 0, 4) !== 'DIRC') return undefined
+  const hash = createHash('sha256')
+  let [count, at] = [0, INDEX_HEADER_BYTES]
+  for (const { path, start, pathStart, next } of entriesInIndex(index, idBytes)) {
+    hash
+      .update(index.subarray(start + MODE_AT, start + MODE_AT + 4))
+      .update(index.subarray(start + STAT_BYTES, pathStart))
+    hash.update(`${path}\0`, 'latin1')
+    ;[count, at] = [count + 1, next]
+    const paused = pause()
+    if (paused) await paused
+  }
+  // The extensions whose names begin with a capital letter are optional.
+  for (let next; at + 8 <= index.length - idBytes; at = next, await pause()) {
+    next = at + 8 + index.readUInt32BE(at + 4)
+    if (index[at] < 0x41 || index[at] > 0x5a) hash.update(index.subarray(at, next))
+  }
+  return count === index.readUInt32BE(8) && at === index.length - idBytes ? hash.digest('hex') : undefined
+}
+
+interface IndexEntry {
+  path: string
+  isSkipped: boolean
+  /** Offsets in the index. */
+  start: number
+  pathStart: number
+  next: number
+}
+
 /** The entries of an index of version 2 to 4 (gitformat-index(5)), up to the first malformed one. */
-function* entriesInIndex(index: Buffer, idBytes: 20 | 32): Generator<{ path: string; isSkipped: boolean }> {
+function* entriesInIndex(index: Buffer, idBytes: 20 | 32): Generator<IndexEntry> {
   if (index.length < INDEX_HEADER_BYTES || index.toString('latin1', 0, 4) !== 'DIRC') return
   const isCompressed = index.readUInt32BE(4) === 4
   let path = ''
@@ -160,6 +198,7 @@ function* entriesInIndex(index: Buffer, idBytes: 20 | 32): Generator<{ path: str
     const isExtended = (index.readUInt16BE(at) & IS_EXTENDED) !== 0
     const isSkipped = isExtended && (index.readUInt16BE(at + 2) & SKIPS_WORK_TREE) !== 0
     at += isExtended ? 4 : 2
+    const pathStart = at
     let dropped = path.length
     if (isCompressed) {
       for (dropped = index[at] & 0x7f; index[at++] & 0x80 && dropped <= path.length;)
@@ -168,7 +207,8 @@ function* entriesInIndex(index: Buffer, idBytes: 20 | 32): Generator<{ path: str
     const end = index.indexOf(0, at)
     if (end < 0 || dropped > path.length || path.length - dropped + end - at > MAX_PATH_BYTES) return
     path = path.slice(0, path.length - dropped) + index.toString('latin1', at, end)
-    start = isCompressed ? end + 1 : start + 8 * Math.ceil((end + 1 - start) / 8)
-    yield { path, isSkipped }
+    const next = isCompressed ? end + 1 : start + 8 * Math.ceil((end + 1 - start) / 8)
+    yield { path, isSkipped, start, pathStart, next }
+    start = next
   }
 }

@@ -19,3 +19,5 @@ export const MAX_REF_BYTES = 1024
 export const MAX_REF_DEPTH = 32
 /** Of a path that tidying uses. It leaves room for `worktrees/NAME/logs/` before a ref. */
 export const MAX_PATH_DEPTH = MAX_REF_DEPTH + 3
+/** An older lock file was left by a git that crashed. */
+export const LOCK_SEC = 60

@@ -22,10 +22,12 @@ import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
 import { GitFolders, inodeBelow, type GitFolder } from './directories.js'
 import { formerPlace, isObject, PrunedObjects } from './pruned-objects.js'
+import { INDEX, IndexLineage, preferChangedIndex } from './refreshed-index.js'
 import {
   hasConflictName,
   holdsTips,
   isTransientFolder,
+  LASTING_ERRORS,
   PACKED_REFS,
   pathOfCopy,
   Repository,
@@ -37,6 +39,8 @@ import {
 const GATHER_MS = 50
 const MAX_GATHER_MS = 5000
 const LONGEST_RETRY_MS = 5000
+/** How long finality waits for the contents of an index. */
+const MAX_HOLD_MS = 600_000
 
 export interface RefKeeperHost extends RepositoryHost {
   readonly db: Database
@@ -70,6 +74,7 @@ export class RefKeeper {
   readonly #alarm: Alarm
   readonly #backoff = new Backoff(GATHER_MS, LONGEST_RETRY_MS)
   #running: Promise<void> | undefined
+  #holdsUntilMs = 0
   #wasOn = false
   #isClosed = false
 
@@ -113,6 +118,16 @@ export class RefKeeper {
     await this.#running
     await this.#run()
     return true
+  }
+
+  /** The common version of two indexes is only known until their changes are final. */
+  mayBeFinal(): boolean {
+    const { tree, timers } = this.#host
+    if (!this.#mayWork || timers.nowMs() >= this.#holdsUntilMs) return true
+    const copies = [...this.#due].flatMap(
+      (due) => (typeof due === 'number' && tree.rows.conflicts.has(due) && tree.get(due)) || [],
+    )
+    return !copies.some((copy) => pathOfCopy(tree, '', copy) === INDEX)
   }
 
   async close(): Promise<void> {
@@ -220,6 +235,7 @@ export class RefKeeper {
 
   #soon(): void {
     this.#backoff.reset()
+    this.#holdsUntilMs = this.#host.timers.nowMs() + MAX_HOLD_MS
     if (this.#hasWork) this.#gather(0)
   }
 
@@ -250,7 +266,10 @@ export class RefKeeper {
 
   async #work(): Promise<void> {
     if (this.#mayWork && this.#reapplied.size > 0) this.#noticeReapplied()
-    for (const [gitDir, versions] of await this.#dueByRepository()) {
+    const repositories = await this.#dueByRepository()
+    await this.#tidyIndexes(repositories)
+    for (const [gitDir, all] of repositories) {
+      const versions = all.filter(({ path }) => path !== INDEX)
       if (!this.#mayWork) return
       try {
         await new Repository(this.#host, gitDir, versions).tidy()
@@ -260,6 +279,22 @@ export class RefKeeper {
       }
     }
     if (this.#mayWork) this.#saveNotes()
+  }
+
+  async #tidyIndexes(repositories: ReadonlyMap<Inode, Due[]>): Promise<void> {
+    let lineage: IndexLineage | undefined
+    for (const [gitDir, versions] of repositories) {
+      for (const { file, due } of versions.filter(({ path }) => path === INDEX)) {
+        if (!this.#mayWork) return
+        try {
+          await preferChangedIndex(this.#host, gitDir, file, (lineage ??= new IndexLineage(this.#host.replica)))
+        } catch (error) {
+          if (!isDfsError(error)) throw error
+          if (!LASTING_ERRORS.some((code) => isDfsError(error, code))) continue
+        }
+        this.#due.delete(due)
+      }
+    }
   }
 
   async #dueByRepository(): Promise<Map<Inode, Due[]>> {
@@ -292,7 +327,9 @@ export class RefKeeper {
     if (typeof due === 'number') {
       if (file.nlink === 0) return isObject(folderPath) ? { file, path: folderPath, isCopy: false } : undefined
       const path = hasConflictName(tree, file) ? pathOfCopy(tree, folderPath, file) : ''
-      return (file.isDir ? isTransientFolder(path) : holdsTips(path)) ? { file, path, isCopy: true } : undefined
+      return (file.isDir ? isTransientFolder(path) : holdsTips(path) || path === INDEX)
+        ? { file, path, isCopy: true }
+        : undefined
     }
     const path =
       folderPath + tree.openName(Buffer.from(due.key, 'hex'), Buffer.from(due.name, 'hex')).toString('latin1')

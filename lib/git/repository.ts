@@ -12,22 +12,20 @@ import type { Tree } from '../tree/tree.js'
 import { nameOf } from './directories.js'
 import { eachLine, foldersOf, packedRefsIn, Reflog, tipIn, type PackedRefs, type Pause } from './formats.js'
 import { GitFiles, type GitFilesHost } from './git-files.js'
-import { MAX_LINE_FILE_BYTES, MAX_PACKED_REFS_BYTES, MAX_REFLOG_BYTES, MAX_SHALLOW_BYTES } from './limits.js'
+import { LOCK_SEC, MAX_LINE_FILE_BYTES, MAX_PACKED_REFS_BYTES, MAX_REFLOG_BYTES, MAX_SHALLOW_BYTES } from './limits.js'
 import { isObject } from './pruned-objects.js'
 
 export const PACKED_REFS = 'packed-refs'
 const SHALLOW = 'shallow'
 const STASH = 'refs/stash'
 const LOGS = 'logs/'
-/** An older lock file was left by a git that crashed. */
-const LOCK_SEC = 60
 /** These leave room for git's suffix ".lock" in a name of 255 bytes. */
 const MAX_STEM_BYTES = 160
 const MAX_DEVICE_BYTES = 40
 /** The number of conflict names that are tried for one entry. */
 const MAX_NAME_TRIES = 100
 /** A limit is exceeded, the copy is gone, or something that git never creates is in the way. A retry would not help. */
-const LASTING_ERRORS = ['EFBIG', 'EINVAL', 'ENAMETOOLONG', 'ENOTDIR', 'EISDIR', 'EPERM'] as const
+export const LASTING_ERRORS = ['EFBIG', 'EINVAL', 'ENAMETOOLONG', 'ENOTDIR', 'EISDIR', 'EPERM'] as const
 
 /** Repository reaches files only through GitFiles. */
 export interface RepositoryHost extends GitFilesHost {

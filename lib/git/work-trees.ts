@@ -7,7 +7,7 @@ import type { Tree } from '../tree/tree.js'
 import { BoundedMap } from '../util/bounded-map.js'
 import type { Posix } from '../vfs/posix.js'
 import { commonDirOf, foldersUpFrom, inodeBelow, isGitDirectory, nameOf } from './directories.js'
-import { foldersInIndex } from './formats.js'
+import { foldersInIndex, idBytesIn } from './formats.js'
 import { MAX_CONFIG_BYTES, MAX_INDEX_BYTES, MAX_LINE_FILE_BYTES } from './limits.js'
 import { readText, readWhole } from './read-whole.js'
 
@@ -71,7 +71,7 @@ export class WorkTrees {
     const known = this.#cached.get(key)
     if (known) return known
     const config = inodeBelow(tree, commonDirOf(tree, gitDir) ?? gitDir, 'config')
-    const idBytes = /objectformat = sha256/i.test(await readText(reader, config, MAX_CONFIG_BYTES)) ? 32 : 20
+    const idBytes = idBytesIn(await readText(reader, config, MAX_CONFIG_BYTES))
     const folders = await foldersInIndex(await readWhole(reader, index, MAX_INDEX_BYTES), idBytes, slicer())
     this.#cached.set(key, folders)
     return folders

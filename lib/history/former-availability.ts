@@ -27,13 +27,15 @@ export class FormerAvailability {
   }
 
   /** Returns those chunks that may have been dropped, and that neither this nor any connected device has. */
-  async unavailable(nums: readonly number[]): Promise<Set<number>> {
-    const { chunks, receipts, replica } = this.#host
-    const { hasSetAside } = replica.roster
+  async unavailable(
+    nums: readonly number[],
+    { isAllDoubtful = this.#host.replica.roster.hasSetAside } = {},
+  ): Promise<Set<number>> {
+    const { chunks, receipts } = this.#host
     const doubtful = nums.flatMap((num) => {
       const isAbsent = chunks.placeOf(num)?.seg === ELSEWHERE || chunks.bad.has(num)
       const known = isAbsent && chunks.identity(num)
-      return known && (!known.isNeeded || hasSetAside) ? { num, id: known.id } : []
+      return known && (!known.isNeeded || isAllDoubtful) ? { num, id: known.id } : []
     })
     const missing = new Set<number>()
     for (let from = 0; from < doubtful.length; from += BATCH_CHUNKS.value) {

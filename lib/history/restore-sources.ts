@@ -11,7 +11,7 @@ import { RecentMap } from '../util/recent-map.js'
 import { split, text } from '../vfs/path-api.js'
 import { checkPastTime, listThen, lookupThen, stepsSince, type Reading } from './past-listing.js'
 import { currentContent, type Named, type Source } from './restorer.js'
-import { entriesOf } from './snapshots/remove-tree.js'
+import { entriesOf } from '../tree/walk.js'
 
 const SLICE_MS = 20
 const MAX_RENAMES = 100

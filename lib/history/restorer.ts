@@ -26,11 +26,16 @@ import { ROOT_INO, S_IFMT, type Inode } from '../tree/inode.js'
 import type { ContentThen } from '../tree/past.js'
 import { closedByFolders, type Permissions } from '../tree/permissions.js'
 import type { Tree } from '../tree/tree.js'
+import { wholeFolderKind } from '../tree/whole-folder-kinds.js'
+import { kindOf } from '../tree/whole-folders.js'
 import { split, text, type PathApi } from '../vfs/path-api.js'
+import { NewerFiles } from './newer-files.js'
 import { RestoreWriter, sibling, type Goal, type WriterHost } from './restore-writer.js'
+import { haveSameBytes } from './same-bytes.js'
 
 export interface RestorerHost extends WriterHost {
   files: Files
+  replica: { readonly settings: { readonly keepsFoldersWhole: boolean } }
   reader: Pick<ReadEngine, 'readThen'>
 }
 
@@ -92,6 +97,8 @@ export class Restorer {
   #formerFolders: Permissions[] = []
   /** The permissions that the folders above the current file had before this restore reset them. */
   readonly #resetFolders: Permissions[] = []
+  /** The outermost whole folder that is being restored over another version. */
+  #whole: NewerFiles | undefined
 
   constructor(api: PathApi, host: RestorerHost, source: Source, options: RestorerOptions) {
     this.#api = api
@@ -223,7 +230,14 @@ export class Restorer {
     } else if (there) this.report.unchanged++
     const own = permissionsOf(tree, model)
     const children = [...(await this.#source.list(ino))]
+    const outer = this.#whole
+    if (there && !outer && this.#isWhole(goal, children)) {
+      const { onSkipped, dryRun } = this.#options
+      if (onSkipped && there.ino !== model.ino && kindOf(tree, there)) return onSkipped(goal.path)
+      if (!onSkipped) this.#whole = new NewerFiles(this.#api, goal, this.report, dryRun)
+    }
     if (there) await this.#closeAdded(there.ino, children, goal.path)
+    if (there) await this.#whole?.moveOut(there, goal.path, children)
     const parent = there?.ino ?? (await this.#make(goal, ino))
     this.#formerFolders.push(own)
     const journals = journalNames(children.map(({ name }) => name))
@@ -236,6 +250,18 @@ export class Restorer {
     }
     this.#formerFolders.pop()
     this.#resetFolders.length = resets
+    this.#whole = outer
+  }
+
+  #isWhole({ name }: Goal, children: Named[]): boolean {
+    if (!this.#host.replica.settings.keepsFoldersWhole || name.equals(DOT)) return false
+    const names = new Set(children.map((child) => child.name.toString('latin1')))
+    return (
+      wholeFolderKind(
+        () => name.toString('latin1'),
+        (entry) => names.has(entry),
+      ) !== undefined
+    )
   }
 
   /** The files that were added to a private folder must stay private when it gets a more open mode back. */
@@ -267,7 +293,7 @@ export class Restorer {
     const newer = database !== undefined && this.there(sibling(goal, stem))
     if (!newer || !newer.isFile) return false
     const contentOf = (file: number): ContentThen => this.#source.content(this.#source.inode(file), goal.path)
-    return !hasContent(this.#host.tree, newer, contentOf(database)) && isJournal(this.#host, suffix, contentOf(ino))
+    return !(await this.#hasBytes(newer, contentOf(database))) && isJournal(this.#host, suffix, contentOf(ino))
   }
 
   async #file(ino: number, goal: Goal, there: number | undefined, journals: Set<string>): Promise<void> {
@@ -277,11 +303,11 @@ export class Restorer {
     for (const open of [files.find(ino), files.find(there ?? 0)]) if (open?.isDirty) await files.flush(open)
     const occupant = tree.get(there ?? 0)
     if (occupant && onSkipped) {
-      if (!hasContent(tree, occupant, content())) return onSkipped(goal.path)
+      if (!(await this.#hasBytes(occupant, content()))) return onSkipped(goal.path)
       this.report.unchanged++
       return
     }
-    const { file, isCurrent } = this.#choose(ino, occupant, content)
+    const { file, isCurrent } = await this.#choose(ino, occupant, content)
     const isInPlace = file !== undefined && file === there
     if (!keepsLoneJournals || (occupant && !isInPlace)) await this.#renameJournals(goal, journals)
     if (isInPlace && isCurrent) {
@@ -302,25 +328,30 @@ export class Restorer {
   }
 
   /** The existing file that becomes the restored `ino`, if any, and whether it has the right content already. */
-  #choose(
+  async #choose(
     ino: number,
     occupant: Inode | undefined,
     contentOf: () => ContentThen,
-  ): { file?: number; isCurrent: boolean } {
+  ): Promise<{ file?: number; isCurrent: boolean }> {
     const { namesInPlace } = this.#options
     if (this.#restored.has(ino)) return { file: this.#restored.get(ino), isCurrent: true }
     const [model, content] = [this.#source.inode(ino), contentOf()]
-    const isCurrent = (file: Inode): boolean => {
+    const isCurrent = async (file: Inode): Promise<boolean> => {
       const { mtime, mtimeNs } = file.pending ?? file
-      return mtime === content.mtime.sec && mtimeNs === content.mtime.nsec && hasContent(this.#host.tree, file, content)
+      return mtime === content.mtime.sec && mtimeNs === content.mtime.nsec && this.#hasBytes(file, content)
     }
     const names = model.nlink > 0 ? namesInPlace(model) : undefined
-    if (names !== undefined && isCurrent(model)) return { file: ino, isCurrent: true }
+    if (names !== undefined && (await isCurrent(model))) return { file: ino, isCurrent: true }
     if (names === model.nlink) return { file: ino, isCurrent: false }
     const isFree = occupant && !namesInPlace(occupant) && !this.#adopted.has(occupant.ino)
-    if (!isFree || !isCurrent(occupant) || !this.#writer.hasAttributes(model, occupant)) return { isCurrent: false }
+    if (!isFree || !(await isCurrent(occupant)) || !this.#writer.hasAttributes(model, occupant))
+      return { isCurrent: false }
     if (occupant.nlink > 1) this.#adopted.add(occupant.ino)
     return { file: occupant.ino, isCurrent: true }
+  }
+
+  #hasBytes(file: Inode, content: ContentThen): Promise<boolean> {
+    return haveSameBytes(this.#host.reader, currentContent(this.#host.tree, file), content)
   }
 
   /** A newer journal would be applied to the restored database, and corrupt it. */

@@ -37,9 +37,14 @@ import { UnsharedChanges } from './unshared-changes.js'
 import { undoRejected } from './rejected-ops.js'
 import { UnsharedHistory } from './unshared-history.js'
 import { CommonVersions } from './common-versions.js'
+import { INDEX } from '../git/refreshed-index.js'
+import { folderName, versionNoteOp } from '../tree/whole-folders.js'
+import { namesBelow, refreshedIndexes, takeDivergedFolders } from './diverged-folders.js'
 
 /** Added to an inode number, it notes the copy that a repair has made. */
 const REPAIR_COPY = 2 ** 52
+/** The same for the copy of a whole folder. */
+const FOLDER_COPY = 2 ** 51
 
 interface Name { parent: number; name: Buffer; op: number }
 interface Move { ino: number; from: Name; to: { parent: number; name: Buffer }; isParked: boolean }
@@ -103,6 +108,12 @@ class Rebase {
     undoRejected(this.#old)
     this.#changes.gather()
     this.#common.dropReapplied()
+    const sides = { old: this.#old, now: this.#m.tree, changes: this.#changes, directoryNow: (ino: number) => this.#existingDir(ino), wasSeen: (op: number) => this.#wasSeen(op), isCopied: (was: Inode) => this.#made.has(was.ino + FOLDER_COPY) }
+    const folders = this.#m.settings.keepsFoldersWhole ? takeDivergedFolders(sides) : []
+    for (const { ino, parent } of this.#m.settings.knowsGit ? refreshedIndexes(sides) : []) {
+      const from = { parent, name: Buffer.from(INDEX), op: 0 }
+      this.#rename({ ino, from, to: from, isParked: false }, { parent, name: this.#conflictName(parent, from.name) })
+    }
     const inos = new Set(this.#changes.touched.keys())
     this.#names = namesOf(this.#old.tree, this.#old.db, inos)
     const now = new Map<number, number>()
@@ -133,6 +144,7 @@ class Rebase {
     for (const ino of missing) this.#bringBack(ino)
     for (const ino of missing) this.#changeByPath(ino)
     for (const database of databases) this.#copyDatabase(database)
+    for (const folder of folders) this.#copyFolder(folder)
     keepGuarding({
       old: { db: this.#old.db, tree: this.#old.tree }, replica: this.#m, submit: (op) => void this.#submit(op),
       now: (was) => this.#m.tree.get(this.#made.get(was.ino)?.ino ?? 0) ?? this.#old.now(was.ino),
@@ -350,6 +362,22 @@ class Rebase {
       const called = withSuffix(name, suffix)
       this.#make(inode, parent, called.length <= MAX_NAME_BYTES ? called : this.#conflictName(parent, withSuffix(stem, suffix)))
     }
+  }
+
+  /** Saves this device's version of a whole folder beside that of the others, or in its place if they have removed theirs. */
+  #copyFolder(was: Inode): void {
+    const { tree, clock } = this.#m
+    const theirs = this.#old.now(was.ino)
+    const top = this.#make(was, theirs?.parent ?? this.#dir(was.parent), theirs ? folderName(tree, theirs) : folderName(this.#old.tree, was), was.ino + FOLDER_COPY)
+    if (top === undefined) return
+    const copies = new Map([[was.ino, top]])
+    for (const { parent: from, name, inode } of namesBelow(this.#old.tree, was)) {
+      const parent = copies.get(from) ?? top
+      const ino = this.#make(inode, parent, name)
+      if (ino !== undefined && inode.isDir) copies.set(inode.ino, ino)
+      else if (ino !== undefined && !this.#lookup(parent, name)) this.#submit({ type: 'link', ino, parent, name, time: this.#time(inode) })
+    }
+    this.#submit(versionNoteOp(top, clock))
   }
 
   /** What others do not have, or have removed. */

@@ -10,7 +10,7 @@
 import { randomBytes } from 'node:crypto'
 import { slicer } from '../clock.js'
 import { isDfsError } from '../errors.js'
-import { entriesOf } from '../history/snapshots/remove-tree.js'
+import { entriesOf } from '../tree/walk.js'
 import { MAX_XATTR_VALUE_BYTES } from '../limits.js'
 import type { Log } from '../log/log.js'
 import { ACL_DEFAULT } from '../tree/acl.js'

@@ -334,7 +334,7 @@ export class Collector {
       this.#endedMs = this.#timers.nowMs()
       this.#restUntilMs = this.#endedMs + (this.#endedMs - startedMs) * REST_TIMES
       this.#leftBytes = this.#garbage.bytes - this.#garbage.bytesIn(this.#compactor.postponed)
-    })).catch((e: Error) => process.emitWarning(`garbage collection failed: ${e.message}`))
+    })).catch((e: Error) => { if (!journal.stopped) process.emitWarning(`garbage collection failed: ${e.message}`) })
   }
 
   async #refill(): Promise<void> {

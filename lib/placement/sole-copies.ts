@@ -114,6 +114,15 @@ export class SoleCopies {
     const out: Sole = { nums, bytes: 0, since: isCovered ? since : undefined }
     if (!isCovered) await this.#scan(out, by)
     if (covers.length > 0) await this.#named(out, covers, since)
+    // A device that has the old chunks of a repack has the same bytes.
+    const [{ repacks }, pause] = [this.#p.replica.tree.rows, slicer()]
+    for (const repack of repacks.all()) {
+      const sources = nums.has(repack.chunk) ? repacks.sourcesOf(repack) : []
+      const isElsewhereToo = ({ chunk }: { chunk: number }): boolean =>
+        !nums.has(chunk) && this.#p.chunks.placeOf(chunk)?.seg !== ELSEWHERE
+      if (sources.length > 0 && sources.every(isElsewhereToo)) this.drop(out, repack.chunk)
+      await pause()
+    }
     return out
   }
 

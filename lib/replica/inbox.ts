@@ -25,6 +25,7 @@ import { nextTurn } from '../util/wait.js'
 import type { Replica } from './replica.js'
 import { Signal } from '../util/signal.js'
 import { Port } from '../util/port.js'
+import { OPEN_GATE } from './merge-gate.js'
 import { NO_OPEN_FILES } from './open-files.js'
 import type { Tasks } from '../faults/tasks.js'
 import { activity } from '../faults/activity.js'
@@ -80,6 +81,7 @@ export class Inbox {
   #wanted = { bytes: 0, untilMs: 0 }
   #isAwaitingRoom = false
   readonly openFiles = new Port(NO_OPEN_FILES)
+  readonly gate = new Port(OPEN_GATE)
   /** Told after each slice. */
   readonly applied = new Signal<[arrived: Arrived[], changes: ChangeSet]>()
 
@@ -247,7 +249,12 @@ export class Inbox {
         if (this.#p.replica.journal.stopped) return
         const slice = this.#next()
         for (const b of [...this.#batches]) if (b.entries.length === 0 && slice.length === 0) this.#end(b)
-        if (slice.length === 0) return
+        if (slice.length === 0) {
+          const preparing = this.gate.to.prepare()
+          if (!preparing) return
+          await preparing
+          continue
+        }
         // Files that programs are making here just now are not to be cut off from their content.
         await this.#p.replica.journal.whole(() => this.#take(slice))
         if (this.#p.replica.journal.stopped) return
@@ -274,6 +281,7 @@ export class Inbox {
     let bytes = 0
     const applied = new Map<number, number>()
     const has = (inc: number) => applied.get(inc) ?? engine.applied(inc)
+    const mayApply = this.gate.to.check()
     let ops = 0
     for (let progress = true; progress;) {
       progress = false
@@ -305,6 +313,7 @@ export class Inbox {
           if (slice.length > 0 && !engine.ownLog && (engine.waiting > 0 || this.#p.tasks.log.isOnTrial('receiving'))) return slice
           // Entries that this device takes back may leave a journal, whose database must have a view before others move it.
           if (slice.at(-1)?.name.device.equals(own) && !w.name.device.equals(own)) return slice
+          if (mayApply?.(w.arrived) === false) break
           slice.push(w)
           b.entries.shift()
           b.taken++

@@ -188,7 +188,7 @@ function signsOf(drive: Drive | StoragePeer): string {
     const backups = drive.backupJobs
       .list()
       .map((one) => [one.isOverdue, one.isDamaged, one.missingSets, Boolean(one.failure)])
-    signs.push(drive.tree.rows.conflicts.size, drive.treeChecks.differences().length, backups)
+    signs.push(drive.allConflicts.sign, drive.treeChecks.differences().length, backups)
     signs.push(drive.mountpoints.flatMap(({ below }) => below?.strays || []))
   }
   return signs.join()

@@ -12,6 +12,7 @@ import { pauseText } from './pause-text.js'
 import { formatSize, formatSpan, lastSeenText, listOf, plural } from './wording.js'
 import { resyncFindings, type ResyncFacts } from './resync-findings.js'
 import { suspensionFindings } from './fault-text.js'
+import { conflictsText, type ConflictCounts } from './conflict-findings.js'
 
 export interface VerdictFacts extends ResyncFacts {
   status: DriveStatus
@@ -21,6 +22,8 @@ export interface VerdictFacts extends ResyncFacts {
   daemon: 'running' | 'stopped' | 'older'
   /** Ids of the devices that are meant to keep file contents, as opposed to a cache. By default, all that could. */
   keepers?: ReadonlySet<string>
+  /** By default, all conflicts of the status count as files. */
+  conflictCounts?: ConflictCounts
   /** Changes from other devices are waiting for disk space. */
   isShortOfRoom?: boolean
   /** The drive has strong order, and no majority answers. */
@@ -475,7 +478,7 @@ function storing(situation: Situation): Finding[] {
 }
 
 /** Things that the user has to do, although no data is at risk because of them. */
-function* chores({ status, daemon, others, unrecovered = [] }: Situation): Generator<Finding> {
+function* chores({ status, daemon, others, unrecovered = [], conflictCounts }: Situation): Generator<Finding> {
   const { conflicts, peers, keyKind } = status
   if (daemon === 'stopped' && others.length > 0)
     yield finding(
@@ -508,7 +511,7 @@ function* chores({ status, daemon, others, unrecovered = [] }: Situation): Gener
       'warning',
       'conflicts',
       'Conflicts',
-      `${plural(conflicts, 'conflict copy', 'conflict copies')} ${conflicts === 1 ? 'was' : 'were'} created, because files were changed on two devices at once.`,
+      conflictsText(conflictCounts ?? { files: conflicts, branches: 0, folders: [] }),
       'Run `dfs conflicts` to review them.',
     )
 }

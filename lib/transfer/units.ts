@@ -1,10 +1,13 @@
 /**
- * Keeps together the files that make sense only together: a database and its journal, and the refs of a git repository. An
- * old journal or loose ref overrides the newer data beside it, so a mixture of two copies loses changes.
+ * Keeps together the files that make sense only together: a database and its journal, the refs of a git repository, and
+ * whole folders. An old journal or loose ref overrides the newer data beside it, so a mixture of two copies loses changes.
  */
+import { basename } from 'node:path'
 import type { Path, Stats } from '../api.js'
 import { ifThere } from '../errors.js'
 import { companionKind, JOURNALS, splitSuffix } from '../tree/companions.js'
+import { TEMPORARY } from '../tree/system-folder.js'
+import { wholeFolderKind, type WholeFolderKind } from '../tree/whole-folder-kinds.js'
 import { headerOf } from '../vfs/file-header.js'
 import { HostFiles, join, type Files } from './host.js'
 import { COPY_IN_USE, OpenFiles } from './open-files.js'
@@ -13,6 +16,8 @@ import { dataBlocksOf } from './sparse.js'
 import { isPlainCopy, isUnedited, STALE } from './stale-copy.js'
 
 const GIT_STATE = ['HEAD', 'packed-refs', 'refs', 'reftable']
+const REPOSITORY = 'git repository'
+const STALE_SUFFIX = '.stale'
 /** Longer than an object id and any path. */
 const MAX_LINE_BYTES = 8192
 
@@ -28,7 +33,8 @@ export interface UnitRules {
 
 /** The files of a unit on both sides, by their paths below the folder. */
 interface Versions {
-  what: 'database' | 'git repository'
+  /** For people. */
+  what: string
   /** The name of `Unit.main`. A destination that has this file is complete. */
   main: string
   sources: Listing
@@ -48,6 +54,7 @@ export async function reviewUnits(
   children: ReadonlyMap<string, Pair>,
   copies: Listing,
 ): Promise<void> {
+  if (folder.unit) return
   const sources: Listing = new Map([...children].map(([name, { stats }]) => [name, stats]))
   const unite = (main: string, names: string[]): Pair[] => {
     const unit = {
@@ -57,6 +64,17 @@ export async function reviewUnits(
     }
     for (const pair of unit.members) pair.unit = unit
     return unit.members
+  }
+  const kind = wholeFolderKind(
+    () => basename(folder.source.toString()),
+    (name) => sources.has(name),
+  )
+  if (kind) {
+    unite(kind.entries[0], [...children.keys()])
+    folder.isIndivisible = true
+    if (folder.there)
+      folder.skip = await settle(rules, folder, await wholeFolderIn(rules, folder, kind, sources, copies))
+    return
   }
   if (['HEAD', 'refs', 'objects'].every((name) => sources.has(name))) {
     unite('HEAD', GIT_STATE)
@@ -103,26 +121,53 @@ export async function databasesIn(files: Files, folder: Path, listing: Listing):
   return found
 }
 
+/** The files among and below the entries `top` of a folder. */
+async function filesIn(files: Files, path: Path, top: [string, Stats][]): Promise<Listing> {
+  const found = [...top]
+  for (const [name, { type }] of found)
+    for (const [inner, stats] of type === 'directory' ? await list(files, below(path, name)) : [])
+      if (!inner.startsWith(TEMPORARY)) found.push([`${name}/${inner}`, stats])
+  return new Map(found.filter(([, { type }]) => type === 'file'))
+}
+
+/** Any file that only the destination has may belong to its older version. */
+async function wholeFolderIn(
+  { from, to }: UnitRules,
+  folder: Pair,
+  kind: WholeFolderKind,
+  sources: Listing,
+  copies: Listing,
+): Promise<Versions> {
+  const own = (all: Listing): [string, Stats][] =>
+    [...all].filter(([name]) => !name.endsWith(STALE_SUFFIX) && !name.startsWith(TEMPORARY))
+  return {
+    what: kind.title,
+    main: kind.entries[0],
+    sources: await filesIn(from, folder.source, own(sources)),
+    copies: await filesIn(to, folder.to, own(copies)),
+    asides: async (extra) => extra.map((name) => [name, name.replaceAll('/', '-')]),
+  }
+}
+
 async function repositoryIn(
   { from, to }: UnitRules,
   folder: Pair,
   sources: Listing,
   copies: Listing,
 ): Promise<Versions> {
-  const stateOf = async (files: Files, path: Path, top: Listing): Promise<Listing> => {
-    const found = [...top].filter(([name]) => GIT_STATE.includes(name))
-    for (const [name, { type }] of found)
-      for (const [inner, stats] of type === 'directory' ? await list(files, below(path, name)) : [])
-        found.push([`${name}/${inner}`, stats])
-    return new Map(found.filter(([, { type }]) => type === 'file'))
-  }
+  const stateOf = (files: Files, path: Path, top: Listing): Promise<Listing> =>
+    filesIn(
+      files,
+      path,
+      [...top].filter(([name]) => GIT_STATE.includes(name)),
+    )
   const asides: Versions['asides'] = async (extra) => {
     if (!hasData(sources.get('packed-refs'))) return []
     const packed = await packedAmong(from, below(folder.source, 'packed-refs'), new Set(extra))
     return extra.filter((name) => packed.has(name)).map((name) => [name, name.replaceAll('/', '-')])
   }
   return {
-    what: 'git repository',
+    what: REPOSITORY,
     main: 'HEAD',
     sources: await stateOf(from, folder.source, sources),
     copies: await stateOf(to, folder.to, copies),
@@ -172,7 +217,7 @@ async function settle(
   const equal = await rules.findEqual(shared)
   const overriding = extra.length === 0 ? [] : await asides(extra)
   // One side may be a part of the other after an interruption. Otherwise, one more ref or journal makes another version.
-  const isCovered = shared.length === pairs.length && (overriding.length === 0 || what === 'database')
+  const isCovered = shared.length === pairs.length && (overriding.length === 0 || what !== REPOSITORY)
   const isUnfinished = extra.length === 0 && !copies.has(main)
   if (equal.size === shared.length && (isCovered || isUnfinished)) return undefined
   if (!rules.replaces) return { reason: 'differs', text: `the drive has a different version of this ${what}` }
@@ -203,7 +248,7 @@ async function setAside(rules: UnitRules, folder: Pair, name: string, stem: stri
   const { from, to, isDryRun, onSetAside } = rules
   if (isDryRun) return
   for (let number = 1; ; number++) {
-    const newName = `${stem.slice(-240)}${number === 1 ? '' : `.${number}`}.stale`
+    const newName = `${stem.slice(-240)}${number === 1 ? '' : `.${number}`}${STALE_SUFFIX}`
     const aside = below(folder.to, newName)
     if (await ifThere(from.lstat(below(folder.source, newName)))) continue
     if ((await ifThere(to.lstat(aside))) && !(to instanceof HostFiles && isPlainCopy(aside))) continue

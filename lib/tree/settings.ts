@@ -101,6 +101,14 @@ export const SETTINGS = {
       return text
     },
   },
+  'whole-folders': {
+    about: 'whether dfs saves the version of each device if a repository, browser profile or database of many files is changed on two at once: "on" or "off"',
+    default: 'off',
+    normal: (text) => {
+      if (text !== 'on' && text !== 'off') throw fail('USAGE', `whole-folders expects "on" or "off", not "${text}"`)
+      return text
+    },
+  },
   repack: {
     about: 'whether dfs frees the overwritten parts of databases and disk images, and combines the lines of logs: "on" or "off"',
     default: 'on',
@@ -322,6 +330,8 @@ export class Settings {
   }
 
   get knowsGit(): boolean { return this.#all().get('git') !== 'off' }
+
+  get keepsFoldersWhole(): boolean { return this.#all().get('whole-folders') === 'on' }
 
   get pauseAllowanceBytes(): number { return parseBytes(this.get('pause-allowance') ?? SETTINGS['pause-allowance'].default)! }
 

@@ -43,3 +43,13 @@ export async function* extentsOf(tree: Tree, file: Inode): AsyncGenerator<ReadEx
     await turn()
   }
 }
+
+/** The entries of a directory, which may change between two of them. */
+export function* entriesOf(tree: Tree, dir: number): Generator<{ name: Buffer; ino: number }> {
+  for (let from: Buffer = Buffer.alloc(0); ;) {
+    const rows = tree.rows.listDentries(dir, from, SLICE_ROWS.value)
+    for (const [key, name, ino] of rows) yield { name: tree.openName(key, name), ino }
+    if (rows.length < SLICE_ROWS.value) return
+    from = Buffer.concat([rows[rows.length - 1][0], Buffer.alloc(1)])
+  }
+}

@@ -30,8 +30,11 @@ export interface ConflictParts {
   settings: { readonly knowsGit: boolean }
 }
 
+/** Selects the copies to leave out. */
+type Except = (copy: Inode) => boolean
+
 /** By path of what was put aside. The harmless copies of git's own files are left out, unless `isAll`. */
-export function listConflicts(p: ConflictParts, { isAll = false } = {}): Conflict[] {
+export function listConflicts(p: ConflictParts, { isAll = false, except }: { isAll?: boolean; except?: Except } = {}): Conflict[] {
   const { rows } = p.tree
   const out: Conflict[] = []
   const git = !isAll && p.settings.knowsGit ? new GitFolders(p.tree) : undefined
@@ -40,7 +43,7 @@ export function listConflicts(p: ConflictParts, { isAll = false } = {}): Conflic
     if (out.length >= MAX_LISTED) break
     const aside = rows.get(ino)
     // Two snapshots of the same name both stay, and nobody can resolve that.
-    if (aside && (git?.isHarmless(aside) || systemFolder.contains(aside))) continue
+    if (aside && (except?.(aside) || git?.isHarmless(aside) || systemFolder.contains(aside))) continue
     const side = aside && sideOf(p, aside, conflictPathOf(p.tree, aside))
     // A copy in a directory that is gone, until that is final.
     if (!side) continue
@@ -56,14 +59,15 @@ export function listConflicts(p: ConflictParts, { isAll = false } = {}): Conflic
 const MAX_CHECKED = 1000
 
 /** The length of `listConflicts`, or on a drive with many conflicts an estimate. */
-export async function countConflicts(p: ConflictParts): Promise<number> {
+export async function countConflicts(p: ConflictParts, except?: Except): Promise<number> {
   const { rows } = p.tree
-  if (rows.conflicts.size <= MAX_CHECKED) return listConflicts(p).length
+  if (rows.conflicts.size <= MAX_CHECKED) return listConflicts(p, { except }).length
   let count = rows.conflicts.size
   let git = new GitFolders(p.tree)
   const pause = slicer()
-  for (const ino of p.settings.knowsGit ? [...rows.conflicts.keys()] : []) {
-    if (git.of(rows.get(ino)?.parent ?? 0)) count--
+  for (const ino of [...rows.conflicts.keys()]) {
+    const copy = rows.get(ino)
+    if (copy && (except?.(copy) || (p.settings.knowsGit && git.of(copy.parent)))) count--
     const paused = pause()
     if (paused) git = await paused.then(() => new GitFolders(p.tree))
   }
@@ -90,7 +94,7 @@ function atPlainName(p: ConflictParts, aside: Inode, path: Buffer): ConflictSide
   return inode && inode !== aside ? sideOf(p, inode, beside(path, name)) : undefined
 }
 
-function sideOf(p: ConflictParts, inode: Inode, known?: Buffer): ConflictSide | undefined {
+export function sideOf(p: ConflictParts, inode: Inode, known?: Buffer): ConflictSide | undefined {
   const { rows } = p.tree
   const path = known ?? (inode.nlink > 0 ? pathOf(p.tree, inode) : undefined)
   if (!path) return undefined
@@ -124,8 +128,8 @@ const MAX_DEPTH = 2 * 8192
  * ENOENT: no conflict is there, or its other side is gone; EEXIST: several versions stand aside, and one has to be named;
  * EISDIR: a directory would have to go. Nothing has changed then.
  */
-export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buffer, keep: Keep): Promise<Buffer[]> {
-  const groups = await withoutJournals(api, conflictsAt(p, normal(path)))
+export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buffer, keep: Keep, except?: Except): Promise<Buffer[]> {
+  const groups = await withoutJournals(api, conflictsAt(p, normal(path), except))
   if (groups.length === 0) throw fail('ENOENT', `${text(path)} is not part of a conflict, and contains none; list the conflicts with dfs conflicts`)
   if (keep !== 'both') for (const group of groups) checkChoice(group, keep)
   const left: Buffer[] = []
@@ -154,13 +158,13 @@ export function conflictAt(p: ConflictParts, given: Buffer): Conflict {
 }
 
 /** The conflicts that a path stands for, grouped by the file that they compete with. Those inside a copy come before that copy. */
-function conflictsAt(p: ConflictParts, path: Buffer): Conflict[][] {
+function conflictsAt(p: ConflictParts, path: Buffer, except?: Except): Conflict[][] {
   const all = listConflicts(p, { isAll: true })
   const asAside = all.filter((c) => c.aside.path.equals(path))
   const chosen = asAside.length > 0 ? asAside : all.filter((c) => c.plain?.path.equals(path))
   if (chosen.length > 0) return [chosen]
   const prefix = path.toString('latin1').replace(/\/?$/, '/')
-  const below = new Map(listConflicts(p).map((c) => [c.aside.path.toString('latin1'), c] as const).filter(([at]) => at.startsWith(prefix)))
+  const below = new Map(listConflicts(p, { except }).map((c) => [c.aside.path.toString('latin1'), c] as const).filter(([at]) => at.startsWith(prefix)))
   const groups = new Map<string, Conflict[]>()
   for (const c of [...below.values()].reverse()) {
     const key = (c.plain ?? c.aside).path.toString('latin1')
@@ -216,7 +220,7 @@ async function keepBoth(api: PathApi, { aside }: Conflict): Promise<Buffer> {
   }
 }
 
-function normal(path: Buffer): Buffer {
+export function normal(path: Buffer): Buffer {
   const parts = path.toString('latin1').split('/').filter((part) => part !== '' && part !== '.')
   return Buffer.from(`/${parts.join('/')}`, 'latin1')
 }

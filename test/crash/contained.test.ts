@@ -61,6 +61,7 @@ const PROVOKE: Record<Exclude<Task, 'receiving'>, (a: TestDevice, b: TestDevice)
   comparing: (a) => a.dfs(['fsck', '--compare']),
   'merge-bases': (a) => writeTo(a, 'disputed'),
   'superseded-copies': (a) => writeTo(a, 'disputed'),
+  'whole-folders': (a, b) => Promise.all([writeTo(a), writeTo(b)]),
   mailboxes: (_, b) => b.dfs(['mailbox', 'sync']),
   alerts: (a) => writeTo(a),
   thumbnails: async (_, b) => (await fetch(`http://${(await b.status()).http}/files/a.png?thumbnail=small`)).text(),
@@ -94,7 +95,7 @@ for (const task of Object.keys(PROVOKE) as (keyof typeof PROVOKE)[]) {
     t.is(status.pid, pid)
     t.is(
       status.faults!.restarts > 0,
-      ['history', 'previous-versions', 'gc', 'git', 'superseded-copies'].includes(task),
+      ['history', 'previous-versions', 'gc', 'git', 'superseded-copies', 'whole-folders'].includes(task),
       'reopened only if necessary',
     )
     await sameTree(a, b)

@@ -121,17 +121,28 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   await until('both are back', () => readdirSync(anna.dir).filter((name) => name.startsWith('to ada')).length === 2)
 
   // Merging.
+  mkdirSync(anna.path('vault'))
+  writeFileSync(anna.path('vault/.dfs-whole'), '')
   writeFileSync(anna.path('list.txt'), 'one\ntwo\nthree\n')
   await until('bert has the list', () => readFileSync(bert.path('list.txt'), 'utf8').includes('three'))
   await bert.unmount()
   await bert.dfs(['put', '-', '/list.txt'], { input: '<b>ONE</b>\ntwo\nthree\n' })
   writeFileSync(anna.path('list.txt'), 'one\ntwo\nTHREE\n')
+  await bert.ok('mkdir', '/vault/bert')
+  mkdirSync(anna.path('vault/anna'))
   await bert.mount()
   await page.locator('.conflict', { hasText: 'list.txt' }).getByRole('button', { name: 'Merge' }).click()
   await page.getByRole('dialog').locator('ins', { hasText: '<b>ONE</b>' }).waitFor()
   t.alike(await complaints(page), [], 'a merged text')
   await button(page, 'Save merged version').click()
   await until('it is merged', () => readFileSync(bert.path('list.txt'), 'utf8') === '<b>ONE</b>\ntwo\nTHREE\n')
+
+  // A whole folder.
+  const vault = page.locator('.conflict', { hasText: 'vault' })
+  await vault.getByRole('listitem').filter({ hasText: 'bert' }).getByRole('button').click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Keep', exact: true }).click()
+  await vault.waitFor({ state: 'detached' })
+  t.alike(readdirSync(anna.path('vault')).sort(), ['.dfs-whole', 'bert'])
 
   // Links.
   await go(page, 'Files')

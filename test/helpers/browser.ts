@@ -7,7 +7,7 @@ import { MissingProgram } from './programs.js'
 export const LAN_HOST = 'nas.test'
 
 /** Turns off Chromium's background connections, which would fail in bulk on a closed network. */
-const FLAGS = [
+export const FLAGS = [
   '--disable-gpu',
   '--disable-quic',
   '--no-first-run',

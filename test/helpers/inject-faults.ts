@@ -32,6 +32,7 @@ const PLACES: Record<string, [string, string, string, ((args: unknown[]) => bool
   comparing: ['lib/maintenance/comparison/tree-checks', 'TreeChecks', 'digest'],
   'merge-bases': ['lib/text-merge/common-ancestor', 'CommonAncestors', 'isConcurrent'],
   'superseded-copies': ['lib/vfs/superseded/name-changes', 'NameChanges', 'readEntry'],
+  'whole-folders': ['lib/whole-folders/folder-changes', 'ArrivingChanges', 'foldersOf'],
   alerts: ['lib/alerts/mass-changes', 'MassChanges', 'received'],
   mailboxes: ['lib/mailbox/contents', 'Contents', 'survey'],
   'repack-stored': ['lib/swarm/chunks/received-chunks', 'Arrivals', 'keep'],

@@ -22,6 +22,7 @@ const PACKAGES = {
   git: 'git',
   'heif-convert': 'libheif-examples',
   'heif-enc': 'libheif-examples',
+  hg: 'mercurial',
   inotifywait: 'inotify-tools',
   ip: 'iproute2',
   ld: 'binutils',

@@ -39,7 +39,7 @@ async function repository(t: Assert, script = '') {
 
 /** Git works without a complaint, and keeps the commits even when it forgets its reflogs. */
 async function checkHealthy(t: Assert, device: MountedDevice, subjects: string[], dir?: string): Promise<void> {
-  const conflicts = (await device.drive.conflicts()).map(({ aside }) => aside.path.toString())
+  const conflicts = (await device.drive.conflicts()).map(({ aside, branch }) => branch?.name ?? aside.path.toString())
   t.alike(
     conflicts.filter((path) => /\.git\/|^\/bare/.test(path)),
     [],
@@ -79,6 +79,9 @@ for (const [first, second] of [
     t.ok(found[0].startsWith('main '))
     t.alike(await branches(lap), found)
     await checkHealthy(t, desk, ['desk1', 'desk2', 'lap1', 'lap2'])
+    const [{ branch }] = await desk.drive.conflicts()
+    await git(desk, `git branch -qD ${branch!.name}`)
+    t.alike(await desk.drive.conflicts(), [], 'the branch is a conflict until it is deleted')
   })
 }
 
@@ -261,4 +264,54 @@ test('local folders do not split a repository', async (t) => {
       text.includes('/repo/node_modules, which a local folder hides'),
     ),
   )
+})
+
+test('a prompt on one device does not undo what the other has staged or committed', async (t) => {
+  const { desk, lap, meet } = await repository(t)
+  await git(desk, 'commit second; echo 3 >staged; git add staged')
+  await desk.drive.journal.entered()
+  await git(lap, 'for age in 1 2; do touch -d "$age min ago" first; git status -s; done')
+  await meet()
+  t.is(await git(lap, 'git status -s'), 'A  staged')
+})
+
+test("git's lock files exclude a connected device", async (t) => {
+  const { devices, desk, lap, meet } = await repository(t)
+  await desk.drive.setConfig('locks', 'connected')
+  await meet()
+  for (let round = 0; round < 5; round++) {
+    const tries = await Promise.all([desk, lap].map((device) => device.attempt(`set -C; : >repo/.git/${round}.lock`)))
+    t.is(tries.filter(({ code }) => code === 0).length, 1)
+  }
+  await devices.settle()
+})
+
+test('the conflicts of a work tree inside a bare repository are listed', async (t) => {
+  const { desk, lap, meet } = await repository(
+    t,
+    'git clone -q --template= --bare . ../bare; git -C ../bare worktree add -q tree',
+  )
+  await desk.sh('echo desk >bare/tree/first')
+  await lap.sh('echo lap >bare/tree/first')
+  await meet()
+  t.alike(
+    (await desk.drive.conflicts()).map(({ plain }) => plain!.path.toString()),
+    ['/bare/tree/first'],
+  )
+})
+
+test('a repository stays readable while a new pack does not arrive', async (t) => {
+  const { devices, desk, lap } = await repository(t, 'head -c 900000 /dev/urandom >big; git add big; commit second')
+  await git(desk, 'git gc -q')
+  lap.drive.arrivals.keep = () => Promise.resolve(false)
+  await lap.connect([await desk.connect([])])
+  await until('the loose objects are gone', () => git(lap, 'test -z "$(find .git/objects/?? -type f)"'))
+  await desk.disconnect()
+  const pack = await lap.drive.stat(`/${await lap.sh('ls repo/.git/objects/pack/*.pack')}`)
+  await until('the transfer has stalled', () => lap.drive.arrivingPacks.isStalled(lap.drive.tree.get(pack.ino)!))
+  t.is(await git(lap, 'git show HEAD:big | wc -c'), '900000')
+  await lap.stop()
+  await lap.start()
+  await devices.meet()
+  await checkHealthy(t, lap, ['first', 'second'])
 })

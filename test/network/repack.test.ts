@@ -56,6 +56,18 @@ test('a full device builds the new chunks itself, and programs there notice noth
   }
 })
 
+test('a file that is repacked offline does not count as only here', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  const [a] = group.drives
+  await wornFile(a)
+  await group.settled()
+  await until('bert has reported', async () => (await a.soles.find()).bytes === 0)
+  await group.apart()
+  await repack(a)
+  t.ok(a.tree.rows.repacks.size > 0)
+  t.is((await a.soles.find()).bytes, 0)
+})
+
 test('a repack meets a write, a removal and a real conflict', async (t) => {
   const group = await Group.of(t, ['anna', 'bert'])
   const [a, b] = group.drives

@@ -1,6 +1,6 @@
 /** The parsers for the files of a git directory. network/git tests them on the files that git writes. */
 import test from 'brittle'
-import { foldersInIndex, packedRefsIn, Reflog, tipIn } from '../../lib/git/formats.js'
+import { digestOfIndex, foldersInIndex, packedRefsIn, Reflog, tipIn } from '../../lib/git/formats.js'
 import { MAX_PACKED_NAMES, MAX_REF_DEPTH, MAX_TRACKED_FOLDER_BYTES } from '../../lib/git/limits.js'
 import { mutated, textOf } from '../helpers/fuzzing.js'
 import fc from '../helpers/properties.js'
@@ -82,6 +82,7 @@ test('any bytes can be read as an index, and its folders are inside the work tre
   const indexes = entries.chain((list) => mutated(indexOf([[0, 'a/b/c'], ...list])))
   const check = fc.asyncProperty(indexes, fc.constantFrom(2, 3, 4, 4, 4), async (index, version) => {
     index[7] = version
+    await digestOfIndex(index, 20, noPause)
     let steps = 0
     const folders = [...(await foldersInIndex(index, 20, () => void steps++))]
     const isInOrder = (path: string, i: number) =>

@@ -212,3 +212,13 @@ test('an update sets aside journals and a newer git index, and overwrites none t
   t.alike(await updateCopy(drive, dir), ['differs'])
   t.alike(localFiles(dir), expected)
 })
+
+test('a move and an update never mix two versions of a whole folder', async (t) => {
+  const version = (mark: string) => ({ 'db/CURRENT': mark, 'db/LOCK': '', [`db/${mark}.ldb`]: mark })
+  const [drive, dir] = [await newDrive(t), plant(scratchDir(t), version('1'))]
+  await moveIn(drive, [plant(scratchDir(t), version('2'), 2000)])
+  t.alike(await moveIn(drive, [dir]), ['differs'])
+  t.alike([await driveFiles(drive), localFiles(dir)], [version('2'), version('1')])
+  await updateCopy(drive, dir)
+  t.alike(localFiles(dir), { ...version('2'), 'db/1.ldb.stale': '1' })
+})

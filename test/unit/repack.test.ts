@@ -136,6 +136,17 @@ test('dfs gc goes on past the limit of pending repacks, and leaves snapshots as 
   await repack(drive)
   t.ok((await extentCount(drive)) < extents / 5)
   t.is(await extentCount(drive, '/.dfs/snapshots/one/db'), extents)
+  t.is((await drive.restore('/db', { snapshot: 'one' })).files, 0, 'a restore sees no change')
+})
+
+test('files that share their chunks do not each get a copy', async (t) => {
+  const drive = await newDrive(t)
+  await wornFile(drive)
+  await drive.createSnapshot('one')
+  await drive.restore('/db', { snapshot: 'one', to: '/clone' })
+  const bytes = neededBytes(drive)
+  await repack(drive)
+  t.is(neededBytes(drive), bytes)
 })
 
 test('with repack off, nothing is repacked, and the status does not promise the space', async (t) => {

@@ -12,6 +12,9 @@ import { Merge } from './merge.js'
 import { attempt, notify } from './notices.js'
 import { folderTextOf, nameOf, pathArg, placeOfPath, urlOf } from './places.js'
 import type { Conflict, Session, Side } from './types.js'
+import { ConflictBranch, ConflictHeader, FolderChoice, type ChoiceProps } from './folder-conflict.js'
+
+const RELOAD_MS = 5000
 
 export function Conflicts({
   session,
@@ -28,6 +31,14 @@ export function Conflicts({
     onChanged()
   }
   useEffect(() => attempt(load), [count])
+  useEffect(() => {
+    // The count stays the same when another version of a folder arrives.
+    const isWaiting = all?.some(
+      ({ folder }) => folder && (folder.missing.length > 0 || folder.versions.some((one) => !one.isComplete)),
+    )
+    const timer = isWaiting ? setTimeout(() => attempt(load), RELOAD_MS) : undefined
+    return () => clearTimeout(timer)
+  }, [all])
   return (
     <main class="sheet" tabIndex={0}>
       <h1>Conflicts</h1>
@@ -38,22 +49,15 @@ export function Conflicts({
           between them here.
         </p>
       )}
-      {all?.map((conflict) => (
-        <Choice conflict={conflict} session={session} key={conflict.aside.path} onChanged={() => attempt(load)} />
-      ))}
+      {all?.map((conflict) => {
+        const Card = conflict.folder ? FolderChoice : conflict.branch ? ConflictBranch : Choice
+        return <Card conflict={conflict} session={session} key={conflict.aside.path} onChanged={() => attempt(load)} />
+      })}
     </main>
   )
 }
 
-function Choice({
-  conflict: { aside, plain },
-  session,
-  onChanged,
-}: {
-  conflict: Conflict
-  session: Session
-  onChanged(): void
-}): JSX.Element {
+function Choice({ conflict: { aside, plain }, session, onChanged }: ChoiceProps): JSX.Element {
   const [isOpen, open] = useState(false)
   const [isMerging, setMerging] = useState(false)
   const place = placeOfPath(plain ?? aside)
@@ -83,13 +87,7 @@ function Choice({
   })
   return (
     <article class="conflict" aria-label={name}>
-      <header>
-        <Icon name="fork" />
-        <div>
-          <h2>{name}</h2>
-          <span class="quiet">in {folderTextOf(place)}</span>
-        </div>
-      </header>
+      <ConflictHeader name={name} where={folderTextOf(place)} />
       <ul class="sides">
         {sides.map((side) => (
           <li key={side.path}>

@@ -135,6 +135,8 @@ export interface Side {
 export interface Conflict {
   aside: Side
   plain: Side | null
+  folder?: { kind: string; isMixed: boolean; versions: (Side & { isComplete: boolean })[]; missing: string[] }
+  branch?: { name: string }
 }
 export interface MergePreview {
   base: string | null

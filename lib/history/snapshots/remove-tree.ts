@@ -1,13 +1,10 @@
 /** Deletes the tree of a snapshot in batches, level by level. */
 import { slicer } from '../../clock.js'
-import { knob } from '../../knobs.js'
 import type { Tree } from '../../tree/tree.js'
+import { entriesOf } from '../../tree/walk.js'
 import type { Posix } from '../../vfs/posix.js'
 import { allDone, batchesOf, checkOutcome } from './batches.js'
 import type { Named } from './instant.js'
-
-/** Names that are read at once. */
-const PAGE_ROWS = knob('remove-tree.PAGE_ROWS', 256)
 
 export interface RemoveHost {
   readonly tree: Tree
@@ -53,14 +50,4 @@ export async function removeTree(
 
 function* entriesIn(tree: Tree, folders: readonly Entry[]): Generator<Entry> {
   for (const { ino } of folders) for (const entry of entriesOf(tree, ino)) yield { ...entry, parent: ino }
-}
-
-/** The entries of a directory, which may change between two of them. */
-export function* entriesOf(tree: Tree, dir: number): Generator<Named> {
-  for (let from: Buffer = Buffer.alloc(0); ;) {
-    const rows = tree.rows.listDentries(dir, from, PAGE_ROWS.value)
-    for (const [key, name, ino] of rows) yield { name: tree.openName(key, name), ino }
-    if (rows.length < PAGE_ROWS.value) return
-    from = Buffer.concat([rows[rows.length - 1][0], Buffer.alloc(1)])
-  }
 }

@@ -50,23 +50,25 @@ export class TreeClone {
   readonly #p: CloneHost
   readonly #availability: FormerAvailability
   readonly #instant: Instant
+  readonly #top: number
   readonly #way: readonly Named[]
   readonly #folders: Folder[] = []
   /** For files with several names: the op that creates the copy. */
   readonly #linked = new Map<number, CreateOp>()
 
-  /** `way` leads from the root to the file or folder to copy. The folders on the way get no other entries. */
-  constructor(host: CloneHost, instant: Instant, way: readonly Named[]) {
+  /** `way` leads from `top` to the file or folder to copy. The folders on the way get no other entries. */
+  constructor(host: CloneHost, instant: Instant, way: readonly Named[], top = ROOT_INO) {
+    this.#top = top
     this.#p = host
     this.#availability = new FormerAvailability(host)
     this.#instant = instant
     this.#way = way
   }
 
-  /** Creates the copy of the root as `name` in `parent`, and returns its inode number. `onBatch` may throw to stop. */
+  /** Creates the copy of `top` as `name` in `parent`, and returns its inode number. `onBatch` may throw to stop. */
   async run(parent: number, name: Buffer, onBatch: () => void): Promise<number> {
     const pause = slicer()
-    await this.#copy([{ parent, name, ino: ROOT_INO }], 0)
+    await this.#copy([{ parent, name, ino: this.#top }], 0)
     for (let from = 0, depth = 1; from < this.#folders.length; depth++) {
       const level = this.#folders.slice(from)
       from = this.#folders.length

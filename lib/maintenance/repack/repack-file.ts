@@ -10,10 +10,13 @@ import { digestOf } from '../../tree/seen-file.js'
 import type { ContentHashes } from '../../vfs/content-hashes.js'
 import type { ChunkBuilder } from './chunk-builder.js'
 import { wastefulRanges } from './wasteful-ranges.js'
+import type { Bits } from '../../util/bits.js'
 
 /** A batch is stored with one sync, and applied in one turn of the event loop. */
 const BATCH_BYTES = knob('repack-file.BATCH_BYTES', 4 << 20, 1024)
 const BATCH_EXTENTS = knob('repack-file.BATCH_EXTENTS', 1024)
+/** A range stays if more than this part of it is in chunks that other files use too. */
+const MAX_SHARED = 0.25
 
 export interface RepackFileHost {
   readonly replica: Replica
@@ -27,6 +30,7 @@ export interface Pass {
   readonly builder: ChunkBuilder
   /** Whether to download old chunks that are not here. */
   readonly mayFetch: boolean
+  sharedChunks(): Promise<Bits>
   /** Asked before each batch is copied. */
   admits(batch: readonly ReadExtent[][]): Promise<boolean>
   /** Asked just before its ops are submitted. */
@@ -73,7 +77,9 @@ export async function repackFile(host: RepackFileHost, file: Inode, pass: Pass):
 async function* batchesOf(ranges: AsyncIterable<ReadExtent[]>, pass: Pass): AsyncGenerator<ReadExtent[][]> {
   const batch: ReadExtent[][] = []
   for await (const range of ranges) {
-    if (pass.mayFetch || range.every(pass.builder.isHere)) batch.push(range)
+    if (!pass.mayFetch && !range.every(pass.builder.isHere)) continue
+    const shared = await pass.sharedChunks()
+    if (lengthOf(range.filter(({ chunk }) => shared.has(chunk))) <= lengthOf(range) * MAX_SHARED) batch.push(range)
     const extents = batch.flat()
     if (extents.length >= BATCH_EXTENTS.value || lengthOf(extents) >= BATCH_BYTES.value) yield batch.splice(0)
   }

@@ -16,6 +16,8 @@ import { countDeadBytes } from './dead-parts.js'
 import type { PendingRepacks } from './pending-repacks.js'
 import { repackFile, type Pass, type RepackFileHost } from './repack-file.js'
 import { SMALL_CHUNK_BYTES } from './wasteful-ranges.js'
+import type { Bits } from '../../util/bits.js'
+import { sharedChunks } from './shared-chunks.js'
 
 /** The drive is idle if this device has made at most so many ops in one interval. A log may always be trickling. */
 const LOOK_MS = 10_000
@@ -139,8 +141,8 @@ export class Repacker {
   /** While a device is away, nothing can be freed, and further copies would only take more space. */
   get #mayBegin(): boolean {
     const { pendingRepacks } = this.#host
-    const isAllFinal = pendingRepacks.all().every(pendingRepacks.isFinal)
-    return this.#mayWrite && isAllFinal && !this.#isMuchPending && this.#outdatedDevices.length === 0
+    const isWaiting = pendingRepacks.awaited.length > 0 || !pendingRepacks.all().every(pendingRepacks.isFinal)
+    return this.#mayWrite && !isWaiting && !this.#isMuchPending && this.#outdatedDevices.length === 0
   }
 
   get #isMuchPending(): boolean {
@@ -200,7 +202,9 @@ export class Repacker {
     const { replica, ownShare, receipts, clock } = this.#host
     const systemFolder = new SystemFolder(replica.tree)
     const done = { extents: 0, bytes: 0 }
+    let shared: Promise<Bits> | undefined
     const pass: Pass = {
+      sharedChunks: () => (shared ??= sharedChunks(replica, () => this.#mayWrite)),
       builder: this.#builder,
       // With a replication factor, no device may have all of a range.
       mayFetch: ownShare.plan !== null && receipts.peers.length > 0,

@@ -1,4 +1,5 @@
 /** Locks and views of open files, for a drive whose changes are merged (docs/reference/locks.md). */
+import type { Inode } from '../../tree/inode.js'
 import { DeviceLocks } from '../../vfs/locks/device-locks.js'
 import type { Delegations } from '../../vfs/locks/delegations.js'
 import type { MountLocks } from '../../vfs/locks/mount-locks.js'
@@ -23,6 +24,10 @@ export class CausalServices extends OrderServices {
 
   override start(): void {
     this.views.start()
+  }
+
+  override exclusively<T>(folder: Inode, change: () => T): T | Promise<Awaited<T>> {
+    return this.#locks.exclusively(folder, change)
   }
 
   override locksForMount(): MountLocks {

@@ -97,6 +97,11 @@ export class OrderServices {
     return this.strictLocks
   }
 
+  /** See DeviceLocks.exclusively. A quorum orders all changes anyway. */
+  exclusively<T>(_folder: Inode, change: () => T): T | Promise<Awaited<T>> {
+    return change()
+  }
+
   /** Returns a check that throws if an index from another device must not replace this one. */
   historyCheck(): ((taken: Database) => void) | undefined {
     return undefined

@@ -152,6 +152,11 @@ export interface Meta {
   nearest_times: number
   /** JSON: the tips that lib/git/ref-keeper.ts still has to look at. */
   git_tips: string
+  /** JSON: the state of lib/git/arriving-packs.ts. */
+  git_packs: string
+  /** JSON: two lists of lib/vfs/folder-list.ts. */
+  git_notable: string
+  folder_versions: string
   /** JSON: the git directories that lib/local/tracked-folders.ts watches. */
   git_indexes: string
   /** The results of comparing trees (lib/maintenance/comparison/tree-checks.ts), sealed JSON. */

@@ -31,6 +31,8 @@ const RECONNECT_MS = 5000
 const RECENT_FAULT_MS = 60_000
 /** The delay between attempts for a blocking lock. The holder's grace period sets the actual pace. */
 const RETRY_MS = 10
+/** No program holds the delegation of a folder, so a request fails only if another device asks at the same moment. */
+const FOLDER_TRIES = 20
 
 export interface DeviceLocksHost {
   readonly device: { readonly publicKey: Buffer }
@@ -105,6 +107,22 @@ export class DeviceLocks {
         for (const ino of this.#table.end(session)) this.#changed(ino)
       },
     }
+  }
+
+  /**
+   * Runs `change` while no connected device may change the folder in the same way, and after their earlier changes have
+   * arrived. If those do not come, it runs anyway, as it would offline.
+   */
+  exclusively<T>(folder: Inode, change: () => T): T | Promise<Awaited<T>> {
+    const id = idOf(this.#host.replica, folder)
+    const key = { name: id, inode: id }
+    const isFree = (): boolean => !this.#isDelegating || this.delegations.has(key, 'write')
+    const acquired = async (): Promise<Awaited<T>> => {
+      for (let tries = 0; tries < FOLDER_TRIES && !isFree(); tries++)
+        if ((await this.delegations.acquire(key, 'write', true)) === 'ENOLCK') break
+      return await change()
+    }
+    return isFree() ? change() : acquired()
   }
 
   /** Whether a program on another device may be using a database without this device knowing of its locks. */

@@ -32,6 +32,7 @@ const SCRIPTS = {
   'checks out side': 'git checkout -qf side',
   stashes: `cat >notes; git stash push -m "$3"; ${SYNC}`,
   'collects garbage': 'git gc -q',
+  'shows a prompt': 'git status --porcelain >/dev/null',
   'packs refs': 'git pack-refs --all',
   'installs packages': `mkdir -p ${LOCAL_FOLDER}/left-pad; cat >${LOCAL_FOLDER}/left-pad/index.js`,
 }

@@ -18,6 +18,7 @@ import { Person } from './person.js'
 import { Repository } from './repository.js'
 import { Ticks, TICKS } from './ticks.js'
 import { Troubles, type Trouble } from './troubles.js'
+import { Profile } from './profile.js'
 
 /** A seed with no progress for this long has hung. This exceeds every timeout that has its own error message. */
 const STALL_MS = SETTLE_MS + 30_000
@@ -90,7 +91,7 @@ async function play(options: SeedOptions, { folder, journal, household, checked,
   const ticks = new Ticks()
   const documents = new Documents(ticks, folder)
   const repository = new Repository()
-  const apps: App[] = [documents, new Logs(), repository, new Database('delete'), new Database('wal')]
+  const apps: App[] = [documents, new Logs(), repository, new Database('delete'), new Database('wal'), new Profile()]
   await household.create(
     folder,
     options.locks,

@@ -1,0 +1,116 @@
+/** Combines the three kinds of conflicts: copies of files, versions of whole folders, and git's conflict branches. */
+import type { Conflict, Keep } from '../api.js'
+import { fail, isDfsError } from '../errors.js'
+import { foldersUpFrom } from '../git/directories.js'
+import type { NotableRepositories } from '../git/notable-repositories.js'
+import type { ConflictCounts } from '../status/conflict-findings.js'
+import type { Inode } from '../tree/inode.js'
+import { folderName, isPutAside, kindOf } from '../tree/whole-folders.js'
+import { countConflicts, listConflicts, normal, resolveConflict, sideOf } from '../vfs/conflicts.js'
+import { text } from '../vfs/path-api.js'
+import { checkContents, described, folderConflicts, type FolderConflict } from '../whole-folders/folder-conflicts.js'
+import { resolveFolder, type ResolveFolderHost } from '../whole-folders/resolve-folder.js'
+
+export interface AllConflictsHost extends ResolveFolderHost {
+  readonly repositories: NotableRepositories
+}
+
+export class AllConflicts {
+  readonly #host: AllConflictsHost
+
+  constructor(host: AllConflictsHost) {
+    this.#host = host
+  }
+
+  /** Changes when a conflict may have come or gone. It is cheap to get. */
+  get sign(): string {
+    return [
+      this.#host.tree.rows.conflicts.size,
+      folderConflicts(this.#host).length,
+      this.#host.repositories.changes,
+    ].join()
+  }
+
+  async list(): Promise<Conflict[]> {
+    const host = this.#host
+    const [branches, folders] = [await this.#branches(), await this.#folders()]
+    for (const folder of folders) await checkContents(host, folder)
+    const files = listConflicts(host, { except: this.#isInside(folders) })
+    const all = [...folders.map((folder) => described(host, folder)), ...branches, ...files]
+    return all.sort((a, b) => Buffer.compare(a.aside.path, b.aside.path))
+  }
+
+  async counts(): Promise<ConflictCounts> {
+    const [branches, folders] = [await this.#branches(), await this.#folders()]
+    return {
+      files: await countConflicts(this.#host, this.#isInside(folders)),
+      branches: branches.length,
+      folders: folders.map(({ path, isMixed }) => ({ path: path.toString(), isMixed })),
+    }
+  }
+
+  /** See DriveApi.resolveConflict. */
+  async resolve(given: Buffer, keep: Keep): Promise<Buffer[]> {
+    const host = this.#host
+    const [path, folders] = [normal(given), await this.#folders()]
+    const named = folders.find(
+      (one) => one.path.equals(path) || one.versions.some(({ side }) => side.path.equals(path)),
+    )
+    if (named) {
+      await checkContents(host, named)
+      return resolveFolder(host, named, path, keep)
+    }
+    // A saved version stays exactly as its device had it.
+    const saved = folders.flatMap(({ versions, folder }) =>
+      versions.flatMap(({ inode }) => (inode === folder ? [] : inode)),
+    )
+    try {
+      return await resolveConflict(host.paths, host, given, keep, this.#isBelow(saved))
+    } catch (error) {
+      throw (isDfsError(error, 'ENOENT') && (await this.#adviceFor(path))) || error
+    }
+  }
+
+  /** Explains why nothing was resolved, if only other kinds of conflicts are at or below the path. */
+  async #adviceFor(path: Buffer): Promise<Error | undefined> {
+    const prefix = path.toString('latin1').replace(/\/?$/, '/')
+    const below = (await this.list()).filter(({ aside }) => `${aside.path.toString('latin1')}/`.startsWith(prefix))
+    if (below.length === 0 || below.some(({ folder, branch }) => !folder && !branch)) return undefined
+    const [{ aside, plain, branch }] = below
+    return branch
+      ? fail('ENOENT', `${branch.name} is a conflict branch; merge or delete it with git`)
+      : fail('ENOENT', `${text((plain ?? aside).path)} is in conflict as a whole; to resolve it, specify that folder`)
+  }
+
+  async #folders(): Promise<FolderConflict[]> {
+    await this.#host.versions.complete()
+    this.#host.versions.remove()
+    return folderConflicts(this.#host)
+  }
+
+  async #branches(): Promise<Conflict[]> {
+    return (await this.#host.repositories.conflictBranches()).flatMap(({ gitDir, ref, file }) => {
+      const plain = sideOf(this.#host, gitDir)
+      const aside = plain && sideOf(this.#host, file, Buffer.concat([plain.path, Buffer.from(`/${ref}`, 'latin1')]))
+      const name = Buffer.from(ref.replace(/^refs\/(heads\/)?/, ''), 'latin1').toString()
+      return aside ? { aside, plain, branch: { name } } : []
+    })
+  }
+
+  #isInside(conflicts: readonly FolderConflict[]): (copy: Inode) => boolean {
+    const { tree } = this.#host
+    const isBelow = this.#isBelow(
+      conflicts.flatMap(({ folder, versions }) => [folder ?? [], versions.map(({ inode }) => inode)].flat()),
+    )
+    // Without a history, a mixed folder stays beside the chosen version, with its conflict copies.
+    const isLeftOver = (folder: Inode): boolean =>
+      isPutAside(folderName(tree, folder)) && kindOf(tree, folder) !== undefined
+    const isOn = this.#host.replica.settings.keepsFoldersWhole
+    return (copy) => isBelow(copy) || (isOn && [...foldersUpFrom(tree, copy.parent)].some(isLeftOver))
+  }
+
+  #isBelow(folders: readonly Inode[]): (copy: Inode) => boolean {
+    const tops = new Set(folders.map(({ ino }) => ino))
+    return (copy) => tops.size > 0 && [...foldersUpFrom(this.#host.tree, copy.ino)].some(({ ino }) => tops.has(ino))
+  }
+}

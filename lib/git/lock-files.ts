@@ -1,0 +1,31 @@
+/** Git locks a file by creating `NAME.lock` beside it. These functions let a mount make that exclude other devices. */
+import type { Inode } from '../tree/inode.js'
+import type { Tree } from '../tree/tree.js'
+import { commonDirOf, GitFolders } from './directories.js'
+
+const SUFFIX = '.lock'
+
+interface LockFilesHost {
+  readonly tree: Tree
+  readonly settings: { readonly knowsGit: boolean }
+}
+
+/** The repository whose delegation a new file needs, if it is one of git's locks. */
+export function repositoryLockedBy({ tree, settings }: LockFilesHost, parent: number, name: Buffer): Inode | undefined {
+  if (name.toString('latin1', name.length - SUFFIX.length) !== SUFFIX || !settings.knowsGit) return undefined
+  const folder = new GitFolders(tree).of(parent)
+  return folder && commonDirOf(tree, folder.gitDir)
+}
+
+/**
+ * The last name of a file that was removed from a git directory. The kernel cannot be told of that while git is creating
+ * its lock in the same folder, so git could go on to read the version that the previous holder has replaced.
+ */
+export function formerGitName(
+  { tree, settings }: LockFilesHost,
+  file: Inode,
+): { parent: number; name: Buffer } | undefined {
+  const grave = settings.knowsGit ? tree.rows.orphan(file.ino) : undefined
+  if (!grave?.name.length || !new GitFolders(tree).of(grave.parent)) return undefined
+  return { parent: grave.parent, name: tree.openName(grave.key, grave.name) }
+}

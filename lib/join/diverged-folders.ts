@@ -1,0 +1,89 @@
+/**
+ * Finds the folders in which a resync must not mix this device's changes with those of the others (rebase.ts): whole
+ * folders, and git directories in which the others have only refreshed the index.
+ */
+import { inodeBelow, isGitDirectory } from '../git/directories.js'
+import { INDEX } from '../git/refreshed-index.js'
+import type { Inode } from '../tree/inode.js'
+import type { Tree } from '../tree/tree.js'
+import { entriesOf } from '../tree/walk.js'
+import { WholeFolders } from '../tree/whole-folders.js'
+import type { FormerIndex } from './former-index.js'
+import type { UnsharedChanges } from './unshared-changes.js'
+
+export interface DivergedFoldersHost {
+  old: FormerIndex
+  now: Tree
+  changes: UnsharedChanges
+  /** The present folder for a former one. */
+  directoryNow(ino: number): Inode | undefined
+  wasSeen(op: number): boolean
+  /** Whether an interrupted run has begun to copy a former folder. */
+  isCopied(was: Inode): boolean
+}
+
+/** Returns the former whole folders that both sides have changed, and takes their files out of `changes`. */
+export function takeDivergedFolders(host: DivergedFoldersHost): Inode[] {
+  const { old, changes } = host
+  const [before, after] = [new WholeFolders(old.tree), new WholeFolders(host.now)]
+  const changed = new Set<number>()
+  for (const [ino, { isNamed }] of changes.touched) {
+    const [was, folder] = [old.tree.get(ino), before.around(ino)]
+    if (was && folder && folder.ino !== ino && (isNamed || changes.isChangedHere(was))) changed.add(folder.ino)
+  }
+  const diverged = [...changed]
+    .map((ino) => old.tree.get(ino)!)
+    .filter((was) => host.isCopied(was) || isChangedThere(host, was))
+  const ours = new Set(diverged.map(({ ino }) => ino))
+  const theirs = new Set(diverged.flatMap(({ ino }) => host.directoryNow(ino)?.ino ?? []))
+  for (const [ino, touched] of diverged.length > 0 ? changes.touched : []) {
+    if (ours.has(before.around(ino)?.ino ?? 0)) changes.touched.delete(ino)
+    // It was moved out of the folder here. The others keep theirs.
+    else if (theirs.has(after.around(old.now(ino)?.ino ?? 0)?.ino ?? 0)) touched.isNamed = false
+  }
+  return diverged
+}
+
+function isChangedThere(host: DivergedFoldersHost, was: Inode): boolean {
+  const { old } = host
+  const now = host.directoryNow(was.ino)
+  if (now && hasUnseenChanges(host, now)) return true
+  // The others may only have removed something.
+  for (const { inode, op } of namesBelow(old.tree, was)) if (old.isThere(op) && !old.now(inode.ino)) return true
+  return false
+}
+
+function hasUnseenChanges({ now, wasSeen }: DivergedFoldersHost, folder: Inode, except?: Inode): boolean {
+  for (const { inode, op } of namesBelow(now, folder))
+    if (inode.ino !== except?.ino && !(wasSeen(op) && wasSeen(inode.version))) return true
+  return false
+}
+
+/** The present indexes that should give way to this device's, because nothing else has changed in their git directories. */
+export function refreshedIndexes(host: DivergedFoldersHost): Inode[] {
+  const { old, now, changes } = host
+  const parents = new Set([...changes.touched.keys()].flatMap((ino) => old.tree.get(ino)?.parent ?? []))
+  return [...parents].flatMap((ino) => {
+    const was = old.tree.get(ino)
+    const ours = was?.isDir && isGitDirectory(old.tree, was) && inodeBelow(old.tree, was, INDEX)
+    const gitDir = ours && changes.isChangedHere(ours) && host.directoryNow(ino)
+    const theirs = gitDir && inodeBelow(now, gitDir, INDEX)
+    return theirs && !host.wasSeen(theirs.version) && !hasUnseenChanges(host, gitDir, theirs) ? theirs : []
+  })
+}
+
+/** Each folder comes before its entries. `op` has placed the name. */
+export function* namesBelow(
+  tree: Tree,
+  top: Inode,
+): Generator<{ parent: number; name: Buffer; inode: Inode; op: number }> {
+  const folders = new Set([top.ino])
+  for (const parent of folders) {
+    for (const { name, ino } of entriesOf(tree, parent)) {
+      const inode = tree.get(ino)
+      if (inode?.isDir) folders.add(inode.ino)
+      if (inode)
+        yield { parent, name, inode, op: Math.abs(tree.rows.named(parent, tree.keyOf(parent, name)!)?.op ?? 0) }
+    }
+  }
+}

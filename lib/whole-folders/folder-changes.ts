@@ -1,0 +1,74 @@
+/** Tells which whole folders this device has changed, and which ones an arriving op would change. */
+import { S_IFDIR, S_IFMT } from '../log/fields.js'
+import { INO_HIGH, type Op } from '../log/ops.js'
+import type { Replica } from '../replica/replica.js'
+import { isConflictName } from '../tree/conflict-name.js'
+import type { Inode } from '../tree/inode.js'
+import type { Tree } from '../tree/tree.js'
+import { folderName, isPutAside, type WholeFolders } from '../tree/whole-folders.js'
+
+/** The inodes in or at which an op changes what programs read. dfs tidies up conflict copies by itself. */
+function placesOf(op: Op): number[] {
+  if (op.type === 'content') return op.unnamed ? [] : [op.ino]
+  if (op.type === 'rename') return [op.parent, op.newParent]
+  return 'parent' in op && !isConflictName(op.name) ? [op.parent] : []
+}
+
+/** Use it only while the tree does not change. */
+export class ArrivingChanges {
+  /** The folders here with which a merge will unite those that the arriving ops create. */
+  readonly #namesakes = new Map<number, number>()
+
+  constructor(
+    private readonly tree: Tree,
+    private readonly folders: WholeFolders,
+  ) {}
+
+  /** Call it for the ops in their order. */
+  foldersOf(op: Op): Inode[] {
+    const { tree } = this
+    const places = placesOf(op).map((ino) => this.#namesakes.get(ino) ?? ino)
+    if (op.type === 'create' && (op.mode & S_IFMT) === S_IFDIR) {
+      const parent = tree.get(places[0] ?? 0)
+      const namesake = parent?.isDir && tree.lookup(parent, op.name)
+      if (namesake) this.#namesakes.set(op.ino, namesake)
+      if (namesake) places.push(namesake)
+    } else if (op.type === 'rename' && (isConflictName(op.name) || isPutAside(op.newName))) {
+      // A resolution puts the folder aside, and may go on to delete it.
+      const moved = tree.get(op.ino)
+      if (moved?.isDir && !folderName(tree, moved).equals(op.newName)) places.push(op.ino)
+    }
+    return places.flatMap((ino) => this.folders.around(ino) ?? [])
+  }
+}
+
+/** The changes in one log of this device. Its ops are read only when they turn out to be concurrent with others. */
+export class OwnChanges {
+  /** The counter of the last op that has changed each folder, among those from `#from` to before `#to`. */
+  readonly #last = new Map<number, number>()
+  #from = 0
+  #to = 0
+
+  constructor(
+    private readonly replica: Pick<Replica, 'applier'>,
+    readonly inc: number,
+  ) {}
+
+  /** Whether an op from the counter `from` on has changed the folder. */
+  hasChanged(folder: Inode, from: number, folders: WholeFolders): boolean {
+    if (from < this.#from || from > this.#to) {
+      this.#last.clear()
+      this.#from = this.#to = from
+    }
+    const order = this.replica.applier.order.to
+    for (; ; this.#to++) {
+      const id = this.inc * INO_HIGH + this.#to
+      const op = order.unsettled.opOf(id) ?? order.openOp(id)
+      if (!op) break
+      // Choosing a version counts as a change, so that the opposite choice on another device cannot delete it.
+      const places = op.type === 'rename' && isConflictName(op.name) ? [op.ino] : placesOf(op)
+      for (const changed of places.flatMap((ino) => folders.around(ino) ?? [])) this.#last.set(changed.ino, this.#to)
+    }
+    return (this.#last.get(folder.ino) ?? -1) >= from
+  }
+}

@@ -1,0 +1,212 @@
+/**
+ * Saves this device's version of a whole folder, just before a concurrent change is merged into it
+ * (docs/internals/merging.md, "Whole folders"). The change waits in the inbox until the copy is complete, so a crash
+ * only repeats the copying.
+ */
+import type { Timers } from '../clock.js'
+import { fail, isDfsError } from '../errors.js'
+import type { Tasks } from '../faults/tasks.js'
+import { submit } from '../history/snapshots/batches.js'
+import { Instant } from '../history/snapshots/instant.js'
+import type { NamedSnapshotsHost } from '../history/snapshots/named-snapshots.js'
+import { removeTree } from '../history/snapshots/remove-tree.js'
+import { TreeClone } from '../history/snapshots/tree-clone.js'
+import { INO_HIGH } from '../log/ops.js'
+import type { Vector } from '../log/version-vector.js'
+import type { CausalEngine } from '../order/causal/engine.js'
+import type { Arrived } from '../order/engine.js'
+import type { MergeGate } from '../replica/merge-gate.js'
+import type { Replica } from '../replica/replica.js'
+import { conflictName, isConflictName } from '../tree/conflict-name.js'
+import type { Inode } from '../tree/inode.js'
+import { treeSealer } from '../tree/sealer.js'
+import { TEMPORARY } from '../tree/system-folder.js'
+import {
+  folderId,
+  folderName,
+  folderWithId,
+  isPutAside,
+  versionNoteOf,
+  versionNoteOp,
+  WholeFolders,
+} from '../tree/whole-folders.js'
+import { Alarm } from '../util/alarm.js'
+import { Backoff } from '../util/backoff.js'
+import type { Warnings } from '../util/warnings.js'
+import type { FolderList } from '../vfs/folder-list.js'
+import { ArrivingChanges, OwnChanges } from './folder-changes.js'
+
+const TASK = 'whole-folders'
+/** A program that runs on two devices at once would otherwise cause a copy every second. */
+const MAX_OWN_VERSIONS = 3
+const RETRY_MS = { first: 2000, longest: 300_000 }
+
+export interface VersionSaverHost extends NamedSnapshotsHost {
+  readonly replica: Replica
+  readonly tasks: Tasks
+  readonly timers: Timers
+  readonly warnings: Warnings
+  readonly inbox: { kick(): void }
+  readonly versions: FolderList
+}
+
+export class VersionSaver implements MergeGate {
+  readonly #host: VersionSaverHost
+  readonly #own = new Map<number, OwnChanges>()
+  /** The folders to save, each with the device whose change is waiting. */
+  readonly #due = new Map<number, Buffer>()
+  /** The folders that could not be saved for another reason than space. Their changes are merged anyway. */
+  readonly #failed = new Set<number>()
+  readonly #retry: Alarm
+  readonly #backoff = new Backoff(RETRY_MS.first, RETRY_MS.longest)
+  #saving: Promise<void> | undefined
+  #isClosed = false
+
+  constructor(host: VersionSaverHost) {
+    this.#host = host
+    this.#retry = new Alarm(host.timers)
+    // The ops of the open batch are taken back, and their numbers are used again.
+    host.replica.localLog.holding.on(() => this.#own.clear())
+  }
+
+  check(): ((entry: Arrived) => boolean) | undefined {
+    const { keys, replica, tasks, tree } = this.#host
+    this.#due.clear()
+    // While the log is held, no op can be written until the arriving entries have been applied.
+    const mayWrite = keys.canWrite && replica.engine.ownLog && !replica.localLog.isHeld && !replica.isEnded
+    if (!mayWrite || !replica.settings.keepsFoldersWhole || tasks.isSuspended(TASK)) return undefined
+    const folders = new WholeFolders(tree)
+    const arriving = new ArrivingChanges(tree, folders)
+    const contexts = new Map<number, Vector>()
+    return (entry) => {
+      const context: Vector = new Map([
+        ...(contexts.get(entry.inc) ?? replica.engine.seen(entry.inc) ?? []),
+        ...entry.context,
+      ])
+      contexts.set(entry.inc, context)
+      const due = tasks.run(TASK, () => this.#endangeredBy(entry, context, arriving, folders)) ?? []
+      for (const { ino } of due) this.#due.set(ino, replica.log.deviceOf(entry.inc))
+      return due.length === 0
+    }
+  }
+
+  prepare(): Promise<void> | undefined {
+    if (this.#due.size === 0 || this.#isClosed || this.#retry.isSet) return undefined
+    const { tasks, replica } = this.#host
+    const saving = (this.#saving ??= tasks
+      .track(TASK, () => this.#saveAll([...this.#due]))
+      .catch(() => {})
+      .finally(() => (this.#saving = undefined)))
+    return new Promise((resolve) => {
+      const stop = replica.localLog.holding.on(() => resolve())
+      void saving.finally(stop).then(resolve)
+    })
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#retry.close()
+    if (!this.#host.replica.localLog.isHeld) await this.#saving
+  }
+
+  /** The folders that both the entry and unseen changes of this device concern, and that have no copy with those. */
+  #endangeredBy(entry: Arrived, context: Vector, arriving: ArrivingChanges, folders: WholeFolders): Inode[] {
+    const { files, tree } = this.#host
+    if (entry.ops.length === 0 || this.#isOwn(entry.inc)) return []
+    const unseen = this.#firstUnseenOps(context)
+    if (unseen.size === 0 && files.dirtyBytes === 0) return []
+    return [...new Set(entry.ops.flatMap((op) => arriving.foldersOf(op)))].filter((folder) => {
+      const name = folderName(tree, folder)
+      if (this.#failed.has(folder.ino) || isPutAside(name) || name.includes(TEMPORARY)) return false
+      const isChanged =
+        [...unseen].some(([inc, from]) => this.#changesOf(inc).hasChanged(folder, from, folders)) ||
+        [...files.dirtyFiles()].some(({ inode }) => inode.nlink > 0 && folders.around(inode.ino)?.ino === folder.ino)
+      const savedBy = isChanged ? this.#savingOps(folder) : []
+      // After a copy, the rest of the other device's changes follows. Programs here can only have changed a mixture.
+      const isUnseen = (op: number): boolean => op % INO_HIGH >= (unseen.get(Math.floor(op / INO_HIGH)) ?? Infinity)
+      return isChanged && savedBy.length < MAX_OWN_VERSIONS && !savedBy.some(isUnseen)
+    })
+  }
+
+  /** For each log of this device, the counter of the first op that is not in the context. */
+  #firstUnseenOps(context: Vector): Map<number, number> {
+    const { journal, engine } = this.#host.replica
+    const { timeline } = engine as CausalEngine
+    const unseen = new Map<number, number>()
+    for (const inc of [journal.incarnation, ...timeline.incarnations()].filter((one) => this.#isOwn(one))) {
+      const seq = Math.max((context.get(inc) ?? 0) + 1, timeline.first(inc)?.seq ?? 0)
+      const from = timeline.find(inc, seq)?.first ?? engine.nextOp(inc)
+      if (from < (inc === journal.incarnation ? journal.nextOpCounter : engine.nextOp(inc))) unseen.set(inc, from)
+    }
+    return unseen
+  }
+
+  #isOwn(inc: number): boolean {
+    return this.#host.replica.log.deviceOf(inc).equals(this.#host.device.publicKey)
+  }
+
+  #changesOf(inc: number): OwnChanges {
+    return this.#own.get(inc) ?? this.#own.set(inc, new OwnChanges(this.#host.replica, inc)).get(inc)!
+  }
+
+  /** The ops that have completed this device's unresolved copies of a folder. */
+  #savingOps(folder: Inode): number[] {
+    const { tree, replica, versions } = this.#host
+    return versions.folders.flatMap((copy) => {
+      const isOwn = this.#isOwn(Math.floor(copy.ino / INO_HIGH)) && isConflictName(folderName(tree, copy))
+      const original = isOwn && folderWithId(tree, replica.log, versionNoteOf(tree, copy)?.mixed ?? '')
+      return original && original.ino === folder.ino ? Math.abs(tree.rows.findName(copy.parent, copy.ino)!.op) : []
+    })
+  }
+
+  async #saveAll(due: [ino: number, rival: Buffer][]): Promise<void> {
+    const { tree, warnings, inbox } = this.#host
+    for (const [ino, rival] of due) {
+      const folder = tree.get(ino)
+      try {
+        if (folder?.nlink) await this.#save(folder, rival)
+      } catch (error) {
+        if (!isDfsError(error)) throw error
+        if (this.#isClosed) return
+        if (error.code === 'ENOSPC') {
+          warnings.set(
+            TASK,
+            'changes from other devices are waiting, because a folder in conflict has to be saved first and the disk is full',
+          )
+          return void this.#retry.after(this.#backoff.next(), () => inbox.kick())
+        }
+        this.#failed.add(ino)
+        process.emitWarning(`cannot save this device's version of a folder before a merge (${error.code})`)
+      }
+    }
+    this.#backoff.reset()
+    warnings.clear(TASK)
+  }
+
+  async #save(folder: Inode, rival: Buffer): Promise<void> {
+    const host = this.#host
+    const { tree, clock, keys, unfinished, posix, replica, space } = host
+    const [parent, name] = [tree.get(folder.parent)!, folderName(tree, folder)]
+    space.takeMeta()
+    const temporary = unfinished.begin(parent.ino)
+    const instant = new Instant(host, treeSealer(keys))
+    const announce = (entry: Buffer): void =>
+      posix.watchers.tell(null, (watcher) => watcher.entryChanged(parent.ino, entry))
+    try {
+      const ino = await new TreeClone(host, instant, [], folder.ino).run(parent.ino, temporary, () => {
+        if (this.#isClosed) throw fail('EINTR', 'the drive is being closed')
+      })
+      const time = clock.now()
+      await submit(host, versionNoteOp(ino, clock, { mixed: folderId(tree, folder), rival: rival.toString('hex') }))
+      const newName = conflictName(name, replica.deviceName, time.sec, (one) => tree.lookup(parent, one) !== 0)
+      const names = { parent: parent.ino, name: temporary, newParent: parent.ino, newName }
+      await submit(host, { type: 'rename', ...names, ino, over: 0, exchange: false, time })
+      announce(newName)
+    } finally {
+      instant.close()
+      await removeTree(host, parent.ino, temporary, () => this.#isClosed)
+      if (!this.#isClosed) unfinished.ended(temporary)
+      announce(temporary)
+    }
+  }
+}

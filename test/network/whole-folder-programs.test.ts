@@ -1,0 +1,100 @@
+/** Real programs work in one folder on two devices, and accept the result of each choice. */
+import test, { type Assert } from 'brittle'
+import { spawnSync } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Keep } from '../../lib/api.js'
+import { FLAGS } from '../helpers/browser.js'
+import { longTest } from '../helpers/long-test.js'
+import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
+import { need } from '../helpers/programs.js'
+import { must, REPOSITORY } from '../helpers/run.js'
+import { scratchDir } from '../helpers/scratch.js'
+import { Skipped } from '../helpers/skipped.js'
+import { until } from '../helpers/until.js'
+
+type Work = (device: MountedDevice, mark: string) => Promise<unknown>
+
+/** The desk makes the choice. Returns the laptop. */
+async function resolved(t: Assert, path: string, keep: Keep, work: Work): Promise<MountedDevice> {
+  const devices = await MountedDevices.start(t, ['desk', 'lap'], {
+    wholeFolders: 'on',
+    retention: 'auto',
+    locks: 'connected',
+  })
+  const [desk, lap] = devices.all
+  await work(desk, 'first')
+  await devices.part()
+  await work(desk, 'desk')
+  await work(lap, 'lap')
+  await devices.meet()
+  await until('both have saved', async () => (await desk.drive.conflicts())[0].folder!.versions.length === 2)
+  t.alike(
+    (await desk.drive.conflicts()).map(({ plain }) => plain!.path.toString()),
+    [path],
+  )
+  await desk.drive.resolveConflict(path, keep)
+  await devices.settle()
+  return lap
+}
+
+const GIT = `export PATH="${REPOSITORY}/.ci/recent-git/bin:$PATH" GIT_CONFIG_GLOBAL=/dev/null EMAIL=a@example.org GIT_AUTHOR_NAME=a GIT_COMMITTER_NAME=a`
+
+for (const keep of ['mine', 'theirs', 'both'] as const) {
+  const kept = keep === 'theirs' ? 'lap' : 'desk'
+  const declareFor = (usual: Keep) => (keep === usual ? test : longTest)
+
+  declareFor('both')(`Mercurial: ${keep}`, async (t) => {
+    need('hg')
+    const lap = await resolved(t, '/repo/.hg', keep, (device, mark) =>
+      device.sh(`[ -d repo ] || hg init repo; cd repo; echo ${mark} >${mark}; hg commit -qAu a -m ${mark}`),
+    )
+    const log = (dir: string) => lap.sh(`cd ${dir}; hg verify -q; hg log -T '{desc} '`)
+    t.is(await log('repo'), `${kept} first`)
+    t.alike(await lap.drive.conflicts(), [])
+    if (keep !== 'both') return
+    await lap.sh('mkdir other; mv "repo/.hg (lap)" other/.hg')
+    t.is(await log('other'), 'lap first')
+  })
+
+  declareFor('mine')(`git with reftables: ${keep}`, async (t) => {
+    if (!spawnSync('sh', ['-c', `${GIT}; git init -h`]).stdout.includes('ref-format'))
+      throw new Skipped('git lacks reftables: micromamba create -p .ci/recent-git -c conda-forge git')
+    const lap = await resolved(t, '/repo/.git/reftable', keep, (device, mark) =>
+      device.sh(`${GIT}; [ -d repo ] || git init -q --template= --ref-format=reftable -b main repo; cd repo
+        echo ${mark} >${mark}; git add ${mark}; git commit -qm ${mark}; git gc -q`),
+    )
+    const git = (script: string) => lap.sh(`${GIT}; cd repo; ${script}`)
+    t.is(await git('git log --format=%s'), `${kept}\nfirst`)
+    t.is((await lap.drive.conflicts()).length, keep === 'both' ? 0 : 1)
+    await git(
+      /```sh\n(other=[^`]*)```/.exec(readFileSync(join(REPOSITORY, 'docs/reference/whole-folders.md'), 'utf8'))![1],
+    )
+    t.is(
+      await git('git gc -q --prune=now; git fsck --no-dangling; git log --all --format=%s | sort'),
+      'desk\nfirst\nlap',
+    )
+    t.alike(await lap.drive.conflicts(), [])
+  })
+
+  declareFor('theirs')(`Chromium: ${keep}`, async (t) => {
+    need('chromium')
+    const page = join(scratchDir(t), 'page.html')
+    writeFileSync(
+      page,
+      '<body><script>document.write(localStorage.seen = (localStorage.seen ?? "") + location.hash)</script>',
+    )
+    const browse = async (device: MountedDevice, mark: string, profile = 'profile') => {
+      const flags = [...FLAGS, '--host-resolver-rules=MAP * ~NOTFOUND', '--headless', '--no-sandbox', '--dump-dom']
+      const html = await must('chromium', [
+        ...flags,
+        `--user-data-dir=${device.path(profile)}`,
+        `file://${page}#${mark}`,
+      ])
+      return /<\/script>([^<]*)/.exec(html)![1]
+    }
+    const lap = await resolved(t, '/profile', keep, browse)
+    t.is(await browse(lap, 'last'), `#first#${kept}#last`)
+    if (keep === 'both') t.is(await browse(lap, 'last', 'profile (lap)'), '#first#lap#last')
+  })
+}

@@ -1,0 +1,164 @@
+/** Each device's version of a whole folder stays available (docs/reference/whole-folders.md). */
+import test, { type Assert } from 'brittle'
+import { conditionsOf } from '../../lib/alerts/conditions.js'
+import type { Drive } from '../../lib/drive.js'
+import { Group, names } from '../helpers/group.js'
+import { Household } from '../helpers/household.js'
+import { turns, withMailbox } from '../helpers/mailbox.js'
+import { driveFiles } from '../helpers/moving.js'
+import { errnoOf } from '../helpers/refused.js'
+import { settled } from '../helpers/settled.js'
+import { first, joined, keepsAll, storing } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
+
+async function prepare(drive: Drive, retention = 'auto'): Promise<void> {
+  await drive.setConfig('whole-folders', 'on')
+  await drive.setConfig('retention', retention)
+  await drive.fs.mkdir('/db/tables', { recursive: true })
+  for (const name of ['CURRENT', 'LOCK', 'log', 'tables/0']) await drive.fs.writeFile(`/db/${name}`, '0')
+  await drive.sync()
+}
+
+const work = (mark: string) => async (drive: Drive) => {
+  await drive.fs.writeFile(`/db/tables/${mark}`, mark)
+  await drive.fs.writeFile('/db/CURRENT', mark)
+  await drive.fs.appendFile('/db/log', mark)
+  await drive.fs.rm('/db/tables/0')
+  await drive.sync()
+}
+const version = (mark: string) => ({ CURRENT: mark, LOCK: '0', log: `0${mark}`, [`tables/${mark}`]: mark })
+
+function hasVersions(drives: Drive[]): Promise<unknown> {
+  return until('both versions are listed', async () => {
+    await settled(drives)
+    const lists = await Promise.all(drives.map((drive) => drive.conflicts()))
+    return lists.every(([one]) => one?.folder?.versions.length === 2)
+  })
+}
+
+async function inConflict(t: Assert, { retention = 'auto', devices = ['anna', 'bert'] } = {}) {
+  const group = await Group.of(t, devices)
+  await prepare(group.drives[0], retention)
+  await group.write(work('a'), work('b'))
+  await hasVersions(group.drives)
+  return { group, a: group.drives[0], b: group.drives[1] }
+}
+
+test('there is one conflict, which a third device can resolve', async (t) => {
+  const { group, a } = await inConflict(t, { devices: ['anna', 'bert', 'cleo'] })
+  const c = group.drives[2]
+  const status = await c.status()
+  t.is(status.conflicts, 1)
+  t.ok(JSON.stringify(status.verdict).includes('Do not use /db'))
+  t.absent(JSON.stringify(conditionsOf(status, [], Date.now())).includes('/db'), 'alerts name no files')
+  t.is(await errnoOf(c.resolveConflict('/db', 'mine')), 'ENOENT')
+  t.is(await errnoOf(c.resolveConflict('/db', 'theirs')), 'EEXIST')
+  await c.resolveConflict('/', 'mine')
+  const [{ folder }] = await c.conflicts()
+  await c.resolveConflict(folder!.versions.find(({ deviceName }) => deviceName === 'bert')!.path, 'theirs')
+  await group.settled()
+  t.alike([await driveFiles(a, '/db'), await names(a), await a.conflicts()], [version('b'), ['db'], []])
+  await a.undelete('/db (anna)')
+  t.alike(await driveFiles(a, '/db (anna)'), version('a'))
+})
+
+test('without a history, nothing is deleted', async (t) => {
+  const { a } = await inConflict(t, { retention: '0' })
+  const file = await a.open('/db/log', 'r+')
+  t.is(await errnoOf(a.resolveConflict('/db', 'mine')), 'EBUSY')
+  await file.close()
+  await a.resolveConflict('/db', 'mine')
+  t.alike([await names(a), await a.conflicts()], [['db', 'db (bert)', 'db (mixed)'], []])
+  t.alike([await driveFiles(a, '/db'), await driveFiles(a, '/db (bert)')], [version('a'), version('b')])
+})
+
+test('opposite choices on two devices lose neither version', async (t) => {
+  const { group, a } = await inConflict(t)
+  const keepMine = (drive: Drive) => drive.resolveConflict('/db', 'mine')
+  await group.write(keepMine, keepMine)
+  await hasVersions(group.drives)
+  await a.resolveConflict('/db', 'both')
+  t.alike([await driveFiles(a, '/db'), await driveFiles(a, '/db (bert)')], [version('a'), version('b')])
+})
+
+test('changes in turn, changes elsewhere and a drive without the setting cause no copy', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  const [a] = group.drives
+  const put = (path: string) => (drive: Drive) => drive.fs.writeFile(path, path)
+  await prepare(a)
+  await group.write(work('a'), put('/x'))
+  await group.write(put('/y'), put('/db/CURRENT'))
+  await a.setConfig('whole-folders', 'off')
+  await group.write(put('/db/a'), put('/db/b'))
+  t.alike(await names(a), ['db', 'x', 'y'])
+})
+
+test('through a mailbox, a choice waits for the version that it needs', async (t) => {
+  const [a, b] = (await withMailbox(t)).drives
+  await prepare(a)
+  await turns(a, b, a)
+  await work('a')(a)
+  await work('b')(b)
+  await turns(a, b)
+  t.alike((await until('bert has saved', async () => (await b.conflicts())[0])).folder!.missing, ['anna'])
+  for (const keep of ['theirs', 'both'] as const) t.is(await errnoOf(b.resolveConflict('/db', keep)), 'EBUSY')
+  await until('it can be resolved', () => turns(b, a, b).then(() => b.resolveConflict('/db', 'theirs')))
+  t.alike(await driveFiles(b, '/db'), version('a'))
+})
+
+test('through a storage device, a version survives a choice that was made without it', async (t) => {
+  const a = await first(t)
+  await prepare(a.drive)
+  const box = await storing(t, await a.drive.key('storage'), [a.address])
+  await a.drive.addDevice((await box.drive.status()).device, 'storage', 'box')
+  const b = await joined(t, a)
+  await settled([a.drive, b.drive])
+  await b.stop()
+  await work('a')(a.drive)
+  await keepsAll(box, a)
+  await Promise.all([a.stop(), box.stop()])
+  await b.start()
+  await work('b')(b.drive)
+  box.peers = [b.address]
+  await box.start()
+  await until('the change has arrived', () => b.drive.stat('/db/tables/a'))
+  await b.drive.resolveConflict('/db', 'mine')
+  await keepsAll(box, b)
+  await b.stop()
+  a.peers = [box.address]
+  await a.start()
+  await until('the choice has arrived', async () => (await a.drive.conflicts())[0].folder!.isMixed === false)
+  t.alike(await driveFiles(a.drive, '/db'), version('b'))
+  await a.drive.resolveConflict('/db', 'mine')
+  t.alike(await driveFiles(a.drive, '/db'), version('a'))
+})
+
+test('a resync puts the returning version beside the folder', async (t) => {
+  const home = new Household(t)
+  const [a, b] = [await home.add('desk'), await home.add('laptop')]
+  await prepare(a.drive)
+  await settled([a.drive, b.drive])
+  await home.setAside(a, await home.leave(b))
+  await work('a')(a.drive)
+  await a.drive.gc()
+  await a.stop()
+  await b.start()
+  await work('b')(b.drive)
+  await b.stop()
+  await a.start()
+  await home.comeBack(b, { resyncs: true })
+  await hasVersions([a.drive, b.drive])
+  t.alike(await driveFiles(a.drive, '/db'), version('a'))
+  await a.drive.resolveConflict('/db', 'theirs')
+  t.alike(await driveFiles(a.drive, '/db'), version('b'))
+})
+
+test('a restore gives exactly the former version', async (t) => {
+  const { drive: a } = await first(t)
+  await prepare(a)
+  const before = await driveFiles(a, '/db')
+  await a.createSnapshot('one')
+  await work('a')(a)
+  await a.restore('/db', { snapshot: 'one' })
+  t.alike([await driveFiles(a, '/db'), await driveFiles(a, '/db (before restore)')], [before, { 'tables/a': 'a' }])
+})
