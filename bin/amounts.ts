@@ -21,6 +21,12 @@ export function parseSpan(name: string, text: string): number {
 /** Parses the value of `--expires`. Returns the time of expiry, or null for "never". */
 export function parseExpiry(context: Pick<Context, 'notice' | 'quiet'>, text: string): number | null {
   if (text.trim().toLowerCase() === 'never') return null
+  if (/^\d{4}-\d\d-\d\d$/.test(text)) {
+    const end = new Date(`${text}T23:59:59`)
+    if (end.getDate() !== Number(text.slice(-2)) || end.getTime() < Date.now())
+      throw usage(`--expires: '${text}' is not a date in the future`)
+    return end.getTime()
+  }
   const spanMs = parseSpan('--expires', text)
   noteMinutes(context, '--expires', text)
   return Date.now() + spanMs

@@ -11,7 +11,7 @@ import { GROUPS } from './commands/entry.js'
 import { EXIT, EXIT_TEXT } from './exit-codes.js'
 import { expandHomeOptions } from './home-options.js'
 import { shortHelp } from './short-help.js'
-import { respell } from './spellings.js'
+import { respell, SUGGESTIONS } from './spellings.js'
 
 const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as { version: string }
 
@@ -95,6 +95,8 @@ function flowing(text: string): string { return text.replace(/^(.{80,})\n(?=\S)/
 
 /** Commander's message as one line that says what to do. */
 function usageLine(text: string): string {
+  if (SUGGESTIONS.has(wanted ?? '')) return `dfs: unknown command '${wanted}'; ${SUGGESTIONS.get(wanted!)}\n`
+  if (wanted === 'key' && text.includes('too many arguments')) return 'dfs: too many arguments; to check a key that is in a file, run dfs key --check < FILE\n'
   const line = text.trim().replace(/^error: /, '').replace(/\s*\n\s*/g, ' ')
   const command = COMMANDS.some(({ name }) => name === wanted) ? ` ${wanted}` : ''
   return `dfs: ${line}; see dfs${command} --help\n`

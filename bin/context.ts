@@ -179,10 +179,19 @@ export class Context {
 
   /** For a new drive: undefined if none is wanted. A file given is a wish. */
   async newPassphrase(isWanted: boolean): Promise<Buffer | undefined> {
-    if (this.config.passphraseFile || this.config.passphraseCommand) return this.passphrase()
+    if (this.config.passphraseFile || this.config.passphraseCommand) return this.checkNewPassphrase(await this.passphrase())
     if (!isWanted) return undefined
     const { readPassphrase } = await import('../lib/keys/passphrase.js')
     return readPassphrase({ from: 'prompt', prompt: 'New passphrase: ', confirm: true })
+  }
+
+  /** Taking only the first line of a file would make a key in PEM form worthless, so all of it counts. */
+  async checkNewPassphrase(passphrase: Buffer): Promise<Buffer> {
+    const { hasSeveralLines, normalPassphrase } = await import('../lib/keys/passphrase-forms.js')
+    const normal = normalPassphrase(passphrase)
+    if (hasSeveralLines(normal)) this.notice('the file has several lines, and all of them count, so this passphrase cannot be typed or come from a command; to use only the first line, pass the file to dfs passphrase --new-passphrase-file - on standard input')
+    normal.fill(0)
+    return passphrase
   }
 
   /** Long work, with its progress on a terminal; ctrl-C ends it. */

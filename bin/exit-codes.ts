@@ -53,5 +53,5 @@ export const ADVICE: Partial<Record<DfsErrorCode, string>> = {
   STORE_STOPPED: 'check daemon.log in the store, then mount the drive again',
   ENOSPC: 'free some space',
   EROFS: 'either this device has a read-only key or too few voters are connected, so check dfs status',
-  DAEMON_UNREACHABLE: 'see dfs status',
+  DAEMON_UNREACHABLE: 'run dfs doctor, or end a frozen daemon with dfs stop',
 }

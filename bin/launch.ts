@@ -27,6 +27,7 @@ export async function startDaemon(context: Context, options: GlobalOptions, { wa
   const freezeMs = wishes.isSupervised || wishes.foreground ? freezeLimitMs() : undefined
   const isCreating = await prepareStart(context, wishes)
   const { store, deviceName, network, replication } = context.config
+  if (context.config.passphraseCommand && hasDrive(context) && !(await isKeyFileSealed(join(store, 'keys')))) context.notice('this store has no passphrase, so the passphrase command is not used; set one with dfs passphrase')
   if (deviceName) process.env.NODE_ID = deviceName
   passOnPassphraseFiles(context.config)
   return reachDaemon({

@@ -83,5 +83,5 @@ async function writePatch(mine: string, name: string, text: string): Promise<voi
   const options = { context: 3, timeout: DIFF_MS, headerOptions: FILE_HEADERS_ONLY }
   const patch = createTwoFilesPatch('mine', name, mine, text, undefined, undefined, options)
   if (patch === undefined) throw fail('E2BIG', 'the versions differ too much to be shown; use --tool')
-  await write(patch.replace(/[^\t\n]+/g, (part) => printable(part).toString()))
+  await write(patch.replaceAll('\r\n', '\n').replace(/[^\t\n]+/g, (part) => printable(part).toString()))
 }

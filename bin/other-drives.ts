@@ -68,6 +68,7 @@ export async function storeOfPaths(paths: readonly string[]): Promise<string | u
 export function pathsOf(command: Command): string[] {
   const [name, { args }] = [command.name(), command]
   if (name === 'config') return [command.opts<{ dir?: string }>().dir ?? []].flat()
+  if (name === 'token') return [command.opts<{ folder?: string }>().folder ?? []].flat()
   if (name === 'local') return ['make', 'share'].includes(args[0]) ? args.slice(1) : []
   const range = PATH_ARGUMENTS.find(([names]) => names.split(' ').includes(name))
   return range ? args.slice(range[1], range[2]) : []

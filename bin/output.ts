@@ -98,6 +98,7 @@ export function progressLine(isQuiet: boolean, write?: (text: string) => unknown
 
 /** With the rate and the time left, as far as they can be told by how it went until now. */
 export function formatProgress({ phase, done, total, unit }: Progress, seconds: number): string {
+  if (done === 0 && total === 0) return visible(phase)
   const amount = (n: number) => (unit === 'bytes' ? formatBytes(n) : `${n} ${unit}`)
   const share = total > 0 ? ` of ${amount(total)} (${Math.min(100, Math.floor((100 * done) / total))} %)` : ''
   const speed = seconds > 0 ? Math.round(done / seconds) : 0

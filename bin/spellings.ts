@@ -28,3 +28,10 @@ export function respell(args: string[], at: number): string[] {
 export async function means(word: 'list' | 'remove', context: Context, argument: string | undefined): Promise<boolean> {
   return argument === word && !(await ifThere((await context.drive()).lstat(await context.path(argument))))
 }
+
+/** What to use instead of a command that other programs have. */
+export const SUGGESTIONS = new Map([
+  ['undo', 'use dfs restore PATH, and dfs trash to list what was deleted'],
+  ['history', 'use dfs log PATH to list versions, or dfs trash to list what was deleted'],
+  ['init', 'use dfs mount DIR, which creates a drive if there is none, or dfs create'],
+])

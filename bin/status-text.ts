@@ -199,6 +199,12 @@ function identity(s: DriveStatus, isRunning: boolean, nameOf: NameOf): Row[] {
       'Mount driver',
       s.mountpoints.map(({ dir, driver }) => `${driver}, for ${dir}`),
     ),
+    ...listRows(
+      'Previews',
+      Object.entries(s.refusedPreviews ?? {}).map(
+        ([program, count]) => `refused ${plural(count, 'download')} by ${visible(program)}`,
+      ),
+    ),
     ['Key', KEYS[s.keyKind]],
     ['Ordering', s.order || 'unknown to a storage device'],
     ['Network', network ? `TCP port ${network.port}; ${discovery(network)}` : 'off'],

@@ -4,6 +4,9 @@ import { fail } from '../lib/errors.js'
 import { StateFile, type DaemonState } from '../lib/client/daemon-state.js'
 import { parseSeconds } from './amounts.js'
 import { endBySignal } from './leave.js'
+import { join } from 'node:path'
+import { readNote } from '../lib/util/note-file.js'
+import { orElse } from '../lib/util/processes.js'
 
 const FREEZE_S = 30
 
@@ -37,4 +40,13 @@ export async function cancelRestart(store: string, signal: AbortSignal): Promise
 /** Removes those mounts of `state` that no daemon has replaced. */
 export async function clearDeadMounts(state: DaemonState | undefined): Promise<void> {
   for (const { dir } of state?.mounts ?? []) await (await import('./recover.js')).clearDeadMount(dir)
+}
+
+/** A daemon or a supervisor that SIGSTOP has suspended can neither answer nor end. */
+export function continueDaemon(store: string): void {
+  const state = new StateFile(store).read()
+  const pid = Number(readNote(join(store, 'lock.pid')))
+  const isDaemon = pid > 0 && (pid === state?.pid || /dfs|daemon/.test(readNote(`/proc/${pid}/cmdline`)))
+  for (const one of [isDaemon && pid, state?.keeper])
+    if (typeof one === 'number') orElse(false, () => process.kill(one, 'SIGCONT'))
 }

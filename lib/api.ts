@@ -154,7 +154,7 @@ export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
   /** Later versions may add codes. */
   code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
-    | 'resyncing' | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'mailbox' | 'removed' | 'paused' | 'diverged' | 'suspended' | 'trees-differ' | 'late-files' | 'below-mount'
+    | 'resyncing' | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'mailbox' | 'removed' | 'paused' | 'diverged' | 'suspended' | 'trees-differ' | 'late-files' | 'below-mount' | 'not-receiving'
   /** A few words. */
   title: string
   text: string
@@ -165,7 +165,14 @@ export interface Finding {
 /** The most serious finding. `others`: the remaining ones, the most serious first. */
 export interface Verdict extends Finding { others: Finding[] }
 
+/** Something that a safe drive needs. `advice` says how to get it, with commands in backticks. */
+export interface ChecklistItem { code: 'key' | 'device' | 'backup' | 'alerts'; title: string; isDone: boolean; advice: string }
+
 export interface DriveStatus {
+  /** Only from a daemon. */
+  checklist?: ChecklistItem[]
+  /** How often each thumbnailer or desktop search was kept from downloading a file, since the drive was opened. */
+  refusedPreviews?: Record<string, number>
   /** Whether the files are safe and up to date, and what to do if not. Absent from an older daemon. */
   verdict?: Verdict
   /** Restarts, internal errors and suspended work. Absent from an older daemon. */
@@ -314,6 +321,8 @@ export interface PeerStatus {
   /** Log entries that the one has and the other lacks. */
   owedToPeer: number
   owedFromPeer: number
+  /** For how long entries have been owed while none was applied, if that is more than a moment. */
+  stalledMs?: number
   /** Chunks that it was asked for and has not sent; its own wants that wait here. */
   chunksAsked: number
   chunksWaiting: number

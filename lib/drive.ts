@@ -70,6 +70,8 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   readonly treeChecks: TreeChecks
   /** Where it is mounted; kept by whoever mounts. */
   readonly mountpoints: MountedOn[] = []
+  /** How often mounts have refused a download to each program (mount/previewers.ts). */
+  readonly refusedPreviews = new Map<string, number>()
   /** The folders that stay on this device. */
   readonly local: LocalFolders<Drive>
   readonly #departure: Departure

@@ -52,6 +52,7 @@ import { faultWarnings } from './status/fault-text.js'
 import { awaitsAcceptance } from './placement/acceptance.js'
 import { strayFindings, type MountedOn } from './status/stray-files.js'
 import type { Repacker } from './maintenance/repack/repacker.js'
+import { SystemFolder } from './tree/system-folder.js'
 
 export interface DeviceList {
   readonly db: Database
@@ -149,6 +150,7 @@ export interface DriveStatusHost extends StatusHost {
   readonly replica: Replica
   readonly inbox: { builtOnRemoved(): Buffer[] }
   readonly mountpoints: readonly MountedOn[]
+  readonly refusedPreviews?: ReadonlyMap<string, number>
   readonly cache: Pick<Cache, 'limitBytes' | 'usedBytes' | 'pins'>
   readonly placement: Pick<DrivePlacement, 'status' | 'safety' | 'copies'>
   readonly soles: Pick<SoleCopies, 'status'>
@@ -275,7 +277,7 @@ function unflushedGrowth({ files }: DriveStatusHost): number {
 async function count(d: DriveStatusHost, mayRepeat = true): Promise<Counts & { dirtyBytes: number }> {
   const earlierGrowth = unflushedGrowth(d)
   const dirtyBytes = await unsafeBytes(d)
-  const counts = await countAll(d.db)
+  const counts = await countAll(d.db, new SystemFolder(d.replica.tree).ino)
   const growth = unflushedGrowth(d)
   // If the last writes were flushed after the commit, they are neither in the counts nor in memory.
   if (mayRepeat && earlierGrowth !== 0 && growth === 0) return count(d, false)
@@ -286,7 +288,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const [strays, local, split = [], conflicts] = await Promise.all([strayFindings(d.dir, d.mountpoints, d.clock.nowMs()), d.local?.status(), d.local?.tracked.warnings(), d.allConflicts.counts()])
   const reftables = await d.repositories.withReftables()
   const applied = appliedEntries(d)
-  const counts = await count(d)
+  const { snapshotBytes, ...counts } = await count(d)
   const head = d.log.head(d.replica.writtenLog)
   const common = await commonStatus(d, d.order.voter)
   const backups = d.backupJobs.list()
@@ -309,12 +311,13 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     ...(treeDifferences.length > 0 && { treeDifferences }),
     suggestions: suggestionsFor(d, reftables),
     isKeyChecked: isKeyChecked(keyIdentifier(d), d),
+    ...(d.refusedPreviews?.size && { refusedPreviews: Object.fromEntries(d.refusedPreviews) }),
     order: d.order.name,
     mountpoints: d.mountpoints.map(({ dir, driver }) => ({ dir, driver })),
     cache: { limitBytes: d.cache.limitBytes, usedBytes: d.cache.usedBytes, pins: d.cache.pins.count },
     placement: await d.placement.status(),
     onlyHere: await d.soles.status(),
-    former: backupCopyMs === undefined ? await formerContent(d, counts, common.peers, history) : undefined,
+    former: backupCopyMs === undefined ? await formerContent(d, { ...counts, snapshotBytes }, common.peers, history) : undefined,
     log: { entries: head.seq - head.first + 1, bytes: head.bytes, seq: head.seq },
     features: d.features.begun,
   }
@@ -360,8 +363,8 @@ export async function fileCopies(d: DriveStatusHost & FileChunksHost, file: Inod
 const MUCH_FORMER_BYTES = 4 << 20
 
 /** Chunks that several files share are counted once here, and often there: so it is at least so much. */
-async function formerContent(d: DriveStatusHost, { chunks, logicalBytes }: Counts, peers: PeerStatus[], history: DriveStatus['history']): Promise<DriveStatus['former']> {
-  const bytes = chunks.hereBytes - logicalBytes - (history?.bytes ?? 0)
+async function formerContent(d: DriveStatusHost, { chunks, logicalBytes, snapshotBytes }: Counts, peers: PeerStatus[], history: DriveStatus['history']): Promise<DriveStatus['former']> {
+  const bytes = chunks.hereBytes - logicalBytes - snapshotBytes - (history?.bytes ?? 0)
   if (d.cache.limitBytes !== null || bytes < MUCH_FORMER_BYTES) return undefined
   const isHeldUp = d.engine.unsettled(0) !== undefined
   const waitsFor = isHeldUp ? listDevices(d, peers).filter((device) => device.role === 'full' && !device.isThisDevice && !device.isConnected && !device.isAway) : []

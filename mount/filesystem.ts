@@ -28,6 +28,7 @@ import type {
   Attr, Caller, Created, DirSink, Errno, Interrupt, Notifier, Opened, Operations, Reply, SetAttr, StatFs, Writing,
 } from './operations.js'
 import { formerGitName, repositoryLockedBy } from '../lib/git/lock-files.js'
+import { refusesPreview } from './previewers.js'
 
 const O_EXCL = 0o200, O_TRUNC = 0o1000, O_ACCMODE = 3, O_APPEND = 0o2000
 const FALLOC_KEEP_SIZE = 1, FALLOC_PUNCH_HOLE = 2, FALLOC_ZERO_RANGE = 16
@@ -57,9 +58,11 @@ export class Filesystem implements Operations {
   #addonReads: AddonReads | undefined
   readonly #names: ShownNames
   readonly #isCloseToOpen: boolean
+  readonly #countsSolitude: boolean
+  readonly #allowsPreviews: boolean
 
-  /** `noAtime`: reading leaves access times alone; else as relatime. `timeout`: how long a read waits, seconds; else as the drive's. `acks`, `confirms`, `writeback`, `cto`: as the mount options. */
-  constructor(drive: Drive, options: { noAtime?: boolean; timeout?: number; acks?: number; confirms?: number; writeback?: boolean; cto?: boolean } = {}) {
+  /** `noAtime`: reading leaves access times alone; else as relatime. `timeout`: how long a read waits, seconds; else as the drive's. `acks`, `confirms`, `writeback`, `cto`, `fullWait`, `previews`: as the mount options. */
+  constructor(drive: Drive, options: { noAtime?: boolean; timeout?: number; acks?: number; confirms?: number; writeback?: boolean; cto?: boolean; fullWait?: boolean; previews?: boolean } = {}) {
     this.#drive = drive
     this.#names = new ShownNames(drive)
     this.#kernel = new KernelView(drive, this.#names)
@@ -67,6 +70,8 @@ export class Filesystem implements Operations {
     this.#isWriteback = options.writeback ?? false
     this.#noAtime = options.noAtime ?? false
     this.#waitMs = options.timeout === undefined ? undefined : options.timeout * 1000
+    this.#countsSolitude = !options.fullWait
+    this.#allowsPreviews = options.previews ?? false
     this.#isCloseToOpen = options.cto ?? false
     if (options.cto && !drive.order.follower) throw fail('USAGE', 'the mount option cto requires the full key and a drive with strong order (dfs create --order raft)')
     if (options.confirms && !drive.order.hasBlocks) throw fail('USAGE', 'the mount option confirms requires a drive with the ordering mode chain (dfs create --order chain)')
@@ -272,13 +277,19 @@ export class Filesystem implements Operations {
     return told ? told.then(() => this.#open(node, flags, killSuidGid, caller)) : this.#open(node, flags, killSuidGid, caller)
   }
 
-  #open(node: number, flags: number, killSuidGid: boolean, caller: Caller): Reply<Opened> {
+  #open(node: number, flags: number, killSuidGid: boolean, caller: Caller, isAdmitted = false): Reply<Opened> {
     const ino = this.#names.inodeOf(node)
     const inode = this.#drive.tree.get(ino)
     if (!inode?.nlink && this.#kernel.ordered?.mustLookAgain(caller.pid, node)) return this.#stale(caller)
     if (!inode) return E.ENOENT
     const former = inode.nlink === 0 && inode.isFile ? formerGitName(this.#drive, inode) : undefined
     if (former && this.#names.lookup(former.parent, former.name) !== inode) return this.#stale(caller)
+    const refusing = !isAdmitted && (flags & O_ACCMODE) === 0 &&
+      (this.#drive.arrivingPacks.decided(inode)?.then(() => false) ?? (!this.#allowsPreviews && refusesPreview(this.#drive, inode, caller.pid)))
+    if (refusing) {
+      const kept = { ...caller }
+      return refusing.then((isRefused) => (isRefused ? E.EACCES : this.#open(node, flags, killSuidGid, kept, true)))
+    }
     if (this.#drive.arrivingPacks.isStalled(inode)) return E.EIO
     if (inode.isDir && (flags & O_ACCMODE) !== 0) return E.EISDIR
     // By a name that the kernel still has, and merging has put away: it looks it up again.
@@ -343,7 +354,7 @@ export class Filesystem implements Operations {
     const whole = this.#kernel.notifier?.addonReader && offset === 0 && size >= inode.size ? reader.whole(inode) : undefined
     if (whole) return whole
     if (inode.ino === ino && this.#addonReads?.takes(inode, offset, size)) return READ_IN_ADDON
-    const read = reader.start(inode, offset, size, { waitMs: this.#waitMs })
+    const read = reader.start(inode, offset, size, { waitMs: this.#waitMs, countsSolitude: this.#countsSolitude })
     if (!(read instanceof Reading)) return read
     return this.#kernel.reads.wait({
       ino, offset, size, read, signal,

@@ -40,11 +40,20 @@ export function withIdMap(operations: Operations, creator: Ids, here: Ids = { ui
   return new Mapped(operations, new IdMap(creator, here))
 }
 
+/** For the setting `owners keep`: ids are stored as they are, and the creator's files are shown as the mounting user's too. */
+export function withCreatorAsUser(operations: Operations, creator: Ids, here: Ids = { uid: process.getuid!(), gid: process.getgid!() }): Operations {
+  if (here.uid === 0) return operations
+  const shown: Pick<IdMap, 'uid' | 'gid'> = { uid: (id) => (id === creator.uid ? here.uid : id), gid: (id) => (id === creator.gid ? here.gid : id) }
+  return new Mapped(operations, new IdMap(here, here), shown)
+}
+
 class Mapped implements Operations {
   readonly #to: Operations
   readonly #map: IdMap
+  readonly #owners: Pick<IdMap, 'uid' | 'gid'>
 
-  constructor(to: Operations, map: IdMap) {
+  constructor(to: Operations, map: IdMap, owners: Pick<IdMap, 'uid' | 'gid'> = map) {
+    this.#owners = owners
     this.#to = to
     this.#map = map
   }
@@ -72,8 +81,8 @@ class Mapped implements Operations {
   // --- ids out ------------------------------------------------------------
 
   #shown(attr: Attr): Attr {
-    const uid = this.#map.uid(attr.uid)
-    const gid = this.#map.gid(attr.gid)
+    const uid = this.#owners.uid(attr.uid)
+    const gid = this.#owners.gid(attr.gid)
     if (uid === attr.uid && gid === attr.gid) return attr
     // Not { ...attr }: it is the tree's inode, whose fields need not be its own.
     return {

@@ -22,6 +22,10 @@ export interface MountOptions {
   events: boolean
   /** Leave the folder below the mount writable (write-protection.ts). */
   noProtect?: boolean
+  /** Each read waits for `timeout`, however long the device has been alone. */
+  fullWait?: boolean
+  /** Let thumbnailers download files, whatever the drive's setting (previewers.ts). */
+  previews?: boolean
   /** A mount that is not root's shows the drive's creator as the mounting user (idmap.ts). */
   idMap: boolean
   /** How long a read waits for content that is on other devices, and a sync for their acknowledgements, seconds. */
@@ -90,6 +94,8 @@ export const mountOptionTable: readonly Option[] = [
   number('acks', 'make fsync(2) wait until N other devices have also saved the data to disk', 0, [0, MAX_ACKS], (o, value) => (o.acks = value)),
   number('confirms', 'with the ordering mode chain, make fsync(2) wait until N blocks follow the block that records the change', 0, [0, 1000], (o, value) => (o.confirms = value)),
   number('timeout', 'seconds that a read waits for data from other devices, or an fsync(2) with acks waits for progress, before failing with EIO', TIMEOUT_S, [1, 86_400], (o, value) => (o.timeout = value)),
+  flag('fullwait', 'make every read wait for the timeout, even if no device has been connected for longer than that', 'off', o => (o.fullWait = true)),
+  flag('previews', 'let thumbnailers and desktop searches download files, whatever the setting previews says', 'off', o => (o.previews = true)),
   number('spin', 'microseconds to poll for the next request before sleeping; 0 turns off all polling', SPIN_US, [0, 10_000], (o, value) => (o.spin = value)),
 ]
 

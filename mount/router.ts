@@ -10,7 +10,7 @@ import { Border, FIRST_LOCAL_COOKIE } from './border.js'
 import { DotDfs, isVirtual } from './dot-dfs.js'
 import * as E from './errno.js'
 import { Filesystem } from './filesystem.js'
-import { withIdMap } from './idmap.js'
+import { withCreatorAsUser, withIdMap } from './idmap.js'
 import { isLocal } from './local-files.js'
 import type {
   Attr,
@@ -32,7 +32,8 @@ import { parseMountOptions, type MountOptions } from './options.js'
 /** The file system that a mount of `drive` shows. */
 export function operationsOf(drive: Drive, options: MountOptions = parseMountOptions([])): Operations {
   const router = new Router(drive, options)
-  return options.idMap ? withIdMap(router, drive.creator) : router
+  const mapped = drive.settings.get('owners') === 'keep' ? withCreatorAsUser : withIdMap
+  return options.idMap ? mapped(router, drive.creator) : router
 }
 
 class Router implements Operations {

@@ -6,7 +6,7 @@ import { existsSync, mkdirSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DriveStatus } from '../../lib/api.js'
 import { fail, isDfsError } from '../../lib/errors.js'
-import { mergeDefaults } from '../merge-defaults.js'
+import { driveDefaults } from '../drive-defaults.js'
 import { usage, type Context } from '../context.js'
 import { progressLine } from '../output.js'
 import { makeNode, nodesIn, refuseForeign, removeCluster, removeNode, writeKey, type Node } from './folder.js'
@@ -132,7 +132,7 @@ export class Cluster {
       replication,
       retention: 'auto',
       ...(order !== undefined && { order }),
-      ...(await mergeDefaults(order)),
+      ...(await driveDefaults(order)),
     })
     try {
       writeKey(this.dir, await drive.key('full'))

@@ -17,6 +17,10 @@ import { shellWord } from '../../lib/util/shell-word.js'
 import { run, usage, type Context } from '../context.js'
 import { visible, writeJson, writeLine } from '../output.js'
 import { formatTime } from '../time.js'
+import { expandHome } from '../../lib/config.js'
+import { readNote } from '../../lib/util/note-file.js'
+
+const MAX_SCRIPT_BYTES = 1 << 20
 
 export function define(command: Command): void {
   command
@@ -38,6 +42,7 @@ Examples:
   dfs alerts command ~/bin/alert
   dfs alerts command -- mail -s dfs root
   dfs alerts command off
+  dfs alerts off
   dfs alerts test`,
     )
     .action((action: string = 'list', words: string[], { json = false }: { json?: boolean }) =>
@@ -47,10 +52,17 @@ Examples:
         if (action === 'service-ended')
           return (process.env.SERVICE_RESULT ?? 'success') === 'success' ? undefined : alertOfFailure(store)
         if (!existsSync(join(store, 'keys'))) throw storeMissing(store)
-        if (action === 'desktop' || action === 'command') {
+        if (action === 'desktop' || action === 'command' || (action === 'off' && words.length === 0)) {
           if (statSync(store).uid !== process.geteuid?.())
             throw fail('EACCES', 'only the owner of the store can change its alerts')
-          changeSettings(store, action === 'desktop' ? desktopIn(words) : commandIn(words))
+          changeSettings(
+            store,
+            action === 'off'
+              ? { desktop: false, command: undefined }
+              : action === 'desktop'
+                ? desktopIn(words)
+                : commandIn(words),
+          )
         } else if (!['list', 'test'].includes(action) || words.length > 0)
           throw usage('use dfs alerts, dfs alerts desktop on|off, dfs alerts command PROGRAM|off, or dfs alerts test')
         return action === 'test' ? test(context, json) : show(context, json)
@@ -68,7 +80,12 @@ function desktopIn(words: string[]): AlertSettings {
 function commandIn(words: string[]): AlertSettings {
   if (words.length === 0) throw usage('use dfs alerts command PROGRAM, or dfs alerts command off')
   if (words.join() === 'off') return { command: undefined }
-  const program = findProgram(words[0])
+  const name = expandHome(words[0])
+  const program = findProgram(name)
+  if (!program && name.includes('/') && existsSync(name))
+    throw fail('ENOENT', `${name} is not an executable program; run chmod +x on it`)
+  if (program && statSync(program).size < MAX_SCRIPT_BYTES && /^#![^\n]*\r\n/.test(readNote(program)))
+    throw fail('ENOENT', `${name} has Windows line ends, and would not start; convert it with dos2unix`)
   if (!program) throw fail('ENOENT', `${words[0]} is not an executable program; give its arguments as separate words`)
   for (const path of [program, ...words.filter((word) => word.startsWith('/'))])
     if (leadsIntoDrive(path))
@@ -105,7 +122,9 @@ async function show(context: Context, isJson: boolean): Promise<void> {
     `Desktop: ${desktop ? 'on' : 'off'}`,
     `Command: ${command?.map((word) => shellWord(Buffer.from(word))).join(' ') ?? 'off'}`,
     '',
-    ...(report ? linesOf(report) : ['The daemon is not running, so no alerts are sent.']),
+    ...(report
+      ? linesOf(report)
+      : ['The daemon is not running, so no alerts are sent. `dfs status` shows what is wrong.']),
   ]
   await writeLine(lines.map(visible).join('\n'))
 }

@@ -128,10 +128,12 @@ async function add({ context, name, target, options }: Request): Promise<void> {
   context.say('A backup cannot be restored without the key. Keep a copy of the output of `dfs key` in a safe place.')
 }
 
+const INTERVALS = new Map(Object.entries({ hourly: '1h', daily: '1d', weekly: '7d', monthly: '30d' }))
+
 function parseEvery(context: Context, option: string, text: string | undefined): number | null | undefined {
   if (text === undefined) return undefined
   if (text.trim().toLowerCase() === 'never') return null
-  const span = readSpan(text)
+  const span = readSpan(INTERVALS.get(text) ?? text)
   if ('problem' in span) throw usage(`${option}: '${text}' ${span.problem}`)
   noteMinutes(context, option, text)
   return Math.round(span.value)

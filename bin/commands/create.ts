@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { backendOption, readBackend } from '../backend-option.js'
 import { settingText } from '../amounts.js'
-import { mergeDefaults } from '../merge-defaults.js'
+import { driveDefaults } from '../drive-defaults.js'
 import { writeJson } from '../output.js'
 import { decodeText } from '../../lib/util/text.js'
 import { rememberStore } from '../known-stores.js'
@@ -57,7 +57,7 @@ Examples:
       const drive = await Drive.create(store, {
         ...(options.name !== undefined && { name: options.name }),
         ...(order !== undefined && { order }),
-        ...await mergeDefaults(order),
+        ...await driveDefaults(order),
         ...(options.locks !== undefined && { locks: options.locks }),
         retention: settingText('retention', options.retention ?? 'auto'),
         ...(passphrase && { passphrase }),

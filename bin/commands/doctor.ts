@@ -13,6 +13,7 @@ import { visible, writeJson, writeLine } from '../output.js'
 import { aboutStore } from '../own-store.js'
 import { writeReport } from '../doctor/report.js'
 import { expandHome } from '../../lib/config.js'
+import type { ChecklistItem } from '../../lib/api.js'
 
 interface Options extends GlobalOptions {
   json?: boolean
@@ -61,10 +62,12 @@ Examples:
     )
     .action((options: Options) =>
       run(command, async ({ config }) => {
-        const checks = await runChecks(config)
+        const { checks, checklist } = await runChecks(config)
         // The placeholder keeps the store's path out of bug reports.
         if (config.storeFrom === 'option')
           for (const check of checks) check.fix &&= aboutStore(check.fix, 'STORE', storeCommands(command))
+        if (config.storeFrom === 'option')
+          for (const item of checklist) item.advice = aboutStore(item.advice, 'STORE', storeCommands(command))
         const { version } = JSON.parse(readFileSync(join(packageRoot(), 'package.json'), 'utf8')) as { version: string }
         const system = {
           dfs: version,
@@ -79,10 +82,12 @@ Examples:
           options.report === undefined
             ? undefined
             : await writeReport(file && expandHome(file), config.store, system, checks)
-        if (options.json) await writeJson({ isOk, system, checks, report })
+        if (options.json) await writeJson({ isOk, system, checks, checklist, report })
         else {
           const heading = `dfs ${system.dfs} (commit ${system.commit}), Node ${system.node}, ${system.os}, ${system.arch}`
-          await writeLine([heading, '', ...checks.flatMap(linesOf), '', summaryOf(checks)].join('\n'))
+          await writeLine(
+            [heading, '', ...checks.flatMap(linesOf), '', ...lackingLines(checklist), summaryOf(checks)].join('\n'),
+          )
           if (report) await writeLine(`Wrote the report to ${visible(report)}.`)
         }
         return isOk ? EXIT.ok : EXIT.failure
@@ -94,6 +99,15 @@ function linesOf({ name, result, text, fix }: Check): string[] {
   const lines = [visible(text), ...(fix === undefined ? [] : [`Fix: ${fix}`])].flatMap(wrapped)
   const label = RESULTS[result].padEnd(COLUMN) + TITLES[name]
   return lines.map((line, i) => (i === 0 ? label : '').padEnd(2 * COLUMN) + line)
+}
+
+function lackingLines(checklist: readonly ChecklistItem[]): string[] {
+  const lines = checklist
+    .filter(({ isDone }) => !isDone)
+    .flatMap(({ title, advice }) =>
+      wrapped(advice).map((line, i) => (i === 0 ? `  ${title}` : '').padEnd(2 * COLUMN) + line),
+    )
+  return lines.length > 0 ? ['A safe drive also needs:', ...lines, ''] : []
 }
 
 /** Breaks a text to fit beside the labels on a terminal, but never within a command in backticks. */

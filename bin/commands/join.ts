@@ -11,6 +11,7 @@ import { tellRestored } from '../restore-backup.js'
 import type { Room } from '../make-room.js'
 import { parseTime } from '../time.js'
 import { rememberStore } from '../known-stores.js'
+import { fail } from '../../lib/errors.js'
 
 interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; from?: string; fromStore?: string; at?: string; set?: string; writable?: boolean; isolate: boolean; trustRemoved?: boolean; json?: boolean }
 
@@ -91,6 +92,7 @@ Examples:
       const { makeRoom, refuseUsed } = await import('../make-room.js')
       // Before anybody has to type.
       if (isTaken) await untilAborted(context.signal, refuseUsed(context))
+      if (words.length === 1 && words[0] !== '-' && existsSync(words[0]!)) throw fail('KEY_INVALID', `${words[0]} is a file, not a key; to read the key from it, run dfs join - < ${words[0]}`)
       // Without quotes, a key in two lines or behind a label comes as several words.
       const text = words.length === 1 && words[0] === '-' ? await untilAborted(context.signal, keyFromInput(context)) : words.join(' ')
       const { looksLikeWords, parseWords } = await import('../../lib/invite/words.js')

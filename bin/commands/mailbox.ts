@@ -53,7 +53,10 @@ Examples:
           if (action === 'add' && name !== undefined && target !== undefined) return add(context, name, target, limit)
           if (action === 'remove' && name !== undefined && target === undefined) return remove(context, name)
           if (action === 'recover' && name !== undefined && target === undefined) return recover(context, name)
-          if (action === 'sync' && target === undefined) return sync(context, name, json)
+          if (action === 'sync' && target === undefined) {
+            const { reportingMassChanges } = await import('../mass-changes.js')
+            return reportingMassChanges(context, await context.drive(), () => sync(context, name, json))
+          }
           if (action === 'list' && name === undefined) return list(context, json)
           throw usage(
             'use dfs mailbox add NAME TARGET, dfs mailbox sync [NAME], dfs mailbox list, dfs mailbox recover NAME, or dfs mailbox remove NAME',

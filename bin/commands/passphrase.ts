@@ -67,7 +67,7 @@ async function change(context: Context, options: Options, globals: GlobalOptions
     if (hadPassphrase || !remove) {
       const next = async (): Promise<Buffer | undefined> => {
         if (remove) return undefined
-        const typed = await readNew(newPassphraseFile)
+        const typed = await context.checkNewPassphrase(await readNew(newPassphraseFile))
         chosen = normalPassphrase(typed)
         return typed
       }

@@ -46,7 +46,7 @@ on 0.0.0.0:4000 --tls\`. On a terminal, the link is then also shown as a QR code
     .option('--upload', 'let others add files to the folder, without seeing its contents')
     .option('--limit <size>', 'the total size that an upload link accepts, such as 500M (default: 1G)')
     .option('--list', 'list the share links and whether they work')
-    .option('--end <id>', 'revoke a link; --list shows the ids')
+    .option('--end <id>', 'revoke a link, given by its address or by the id that --list shows')
     .option('--json', 'print JSON')
     .addHelpText(
       'after',
@@ -70,7 +70,9 @@ Examples:
         const shares = new Shares(access)
         if (options.list || (await means('list', context, path))) return list(context, access, options)
         if (options.end !== undefined)
-          return context.say(`Revoked the link to ${visible(shares.end(options.end).path)}.`)
+          return context.say(
+            `Revoked the link to ${visible(shares.end(/\/s\/([^/?#]+)/.exec(options.end)?.[1] ?? options.end).path)}.`,
+          )
         const daemon = await runningDaemon(context)
         const meant = rooted(await context.path(path!, 'followed'))
         await checkShareable(daemon, meant, { shown: path!, isUpload: options.upload === true })

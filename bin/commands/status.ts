@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import type { DriveApi, DriveStatus, FileCopies, Path, Verdict } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
 import { fail, isDfsError } from '../../lib/errors.js'
-import { verdictOf } from '../../lib/status/verdict.js'
+import { verdictAfterDeath, verdictOf } from '../../lib/status/verdict.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { writeChunks, writeChunksJson, type NextPage } from '../chunk-listing.js'
 import { namesIn } from '../device-names.js'
@@ -13,6 +13,7 @@ import { mountedDrives } from '../other-drives.js'
 import { pathFields, writeJson, writeLine, visible } from '../output.js'
 import { aboutStore } from '../own-store.js'
 import { formatPath, formatStatus } from '../status-text.js'
+import { StateFile } from '../../lib/client/daemon-state.js'
 
 interface Options extends GlobalOptions { json?: boolean; chunks?: boolean; fetch?: boolean; verbose?: boolean }
 
@@ -39,8 +40,9 @@ Examples:
       if (path !== undefined) return showPath(context, drive, await context.onePath(path), options)
       const [status, devices] = await Promise.all([drive.status(), drive.devices()])
       const isRunning = drive instanceof Client
-      const verdict = status.verdict ?? await verdictOfOlder(drive, status)
+      const found = status.verdict ?? await verdictOfOlder(drive, status)
       const { store, storeFrom, node } = context.config
+      const verdict = !isRunning && new StateFile(store).exists ? verdictAfterDeath(found) : found
       const otherDrives = storeFrom === 'default' && !node ? await mountedDrives(status.pid) : undefined
       if (options.json) return writeJson({ ...status, verdict, daemon: isRunning, otherDrives })
       const hint = (text: string): string => storeFrom === 'option' && !node ? aboutStore(text, store, storeCommands(command)) : text

@@ -5,7 +5,7 @@ import { serviceOf } from '../../lib/service/systemd/units.js'
 import { run, type GlobalOptions } from '../context.js'
 import { addLeaveOptions, endBySignal, ended, leaving, onlyHereFields, REAP_MS, tellOnlyHere, type LeaveFlags } from '../leave.js'
 import { writeJson } from '../output.js'
-import { cancelRestart, clearDeadMounts } from '../supervision.js'
+import { cancelRestart, clearDeadMounts, continueDaemon } from '../supervision.js'
 import { StateFile } from '../../lib/client/daemon-state.js'
 
 interface Options extends GlobalOptions, LeaveFlags { lazy?: boolean; json?: boolean }
@@ -24,6 +24,7 @@ Examples:
     .action((options: Options) => run(command, async (context) => {
       const { store } = context.config
       const stopped = () => (options.json ? writeJson({ store }) : context.say('Stopped.'))
+      continueDaemon(store)
       const daemon = await context.daemon().catch(async (error: unknown) => {
         if (error instanceof OtherProtocol) return error
         // A frozen daemon does not answer. Its supervisor waits until it has ended.

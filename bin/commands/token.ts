@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { createToken, listTokens, revokeToken, type Token } from '../../lib/gateway/tokens.js'
 import { openAccess } from '../access.js'
-import { run, usage, type GlobalOptions } from '../context.js'
+import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { parseExpiry } from '../amounts.js'
 import { writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
@@ -53,7 +53,7 @@ Examples:
           const { token, secret } = createToken(access, {
             name: name ?? '',
             mayWrite: options.write ?? false,
-            folder: options.folder ?? '/',
+            folder: options.folder === undefined ? '/' : await folderIn(context, options.folder),
             expiresMs,
             ...(options.s3 && { kind: 's3' as const }),
           })
@@ -79,6 +79,11 @@ Examples:
         )
       }),
     )
+}
+
+/** Without a daemon, the drive has no mount to which the path could refer. */
+async function folderIn(context: Context, given: string): Promise<string> {
+  return (await context.daemon()) ? (await context.path(given, 'followed')).toString() : given
 }
 
 function row({ id, name, mayWrite, folder, expiresMs, kind }: Token): string[] {

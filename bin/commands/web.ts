@@ -49,6 +49,7 @@ Examples:
           (process.env.DISPLAY || process.env.WAYLAND_DISPLAY || process.platform === 'darwin')
         )
           openBrowser(url)
+        else if (process.stdout.isTTY) context.say('Open this address in a browser.')
       }),
     )
 }

@@ -1,5 +1,5 @@
 /** Runs the checks of `dfs doctor`. It never opens the store, because that needs the passphrase and writes to it. */
-import type { DeviceStatus, DriveStatus, SettingStatus } from '../../lib/api.js'
+import type { ChecklistItem, DeviceStatus, DriveStatus, SettingStatus } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
 import { OtherProtocol } from '../../lib/client/other-version.js'
 import type { Config } from '../../lib/config.js'
@@ -29,7 +29,10 @@ type Daemon =
 export const DAEMON_WAIT_MS = 6000
 const RESTART = 'Run `dfs stop` and mount the drive again, or run `dfs service restart` for a service.'
 
-export async function runChecks({ store, network: config }: Config): Promise<Check[]> {
+export async function runChecks({
+  store,
+  network: config,
+}: Config): Promise<{ checks: Check[]; checklist: ChecklistItem[] }> {
   const [facts, disk, daemon] = await Promise.all([fuseFacts(), within(WAIT_MS, checkStore(store)), askDaemon(store)])
   // A disk that hangs would block the synchronous reads.
   const found = disk && daemon.state === 'stopped' ? readStored(store) : 'none'
@@ -65,12 +68,15 @@ export async function runChecks({ store, network: config }: Config): Promise<Che
       ? checkVersions(running.status, running.devices)
       : skipped('This check requires a running daemon.'),
     faults: disk ? checkFaults(store, nowMs) : skipped('The disk of the store does not respond.'),
-    indexers: await checkIndexers(running?.status),
+    indexers: running?.settings.some(({ name, value }) => name === 'previews' && value === 'local')
+      ? ok('Desktop searches cannot download large files, except on a mount with the option previews.')
+      : await checkIndexers(running?.status),
     settings: running
       ? checkSettings(running.status, running.settings)
       : skipped('This check requires a running daemon.'),
   }
-  return Object.entries(outcomes).map(([name, outcome]) => ({ name: name as CheckName, ...outcome }))
+  const checks = Object.entries(outcomes).map(([name, outcome]) => ({ name: name as CheckName, ...outcome }))
+  return { checks, checklist: running?.status.checklist ?? [] }
 }
 
 async function askDaemon(store: string): Promise<Daemon> {

@@ -10,6 +10,8 @@ export interface MergePreview {
   /** Null if the edits cannot be combined, for the reason in `obstacle`. */
   merged: string | null
   obstacle: string | null
+  /** If the edits overlap: a text with both, and with git's markers around those places. */
+  draft?: string
   /** Identifies these texts for `mergeConflict`. */
   token: string
 }
@@ -21,8 +23,8 @@ export interface MergingApi {
    */
   previewMerge(path: Path): Promise<MergePreview>
   /**
-   * Replaces the file with the merged text, or with the content of the file `from`, and removes the conflict copy. Returns
+   * Replaces the file with the merged text, with `text`, or with the content of the file `from`, and removes the conflict copy. Returns
    * the paths that are left. Throws as `previewMerge`, and EBUSY if a side has changed since, or is open for writing.
    */
-  mergeConflict(path: Path, options: { token: string; from?: Path }): Promise<Buffer[]>
+  mergeConflict(path: Path, options: { token: string; from?: Path; text?: string }): Promise<Buffer[]>
 }

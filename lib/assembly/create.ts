@@ -41,6 +41,10 @@ export interface CreateOptions extends Pick<AssemblyOptions, 'sequencer' | 'asid
   lateFiles?: string
   /** The setting `whole-folders`. By default it is not set, which means 'off'. */
   wholeFolders?: string
+  /** The setting `previews`. By default it is not set, which means 'all'. */
+  previews?: string
+  /** The setting `owners`. By default it is not set, which means 'swap'. */
+  owners?: string
   /** Internal: the store of the local folders uses the log of its drive. */
   faultLog?: FaultLog
 }
@@ -51,6 +55,8 @@ const FIRST_SETTINGS = [
   ['retention', 'retention'],
   ['lateFiles', 'late-files'],
   ['wholeFolders', 'whole-folders'],
+  ['previews', 'previews'],
+  ['owners', 'owners'],
 ] as const
 
 /** Throws STORE_EXISTS, STORE_LOCKED, or USAGE for an unknown order or a bad setting. */

@@ -33,7 +33,7 @@ async function inspectFolder(fs: FolderCalls, folder: string, storeDir: string):
     if (error instanceof BackendError) throw error
     throw fail(
       'ENOENT',
-      `cannot open ${dirname(folder)} (${codeOf(error)}); mount its disk, or create the folder`,
+      `cannot open ${dirname(folder)} (${codeOf(error) === 'ENOENT' ? 'it does not exist' : codeOf(error)}); mount its disk, or create the folder`,
       error,
     )
   })

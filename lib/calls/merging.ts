@@ -1,7 +1,7 @@
 /** The rows of the call table for merging text. */
 import type { MergingApi } from '../api/merging.js'
 import { options, type CallOf } from './call.js'
-import { optional, text } from './fields.js'
+import { optional, text, textOrEmpty } from './fields.js'
 import { followed, path } from './params.js'
 import * as results from './results.js'
 
@@ -14,7 +14,7 @@ export const MERGING_CALLS = {
   mergeConflict: {
     access: 'write-drive',
     changesTree: true,
-    params: [path, options({ token: text, from: optional(followed) })],
+    params: [path, options({ token: text, from: optional(followed), text: optional(textOrEmpty) })],
     result: results.names,
     rest: { summary: 'Resolve a conflict with the merged text of previewMerge, or with the content of another file' },
   },

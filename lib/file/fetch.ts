@@ -30,6 +30,8 @@ export interface ChunkSource {
    * first call runs.
    */
   fetch(id: Buffer, how: { urgency: Urgency; signal: AbortSignal }): Promise<Buffer>
+  /** If the fetch of this chunk waits for some device to connect: for how long none has been connected. Otherwise 0. */
+  aloneForMs?(id: Buffer): number
 }
 
 /** A source that comes and goes with the network. */
@@ -41,6 +43,7 @@ export class SourceSlot implements ChunkSource {
   readonly repacks = new Port({ supply: (_id: Buffer, signal: AbortSignal, download: (signal: AbortSignal) => Promise<Buffer>) => download(signal) })
   /** The same source without `repacks`. */
   readonly stored: ChunkSource = { fetch: (id, how) => this.#download(id, how) }
+  #mailboxReads = 0
 
   constructor(provider: ChunkSource | null) {
     this.provider = provider
@@ -53,9 +56,13 @@ export class SourceSlot implements ChunkSource {
     return this.repacks.to.supply(id, how.signal, (signal) => this.#download(id, { ...how, signal }))
   }
 
+  aloneForMs(id: Buffer): number { return this.#mailboxReads > 0 ? 0 : this.provider?.aloneForMs?.(id) ?? 0 }
+
   #download(id: Buffer, how: { urgency: Urgency; signal: AbortSignal }): Promise<Buffer> {
     const reads = this.mailboxes.to.fetch(id, how.signal)
     if (reads.length === 0) return this.#fromProvider(id, how)
+    this.#mailboxReads++
+    void Promise.allSettled(reads).then(() => this.#mailboxReads--)
     const done = new AbortController()
     const fromProvider = this.#fromProvider(id, { ...how, signal: AbortSignal.any([how.signal, done.signal]) })
     return Promise.any([fromProvider, ...reads]).catch(() => fromProvider).finally(() => done.abort(OVER))

@@ -74,8 +74,8 @@ export class ReadEngine {
   readonly #remoteRuns = new BoundedMap<number, RemoteRuns>(REMOTE_FILES)
   /** What the read being laid out waits for. */
   #joined: Load[] = []
-  /** Whether it waits for another device. */
-  #waitsForPeer = false
+  /** A chunk that it needs from another device, or 0. */
+  #remoteChunk = 0
   /** What it uses. */
   #holding: Holding | undefined
   #scratch = Buffer.allocUnsafe(0)
@@ -98,8 +98,8 @@ export class ReadEngine {
     return read instanceof Reading ? read.done : read
   }
 
-  /** As `read`, for who may lose interest, or waits longer or shorter (`waitMs`). `deadline`: of the read that this one replaces, since the file has changed. */
-  start(inode: Inode, off: number, size: number, { deadline, waitMs = this.#host.readDeadlineMs }: { deadline?: number; waitMs?: number | undefined } = {}): Buffer[] | Reading {
+  /** As `read`, for who may lose interest, or waits longer or shorter (`waitMs`). `deadline`: of the read that this one replaces, since the file has changed. `countsSolitude`: the wait began when the device was left alone. */
+  start(inode: Inode, off: number, size: number, { deadline, waitMs = this.#host.readDeadlineMs, countsSolitude }: { deadline?: number; waitMs?: number | undefined; countsSolitude?: boolean } = {}): Buffer[] | Reading {
     const end = Math.min(off + size, inode.size)
     if (off >= end) return []
     const file = this.#files.find(inode.ino)
@@ -116,7 +116,7 @@ export class ReadEngine {
     const dirty = file?.dirty.ranges.length ? file : undefined
     const base = file ? file.base : Infinity
     const jobs: (Buffer | Promise<Buffer>)[] = []
-    this.#waitsForPeer = false
+    this.#remoteChunk = 0
     try {
       if (dirty) this.#overlay(dirty, inode, off, end, base, jobs)
       else this.#stored(inode, off, end, base, jobs)
@@ -127,7 +127,10 @@ export class ReadEngine {
     }
     if (ahead) this.#readAhead(inode, end, base)
     if (file && deadline === undefined) this.#fetchAhead(file, inode, off, end, base)
-    return this.#begun(jobs, deadline ?? performance.now() + waitMs)
+    const read = this.#begun(jobs, deadline ?? performance.now() + waitMs)
+    const id = countsSolitude && this.#remoteChunk !== 0 && this.#host.chunks.identity(this.#remoteChunk)?.id
+    if (id && read instanceof Reading) read.failIf(() => (this.#host.source?.aloneForMs?.(id) ?? 0) >= waitMs)
+    return read
   }
 
   /**
@@ -319,7 +322,7 @@ export class ReadEngine {
   #partOf(e: ReadExtent, from: number, to: number): Promise<Buffer> {
     const load = this.#loads.start(e, 'reader')
     this.#joined.push(load)
-    if (e.seg === ELSEWHERE) this.#waitsForPeer = true
+    if (e.seg === ELSEWHERE) this.#remoteChunk = e.chunk
     const holding = (this.#holding ??= new Holding())
     const part = load.bytes.then((plain) => {
       holding.add(plain)
@@ -408,7 +411,7 @@ export class ReadEngine {
   /** Tells the prefetcher of a read, and requests the content after it that is not on this device. */
   #fetchAhead(file: OpenFile, inode: Inode, off: number, end: number, base: number): void {
     const { prefetcher } = this
-    const waits = this.#waitsForPeer
+    const waits = this.#remoteChunk !== 0
     const runFrom = Math.min(off, end - file.ahead)
     const headBytes = prefetcher.noteRead(inode, runFrom === 0 ? end : 0, waits)
     if (runFrom > 0) file.remoteRuns ??= this.#remoteRuns.touch(inode.ino)

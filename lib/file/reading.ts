@@ -2,6 +2,9 @@ import { fail } from '../errors.js'
 import type { Load } from './loads.js'
 import type { Holding } from './plain.js'
 
+const FIRST_LOOK_MS = 5
+const LOOK_MS = 500
+
 /** A read that has to wait: it ends with its bytes, with what went wrong, with EIO when its time is up, or when it is cancelled. */
 export class Reading {
   /** The bytes are good until the event loop turns (plain.ts). */
@@ -11,6 +14,7 @@ export class Reading {
   #loads: Load[]
   #holding: Holding
   #timer: NodeJS.Timeout
+  #looking: NodeJS.Timeout | undefined
   #reject!: (error: Error) => void
 
   /** `loads`: what it has joined. `holding`: what it keeps while it waits. */
@@ -31,6 +35,14 @@ export class Reading {
     this.#timer = setTimeout(() => this.#end(fail('EIO', 'timed out waiting for the file contents')), Math.max(0, deadline - performance.now()))
   }
 
+  /** Fails before the deadline, as soon as `isHopeless` says so. */
+  failIf(isHopeless: () => boolean, afterMs = FIRST_LOOK_MS): void {
+    this.#looking = setTimeout(() => {
+      if (isHopeless()) this.#end(fail('EIO', 'the file contents are on other devices, and none is connected'))
+      else this.failIf(isHopeless, Math.min(2 * afterMs, LOOK_MS))
+    }, afterMs)
+  }
+
   /** Nobody waits for it any more. `done` rejects with EINTR if it has not settled. */
   cancel(): void {
     this.#end(fail('EINTR', 'the read was interrupted'))
@@ -44,6 +56,7 @@ export class Reading {
 
   #over(): void {
     clearTimeout(this.#timer)
+    clearTimeout(this.#looking)
     this.#holding.end()
     for (const load of this.#loads.splice(0)) load.leave()
   }

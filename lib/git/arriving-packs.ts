@@ -15,9 +15,11 @@ import { Alarm } from '../util/alarm.js'
 import { GitFolders, inodeBelow } from './directories.js'
 import { GitFiles, type GitFilesHost } from './git-files.js'
 import { formerPlace, isObject } from './pruned-objects.js'
+import { delay } from '../util/wait.js'
 
 /** A transfer has stalled if no chunk has arrived for one interval, and the pack's author cannot send any. */
 const LOOK_MS = 1000
+const POLL_MS = 100
 const PACK_FOLDERS = ['objects/pack', 'objects/info', 'objects/info/commit-graphs']
 
 export interface ArrivingPacksHost extends GitFilesHost {
@@ -70,6 +72,19 @@ export class ArrivingPacks {
   /** Whether opening a file should fail at once. Git maps packs into memory, where a failed read would kill it. */
   isStalled(file: Inode): boolean {
     return this.#stalled.has(file.ino) && !this.#isHere(file) && !this.#canSend(file)
+  }
+
+  /** If a pack's author has just gone, resolves once it is known whether the transfer has stalled. */
+  decided(file: Inode): Promise<void> | undefined {
+    if (this.#removed.size === 0) return undefined
+    const place = new GitFolders(this.#host.tree).of(file.parent)
+    if (!place?.path.startsWith('objects/') || !this.#removed.has(place.gitDir.ino)) return undefined
+    const isOpen = (): boolean =>
+      this.#mayWork && !this.#stalled.has(file.ino) && !this.#isHere(file) && !this.#canSend(file)
+    const wait = async (): Promise<void> => {
+      for (let ms = 0; ms < 3 * LOOK_MS && isOpen(); ms += POLL_MS) await delay(this.#host.timers, POLL_MS)
+    }
+    return isOpen() ? wait() : undefined
   }
 
   async close(): Promise<void> {

@@ -29,8 +29,8 @@ const PAGE_ROWS = knob('change-feed.PAGE_ROWS', 512)
 type Row = [ino: number, what: number, how: number, op: number, was: number, gone: number, key: string, name: string]
 type StoredRow = [n: number, tMs: number, ...row: Row]
 
-/** `removals`: only the steps that deleted a name, or replaced the last name of a file. */
-type Wanted = 'all' | 'removals'
+/** `removals`: only the steps that deleted a name, or replaced the last name of a file. `leaving`: those that took a name in these folders. */
+type Wanted = 'all' | 'removals' | { leaving: number[] }
 
 export async function* readChanges(host: FeedHost, wanted: Wanted): AsyncGenerator<Change> {
   const { db, history } = host
@@ -41,7 +41,9 @@ export async function* readChanges(host: FeedHost, wanted: Wanted): AsyncGenerat
     await pause()
   }
   history.flush()
-  const filter = wanted === 'all' ? '' : `AND was <> 0 AND (gone = 1 OR how = ${HOW.indexOf('unlink')})`
+  const which =
+    typeof wanted === 'object' ? `ino IN (${wanted.leaving.join()})` : `(gone = 1 OR how = ${HOW.indexOf('unlink')})`
+  const filter = wanted === 'all' ? '' : `AND was <> 0 AND ${which}`
   const select = db.sql
     .prepare(
       `SELECT n, t, ino, what, how, op, was, gone, hex(key), hex(name) FROM history
@@ -73,8 +75,10 @@ function oldestRow(db: Database): number {
   return (db.sql.prepare('SELECT min(n) FROM history').pluck().get() as number | null) ?? Infinity
 }
 
-function isRemoval(step: Step): boolean {
-  return step.what === 'name' && step.was !== 0 && (step.isGone || step.how === 'unlink')
+function isWanted(step: Step, wanted: Wanted): boolean {
+  if (wanted === 'all') return true
+  if (step.what !== 'name' || step.was === 0) return false
+  return wanted === 'removals' ? step.isGone || step.how === 'unlink' : wanted.leaving.includes(step.ino)
 }
 
 /**
@@ -102,7 +106,13 @@ async function readTail(host: FeedHost, wanted: Wanted): Promise<{ tail: Tail; e
             for (const { ino } of steps) tMs = notBefore(tMs, lastMs.get(ino) ?? history.lastMs(ino))
           }
           for (const { ino, what } of steps) if (what === 'name' || wanted === 'all') lastMs.set(ino, tMs)
-          return { tMs, move: tail.add(wanted === 'all' ? steps : steps.filter(isRemoval), tMs) }
+          return {
+            tMs,
+            move: tail.add(
+              steps.filter((step) => isWanted(step, wanted)),
+              tMs,
+            ),
+          }
         })
       }
       await pause()

@@ -47,6 +47,8 @@ export class RestoreWriter {
     const made = created(await posix.make(goal.parent, goal.name, mode, 0, { uid, gid }, details), goal.path)
     // The new inode may have inherited a group or an ACL from its folder.
     await this.#copyAttributes(model, made, goal.path, mode)
+    if (!model.isFile && !model.isDir)
+      created(await posix.setattr(made.ino, { mtime: { sec: model.mtime, nsec: model.mtimeNs } }), goal.path)
     this.#announce(goal, made)
     return made.ino
   }

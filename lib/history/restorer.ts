@@ -233,7 +233,7 @@ export class Restorer {
     const outer = this.#whole
     if (there && !outer && this.#isWhole(goal, children)) {
       const { onSkipped, dryRun } = this.#options
-      if (onSkipped && there.ino !== model.ino && kindOf(tree, there)) return onSkipped(goal.path)
+      if (onSkipped && kindOf(tree, there) && this.#hasOtherFiles(there, children)) return onSkipped(goal.path)
       if (!onSkipped) this.#whole = new NewerFiles(this.#api, goal, this.report, dryRun)
     }
     if (there) await this.#closeAdded(there.ino, children, goal.path)
@@ -251,6 +251,15 @@ export class Restorer {
     this.#formerFolders.pop()
     this.#resetFolders.length = resets
     this.#whole = outer
+  }
+
+  /** Whether a folder has more than an interrupted restore of `children` would have left. */
+  #hasOtherFiles(folder: Inode, children: Named[]): boolean {
+    const { tree } = this.#host
+    return children.some(({ name, ino }) => {
+      const [now, former] = [tree.get(tree.lookup(folder, name)), this.#source.inode(ino)]
+      return now?.isFile && (now.mtime !== former.mtime || now.mtimeNs !== former.mtimeNs)
+    })
   }
 
   #isWhole({ name }: Goal, children: Named[]): boolean {
@@ -410,18 +419,6 @@ export async function isJournal(
 export function currentContent(tree: Tree, inode: Inode): ContentThen {
   const { size, mtime, mtimeNs } = inode.pending ?? inode
   return { size, mtime: { sec: mtime, nsec: mtimeNs }, extents: tree.rows.allExtents(inode.ino) }
-}
-
-/** Whether a file consists of the same ranges of the same chunks as `content`. */
-export function hasContent(tree: Tree, inode: Inode, { size, extents }: ContentThen): boolean {
-  if (inode.size !== size) return false
-  const now = tree.rows.allExtents(inode.ino)
-  return (
-    extents.length === now.length &&
-    extents.every(
-      (e, i) => e.off === now[i].off && e.len === now[i].len && e.chunk === now[i].chunk && e.coff === now[i].coff,
-    )
-  )
 }
 
 export function below(path: Buffer, name: Buffer): Buffer {

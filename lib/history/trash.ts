@@ -5,14 +5,14 @@
 import type { OnProgress, Path } from '../api/basics.js'
 import type { TrashApi, TrashEntry, TrashListing, TrashOptions, UndeleteOptions, UndeleteReport } from '../api/trash.js'
 import { slicer, type Clock } from '../clock.js'
-import { fail } from '../errors.js'
+import { fail, isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { withSuffix } from '../tree/companions.js'
-import { INO_HIGH, type Inode } from '../tree/inode.js'
+import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import { split, text, typeOf, type PathApi } from '../vfs/path-api.js'
 import type { Posix } from '../vfs/posix.js'
 import { hasExpiredChanges } from './change-feed.js'
@@ -20,11 +20,14 @@ import { ContentCheck } from './content-check.js'
 import { BURST_GAP_MS } from './deletion.js'
 import type { FormerAvailability } from './former-availability.js'
 import { Folders } from './folders.js'
-import { Removals } from './removals.js'
+import { Removals, type Removal } from './removals.js'
 import { below, currentContent, isJournal, Restorer, type Named, type RestorerHost, type Source } from './restorer.js'
 import type { Goal } from './restore-writer.js'
 import { TrashList, type Item } from './trash-list.js'
-import { planUndelete, type UndeletePlan } from './undelete-plan.js'
+import { planUndelete, UndeletePlan } from './undelete-plan.js'
+import { inodeBelow } from '../git/directories.js'
+import { infoPathOf, isInCan, trashedItems, type DesktopTrashHost } from './desktop-trash.js'
+import { TrashedItems, type PlacedItem } from './trashed-items.js'
 
 export interface TrashHost {
   db: Database
@@ -32,7 +35,7 @@ export interface TrashHost {
   paths: PathApi
   posix: Posix
   files: Files
-  reader: RestorerHost['reader']
+  reader: RestorerHost['reader'] & DesktopTrashHost['reader']
   chunks: ChunkTable
   clock: Clock
   content: Pick<FormerAvailability, 'unavailable'>
@@ -40,6 +43,17 @@ export interface TrashHost {
   keys: { readonly canWrite: boolean }
 }
 
+/** A deletion by a file manager, at, above or below `path`. */
+interface UntrashPlan {
+  path: string
+  trashed: TrashedItems
+  items: PlacedItem[]
+  hasEvicted: boolean
+  hasOlder: boolean
+  list(dir: number): Iterable<Named>
+}
+
+const NOTHING_CHANGED = 'interrupted; nothing was changed'
 const DEFAULT_LIMIT = 1000
 /** Keeps a listing well below the size of the largest answer on the control socket. */
 const MAX_LIMIT = 100_000
@@ -61,30 +75,46 @@ export class Trash implements TrashApi {
     const folders = new Folders(tree, Buffer.from(path))
     if (!history.isOn()) return { fromMs: null, entries: [], hasMore: false }
     const list = new TrashList(folders, { all, limit, untilMs })
-    let isKnown = folders.target !== undefined
+    const [scope, pause] = [pathText(folders.names), pausing(signal, 'interrupted')]
+    const trashed = await this.#trashed(scope, pause)
+    const moved = trashed.below(scope).filter(({ state }) => state !== 'restored')
+    let isKnown = folders.target !== undefined || moved.length > 0
     for await (const removal of this.#removals(folders).read(checking(signal, 'interrupted'))) {
       isKnown = true
-      if (!list.add(removal)) break
+      if ((all || !trashed.explains(removal)) && !list.add(removal)) break
     }
     if (!isKnown) throw fail('ENOENT', `${text(path)}: no such file or folder, and the trash does not have it`)
     const items = list.finish()
     const entries: TrashEntry[] = []
-    const pause = slicer()
     for (const item of items.slice(0, limit)) {
       entries.push(this.#entry(folders, item))
       await pause()
     }
-    return { fromMs: history.fromMs, entries, hasMore: items.length > limit }
+    const shown = moved.filter(({ origin, timeMs }) => timeMs <= untilMs && (all || !this.#inodeAt(origin)))
+    await this.#load(trashed, shown.slice(0, limit), signal)
+    for (const { inode, info, origin, timeMs } of shown.slice(0, limit)) {
+      const what = {
+        path: bytesOf(origin),
+        type: typeOf(inode.mode),
+        timeMs,
+        startMs: timeMs,
+        ...(await trashed.totals(inode, pause)),
+      }
+      const marks = { existsAgain: this.#inodeAt(origin) !== undefined, isTemporary: false, isReplaced: false }
+      entries.push({ ...what, ...this.#authorOf(info.version || info.ino), ...marks })
+    }
+    entries.sort((a, b) => b.timeMs - a.timeMs)
+    return { fromMs: history.fromMs, entries: entries.slice(0, limit), hasMore: items.length + shown.length > limit }
   }
 
   async undelete(path: Path, options: UndeleteOptions = {}, onProgress?: OnProgress): Promise<UndeleteReport> {
     const { db, paths, replica } = this.#host
     const { to, force = false, dryRun, signal } = options
-    const plan = await this.#plan(Buffer.from(path), signal)
+    const plan = await this.#plan(Buffer.from(path), options)
     const skippedPaths: Buffer[] = []
     let skipped = 0
     const skip = (at: Buffer): void => {
-      if (at.equals(goal.path)) {
+      if (at.equals(restorer.goal(split(to ?? path)).path)) {
         throw fail(
           'EEXIST',
           `${text(at)} exists again; use --to to restore the deleted file to a different path, or --force to replace the current one`,
@@ -93,15 +123,27 @@ export class Trash implements TrashApi {
       if (++skipped <= MAX_SKIPPED_PATHS) skippedPaths.push(at)
     }
     const source = this.#source(plan)
-    const restorer = new Restorer(paths, { ...this.#host, tree: replica.tree }, source, {
+    const restorer: Restorer = new Restorer(paths, { ...this.#host, tree: replica.tree }, source, {
       force,
       onSkipped: force ? undefined : skip,
       dryRun,
       keepsLoneJournals: to === undefined,
-      namesInPlace: () => (to === undefined ? 0 : undefined),
+      namesInPlace: () => (to === undefined && plan instanceof UndeletePlan ? 0 : undefined),
       onProgress,
       signal,
     })
+    if (!(plan instanceof UndeletePlan)) {
+      await this.#untrash(plan, restorer, source, { ...options, skipped: () => skipped })
+      const mayBeIncomplete = plan.hasEvicted
+      return {
+        ...restorer.report,
+        startMs: plan.items.at(-1)!.timeMs,
+        skipped,
+        skippedPaths,
+        hasOlder: plan.hasOlder,
+        mayBeIncomplete,
+      }
+    }
     const names = split(to ?? path)
     const goal = restorer.goal(names)
     const { isDir } = source.inode(plan.top)
@@ -120,7 +162,51 @@ export class Trash implements TrashApi {
     return { ...restorer.report, startMs, skipped, skippedPaths, hasOlder, mayBeIncomplete }
   }
 
-  async #plan(path: Buffer, signal: AbortSignal | undefined): Promise<UndeletePlan> {
+  /** The items are copied, because another device may be emptying the can. `skipped` counts the paths that were left alone. */
+  async #untrash(
+    { path, trashed, items }: UntrashPlan,
+    restorer: Restorer,
+    source: Source,
+    { to, force, dryRun, skipped }: UndeleteOptions & { skipped(): number },
+  ): Promise<void> {
+    const steps = items
+      .filter(({ state }) => state !== 'restored')
+      .map((item) => {
+        const way = trashed.wayTo(item, path)
+        const names = [...split(to ?? bytesOf(path || '/')), ...split(bytesOf(item.origin.slice(path.length) || '/'))]
+        return { item, way, names, top: way.at(-1)! }
+      })
+    restorer.report.unchanged += items.length - steps.length
+    if (to !== undefined)
+      restorer.checkDestination(
+        Buffer.from(to),
+        steps.some(({ item, top }) => item.origin.length > path.length || source.inode(top).isDir),
+      )
+    for (const { top, names } of force ? [] : steps)
+      await this.#checkContents(restorer, source, top, restorer.goal(names))
+    for (const { item, way, names, top } of steps) {
+      // Anywhere but in its own folder, the item stays as private as the can.
+      const can = to === undefined && restorer.goal(names).parent !== 0 ? undefined : this.#inodeAt(item.can)
+      const skippedBefore = skipped()
+      await restorer.restore(top, names, { inos: [can?.ino ?? ROOT_INO, ...way], isSame: false })
+      const isBack = way.length === 1 && to === undefined && !dryRun && skipped() === skippedBefore
+      if (isBack && item.state === 'present') await this.#removeFromCan(item)
+    }
+  }
+
+  async #removeFromCan(item: PlacedItem): Promise<void> {
+    const path = `${item.can}/files/${item.name}`
+    if (this.#inodeAt(path)?.ino !== item.inode.ino) return
+    try {
+      for (const one of [path, infoPathOf(item)])
+        await this.#host.paths.rm(bytesOf(one), { recursive: true, force: true })
+    } catch (error) {
+      // It contains a local folder.
+      if (!isDfsError(error, 'ENOTEMPTY') && !isDfsError(error, 'EBUSY')) throw error
+    }
+  }
+
+  async #plan(path: Buffer, { signal, force }: UndeleteOptions): Promise<UndeletePlan | UntrashPlan> {
     const { replica, keys, posix } = this.#host
     const { tree, history } = replica
     if (!keys.canWrite) {
@@ -134,10 +220,34 @@ export class Trash implements TrashApi {
     }
     await posix.sync()
     const folders = new Folders(tree, path)
-    const removals = this.#removals(folders)
-    const plan = await planUndelete(tree, folders, removals.read(checking(signal, 'interrupted; nothing was changed')))
-    if (plan) return Object.assign(plan, { hasEvicted: removals.evictedMs >= plan.startMs - BURST_GAP_MS })
     const { target } = folders
+    const scope = pathText(folders.names)
+    const trashed = await this.#trashed(scope, pausing(signal, NOTHING_CHANGED))
+    const removals = this.#removals(folders)
+    async function* ordinary(): AsyncGenerator<Removal> {
+      for await (const removal of removals.read(checking(signal, NOTHING_CHANGED)))
+        if (!trashed.explains(removal)) yield removal
+    }
+    const plan = await planUndelete(tree, folders, ordinary())
+    const sinceMs = Math.floor(plan?.startMs ?? 0)
+    if (!force && !target && trashed.mayHave(scope, sinceMs))
+      throw fail(
+        'EIO',
+        `${text(path)} may be in a file manager's trash, whose records are not on this device; connect another device, or add --force for any older version`,
+      )
+    for (const items of trashed.deletionsAt(scope, target?.isDir === true)) {
+      if (items[0].timeMs < sinceMs) break
+      const hasEvicted = await this.#load(trashed, items, signal)
+      const hasOlder =
+        target?.isDir === true &&
+        trashed
+          .below(scope)
+          .slice(items.length)
+          .some(({ origin, state }) => state !== 'restored' && !this.#inodeAt(origin))
+      if (trashed.wayTo(items[0], scope).length > 0)
+        return { path: scope, trashed, items, hasEvicted, hasOlder, list: (dir) => trashed.list(dir) }
+    }
+    if (plan) return Object.assign(plan, { hasEvicted: removals.evictedMs >= plan.startMs - BURST_GAP_MS })
     if (!target) {
       throw fail(
         'ENOENT',
@@ -146,6 +256,31 @@ export class Trash implements TrashApi {
     }
     const what = target.isDir ? `nothing in ${text(path)} is in the trash` : `${text(path)} has not been deleted`
     throw fail('ENOENT', `${what}; use --at TIME to restore a previous version`)
+  }
+
+  /** A path inside a can stands for itself. */
+  async #trashed(scope: string, pause: () => Promise<void> | undefined): Promise<TrashedItems> {
+    const { db, reader, replica } = this.#host
+    const { tree, history, engine, journal } = replica
+    return new TrashedItems(
+      tree,
+      isInCan(scope) ? [] : await trashedItems({ db, reader, tree, history, engine, journal }, pause),
+    )
+  }
+
+  /** Returns whether the history has evicted files that may have been in these items. */
+  async #load(trashed: TrashedItems, items: PlacedItem[], signal: AbortSignal | undefined): Promise<boolean> {
+    const readers: Removals[] = []
+    await trashed.load(items, (can) => {
+      readers.unshift(this.#removals(new Folders(this.#host.replica.tree, bytesOf(can))))
+      return readers[0].read(checking(signal, NOTHING_CHANGED))
+    })
+    return readers.some(({ evictedMs }) => evictedMs >= items.at(-1)!.timeMs)
+  }
+
+  #inodeAt(path: string): Inode | undefined {
+    const { tree } = this.#host.replica
+    return inodeBelow(tree, tree.get(ROOT_INO)!, path)
   }
 
   /** Throws EIO if no device can provide the contents of a file that would come back. */
@@ -172,7 +307,7 @@ export class Trash implements TrashApi {
     return new Removals({ db: this.#host.db, tree, history, engine, journal }, folders)
   }
 
-  #source(plan: UndeletePlan): Source {
+  #source(plan: Pick<UntrashPlan, 'list'>): Source {
     const { tree } = this.#host.replica
     const inode = (ino: number): Inode => {
       const found = tree.get(ino)
@@ -186,22 +321,36 @@ export class Trash implements TrashApi {
   }
 
   #entry(folders: Folders, { removal, ...totals }: Item): TrashEntry {
-    const { replica, device: own } = this.#host
     const { folder, name, mode, timeMs, op, isTemporary, isReplaced } = removal
-    const incarnation = Math.floor(op / INO_HIGH)
-    const device = incarnation > 0 ? replica.log.deviceOf(incarnation) : undefined
     return {
       path: folders.pathOf(folder, name),
       type: typeOf(mode),
       timeMs,
       ...totals,
-      device: device ? encodeZ32(device) : null,
-      deviceName: replica.tree.rows.author(incarnation),
-      isThisDevice: device?.equals(own.publicKey) ?? false,
+      ...this.#authorOf(op),
       isTemporary,
       isReplaced,
     }
   }
+
+  #authorOf(op: number): Pick<TrashEntry, 'device' | 'deviceName' | 'isThisDevice'> {
+    const { replica, device: own } = this.#host
+    const incarnation = Math.floor(op / INO_HIGH)
+    const device = incarnation > 0 ? replica.log.deviceOf(incarnation) : undefined
+    return {
+      device: device ? encodeZ32(device) : null,
+      deviceName: replica.tree.rows.author(incarnation),
+      isThisDevice: device?.equals(own.publicKey) ?? false,
+    }
+  }
+}
+
+const pathText = (names: Buffer[]): string => names.map((name) => `/${name.toString('latin1')}`).join('')
+const bytesOf = (path: string): Buffer => Buffer.from(path, 'latin1')
+
+function pausing(signal: AbortSignal | undefined, ifAborted: string): () => Promise<void> | undefined {
+  const [check, pause] = [checking(signal, ifAborted), slicer()]
+  return () => (check(), pause())
 }
 
 function checking(signal: AbortSignal | undefined, ifAborted: string): () => void {

@@ -5,7 +5,7 @@ import type { Tree } from '../tree/tree.js'
 import { BURST_GAP_MS, Deletion } from './deletion.js'
 import type { Folder, Folders } from './folders.js'
 import type { Removal } from './removals.js'
-import { currentContent, hasContent, type Named } from './restorer.js'
+import type { Named } from './restorer.js'
 import { isNoteworthy } from './trash-list.js'
 
 /** What comes back. Deleted folders with the same path are merged, and the newest removal of each path wins. */
@@ -190,7 +190,7 @@ function isMissingOrRestored(tree: Tree, folders: Folders, { folder, name, ino }
   const deleted = tree.get(ino)
   if (!now) return true
   if (!now.isFile || !deleted?.isFile || now.mtime !== deleted.mtime || now.mtimeNs !== deleted.mtimeNs) return false
-  return hasContent(tree, now, currentContent(tree, deleted))
+  return now.size === deleted.size
 }
 
 /** The folders from just below the scope down to `folder`, which must be in the scope. */

@@ -26,6 +26,7 @@ export interface DivergedFoldersHost {
 export function takeDivergedFolders(host: DivergedFoldersHost): Inode[] {
   const { old, changes } = host
   const [before, after] = [new WholeFolders(old.tree), new WholeFolders(host.now)]
+  keepChangedFolders(host, after)
   const changed = new Set<number>()
   for (const [ino, { isNamed }] of changes.touched) {
     const [was, folder] = [old.tree.get(ino), before.around(ino)]
@@ -42,6 +43,21 @@ export function takeDivergedFolders(host: DivergedFoldersHost): Inode[] {
     else if (theirs.has(after.around(old.now(ino)?.ino ?? 0)?.ino ?? 0)) touched.isNamed = false
   }
   return diverged
+}
+
+/** A folder that this device has deleted stays whole if the others have changed it. */
+function keepChangedFolders(host: DivergedFoldersHost, after: WholeFolders): void {
+  const { old, changes } = host
+  const removed = [...changes.touched.keys()].flatMap((ino) => {
+    const now = old.tree.get(ino)?.nlink ? undefined : old.now(ino)
+    return now ? { ino, now, folder: after.around(now.ino) } : []
+  })
+  const kept = new Set(
+    removed
+      .filter(({ now, folder }) => folder?.ino === now.ino && hasUnseenChanges(host, now))
+      .map(({ now }) => now.ino),
+  )
+  for (const { ino, folder } of removed) if (folder && kept.has(folder.ino)) changes.touched.delete(ino)
 }
 
 function isChangedThere(host: DivergedFoldersHost, was: Inode): boolean {

@@ -3,6 +3,7 @@
  * with a byte-order mark, and a space may be non-breaking. New key files are sealed under a normalized form, so that
  * every variant opens them. Older key files were sealed under the bytes as given.
  */
+import { isUtf8 } from 'node:buffer'
 import { decodeText, INVISIBLE } from '../util/text.js'
 
 const BYTE_ORDER_MARK = Buffer.from([0xef, 0xbb, 0xbf])
@@ -33,10 +34,17 @@ export function passphraseForms(given: Buffer): Buffer[] {
     own(given),
     own(Buffer.from(normal.toString().normalize('NFD'))),
     Buffer.concat([BYTE_ORDER_MARK, normal]),
+    // A prompt, a command and standard input give only the first line.
+    ...(hasSeveralLines(normal) ? [normalPassphrase(normal.subarray(0, normal.indexOf('\n')))] : []),
   ]
   const distinct = forms.filter((form, i) => forms.findIndex((other) => other.equals(form)) === i)
   for (const form of forms) if (!distinct.includes(form)) form.fill(0)
   return distinct
+}
+
+/** Whether a normalized passphrase is text of more than one line. */
+export function hasSeveralLines(normal: Buffer): boolean {
+  return normal.indexOf('\n') > 0 && isUtf8(normal) && !normal.includes(0)
 }
 
 /** Printable ASCII without a space at either end. */

@@ -106,7 +106,7 @@ async function ask(prompt: string, { lines, option = '--passphrase-file' }: { li
   try {
     input = new ReadStream(openSync('/dev/tty', 'r+'))
   } catch (e) {
-    throw fail('PASSPHRASE_NEEDED', `cannot ask for the passphrase without a terminal; use ${option} FILE, or ${option} - for standard input`, e)
+    throw fail('PASSPHRASE_NEEDED', `cannot ask for the passphrase without a terminal; use ${option} FILE, or ${option} - for standard input${process.argv.some((word) => word.startsWith('--fstab')) ? '. In /etc/fstab, that option is passphrase_file=FILE' : ''}`, e)
   }
   // Before the prompt, so that nothing typed in answer to it is echoed.
   input.setRawMode(true)

@@ -63,11 +63,19 @@ export class Checkpointer {
 
   #move(): void {
     this.#busy = true
-    this.#index.checkpoint().then(({ log, checkpointed }) => this.#done(log * FRAME_BYTES, checkpointed * FRAME_BYTES), (e: Error) => {
+    this.#index.checkpoint().then((done) => (done ? this.#done(done.log * FRAME_BYTES, done.checkpointed * FRAME_BYTES) : this.#moveHere()), (e: Error) => {
       this.#busy = false
       // A damaged index or a full disk shows itself at the next commit too; the log grows until then.
       if (!this.#closed) process.emitWarning(`checkpoint failed: ${e.message}`)
     })
+  }
+
+  /** No thread can be started once the program on disk has been replaced. */
+  #moveHere(): void {
+    this.#busy = false
+    if (this.#closed || this.#journal.stopped) return
+    this.#seenBytes = this.#db.walBytes()
+    this.#restart()
   }
 
   #done(seen: number, moved: number): void {

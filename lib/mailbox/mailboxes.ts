@@ -115,12 +115,20 @@ export class Mailboxes {
     }
     const plan = { ...state, ...known, name, address, credentials, limitBytes, failure: null }
     const mailbox = new Mailbox(this.#host, this.#recipients, plan)
+    const notices = isBesideStore
+      ? [`${shownAddress(address)} is on the same file system as the store; is its disk mounted?`]
+      : []
+    if (membership.isolation.isActive)
+      notices.push(
+        'this drive was restored from a backup, so the mailbox does not reach its former devices; see dfs devices --help',
+      )
     await mailbox.use(new AbortController().signal, async (target) => {
       const probe = `${folderOf(device.publicKey)}probe`
       await target.begin()
       await target.put(probe, Buffer.from('probe'))
       await target.remove(probe)
       await target.listObjects()
+      if (target.notice) notices.push(target.notice)
     })
     await this.#cancel(
       this.#slots.has(name) ? [this.#slotOf(name)] : [],
@@ -132,11 +140,7 @@ export class Mailboxes {
     if (!known) await mailbox.announce(AbortSignal.timeout(NOTIFY_MS)).catch(() => {})
     this.#open(plan)
     await this.#settingsChanged()
-    return {
-      notices: isBesideStore
-        ? [`${shownAddress(address)} is on the same file system as the store; is its disk mounted?`]
-        : [],
-    }
+    return { notices }
   }
 
   /** See MailboxesApi.removeMailbox. */

@@ -299,7 +299,7 @@ export class DrivePlacement {
       if (onProgress && n % OWED_EVERY === 0) owed = (await this.progress.status())?.bytes ?? 0
       if (n % OWED_EVERY === OWED_EVERY - 1) lost = await this.#lost.get(WAIT_MS) ?? NOTHING_LOST
       const names = awaited.map((peer) => `${this.#nameOf(peer)}${this.reports.of(peer)?.isFull ? ' (full)' : this.#isHeldByPause(peer) ? ' (paused)' : ''}`)
-      onProgress?.({ phase: `still to copy; waiting for ${names.join(', ')}`, done: owed, total: 0, unit: 'bytes' })
+      onProgress?.({ phase: `${owed > 0 ? 'still to copy; ' : ''}waiting for ${names.join(', ')}`, done: owed, total: 0, unit: 'bytes' })
       await delay(timers, pauseMs)
     }
     if (lost.files > 0) throw lostError(lost)

@@ -43,6 +43,8 @@ export interface LocalLogParts {
   canWrite: boolean
   device: Buffer
   deviceName(): string
+  /** The name that `dfs devices rename` has set. */
+  givenName(): string | undefined
   timers: Timers
   log: Log
   journal: Journal
@@ -64,6 +66,7 @@ export class LocalLog {
   /** The store is being closed, which must not wait for peers. */
   #isEnding = false
   #isRolloverScheduled = false
+  #introducedAs: string | undefined
   #lineage: number[]
   /** What waits until entries are made again. */
   readonly #ready: (() => void)[] = []
@@ -103,7 +106,14 @@ export class LocalLog {
 
   get #shouldRollOver(): boolean {
     const { journal } = this.#p
-    return journal.isRolloverDue && !journal.stopped && !this.#held && !this.#isEnding && !this.#p.isGivenUp()
+    return !journal.stopped && (journal.isRolloverDue || this.#isRenamed) && !this.#held && !this.#isEnding && !this.#p.isGivenUp()
+  }
+
+  /** Conflict copies get the name with which a log began, so a new name needs a new log. */
+  get #isRenamed(): boolean {
+    const { tree, journal } = this.#p
+    const name = this.#p.givenName()
+    return name !== undefined && name !== this.#introducedAs && ![name, ''].includes(tree.rows.author(journal.incarnation))
   }
 
   /** Unlike `renew`, this takes no op back, so programs do not wait and inodes keep their numbers. */
@@ -151,7 +161,7 @@ export class LocalLog {
     const { engine, journal, admission } = this.#p
     if (admission.isBeginning) admission.begin(engine.has())
     if (engine.isShared) this.#ops.begin(journal.incarnation)
-    this.#ops.submitNow({ type: 'author', name: Buffer.from(this.#p.deviceName()) })
+    this.#ops.submitNow({ type: 'author', name: Buffer.from((this.#introducedAs = this.#p.deviceName())) })
   }
 
   #catchUp(onEnd: (() => void) | undefined): void {

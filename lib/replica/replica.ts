@@ -205,7 +205,7 @@ export class Replica {
     this.localLog = new LocalLog({
       db, canWrite: keys.canWrite, device: device.publicKey, deviceName: () => this.deviceName, timers: p.timers,
       log: this.log, journal, engine: this.engine, tree: this.tree, admission: this.admission, mayAppend: () => this.isShared && this.mayAppend(),
-      isGivenUp: () => this.#isGivenUp,
+      isGivenUp: () => this.#isGivenUp, givenName: () => settings.ofDevice(device.publicKey, 'name'),
     })
     const { log, engine, members, fencing, liveness, admission, localLog } = this
     this.roster = new Roster({ ...p, log, journal, engine, members, fencing, liveness, admission, localLog })

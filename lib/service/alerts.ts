@@ -194,7 +194,7 @@ function signsOf(drive: Drive | StoragePeer): string {
   return signs.join()
 }
 
-async function massAlert(drive: Drive, { device, files, first, folder }: MassChange): Promise<Alert> {
+export async function massAlert(drive: Drive, { device, files, first, folder }: MassChange): Promise<Alert> {
   const text = `${drive.members.get(device)?.name ?? 'Another device'} has deleted or overwritten ${plural(files, 'file')}.`
   let advice = 'History is off, so only a snapshot or a backup can bring them back.'
   if (drive.replica.history.isOn()) {

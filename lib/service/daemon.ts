@@ -26,6 +26,8 @@ import { isAny, Leaving } from './leaving.js'
 import { heldText, Mounts, type Mount, type Mounter } from './mounts.js'
 import { whileWriting } from './writing.js'
 import type { MountAnswer } from '../client/mounting.js'
+import { channelsOf, readSettings } from '../alerts/channels.js'
+import { checklistOf } from '../status/checklist.js'
 
 export type { Mounted, Mounter } from './mounts.js'
 
@@ -147,12 +149,13 @@ export class Daemon implements ServiceApi {
   }
 
   async status(): Promise<DriveStatus> {
-    const [status, program] = await Promise.all([this.drive.status(), runningProgram(), this.look()])
+    const [status, devices, program] = await Promise.all([this.drive.status(), this.drive.devices(), runningProgram(), this.look()])
     const warnings = [...(status.warnings ?? []), ...this.warnings()]
     const servers = Object.fromEntries([...this.#servers].map(([kind, { address, publicUrl, fingerprint }]) => {
       return [kind, { url: `${fingerprint ? 'https' : 'http'}://${address}`, publicUrl, fingerprint }]
     }))
-    return { ...status, verdict: status.verdict && verdictInDaemon(status.verdict), program, servers, http: this.#servers.get('http')?.address ?? null, s3: this.#servers.get('s3')?.address ?? null, webdav: this.#servers.get('webdav')?.address ?? null, mountpoints: this.mountpoints(), warnings } as DriveStatus
+    const checklist = checklistOf(status, devices, channelsOf(readSettings(status.store)).length > 0)
+    return { ...status, checklist, verdict: status.verdict && verdictInDaemon(status.verdict), program, servers, http: this.#servers.get('http')?.address ?? null, s3: this.#servers.get('s3')?.address ?? null, webdav: this.#servers.get('webdav')?.address ?? null, mountpoints: this.mountpoints(), warnings } as DriveStatus
   }
 
   /** A server that runs already is replaced when the new one does. */

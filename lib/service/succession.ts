@@ -60,6 +60,9 @@ export class Succession {
 
   /** Call it once this daemon holds the lock of the store. */
   begin(log: FaultLog): void {
+    // The former daemon has died together with its supervisor.
+    if (this.#file.exists && !this.#file.read() && !this.former)
+      log.add({ cause: 'died', detail: 'with its supervisor', tasks: [], isFatal: true, stack: [] })
     if (this.#keeper === undefined) return this.#file.remove()
     this.#own = { mounts: [], servers: [], ...this.former, keeper: this.#keeper, pid: process.pid, running: [] }
     this.update({})

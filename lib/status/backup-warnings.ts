@@ -4,6 +4,8 @@ import type { BackupStatus } from '../api/backups.js'
 import { plural } from './wording.js'
 import { timeText } from '../util/parse-time.js'
 
+const UNPLUGGED = /is not mounted or has been replaced/
+
 export function* backupFindings(backups: readonly BackupStatus[]): Generator<Finding> {
   for (const { name, failure, incompleteMs, isDamaged, missingSets } of backups) {
     const finding = (title: string, state: string, advice: string): Finding => ({
@@ -21,6 +23,9 @@ export function* backupFindings(backups: readonly BackupStatus[]): Generator<Fin
     if (incompleteMs !== undefined) {
       const state = `is incomplete: its set of ${timeText(incompleteMs)} lacks the contents of some files`
       yield finding('Backup incomplete', state, `Connect the device that has them. ${run} names the files.`)
+    } else if (failure && UNPLUGGED.test(failure.message)) {
+      const text = `The backup disk is not connected. The backup ${name} failed at ${timeText(failure.atMs)}: ${failure.message}.`
+      yield { ...finding('Backup disk not connected', '', `Connect it, and run ${run}.`), text }
     } else if (failure) {
       yield finding(
         'Backup failed',

@@ -58,6 +58,7 @@ const LEVELS: readonly Finding['level'][] = ['danger', 'warning', 'busy', 'safe'
 const FULL_BYTES = 1 << 20
 /** Enough of an id for `dfs devices add`. */
 const ID_CHARS = 12
+const STALLED_MS = 600_000
 const MAX_NAMED_GUESTS = 3
 const RESUME_THERE = 'Run `dfs resume` there.'
 
@@ -107,6 +108,20 @@ export function verdictInDaemon({ others, ...first }: Verdict): Verdict {
         )
       : one
   return { ...corrected(first), others: others.map(corrected) }
+}
+
+/** For a store whose daemon has ended without being asked to. */
+export function verdictAfterDeath({ others, ...first }: Verdict): Verdict {
+  const text =
+    'The daemon has died. Programs get errors from the mount, and the last writes may be missing unless they were synced.'
+  const died = finding(
+    'danger',
+    'stopped',
+    'Daemon died',
+    text,
+    'Run `dfs mount DIR` or `dfs serve` to start it again.',
+  )
+  return { ...died, others: [first, ...others].filter(({ code }) => code !== 'stopped') }
 }
 
 function finding(
@@ -172,6 +187,15 @@ function* faults(situation: Situation): Generator<Finding> {
       'Disk full',
       'The disk of the store is full, so new data cannot be saved or received.',
       'Free some space on it. `dfs gc` releases the space of deleted files.',
+    )
+  const stalled = status.peers.find(({ role, stalledMs = 0 }) => role !== 'guest' && stalledMs >= STALLED_MS)
+  if (stalled && !situation.resync && !status.faults?.suspended.length)
+    yield finding(
+      'warning',
+      'not-receiving',
+      'Not receiving',
+      `Changes are not arriving. ${stalled.name} has had some for this device for ${formatSpan(stalled.stalledMs!)}.`,
+      'Connect all other devices, and run `dfs doctor`.',
     )
   yield* situation.strays ?? []
   if (status.faults) yield* suspensionFindings(status.faults, situation.nowMs)
@@ -520,7 +544,9 @@ function* chores({ status, daemon, others, unrecovered = [], conflictCounts }: S
 function connectAdvice({ daemon, status }: Situation, absent: readonly DeviceStatus[]): string | undefined {
   if (daemon === 'stopped' || status.membership?.removed) return undefined
   const other = absent.length === 1 ? absent[0].name : 'one of them'
-  if (status.mailboxes && absent.some(({ role }) => role === 'full'))
+  const lacksMailbox = (device: string): boolean =>
+    (status.mailboxes ?? []).every(({ waiting }) => waiting.some((one) => one.device === device && !one.isSubscribed))
+  if (absent.some(({ role, device }) => role === 'full' && !lacksMailbox(device)))
     return `Let ${other} sync with the mailbox, which does not count as a copy itself.`
   return `Start dfs on ${other}. If it is already running, run \`dfs doctor\`.`
 }

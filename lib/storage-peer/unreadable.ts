@@ -4,7 +4,7 @@ import type { Call } from '../calls/call.js'
 import { DRIVE_CALLS, type MethodsWith } from '../calls/table.js'
 import { DfsError, fail } from '../errors.js'
 
-const WHY = 'this is a storage device, which holds encrypted data and cannot read it; use a device with the full or read-only key'
+const WHY = 'this is a storage device, which holds encrypted data and cannot read it; use a device with the full key'
 
 export function unreadable(): DfsError { return fail('KEY_KIND', WHY) }
 

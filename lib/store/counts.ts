@@ -6,6 +6,7 @@ import { indexThread } from './index/index-thread.js'
 export interface Counts {
   files: number
   logicalBytes: number
+  snapshotBytes: number
   /** `inline`: the part of `here` that is stored in the index itself. `owed`: needed, but on other devices. */
   chunks: { here: number; hereBytes: number; owed: number; owedBytes: number; inline: number; inlineBytes: number }
 }
@@ -17,14 +18,21 @@ const CHUNKS = Object.entries({ here: 'seg >= 0', owed: `seg = ${ELSEWHERE} AND 
   )
   .join(', ')
 
-/** Counts committed rows only. */
-export async function countAll(db: Database): Promise<Counts> {
+const FILES =
+  'SELECT count(*) AS files, ifnull(sum(size), 0) AS logicalBytes FROM inode WHERE mode & 0xf000 = 0x8000 AND nlink > 0'
+
+/** Counts committed rows only. The files below the folder `snapshots` are left out. */
+export async function countAll(db: Database, snapshots = 0): Promise<Counts> {
   const index = indexThread(db)
-  const [[files], [chunks]] = await Promise.all([
-    index.all<Omit<Counts, 'chunks'>>(
-      'SELECT count(*) AS files, ifnull(sum(size), 0) AS logicalBytes FROM inode WHERE mode & 0xf000 = 0x8000 AND nlink > 0',
-    ),
+  const below = `WITH RECURSIVE below(ino) AS (SELECT ${snapshots} UNION ALL SELECT d.ino FROM below b JOIN dentry d ON d.parent = b.ino)`
+  const [[all, hidden], [chunks]] = await Promise.all([
+    index.all<Pick<Counts, 'files' | 'logicalBytes'>>(`${below} ${FILES} UNION ALL ${FILES} AND ino IN below`),
     index.all<Counts['chunks']>(`SELECT ${CHUNKS} FROM chunk`),
   ])
-  return { ...files, chunks: chunks }
+  return {
+    files: all.files - hidden.files,
+    logicalBytes: all.logicalBytes - hidden.logicalBytes,
+    snapshotBytes: hidden.logicalBytes,
+    chunks,
+  }
 }

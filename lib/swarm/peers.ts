@@ -54,6 +54,7 @@ import { LogNumbers } from './mesh/log-numbers.js'
 import { Mesh } from './mesh/mesh.js'
 import { MessageCounts } from './message-counts.js'
 import { activity } from '../faults/activity.js'
+import { StallWatch } from './log-sync/stall-watch.js'
 
 /** The step machines are asked for what is due so often; seldom while nothing comes, goes, or is waited for. */
 const PACE = { busyMs: 200, idleMs: 2000, restMs: 3000 }
@@ -101,6 +102,7 @@ export class Peers {
   readonly #factors: FactorLink
   readonly #streams: Streams | undefined
   readonly #ends: LogEnds
+  readonly #stall = new StallWatch()
   readonly late: LateEntries | undefined
   readonly #comparer: TreeComparer | undefined
   /** They end subscriptions. */
@@ -153,6 +155,7 @@ export class Peers {
       journal.synced.on((heads) => this.#onDurable(heads)),
       drive.inbox.applied.on((arrived) => {
         this.#inflow.applied()
+        this.#stall.applied()
         this.chunks.changed(arrived ?? [])
         drive.delegations?.wake()
       }),
@@ -241,6 +244,7 @@ export class Peers {
       return {
         device: encodeZ32(link.peer), name: certificate?.name ?? hello.name, role: certificate?.role ?? 'guest', via: link.via, address: link.address, rttMs: link.rttMs,
         bytesIn: link.bytesIn, bytesOut: link.bytesOut, owedToPeer: owed.toPeer, owedFromPeer: owed.fromPeer,
+        ...(owed.fromPeer > 0 && this.#stall.stalledMs > 0 && { stalledMs: this.#stall.stalledMs }),
         ...this.chunks.peerState(peer), queuedBytes: link.queuedBytes, keyKind: hello.kind, features: [...hello.features ?? []],
       }
     })
@@ -622,6 +626,7 @@ export class Peers {
   #tick(): boolean {
     this.#ends.update()
     this.#twins.tick()
+    this.#stall.tick(this.#now(), () => [...this.#peers].some(([peer, { certificate }]) => certificate && this.#sync.owed(peer).fromPeer > 0))
     if (this.#drive.keys.canWrite && !this.#anew.taking) this.#ends.endDeadlock()
     // Of another's history it is to be known what only this store has, before that is given up.
     if (!this.#drive.replica.isAnother || this.#hasCompared()) this.#anew.tick()

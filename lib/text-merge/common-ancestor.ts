@@ -59,7 +59,14 @@ export class CommonAncestors {
     const firstApart = (list: Change[]): number | undefined => list.find(({ id }) => !isCommon(id))?.before
     const names = changes.get(nameOf(fork)) ?? []
     const named = tree.rows.named(fork.dir, fork.key)
-    const file = tree.get(firstApart(names) ?? (named && isCommon(Math.abs(named.op)) ? named.ino : 0))
+    const atName = firstApart(names) ?? (named && isCommon(Math.abs(named.op)) ? named.ino : 0)
+    const file = tree.get(
+      atName ||
+        this.#movedFile(
+          fork,
+          names.find(({ id }) => !isCommon(id)),
+        ),
+    )
     if (!file?.isFile) return undefined
     const writes = changes.get(file.ino) ?? []
     const version = firstApart(writes) ?? file.version
@@ -80,6 +87,15 @@ export class CommonAncestors {
       !concernsCopy(unsettled.opOf(fork.op)) &&
       [ofA, ofB].every((ops) => ops.length > 0 && ops.every(continues))
     return isSure ? applier.versionOf(file, version) : undefined
+  }
+
+  /** The file that one side has given this name with `change`, if the other side has edited it in place. Otherwise 0. */
+  #movedFile({ versions }: Fork, change: Change | undefined): number {
+    const { unsettled } = this.#replica.applier.order.to
+    const move = change && unsettled.opOf(change.id)
+    if (move?.type !== 'rename') return 0
+    const edits = versions.filter((id) => !this.#sees(id, change!.id)).map((id) => unsettled.opOf(id))
+    return edits.every((edit) => edit?.type === 'content' && edit.ino === move.ino) ? move.ino : 0
   }
 
   /** Whether the device that made the op `id` had the op `other`, or made it. */

@@ -42,6 +42,8 @@ export class ConflictBases {
   /** These two are by the inode of the conflict copy. */
   readonly #due = new Map<number, Fork>()
   readonly #reading = new Map<number, Fork>()
+  /** Changed files. A conflict copy may compete with one of them for its name, without having come from it. */
+  readonly #changed = new Set<number>()
   #storing: Promise<unknown> = Promise.resolve()
   #hasTable: boolean
 
@@ -57,12 +59,26 @@ export class ConflictBases {
     const { rows } = this.#host.replica.tree
     if (rows.conflicts.size === 0 || !this.#ancestors) return
     this.#host.tasks.run(TASK, () => {
-      for (const ino of changes.inodes.keys())
+      for (const ino of changes.inodes.keys()) {
+        this.#changed.add(ino)
         for (const copy of [ino, ...(rows.conflictsOf(ino) ?? [])]) if (rows.conflicts.has(copy)) this.#note(copy)
+      }
+      if (!this.#alarm.isSet) this.#alarm.after(GATHER_MS, () => this.capture())
     })
   }
 
-  #note(ino: number): void {
+  /** The contents of a file can arrive later than its name. */
+  #noteRivals(): void {
+    const { tree, applier } = this.#host.replica
+    const open = [...tree.rows.conflicts].filter(
+      ([ino, { op }]) => !this.#due.has(ino) && !applier.order.to.unsettled.isFinal(op),
+    )
+    const folders = new Set(open.length > 0 ? [...this.#changed].map((ino) => tree.get(ino)?.parent) : [])
+    for (const [ino] of open) if (folders.has(tree.get(ino)?.parent)) this.#note(ino, this.#changed)
+  }
+
+  /** With `rivals`, only if one of them has the plain name. */
+  #note(ino: number, rivals?: ReadonlySet<number>): void {
     const { tree } = this.#host.replica
     const copy = tree.get(ino)
     const dir = copy?.nlink === 1 && copy.isFile ? tree.get(copy.parent) : undefined
@@ -70,6 +86,7 @@ export class ConflictBases {
     const name = plainName(Buffer.from(nameOf(tree, copy), 'latin1'))
     const file = tree.get(tree.lookup(dir, name))
     if (!file?.isFile || Math.max(file.size, copy.size) > MAX_TEXT_BYTES || isInGitDirectory(tree, dir.ino)) return
+    if (rivals && !rivals.has(file.ino)) return
     const key = Buffer.from(tree.keyOf(dir.ino, name)!)
     const fork: Fork = {
       dir: dir.ino,
@@ -87,6 +104,8 @@ export class ConflictBases {
   /** Finds the bases of new conflicts. Call it before entries become final. */
   capture(): void {
     const { tasks, chunks, replica } = this.#host
+    if (this.#changed.size > 0 && !replica.journal.stopped) tasks.run(TASK, () => this.#noteRivals())
+    this.#changed.clear()
     const due = [...this.#due]
     this.#due.clear()
     if (due.length === 0 || replica.journal.stopped) return

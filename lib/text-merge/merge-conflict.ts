@@ -11,7 +11,7 @@ import { conflictAt, keepsAside, type ConflictParts } from '../vfs/conflicts.js'
 import type { PathApi } from '../vfs/path-api.js'
 import { text } from '../vfs/paths.js'
 import type { ConflictBases } from './conflict-bases.js'
-import { isText, MAX_TEXT_BYTES, mergeTexts } from './three-way.js'
+import { draftOf, isText, MAX_TEXT_BYTES, mergeTexts, OVERLAP } from './three-way.js'
 
 const MAX_RESULT_BYTES = 4 * MAX_TEXT_BYTES
 const NO_BASE = { obstacle: 'this device does not know a version that both have started from' }
@@ -24,15 +24,19 @@ export interface MergeHost extends ConflictParts {
 }
 
 export async function previewMerge(host: MergeHost, path: Path): Promise<MergePreview> {
-  return previewOf(host, conflictAt(host, Buffer.from(path)))
+  const preview = await previewOf(host, conflictAt(host, Buffer.from(path)))
+  const { mine, base, theirs, obstacle } = preview
+  return obstacle === OVERLAP ? { ...preview, draft: draftOf(mine, base!, theirs) } : preview
 }
 
 export async function mergeConflict(
   host: MergeHost,
   path: Path,
-  { token, from }: { token: string; from?: Path },
+  { token, from, text: given }: { token: string; from?: Path; text?: string },
 ): Promise<Buffer[]> {
   const { paths, conflictBases } = host
+  if (from !== undefined && given !== undefined)
+    throw fail('EINVAL', 'give either the merged text or a file that has it')
   await paths.sync()
   const conflict = conflictAt(host, Buffer.from(path))
   const [file, copy] = [conflict.plain!.path, conflict.aside.path]
@@ -48,7 +52,7 @@ export async function mergeConflict(
   check()
   if (inodeAt(host, file)!.nlink > 1)
     throw fail('EINVAL', `${text(file)} has hard links, which a merge would separate; ${CHOOSE}`)
-  const result = from === undefined ? preview.merged : await readText(paths, from, MAX_RESULT_BYTES)
+  const result = from === undefined ? (given ?? preview.merged) : await readText(paths, from, MAX_RESULT_BYTES)
   if (result === null) throw fail('EINVAL', `cannot merge ${text(file)}: ${preview.obstacle}; use --tool, or ${CHOOSE}`)
   const [own, other] = [file, copy].map((one) => permissionsOf(host.tree, inodeAt(host, one)!))
   if (letsOwnerIn(own, other))

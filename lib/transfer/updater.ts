@@ -18,6 +18,7 @@ import { rivalsAmong } from './rivals.js'
 import type { SourceRemover } from './source-remover.js'
 import { isPlainCopy, isUnedited, STALE } from './stale-copy.js'
 import { reviewUnits, type UnitRules } from './units.js'
+import { dirname } from 'node:path'
 
 /** Each may need a temporary folder, and a connection can have 1,024 of these. */
 const BATCH_PAIRS = knob('updater.BATCH_PAIRS', 1000)
@@ -121,6 +122,9 @@ export class Updater {
     const { from, to, copy, remover } = this.#options
     if (sources.length > 1 && (await ifThere(to.stat(target)))?.type !== 'directory')
       throw fail('ENOTDIR', `${target.toString()} is not a folder; with several sources, the target must be a folder`)
+    const parent = Buffer.from(dirname(Buffer.from(target).toString('latin1')), 'latin1')
+    if (!(await ifThere(to.stat(parent))))
+      throw fail('ENOENT', `${parent.toString()}: no such folder; create it, or mount its disk`)
     const tops = []
     for (const { path, name } of sources) {
       const isContents = /(^|\/)\.{0,2}$/.test(name.toString())

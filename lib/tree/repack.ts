@@ -5,10 +5,11 @@ import type { Inode } from './inode.js'
 import { LAST, type MergeOrder } from './merge-order.js'
 import type { View } from './merge/state.js'
 import type { Extent, Rows } from './rows.js'
-import { digestOf, slice } from './seen-file.js'
+import { digestOf } from './extent-digest.js'
+import { slice } from './merge/contents.js'
 import type { ContentStep } from './steps.js'
-import type { Outcome, Tree } from './tree.js'
 import type { UndoRecord } from './undo-record.js'
+import type { DfsErrorCode } from '../errors.js'
 
 /** The hidden attribute that holds the `identity` of a file's last repack. */
 export const IDENTITY_XATTR = Buffer.from('dfs.identity')
@@ -37,12 +38,12 @@ export function mayRepack(rows: Rows, { ino, isFile, nlink }: Inode): boolean {
 
 /** Refuses the op unless the file has exactly the extents that its author has copied. `view`: what the author had seen. */
 export function applyRepack(
-  tree: Tree,
+  tree: { readonly rows: Rows; putXattr(inode: Inode, name: Buffer, value: Buffer): void },
   op: RepackOp,
   id: number,
   chunkNumber: (ref: ChunkRef) => number,
   view: View = LAST,
-): Outcome {
+): DfsErrorCode | '' {
   const { rows } = tree
   const inode = rows.get(op.ino)
   if (!inode?.isFile || rows.conflicts.has(inode.ino)) return 'ENOENT'

@@ -1,8 +1,7 @@
 /** Describes and compares the contents of files as this device has them, with the runs of all appends that are not final. */
-import blake from '@napi-rs/blake-hash'
 import { knob } from '../knobs.js'
-import { DIGEST_BYTES, MAX_TAIL_EXTENTS, type SeenFile } from '../log/basis.js'
-import { Writer } from '../util/codec.js'
+import { MAX_TAIL_EXTENTS, type SeenFile } from '../log/basis.js'
+import { digestOf } from './extent-digest.js'
 import { WAS_APPENDED_TO, type Inode } from './inode.js'
 import { digestStart, sizeOf, slice } from './merge/contents.js'
 import type { Extent, Rows } from './rows.js'
@@ -51,13 +50,4 @@ export function hasSameContent(tree: Tree, a: Inode, b: Inode, from = 0): boolea
 
 export function extentsOf(rows: Rows, inode: Inode, from: number, to: number): Extent[] {
   return from < to ? slice(rows.extentsBetween(inode.ino, from, to), from, to) : []
-}
-
-export function digestOf(rows: Rows, extents: readonly Extent[]): Buffer {
-  const w = new Writer(256)
-  for (const { off, len, coff, chunk } of extents) {
-    for (const n of [off, len, coff]) w.uint(n)
-    w.fixed(rows.chunks.identity(chunk)!.h)
-  }
-  return blake.blake3(w.take()).subarray(0, DIGEST_BYTES)
 }

@@ -109,6 +109,22 @@ export const SETTINGS = {
       return text
     },
   },
+  previews: {
+    about: 'which files thumbnailers and desktop searches may read on a device with a cache: "all", or "local" for those that need no large download',
+    default: 'all',
+    normal: (text) => {
+      if (text !== 'all' && text !== 'local') throw fail('USAGE', `previews expects "all" or "local", not "${text}"`)
+      return text
+    },
+  },
+  owners: {
+    about: 'how the next mounts by ordinary users treat IDs: "swap" exchanges theirs with those of the creator of the drive, and "keep" stores their own',
+    default: 'swap',
+    normal: (text) => {
+      if (text !== 'swap' && text !== 'keep') throw fail('USAGE', `owners expects "swap" or "keep", not "${text}"`)
+      return text
+    },
+  },
   repack: {
     about: 'whether dfs frees the overwritten parts of databases and disk images, and combines the lines of logs: "on" or "off"',
     default: 'on',

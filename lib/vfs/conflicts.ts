@@ -151,6 +151,7 @@ export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buff
 export function conflictAt(p: ConflictParts, given: Buffer): Conflict {
   const path = normal(given)
   const found = conflictsAt(p, path).flat().filter(({ aside, plain }) => aside.path.equals(path) || plain?.path.equals(path))
+  if (found.length === 0 && conflictsAt(p, path).length > 0) throw fail('ENOENT', `${text(given)} is a folder; texts are compared and merged one at a time, so specify a file`)
   if (found.length === 0) throw fail('ENOENT', `${text(given)} is not part of a conflict; list the conflicts with dfs conflicts`)
   if (found.length > 1) throw fail('EEXIST', `${text(given)} has several conflict copies; specify one of them: ${found.map((c) => text(c.aside.path)).join(', ')}`)
   if (!found[0]!.plain) throw fail('ENOENT', `the file that ${text(given)} conflicted with no longer exists`)

@@ -47,6 +47,7 @@ export interface PathHost {
   readonly cache: Cache
   readonly contentHashes: ContentHashes
   readonly wishes: SyncWishes
+  readonly settings: { get(name: 'owners'): string | undefined }
 }
 
 export class PathApi {
@@ -59,8 +60,10 @@ export class PathApi {
   readonly cache: Cache
   readonly contentHashes: ContentHashes
   readonly wishes: SyncWishes
+  readonly #settings: PathHost['settings']
 
   constructor(host: PathHost) {
+    this.#settings = host.settings
     ;({
       db: this.db, tree: this.tree, posix: this.posix, files: this.files, reader: this.reader, unfinished: this.unfinished, cache: this.cache,
       contentHashes: this.contentHashes, wishes: this.wishes,
@@ -419,7 +422,7 @@ export class PathApi {
   /** Of what is made. An ordinary user counts as the drive's creator, as on a mount (mount/idmap.ts). */
   #owner(): { uid: number; gid: number } {
     const uid = process.getuid?.() ?? 0
-    return uid === 0 ? { uid, gid: process.getgid?.() ?? 0 } : this.creator
+    return uid === 0 || this.#settings.get('owners') === 'keep' ? { uid, gid: process.getgid?.() ?? 0 } : this.creator
   }
 
   #named({ parent, name }: { parent: Inode; name: Buffer }, moved = 0): void {

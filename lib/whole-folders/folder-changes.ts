@@ -5,10 +5,14 @@ import type { Replica } from '../replica/replica.js'
 import { isConflictName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
-import { folderName, isPutAside, type WholeFolders } from '../tree/whole-folders.js'
+import { folderName, isPutAside, kindOf, type WholeFolders } from '../tree/whole-folders.js'
+import { REFTABLES } from '../tree/whole-folder-kinds.js'
 
 /** The inodes in or at which an op changes what programs read. dfs tidies up conflict copies by itself. */
-function placesOf(op: Op): number[] {
+function placesOf(tree: Tree, op: Op): number[] {
+  // Any git that only reads also deletes the reftables that are no longer listed.
+  const parent = op.type === 'unlink' && op.name.includes('.ref', -4) && tree.get(op.parent)
+  if (parent && kindOf(tree, parent) === REFTABLES) return []
   if (op.type === 'content') return op.unnamed ? [] : [op.ino]
   if (op.type === 'rename') return [op.parent, op.newParent]
   return 'parent' in op && !isConflictName(op.name) ? [op.parent] : []
@@ -27,7 +31,7 @@ export class ArrivingChanges {
   /** Call it for the ops in their order. */
   foldersOf(op: Op): Inode[] {
     const { tree } = this
-    const places = placesOf(op).map((ino) => this.#namesakes.get(ino) ?? ino)
+    const places = placesOf(tree, op).map((ino) => this.#namesakes.get(ino) ?? ino)
     if (op.type === 'create' && (op.mode & S_IFMT) === S_IFDIR) {
       const parent = tree.get(places[0] ?? 0)
       const namesake = parent?.isDir && tree.lookup(parent, op.name)
@@ -38,7 +42,19 @@ export class ArrivingChanges {
       const moved = tree.get(op.ino)
       if (moved?.isDir && !folderName(tree, moved).equals(op.newName)) places.push(op.ino)
     }
-    return places.flatMap((ino) => this.folders.around(ino) ?? [])
+    return places.flatMap((ino) => this.folders.around(ino) ?? this.folders.around(this.#successorOf(ino)) ?? [])
+  }
+
+  /** For an inode in a removed folder, the folder that has taken its place. A merge would unite the two. */
+  #successorOf(ino: number): number {
+    const { tree } = this
+    const seen = new Set<number>()
+    let grave: ReturnType<Tree['rows']['orphan']>
+    for (let at = tree.get(ino); at?.nlink === 0 && !seen.has(at.ino); at = grave && tree.get(grave.parent)) {
+      seen.add(at.ino)
+      grave = tree.rows.orphan(at.ino)
+    }
+    return (grave && tree.rows.named(grave.parent, grave.key)?.ino) ?? 0
   }
 }
 
@@ -50,7 +66,7 @@ export class OwnChanges {
   #to = 0
 
   constructor(
-    private readonly replica: Pick<Replica, 'applier'>,
+    private readonly replica: Pick<Replica, 'applier' | 'tree'>,
     readonly inc: number,
   ) {}
 
@@ -66,7 +82,7 @@ export class OwnChanges {
       const op = order.unsettled.opOf(id) ?? order.openOp(id)
       if (!op) break
       // Choosing a version counts as a change, so that the opposite choice on another device cannot delete it.
-      const places = op.type === 'rename' && isConflictName(op.name) ? [op.ino] : placesOf(op)
+      const places = op.type === 'rename' && isConflictName(op.name) ? [op.ino] : placesOf(this.replica.tree, op)
       for (const changed of places.flatMap((ino) => folders.around(ino) ?? [])) this.#last.set(changed.ino, this.#to)
     }
     return (this.#last.get(folder.ino) ?? -1) >= from

@@ -5,13 +5,14 @@ import { FormerAvailability, type FormerAvailabilityHost } from '../history/form
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Replica } from '../replica/replica.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
-import type { Inode } from '../tree/inode.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { extentsOf, filesBelow } from '../tree/walk.js'
 import { MARKED_FOLDER, type WholeFolderKind } from '../tree/whole-folder-kinds.js'
-import { folderName, folderWithId, kindOf, versionNoteOf } from '../tree/whole-folders.js'
+import { folderName, folderWithId, isPutAside, kindOf, versionNoteOf } from '../tree/whole-folders.js'
 import { sideOf, type ConflictParts } from '../vfs/conflicts.js'
 import { FolderList } from '../vfs/folder-list.js'
 import { beside } from '../vfs/path-api.js'
+import { inodeBelow } from '../git/directories.js'
 
 export interface FolderConflictsHost extends ConflictParts, FormerAvailabilityHost {
   readonly replica: Replica
@@ -33,6 +34,8 @@ export interface FolderConflict {
   versions: Version[]
   /** The names of the devices whose versions have not arrived. */
   missing: string[]
+  /** A device has saved no version, so only the mixture has its changes. */
+  hasUnsaved: boolean
 }
 
 /** The folders that were saved as a version. Those that still have their conflict names are unresolved. */
@@ -55,7 +58,8 @@ export function folderConflicts(host: FolderConflictsHost): FolderConflict[] {
     const [name, note] = [folderName(tree, inode), versionNoteOf(tree, inode)]
     const side = note && isConflictName(name) && sideOf(host, inode)
     if (!side) continue
-    const path = beside(side.path, plainName(name)).toString('latin1')
+    const mixture = mixtureOf(host, inode)
+    const path = ((mixture && sideOf(host, mixture)?.path) ?? beside(side.path, plainName(name))).toString('latin1')
     byPath.set(path, [
       ...(byPath.get(path) ?? []),
       { inode, side: { ...side, mtimeMs: note.savedMs, isComplete: true } },
@@ -64,16 +68,30 @@ export function folderConflicts(host: FolderConflictsHost): FolderConflict[] {
   return [...byPath].map(([path, copies]) => conflictOf(host, Buffer.from(path, 'latin1'), copies))
 }
 
+/** The folder that was merged after this copy was saved. It may have been renamed or moved since. */
+function mixtureOf({ tree, log }: FolderConflictsHost, copy: Inode): Inode | undefined {
+  const folder = folderWithId(tree, log, versionNoteOf(tree, copy)!.mixed)
+  const name = folder?.nlink ? folderName(tree, folder) : undefined
+  return name && !isPutAside(name) && !isConflictName(name) ? folder : undefined
+}
+
 function conflictOf(host: FolderConflictsHost, path: Buffer, copies: Version[]): FolderConflict {
   const { tree, log, replica } = host
   const [{ inode: first }] = copies.sort((a, b) => a.side.mtimeMs - b.side.mtimeMs)
-  const there = tree.get(tree.lookup(tree.get(first.parent)!, plainName(folderName(tree, first))))
+  const there = inodeBelow(tree, tree.get(ROOT_INO)!, path.toString('latin1'))
   const folder = there?.isDir ? there : undefined
   const notes = copies.map(({ inode }) => versionNoteOf(tree, inode)!)
   const merged = notes.filter(({ mixed }) => folder && folderWithId(tree, log, mixed)?.ino === folder.ino)
-  const missing = [...new Set(merged.map(({ rival }) => rival))]
+  const absent = [...new Set(merged.map(({ rival }) => rival))]
     .map((rival) => Buffer.from(rival, 'hex'))
     .filter((key) => !copies.some(({ side }) => side.device === encodeZ32(key)))
+  // A device saves its version before it acknowledges the other's changes.
+  const { unsettled } = replica.applier.order.to
+  const isOver = copies.every(({ inode }) =>
+    unsettled.isFinal(Math.abs(tree.rows.findName(inode.parent, inode.ino)!.op)),
+  )
+  const missing = absent
+    .filter((key) => !isOver && !key.equals(host.device.publicKey))
     .map((key) => replica.members.author(key)?.name ?? 'another device')
   const versions = [...copies]
   if (folder && merged.length === 0) {
@@ -81,7 +99,15 @@ function conflictOf(host: FolderConflictsHost, path: Buffer, copies: Version[]):
     const side = { ...sideOf(host, folder)!, device: null, deviceName: '', isThisDevice, isComplete: true }
     versions.push({ inode: folder, side })
   }
-  return { kind: kindOf(tree, first) ?? MARKED_FOLDER, path, folder, isMixed: merged.length > 0, versions, missing }
+  return {
+    kind: kindOf(tree, first) ?? MARKED_FOLDER,
+    path,
+    folder,
+    isMixed: merged.length > 0,
+    versions,
+    missing,
+    hasUnsaved: absent.length > missing.length,
+  }
 }
 
 /** Marks the versions with contents that neither this device nor a connected one has. */

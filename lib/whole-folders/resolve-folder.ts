@@ -45,7 +45,8 @@ export async function resolveFolder(
     throw fail('EBUSY', `${text(path)} is that version already. ${FETCH_BRANCHES}`)
   const aside = new Aside(host, conflict)
   const [left, unwanted] = [[path], [] as Buffer[]]
-  if (conflict.isMixed) unwanted.push(await aside.put(path, MIXED_MARK))
+  if (conflict.isMixed)
+    (keep === 'both' && conflict.hasUnsaved ? left : unwanted).push(await aside.put(path, MIXED_MARK))
   for (const { inode, side } of versions.filter((version) => version !== chosen)) {
     if (staysListed) left.push(side.path.equals(path) ? await aside.list(inode) : side.path)
     else (keep === 'both' ? left : unwanted).push(await aside.put(side.path, side.deviceName || REPLACED_MARK))
@@ -126,12 +127,12 @@ class Aside {
   }
 
   readonly #isTaken = (name: Buffer): boolean => {
-    const parent = this.host.tree.get(this.conflict.versions[0].inode.parent)
+    const parent = this.host.tree.get((this.conflict.folder ?? this.conflict.versions[0].inode).parent)
     return parent !== undefined && this.host.tree.lookup(parent, name) !== 0
   }
 
   async #move(from: Buffer, name: Buffer): Promise<Buffer> {
-    const to = beside(from, name)
+    const to = beside(this.conflict.path, name)
     await this.host.paths.rename(from, to)
     return to
   }

@@ -25,26 +25,19 @@ async function inConflict(t: Assert, ofBert: string | Buffer = BERT) {
 type Pair = [ofAnna: string, ofBert: string]
 
 const dirOf = (pair: Pair): string => `/${pair.join(' + ')}`
-const SAVES_PER_ENTRY = 18
+const STEPS_PER_ENTRY = 17
 
-/**
- * Saves the file of each pair once. Entries end only between saves, and contents are logged in the order of the steps.
- * Otherwise the timing would decide whether a name reaches another device before its contents, which loses the base.
- */
+/** Saves the file of each pair once. Entries end in the middle of saves, so names can arrive before their contents. */
 async function saveEach(drive: Drive, pairs: Pair[], side: 0 | 1, text: string): Promise<void> {
-  const { journal } = drive
-  const end = journal.end.bind(journal)
-  journal.end = () => {}
-  for (const [i, pair] of pairs.entries()) {
+  let steps = 0
+  for (const pair of pairs) {
     await drive.rm(`${dirOf(pair)}/f~`, { force: true })
     for (const step of WAYS[pair[side]]) {
       await step(new Saver(drive, dirOf(pair), text))
+      if (++steps % STEPS_PER_ENTRY === 0) drive.journal.end()
       await drive.files.flushAll()
     }
-    if ((i + 1) % SAVES_PER_ENTRY === 0) end()
   }
-  journal.end = end
-  end()
 }
 
 // The second number counts the copies that hold no draft. A few pairs have none, for example if both sides append.
@@ -52,7 +45,7 @@ for (const [saves, finished] of [
   [1, 315],
   [3, 63],
 ]) {
-  test(`after ${saves} saves in any two ways, only copies of drafts may lack the common base`, async (t) => {
+  test(`after ${saves} saves in any two ways, the versions of two devices have their common base`, async (t) => {
     const group = await Group.of(t, ['anna', 'bert', 'cleo'])
     const ways = Object.keys(WAYS)
     const pairs = ways
@@ -70,12 +63,15 @@ for (const [saves, finished] of [
     for (const drive of group.drives) {
       const paths = (await drive.conflicts()).filter(({ plain }) => String(plain?.path).endsWith('/f'))
       const copies = []
-      for (const { aside } of paths) {
+      for (const { aside, plain } of paths) {
         const [text, { base }] = [await get(drive, String(aside.path)), await drive.previewMerge(aside.path)]
-        copies.push({ path: String(aside.path), isDraft: text.startsWith('a draft'), base })
+        const isDraft = text.startsWith('a draft')
+        // The file continues such a draft, so there is nothing to merge.
+        const expected = isDraft && aside.device === plain!.device ? null : BASE
+        copies.push({ path: String(aside.path), isDraft, base, expected })
       }
       t.alike(
-        copies.filter(({ isDraft, base }) => base !== BASE && !(isDraft && base === null)),
+        copies.filter(({ base, expected }) => base !== expected),
         [],
       )
       t.is(copies.filter(({ isDraft }) => !isDraft).length, finished)
@@ -160,4 +156,21 @@ test('a merge keeps a file private or executable if either side was', async (t) 
     await merge(anna, path)
     t.alike([await get(anna, path), (await anna.stat(path)).mode & 0o777], [MERGED, mode])
   }
+})
+
+test('a moved file has its base, its copy has the new name of its device, and overlapping edits get a draft', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  const [a, b] = group.drives
+  await put(a, '/f', BASE)
+  await b.setDevice((await a.status()).device, { name: 'desk' })
+  await until('the new name applies', () => a.tree.rows.author(a.journal.incarnation) === 'desk')
+  await group.write(
+    () => put(a, '/f', 'A\nb\nc\n'),
+    () => b.rename('/f', '/g').then(() => put(b, '/g', 'B\nb\nc\n')),
+  )
+  t.ok((await a.conflicts())[0].aside.path.includes('conflict, desk'))
+  const { draft, token } = await a.previewMerge('/g')
+  t.is(draft, '<<<<<<< mine\nA\n=======\nB\n>>>>>>> theirs\nb\nc\n')
+  await a.mergeConflict('/g', { token, text: 'AB' })
+  t.alike(await filesIn(a, '/'), { g: 'AB' })
 })

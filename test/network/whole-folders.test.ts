@@ -136,19 +136,29 @@ test('through a storage device, a version survives a choice that was made withou
 test('a resync puts the returning version beside the folder', async (t) => {
   const home = new Household(t)
   const [a, b] = [await home.add('desk'), await home.add('laptop')]
+  const others = ['/deleted/db', '/replaced/db']
   await prepare(a.drive)
+  for (const path of others)
+    await a.drive.fs.mkdir(path, { recursive: true }).then(() => a.drive.fs.writeFile(`${path}/Local State`, '0'))
   await settled([a.drive, b.drive])
   await home.setAside(a, await home.leave(b))
+  for (const path of others) await a.drive.fs.writeFile(`${path}/a`, 'a')
   await work('a')(a.drive)
   await a.drive.gc()
   await a.stop()
   await b.start()
+  for (const path of ['/deleted', '/replaced']) await b.drive.fs.rm(path, { recursive: true })
+  await b.drive.fs.mkdir(others[1], { recursive: true })
+  await b.drive.fs.writeFile(`${others[1]}/Local State`, 'b')
   await work('b')(b.drive)
   await b.stop()
   await a.start()
   await home.comeBack(b, { resyncs: true })
   await hasVersions([a.drive, b.drive])
   t.alike(await driveFiles(a.drive, '/db'), version('a'))
+  for (const path of others) t.alike(await driveFiles(a.drive, path), { 'Local State': '0', a: 'a' })
+  await a.drive.resolveConflict(others[1], 'theirs')
+  t.alike(await driveFiles(a.drive, others[1]), { 'Local State': 'b' })
   await a.drive.resolveConflict('/db', 'theirs')
   t.alike(await driveFiles(a.drive, '/db'), version('b'))
 })
@@ -161,4 +171,26 @@ test('a restore gives exactly the former version', async (t) => {
   await work('a')(a)
   await a.restore('/db', { snapshot: 'one' })
   t.alike([await driveFiles(a, '/db'), await driveFiles(a, '/db (before restore)')], [before, { 'tables/a': 'a' }])
+  await a.fs.rm('/db', { recursive: true })
+  await a.fs.mkdir('/db')
+  for (const name of ['CURRENT', 'LOCK']) await a.fs.writeFile(`/db/${name}`, 'new')
+  t.is(await errnoOf(a.undelete('/db')), 'EEXIST', 'the trash adds nothing to a new version')
+})
+
+test('a folder that one device has renamed or made anew still has both versions', async (t) => {
+  const recreate = (b: Drive) =>
+    b.fs
+      .rm('/db', { recursive: true })
+      .then(() => prepare(b))
+      .then(() => work('b')(b))
+  const rename = (b: Drive) => work('b')(b).then(() => b.rename('/db', '/new'))
+  for (const [path, change] of Object.entries({ '/db': recreate, '/new': rename })) {
+    const group = await Group.of(t, ['anna', 'bert'])
+    const [a] = group.drives
+    await prepare(a)
+    await group.write(work('a'), change)
+    await hasVersions(group.drives)
+    await a.resolveConflict(path, 'both')
+    t.alike([await driveFiles(a, path), await driveFiles(a, `${path} (bert)`)], [version('a'), version('b')])
+  }
 })

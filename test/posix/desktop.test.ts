@@ -6,8 +6,12 @@ import { join } from 'node:path'
 import { checkIndexers } from '../../bin/doctor/indexers.js'
 import type { DriveStatus } from '../../lib/api.js'
 import { makeCli } from '../helpers/cli.js'
-import { TestDevice } from '../helpers/devices.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { randomBytes } from 'node:crypto'
+import { StateFile } from '../../lib/client/daemon-state.js'
+import { until } from '../helpers/until.js'
+import { must, run } from '../helpers/run.js'
 
 test('a path on another mount selects that drive, unless a store was chosen', async (t) => {
   const [cli, work] = [makeCli(t), new TestDevice(t, 'work')]
@@ -52,4 +56,42 @@ test('the doctor warns of a running indexer only if it would download files', as
   t.absent(await warns(null, 'topdirs = /data'))
   t.absent(await warns(1 << 30, 'topdirs = /other'))
   t.absent(await warns(1 << 30, 'topdirs = /data\nskippedPaths = /tmp "/data/my drive"'))
+})
+
+test('a cache refuses previews, fails promptly once it is alone, and tells of its dead daemon', async (t) => {
+  const [a, b] = [new TestDevice(t, 'anna'), new TestDevice(t, 'bert')]
+  await a.mount()
+  for (const name of ['seen', 'unseen'])
+    await fs.mkdir(a.path(name)).then(() => fs.writeFile(a.path(`${name}/photo`), randomBytes(1 << 20)))
+  await a.ok('sync')
+  await joinDrive(a, b)
+  await b.mount('--cache', '64M', '-o', 'timeout=5')
+  const thumbnailer = join(b.scratch, 'a-thumbnailer')
+  await fs.copyFile('/usr/bin/cksum', thumbnailer)
+  t.ok((await run(thumbnailer, [b.path('seen/photo')])).stderr.includes('Permission denied'))
+  await until('another program can read it', () => fs.readFile(b.path('seen/photo')))
+  await until('the thumbnailer can read it too', () => must(thumbnailer, [b.path('seen/photo')]))
+  await b.ok('token', 'create', '--folder', b.path('seen'))
+  t.ok(/ \/seen /.test(await b.ok('token', 'list')))
+  process.kill((await a.status()).pid, 'SIGSTOP')
+  await a.ok('stop')
+  // With the full wait, these reads would outlast the test's limit.
+  for (let i = 0; i < 100; i++)
+    await fs.readFile(b.path('unseen/photo')).then(
+      () => t.fail('it was downloaded'),
+      () => {},
+    )
+  const { pid, keeper } = new StateFile(b.store).read()!
+  for (const one of [keeper as number, pid]) process.kill(one, 'SIGKILL')
+  await until('the status tells', async () => (await b.status()).verdict!.title === 'Daemon died')
+  await b.mount()
+  t.ok((await b.status()).warnings!.join().includes('interrupted'))
+})
+
+test('a passphrase file of several lines gets a warning, and also opens by its first line', async (t) => {
+  const a = new TestDevice(t, 'anna')
+  await fs.writeFile(join(a.scratch, 'secret'), 'open sesame\nuser: anna\n')
+  await a.ok('--passphrase-command', 'cat secret', 'create')
+  const { code, stderr } = await a.dfs(['--passphrase-file', 'secret', 'passphrase', '--new-passphrase-file', 'secret'])
+  t.alike([code, stderr.includes('several lines')], [0, true])
 })

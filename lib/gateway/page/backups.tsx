@@ -118,7 +118,8 @@ function BackupCard({
           </span>
         )}
         <span class="quiet">
-          {sentence(scheduleOf(everyMs))} · {address}
+          {sentence(scheduleOf(everyMs))} ·{' '}
+          {address.startsWith('file://') ? decodeURIComponent(new URL(address).pathname) : address}
         </span>
         {(isBusy || progress) && (
           <progress aria-label={name} {...(progress?.total && { max: progress.total, value: progress.done })} />

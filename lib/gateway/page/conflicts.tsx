@@ -1,7 +1,7 @@
 /** Shows files that were changed on two devices at once: both sides, and a choice that can be undone. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { call, get, queryOf } from './api.js'
+import { ask, call, get, queryOf } from './api.js'
 import { bringBack } from './actions.js'
 import { Pair, type Half } from './compare.js'
 import { authorOf } from './device-names.js'
@@ -14,6 +14,7 @@ import { folderTextOf, nameOf, pathArg, placeOfPath, urlOf } from './places.js'
 import type { Conflict, Session, Side } from './types.js'
 import { ConflictBranch, ConflictHeader, FolderChoice, type ChoiceProps } from './folder-conflict.js'
 
+const MAX_MERGED_BYTES = 1 << 20
 const RELOAD_MS = 5000
 
 export function Conflicts({
@@ -30,6 +31,7 @@ export function Conflicts({
     set(await get(queryOf('conflicts')))
     onChanged()
   }
+  const files = all?.filter(({ folder, branch }) => !folder && !branch).length ?? 0
   useEffect(() => attempt(load), [count])
   useEffect(() => {
     // The count stays the same when another version of a folder arrives.
@@ -49,6 +51,16 @@ export function Conflicts({
           between them here.
         </p>
       )}
+      {session.mayWrite && files > 1 && (
+        <p class="actions">
+          <button
+            type="button"
+            onClick={() => attempt(() => call('resolveConflict', { path: '/', keep: 'both' }).then(load))}
+          >
+            Keep every version of all {files} files
+          </button>
+        </p>
+      )}
       {all?.map((conflict) => {
         const Card = conflict.folder ? FolderChoice : conflict.branch ? ConflictBranch : Choice
         return <Card conflict={conflict} session={session} key={conflict.aside.path} onChanged={() => attempt(load)} />
@@ -57,17 +69,37 @@ export function Conflicts({
   )
 }
 
+/** The checks run one at a time, so that a long list leaves connections for the user's clicks. */
+let checking: Promise<unknown> = Promise.resolve()
+
+/** Judges by the start of the files. */
+async function mayMerge(sides: Side[]): Promise<boolean> {
+  if (sides.some(({ type, size }) => type !== 'file' || size > MAX_MERGED_BYTES)) return false
+  for (const side of sides.filter(({ size }) => size > 0)) {
+    const reading = checking.then(async () =>
+      (await ask('GET', urlOf(placeOfPath(side)), undefined, { range: 'bytes=0-4095' })).text(),
+    )
+    checking = reading.catch(() => {})
+    // The last character may be cut.
+    if (/\0|\uFFFD./s.test(await reading)) return false
+  }
+  return true
+}
+
 function Choice({ conflict: { aside, plain }, session, onChanged }: ChoiceProps): JSX.Element {
   const [isOpen, open] = useState(false)
   const [isMerging, setMerging] = useState(false)
   const place = placeOfPath(plain ?? aside)
   const name = nameOf(place)
   const sides = [plain, aside].filter((side) => side !== null)
-  const settle = (how: { keep: 'both' | 'mine' | 'theirs' } | { token: string }, said: string): void =>
+  const [isText, setText] = useState(false)
+  useEffect(() => void (plain && mayMerge(sides).then(setText, () => {})), [plain?.mtimeMs, aside.mtimeMs])
+  const settle = (how: { keep: 'both' | 'mine' | 'theirs' } | { token: string; text?: string }, said: string): void =>
     attempt(async () => {
       if ('keep' in how && how.keep !== 'both' && !(await mayLose('Delete the other version'))) return
       const atMs = Date.now()
       await call('keep' in how ? 'resolveConflict' : 'mergeConflict', { ...pathArg(placeOfPath(aside)), ...how })
+      setMerging(false)
       onChanged()
       notify(said, async () => {
         await bringBack(
@@ -91,7 +123,7 @@ function Choice({ conflict: { aside, plain }, session, onChanged }: ChoiceProps)
       <ul class="sides">
         {sides.map((side) => (
           <li key={side.path}>
-            <strong>{side.isThisDevice ? 'This device' : authorOf(side)}</strong>
+            <strong>{authorOf({ ...side, isThisDevice: false })}</strong>
             <span class="quiet">
               {exactly(side.mtimeMs)}
               {side.type === 'file' && `, ${bytes(side.size)}`}
@@ -122,7 +154,7 @@ function Choice({ conflict: { aside, plain }, session, onChanged }: ChoiceProps)
             {isOpen ? 'Hide comparison' : 'Compare'}
           </button>
         )}
-        {session.mayWrite && plain?.type === 'file' && aside.type === 'file' && (
+        {session.mayWrite && isText && (
           <button type="button" onClick={() => setMerging(true)}>
             Merge
           </button>
@@ -133,10 +165,7 @@ function Choice({ conflict: { aside, plain }, session, onChanged }: ChoiceProps)
           name={name}
           copy={aside}
           onClose={() => setMerging(false)}
-          onSave={(token) => {
-            setMerging(false)
-            settle({ token }, `Merged the versions of “${name}”.`)
-          }}
+          onSave={(how) => settle(how, `Merged the versions of “${name}”.`)}
         />
       )}
     </article>

@@ -42,7 +42,7 @@ export function FolderChoice({ conflict: { aside, plain, folder }, session, onCh
       await settle(side, side.isThisDevice ? 'mine' : 'theirs', `Kept one version of “${name}”.`)
   }
   const titleOf = (side: Side): string =>
-    side.path === plain?.path ? 'The version in use' : side.isThisDevice ? 'This device' : authorOf(side)
+    side.path === plain?.path ? 'The version in use' : authorOf({ ...side, isThisDevice: false })
   return (
     <article class="conflict" aria-label={name}>
       <ConflictHeader name={name} where={folderTextOf(place)} />

@@ -1,18 +1,13 @@
 /** Formats sizes and times in the browser's locale. */
 
-const UNITS = ['byte', 'kilobyte', 'megabyte', 'gigabyte', 'terabyte'] as const
+/** The same units as on the command line. */
+const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB']
 
 export function bytes(count: number): string {
-  const step = count < 1000 ? 0 : Math.min(UNITS.length - 1, Math.floor(Math.log10(count) / 3))
-  const value = count / 1000 ** step
-  return new Intl.NumberFormat(undefined, {
-    style: 'unit',
-    unit: UNITS[step],
-    unitDisplay: step === 0 ? 'long' : 'short',
-    maximumFractionDigits: value < 10 && step > 0 ? 1 : 0,
-  })
-    .format(value)
-    .replace(' ', '\u00A0')
+  const step = count < 1024 ? 0 : Math.min(UNITS.length - 1, Math.floor(Math.log2(count) / 10))
+  const value = count / 1024 ** step
+  const digits = new Intl.NumberFormat(undefined, { maximumFractionDigits: value < 10 && step > 0 ? 1 : 0 })
+  return `${digits.format(value)}\u00A0${count === 1 ? 'byte' : UNITS[step]}`
 }
 
 /** Parses a typed limit, which counts in `unit` bytes. An empty text means no limit. Throws if it is not a number. */

@@ -97,7 +97,7 @@ export function Frame({ hash, session, onEnded }: FrameProps): JSX.Element {
           safety && (
             <a class={`safety ${safety.level}`} href="#status">
               <i />
-              <span class="wide-only">{safety.text}</span>
+              <span class="wide-only">{safety.level === 'safe' ? safety.text : safety.title}</span>
               <span class="narrow-only">{safety.title}</span>
             </a>
           )

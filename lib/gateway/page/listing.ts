@@ -7,6 +7,9 @@ import { homePlace, nameOf, parentOf, pathArg, placeOf, placeOfPath, urlOf } fro
 import { replaceWith } from './route.js'
 import type { Entry, Listing, VersionLog } from './types.js'
 
+/** The view Trash shows its contents. */
+const DESKTOP_TRASH = /^\.Trash-\d+$/
+
 export interface Item extends Entry {
   place: string
   /** The sort key of the name. */
@@ -74,7 +77,7 @@ export async function* pagesOf(
       throw new ApiError(400, 'ENOTDIR', `“${nameOf(place)}” is not a folder.`)
     }
     const page = (await answer.json()) as Listing
-    items = [...items, ...page.entries.filter(({ name }) => !isInMaking(name)).map(itemOf)]
+    items = [...items, ...page.entries.filter(({ name }) => !isInMaking(name) && !DESKTOP_TRASH.test(name)).map(itemOf)]
     after = page.next
     yield { items, isWhole: after === null }
   }

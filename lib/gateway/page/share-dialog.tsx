@@ -19,7 +19,7 @@ const TIMES: [string, number | null][] = [
   ['1 year', 365 * DAY_MS],
   ['Never', null],
 ]
-const LIMITS = [100e6, 1e9, 10e9, 100e9]
+const LIMITS = [100, 1024, 10 * 1024, 100 * 1024].map((mebibytes) => mebibytes * 2 ** 20)
 
 export function ShareDialog({
   item,

@@ -13,6 +13,7 @@ import { attempt, notify } from './notices.js'
 import { safetyOf } from './safety.js'
 import type { Finding, Progress, Session, Setting, Status } from './types.js'
 import { WithCommands } from './with-commands.js'
+import { Checklist } from './checklist.js'
 
 const ICONS = { safe: 'shield', busy: 'time', warning: 'alert', danger: 'alert' } as const
 
@@ -52,6 +53,7 @@ export function StatusView({ status, session }: { status: Status | undefined; se
         The drive has {plural(status.files, 'file')} ({bytes(status.logicalBytes)}). This device stores{' '}
         {bytes(status.cache.usedBytes)} and has {bytes(status.disk.freeBytes)} free.
       </p>
+      <Checklist items={status.checklist} />
       {status.order === 'chain' && <Chain />}
       {status.mailboxes && <Mailboxes mailboxes={status.mailboxes} mayWrite={session.mayWrite} />}
       <h2>Recent activity</h2>
@@ -80,7 +82,7 @@ function Statement({ finding: { code, text, advice } }: { finding: Finding }): J
   )
 }
 
-const GB = 1e9
+const GIB = 2 ** 30
 
 /** How much of the drive's content this device keeps. */
 function Space({ status }: { status: Status }): JSX.Element {
@@ -88,7 +90,7 @@ function Space({ status }: { status: Status }): JSX.Element {
   const save = (event: SubmitEvent): void => {
     const text = typed(event, 'limit')
     attempt(async () => {
-      const limit = limitIn(text, GB)
+      const limit = limitIn(text, GIB)
       if (!(await changeCache(limit))) return
       notify(
         limit === null
@@ -105,7 +107,7 @@ function Space({ status }: { status: Status }): JSX.Element {
         <li>
           <form onSubmit={save}>
             <label>
-              <strong>Cache size in gigabytes</strong>
+              <strong>Cache size in GiB</strong>
               <span class="quiet">
                 Leave this empty to keep all files. With a limit, you still see every file, and files that are not on
                 this device are downloaded when you open them.
@@ -114,7 +116,7 @@ function Space({ status }: { status: Status }): JSX.Element {
                 name="limit"
                 inputMode="decimal"
                 placeholder="no limit"
-                defaultValue={limitBytes === null ? '' : String(limitBytes / GB)}
+                defaultValue={limitBytes === null ? '' : String(limitBytes / GIB)}
               />
             </label>
             <button>Save</button>

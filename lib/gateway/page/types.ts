@@ -57,6 +57,7 @@ export interface Mailbox {
   delays: string[]
 }
 export interface Status {
+  checklist?: { title: string; isDone: boolean; advice: string }[]
   mailboxes?: Mailbox[]
   verdict?: Verdict | undefined
   conflicts?: number
@@ -141,6 +142,7 @@ export interface Conflict {
 export interface MergePreview {
   base: string | null
   merged: string | null
+  draft?: string
   obstacle: string | null
   token: string
 }

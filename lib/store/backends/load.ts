@@ -11,6 +11,8 @@ const KINDS = 's3://BUCKET/PREFIX, a folder, or plugin:PACKAGE'
 /** Throws USAGE unless `text` is the URL of a back end. */
 export function parseAddress(text: string): URL {
   const address = URL.canParse(text) ? new URL(text) : undefined
+  if (address && ['smb:', 'cifs:', 'nfs:', 'sftp:'].includes(address.protocol))
+    throw fail('USAGE', 'dfs cannot connect to a network share; mount the share, and give the path of a folder on it')
   if (!address || !['s3:', 'file:', 'plugin:'].includes(address.protocol))
     throw fail('USAGE', `'${text.slice(0, 200)}' is not a valid back end; use ${KINDS}`)
   if (address.protocol === 'file:' && (address.host !== '' || /%2f|%00|%(?![\da-f]{2})/i.test(address.pathname)))

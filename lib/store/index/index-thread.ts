@@ -51,11 +51,11 @@ export class IndexThread {
 
   /**
    * Checkpoints the write-ahead log as far as readers allow, without waiting for them. Returns the number of frames in
-   * the log, and how many of them were checkpointed.
+   * the log, and how many of them were checkpointed. Without a thread, it does nothing and returns undefined.
    */
-  async checkpoint(): Promise<{ log: number; checkpointed: number }> {
+  async checkpoint(): Promise<{ log: number; checkpointed: number } | undefined> {
     const [done] = await this.#ask({ type: 'checkpoint' })
-    return done as { log: number; checkpointed: number }
+    return done as { log: number; checkpointed: number } | undefined
   }
 
   /** Returns the rows of a read-only query, as objects. */
@@ -115,8 +115,8 @@ export class IndexThread {
 
   #doHere(job: NewJob): unknown[] {
     if (job.type === 'query') return this.#db.sql.prepare(job.text).all()
-    // No checkpoint is possible inside the open transaction, so the log grows until there is a thread again.
-    return [{ log: 0, checkpointed: 0 }]
+    // No checkpoint is possible inside the open transaction.
+    return []
   }
 
   /** May be called twice. */

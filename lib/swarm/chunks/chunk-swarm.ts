@@ -34,6 +34,7 @@ import { RequestBatches } from './request-batches.js'
 import { SmallContent } from './small-content.js'
 import { SmallFirst } from './small-first.js'
 import { ELSEWHERE } from '../../store/chunk-table.js'
+import { Solitude } from './solitude.js'
 
 const NO_PLAN = Buffer.alloc(32)
 /** How long is waited for peers to have all entries that are here. */
@@ -84,6 +85,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   /** Chunks that have arrived and are being stored, by `keyOf`. */
   readonly #storing = new Set<string>()
   readonly #peers = new Set<Peer>()
+  readonly #solitude: Solitude
   #kept: number[] = []
   #isAnnouncing = false
   /** What is being taken lies in memory that is to be given back. */
@@ -97,6 +99,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   constructor(drive: SwarmHost, links: ChunkLinks) {
     this.#drive = drive
+    this.#solitude = new Solitude(drive)
     this.#links = links
     this.#requests = new RequestBatches((peer, m) => { if (!this.#isClosed) links.send(peer, m, 'now') })
     this.#traffic = new ChunkTraffic(drive, links, { wake: () => this.#wake(), changed: () => { this.statusChanged(); this.#pauseChanged() } })
@@ -172,6 +175,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     })
   }
 
+  aloneForMs(id: Buffer): number { return this.#peers.size === 0 && this.#waiters.has(keyOf(id)) ? this.#solitude.elapsedMs() : 0 }
+
   /** What is asked for in one turn goes out together. */
   #want(id: Buffer, urgency: Urgency): void {
     if (this.#wanting.push({ ...this.#wanted(id), urgency }) > 1) return
@@ -246,7 +251,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   }
 
   peerDown(peer: Peer): void {
-    this.#peers.delete(peer)
+    if (this.#peers.delete(peer) && this.#peers.size === 0) this.#solitude.restart()
     this.#requests.drop(peer)
     this.#traffic.peerDown(peer)
     this.#confirmer.peerDown(peer)

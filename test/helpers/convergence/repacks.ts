@@ -3,7 +3,7 @@ import type { RepackOp } from '../../../lib/log/ops.js'
 import { ROOT_INO, type Inode } from '../../../lib/tree/inode.js'
 import { endOf, lengthOf, mayRepack } from '../../../lib/tree/repack.js'
 import type { Extent } from '../../../lib/tree/rows.js'
-import { digestOf } from '../../../lib/tree/seen-file.js'
+import { digestOf } from '../../../lib/tree/extent-digest.js'
 import { blake3 } from '../../../lib/util/blake3.js'
 import type { Device } from './device.js'
 

@@ -36,8 +36,8 @@ export interface Needs {
   isWhole?: boolean
 }
 
-/** Simulated devices have no repositories, and never pause. The removal scenario draws `late-files` itself. */
-type Drawn = Exclude<SettingName, 'git' | 'pause-allowance' | 'late-files' | 'whole-folders'>
+/** Simulated devices have no repositories or mounts, and never pause. The removal scenario draws `late-files` itself. */
+type Drawn = Exclude<SettingName, 'git' | 'pause-allowance' | 'late-files' | 'whole-folders' | 'previews' | 'owners'>
 
 const VALUES: Record<Drawn, string[]> = {
   retention: ['auto', 'auto', '0', '3s', '20s', '30d'],

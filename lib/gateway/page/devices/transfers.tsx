@@ -9,7 +9,7 @@ import { MenuButton } from '../menu.js'
 import { attempt, notify } from '../notices.js'
 
 const REFRESH_MS = 5000
-const MB = 1e6
+const MIB = 2 ** 20
 const HOUR_MS = 3_600_000
 const PAUSES: [string, object][] = [
   ['For 1 hour', { forMs: HOUR_MS }],
@@ -31,7 +31,7 @@ export function Transfers(): JSX.Element {
   const save = (event: SubmitEvent): void => {
     const [up, down] = [typed(event, 'up'), typed(event, 'down')]
     attempt(async () => {
-      await call('setLimits', { upBytesPerS: limitIn(up, MB), downBytesPerS: limitIn(down, MB) })
+      await call('setLimits', { upBytesPerS: limitIn(up, MIB), downBytesPerS: limitIn(down, MIB) })
       notify('Saved the speed limits.')
       reload()
     })
@@ -43,7 +43,7 @@ export function Transfers(): JSX.Element {
         name={name}
         inputMode="decimal"
         placeholder="no limit"
-        defaultValue={rate === null ? '' : String(rate / MB)}
+        defaultValue={rate === null ? '' : String(rate / MIB)}
       />
     </label>
   )
@@ -74,8 +74,8 @@ export function Transfers(): JSX.Element {
       </li>
       <li>
         <form onSubmit={save}>
-          {field('up', 'Upload limit in MB/s', traffic.upBytesPerS)}
-          {field('down', 'Download limit in MB/s', traffic.downBytesPerS)}
+          {field('up', 'Upload limit in MiB/s', traffic.upBytesPerS)}
+          {field('down', 'Download limit in MiB/s', traffic.downBytesPerS)}
           <button>Save</button>
         </form>
       </li>

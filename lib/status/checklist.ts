@@ -1,0 +1,36 @@
+/** What a safe drive needs, for the page and `dfs doctor`. */
+import type { ChecklistItem, DeviceStatus, DriveStatus } from '../api.js'
+
+export function checklistOf(
+  status: DriveStatus,
+  devices: readonly DeviceStatus[],
+  hasAlerts: boolean,
+): ChecklistItem[] {
+  if (status.keyKind !== 'full' || status.backupCopyMs !== undefined) return []
+  return [
+    {
+      code: 'key',
+      title: 'A saved key',
+      isDone: status.isKeyChecked === true,
+      advice: 'Keep the output of `dfs key` somewhere else, then run `dfs key --check`.',
+    },
+    {
+      code: 'device',
+      title: 'A second device',
+      isDone: devices.some(({ isThisDevice, role, isAway }) => !isThisDevice && role !== 'guest' && !isAway),
+      advice: 'Run `dfs invite` here, and `dfs join WORDS` on another machine.',
+    },
+    {
+      code: 'backup',
+      title: 'A backup',
+      isDone: status.backups?.some(({ lastSuccessMs }) => lastSuccessMs !== null) ?? false,
+      advice: 'Run `dfs backup add NAME FOLDER` and `dfs backup run`, unless another device makes backups.',
+    },
+    {
+      code: 'alerts',
+      title: 'Alerts',
+      isDone: hasAlerts,
+      advice: 'Run `dfs alerts desktop on`, or `dfs alerts command PROGRAM` on a server.',
+    },
+  ]
+}
