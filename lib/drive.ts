@@ -253,7 +253,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   previewMerge(path: Path): Promise<MergePreview> { return previewMerge(this, path) }
 
-  mergeConflict(path: Path, options: { token: string; from?: Path }): Promise<Buffer[]> { return mergeConflict(this, path, options) }
+  mergeConflict(path: Path, options: { token: string; from?: Path; text?: string }): Promise<Buffer[]> { return mergeConflict(this, path, options) }
 
   async versions(path: Path, options: { limit?: number; recursive?: boolean } = {}): Promise<VersionLog> { return this.retention.versions(Buffer.from(path), options.limit, this.order.placeOf, options.recursive) }
 

@@ -1,7 +1,8 @@
 /** Git locks a file by creating `NAME.lock` beside it. These functions let a mount make that exclude other devices. */
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
-import { commonDirOf, GitFolders } from './directories.js'
+import type { Posix } from '../vfs/posix.js'
+import { commonDirOf, GitFolders, inodeBelow } from './directories.js'
 
 const SUFFIX = '.lock'
 
@@ -28,4 +29,16 @@ export function formerGitName(
   const grave = settings.knowsGit ? tree.rows.orphan(file.ino) : undefined
   if (!grave?.name.length || !new GitFolders(tree).of(grave.parent)) return undefined
   return { parent: grave.parent, name: tree.openName(grave.key, grave.name) }
+}
+
+/**
+ * If the contents of a new `packed-refs` have not arrived, git sees a stand-in with older tips, and a commit would hide
+ * the real ones. Adopting the stand-in turns the new file into a conflict copy, whose tips get branches.
+ */
+export function adoptPackedRefs({ tree, posix }: { tree: Tree; posix: Pick<Posix, 'standIns'> }, repository: Inode, lockName: Buffer): Promise<void> | undefined {
+  const { standIns } = posix
+  const packed = lockName.toString() === 'index.lock' ? undefined : inodeBelow(tree, repository, 'packed-refs')
+  const shown = packed && standIns?.shownFor(packed.ino)
+  if (!shown || !standIns?.isShown(shown)) return undefined
+  return Promise.resolve(standIns.ready(shown)).then(() => standIns.adopt(shown))
 }

@@ -2,7 +2,7 @@
  * Finds what file managers have moved into their own trash. By the freedesktop.org specification, such a *can* has the
  * item in `files/NAME`, and its original path in `info/NAME.trashinfo`. Once the item has left, both are in the history.
  */
-import { toMs } from '../clock.js'
+import { slicer, toMs } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { ReadEngine } from '../file/read.js'
 import { inodeBelow } from '../git/directories.js'
@@ -29,6 +29,7 @@ export interface TrashedItem {
   inode: Inode
   info: Inode
   can: string
+  canIno: number
   /** Its name in the can. */
   name: string
   state: 'present' | 'emptied' | 'restored'
@@ -43,7 +44,7 @@ export function isInCan(path: string): boolean {
   return /^\/\.Trash[-/]\d+(\/|$)/.test(path)
 }
 
-export function infoPathOf({ can, name }: TrashedItem): string {
+export function infoPathOf({ can, name }: Pick<TrashedItem, 'can' | 'name'>): string {
   return `${can}/info/${name}${INFO_SUFFIX}`
 }
 
@@ -54,20 +55,12 @@ export async function trashedItems(
 ): Promise<TrashedItem[]> {
   const { tree } = host
   const items: TrashedItem[] = []
-  const [root, cans] = [tree.get(ROOT_INO)!, [] as string[]]
-  for (const [above, folder] of [
-    ['/', root],
-    ['/.Trash/', inodeBelow(tree, root, '.Trash')],
-  ] as const) {
-    for (const { name } of entriesOf(tree, folder?.ino ?? 0)) {
-      if (isInCan(above + name.toString('latin1'))) cans.push(above + name.toString('latin1'))
-      await pause()
-    }
-  }
-  for (const can of cans) {
-    for await (const item of itemsIn(host, can)) {
-      items.push(item)
-      await pause()
+  for (const [above, parent] of [['/', ROOT_INO], ['/.Trash/', inodeBelow(tree, tree.get(ROOT_INO)!, '.Trash')?.ino]] as const) {
+    for (const { name, ino } of parent ? await foldersIn(host, parent, (one) => isInCan(above + one)) : []) {
+      for await (const item of itemsIn(host, above + name, ino)) {
+        items.push(item)
+        await pause()
+      }
     }
   }
   let mayFetch = true
@@ -86,10 +79,25 @@ export async function trashedItems(
   return items.sort((a, b) => b.timeMs - a.timeMs)
 }
 
-async function* itemsIn(host: DesktopTrashHost, can: string): AsyncGenerator<TrashedItem> {
+/** The present and the deleted folders with a wanted name. Some people empty the trash by deleting the can. */
+async function foldersIn(host: DesktopTrashHost, parent: number, isWanted: (name: string) => boolean): Promise<{ name: string; ino: number }[]> {
+  const [{ tree }, pause] = [host, slicer()]
+  const found: { name: string; ino: number }[] = []
+  const offer = (name: string, ino: number): unknown => isWanted(name) && tree.get(ino)?.isDir && found.push({ name, ino })
+  for (const { name, ino } of entriesOf(tree, parent)) {
+    offer(name.toString('latin1'), ino)
+    await pause()
+  }
+  for await (const step of readChanges(host, { leaving: [parent] }))
+    if (step.what === 'name' && step.isGone && tree.get(step.was)?.nlink === 0) offer(tree.openName(step.key, step.name).toString('latin1'), step.was)
+  return found
+}
+
+async function* itemsIn(host: DesktopTrashHost, can: string, canIno: number): AsyncGenerator<TrashedItem> {
   const { tree } = host
-  const [files, infos] = ['files', 'info'].map((name) => inodeBelow(tree, tree.get(ROOT_INO)!, `${can}/${name}`))
-  if (!files?.isDir || !infos?.isDir) return
+  const parts = await foldersIn(host, canIno, (name) => name === 'files' || name === 'info')
+  const [files, infos] = ['files', 'info'].map((wanted) => parts.flatMap(({ name, ino }) => (name === wanted ? ino : [])))
+  if (files.length === 0 || infos.length === 0) return
   const seen = new Set<number>()
   const itemOf = (
     name: string,
@@ -106,21 +114,22 @@ async function* itemsIn(host: DesktopTrashHost, can: string): AsyncGenerator<Tra
         inode,
         info,
         can,
+        canIno,
         name,
         state: isEarlier ? 'restored' : state,
         timeMs: Math.floor(toMs(info.mtime, info.mtimeNs)),
       },
     ]
   }
-  for (const entry of entriesOf(tree, files.ino)) {
+  for (const entry of entriesOf(tree, files[0])) {
     const name = entry.name.toString('latin1')
-    yield* itemOf(name, tree.get(entry.ino), inodeBelow(tree, infos, name + INFO_SUFFIX), 'present')
+    yield* itemOf(name, tree.get(entry.ino), inodeBelow(tree, tree.get(ROOT_INO)!, infoPathOf({ can, name })), 'present')
   }
   const [departures, formerInfos] = [[] as NameStep[], new Map<string, number[]>()]
   const nameOf = ({ key, name }: NameStep): string => tree.openName(key, name).toString('latin1')
-  for await (const step of readChanges(host, { leaving: [files.ino, infos.ino] })) {
+  for await (const step of readChanges(host, { leaving: [...files, ...infos] })) {
     if (step.what !== 'name') continue
-    if (step.ino === files.ino) departures.push(step)
+    if (files.includes(step.ino)) departures.push(step)
     // GLib first creates an empty file, and then replaces it.
     else if (step.how === 'unlink' || !step.isGone)
       formerInfos.set(nameOf(step), [...(formerInfos.get(nameOf(step)) ?? []), step.was])

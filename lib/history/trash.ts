@@ -186,9 +186,9 @@ export class Trash implements TrashApi {
       await this.#checkContents(restorer, source, top, restorer.goal(names))
     for (const { item, way, names, top } of steps) {
       // Anywhere but in its own folder, the item stays as private as the can.
-      const can = to === undefined && restorer.goal(names).parent !== 0 ? undefined : this.#inodeAt(item.can)
+      const can = to === undefined && restorer.goal(names).parent !== 0 ? ROOT_INO : item.canIno
       const skippedBefore = skipped()
-      await restorer.restore(top, names, { inos: [can?.ino ?? ROOT_INO, ...way], isSame: false })
+      await restorer.restore(top, names, { inos: [can, ...way], isSame: false })
       const isBack = way.length === 1 && to === undefined && !dryRun && skipped() === skippedBefore
       if (isBack && item.state === 'present') await this.#removeFromCan(item)
     }

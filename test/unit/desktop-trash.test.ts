@@ -86,4 +86,7 @@ test('an item leaves the can only if all of it has come back', async (t) => {
   await save('/docs/my ü/a', 'newer')
   t.is((await drive.undelete('/docs')).skipped, 1)
   t.alike(await driveFiles(drive, `${CAN}/files/x`), { a: 'final', b: 'final' })
+  for (const path of [CAN, '/docs/my ü/b']) await drive.fs.rm(path, { recursive: true })
+  await drive.rename('/docs/my ü', '/docs/new')
+  t.is((await drive.undelete('/docs/my ü')).files, 2, 'also after the can itself was deleted')
 })

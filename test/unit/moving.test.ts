@@ -218,6 +218,7 @@ test('a move and an update never mix two versions of a whole folder', async (t) 
   const [drive, dir] = [await newDrive(t), plant(scratchDir(t), version('1'))]
   await moveIn(drive, [plant(scratchDir(t), version('2'), 2000)])
   t.alike(await moveIn(drive, [dir]), ['differs'])
+  t.alike(await moveIn(drive, [plant(scratchDir(t), { 'db/CURRENT': '3', 'db/3.ldb': '3' })]), ['differs'])
   t.alike([await driveFiles(drive), localFiles(dir)], [version('2'), version('1')])
   await updateCopy(drive, dir)
   t.alike(localFiles(dir), { ...version('2'), 'db/1.ldb.stale': '1' })
