@@ -35,7 +35,11 @@ export function formerGitName(
  * If the contents of a new `packed-refs` have not arrived, git sees a stand-in with older tips, and a commit would hide
  * the real ones. Adopting the stand-in turns the new file into a conflict copy, whose tips get branches.
  */
-export function adoptPackedRefs({ tree, posix }: { tree: Tree; posix: Pick<Posix, 'standIns'> }, repository: Inode, lockName: Buffer): Promise<void> | undefined {
+export function adoptPackedRefs(
+  { tree, posix }: { tree: Tree; posix: Pick<Posix, 'standIns'> },
+  repository: Inode,
+  lockName: Buffer,
+): Promise<void> | undefined {
   const { standIns } = posix
   const packed = lockName.toString() === 'index.lock' ? undefined : inodeBelow(tree, repository, 'packed-refs')
   const shown = packed && standIns?.shownFor(packed.ino)

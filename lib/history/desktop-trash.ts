@@ -55,7 +55,10 @@ export async function trashedItems(
 ): Promise<TrashedItem[]> {
   const { tree } = host
   const items: TrashedItem[] = []
-  for (const [above, parent] of [['/', ROOT_INO], ['/.Trash/', inodeBelow(tree, tree.get(ROOT_INO)!, '.Trash')?.ino]] as const) {
+  for (const [above, parent] of [
+    ['/', ROOT_INO],
+    ['/.Trash/', inodeBelow(tree, tree.get(ROOT_INO)!, '.Trash')?.ino],
+  ] as const) {
     for (const { name, ino } of parent ? await foldersIn(host, parent, (one) => isInCan(above + one)) : []) {
       for await (const item of itemsIn(host, above + name, ino)) {
         items.push(item)
@@ -80,23 +83,31 @@ export async function trashedItems(
 }
 
 /** The present and the deleted folders with a wanted name. Some people empty the trash by deleting the can. */
-async function foldersIn(host: DesktopTrashHost, parent: number, isWanted: (name: string) => boolean): Promise<{ name: string; ino: number }[]> {
+async function foldersIn(
+  host: DesktopTrashHost,
+  parent: number,
+  isWanted: (name: string) => boolean,
+): Promise<{ name: string; ino: number }[]> {
   const [{ tree }, pause] = [host, slicer()]
   const found: { name: string; ino: number }[] = []
-  const offer = (name: string, ino: number): unknown => isWanted(name) && tree.get(ino)?.isDir && found.push({ name, ino })
+  const offer = (name: string, ino: number): unknown =>
+    isWanted(name) && tree.get(ino)?.isDir && found.push({ name, ino })
   for (const { name, ino } of entriesOf(tree, parent)) {
     offer(name.toString('latin1'), ino)
     await pause()
   }
   for await (const step of readChanges(host, { leaving: [parent] }))
-    if (step.what === 'name' && step.isGone && tree.get(step.was)?.nlink === 0) offer(tree.openName(step.key, step.name).toString('latin1'), step.was)
+    if (step.what === 'name' && step.isGone && tree.get(step.was)?.nlink === 0)
+      offer(tree.openName(step.key, step.name).toString('latin1'), step.was)
   return found
 }
 
 async function* itemsIn(host: DesktopTrashHost, can: string, canIno: number): AsyncGenerator<TrashedItem> {
   const { tree } = host
   const parts = await foldersIn(host, canIno, (name) => name === 'files' || name === 'info')
-  const [files, infos] = ['files', 'info'].map((wanted) => parts.flatMap(({ name, ino }) => (name === wanted ? ino : [])))
+  const [files, infos] = ['files', 'info'].map((wanted) =>
+    parts.flatMap(({ name, ino }) => (name === wanted ? ino : [])),
+  )
   if (files.length === 0 || infos.length === 0) return
   const seen = new Set<number>()
   const itemOf = (
@@ -123,7 +134,12 @@ async function* itemsIn(host: DesktopTrashHost, can: string, canIno: number): As
   }
   for (const entry of entriesOf(tree, files[0])) {
     const name = entry.name.toString('latin1')
-    yield* itemOf(name, tree.get(entry.ino), inodeBelow(tree, tree.get(ROOT_INO)!, infoPathOf({ can, name })), 'present')
+    yield* itemOf(
+      name,
+      tree.get(entry.ino),
+      inodeBelow(tree, tree.get(ROOT_INO)!, infoPathOf({ can, name })),
+      'present',
+    )
   }
   const [departures, formerInfos] = [[] as NameStep[], new Map<string, number[]>()]
   const nameOf = ({ key, name }: NameStep): string => tree.openName(key, name).toString('latin1')

@@ -77,7 +77,12 @@ export async function reviewUnits(
     return
   }
   // Only the destination may have the marker. A move must not take a part of the other version away.
-  const kindThere = !rules.replaces && wholeFolderKind(() => basename(folder.to.toString()), (name) => copies.has(name))
+  const kindThere =
+    !rules.replaces &&
+    wholeFolderKind(
+      () => basename(folder.to.toString()),
+      (name) => copies.has(name),
+    )
   if (kindThere && [...sources.keys()].some((name) => copies.has(name))) {
     folder.skip = await settle(rules, folder, await wholeFolderIn(rules, folder, kindThere, sources, copies))
     if (folder.skip) return

@@ -27,7 +27,7 @@ async function apart(t: Assert): Promise<{ a: Member; b: Member; contents: Map<s
     for (const dir of [patientOf(b), b.dir]) if (isMounted(dir)) await run('umount', ['-l', dir])
   }, { force: true, order: 2 })
   const parent = scratchDir(t)
-  const [a, b] = [new Member('a', parent, { port: await freePort() }), new Member('b', parent, { port: await freePort() }, { mountArgs: ['-o', 'timeout=2'] })]
+  const [a, b] = [new Member('a', parent, { port: await freePort() }), new Member('b', parent, { port: await freePort() }, { mountArgs: ['-o', 'timeout=2,fullwait'] })]
   await a.mount()
   await b.join(await a.key(), '--peer', a.address, '--cache', '100M')
   await b.mount()

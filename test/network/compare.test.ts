@@ -212,6 +212,7 @@ test('a damaged device repairs no other, and is itself repaired', async (t) => {
   t.is(await bert.tree(), tree)
   await bert.dfs(['fsck', '--compare', '--repair'])
   t.is((await anna.dfs(['fsck', '--accept-repair', 'bert'])).code, 0)
+  await until('the repair has arrived', () => readFileSync(anna.path('link/intro'), 'utf8'))
   await sameTree(anna, bert)
   t.alike([readFileSync(anna.path('link/intro'), 'utf8'), (await anna.dfs(['fsck'])).code], ['one\n', 0])
 })

@@ -6,6 +6,8 @@ import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.j
 import { need } from '../helpers/programs.js'
 import { REPOSITORY } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
+import { inodeBelow } from '../../lib/git/directories.js'
+import { ROOT_INO } from '../../lib/tree/inode.js'
 
 const SETUP = `export GIT_CONFIG_GLOBAL=/dev/null GIT_AUTHOR_NAME=a GIT_AUTHOR_EMAIL=a@example.org
   export GIT_COMMITTER_NAME=a GIT_COMMITTER_EMAIL=a@example.org
@@ -301,12 +303,21 @@ test('the conflicts of a work tree inside a bare repository are listed', async (
 })
 
 test('a repository stays readable while a new pack does not arrive', async (t) => {
-  const { desk, lap, meet } = await repository(t, 'head -c 900000 /dev/urandom >big; git add big; commit second; git pack-refs --all; commit third')
-  await git(desk, 'git gc -q')
+  const { desk, lap, meet } = await repository(
+    t,
+    'head -c 900000 /dev/urandom >big; git add big; commit second; git pack-refs --all; commit third',
+  )
+  await git(desk, 'git gc -q; sync .')
+  await desk.drive.journal.entered()
   lap.drive.arrivals.keep = () => Promise.resolve(false)
   await lap.connect([await desk.connect([])])
   await until('the loose objects are gone', () => git(lap, 'test -z "$(find .git/objects/?? -type f)"; echo gone'))
+  await lap.drive.inbox.idle()
   await desk.disconnect()
+  const { tree, posix } = lap.drive
+  const { ino } = inodeBelow(tree, tree.get(ROOT_INO)!, 'repo/.git/packed-refs')!
+  await until('the packed refs have a stand-in', () => posix.standIns!.shownFor(ino) !== ino, { limitMs: 60_000 })
+  await posix.watchers.told()
   t.is(await git(lap, 'git show HEAD:big | wc -c'), '900000')
   await git(lap, 'commit lap')
   await lap.stop()

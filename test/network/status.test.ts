@@ -62,7 +62,7 @@ test('from a lone device to three, and back to an only copy', async (t) => {
   const { copies, isOnlyHere } = await laptop.json<{ copies: number; isOnlyHere: boolean }>('status', '/new')
   t.alike([copies, isOnlyHere], [1, true], 'also right after the write')
   t.is((await reaches(laptop, 'only-here', '1 file (2.0 KiB) exists only on this device; ')).level, 'danger')
-  t.ok((await desk.ok('status')).includes('Not syncing: the daemon is not running.\n'))
+  t.ok((await desk.ok('status')).startsWith('The daemon has died.'))
 })
 
 test('a daemon of an older release is never called safe, and other devices notice its version', async (t) => {
