@@ -54,8 +54,11 @@ const OTHER_TIER = new Set([
  */
 export const BUDGET_SECONDS = { core: 14 * 60, full: 76 * 60 }
 
-/** Slow tests of the browser and of NAT routers. The full tier has other tests with both. */
-export const LONG = new Set([...within('gateway', 'page-changes page-manage page-photos'), 'network/internet'])
+/** Slow tests of the browser, of NAT routers and of aging. The full tier has shorter tests of each. */
+export const LONG = new Set([
+  ...within('gateway', 'page-changes page-manage page-photos'),
+  ...within('network', 'internet months'),
+])
 
 /** The system tests of the core, chosen by risk to data, plus a short test of each outside program and protocol. */
 export const CORE = new Set([
