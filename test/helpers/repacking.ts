@@ -1,7 +1,7 @@
 /** Files that are worth repacking, and the steps that take minutes on a real drive. */
 import { randomBytes } from 'node:crypto'
 import type { Drive } from '../../lib/drive.js'
-import { until } from './until.js'
+import { until, type UntilOptions } from './until.js'
 
 export const PAGE = 4096
 export const DATABASE_BYTES = 2 << 20
@@ -41,11 +41,15 @@ export async function hurry(drives: readonly Drive[]): Promise<void> {
 }
 
 /** Waits until the drives have released all old chunks. They must have received the repacks. */
-export async function released(drives: readonly Drive[]): Promise<void> {
-  await until('the old chunks are released', async () => {
-    await hurry(drives)
-    return drives.every(({ tree }) => tree.rows.repacks.size === 0)
-  })
+export async function released(drives: readonly Drive[], options?: UntilOptions): Promise<void> {
+  await until(
+    'the old chunks are released',
+    async () => {
+      await hurry(drives)
+      return drives.every(({ tree }) => tree.rows.repacks.size === 0)
+    },
+    options,
+  )
 }
 
 export async function extentCount(drive: Drive, path = '/db'): Promise<number> {

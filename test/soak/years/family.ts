@@ -15,6 +15,9 @@ import { until } from '../../helpers/until.js'
 
 export const CACHE_BYTES = 64 << 20
 
+/** Catching up with months of changes takes longer than anything in a test. */
+const PATIENCE = { limitMs: 900_000 }
+
 export class Family {
   readonly clock = new MovableClock()
   readonly backup: FolderTarget
@@ -56,7 +59,7 @@ export class Family {
   }
 
   async settle(...others: Device[]): Promise<void> {
-    await settled(this.#drives(others))
+    await settled(this.#drives(others), PATIENCE)
   }
 
   /** Two steps, because the history doubts a clock that jumps by more than a day. */
@@ -86,7 +89,7 @@ export class Family {
     if (isAside) {
       let hasResynced = false
       attic.drive.onResync = () => (hasResynced = true)
-      await until('the attic has resynced', () => hasResynced)
+      await until('the attic has resynced', () => hasResynced, PATIENCE)
       await attic.stop()
       await attic.start()
     }
@@ -95,7 +98,7 @@ export class Family {
       this.clock.advance(DAY_MS / 24)
       await this.#rest(attic)
       await this.settle(attic)
-      await released(this.#drives([attic]))
+      await released(this.#drives([attic]), PATIENCE)
     }
     await attic.stop()
   }
