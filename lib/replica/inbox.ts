@@ -36,6 +36,7 @@ const MIN_SLICE_OPS = knob('inbox.MIN_SLICE_OPS', 100)
 const MAX_SLICE_OPS = knob('inbox.MAX_SLICE_OPS', 2000)
 /** After a slice that reapplied many ops, the next entries are gathered for this long, plus the time that it took. */
 const GATHER_MS = 1000
+const REDONE_PER_CONFLICT = 4
 /** Interval between attempts while the disk has no room for the next entry. */
 const NO_ROOM_MS = 1000
 
@@ -247,6 +248,10 @@ export class Inbox {
       while (!this.#p.replica.journal.stopped) {
         if (this.#p.replica.engine.isSettling) await this.#p.replica.finishSettling()
         if (this.#p.replica.journal.stopped) return
+        if (this.#prepare()) {
+          await nextTurn(this.#p.timers)
+          continue
+        }
         const slice = this.#next()
         for (const b of [...this.#batches]) if (b.entries.length === 0 && slice.length === 0) this.#end(b)
         if (slice.length === 0) {
@@ -265,6 +270,14 @@ export class Inbox {
       // With nothing in between: what is delivered from here on begins anew.
       this.#working = null
     }
+  }
+
+  /** Returns true if the engine needs another turn to prepare for the entries that wait. */
+  #prepare(): boolean {
+    return this.#batches.some(({ entries }) => {
+      const next = entries.find(({ arrived }) => arrived.ops.length > 0)
+      return next !== undefined && this.#p.replica.engine.prepareFor?.(next.arrived)
+    })
   }
 
   /** What the writer of an entry had of a log before it knew that it ends, is taken. */
@@ -399,6 +412,8 @@ export class Inbox {
   /** What is taken back and applied anew costs the same for few and for many: then a slice has as many of others' ops. */
   #pace(slice: Waiting[], redone: number, tookMs: number): void {
     const ops = slice.reduce((n, w) => n + w.arrived.ops.length, 0)
+    // Each conflict reapplies a few ops of its own, and a larger slice would save none of that.
+    if (ops <= MAX_SLICE_OPS.value && redone <= ops * REDONE_PER_CONFLICT) redone = 0
     const inTime = this.#sliceOps * (tookMs > SLICE_MS ? 0.7 : ops >= this.#sliceOps / 2 ? 1.2 : 1)
     this.#sliceOps = Math.max(MIN_SLICE_OPS.value, redone, Math.min(MAX_SLICE_OPS.value, inTime))
     const bytes = slice.reduce((n, { stored }) => n + stored.signed.length + stored.sealed.length, 0)

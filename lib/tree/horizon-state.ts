@@ -32,7 +32,7 @@ import { concatenated, unpacked, unsettledRepacks } from './repack.js'
 import type { Rows, Place as SealedPlace } from './rows.js'
 import { digestOf } from './extent-digest.js'
 import { extentsOf, hasSameContent, rootOf } from './seen-file.js'
-import { changed, stamp, type Outcome, type Tree, type TreeSealer } from './tree.js'
+import { changed, type Outcome, type Tree, type TreeSealer } from './tree.js'
 import type { Named } from './undo-record.js'
 
 export class HorizonState implements MergeState {
@@ -43,10 +43,7 @@ export class HorizonState implements MergeState {
   /** The op that is being applied. */
   #id = 0
   #op: BasedOp | undefined
-  /** What the op names is part of its footprint anyway. */
   #subject = 0
-  #parent = 0
-  #name: Buffer | undefined
   #rules: Rules | undefined
   #position = LAST
   /** An op looks up the same name several times. */
@@ -64,8 +61,6 @@ export class HorizonState implements MergeState {
     this.#id = id
     this.#op = op
     this.#subject = op.ino
-    this.#parent = op.type === 'content' ? 0 : op.parent
-    this.#name = op.type === 'content' ? undefined : op.name
     this.#rules = op.rules
     this.#position = position
     this.#lastKey = undefined
@@ -114,15 +109,17 @@ export class HorizonState implements MergeState {
   }
 
   unseenReplacement(ino: number): Replacement | undefined {
-    return this.#order.to.unsettled.replacementsBefore(ino, this.#id).find(({ since }) => !this.#position.sees(since))
+    return this.#order.to.unsettled
+      .replacementsBefore(this.#noted(ino), this.#id)
+      .find(({ since }) => !this.#position.sees(since))
   }
 
   unseenChoices(ino: number): Choice[] {
-    return this.#order.to.unsettled.choicesBefore(ino, this.#id)
+    return this.#order.to.unsettled.choicesBefore(this.#noted(ino), this.#id)
   }
 
   unseenNameChanges(ino: number): number[] {
-    return ino === 0 ? [] : this.#order.to.unsettled.nameChangesBefore(ino, this.#id)
+    return ino === 0 ? [] : this.#order.to.unsettled.nameChangesBefore(this.#noted(ino), this.#id)
   }
 
   author(log: number): string {
@@ -132,20 +129,19 @@ export class HorizonState implements MergeState {
   // --- inodes ---------------------------------------------------------------
 
   get(ino: number): Inode | undefined {
-    const inode = this.#read(ino)
+    const inode = this.#rows.get(ino)
     return inode && this.#exists(inode) ? inode : undefined
   }
 
   linked(ino: number): Inode | undefined {
-    const inode = this.#read(ino)
+    const inode = this.#rows.get(ino)
     return inode && inode.nlink > 0 ? inode : undefined
   }
 
-  #read(ino: number): Inode | undefined {
-    const inode = this.#rows.get(ino)
-    if (ino !== this.#subject && ino !== this.#parent && ino !== 0)
-      this.#position.readInode(inode?.ino ?? ino, inode?.isDir === true)
-    return inode
+  /** For a question about an inode that does not load it. */
+  #noted(ino: number): number {
+    this.#rows.recorder?.uses.read(ino)
+    return ino
   }
 
   #exists({ ino, nlink }: Inode): boolean {
@@ -223,7 +219,7 @@ export class HorizonState implements MergeState {
   }
 
   conflictOf(ino: number): Conflict | undefined {
-    const conflict = this.#rows.conflicts.get(ino)
+    const conflict = this.#rows.conflicts.get(this.#noted(ino))
     return conflict && this.get(ino) && conflict
   }
 
@@ -258,7 +254,6 @@ export class HorizonState implements MergeState {
     if (last?.dir === dir.ino && last.name === name) return last.key
     const key = Buffer.from(this.#sealer.nameKey(this.#tree.globalId(dir), name))
     this.#lastKey = { dir: dir.ino, name, key }
-    if (dir.ino !== this.#parent || name !== this.#name) this.#position.readName(key)
     return key
   }
 
@@ -318,7 +313,7 @@ export class HorizonState implements MergeState {
   }
 
   stamp(dir: Inode, time: Time): void {
-    stamp(dir, time)
+    this.#tree.stampDir(dir, time)
   }
 
   // --- contents -------------------------------------------------------------

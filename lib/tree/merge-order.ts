@@ -32,16 +32,14 @@ export interface MergeOrder {
   readonly unsettled: UnsettledOps
 }
 
-/** The place of an entry in the order. It also learns what the rules have read there. */
+/** The place of an entry in the order. */
 export interface Position extends View {
   /** Only for an earlier op that the entry has seen. */
   isBeforeHorizon(op: number): boolean
-  readInode(ino: number, isDir: boolean): void
-  readName(key: Buffer): void
 }
 
 /** The position of an op that has seen everything, and that nothing will be merged with. */
-export const LAST: Position = { sees: () => true, isBeforeHorizon: () => true, readInode() {}, readName() {} }
+export const LAST: Position = { sees: () => true, isBeforeHorizon: () => true }
 
 /** For an engine whose ops are final as soon as they are applied. */
 export const NO_ORDER: MergeOrder = {

@@ -8,7 +8,8 @@
  *   commit, and before any query that scans rows) writes them all, and with them
  *   changed names and the removal of reaped inodes;
  * - with a recorder set, every change first hands over its before-image, so
- *   that undoing the images in reverse gives back exactly the old rows.
+ *   that undoing the images in reverse gives back exactly the old rows;
+ * - the recorder also learns of every inode and name that is looked up.
  */
 import type { Database, Statement } from '../store/index/database.js'
 import type { ChunkTable } from '../store/chunk-table.js'
@@ -141,7 +142,7 @@ export class Rows {
 
   /** An alias gives the inode that it stands for. */
   get(ino: number): Inode | undefined {
-    if (this.#aliases.size > 0) ino = this.resolve(ino)
+    if (this.#aliases.size > 0 || this.recorder) ino = this.resolve(ino)
     return this.#inodes.get(ino)
   }
 
@@ -291,8 +292,12 @@ export class Rows {
   /** What an inode number stands for. */
   resolve(ino: number): number {
     let at = ino
-    for (let target = this.#aliases.get(at); target !== undefined; target = this.#aliases.get(at)) at = target
-    return at
+    for (;;) {
+      this.recorder?.uses.read(at)
+      const target = this.#aliases.size > 0 ? this.#aliases.get(at) : undefined
+      if (target === undefined) return at
+      at = target
+    }
   }
 
   /** 0: none any more. */
@@ -310,8 +315,10 @@ export class Rows {
 
   setConflict(ino: number, to: Conflict | null): void {
     const old = this.#conflicts.get(ino) ?? null
+    this.recorder?.uses.read(ino)
     if (!old && !to) return
     this.recorder?.conflict(ino, old)
+    if (to) this.recorder?.uses.write(to.of)
     if (old) {
       const set = this.#conflictsOf.get(old.of)!
       set.delete(ino)
@@ -334,15 +341,24 @@ export class Rows {
   }
 
   /** Copies that stand beside `ino`. */
-  conflictsOf(ino: number): ReadonlySet<number> | undefined { return this.#conflictsOf.get(ino) }
+  conflictsOf(ino: number): ReadonlySet<number> | undefined {
+    this.recorder?.uses.read(ino)
+    return this.#conflictsOf.get(ino)
+  }
 
   // --- names --------------------------------------------------------------
 
   /** The inode number under a name's key; 0 if none. */
-  dentry(parent: number, key: Buffer): number { return this.#dentries.ino(parent, key) }
+  dentry(parent: number, key: Buffer): number {
+    this.recorder?.uses.name(key)
+    return this.#dentries.ino(parent, key)
+  }
 
   /** A name with what it holds and who placed it. */
-  named(parent: number, key: Buffer): Named | undefined { return this.#dentries.named(parent, key) }
+  named(parent: number, key: Buffer): Named | undefined {
+    this.recorder?.uses.name(key)
+    return this.#dentries.named(parent, key)
+  }
 
   /** As Dentries.find. */
   findName(parent: number, ino: number): Place | undefined { return this.#dentries.find(parent, ino) }
@@ -360,6 +376,7 @@ export class Rows {
    */
   setDentry(parent: number, key: Buffer, name: Buffer, ino: number, op = 0, old?: Named | null): void {
     if (this.recorder || this.changes) this.#note(parent, key, old)
+    this.recorder?.uses.write(ino)
     this.changes?.named(parent, key, name, ino)
     this.follower?.dentry()
     this.#dentries.set(parent, key, name, ino, op)
@@ -383,6 +400,7 @@ export class Rows {
   madeDir(ino: number): void { this.#dentries.made(ino) }
 
   isEmptyDir(ino: number): boolean {
+    this.recorder?.uses.write(ino)
     return this.#dentries.isEmpty(ino)
   }
 

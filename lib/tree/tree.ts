@@ -261,7 +261,7 @@ export class Tree {
     this.rows.setDentry(parent.ino, key, this.#sealer.sealName(key, op.name), op.ino, this.mark(id))
     if (dir) this.rows.madeDir(op.ino)
     this.rows.touchNames(parent, dir ? 1 : 0)
-    stamp(parent, op.time)
+    this.stampDir(parent, op.time)
     return ''
   }
 
@@ -301,7 +301,7 @@ export class Tree {
     }
     changed(inode, op.time)
     this.rows.touchNames(parent, 0)
-    stamp(parent, op.time)
+    this.stampDir(parent, op.time)
     return ''
   }
 
@@ -322,7 +322,7 @@ export class Tree {
     const grave = this.grave(parent.ino, key, op.name, id)
     this.rows.removeDentry(parent.ino, key)
     this.rows.touchNames(parent, op.dir ? -1 : 0)
-    stamp(parent, op.time)
+    this.stampDir(parent, op.time)
     this.dropName(inode, op.time, grave)
     return ''
   }
@@ -386,9 +386,15 @@ export class Tree {
         this.dropName(over, op.time, grave)
       }
     }
-    stamp(from, op.time)
-    stamp(to, op.time)
+    this.stampDir(from, op.time)
+    this.stampDir(to, op.time)
     return ''
+  }
+
+  /** Sets the times of a directory, after `touchNames`. */
+  stampDir(dir: Inode, time: Time): void {
+    this.rows.recorder?.uses.stamped.push(dir.ino)
+    stamp(dir, time)
   }
 
   moved(inode: Inode, from: Inode, to: Inode, time: Time): void {

@@ -9,6 +9,7 @@
  */
 import { Reader, Writer } from '../util/codec.js'
 import { fail } from '../errors.js'
+import { Uses } from './uses.js'
 
 /** Bytes that one op has appended to a file (appended.ts). `root`: the version that was appended to. `isLoose`: its device had not seen `root`. */
 export interface Run { off: number; len: number; root: number; isLoose: boolean }
@@ -42,6 +43,7 @@ export type UndoRecord = Image[]
 /** Gathers images while an op is applied. Set as `rows.recorder` around it. */
 export class UndoRecorder {
   readonly images: Image[] = []
+  readonly uses = new Uses()
 
   inode(ino: number, row: number[] | null): void { this.images.push({ t: 'inode', ino, row }) }
   dentry(parent: number, key: Buffer, old: Named | null): void { this.images.push({ t: 'dentry', parent, key: Buffer.from(key), old }) }

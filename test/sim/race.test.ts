@@ -45,7 +45,7 @@ const SABOTAGE: [what: string, how: { sabotage: (d: SimDevice) => void }, from: 
       drive!.collect = async (isFull) => {
         await collect(isFull)
         if (d.live?.replica !== replica) return
-        for (const num of db.sql.prepare('SELECT DISTINCT chunk FROM history_extent WHERE len > 0 AND chunk NOT IN (SELECT chunk FROM extent)').pluck().all() as number[]) chunks.remove(num)
+        for (const num of db.sql.prepare('SELECT DISTINCT chunk FROM history_extent WHERE len > 0 AND chunk NOT IN (SELECT chunk FROM extent UNION SELECT chunk FROM repack UNION SELECT chunk FROM repack_source)').pluck().all() as number[]) chunks.remove(num)
       }
     },
   }, 18],

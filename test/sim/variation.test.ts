@@ -1,7 +1,7 @@
 /** Seeds draw knobs, layers and settings (docs/internals/simulation.md). */
 import test from 'brittle'
 import { allKnobs } from '../../lib/knobs.js'
-import { Footprints } from '../../lib/order/causal/footprints.js'
+import { FootprintIndex } from '../../lib/order/causal/footprint-index.js'
 import { run } from './devices/scenario.js'
 
 test('a seed with all layers replays exactly, runs commands, and leaves the knobs as they were', async (t) => {
@@ -18,9 +18,12 @@ test('a seed with all layers replays exactly, runs commands, and leaves the knob
 })
 
 test('it is noticed: notes that have overflowed are taken for complete', async (t) => {
-  const { reaches } = Footprints.prototype
-  Footprints.prototype.reaches = () => true
-  t.teardown(() => (Footprints.prototype.reaches = reaches), { force: true })
+  const { cover } = FootprintIndex.prototype
+  FootprintIndex.prototype.cover = function (entries) {
+    cover.call(this, entries)
+    return 'complete'
+  }
+  t.teardown(() => (FootprintIndex.prototype.cover = cover), { force: true })
   const options = { knobs: { 'footprints.MAX_NOTED': 4 }, layers: 'lower', isCrowded: true } as const
   const runSeeds = async () => {
     for (let seed = 1; seed <= 20; seed++) await run(seed, options)

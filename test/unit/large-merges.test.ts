@@ -128,7 +128,7 @@ test('the names of an inode are found without a scan, also in a store of an olde
   }
 })
 
-test('the notes of late entries make room, so that two large imports merge without reapplying one', (t) => {
+test('late entries need no notes, so that two large imports merge without reapplying one', (t) => {
   t.teardown(turnKnobs(exactly({ 'footprints.MAX_NOTED': 600 })))
   const devices = [new TestDevice(1, 1000), new TestDevice(2, 9000)]
   t.teardown(() => devices.forEach((device) => device.close()))
@@ -140,6 +140,27 @@ test('the notes of late entries make room, so that two large imports merge witho
   }
   while (devices[1].pull(devices[0], 1) > 0);
   t.is(devices[1].engine.redone, 0)
+  exchangeAll(devices)
+  compareAll(devices)
+})
+
+test('after a restart, a conflict reapplies only the ops on that file, even within an entry', (t) => {
+  const devices = [new TestDevice(1, 1000), new TestDevice(2, 9000)]
+  t.teardown(() => devices.forEach((device) => device.close()))
+  const [desk, laptop] = devices
+  const notes = desk.make('notes')
+  exchangeAll(devices)
+  desk.write(notes, 1)
+  desk.make('unrelated')
+  laptop.clockMs = 20_000
+  for (let i = 1; i <= 300; i++) {
+    laptop.write(laptop.make(`file-${i}`), 3)
+    if (i === 5) laptop.write(notes, 2)
+    if (i % 10 === 0) laptop.commit()
+  }
+  laptop.engine.reload()
+  laptop.pull(desk)
+  t.is(laptop.engine.redone, 1)
   exchangeAll(devices)
   compareAll(devices)
 })

@@ -7,6 +7,7 @@ import { INO_HIGH, type Op } from '../../lib/log/ops.js'
 import { ROOT_INO, S_IFDIR, S_IFLNK, S_IFREG } from '../../lib/tree/inode.js'
 import { copyOf, TestDevice } from '../helpers/device.js'
 import { compareAll, exchangeAll } from '../helpers/merging.js'
+import { decodeVector, encodeVector } from '../../lib/log/version-vector.js'
 
 class World {
   readonly a = new TestDevice(1, 1000)
@@ -855,7 +856,7 @@ test('late ops that have nothing to do with later ones leave them alone; others 
   w.a.commit()
   w.b.rename('moved', 'again', yours)
   w.a.pull(w.b)
-  t.ok(w.a.engine.redone > 0, 'moving a directory looks beyond it')
+  t.is(w.a.engine.redone, 0, 'nor does it matter that another one was')
   w.meet()
 })
 
@@ -958,13 +959,15 @@ test('moves of directories that have nothing in common but make a cycle are told
   w.meet()
 })
 
-test('after a restart nothing is known of what the tail touches: all is taken back', (t) => {
+test('entries that an earlier release has applied have no footprints: all is taken back', (t) => {
   const w = new World(t)
   w.part(w.a)
   w.a.make('f')
   w.a.commit()
   const dir = w.b.mkdir('d')
   w.b.commit()
+  w.a.t.db.sql.function('bare', (context) => encodeVector(decodeVector(context as Buffer)))
+  w.a.t.db.sql.exec('UPDATE placed SET context = bare(context)')
   w.a.engine.reload()
   w.a.pull(w.b)
   t.is(w.a.engine.redone, 1)

@@ -5,8 +5,8 @@
  * While a drive has a single device, its own order is the order and nothing is
  * ever revised. From `share` on each applied entry is kept with its undo records
  * until it is final. Entries of others are applied in one synchronous slice:
- * what comes after the earliest of them is undone, everything is applied in
- * order, own entries anew; the tree is exact before and after.
+ * the later ops that depend on them are undone and applied again, own ones
+ * too; the tree is exact before and after.
  *
  * Invariants: the tree is base, then `timeline.tail` in order, then the ops of
  * the open batch; an entry is applied only when all of its context is.
@@ -26,12 +26,16 @@ import { UndoRecorder, type UndoRecord } from '../../tree/undo-record.js'
 import type { ChunkRef } from '../../log/ops.js'
 import type { Arrived, Closed, DriveEngine, EngineHost, LocalOps } from '../engine.js'
 import type { PlacedLogs, Places } from './places.js'
-import type { EntryPosition } from './horizon.js'
+import type { Position } from '../../tree/merge-order.js'
+import { footprintOf, type Footprint } from './footprints.js'
 import { PlacedRecords } from './placed-records.js'
 import { firstWith, stable, stableHeight, type StabilityParts } from './stability.js'
 import { TailOps } from './tail-ops.js'
 import { compare, Timeline } from './timeline.js'
 import { EntryApplier, recording } from './entry-applier.js'
+
+/** The footprints of so many ops are indexed in about 10 ms. */
+const PREPARED_OPS = 10_000
 
 export class CausalEngine implements DriveEngine, LocalOps {
   readonly name: string
@@ -45,7 +49,8 @@ export class CausalEngine implements DriveEngine, LocalOps {
   /** And the ops. */
   #batchOps: Op[] = []
   #batchFirst = 0
-  #batchPosition: EntryPosition | undefined
+  #batchFootprints: Footprint[] = []
+  #batchPosition: Position | undefined
   readonly #applier: EntryApplier
   readonly #kept: PlacedRecords
   readonly #tailOps: TailOps
@@ -125,7 +130,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     this.#kept.clear()
     this.#tailOps.clear()
     this.#applier.horizons.reset()
-    this.#applier.footprints.reset(this.timeline.tail[this.timeline.tail.length - 1] ?? null)
+    this.#applier.index.clear()
   }
 
   /** `entries`, in order of their keys, where they stand. */
@@ -162,6 +167,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     for (let i = this.#batch.length - 1; i >= 0; i--) undo(this.#host.tree.rows, this.#batch[i]!)
     this.#batch = []
     this.#batchOps = []
+    this.#batchFootprints = []
   }
 
   /** Ends `hold`; `submit` is called for each op in the order in which they came. */
@@ -220,7 +226,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     const outcome = recording(this.#host.tree.rows, recorder, () => this.#host.applier.apply(op, id, this.#chunk, this.#position))
     this.#host.applier.notes.complete(op, id, recorder.images)
     if (outcome === '') {
-      this.#keep(op, id, recorder.images)
+      this.#keep(op, id, recorder)
       for (const follower of this.#host.applier.notes.followers(op)) this.submitNow(follower)
     } else if (recorder.images.length > 0) throw new Error(`invariant: a refused ${op.type} has changed rows`)
     return outcome
@@ -236,13 +242,13 @@ export class CausalEngine implements DriveEngine, LocalOps {
     applier.notes.addRules(op)
     const recorder = new UndoRecorder()
     const outcome = recording(tree.rows, recorder, () => applier.merge(op, id, this.#chunk, this.#position))
-    if (outcome === '') this.#keep(op, id, recorder.images)
+    if (outcome === '') this.#keep(op, id, recorder)
     else undo(tree.rows, recorder.images)
     return outcome
   }
 
   /** The position of the open batch. */
-  get #position(): EntryPosition {
+  get #position(): Position {
     if (this.#batch.length === 0) this.#batchPosition = undefined
     return this.#batchPosition ??= this.#applier.horizons.positionOf(this.#applied)
   }
@@ -309,7 +315,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     let { images } = recorder
     for (const op of [...ops()]) {
       if (records) this.#host.history!.note(op, this.#host.newId(), images, this.#nowMs())
-      this.#keep(op, this.#host.newId(), images)
+      this.#host.log(op)
       images = []
     }
     return ''
@@ -339,18 +345,19 @@ export class CausalEngine implements DriveEngine, LocalOps {
     const recorder = new UndoRecorder()
     const apply = () => this.#host.applier.apply(op, id, this.#chunk, this.#shared ? this.#position : undefined)
     const outcome = this.#shared ? recording(this.#host.tree.rows, recorder, apply) : this.#alone(op, id, apply)
-    if (outcome === '' && this.#shared) this.#remember(op, id, recorder.images)
+    if (outcome === '' && this.#shared) this.#remember(op, id, recorder)
     return outcome
   }
 
-  #keep(op: Op, id: number, images: UndoRecord): void {
-    if (this.#shared) this.#remember(op, id, images)
+  #keep(op: Op, id: number, recorder: UndoRecorder): void {
+    if (this.#shared) this.#remember(op, id, recorder)
     this.#host.log(op)
   }
 
-  #remember(op: Op, id: number, images: UndoRecord): void {
+  #remember(op: Op, id: number, recorder: UndoRecorder): void {
     if (this.#batch.length === 0) this.#batchFirst = id % INO_HIGH
-    this.#batch.push(images)
+    this.#batch.push(recorder.images)
+    this.#batchFootprints.push(footprintOf(op, recorder))
     this.#batchOps.push(op)
   }
 
@@ -384,11 +391,12 @@ export class CausalEngine implements DriveEngine, LocalOps {
     this.#seen.set(inc, context)
     // Small content is in the index now, and would take many times the room of all else that is kept of an op.
     for (const op of this.#batchOps) if (op.type === 'content') for (const chunk of op.chunks as LocalChunk[]) chunk.data = undefined
-    this.#applier.settleIn(entry, this.#batchOps, context, { records: this.#batch, position: this.#position })
+    this.#applier.settleIn(entry, this.#batchOps, context, { records: this.#batch, footprints: this.#batchFootprints })
     this.#tellAsides(inc, e.seq, this.#batchOps)
     this.#places?.took(inc, e.seq, this.#batchOps, context)
     this.#batch = []
     this.#batchOps = []
+    this.#batchFootprints = []
     this.#owed = 0
   }
 
@@ -471,9 +479,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     const { rows } = tree
     const news = new Map<PlacedEntry, { ops: Op[]; context: Vector }>()
     for (const a of batch) {
-      const context: Vector = new Map(this.#seen.get(a.inc) ?? [])
-      for (const [inc, seq] of a.context) context.set(inc, Math.max(seq, context.get(inc) ?? 0))
-      if (a.seq > 1) context.set(a.inc, a.seq - 1)
+      const context = this.#contextOf(a)
       const entry: PlacedEntry = { key: this.timeline.keyOf(a.clockMs, context), id: this.#host.incarnationId(a.inc), inc: a.inc, seq: a.seq, first: a.first, count: a.ops.length }
       this.timeline.insert(entry)
       // Statements are not stated in turn, unless the ops after them could not become final otherwise.
@@ -495,6 +501,18 @@ export class CausalEngine implements DriveEngine, LocalOps {
     rows.clearLimbo()
     this.#host.commit()
     return changes
+  }
+
+  prepareFor(next: Arrived): boolean {
+    const key = this.timeline.keyOf(next.clockMs, this.#contextOf(next))
+    const later = this.timeline.tail.slice(this.timeline.after({ key, id: this.#host.incarnationId(next.inc) }))
+    return this.#applier.index.cover(later, PREPARED_OPS) === 'unfinished'
+  }
+
+  #contextOf(next: Arrived): Vector {
+    const context: Vector = new Map(this.#seen.get(next.inc) ?? [])
+    for (const [inc, seq] of next.context) context.set(inc, Math.max(seq, context.get(inc) ?? 0))
+    return next.seq > 1 ? context.set(next.inc, next.seq - 1) : context
   }
 
   #recordOf(op: number): UndoRecord | undefined {
@@ -544,8 +562,8 @@ export class CausalEngine implements DriveEngine, LocalOps {
       placed.remove(e)
       this.#kept.letGo(e)
     }
-    this.#applier.footprints.forget(tail.slice(0, n))
-    this.#applier.horizons.forget(tail.slice(0, n))
+    this.#applier.index.forget(tail.slice(0, n))
+    this.#applier.horizons.reset()
     for (const e of this.timeline.settle(n)) placed.setSeen(e.inc, this.timeline.finalOps(e.inc), encodeVector(this.#seen.get(e.inc)!))
     if (!this.isSettling) this.#tailOps.settled()
     history?.flush()
@@ -602,7 +620,10 @@ export class CausalEngine implements DriveEngine, LocalOps {
     return this.isFinal(grave.op) && this.isFinal(inode.version)
   }
 
-  releaseCache(): void { this.#kept.clear() }
+  releaseCache(): void {
+    this.#kept.clear()
+    this.#applier.index.clear()
+  }
 
   async close(): Promise<void> {}
 }

@@ -1,6 +1,6 @@
 /**
- * Applies entries at their place in the order. Entries after that place are undone and reapplied, unless the new entry
- * is independent of them (footprints.ts), and changes no answer that they got about their horizons (horizon.ts).
+ * Applies entries at their place in the order. Of the ops after that place, it undoes and reapplies those that depend on
+ * the new ones (rework.ts), or that get another answer about their horizons (horizon.ts).
  */
 import type { Op } from '../../log/ops.js'
 import { INO_HIGH } from '../../log/ops.js'
@@ -11,9 +11,12 @@ import { undo } from '../../tree/undo.js'
 import { UndoRecorder, type UndoRecord } from '../../tree/undo-record.js'
 import type { ChunkRef } from '../../log/ops.js'
 import type { EngineHost } from '../engine.js'
-import { commute, stampInOrder } from './commute.js'
-import { Footprints, inodesOf, type Names, type Reads } from './footprints.js'
-import { Horizons, type EntryPosition } from './horizon.js'
+import type { Position } from '../../tree/merge-order.js'
+import { commute } from './commute.js'
+import { FootprintIndex } from './footprint-index.js'
+import { footprintOf, namedBy, type Footprint } from './footprints.js'
+import { Horizons } from './horizon.js'
+import { Rework, type Spot } from './rework.js'
 import type { Places } from './places.js'
 import { PlacedRecords } from './placed-records.js'
 import { TailOps } from './tail-ops.js'
@@ -29,15 +32,16 @@ export interface EntryApplierParts {
 }
 
 type News = ReadonlyMap<PlacedEntry, { ops: Op[]; context: Vector }>
+const NO_NEWS: News = new Map()
 
 /** The result of applying an entry. */
 interface Applied {
   records: UndoRecord[]
-  position: EntryPosition
+  footprints: Footprint[]
 }
 
 export class EntryApplier {
-  readonly footprints: Footprints
+  readonly index: FootprintIndex
   readonly horizons: Horizons
   /** Whether an entry that is independent of later ones is applied without undoing them. Tests compare both modes. */
   appliesInPlace = true
@@ -52,9 +56,6 @@ export class EntryApplier {
   readonly #kept: PlacedRecords
   readonly #tailOps: TailOps
   readonly #places: Places | undefined
-  readonly #names: Names
-  /** Kept only where blocks can reorder entries. */
-  readonly #reads = new WeakMap<PlacedEntry, Reads>()
   readonly #chunk = (ref: ChunkRef): number => this.#host.chunkNumber(ref)
 
   constructor(host: EngineHost, { timeline, kept, tailOps, places }: EntryApplierParts) {
@@ -63,39 +64,26 @@ export class EntryApplier {
     this.#kept = kept
     this.#tailOps = tailOps
     this.#places = places
-    this.#names = {
-      resolve: (ino) => host.tree.rows.resolve(ino),
-      keyOf: (dir, name) => host.tree.keyOf(dir, name),
-      movesDirectory: (op) => this.#movesDirectory(op),
-    }
-    this.footprints = new Footprints(this.#names)
-    this.horizons = new Horizons(timeline, (e) => kept.contextOf(e), places)
+    this.index = new FootprintIndex(kept)
+    this.horizons = new Horizons(host.tree.rows, timeline, (e) => kept.contextOf(e), places)
   }
 
   /** Applies entries that have just been inserted into the timeline. */
   place(news: News): void {
     const order = [...news.keys()].sort(compare)
-    const { tail } = this.#timeline
-    let end = tail.length - 1
-    while (end >= 0 && news.has(tail[end])) end--
-    const last = tail[end]
-    const isLate = last && order[0] && compare(order[0], last) < 0
-    if (isLate) this.revision++
-    this.horizons.inserted()
+    const appliedAfter = (e: PlacedEntry | undefined): PlacedEntry[] =>
+      e ? this.#from(e).filter((later) => !news.has(later)) : []
+    if (appliedAfter(order[0]).length > 0) this.revision++
+    const first = order.find(({ count }) => count > 0)
+    const later = appliedAfter(first)
+    this.horizons.reset()
     try {
-      let n = 0
-      for (; n < order.length; n++) {
-        const e = order[n]
-        const { ops, context } = news.get(e)!
-        const applied =
-          last === undefined || compare(e, last) > 0
-            ? this.#apply(e, ops, context)
-            : this.#applyInPlace(e, ops, context)
-        if (!applied) break
-        this.settleIn(e, ops, context, applied)
+      if (!later.some(({ count }) => count > 0)) this.#applyWhole(order, news)
+      else if (!this.#mayKeep(later)) this.#applyAnew(order[0], news)
+      else {
+        this.#applyDue(this.#rework(order), order[0], news)
+        this.#followHorizons(later)
       }
-      if (n < order.length) this.#applyAnew(order[n], new Map(order.slice(n).map((e) => [e, news.get(e)!])))
-      if (isLate) this.#followHorizons(order[0])
       this.#followBlocks(news)
     } finally {
       this.#under = null
@@ -107,13 +95,26 @@ export class EntryApplier {
     return this.#under?.inc === inc ? this.#under.records[counter - this.#under.first] : undefined
   }
 
-  /** Stores an applied entry's ops and undo records, and notes its footprint. */
-  settleIn(e: PlacedEntry, ops: Op[], context: Vector, { records, position }: Applied): void {
-    this.#kept.put(e, { ops, records, context })
-    const { tail } = this.#timeline
-    this.footprints.note(e, ops, records, position.reads, tail[tail.length - 1])
-    this.horizons.note(e, position)
-    if (this.#places) this.#reads.set(e, position.reads)
+  /** Stores an applied entry's ops, undo records and footprints. */
+  settleIn(e: PlacedEntry, ops: Op[], context: Vector, { records, footprints }: Applied): void {
+    this.#kept.put(e, { ops, records, context }, footprints)
+    this.index.changed(e)
+    this.#under = null
+  }
+
+  /** An entry and all that follow it. */
+  #from(e: PlacedEntry): PlacedEntry[] {
+    return this.#timeline.tail.slice(this.#timeline.after(e) - 1)
+  }
+
+  /** Whether the independent ops of these entries can be told from the others. */
+  #mayKeep(entries: readonly PlacedEntry[]): boolean {
+    return this.appliesInPlace && this.index.cover(entries) === 'complete'
+  }
+
+  #rework(fresh: readonly PlacedEntry[] = []): Rework {
+    const { rows } = this.#host.tree
+    return new Rework({ rows, timeline: this.#timeline, kept: this.#kept, index: this.index }, fresh)
   }
 
   /** Undoes entries in reverse order. */
@@ -126,12 +127,23 @@ export class EntryApplier {
     }
   }
 
-  /** Reapplies the entries from `from` on, as far as changed horizons require it. */
-  #followHorizons(from: PlacedEntry | undefined): void {
-    const outdated = from && this.horizons.firstOutdated(from)
-    if (!outdated) return
+  /** Reapplies the ops of `entries` whose answers about their horizons are outdated. */
+  #followHorizons(entries: readonly PlacedEntry[]): void {
+    if (entries.length === 0) return
+    if (this.index.cover(this.#from(entries[0])) !== 'complete') return this.#applyAnew(entries[0], NO_NEWS)
+    const rework = this.#rework()
+    const spots = entries.flatMap((e) => {
+      const answers = this.index.answers.get(e)
+      const outdated = answers && new Set(this.horizons.outdated(e, answers))
+      if (!outdated?.size) return []
+      const first = rework.spotOf(e)
+      return this.#kept.footprintsOf(e)!.flatMap((uses, i) => (uses.some((use) => outdated.has(use)) ? first + i : []))
+    })
+    if (spots.length === 0) return
+    if (!this.appliesInPlace) return this.#applyAnew(entries[0], NO_NEWS)
     this.revision++
-    this.#applyAnew(outdated, new Map())
+    rework.undo(spots)
+    this.#applyDue(rework, entries[0], NO_NEWS)
   }
 
   /** Called after `news` were applied. If they contain blocks, other entries may have to be reordered. */
@@ -145,7 +157,7 @@ export class EntryApplier {
     let from = tail.length
     while (from > 0 && (tail[from - 1].height ?? Infinity) > height) from--
     this.#rearrange(places, from)
-    this.#followHorizons(tail[from])
+    this.#followHorizons(tail.slice(from))
   }
 
   /** Sorts the tail from the index `from` on by the new heights. */
@@ -166,98 +178,105 @@ export class EntryApplier {
     const changed = this.appliesInPlace
       ? commute(was.slice(from, end), tail.slice(from, end), tail.slice(end), {
           rows: tree.rows,
-          names: this.#names,
-          opsOf: (e) => this.#kept.opsOf(e),
-          readsOf: (e) => this.#reads.get(e),
+          footprintsOf: (e) => this.#kept.footprintsOf(e),
           recordsOf: (e) => this.#kept.recordsOf(e),
         })
       : undefined
     if (changed) for (const [e, records] of changed) this.#kept.mend(e, records)
     else {
       this.#takeBack(was.slice(from))
-      for (const e of tail.slice(from)) {
-        const ops = this.#kept.opsOf(e)
-        const context = this.#kept.contextOf(e)
-        this.redone += e.count
-        this.settleIn(e, ops, context, this.#apply(e, ops, context))
-      }
+      this.#applyWhole(tail.slice(from), NO_NEWS)
     }
-    // Footprints depend on the order in which entries were noted, so they are invalid now.
-    this.footprints.reset(tail[tail.length - 1])
+    // Its lists are in the former order.
+    this.index.clear()
   }
 
   /** Undoes the entries from `first` on, and applies them in order. Those in `fresh` have not been applied yet. */
   #applyAnew(first: PlacedEntry, fresh: News): void {
-    const from = this.#timeline.after(first) - 1
-    const slice = this.#timeline.tail.slice(from)
-    this.#takeBack(slice.filter((e) => !fresh.has(e)))
-    this.footprints.lower(this.#timeline.tail[from - 1] ?? null)
-    for (const e of slice) {
-      const arrived = fresh.get(e)
-      const ops = arrived?.ops ?? this.#kept.opsOf(e)
-      const context = arrived?.context ?? this.#kept.contextOf(e)
-      if (!arrived) this.redone += e.count
-      this.settleIn(e, ops, context, this.#apply(e, ops, context))
-    }
+    const entries = this.#from(first)
+    this.revision++
+    this.#takeBack(entries.filter((e) => !fresh.has(e)))
+    this.#applyWhole(entries, fresh)
   }
 
-  /**
-   * Applies an entry to the current tree, which already contains later entries. If it depends on one of them, returns
-   * undefined and changes nothing. footprints.ts explains why the result is the same as in order.
-   */
-  #applyInPlace(e: PlacedEntry, ops: Op[], context: Vector): Applied | undefined {
-    if (!this.appliesInPlace || !this.footprints.reaches(e)) return undefined
-    const { rows } = this.#host.tree
-    for (const op of ops) {
-      if (!this.footprints.mayBeApart(e, op)) return undefined
-      if (rows.conflicts.size === 0) continue
-      for (const ino of inodesOf(op)) {
-        const stands = rows.resolve(ino)
-        if (rows.conflicts.has(stands) || rows.conflictsOf(stands)) return undefined
+  /** No later op may be applied. */
+  #applyWhole(entries: readonly PlacedEntry[], fresh: News): void {
+    for (const e of entries) {
+      const applied: Applied = { records: [], footprints: [] }
+      const { ops, context, position } = this.#begin(e, fresh, applied)
+      for (const [i, op] of ops.entries()) {
+        const recorder = new UndoRecorder()
+        this.#applyOp(op, idOf(e, i), position, recorder)
+        applied.records.push(recorder.images)
+        applied.footprints.push(footprintOf(op, recorder))
       }
+      if (!fresh.has(e)) this.redone += e.count
+      this.settleIn(e, ops, context, applied)
     }
-    const applied = this.#apply(e, ops, context, true)
-    const { records, position } = applied
-    if (records.length < ops.length || !this.footprints.hasReadApart(e, position.reads)) {
-      for (const record of records.reverse()) undo(rows, record)
-      return undefined
-    }
-    stampInOrder(records, {
-      rows,
-      nextIn: (dir) => this.footprints.nextIn(dir, e),
-      recordsOf: (next) => this.#kept.recordsOf(next),
-      mend: (next, theirs) => this.#kept.mend(next, theirs),
-    })
-    return applied
   }
 
-  /** With `isInPlace`, it stops before the first op that depends on a later entry. */
-  #apply(e: PlacedEntry, ops: Op[], context: Vector, isInPlace = false): Applied {
+  #applyDue(rework: Rework, from: PlacedEntry, fresh: News): void {
+    for (const [e, isDue] of rework.entries(from)) {
+      const applied: Applied = fresh.has(e)
+        ? { records: [], footprints: [] }
+        : { records: this.#kept.recordsOf(e), footprints: this.#kept.footprintsOf(e)! }
+      // The rework corrects the records of this entry's later ops, and must get this very array.
+      this.#kept.mend(e, applied.records)
+      const { ops, context, position } = this.#begin(e, fresh, applied)
+      const first = rework.spotOf(e)
+      for (const [i, op] of ops.entries()) {
+        if (!isDue[i]) continue
+        const { record, footprint } = this.#applyEarly(rework, first + i, op, idOf(e, i), position)
+        rework.correctTimes(first + i, record, footprint)
+        applied.records[i] = record
+        applied.footprints[i] = footprint
+        if (!fresh.has(e)) this.redone++
+      }
+      this.settleIn(e, ops, context, applied)
+    }
+  }
+
+  /** An op's footprint is known only afterwards, so it is tried until it has met no trace of a later op. */
+  #applyEarly(
+    rework: Rework,
+    spot: Spot,
+    op: Op,
+    id: number,
+    position: Position,
+  ): { record: UndoRecord; footprint: Footprint } {
+    for (let footprint = namedBy(op); ;) {
+      rework.undoDependents(spot, footprint)
+      const recorder = new UndoRecorder()
+      try {
+        this.#applyOp(op, id, position, recorder)
+      } catch (error) {
+        // A rule need not cope with the results of later ops. Errors of the store have a code.
+        if ('code' in (error as Error) || !rework.hasDependents(spot, footprintOf(op, recorder))) throw error
+      }
+      footprint = footprintOf(op, recorder)
+      if (!rework.hasDependents(spot, footprint)) return { record: recorder.images, footprint }
+      undo(this.#host.tree.rows, recorder.images)
+    }
+  }
+
+  #begin(e: PlacedEntry, fresh: News, { records }: Applied): { ops: Op[]; context: Vector; position: Position } {
+    const { ops, context } = fresh.get(e) ?? { ops: this.#kept.opsOf(e), context: this.#kept.contextOf(e) }
     const position = this.horizons.positionOf(context, e)
-    const { tree, applier } = this.#host
-    const records: UndoRecord[] = []
     this.#under = { first: e.first, inc: e.inc, records }
     this.#tailOps.begin(e, context, position)
-    for (let i = 0; i < ops.length; i++) {
-      activity.beat()
-      const recorder = new UndoRecorder()
-      const op = unnumbered(ops[i])
-      if (isInPlace && this.#movesDirectory(op) && !this.footprints.mayMoveDirectory(e)) break
-      const outcome = recording(tree.rows, recorder, () =>
-        applier.merge(op, e.inc * INO_HIGH + e.first + i, this.#chunk, position),
-      )
-      const isAccepted = !isInPlace || this.footprints.isApart(e, op, recorder.images)
-      if (outcome !== '' || !isAccepted) undo(tree.rows, recorder.images.splice(0))
-      if (!isAccepted) break
-      records.push(recorder.images)
-    }
-    this.#under = null
-    return { records, position }
+    return { ops, context, position }
   }
 
-  #movesDirectory(op: Op): boolean {
-    return op.type === 'rename' && (op.exchange || this.#host.tree.get(op.ino)?.isDir === true)
+  #applyOp(op: Op, id: number, position: Position, recorder: UndoRecorder): void {
+    const { tree, applier } = this.#host
+    activity.beat()
+    const outcome = recording(tree.rows, recorder, () => applier.merge(unnumbered(op), id, this.#chunk, position))
+    if (outcome !== '') undo(tree.rows, recorder.images.splice(0))
   }
+}
+
+function idOf(e: PlacedEntry, op: number): number {
+  return e.inc * INO_HIGH + e.first + op
 }
 
 /** Runs `apply`, and passes its row changes to the recorder. */

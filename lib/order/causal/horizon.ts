@@ -2,99 +2,68 @@
  * The horizon of an entry is the longest prefix of the order whose ops this entry, and every entry with ops in between,
  * has seen. It follows from the log alone, and no device has finalized anything beyond it (stability.ts).
  *
- * A late entry lowers the horizons of the entries after it, and a block can move them either way. Each entry therefore
- * keeps the answers that it got about its horizon, and is applied again if one of them changes. Most entries never ask.
+ * A late entry lowers the horizons of the entries after it, and a block can move them either way. The answers that an
+ * op got about its horizon are therefore in its footprint, and it is applied again if one changes. Most ops never ask.
  */
+import { INO_HIGH } from '../../log/ops.js'
 import type { Vector } from '../../log/version-vector.js'
 import type { Position } from '../../tree/merge-order.js'
+import type { Rows } from '../../tree/rows.js'
+import { kindOfUse, subjectOf, USE, type Use } from '../../tree/uses.js'
 import { firstIndex } from '../../util/search.js'
-import type { Reads } from './footprints.js'
 import type { Places } from './places.js'
 import { compare, type Timeline } from './timeline.js'
 import type { PlacedEntry } from './unstable-entries.js'
 
 /** An earlier entry, or the earlier ops of the entry itself. */
 type Asked = PlacedEntry | 'itself'
-type Answers = Map<Asked, boolean>
-
-export interface EntryPosition extends Position {
-  readonly reads: Reads
-  readonly answers: Answers
-}
 
 export class Horizons {
   readonly #timeline: Timeline
   readonly #contextOf: (e: PlacedEntry) => Vector
   readonly #places: Places | undefined
-  /** The answers that may change. They are unknown for the entries that were applied before a restart. */
-  readonly #answers = new Map<PlacedEntry, Answers | 'unknown'>()
+  readonly #rows: Rows
   /** The last result, as indexes of the tail. Without it, a long series of overlapping entries takes quadratic time. */
   #last: { index: number; horizon: number } | undefined
 
-  constructor(timeline: Timeline, contextOf: (e: PlacedEntry) => Vector, places: Places | undefined) {
+  constructor(rows: Rows, timeline: Timeline, contextOf: (e: PlacedEntry) => Vector, places: Places | undefined) {
+    this.#rows = rows
     this.#timeline = timeline
     this.#contextOf = contextOf
     this.#places = places
   }
 
   /** The position of an entry. Without `entry`, that of this device's next one, which has seen everything. */
-  positionOf(context: Vector, entry?: PlacedEntry): EntryPosition {
+  positionOf(context: Vector, entry?: PlacedEntry): Position {
     const timeline = this.#timeline
-    const reads: Reads = { inodes: [], dirs: [], names: [] }
-    const answers: Answers = new Map()
     let isBefore: ((asked: Asked) => boolean) | undefined
     return {
-      reads,
-      answers,
       sees: entry ? timeline.view(entry.inc, context).sees : () => true,
       isBeforeHorizon: (op) => {
         if (timeline.isFinal(op)) return true
         const of = timeline.findOp(op)
         const asked = of && of !== entry ? of : 'itself'
         const answer = (isBefore ??= this.#test(context, entry))(asked)
-        if (answer || this.#places) answers.set(asked, answer)
+        const subject = asked === 'itself' ? 0 : asked.inc * INO_HIGH + asked.first
+        // Without a chain, a horizon never rises.
+        if (answer || this.#places)
+          this.#rows.recorder?.uses.add(answer ? USE.beforeHorizon : USE.afterHorizon, subject)
         return answer
       },
-      readInode: (ino, isDir) => {
-        const list = isDir ? reads.dirs : reads.inodes
-        if (list[list.length - 1] !== ino) list.push(ino)
-      },
-      readName: (key) => reads.names.push(key),
     }
   }
 
-  /** Call it when an entry was applied. */
-  note(entry: PlacedEntry, { answers }: EntryPosition): void {
-    if (answers.size > 0) this.#answers.set(entry, answers)
-    else this.#answers.delete(entry)
-  }
-
-  /** The first entry from `from` on that would get another answer now. */
-  firstOutdated(from: PlacedEntry): PlacedEntry | undefined {
-    const later = [...this.#answers.keys()].filter((entry) => compare(entry, from) >= 0).sort(compare)
-    return later.find((entry) => {
-      const answers = this.#answers.get(entry)!
-      if (answers === 'unknown') return true
-      const isBefore = this.#test(this.#contextOf(entry), entry)
-      return [...answers].some(([asked, answer]) => isBefore(asked) !== answer)
+  /** Those of an entry's answers that would be different now. */
+  outdated(entry: PlacedEntry, answers: Iterable<Use>): Use[] {
+    const isBefore = this.#test(this.#contextOf(entry), entry)
+    return [...answers].filter((use) => {
+      const asked = subjectOf(use) === 0 ? 'itself' : this.#timeline.findOp(subjectOf(use))
+      return (asked === undefined || isBefore(asked)) !== (kindOfUse(use) === USE.beforeHorizon)
     })
   }
 
-  /** Call it when entries were added to the tail. */
-  inserted(): void {
-    this.#last = undefined
-  }
-
-  /** Call it when entries have become final. */
-  forget(entries: readonly PlacedEntry[]): void {
-    for (const entry of entries) this.#answers.delete(entry)
-    this.#last = undefined
-  }
-
-  /** Call it when the tail was read from the tables. */
+  /** Call it when entries were added to the tail or removed from it. */
   reset(): void {
-    this.#answers.clear()
-    for (const entry of this.#timeline.tail) if (entry.count > 0) this.#answers.set(entry, 'unknown')
     this.#last = undefined
   }
 

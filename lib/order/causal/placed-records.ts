@@ -1,13 +1,15 @@
 /**
- * Keeps the ops, contexts and undo records of entries that may still be reordered. The tables have all of them. The
- * entries that were applied or read most recently are also cached in memory, because a merge asks for their ops one
- * by one.
+ * Keeps the ops, contexts, footprints and undo records of entries that may still be reordered. The tables have all
+ * of them. The entries that were applied or read most recently are also cached in memory, because a merge asks for
+ * their ops one by one.
  */
 import { knob } from '../../knobs.js'
 import type { Op } from '../../log/ops.js'
 import { decodeVector, encodeVector, type Vector } from '../../log/version-vector.js'
 import { decodeUndo, encodeUndo, type UndoRecord } from '../../tree/undo-record.js'
 import type { PlacedEntry, UnstableEntries } from './unstable-entries.js'
+import { Reader, Writer } from '../../util/codec.js'
+import { readFootprints, writeFootprints, type Footprint } from './footprints.js'
 
 /** The number of ops cached in memory, at about a kilobyte each. */
 const MAX_HELD_OPS = knob('placed-records.MAX_HELD_OPS', 16_384)
@@ -39,13 +41,25 @@ export class PlacedRecords {
     return (this.#hold(e).context ??= decodeVector(this.#placed.context(e)))
   }
 
+  /**
+   * They are stored after the context. Releases up to 1.0 ignore them there, and drop them when they reapply the entry.
+   * The result is undefined in that case.
+   */
+  footprintsOf(e: PlacedEntry): Footprint[] | undefined {
+    const stored = this.#placed.context(e)
+    return readFootprints(new Reader(stored.subarray(encodeVector(decodeVector(stored)).length)), e.count)
+  }
+
   opsOf(e: PlacedEntry): Op[] {
     return (this.#hold(e).ops ??= this.#ops(e.inc, e.seq))
   }
 
   /** Stores an entry that was applied or reapplied. */
-  put(e: PlacedEntry, held: Held): void {
-    this.#placed.put(e, encodeVector(held.context), encodeUndo(held.records))
+  put(e: PlacedEntry, held: Held, footprints: readonly Footprint[]): void {
+    const w = new Writer()
+    w.fixed(encodeVector(held.context))
+    writeFootprints(w, footprints)
+    this.#placed.put(e, w.take(), encodeUndo(held.records))
     this.#mended.delete(e)
     this.letGo(e)
     Object.assign(this.#hold(e), held)

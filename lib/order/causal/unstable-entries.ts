@@ -46,7 +46,7 @@ export class UnstableEntries {
     this.#allSeen = p('SELECT inc,final_op,context FROM seen')
   }
 
-  /** `context`: encoded have vector; `undo`: encodeUndo. */
+  /** `context`: encoded have vector, then the footprints; `undo`: encodeUndo. */
   put(e: PlacedEntry, context: Buffer, undo: Buffer): void {
     this.#insert.run(e.key, e.id, e.inc, e.seq, e.first, e.count, context, undo)
   }

@@ -32,6 +32,8 @@ export interface Traits {
   keepsRemoved?: boolean
   /** All files have unflushed writes whenever it merges. */
   isWriting?: boolean
+  /** It restarts before each merge. */
+  restarts?: boolean
 }
 
 export class Device {
@@ -127,6 +129,7 @@ export class Device {
 
   receive(entries: readonly Entry[]): void {
     const local = (log: number) => this.#logs.indexOf(log)
+    if (this.#traits.restarts) this.restart()
     this.commit()
     this.entries.push(...entries)
     const restore = this.#traits.isWriting ? pretendWrites(this.store) : undefined

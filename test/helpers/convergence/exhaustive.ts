@@ -78,7 +78,7 @@ class Choices {
  * if the last step is not possible. Nothing becomes final during `start`.
  */
 export function checkSchedules(start: Script, script: Script, build?: Build): number {
-  const traits: Traits[] = [{ build }, { build, logs: [0, 4, 3, 2, 1] }]
+  const traits: Traits[] = [{ build }, { build, logs: [0, 4, 3, 2, 1], restarts: true }]
   /** For each content of the logs that has occurred. */
   const replays = new Map<string, string[]>()
   let runs = 0
