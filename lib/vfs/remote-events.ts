@@ -142,7 +142,9 @@ class Sequence {
     const old = this.#changes.inodes.get(ino)
     const now = old && this.#tree.get(ino)
     if (!now || now.ino !== ino || now.nlink === 0 || this.#written.has(ino)) return
-    const isWritten = now.isFile && (old.version !== now.version || old.size !== now.size)
+    // A write that arrives late can change what lies before the last append, which still gives the version.
+    const mayDiffer = this.#changes.ranges.has(ino) && this.#tree.rows.appended.first(ino)?.isLoose === true
+    const isWritten = now.isFile && (old.version !== now.version || old.size !== now.size || mayDiffer)
     if (isWritten) this.#events.push(...written(ino))
     // Writes and changes of names set the times too. The root's attributes also hold the drive's settings.
     const hasOwnTimes = !isWritten && !this.#changes.dentries.has(ino)

@@ -137,8 +137,8 @@ export class Watchers {
         this.tell(null, (w) =>
           w.inodeChanged(ino, Math.min(range?.from ?? Infinity, old.size, now.size), 0, now.size < old.size, old.size),
         )
-      else if (old.version !== now.version && range)
-        this.tell(null, (w) => w.inodeChanged(ino, range.from, range.to - range.from))
+      // The version may be the same: an earlier write has arrived, and the last append was applied again.
+      else if (range) this.tell(null, (w) => w.inodeChanged(ino, range.from, range.to - range.from))
       else if (!isSame(old, seen(now))) this.tell(null, (w) => w.inodeChanged(ino, -1, 0))
     }
     if (rebindings) this.#report(null, () => remoteEvents(tree, changes, rebindings))

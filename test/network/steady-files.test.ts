@@ -346,3 +346,15 @@ test('a rollback that a conflict interrupts leaves whole databases', async (t) =
   }
   await checkStores(t, devices)
 })
+
+test('a mount shows an earlier edit that leaves the size, the times and the last change of a file as they are', async (t) => {
+  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const [a, b] = devices.all
+  await a.sh('echo base >f')
+  await devices.part()
+  await a.sh('echo EDIT >f; sync f')
+  await a.drive.journal.settle()
+  t.is(await b.sh('echo more >>f; sync f; cat f'), 'base\nmore')
+  await devices.meet()
+  t.is(await b.sh('cat f'), 'EDIT\nmore')
+})
