@@ -21,6 +21,7 @@ import { aboutStore } from './own-store.js'
 import { isOutputAwaited, progressLine, visible } from './output.js'
 import { pathError } from './path-errors.js'
 import { whyUnseen } from './local-text.js'
+import { daemonIsBusy } from '../lib/faults/busy-note.js'
 
 /** For what is still in the pipe when a command has to end. */
 const LAST_WORDS_MS = 500
@@ -269,6 +270,7 @@ export async function run(command: Command, work: (context: Context) => Promise<
     dropRelativeSearchPaths()
     context = new Context(command.optsWithGlobals<GlobalOptions>(), storeCommands(command))
     if (!context.quiet) context.config.notices.forEach((text) => context!.notice(text))
+    if (!context.quiet) daemonIsBusy.on((title) => context!.notice(`the daemon is busy (${title}); waiting for it to finish`))
     refuseNode(command, context.config)
     await selectStore(command, context)
     checkStore(command, context.config)

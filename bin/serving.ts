@@ -41,6 +41,7 @@ import { exitOnUncaught } from './uncaught.js'
 import type { TracedFault } from '../lib/faults/fault-log.js'
 import { ownSupervision, type Supervision } from '../lib/client/supervisor.js'
 import { driveDefaults } from './drive-defaults.js'
+import { keepBusyNote } from '../lib/faults/busy-note.js'
 
 export interface Starter {
   /** It serves. */
@@ -108,6 +109,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
     : await openStore(order.store, { ...(passphrase && { passphrase: () => Promise.resolve(passphrase) }), ...times })
   drive.tasks.log.adopt(await runningProgram())
   succession.begin(drive.tasks.log)
+  keepBusyNote(order.store)
   if (order.freezeMs) armWatchdog(order.store, order.freezeMs)
   if (order.cache !== undefined) await drive.setCache(order.cache)
   const shown = order.foreground ? foreground(onlooker(2), isatty(2)) : undefined

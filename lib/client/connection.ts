@@ -1,10 +1,12 @@
 /** Reaching the daemon at its socket. */
 import { createConnection, type Socket } from 'node:net'
+import { dirname } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DfsError, fail } from '../errors.js'
 import { OtherProtocol } from './other-version.js'
 import { FrameReader, PROTOCOL_VERSION } from './protocol.js'
 import { socketAddress } from '../util/socket-address.js'
+import { watchBusyNote } from '../faults/busy-note.js'
 
 /** A daemon that is busy with a large commit answers late; one that is stopped (SIGSTOP) never. */
 const GREETING_TIMEOUT_MS = 10_000
@@ -60,7 +62,7 @@ async function connectOnce(path: string): Promise<Connection | undefined> {
   } finally {
     release()
   }
-  return { socket, ...await greeting(socket) }
+  return { socket, ...await greeting(socket, undefined, dirname(path)) }
 }
 
 function open(path: string): Promise<Socket> {
@@ -75,11 +77,12 @@ function open(path: string): Promise<Socket> {
 }
 
 /** What the daemon says of itself. Bytes after the greeting stay in the socket. `node`: the address of another machine's. */
-export function greeting(socket: Socket, node?: string): Promise<Pick<Connection, 'pid' | 'calls'>> {
+export function greeting(socket: Socket, node?: string, store?: string): Promise<Pick<Connection, 'pid' | 'calls'>> {
   return new Promise((resolve, reject) => {
     const reader = new FrameReader()
     const stop = () => {
       clearTimeout(timer)
+      stopWatching?.()
       socket.off('data', receive).off('close', gone).off('error', gone)
       socket.pause()
     }
@@ -106,6 +109,7 @@ export function greeting(socket: Socket, node?: string): Promise<Pick<Connection
       }
     }
     const timer = setTimeout(() => refuse(fail('DAEMON_UNREACHABLE', `the daemon did not respond within ${GREETING_TIMEOUT_MS / 1000} s`)), GREETING_TIMEOUT_MS)
+    const stopWatching = store === undefined ? undefined : watchBusyNote(store, () => timer.refresh())
     socket.on('data', receive).on('close', gone).on('error', gone)
   })
 }

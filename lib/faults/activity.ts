@@ -31,10 +31,16 @@ const NAMES = Object.keys(TASKS) as Task[]
 /** Positions in the shared memory. CURRENT holds a task's index plus 1, and each task has a count from PENDING on. */
 const [BEATS, UNWATCHED, CURRENT, PENDING] = [0, 1, 2, 3]
 
+const BEATS_PER_LOOK = 16
+const LASTING_MS = 1000
+
 export class Activity {
   /** Emitted in the main thread when `suspects` may have changed. */
   readonly changed = new Signal()
+  /** Emitted about once a second while a task holds the event loop and makes progress. */
+  readonly lasting = new Signal<[task: Task]>()
   readonly #words: Int32Array
+  #lastingMs = Infinity
 
   constructor(readonly memory = new SharedArrayBuffer(4 * (PENDING + NAMES.length))) {
     this.#words = new Int32Array(memory)
@@ -57,7 +63,10 @@ export class Activity {
 
   /** Tells the watchdog of progress. Call it in finite loops that may hold the event loop for many seconds. */
   beat(): void {
-    Atomics.add(this.#words, BEATS, 1)
+    if (Atomics.add(this.#words, BEATS, 1) % BEATS_PER_LOOK !== 0 || !this.current) return
+    const nowMs = performance.now()
+    if (nowMs >= this.#lastingMs) this.lasting.emit(this.current)
+    if (nowMs >= this.#lastingMs || this.#lastingMs === Infinity) this.#lastingMs = nowMs + LASTING_MS
   }
 
   /** Lets the main thread be busy for any length of time, until the returned function is called. */
@@ -73,6 +82,7 @@ export class Activity {
       return work()
     } finally {
       Atomics.store(this.#words, CURRENT, outer)
+      if (outer === 0) this.#lastingMs = Infinity
       this.changed.emit()
     }
   }

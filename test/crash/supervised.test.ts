@@ -177,6 +177,17 @@ test('waiting for the system, being suspended and reopening the store are no fre
   t.is((await mountedWith(a, 'the store is reopened', ({ faults }) => faults!.restarts > 0)).pid, pid)
 })
 
+test('a command waits for a long merge, and says so', async (t) => {
+  const a = new FaultyDevice(t)
+  await a.mount()
+  const { pid } = await a.status()
+  a.inject('signal', 'long-merge')
+  process.kill(pid, 'SIGUSR2')
+  const { code, stderr } = await a.dfs(['status'])
+  t.is(code, 0)
+  t.ok(stderr.includes('busy (receiving changes from other devices)'), stderr)
+})
+
 test('a disk that keeps failing is blamed, and the drive stays covered', async (t) => {
   const a = new FaultyDevice(t)
   await a.mount()

@@ -55,6 +55,12 @@ function failAt(place: string): void {
   if (how === 'work') spin(6000)
   if (how === 'deadlock') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
   if (how === 'wait') spawnSync('sleep', ['6'])
+  if (how === 'long-merge') activity.during('receiving', () => progressSlowly(13_000))
+}
+
+function progressSlowly(ms: number): void {
+  const pause = new Int32Array(new SharedArrayBuffer(4))
+  for (const endMs = performance.now() + ms; performance.now() < endMs; activity.beat()) Atomics.wait(pause, 0, 0, 10)
 }
 
 function spin(cpuMs: number): void {

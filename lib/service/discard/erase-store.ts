@@ -23,6 +23,7 @@ const FILES = [
   ...['keys-lock.db', 'access-lock.db', 'tls-cert.pem', 'control.sock', 'http.sock', 'daemon.log', 'daemon.log.1'],
   ...[
     'daemon.state',
+    'daemon.busy',
     'faults.json',
     'mountpoints.json',
     'alerts.state',
