@@ -162,7 +162,9 @@ export class Target {
   /** Frees a result of `read` at once, because large buffers pile up faster than they are collected. */
   release(bytes: Buffer | undefined): void {
     // A plug-in may still be using its buffer.
-    if (bytes && !this.#options.address.startsWith('plugin:')) freeNow(bytes)
+    if (!bytes || this.#options.address.startsWith('plugin:')) return
+    if (this.#backend.recycle) this.#backend.recycle(bytes)
+    else freeNow(bytes)
   }
 
   remove(name: string): Promise<void> {

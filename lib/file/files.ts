@@ -84,7 +84,7 @@ export interface FilesHost {
   readonly timers: Timers
   readonly space: Pick<Space, 'take' | 'dirtyLimit' | 'roomMaker'>
   readonly tree: { readonly rows: Pick<Rows, 'contentChanges'> }
-  readonly journal: Pick<Journal, 'takesAlong' | 'takeAlong'>
+  readonly journal: Pick<Journal, 'takesAlong' | 'takeAlong' | 'isTrickling' | 'flushLater'>
   /** `isShared`: other devices may append to the same files. */
   readonly engine: { readonly isShared: boolean; readonly rules: { readonly mergesContent: boolean } }
 }
@@ -134,6 +134,15 @@ export class Files {
 
   /** What is written to a closed file goes to others with the entry that makes the file, and need not be flushed before. */
   isTakenAlong(file: OpenFile): boolean { return file.isSmall && this.#host.journal.takesAlong(file.inode.ino) }
+
+  isTrickling(file: OpenFile): boolean { return this.#host.journal.isTrickling(file.inode.ino) }
+
+  /** Leaves the appends to a trickling file to the next commit. Returns false if the file has to be flushed. */
+  flushLater(file: OpenFile): boolean {
+    const mayWait = file.appendedAt !== undefined && file.isSmall && !file.error && file.flushes.length === 0 && this.isTrickling(file)
+    if (mayWait) this.#host.journal.flushLater(file.inode.ino)
+    return mayWait
+  }
 
   /** Bytes written by programs that the tree does not have. */
   get dirtyBytes(): number { return this.#dirtyBytes }

@@ -23,6 +23,8 @@ export interface ScheduledFiles {
   readonly flusher: { start(files: OpenFile[]): FileFlush[]; inline(file: OpenFile, limitBytes: number): boolean }
   readonly isLive: boolean
   isTakenAlong(file: OpenFile): boolean
+  isTrickling(file: OpenFile): boolean
+  flushLater(file: OpenFile): boolean
 }
 
 export class FlushSchedule {
@@ -72,15 +74,10 @@ export class FlushSchedule {
     this.#isFlushingClosed = false
     if (this.#isClosed) return
     const due: OpenFile[] = []
-    for (const f of this.fresh) if (f.opens === 0 && !f.error && !this.#files.isTakenAlong(f)) due.push(f)
-    if (due.length === 0) return
-    try {
-      if (due.length <= FEW_CLOSED)
-        for (const f of due.splice(0)) if (!this.#files.flusher.inline(f, SMALL_CLOSED_BYTES)) due.push(f)
-    } catch {
-      /* The next sync of the file reports the error, and the ticker retries. */
-    }
-    const under = due.length === 0 ? [] : this.#files.flusher.start(due)
+    for (const f of this.fresh)
+      if (f.opens === 0 && !f.error && !this.#files.isTakenAlong(f) && !this.#files.flushLater(f)) due.push(f)
+    const left = this.#flushFew(due)
+    const under = left.length === 0 ? [] : this.#files.flusher.start(left)
     if (under.length === 0) return
     this.#isFlushingClosed = true
     void Promise.all(under.map((f) => f.done)).then(() => this.#flushClosed())
@@ -100,8 +97,23 @@ export class FlushSchedule {
     const due: OpenFile[] = []
     for (const f of this.fresh) {
       if (f.error ? now - f.lastWrite < AGE_MS : this.#files.isTakenAlong(f)) continue
-      if (now - f.lastWrite >= REST_MS || now - f.dirtySince >= AGE_MS) due.push(f)
+      const isDue = now - f.lastWrite >= REST_MS || now - f.dirtySince >= AGE_MS
+      if (isDue && !this.#files.flushLater(f)) due.push(f)
     }
-    if (due.length) this.#files.flusher.start(due)
+    // A segment would cost a sync for each step of a trickle.
+    const left = due.every((f) => this.#files.isTrickling(f)) ? this.#flushFew(due) : due
+    if (left.length > 0) this.#files.flusher.start(left)
+  }
+
+  /** Flushes the small files into the index if there are only a few. Returns the others. */
+  #flushFew(due: OpenFile[]): OpenFile[] {
+    try {
+      return due.length > FEW_CLOSED
+        ? due
+        : due.filter((f) => f.isFresh && !this.#files.flusher.inline(f, SMALL_CLOSED_BYTES))
+    } catch {
+      // The next sync of the file reports the error, and the ticker retries.
+      return []
+    }
   }
 }

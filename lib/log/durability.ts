@@ -92,6 +92,10 @@ export class Durability {
     this.#heads = parts.log.heads()
   }
 
+  get isSyncing(): boolean {
+    return this.#syncing !== null
+  }
+
   /** The open transaction has a change that the redo file cannot hold. */
   changedWithoutOp(): void {
     this.#opaque = true
@@ -251,12 +255,12 @@ export class Durability {
   settle(): Promise<void> {
     return this.#journal.whole(() => {
       this.#journal.end()
-      return this.#sync()
+      return this.syncCommitted()
     })
   }
 
   /** Makes the existing commits durable. */
-  #sync(): Promise<void> {
+  syncCommitted(): Promise<void> {
     return this.#syncWal().catch((e: Error) => {
       this.#journal.stop(e)
       throw e
@@ -285,7 +289,7 @@ export class Durability {
     }
     const place = { log: this.#journal.incarnation, seq: this.#p.log.head(this.#journal.incarnation).seq }
     if (this.#commits <= this.#durableCommit) return Promise.resolve(place)
-    const round = this.#sync().then(() => place)
+    const round = this.syncCommitted().then(() => place)
     this.#entering = round
     const done = () => {
       if (this.#entering === round) this.#entering = null
@@ -296,7 +300,7 @@ export class Durability {
 
   #settleLater(): void {
     // While files are being created, the next commit will come anyway and should not be forced early.
-    const done = this.#p.isMakingFiles() ? this.#sync() : this.settle()
+    const done = this.#p.isMakingFiles() ? this.syncCommitted() : this.settle()
     done.catch(() => {
       /* the journal has stopped, which check() reports to every caller */
     })

@@ -23,6 +23,7 @@ import { NO_PENDING_CONTENT } from './pending-content.js'
 import { Port } from '../util/port.js'
 import { Durability, type EntryPlace } from './durability.js'
 import { OpBatch, type OpBatchParts } from './op-batch.js'
+import { Trickles } from './trickles.js'
 
 /** A commit comes at the latest this long after the first change in it. */
 const COMMIT_AFTER_MS = 1000
@@ -31,6 +32,8 @@ const LIVE_COMMIT_MS = 4
 const LIVE_COMMIT_LONGEST_MS = 80
 /** While many devices write, at the latest after this long. The commit is synced at once, so a power cut loses no more than otherwise. */
 const ROUND_COMMIT_MS = 3000
+/** The same for changes that may wait: a trickle, and bookkeeping. Any other change takes them along. */
+const PATIENT_COMMIT_MS = 3000
 /**
  * ...or when this many ops or bytes of them have gathered, so that a commit never
  * holds the loop for long. Not less: names and hashes are random keys, and each
@@ -94,6 +97,10 @@ export class Journal {
   #isTogether = false
   #maySplit = false
   readonly #timer: Alarm
+  readonly #patientTimer: Alarm
+  readonly #trickles = new Trickles()
+  /** Invariant: a timer for `end` is set while it has files. */
+  readonly #deferred = new Set<number>()
   #stopped: Error | null = null
 
   readonly #size: CommitSize
@@ -147,6 +154,7 @@ export class Journal {
     this.#log = o.log
     this.#timers = o.timers
     this.#timer = new Alarm(o.timers)
+    this.#patientTimer = new Alarm(o.timers)
     this.#incarnation = o.incarnation
     this.#size = new CommitSize(o.db)
     this.#spare = new SpareNumbers(o.clock, (ino) => o.rows.get?.(ino) !== undefined)
@@ -209,7 +217,7 @@ export class Journal {
     this.#nextOp++
     if (op.type === 'content') this.#redo.add(op)
     if (this.#isLive) this.#making.note(op)
-    this.#change()
+    this.#change(this.#isLive && this.#trickles.note(op, this.#timers.nowMs()))
     if (!this.#isTogether) this.#endIfFull()
     else if (this.#maySplit && this.#batch.bytes >= COMMIT_BYTES) this.#split()
   }
@@ -280,11 +288,11 @@ export class Journal {
 
   /**
    * Something in the transaction changed that is no op of ours. `derived`: it comes again by itself, or need not (access times,
-   * unnamed inodes that are gone), should a crash lose it.
+   * unnamed inodes that are gone), should a crash lose it. `incidental`: the same, and it is not worth a commit of its own.
    */
-  touched(what: 'local' | 'derived' = 'local'): void {
+  touched(what: 'local' | 'derived' | 'incidental' = 'local'): void {
     if (what === 'local') this.#durability.changedWithoutOp()
-    this.#change()
+    this.#change(what === 'incidental')
     if (this.#stopped) return
     this.#size.countRows(this.#rows.dirtyCount)
     if (this.#isHurried || !this.#isNearlyTooLarge) return
@@ -296,9 +304,28 @@ export class Journal {
     })
   }
 
-  #change(): void {
+  /** Whether the next small change to this file will wait for others. */
+  isTrickling(ino: number): boolean { return this.#isLive && !this.#held && this.#trickles.has(ino, this.#timers.nowMs()) }
+
+  /** Has the next commit take along what was appended to a trickling file, which then needs only one chunk. */
+  flushLater(ino: number): void {
+    if (this.#stopped) return
+    this.#trickles.continued(ino, this.#timers.nowMs())
+    this.#deferred.add(ino)
+    this.#commitPatiently()
+  }
+
+  /** The changes that may wait are committed as soon as any other. */
+  hurry(): void { if (this.#patientTimer.isSet) this.#change() }
+
+  #commitPatiently(): void {
+    if (!this.#patientTimer.isSet) this.#patientTimer.after(PATIENT_COMMIT_MS, () => this.#endSoon())
+  }
+
+  #change(mayWait = false): void {
     this.#changed = true
     if (this.#timer.isSet) return
+    if (mayWait && this.#isLive) return this.#commitPatiently()
     this.#timer.after(!this.#isLive ? COMMIT_AFTER_MS : this.isKeptElsewhere ? KEPT_MS : Math.min(this.roundMs, ROUND_COMMIT_MS) || this.#livePace.next(this.#timers.nowMs()), () => this.#endSoon())
   }
 
@@ -345,6 +372,7 @@ export class Journal {
   end(): void {
     this.check()
     this.takeAlong()
+    for (const ino of this.#deferred) if (this.#deferred.delete(ino) && !this.#held) this.pending.to.flush(ino)
     this.commit()
   }
 
@@ -378,10 +406,17 @@ export class Journal {
     this.#isLive = isLive
   }
 
-  /** An entry without ops: it says what we have seen. */
-  state(): void {
+  /** An entry without ops: it says what we have seen. What `following` changes shares its commit. */
+  state(following?: () => void): void {
     this.#isForced = true
     this.#changed = true
+    if (following) {
+      this.check()
+      this.takeOwed()
+      this.#writeEntry()
+      this.#durability.changedWithoutOp()
+      following()
+    }
     this.commit()
   }
 
@@ -390,6 +425,8 @@ export class Journal {
     this.check()
     this.takeOwed()
     this.#timer.cancel()
+    if (this.#deferred.size > 0) this.#commitPatiently()
+    else this.#patientTimer.cancel()
     if (!this.#changed && this.#rows.dirtyCount === 0) return
     this.room.beforeCommit(this.#commitBytes)
     const isRedone = this.#redo.hasAll(this.#batch.count)
@@ -424,6 +461,11 @@ export class Journal {
 
   /** As Durability.settle. */
   settle(): Promise<void> { return this.#durability.settle() }
+
+  /** As `settle`, except for the changes that may wait. */
+  settleUrgent(): Promise<void> { return this.#patientTimer.isSet && !this.#timer.isSet ? this.#durability.syncCommitted() : this.settle() }
+
+  get isSyncing(): boolean { return this.#durability.isSyncing }
 
   // --- another incarnation ------------------------------------------------
 
@@ -514,6 +556,7 @@ export class Journal {
     this.#stopped = e
     this.#durability.cancelSync()
     this.#timer.cancel()
+    this.#patientTimer.cancel()
     this.failed.emit(e)
   }
 
@@ -528,6 +571,7 @@ export class Journal {
     this.#redo.close()
     this.#durability.cancelSync()
     this.#timer.cancel()
+    this.#patientTimer.cancel()
   }
 
   #writeEntry(): number {

@@ -110,7 +110,7 @@ export class DrivePlacement {
     })
     this.reports = new Reports({
       table: new ReportTable(db), driveId: keys.driveId, device, clock, timers, ownShare, isMember: (key) => members.get(key) !== undefined, logs: () => this.dirs.heads ?? log.headsById(),
-      chunks, keepsEverything: () => p.cache.keepsEverything, isFull: () => p.cache.isFull, usedBytes: () => p.cache.usedBytes, settle: () => journal.settle(), touched,
+      chunks, keepsEverything: () => p.cache.keepsEverything, isFull: () => p.cache.isFull, usedBytes: () => p.cache.usedBytes, settle: () => journal.settleUrgent(), touched,
       isAboutToOffer: () => keys.canWrite && p.cache.givenBytes === null && this.fleet.budgetBytes === Infinity,
     })
     this.progress = new ReplicationProgress({

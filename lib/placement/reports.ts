@@ -45,7 +45,7 @@ export interface ReportsHost {
   /** This device is going to offer space. Until then it has no share, and a report would make it look like a cache. */
   isAboutToOffer?(): boolean
   usedBytes(): number
-  /** What is in the index now is durable. */
+  /** The entries, received chunks and reports that are in the index now are durable. */
   settle(): Promise<void>
   touched(): void
 }

@@ -340,15 +340,18 @@ export class Replica {
     const { journal, engine } = this
     if (journal.stopped) return
     try {
-      if (this.liveness.look()) journal.touched('derived')
+      if (this.liveness.look()) journal.touched('incidental')
       this.#noteSure()
       // What it says counts no more.
       if (this.isEnded || this.#isGivenUp) return
       if (this.#hasSay) this.roster.review()
       if (this.#p.keys.canWrite && !this.localLog.isHeld && engine.answersSoon && !engine.defersUpkeep) this.#noteOriginals()
-      this.acknowledge(this.finality.to.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)
-      // A device that comes back makes much final at once.
-      if (this.#finalizeSome() && !this.#nextSlice.isSet) this.#nextSlice.soon(() => { if (this.#settling.isSet) this.#settle() })
+      const finalize = () => {
+        // A device that comes back makes much final at once.
+        if (this.#finalizeSome() && !this.#nextSlice.isSet) this.#nextSlice.soon(() => { if (this.#settling.isSet) this.#settle() })
+      }
+      if (this.#owesStatement(this.finality.to.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)) journal.state(finalize)
+      else finalize()
     } catch (e) {
       journal.stop(e as Error)
     }
@@ -360,7 +363,11 @@ export class Replica {
 
   /** Writes an entry that states what this device has, if others have been waiting for that for `afterMs`. */
   acknowledge(afterMs = 0): void {
-    if (this.#hasSay && this.engine.owesStatement(STATE_AFTER_ENTRIES.value, this.#p.timers.nowMs() - afterMs) && !this.finality.to.statesLater()) this.journal.state()
+    if (this.#owesStatement(afterMs)) this.journal.state()
+  }
+
+  #owesStatement(afterMs: number): boolean {
+    return this.#hasSay && this.engine.owesStatement(STATE_AFTER_ENTRIES.value, this.#p.timers.nowMs() - afterMs) && !this.finality.to.statesLater()
   }
 
   /** Makes changes final now, as far as the other devices allow. A store that only short commands open never gets to it otherwise. */
@@ -436,7 +443,7 @@ export class Replica {
     const { incarnation, seq } = this.#sure
     if (seq <= this.forks.sharedUpTo(incarnation)) return
     this.forks.share(incarnation, seq)
-    this.journal.touched('derived')
+    this.journal.touched('incidental')
   }
 
   /** The metadata of others is to take the place of this: it judges nobody any more. */

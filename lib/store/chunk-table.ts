@@ -221,7 +221,9 @@ export class ChunkTable {
 
   /** Some that are not here, or damaged, and not dead. */
   lacking(limit: number): { id: Buffer; len: number }[] {
-    const rows = this.#db.sql.prepare(`SELECT id, len FROM chunk WHERE seg = ${ELSEWHERE} AND refs > past LIMIT ?`).all(limit) as { id: Buffer; len: number }[]
+    // One text for all rows: a buffer from SQLite for each id takes several times as long.
+    const all = this.#db.sql.prepare(`SELECT json_group_array(json_array(hex(id), len)) FROM (SELECT id, len FROM chunk WHERE seg = ${ELSEWHERE} AND refs > past LIMIT ?+0)`).pluck().get(limit) as string
+    const rows = (JSON.parse(all) as [string, number][]).map(([id, len]): { id: Buffer; len: number } => ({ id: Buffer.from(id, 'hex'), len }))
     return [...rows, ...this.damaged().slice(0, limit - rows.length).map((num) => this.identity(num)!)]
   }
 

@@ -397,7 +397,7 @@ export class Posix {
     this.#p.tree.rows.touch(inode)
     inode.atime = t.sec
     inode.atimeNs = t.nsec
-    this.#p.journal.touched('derived')
+    this.#p.journal.touched('incidental')
   }
 
   /** Before a write or truncation by somebody without CAP_FSETID. */

@@ -17,6 +17,8 @@ export const TRANSACTION_BYTES = 32 << 10
 const FEW_FILES = 4
 /** With more than this waiting for the disk, a sync is not expected to be quick. */
 const ALONE_BYTES = 4 << 20
+/** A sync on the event loop hides those that arrive meanwhile, so one in this many runs in the background. */
+const PROBE_SYNCS = 16
 
 export interface SyncHost {
   readonly files: Files
@@ -31,6 +33,8 @@ export class Syncs {
   /** Inodes of the last fsyncs. */
   readonly #last = [0, 0, 0, 0]
   #count = 0
+  /** The number of fsyncs since one arrived during another. */
+  #inTurn = 0
 
   constructor(host: SyncHost) {
     this.#p = host
@@ -86,12 +90,14 @@ export class Syncs {
   }
 
   /**
-   * Whether the last few fsyncs were all for this file and no bulk write is in progress. Otherwise, concurrent syncs
-   * share a commit.
+   * Whether the last few fsyncs were all for this file or came one after the other, and no bulk write is in progress.
+   * Otherwise, concurrent syncs share a commit.
    */
-  #isAlone(ino: number): boolean {
-    this.#last[this.#count++ % this.#last.length] = ino
-    return this.#p.files.dirtyBytes < ALONE_BYTES && this.#last.every((i) => i === ino)
+  #isAlone(ino?: number): boolean {
+    this.#last[this.#count++ % this.#last.length] = ino ?? 0
+    this.#inTurn = this.#p.journal.isSyncing ? 0 : this.#inTurn + 1
+    const isInTurn = this.#inTurn > PROBE_SYNCS && this.#inTurn % PROBE_SYNCS !== 0
+    return this.#p.files.dirtyBytes < ALONE_BYTES && (isInTurn || this.#last.every((i) => i === ino))
   }
 
   /** Syncs all ops so far, but not the unflushed content of files. */
@@ -109,6 +115,8 @@ export class Syncs {
     const { files, engine } = this.#p
     if (engine.ownLog && files.dirtyBytes <= TRANSACTION_BYTES && files.freshFiles.size <= FEW_FILES) {
       for (const file of [...files.freshFiles]) if (file.isFresh) files.flusher.inline(file, TRANSACTION_BYTES)
+      this.#p.journal.hurry()
+      if (!wish && files.dirtyFiles().next().done) return this.#durable(this.#isAlone())
     }
     return this.drive(wish)
   }
@@ -129,6 +137,7 @@ export class Syncs {
     const { files, replicatedSync } = this.#p
     if (wish) return replicatedSync.drive(wish, () => files.flushAll())
     await files.flushAll()
+    this.#p.journal.hurry()
     await this.#durable()
   }
 

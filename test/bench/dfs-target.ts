@@ -34,7 +34,7 @@ async function secondDevice(first: TestMount, parent: string, env: NodeJS.Proces
   return makeMount({ parent, env, prepare })
 }
 
-async function untilQuiet(pids: number[]): Promise<void> {
+export async function untilQuiet(pids: number[]): Promise<void> {
   for (let waitedMs = 0; waitedMs < MAX_BUSY_MS; waitedMs += QUIET_MS) {
     const meters = pids.map((pid) => new CpuMeter(pid))
     await sleep(QUIET_MS)

@@ -23,8 +23,8 @@ import { defaultTargets, openTarget, type Target } from './targets.js'
 const HELP = `npm run bench -- [OPTION...]
   --rounds N         rounds, each with its own random data (5)
   --phases A,B       only these: ${PHASES.map((p) => p.id).join(' ')}
-  --targets A,B      ext4, dfs (alone), dfs-off and dfs-on (a second device is off, or connected), gocryptfs, limit,
-                     NAME=DIR (${defaultTargets().join(',')})
+  --targets A,B      ext4, dfs (alone), dfs-off and dfs-on (a second device is off, or connected), gocryptfs,
+                     gocryptfs-on (with two Syncthings), limit, NAME=DIR (${defaultTargets().join(',')})
   --subject NAME     the target that the bars are for (dfs)
   --size MIB         the big file (1024)
   --files N          small files (10000)
@@ -86,6 +86,8 @@ async function main(): Promise<number> {
   const targets: Target[] = []
   const values: Record<string, Values> = {}
   const cpuUs: Record<string, Values> = {}
+  const cpuSec: Values = {}
+  const secondsOf = (meters: CpuMeter[]) => meters.reduce((sum, meter) => sum + meter.seconds, 0)
   const memoryMiB: Record<string, number[]> = {}
   const busy = [await busyShare()]
   /** While others are measured: their time, and the processor time of the idle daemons. */
@@ -121,9 +123,10 @@ async function main(): Promise<number> {
           process.stderr.write(`round ${n + 1}/${s.rounds}  ${phase.id.padEnd(18)} ${target.name.padEnd(10)} ${value.toPrecision(5)} ${phase.unit}\n`)
         }
         if (!phase.onlyReads) await rest()
+        for (const [i, { name }] of targets.entries()) (cpuSec[name] ??= [])[n] = (cpuSec[name]![n] ?? 0) + secondsOf(meters[i]!)
         const count = phase.count?.(rounds[0]!)
         for (const [i, { name }] of count ? targets.entries() : []) {
-          meters[i]!.forEach((meter, d) => ((cpuUs[phase.id] ??= {})[d === 0 ? name : `${name} receiver`] ??= []).push(meter.seconds * 1e6 / count!))
+          if (meters[i]!.length > 0) ((cpuUs[phase.id] ??= {})[name] ??= []).push(secondsOf(meters[i]!) * 1e6 / count!)
         }
         if (phase.scatters) for (const target of targets) await target.tidy?.()
       }
@@ -141,11 +144,12 @@ async function main(): Promise<number> {
   const rows = phases.filter((p) => reported.has(p.id)).map((p) => rowOf(p, values[p.id]!, s.subject))
   const others = Math.round(Math.max(...busy) * 100)
   const besidePercent = Math.round(beside.cpuMs / Math.max(beside.ms, 1) * 100)
-  if (s.json) console.log(JSON.stringify({ busyPercent: others, besidePercent, rounds: s.rounds, seed: s.seed, bigBytes: s.bigBytes, files: s.files, subject: s.subject, rows, values, cpuUs, memoryMiB }, null, 2))
+  if (s.json) console.log(JSON.stringify({ busyPercent: others, besidePercent, rounds: s.rounds, seed: s.seed, bigBytes: s.bigBytes, files: s.files, subject: s.subject, rows, values, cpuUs, cpuSec, memoryMiB }, null, 2))
   else {
     console.log(`medians of ${s.rounds} rounds; ratio: median of the rounds' ${s.subject} / reference\n\n${table(rows, targets.map((t) => t.name))}`)
     const shown = phases.filter((p) => reported.has(p.id))
     console.log(`\n${comparison(shown, values, targets.map((t) => t.name))}\n\n${cpuTable(shown, cpuUs)}`)
+    console.log(`\nseconds of CPU time of all daemons in each round: ${Object.entries(cpuSec).map(([name, all]) => `${name} ${all.map((one) => one.toFixed(0)).join(' and ')}`).join(', ')}`)
     console.log(`\nMiB of memory after ${s.restSec} s of rest: ${Object.entries(memoryMiB).map(([name, sizes]) => `${name} ${sizes.join(' and ')}`).join(', ')}`)
     console.log(`\nother programs took up to ${others} % of the processors${others > 10 ? ': measure on a quiet machine' : ''}`)
     if (besidePercent > 0) console.log(`daemons took ${besidePercent} % of one while other targets were measured`)

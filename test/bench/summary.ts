@@ -17,24 +17,39 @@ export function comparison(phases: readonly Phase[], values: Record<string, Valu
   const counted = phases.filter(({ id }) => !UNCOUNTED.has(id))
   if (!targets.includes(PEER) || counted.length === 0) return ''
   const others = targets.filter((name) => name !== PEER)
-  const times = ({ id, moreIsBetter }: Phase, target: string): number =>
-    median(values[id][target].map((value, round) => (value / values[id][PEER][round]) ** (moreIsBetter ? 1 : -1)))
-  const mean = (target: string): number =>
-    counted.reduce((product, phase) => product * times(phase, target), 1) ** (1 / counted.length)
+  const times = ({ id, moreIsBetter }: Phase, target: string, from = 0, to = Infinity): number =>
+    median(
+      values[id][target]
+        .map((value, round) => (value / values[id][PEER][round]) ** (moreIsBetter ? 1 : -1))
+        .slice(from, to),
+    )
+  const means = (from?: number, to?: number): string[] =>
+    others.map((target) =>
+      (counted.reduce((product, phase) => product * times(phase, target, from, to), 1) ** (1 / counted.length)).toFixed(
+        2,
+      ),
+    )
+  const hasLaterRounds = values[counted[0].id][PEER].length > 1
   return columns([
     [`speed, times ${PEER}`, ...others],
     ...counted.map((phase) => [phase.title, ...others.map((target) => times(phase, target).toFixed(2))]),
-    [`geometric mean of ${counted.length} rows`, ...others.map((target) => mean(target).toFixed(2))],
+    [`geometric mean of ${counted.length} rows`, ...means()],
+    ...(hasLaterRounds
+      ? [
+          ['in the first round after the mount', ...means(0, 1)],
+          ['in later rounds', ...means(1)],
+        ]
+      : []),
   ])
 }
 
-/** `cpuUs` is by phase, daemon and round. */
+/** `cpuUs` is by phase, target and round. */
 export function cpuTable(phases: readonly Phase[], cpuUs: Record<string, Values>): string {
   const measured = phases.filter(({ id }) => id in cpuUs)
   if (measured.length === 0) return ''
   const daemons = Object.keys(cpuUs[measured[0].id]).sort()
   return columns([
-    ['µs of CPU time for an operation, file or MiB', ...daemons],
+    ['µs of CPU time of all daemons for an operation, file or MiB', ...daemons],
     ...measured.map(({ id, title }) => [title, ...daemons.map((name) => median(cpuUs[id][name]).toFixed(0))]),
   ])
 }

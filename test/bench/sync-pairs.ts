@@ -28,12 +28,12 @@ export class DfsNode {
   pid = 0
 
   /** `prefix`: what its commands are started with. */
-  constructor(readonly scratch: string, name: string, readonly port: number, env: NodeJS.ProcessEnv = {}, prefix: readonly string[] = []) {
+  constructor(readonly scratch: string, name: string, readonly port: number, env: NodeJS.ProcessEnv = {}, prefix: readonly string[] = [], program = DFS) {
     this.dir = join(scratch, `${name}-mnt`)
     this.store = join(scratch, `${name}-store`)
     mkdirSync(this.dir)
     this.#env = { DFS_DISCOVERY: 'none', ...(prefix.length === 0 && { NODE_HOST: '127.0.0.1' }), NODE_ID: name, NODE_PORT: String(port), ...env }
-    this.#command = [...prefix, process.execPath, DFS, '--store', this.store]
+    this.#command = [...prefix, process.execPath, program, '--store', this.store]
   }
 
   dfs(...args: string[]): Promise<string> {
@@ -121,7 +121,7 @@ export async function dfsNodes(a: DfsNode, b: DfsNode, joinArgs: string[], clear
   }
 }
 
-export async function syncthingPair(parent: string): Promise<Pair> {
+export async function syncthingPair(parent: string): Promise<Pair & { pids: number[] }> {
   const scratch = mkdtempSync(join(parent, 'syncthing-'))
   const sides = await Promise.all(['a', 'b'].map(async (name) => {
     const home = join(scratch, `${name}-home`)
@@ -158,6 +158,7 @@ ${sides.map((o) => `<device id="${o.id}" name="${o.home.slice(-6, -5)}" compress
   }
   return {
     name: 'syncthing', a: sides[0]!.dir, b: sides[1]!.dir,
+    pids: children.map((c) => syncingProcess(c.pid!)),
     isComplete: async () => true, // a file has its name when it is complete
     peaks: () => children.map((c) => peakOf(syncingProcess(c.pid!))),
     close,

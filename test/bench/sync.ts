@@ -18,6 +18,8 @@ import { bareRate, hyperswarmPair } from './hyperswarm.js'
 import { measureRemoval } from './removal.js'
 import { writeSourceTar } from './source-tree.js'
 import { countFiles, dfsPair, DfsNode, sizeOf, syncthingPair, secondsUntil, type Pair } from './sync-pairs.js'
+import type { Assert } from 'brittle'
+import { releasedDfs } from '../helpers/released.js'
 
 const MIB = 1024 * 1024
 const CASES = ['latency', 'untar', 'big', 'hyperswarm', 'move', 'remote', 'busy', 'join', 'remove'] as const
@@ -32,12 +34,13 @@ const HELP = `npm run bench -- sync [OPTION...]
   --size MIB      the big file (1024)
   --files N       of the drive in the cases join and remove (1000000)
   --dir DIR       where stores and folders are made (${tmpdir()})
+  --release NAME  in the case join, also measure this release, such as 2c43fe2
   --no-syncthing  dfs alone`
 
 const { values } = parseArgs({
   options: {
     rounds: { type: 'string', default: '3' }, cases: { type: 'string' }, size: { type: 'string', default: '1024' }, files: { type: 'string', default: '1000000' },
-    dir: { type: 'string', default: tmpdir() }, 'no-syncthing': { type: 'boolean', default: false }, help: { type: 'boolean', default: false },
+    release: { type: 'string' }, dir: { type: 'string', default: tmpdir() }, 'no-syncthing': { type: 'boolean', default: false }, help: { type: 'boolean', default: false },
   },
 })
 if (values.help) {
@@ -251,12 +254,14 @@ async function busy(load: string): Promise<void> {
   }
 }
 
-async function join1(load: string): Promise<void> {
+async function join1(load: string, release?: string): Promise<void> {
   const scratch = mkdtempSync(join(values.dir, 'dfs-join-'))
+  const teardowns: (() => unknown)[] = []
+  const program = release ? await releasedDfs({ teardown: (end: () => unknown) => void teardowns.push(end) } as Assert, release) : undefined
   const files = Number(values.files)
   const port = await freePort()
-  const a = new DfsNode(scratch, 'a', port)
-  const b = new DfsNode(scratch, 'b', await freePort())
+  const a = new DfsNode(scratch, 'a', port, {}, [], program)
+  const b = new DfsNode(scratch, 'b', await freePort(), {}, [], program)
   try {
     await a.mount()
     for (let made = 0, n = 0; made < files; made += 1000, n++) {
@@ -272,10 +277,11 @@ async function join1(load: string): Promise<void> {
     await secondsUntil(async () => (await b.status()).chunks.owed === 0, 600_000, 50)
     const complete = (performance.now() - start) / 1000
     const groups = readdirSync(b.dir).length
-    report(`joining a drive of ${files} files`, 'dfs', `mounted ${mounted.toFixed(1)} s, complete ${complete.toFixed(1)} s (${groups} folders at the top)`)
+    report(`joining a drive of ${files} files`, release ?? 'dfs', `mounted ${mounted.toFixed(1)} s, complete ${complete.toFixed(1)} s (${groups} folders at the top)`)
   } finally {
     await b.close()
     await a.close()
+    for (const end of teardowns) await end()
     rmSync(scratch, { recursive: true, force: true })
   }
 }
@@ -311,6 +317,7 @@ async function main(): Promise<void> {
       if (cases.includes('busy')) await busy(load)
     }
     if (cases.includes('join')) await join1(load)
+    if (cases.includes('join') && values.release) await join1(load, values.release)
     if (cases.includes('remove')) report(`removing a device, ${values.files} files`, 'dfs', await measureRemoval(values.dir, load, Number(values.files)))
   } finally {
     await Promise.allSettled(pairs.map((p) => p.close()))

@@ -5,7 +5,8 @@ import { join, resolve } from 'node:path'
 import { processesOf } from '../helpers/mount.js'
 import { hasProgram } from '../helpers/programs.js'
 import { compile, must, sleep } from '../helpers/run.js'
-import { DFS_TARGETS, dfsTarget } from './dfs-target.js'
+import { DFS_TARGETS, dfsTarget, untilQuiet } from './dfs-target.js'
+import { syncthingPair } from './sync-pairs.js'
 
 export interface Target {
   name: string
@@ -13,7 +14,7 @@ export interface Target {
   dir: string
   /** The daemon's process id, where it can be profiled. */
   pid?: number
-  /** The processes whose CPU time is reported: the writer's, and then the receiver's. */
+  /** The processes whose CPU time is reported: the one that serves the mount, and then those that sync. */
   daemons?: number[]
   /** Waits until the daemons are no longer busy, so that another target can be measured. */
   catchUp?(): Promise<void>
@@ -31,21 +32,39 @@ export async function openTarget(name: string, parent: string, profileDir?: stri
   if (name === 'ext4' || name === 'plain') return directory(name, parent)
   if (DFS_TARGETS.includes(name)) return dfsTarget(name, parent, profileDir)
   if (name === 'gocryptfs') return gocryptfs(parent)
+  if (name === 'gocryptfs-on') return syncedGocryptfs(parent)
   if (name === 'limit') return limit(parent)
-  throw new Error(`no target '${name}': ext4, ${DFS_TARGETS.join(', ')}, gocryptfs, limit, or NAME=DIR`)
+  throw new Error(`no target '${name}': ext4, ${DFS_TARGETS.join(', ')}, gocryptfs, gocryptfs-on, limit, or NAME=DIR`)
 }
 
 /** Targets of a plain run: gocryptfs where it is installed. */
-export const defaultTargets = (): string[] => ['ext4', ...DFS_TARGETS, ...(hasProgram('gocryptfs') ? ['gocryptfs'] : [])]
+export const defaultTargets = (): string[] => ['ext4', ...DFS_TARGETS, ...(hasProgram('gocryptfs') ? ['gocryptfs', ...(hasProgram('syncthing') ? ['gocryptfs-on'] : [])] : [])]
 
 function directory(name: string, parent: string): Target {
   const dir = mkdtempSync(join(parent, 'dfs-bench-'))
   return { name, dir, close: async () => rmSync(dir, { recursive: true, force: true }) }
 }
 
-async function gocryptfs(parent: string): Promise<Target> {
+/** Syncthing's watcher reports a change after a second, but may hold it back for six while changes keep coming. */
+const WATCHER_MS = 7000
+
+/** gocryptfs, with Syncthing on its encrypted folder and a second Syncthing. */
+async function syncedGocryptfs(parent: string): Promise<Target> {
+  const pair = await syncthingPair(parent)
+  const mount = await gocryptfs(parent, pair.a).catch(async (error: unknown) => {
+    await pair.close()
+    throw error
+  })
+  return {
+    name: 'gocryptfs-on', dir: mount.dir, daemons: [...mount.daemons!, ...pair.pids],
+    catchUp: () => sleep(WATCHER_MS).then(() => untilQuiet(pair.pids)),
+    close: () => mount.close().finally(() => pair.close()),
+  }
+}
+
+async function gocryptfs(parent: string, synced?: string): Promise<Target> {
   const scratch = mkdtempSync(join(parent, 'dfs-bench-'))
-  const [cipher, dir, password] = ['cipher', 'mnt', 'password'].map((n) => join(scratch, n)) as [string, string, string]
+  const [cipher, dir, password] = [join(synced ?? scratch, 'cipher'), join(scratch, 'mnt'), join(scratch, 'password')]
   mkdirSync(cipher)
   mkdirSync(dir)
   writeFileSync(password, 'bench\n')

@@ -35,6 +35,7 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     sqlite: bench('sqlite', 'commits of a database on one of two devices'),
     stalls: bench('stalls', 'the longest stalls of a mount on a large drive'),
     sync: bench('sync', 'syncing two devices, beside Syncthing'),
+    wear: bench('wear', 'what a trickle of small writes costs the disks of two devices'),
   },
   soak: {
     agreement: { file: 'properties/agreement-seeds', about: 'random scripts on three devices, against a plain replay' },

@@ -161,17 +161,19 @@ export class LockTable {
     return all
   }
 
-  #hold(file: File, { ask, ...lock }: Request): void {
-    carve(file, lock)
+  #hold(file: File, request: Request): void {
+    carve(file, request)
+    const lock = withRange(request, request.start, request.end)
     // Merge adjacent ranges, or a program that locks byte by byte would fill the table.
-    const next = file.held.filter(
-      (h) => isSame(h, lock) && h.isWrite === lock.isWrite && (h.end === lock.start || h.start === lock.end),
-    )
-    file.held = file.held.filter((h) => !next.includes(h))
-    lock.start = Math.min(lock.start, ...next.map((h) => h.start))
-    lock.end = Math.max(lock.end, ...next.map((h) => h.end))
+    file.held = file.held.filter((h) => {
+      if (!isSame(h, lock) || h.isWrite !== lock.isWrite) return true
+      if (h.end === request.start) lock.start = h.start
+      else if (h.start === request.end) lock.end = h.end
+      else return true
+      return false
+    })
     file.held.push(lock)
-    this.granted.emit(lock.session, ask)
+    this.granted.emit(lock.session, request.ask)
   }
 
   #grant(file: File): void {
@@ -218,11 +220,17 @@ function excludes(held: Lock, wanted: Lock): boolean {
 
 /** Releases the owner's locks within a range. */
 function carve(file: File, lock: Lock): void {
-  file.held = file.held.flatMap((h) => {
-    if (!isSame(h, lock) || h.end <= lock.start || lock.end <= h.start) return [h]
-    return [
-      { ...h, end: lock.start },
-      { ...h, start: lock.end },
-    ].filter((part) => part.start < part.end)
-  })
+  const left: Lock[] = []
+  for (const h of file.held) {
+    if (!isSame(h, lock) || h.end <= lock.start || lock.end <= h.start) left.push(h)
+    else {
+      if (h.start < lock.start) left.push(withRange(h, h.start, lock.start))
+      if (lock.end < h.end) left.push(withRange(h, lock.end, h.end))
+    }
+  }
+  file.held = left
+}
+
+function withRange({ session, owner, isFlock, isWrite, pid }: Lock, start: number, end: number): Lock {
+  return { session, owner, isFlock, isWrite, start, end, pid }
 }

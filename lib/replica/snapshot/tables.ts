@@ -16,6 +16,7 @@ import { DroppedHashes, SHORT_HASH_BYTES } from '../../log/dropped-hashes.js'
 import { S_IFDIR, S_IFMT } from '../../log/fields.js'
 import { ELSEWHERE } from '../../store/chunk-table.js'
 import type { Database } from '../../store/index/database.js'
+import { ManyRows } from '../../store/index/many-rows.js'
 
 /** Inode flag: never had a name (tree/inode.ts). */
 const NEVER_LINKED = 1
@@ -24,6 +25,9 @@ const ROOT = 1
 const HIDDEN = `(SELECT ino FROM orphan WHERE op = 0)`
 
 interface Table { name: string; columns: string[]; query: string }
+
+/** The short blobs of the large tables, which have no text. They are read as hex, which takes half the time of buffers. */
+const HEX_COLUMNS: Record<string, string[] | undefined> = { dentry: ['key', 'name'], chunk: ['id', 'h'], history: ['key', 'name'] }
 
 /** Of each log, the first entry that is not final: SnapshotSource. */
 const LOG_FROM = `(SELECT f.seq FROM temp.log_from f WHERE f.inc = l.inc)`
@@ -109,10 +113,17 @@ export class SnapshotSource {
   /** All rows, in parts of one table each. */
   *rows(): Generator<{ table: number; rows: Buffer }> {
     const w = new Writer(ROWS_BYTES.value + 65536)
-    for (let table = 0; table < TABLES.length; table++) {
-      if (TABLES[table]!.name === 'dropped_hash' && !this.#withHashes) continue
-      for (const row of this.#sql.prepare(TABLES[table]!.query).raw(true).iterate() as Iterable<unknown[]>) {
-        for (const v of row) putValue(w, v)
+    let hex: string[] | undefined
+    // The arguments of a function cost less than half as much as a row of results.
+    this.#sql.function('put_row', { varargs: true }, (...row: unknown[]) => {
+      for (const v of row) putValue(w, hex && typeof v === 'string' ? Buffer.from(v, 'hex') : v)
+      return null
+    })
+    for (const [table, { name, columns, query }] of TABLES.entries()) {
+      if (name === 'dropped_hash' && !this.#withHashes) continue
+      hex = HEX_COLUMNS[name]
+      const values = columns.map((column, i) => (hex?.includes(column) ? `iif(c${i} IS NULL, NULL, hex(c${i}))` : `c${i}`))
+      for (const _ of this.#sql.prepare(`WITH t(${columns.map((_, i) => `c${i}`).join()}) AS (${query}) SELECT put_row(${values.join()}) FROM t`).pluck().iterate()) {
         if (w.length < ROWS_BYTES.value) continue
         yield { table, rows: w.take() }
         w.reset()
@@ -139,7 +150,7 @@ export class SnapshotSink {
 
   constructor(db: Database) {
     DroppedHashes.createTable(db)
-    this.#insert = TABLES.map((t) => db.sql.prepare(`INSERT OR REPLACE INTO ${t.name}(${t.columns.map((c) => `"${c}"`).join(',')}) VALUES (${t.columns.map(() => '?').join(',')})`))
+    this.#insert = TABLES.map((t) => new ManyRows(db.sql, `INSERT OR REPLACE INTO ${t.name}(${t.columns.map((c) => `"${c}"`).join(',')})`, t.columns.length))
   }
 
   /** Empties the tables: what an earlier attempt has left. */
@@ -161,14 +172,14 @@ export class SnapshotSink {
     const t = TABLES[table]
     if (!t) throw fail('EIO', `the snapshot contains table ${table}, which this version of dfs does not support; upgrade dfs`)
     const r = new Reader(rows)
-    const insert = this.#insert[table]!
+    const all: unknown[] = []
     const values: unknown[] = new Array(t.columns.length)
     while (r.left > 0) {
-      for (let i = 0; i < values.length; i++) values[i] = getValue(r)
+      for (let i = 0; i < values.length; i++) all.push(values[i] = getValue(r))
       if (t.name === 'chunk' && (values[4] !== ELSEWHERE || values[5] !== 0)) throw fail('EIO', 'invalid snapshot: it contains local chunk locations')
       if (t.name === 'meta' && scopeOf(String(values[0])) !== 'drive') throw fail('EIO', 'invalid snapshot: it contains a device-local setting')
-      insert.run(...values)
     }
+    this.#insert[table]!.insert(all)
   }
 }
 

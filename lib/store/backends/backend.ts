@@ -36,6 +36,8 @@ export interface Backend {
   putBytes?(name: string, bytes: Buffer, signal: AbortSignal, pace?: Pace): Promise<void>
   /** Reads exactly `length` bytes at `offset`. Rejects with 'missing' if the object does not exist or is too short. */
   read(name: string, offset: number, length: number, signal: AbortSignal): Promise<Buffer>
+  /** For the built-in back ends: takes back a result of `read` that is no longer used. */
+  recycle?(bytes: Buffer): void
   /** All objects whose names begin with `prefix`, in any order. The list may not reflect very recent changes. */
   list(prefix: string, signal: AbortSignal): AsyncIterable<StoredObject>
   /** Succeeds even if the object does not exist. */

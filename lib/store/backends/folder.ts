@@ -9,6 +9,7 @@ import { randomBytes } from 'node:crypto'
 import { fileURLToPath } from 'node:url'
 import { systemTimers } from '../../clock.js'
 import { codeOf } from '../../errors.js'
+import { freeNow } from '../../util/free-now.js'
 import { BackendError, type Backend, type BackendModule, type Fault, type Pace, type StoredObject } from './backend.js'
 import { pacedStreamOf, type Body } from './body.js'
 import { MARKER, type FileKind, type FolderCalls } from './confined-folder.js'
@@ -21,6 +22,8 @@ const STEP_BYTES = 256 << 10
 /** Syncs become rarer while they take less than the first share of the timeout, and more frequent above the second. */
 const FAST_SHARE = 1 / 16
 const SLOW_SHARE = 1 / 3
+/** Reads of a whole pack reuse their memory, because fresh pages cost more than the copy. */
+const REUSED = { fromBytes: 12 << 20, bytes: 17 << 20, count: 2 }
 
 export class FolderBackend implements Backend {
   readonly usesPace = true
@@ -31,6 +34,9 @@ export class FolderBackend implements Backend {
   readonly #leftovers = new Set<string>()
   /** Bytes to write between syncs. A single sync of a whole object on a slow link would look like a hang. */
   #syncBytes = STEP_BYTES
+  readonly #spare: Buffer[] = []
+  /** The whole buffers behind the results of `read`. */
+  readonly #lent = new WeakMap<Buffer, Buffer>()
 
   /** `isMarked`: whether the marker file is required. */
   constructor(dir: string, { isMarked = true } = {}) {
@@ -125,7 +131,7 @@ export class FolderBackend implements Backend {
         await fs.close(handle)
         throw tooShort()
       }
-      const out = Buffer.allocUnsafeSlow(length)
+      const out = this.#allocate(length)
       let next = 0
       const lane = async (): Promise<void> => {
         while (next < length) {
@@ -144,6 +150,20 @@ export class FolderBackend implements Backend {
       for (const ended of lanes) if (ended.status === 'rejected') throw ended.reason
       return out
     })
+  }
+
+  #allocate(length: number): Buffer {
+    if (length < REUSED.fromBytes || length > REUSED.bytes) return Buffer.allocUnsafeSlow(length)
+    const whole = this.#spare.pop() ?? Buffer.allocUnsafeSlow(REUSED.bytes)
+    const part = whole.subarray(0, length)
+    this.#lent.set(part, whole)
+    return part
+  }
+
+  recycle(bytes: Buffer): void {
+    const whole = this.#lent.get(bytes)
+    if (this.#lent.delete(bytes) && this.#spare.length < REUSED.count) this.#spare.push(whole!)
+    else freeNow(whole ?? bytes)
   }
 
   async *list(prefix: string, signal?: AbortSignal): AsyncGenerator<StoredObject> {
@@ -196,6 +216,7 @@ export class FolderBackend implements Backend {
   /** Waits for the aborted requests, whose callers may still need the store. */
   async close(): Promise<void> {
     await Promise.allSettled(this.#running)
+    this.#spare.splice(0).forEach(freeNow)
   }
 
   /** Runs `work` if the folder is mounted. */

@@ -7,6 +7,7 @@ import type { Timers } from '../../clock.js'
 import type { Files } from '../../file/files.js'
 import type { ReadEngine } from '../../file/read.js'
 import type { AppliedLog } from '../../log/log.js'
+import type { LockOp } from '../../log/ops.js'
 import { LockTable, type Lock } from '../../order/quorum/lock-table.js'
 import type { Replica } from '../../replica/replica.js'
 import { isSqliteLock, isWalDatabase, SQLITE_HEADER_BYTES } from '../../tree/companions.js'
@@ -293,7 +294,7 @@ export class DeviceLocks {
     this.#asks.set(ask, () => {
       isGranted = true
     })
-    const op = { type: 'lock', ...request, mode, waits, ask } as const
+    const op = opOf(request, mode, waits, ask)
     const result = this.#table.apply(session, op)
     this.#asks.delete(ask)
     const view = this.#locked.get(ino) ?? this.#viewOf(request)
@@ -331,7 +332,7 @@ export class DeviceLocks {
   }
 
   #unlock(session: number, request: LockRequest): '' {
-    this.#table.apply(session, { type: 'lock', ...request, mode: 'none', waits: false, ask: 0 })
+    this.#table.apply(session, opOf(request, 'none'))
     this.#changed(request.ino)
     return ''
   }
@@ -403,6 +404,16 @@ export class DeviceLocks {
       return inc >= 0 && log.head(inc).seq >= Math.min(seq, fencing.cap(inc))
     })
   }
+}
+
+/** Spreading the request would take several times as long. */
+function opOf(
+  { ino, owner, isFlock, start, end, pid }: LockRequest,
+  mode: LockOp['mode'],
+  waits = false,
+  ask = 0,
+): LockOp {
+  return { type: 'lock', ino, owner, isFlock, start, end, pid, mode, waits, ask }
 }
 
 function idOf({ tree }: Replica, inode: Inode): string {

@@ -45,6 +45,7 @@ export interface ViewTreeHost {
 
 export class ViewTree {
   readonly nodes = new NodeNumbers()
+  readonly #keys = new WeakMap<Place, { dir: number; keys: Partial<Record<Suffix, Buffer>> }>()
   readonly #host: ViewTreeHost
   readonly #engine: CausalEngine
 
@@ -54,12 +55,19 @@ export class ViewTree {
   }
 
   /** Returns the regular file with this name in the tree, if there is one. */
-  fileAt({ dir, name }: Place, suffix: Suffix = ''): Inode | undefined {
+  fileAt(place: Place, suffix: Suffix = ''): Inode | undefined {
     const { tree } = this.#host.replica
-    const parent = tree.get(dir)
-    const ino = parent ? tree.lookup(parent, withSuffix(name, suffix)) : 0
+    const parent = tree.get(place.dir)
+    const ino = parent ? tree.rows.dentry(parent.ino, this.#keyOf(parent.ino, place, suffix)) : 0
     const inode = ino === 0 ? undefined : tree.get(ino)
     return inode?.isFile ? inode : undefined
+  }
+
+  /** Every lock of a database looks up the same few names, and hashing them would be most of its cost. */
+  #keyOf(dir: number, place: Place, suffix: Suffix): Buffer {
+    let known = this.#keys.get(place)
+    if (known?.dir !== dir) this.#keys.set(place, (known = { dir, keys: {} }))
+    return (known.keys[suffix] ??= Buffer.from(this.#host.replica.tree.keyOf(dir, withSuffix(place.name, suffix))!))
   }
 
   /** Returns one of the names of an inode. */
