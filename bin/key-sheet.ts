@@ -25,7 +25,8 @@ const KINDS: Record<KeyKind, { title: string; use: string; warning: string }> = 
   dfs join -                  if another device or a storage device is online
   dfs join - --from TARGET    to restore a backup from a folder or from S3
 Then run: dfs mount ~/drive
-The key alone contains no files. You also need a device or a backup.`,
+The key alone contains no files. You also need a device or a backup.
+Keep a copy of dfs-extract.py from the manual: it reads a backup without dfs.`,
     warning: 'Anyone with this sheet can read and change everything in the drive.',
   },
   'read-only': {

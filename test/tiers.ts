@@ -50,15 +50,12 @@ const OTHER_TIER = new Set([
 
 /**
  * The CPU time that a tier may take, by times.json. The runner keeps two cores 85% busy, so the budget of the full tier
- * amounts to 45 minutes.
+ * amounts to about 45 minutes.
  */
-export const BUDGET_SECONDS = { core: 14 * 60, full: 76 * 60 }
+export const BUDGET_SECONDS = { core: 14 * 60, full: 77 * 60 }
 
-/** Slow tests of the browser, of NAT routers and of aging. The full tier has shorter tests of each. */
-export const LONG = new Set([
-  ...within('gateway', 'page-changes page-manage page-photos'),
-  ...within('network', 'internet months'),
-])
+/** Slow tests of the browser and of NAT routers. The full tier has shorter tests of each. */
+export const LONG = new Set([...within('gateway', 'page-changes page-manage page-photos'), 'network/internet'])
 
 /** The system tests of the core, chosen by risk to data, plus a short test of each outside program and protocol. */
 export const CORE = new Set([

@@ -45,16 +45,17 @@ Examples:
       const kind = options.readOnly ? 'read-only' : options.storage ? 'storage' : 'full'
       const drive = await context.drive()
       if (!makeOutputPrivate()) context.notice('other users may be able to read the file with the key, and its permissions cannot be changed; keep it where only you can reach it')
+      const key = await drive.key(kind)
+      const isNew = (await import('../../lib/keys/capability.js')).parseKey(key).ticket !== undefined
+      if (isNew && kind !== 'storage' && process.stderr.isTTY && !context.quiet) context.notice('this new key opens a backup only after its next run; keep your previous key until then')
       if (options.print) {
         const { formatKeySheet } = await import('../key-sheet.js')
         const { name: driveName, drive: driveId } = await drive.status()
-        return writeLine(formatKeySheet({ key: await drive.key(kind), kind, driveName, driveId, date: new Date() }))
+        return writeLine(formatKeySheet({ key, kind, driveName, driveId, date: new Date() }))
       }
-      const key = await drive.key(kind)
       if (options.json) return writeJson({ kind, key })
       await writeLine(key)
       if (!process.stdout.isTTY || context.quiet) return
-      const isNew = (await import('../../lib/keys/capability.js')).parseKey(key).ticket !== undefined
       process.stderr.write(`${MEANING[kind]}${isNew ? ' It is a new key; dfs devices --keys lists all that are valid.' : ''}\n`)
     }))
 }

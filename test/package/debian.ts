@@ -171,6 +171,7 @@ await step('the man pages, the completions and the second driver work', async (t
   t.ok((await system.must(USER, `fish -c 'complete -C "dfs unm"'`)).startsWith('unmount'))
   const dfs = 'dfs --store /srv/fstab'
   await system.must('root', `${dfs} mount --driver fuse-native /mnt/fstab; grep line /mnt/fstab/log; ${dfs} stop`)
+  await system.must(USER, 'test -s /usr/share/doc/dfs/docs/examples/dfs-extract.py')
   const licenses = await system.must(USER, 'cat /usr/share/doc/dfs/copyright')
   for (const text of ['Node.js is licensed', '\nbetter-sqlite3 ', '\npreact ', 'libsodium'])
     t.ok(licenses.includes(text), text)
