@@ -103,6 +103,9 @@ export class SealedReplica {
     })
     this.inbox.entryKept.on((bytes) => { this.#sinceBytes += bytes })
     this.side = new KeptSide(p.db, log, () => this.#head?.logs.some((l) => l.seq > this.removedLogs.endOf(l)) ?? false)
+    const reviewRemovals = () => { if (this.side.reviewRemovals((inc) => this.removedLogs.endAt(inc) < Infinity)) journal.touched() }
+    reviewRemovals()
+    p.membership.changed.on(reviewRemovals)
     const signed = this.#snapshots.head
     if (signed) this.#head = readHead(signed, p.driveId)
     this.#sinceBytes = this.#bytesSince()

@@ -13,6 +13,7 @@ export class KeptSide {
   readonly #log: Log
   readonly #hasRejected: () => boolean
   #view: DeviceView | undefined
+  #removedLogs: number[] = []
 
   /** `hasRejected`: the snapshot includes changes of a removed device that do not count. Nobody may resync from it then. */
   constructor(db: Database, log: Log, hasRejected: () => boolean) {
@@ -33,6 +34,18 @@ export class KeptSide {
     if (view) writeView(w, view)
     this.#db.setMeta('snapshot_view', w.take())
     this.#view = view
+  }
+
+  /**
+   * Call it at the start, and when the members have changed. If a removal was overruled, the snapshot may end a log only
+   * because of it, and its device must not resync for that. Returns true if the index has changed.
+   */
+  reviewRemovals(isRemoved: (inc: number) => boolean): boolean {
+    const log = this.#log
+    const isOverruled = this.#removedLogs.some((inc) => !isRemoved(inc) && has(this.#view, log.incarnationId(inc)))
+    this.#removedLogs = [...log.heads().keys()].filter(isRemoved)
+    if (isOverruled) this.set(undefined)
+    return isOverruled
   }
 
   /** Whether a full device knows of an ended log that the snapshot does not show. */
