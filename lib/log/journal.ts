@@ -315,7 +315,7 @@ export class Journal {
     this.#commitPatiently()
   }
 
-  /** The changes that may wait are committed as soon as any other. */
+  /** Ends the longer delay for trickles and bookkeeping, and schedules an ordinary commit. */
   hurry(): void { if (this.#patientTimer.isSet) this.#change() }
 
   #commitPatiently(): void {

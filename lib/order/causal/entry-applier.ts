@@ -182,7 +182,7 @@ export class EntryApplier {
           recordsOf: (e) => this.#kept.recordsOf(e),
         })
       : undefined
-    if (changed) for (const [e, records] of changed) this.#kept.mend(e, records)
+    if (changed) for (const [e, records] of changed) this.#kept.setRecords(e, records)
     else {
       this.#takeBack(was.slice(from))
       this.#applyWhole(tail.slice(from), NO_NEWS)
@@ -221,7 +221,7 @@ export class EntryApplier {
         ? { records: [], footprints: [] }
         : { records: this.#kept.recordsOf(e), footprints: this.#kept.footprintsOf(e)! }
       // The rework corrects the records of this entry's later ops, and must get this very array.
-      this.#kept.mend(e, applied.records)
+      this.#kept.setRecords(e, applied.records)
       const { ops, context, position } = this.#begin(e, fresh, applied)
       const first = rework.spotOf(e)
       for (const [i, op] of ops.entries()) {

@@ -26,7 +26,7 @@ export class PlacedRecords {
   readonly #held = new Map<PlacedEntry, Partial<Held>>()
   #heldOps = 0
   /** Changed undo records that `flush` has not yet written to the tables. */
-  readonly #mended = new Map<PlacedEntry, UndoRecord[]>()
+  readonly #unwritten = new Map<PlacedEntry, UndoRecord[]>()
 
   constructor(placed: UnstableEntries, ops: (inc: number, seq: number) => Op[]) {
     this.#placed = placed
@@ -34,7 +34,7 @@ export class PlacedRecords {
   }
 
   recordsOf(e: PlacedEntry): UndoRecord[] {
-    return this.#mended.get(e) ?? (this.#hold(e).records ??= decodeUndo(this.#placed.undo(e)))
+    return this.#unwritten.get(e) ?? (this.#hold(e).records ??= decodeUndo(this.#placed.undo(e)))
   }
 
   contextOf(e: PlacedEntry): Vector {
@@ -60,7 +60,7 @@ export class PlacedRecords {
     w.fixed(encodeVector(held.context))
     writeFootprints(w, footprints)
     this.#placed.put(e, w.take(), encodeUndo(held.records))
-    this.#mended.delete(e)
+    this.#unwritten.delete(e)
     this.letGo(e)
     Object.assign(this.#hold(e), held)
   }
@@ -79,14 +79,14 @@ export class PlacedRecords {
   }
 
   /** Replaces the entry's undo records. */
-  mend(e: PlacedEntry, records: UndoRecord[]): void {
-    this.#mended.set(e, records)
+  setRecords(e: PlacedEntry, records: UndoRecord[]): void {
+    this.#unwritten.set(e, records)
     this.#hold(e).records = records
   }
 
   flush(): void {
-    for (const [e, records] of this.#mended) this.#placed.setUndo(e, encodeUndo(records))
-    this.#mended.clear()
+    for (const [e, records] of this.#unwritten) this.#placed.setUndo(e, encodeUndo(records))
+    this.#unwritten.clear()
   }
 
   letGo(e: PlacedEntry): void {

@@ -109,7 +109,7 @@ export class Rework {
       const entry = this.#entryAt(next)
       const records = kept.recordsOf(entry)
       timesImage(records[next % SPOTS], dir).old = this.#timesOf(dir)
-      kept.mend(entry, records)
+      kept.setRecords(entry, records)
       if (setsTimes(this.#footprintAt(next), dir)) return rows.setStamp(rows.get(dir)!, latest)
     }
   }
