@@ -170,8 +170,11 @@ test('a repair gives all devices one tree, and both versions survive', async (t)
   const [command, id] = /fsck --accept-repair (\w+)/.exec(comparisons!.find(({ reason }) => reason)!.reason!)!
   t.ok((await bert.dfs(['status'])).stdout.replace(/\s+/g, ' ').includes(command))
   t.is((await bert.dfs(['fsck', '--accept-repair', id])).code, 0)
+  // The command returns before the resync begins. Until then, the devices have the same entries and different trees.
+  const saved = await until('the repair has happened', () =>
+    readdirSync(cleo.dir).find((name) => name.startsWith('recovered (conflict, bert')),
+  )
   await sameTree(anna, bert, cleo)
-  const [saved] = readdirSync(cleo.dir).filter((name) => name.startsWith('recovered (conflict, bert'))
   const contents = (dir: string) =>
     readdirSync(dir, { recursive: true, encoding: 'utf8' })
       .filter((path) => statSync(join(dir, path)).isFile())
