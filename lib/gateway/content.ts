@@ -61,9 +61,10 @@ export function contentHeaders(name: Buffer): Record<string, string> {
   }
 }
 
-/** The ETag changes with the content, because every change updates ctime. */
-export function etagOf({ ino, size, ctimeMs }: Stats): string {
-  return `"${ino.toString(36)}-${size.toString(36)}-${Math.round(ctimeMs * 1e3).toString(36)}"`
+/** Every change updates ctime, except for a write that a merge puts before a later rename or chmod. That changes mtime. */
+export function etagOf({ ino, size, ctimeMs, mtimeMs }: Stats): string {
+  const times = [...new Set([ctimeMs, mtimeMs])].map((timeMs) => Math.round(timeMs * 1e3))
+  return `"${[ino, size, ...times].map((part) => part.toString(36)).join('-')}"`
 }
 
 const FIRST_DATE_MS = Date.parse('0001-01-01T00:00:00Z')

@@ -4,6 +4,7 @@ import { fail } from '../errors.js'
 import type { Files } from '../file/files.js'
 import { inodeBelow, isInGitDirectory } from '../git/directories.js'
 import { permissionsOf } from '../tree/inode-permissions.js'
+import { isUnchanged, markContent } from '../tree/content-mark.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { letsOwnerIn, modeForBoth } from '../tree/permissions.js'
 import { blake3 } from '../util/blake3.js'
@@ -113,11 +114,11 @@ function textOf(bytes: Buffer, path: Path, limitBytes: number): string {
 
 /** Returns a test of whether the path still has the same content, and no program is about to change it. */
 function watch(host: MergeHost, path: Buffer): () => boolean {
-  const { ino, version, size } = inodeAt(host, path)!
+  const mark = markContent(inodeAt(host, path)!)
   return () => {
     const now = inodeAt(host, path)
     return (
-      now?.ino === ino && now.version === version && now.size === size && !now.pending && !host.files.find(ino)?.writers
+      now !== undefined && isUnchanged(mark, now) && !now.pending && !host.files.find(now.ino)?.writers
     )
   }
 }

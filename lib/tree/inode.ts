@@ -71,6 +71,8 @@ export class Inode {
   unflushed: { readonly bytes: number } | null = null
   /** Set while attributes wait for their place. */
   decided: Decided | null = null
+  /** Counts the appends that were applied to content which their device had not seen. See ContentMark. */
+  looseAppends = 0
   /** The row differs from the database. */
   dirty = false
   /** Held by open files, dirty data, a walk: not to be evicted. */

@@ -475,6 +475,7 @@ export class Tree {
     // Other devices get a file that had no name as if it was written in one piece.
     if (!this.shared || op.size === 0 || inode.flags & NEVER_LINKED) return
     inode.flags |= WAS_APPENDED_TO
+    if (isLoose) inode.looseAppends++
     this.rows.appended.set(inode.ino, opId, { off, len: op.size, root: (op.rules ? undefined : this.rows.appended.root(inode.ino)) ?? inode.version, isLoose })
   }
 

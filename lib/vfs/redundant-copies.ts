@@ -12,6 +12,7 @@ import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
+import { isUnchanged, markContent } from '../tree/content-mark.js'
 import { authorOf, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { isCopyNumber } from '../tree/merge/numbers.js'
 import { rootOf, sizeOf, slice } from '../tree/seen-file.js'
@@ -131,14 +132,14 @@ export class RedundantCopies {
       files,
       replica: { tree, engine },
     } = this.#host
-    const { ino, version, size } = inode
+    const { ino } = inode
+    const mark = markContent(inode)
     return () =>
       !this.#isOver &&
       !engine.isHeld &&
       tree.get(ino) === inode &&
       inode.nlink === 1 &&
-      inode.version === version &&
-      inode.size === size &&
+      isUnchanged(mark) &&
       !inode.pending &&
       !files.find(ino)?.writers
   }

@@ -1,5 +1,6 @@
 /** A file does not change under a program that has it locked or open for writing. Uses real mounts and programs. */
 import test from 'brittle'
+import { etagOf } from '../../lib/gateway/content.js'
 import { add, checkStores, create, databases, MODES, texts, WHO } from '../helpers/databases.js'
 import { MountedDevices, Program, type MountedDevice } from '../helpers/mounted-devices.js'
 import { need } from '../helpers/programs.js'
@@ -357,4 +358,23 @@ test('a mount shows an earlier edit that leaves the size, the times and the last
   t.is(await b.sh('echo more >>f; sync f; cat f'), 'base\nmore')
   await devices.meet()
   t.is(await b.sh('cat f'), 'EDIT\nmore')
+})
+
+test('locks and ETags notice a change that is merged in before the last one', async (t) => {
+  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const [a, b] = devices.all
+  const onB = await b.shell()
+  await a.sh('echo base | tee edited appended tagged')
+  await devices.part()
+  await a.sh('echo EDIT | tee edited tagged >>appended; sync edited appended tagged')
+  await a.drive.journal.settle()
+  await onB.ask('echo more | tee -a edited appended; sync edited appended; chmod 600 tagged')
+  await onB.ask('exec 5<edited 6<appended; flock 5; flock 6')
+  const etag = etagOf(await b.drive.stat('/tagged'))
+  await devices.meet()
+  t.not(etagOf(await b.drive.stat('/tagged')), etag)
+  t.is(await b.sh('cat edited appended'), 'base\nmore\nbase\nmore')
+  await onB.ask('echo mine | tee edited appended; exec 5<&- 6<&-')
+  t.alike(await texts(t, devices, 'edited'), ['mine', 'EDIT\nmore'])
+  t.alike(await texts(t, devices, 'appended'), ['mine', 'base\nEDIT\nmore'])
 })

@@ -17,6 +17,7 @@ import type { Op } from '../../log/ops.js'
 import type { Replica } from '../../replica/replica.js'
 import { COMPANIONS, JOURNALS, SHARED_MEMORY, withSuffix, type Suffix } from '../../tree/companions.js'
 import { isConflictName } from '../../tree/conflict-name.js'
+import { isUnchanged } from '../../tree/content-mark.js'
 import { NEVER_LINKED, ROOT_INO, type Inode } from '../../tree/inode.js'
 import type { Posix } from '../posix.js'
 import type { Place, Snapshot, ViewTree } from './view-tree.js'
@@ -24,7 +25,7 @@ import type { Place, Snapshot, ViewTree } from './view-tree.js'
 /** A private inode. `of` is its original. A companion that was created while the view was frozen has none. */
 export interface Clone {
   inode: Inode
-  of?: Pick<Snapshot, 'inode' | 'version' | 'size' | 'isOwn'>
+  of?: Omit<Snapshot, 'mtime' | 'extents'>
 }
 
 export type Members<T> = Map<Suffix, T>
@@ -148,10 +149,10 @@ export class FileView {
   /** Moves programs to clones of these snapshots. If the main file is among them, the view is frozen. */
   freeze(snapshots: Members<Snapshot>): void {
     for (const [suffix, snapshot] of snapshots) {
-      const { inode, version, size, isOwn } = snapshot
+      const { inode, version, size, looseAppends, isOwn } = snapshot
       const clone = this.#tree.clone(snapshot)
       this.#tree.move(inode, clone)
-      this.setClone(suffix, { inode: clone, of: { inode, version, size, isOwn } })
+      this.setClone(suffix, { inode: clone, of: { inode, version, size, looseAppends, isOwn } })
     }
     this.tellNames()
   }
@@ -257,7 +258,7 @@ export class FileView {
   #removeSuperseded({ of }: Clone, except?: Inode): void {
     if (!of?.isOwn) return
     for (const copy of this.#tree.copiesOf(of)) this.#tree.remove(copy)
-    if (of.inode !== except && of.inode.version === of.version) this.#tree.remove(of.inode)
+    if (of.inode !== except && isUnchanged(of)) this.#tree.remove(of.inode)
   }
 
   /** Moves programs to a clone of the shared memory, and removes any conflict copy of it. */

@@ -14,6 +14,7 @@ import type { Arrived } from '../../order/engine.js'
 import type { ChangeSet } from '../../tree/changes.js'
 import { JOURNALS, SHARED_MEMORY, splitSuffix, type Suffix } from '../../tree/companions.js'
 import { isConflictName, plainName } from '../../tree/conflict-name.js'
+import { isUnchanged } from '../../tree/content-mark.js'
 import { NEVER_LINKED, type Inode } from '../../tree/inode.js'
 import type { Outcome } from '../../tree/tree.js'
 import type { Posix } from '../posix.js'
@@ -449,7 +450,7 @@ export class FileViews {
     const clone = view.clones.get(suffix)
     if (suffix === '' || !clone) return false
     const { of } = clone
-    const isInTree = of?.isOwn && of.inode.nlink > 0 && of.inode.version === of.version && of.inode.size > 0
+    const isInTree = of?.isOwn && of.inode.nlink > 0 && isUnchanged(of) && of.inode.size > 0
     if (isInTree && suffix !== SHARED_MEMORY) return false
     view.setClone(suffix, undefined)
     this.#update(view)

@@ -1,5 +1,6 @@
 /** Keeps one view consistent while a slice of other devices' entries is merged. */
 import { JOURNALS, SHARED_MEMORY, type Suffix } from '../../tree/companions.js'
+import { isUnchanged } from '../../tree/content-mark.js'
 import { WAS_APPENDED_TO, type Inode } from '../../tree/inode.js'
 import type { FileView, Members } from './file-view.js'
 import { repaired, type PairingHost } from './journal-pairing.js'
@@ -54,7 +55,7 @@ export function guard(
 
   return () => {
     const was = before.get('')!
-    const isChanged = main.version !== was.version && (mayFreeze ? tree.hasChanged(was) : true)
+    const isChanged = mayFreeze ? tree.hasChanged(was) : !isUnchanged(was)
     // Appends that were merged with this version have not replaced it.
     const isReplaced = isChanged && ((isRaced && !isLog) || tree.copiesOf(was).length > 0)
     if (!isChanged && view.hasCompanions) view.follow(before)

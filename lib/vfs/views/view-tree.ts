@@ -9,6 +9,7 @@ import type { Replica } from '../../replica/replica.js'
 import { cloneUnlinked } from '../../tree/clone.js'
 import { withSuffix, type Suffix } from '../../tree/companions.js'
 import { conflictName } from '../../tree/conflict-name.js'
+import { isUnchanged, markContent, type ContentMark } from '../../tree/content-mark.js'
 import { authorOf, S_IFREG, type Inode } from '../../tree/inode.js'
 import type { Extent } from '../../tree/rows.js'
 import { sizeOf, slice } from '../../tree/seen-file.js'
@@ -26,11 +27,8 @@ export interface Place {
  * The state of an inode at one moment. Use it before later entries become final, because only undo records keep its
  * chunks. If `extents` is missing, they are looked up on demand.
  */
-export interface Snapshot {
-  inode: Inode
-  version: number
+export interface Snapshot extends ContentMark {
   isOwn: boolean
-  size: number
   mtime: Time
   extents?: Extent[] | undefined
 }
@@ -105,13 +103,11 @@ export class ViewTree {
   /** The content that the tree has, without unflushed writes. */
   snapshot(inode: Inode, withExtents = false): Snapshot {
     this.#host.files.appends?.submit()
-    const { size, mtime, mtimeNs } = inode.pending ?? inode
+    const { mtime, mtimeNs } = inode.stored
     const extents = withExtents ? this.#host.replica.tree.rows.allExtents(inode.ino) : undefined
     return {
-      inode,
-      version: inode.version,
+      ...markContent(inode),
       isOwn: this.isOwn(inode),
-      size,
       mtime: { sec: mtime, nsec: mtimeNs },
       extents,
     }
@@ -119,8 +115,8 @@ export class ViewTree {
 
   /** Whether the inode of a snapshot has other content now. */
   hasChanged(snapshot: Snapshot): boolean {
-    const { inode, version, size } = snapshot
-    if (inode.version === version) return false
+    const { inode, size } = snapshot
+    if (isUnchanged(snapshot)) return false
     const [extents, now] = [this.#extentsOf(snapshot), this.#host.replica.tree.rows.allExtents(inode.ino)]
     const isSame = (a: Extent, b: Extent) =>
       a.off === b.off && a.len === b.len && a.chunk === b.chunk && a.coff === b.coff
@@ -239,7 +235,7 @@ export class ViewTree {
    * The conflict copies that a merge has made of the content in a snapshot. The version alone does not identify it: two logs
    * can end with the same append, and have different lines before it.
    */
-  copiesOf({ inode, version, size }: Pick<Snapshot, 'inode' | 'version' | 'size'>): Inode[] {
+  copiesOf({ inode, version, size }: ContentMark): Inode[] {
     const { tree } = this.#host.replica
     const copies = [...(tree.rows.conflictsOf(inode.ino) ?? [])].flatMap((ino) => tree.get(ino) ?? [])
     return copies.filter((copy) => copy.version === version && version !== 0 && copy.nlink > 0 && sizeOf(copy) === size)
