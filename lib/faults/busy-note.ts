@@ -17,6 +17,8 @@ export const daemonIsBusy = new Signal<[title: string]>()
 /** For the daemon. */
 export function keepBusyNote(store: string): void {
   let count = 0
+  // The disk may be full by the time that the note is needed.
+  writeNote(join(store, BUSY_NOTE), '', NOTE_BYTES)
   activity.lasting.on((task) => writeNote(join(store, BUSY_NOTE), `${task} ${++count}`, NOTE_BYTES))
 }
 

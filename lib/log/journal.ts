@@ -74,6 +74,8 @@ export interface JournalParts extends OpBatchParts {
   room: CommitRoom
   /** Whether other devices may have entries of this device's log that it has lost. */
   mayBeBehind(): boolean
+  /** Whether small continuous writes may wait for a common commit. By default they may. */
+  batchesWrites?: () => boolean
 }
 
 export type { EntryPlace }
@@ -98,7 +100,7 @@ export class Journal {
   #maySplit = false
   readonly #timer: Alarm
   readonly #patientTimer: Alarm
-  readonly #trickles = new Trickles()
+  readonly #trickles: Trickles
   /** Invariant: a timer for `end` is set while it has files. */
   readonly #deferred = new Set<number>()
   #stopped: Error | null = null
@@ -155,6 +157,7 @@ export class Journal {
     this.#timers = o.timers
     this.#timer = new Alarm(o.timers)
     this.#patientTimer = new Alarm(o.timers)
+    this.#trickles = new Trickles(o.batchesWrites)
     this.#incarnation = o.incarnation
     this.#size = new CommitSize(o.db)
     this.#spare = new SpareNumbers(o.clock, (ino) => o.rows.get?.(ino) !== undefined)

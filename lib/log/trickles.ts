@@ -15,6 +15,8 @@ const MAX_FILES = 256
 export class Trickles {
   readonly #files = new BoundedMap<number, { sinceMs: number; lastMs: number }>(MAX_FILES)
 
+  constructor(private readonly isOn: () => boolean = () => true) {}
+
   /** Call it for each new op. Returns whether the op may wait. Saving a whole file is never part of a trickle. */
   note(op: Op, nowMs: number): boolean {
     if (op.type !== 'content' || op.cut === 0) return false
@@ -31,6 +33,7 @@ export class Trickles {
 
   has(ino: number, nowMs: number): boolean {
     const file = this.#files.get(ino)
-    return file !== undefined && nowMs - file.lastMs < MAX_GAP_MS && nowMs - file.sinceMs >= TRICKLE_AFTER_MS.value
+    if (!file || nowMs - file.lastMs >= MAX_GAP_MS) return false
+    return nowMs - file.sinceMs >= TRICKLE_AFTER_MS.value && this.isOn()
   }
 }

@@ -160,6 +160,7 @@ export class Replica {
     const journal = this.journal = new Journal({
       db, rows, log: this.log, sealer, clock: p.clock, timers: p.timers, drive: keys.driveId, incarnation: db.getMeta('incarnation') as number,
       room: p.space, context: () => this.engine.ownLog?.context() ?? [], mayBeBehind: () => this.engine.isShared && this.engine.ownLog !== undefined,
+      batchesWrites: () => settings.get('batch-writes') !== 'off',
     })
     this.history = new History({ db, chunks: p.chunks, rows, settings, nowMs: () => p.clock.nowMs(), touched: () => journal.touched(), gone })
     this.engine = p.makeEngine({

@@ -133,6 +133,14 @@ export const SETTINGS = {
       return text
     },
   },
+  'batch-writes': {
+    about: 'whether a file that keeps changing in small steps is sent only every three seconds, to spare the disks: "on" or "off"',
+    default: 'on',
+    normal: (text) => {
+      if (text !== 'on' && text !== 'off') throw fail('USAGE', `batch-writes expects "on" or "off", not "${text}"`)
+      return text
+    },
+  },
   git: {
     about: 'whether dfs turns conflicts in git repositories into branches, and keeps tracked files out of local folders: "on" or "off"',
     default: 'on',

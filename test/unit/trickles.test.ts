@@ -35,7 +35,7 @@ async function tricklingLog(t: Assert) {
   }
   const sent = () =>
     seq() > before ? d.replica.log.ops(d.journal.incarnation, before + 1).map(({ type }) => type) : []
-  return { d, sent }
+  return { d, sent, log }
 }
 
 test('the lines of a trickle become one op, even if other commits come between', async (t) => {
@@ -53,6 +53,12 @@ test('another change takes a trickle along', async (t) => {
   make(d, 'done')
   await until('the file is committed', () => sent().length > 0)
   t.alike(sent().sort(), ['content', 'create'])
+})
+
+test('nothing waits if batch-writes is off', async (t) => {
+  const { d, log } = await tricklingLog(t)
+  d.settings.set('batch-writes', 'off')
+  t.absent(d.files.flushLater(d.files.find(log.ino)!))
 })
 
 test('a trickle is sent at once if another device waits for it', async (t) => {
