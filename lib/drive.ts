@@ -46,7 +46,7 @@ import { text } from './vfs/path-api.js'
 import { issueKey, keyIdentifier } from './membership/member-keys.js'
 import { rejoinDevices } from './backup/rejoin.js'
 import { recoverFiles } from './join/recover-files.js'
-import { planRemoval, removeDevice } from './invite/removals.js'
+import { planRemoval, removeDevice } from './removal/removals.js'
 import type { MemberName, RecoveredFiles, RemovalPlan, RemoveOptions } from './api/members.js'
 import type { MountedOn } from './status/stray-files.js'
 

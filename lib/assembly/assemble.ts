@@ -1,6 +1,6 @@
 /** Builds a device that can read its drive, from the lowest layer to the highest (docs/internals/architecture.md). */
-import { servicesOf } from '../order/services/services-of.js'
-import type { OrderOptions, OrderServices } from '../order/services/order-services.js'
+import { servicesOf } from '../order-services/services-of.js'
+import type { OrderOptions, OrderServices } from '../order-services/order-services.js'
 import { Alarm } from '../util/alarm.js'
 import { openContent, recover, type Content, type ContentOptions } from './content.js'
 import type { Disk } from './disk.js'

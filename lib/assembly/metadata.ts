@@ -12,7 +12,7 @@ import { treeSealer } from '../tree/sealer.js'
 import type { Settings } from '../tree/settings.js'
 import type { Tree } from '../tree/tree.js'
 import { ownJournal, type Disk } from './disk.js'
-import { RecordUpgrade } from '../invite/record-upgrade.js'
+import { RecordUpgrade } from '../removal/record-upgrade.js'
 
 export type MetadataOptions = Pick<ReplicaParts, 'aside' | 'stating' | 'keepLogBytes'>
 

@@ -28,7 +28,7 @@ const MAX_FOUND = knob('pins.MAX_FOUND', 32_768)
 /** A pinned chunk that is elsewhere, and the size of a file that has it. */
 export interface MissingChunk { num: number; fileBytes: number }
 
-/** Files that another device has changed, and whose former version is kept here (history/former-content.ts). */
+/** Files that another device has changed, and whose former version is kept here (stand-ins/former-content.ts). */
 export interface ReplacedFiles {
   /** The former versions and the new ones that are being fetched, if a cache has to treat them as pinned. */
   kept(): Inode[]

@@ -5,7 +5,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { InvitedRole } from '../api.js'
 import { fail } from '../errors.js'
-import { replacementKey } from '../invite/replacement-key.js'
+import { replacementKey } from '../removal/replacement-key.js'
 import { whileConnected } from './cancellation.js'
 import type { Host } from './host.js'
 

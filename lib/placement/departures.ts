@@ -21,7 +21,7 @@ export interface DeparturesHost {
   readonly device: { readonly publicKey: Buffer }
   readonly timers: { nowMs(): number }
   readonly replica: Pick<Replica, 'settings' | 'members' | 'roster' | 'fencing' | 'engine' | 'log'>
-  /** See order/services/order-services.ts. */
+  /** See order-services/order-services.ts. */
   readonly order?: {
     readonly voter: { readonly view: { ids: string[]; learners: string[] }; look(): Promise<void> } | undefined
     setVoters(devices: string[]): Promise<void>

@@ -5,7 +5,7 @@ import { Inode } from '../tree/inode.js'
 import type { ChangeSet } from '../tree/changes.js'
 import type { Outcome } from '../tree/tree.js'
 
-/** Stand-ins, which are shown for files whose new content has not arrived yet (history/former-content.ts). */
+/** Stand-ins, which are shown for files whose new content has not arrived yet (stand-ins/former-content.ts). */
 export interface StandIns {
   /** Returns the inode that is shown in place of `ino`. */
   shownFor(ino: number): number

@@ -21,7 +21,7 @@ const PLACES: Record<string, [string, string, string, ((args: unknown[]) => bool
   mkdir: ['mount/filesystem', 'Filesystem', 'mkdir', ([, name]) => isPoison(name)],
   lookup: ['mount/filesystem', 'Filesystem', 'lookup', ([, name]) => isPoison(name)],
   history: ['lib/tree/history', 'History', 'sweep'],
-  'previous-versions': ['lib/history/replaced-names', 'ReplacedNames', 'find'],
+  'previous-versions': ['lib/stand-ins/replaced-names', 'ReplacedNames', 'find'],
   gc: ['lib/maintenance/segment-compaction', 'Compactor', 'run'],
   scrub: ['lib/maintenance/verifier', 'Verifier', 'verify'],
   backups: ['lib/backup/target', 'Target', 'list'],

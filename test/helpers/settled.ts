@@ -13,7 +13,7 @@ type Api = Pick<DriveApi, 'status' | 'sync' | 'pinnedPaths' | 'locality'>
 /** A drive in this process, or a device whose daemon is running. */
 export type Settling = (Api & { readonly dir: string }) | { readonly store: string }
 
-/** The warning of lib/history/former-content.ts, which is the only sign of a stand-in that a daemon gives. */
+/** The warning of lib/stand-ins/former-content.ts, which is the only sign of a stand-in that a daemon gives. */
 const SHOWS_STAND_IN = /shows? (its|their) old contents/
 
 /**

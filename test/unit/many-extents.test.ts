@@ -1,7 +1,7 @@
 /** A file that another device has changed may have more extents than one query returns. */
 import test, { type Assert } from 'brittle'
 import { systemTimers } from '../../lib/clock.js'
-import { TrackedFile } from '../../lib/history/tracked-file.js'
+import { TrackedFile } from '../../lib/stand-ins/tracked-file.js'
 import { ELSEWHERE } from '../../lib/store/chunk-table.js'
 import { TestDevice } from '../helpers/device.js'
 

@@ -7,8 +7,8 @@
 import { createHash, randomBytes } from 'node:crypto'
 import type { DriveApi } from '../../api.js'
 import { ROOT_INO } from '../../tree/inode.js'
-import type { FileLocks } from '../../order/services/file-locks.js'
-import type { OrderServices } from '../../order/services/order-services.js'
+import type { FileLocks } from '../../order-services/file-locks.js'
+import type { OrderServices } from '../../order-services/order-services.js'
 import { S3Error } from './errors.js'
 
 /** Null unless a quorum orders the drive. */

@@ -1,12 +1,12 @@
 /** Removes devices from a drive with strong order: first from its voters, and then from its members. */
-import type { RemoveOptions } from '../../api.js'
-import type { Timers } from '../../clock.js'
-import { fail } from '../../errors.js'
-import { decodeZ32, encodeZ32 } from '../../keys/zbase32.js'
-import type { Membership } from '../../membership/membership.js'
-import type { Replica } from '../../replica/replica.js'
-import { Alarm } from '../../util/alarm.js'
-import type { RaftQuorum } from '../quorum/member/raft.js'
+import type { RemoveOptions } from '../api.js'
+import type { Timers } from '../clock.js'
+import { fail } from '../errors.js'
+import { decodeZ32, encodeZ32 } from '../keys/zbase32.js'
+import type { Membership } from '../membership/membership.js'
+import type { Replica } from '../replica/replica.js'
+import { Alarm } from '../util/alarm.js'
+import type { RaftQuorum } from '../order/quorum/member/raft.js'
 import type { Quorum } from './quorum.js'
 
 /** Interval between attempts to take devices off the voters that were removed while there was no majority. */

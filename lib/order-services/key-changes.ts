@@ -3,21 +3,21 @@
  * and puts a key change instead, which carries the records. The first one that gets a place switches the log's epoch
  * (log-epoch.ts), and so voids the others. Every member that has the records tries, so an interrupted removal completes.
  */
-import type { Clock, Timers } from '../../clock.js'
-import { isDfsError } from '../../errors.js'
-import type { DriveKeys } from '../../keys/derive.js'
-import { EPOCH_ID_BYTES } from '../../keys/epochs.js'
-import { MAX_CALL_BYTES } from '../../limits.js'
-import type { Membership } from '../../membership/membership.js'
-import type { Inbox } from '../../replica/inbox.js'
-import type { Replica } from '../../replica/replica.js'
-import { Alarm } from '../../util/alarm.js'
-import { Reader, Writer } from '../../util/codec.js'
-import type { Arrived } from '../engine.js'
-import type { CallKeys } from '../quorum/call-keys.js'
-import { QUORUM_LOG } from '../quorum/identity.js'
-import { isKeyChange } from '../quorum/log-epoch.js'
-import type { Sequencer } from '../quorum/sequencer.js'
+import type { Clock, Timers } from '../clock.js'
+import { isDfsError } from '../errors.js'
+import type { DriveKeys } from '../keys/derive.js'
+import { EPOCH_ID_BYTES } from '../keys/epochs.js'
+import { MAX_CALL_BYTES } from '../limits.js'
+import type { Membership } from '../membership/membership.js'
+import type { Inbox } from '../replica/inbox.js'
+import type { Replica } from '../replica/replica.js'
+import { Alarm } from '../util/alarm.js'
+import { Reader, Writer } from '../util/codec.js'
+import type { Arrived } from '../order/engine.js'
+import type { CallKeys } from '../order/quorum/call-keys.js'
+import { QUORUM_LOG } from '../order/quorum/identity.js'
+import { isKeyChange } from '../order/quorum/log-epoch.js'
+import type { Sequencer } from '../order/quorum/sequencer.js'
 
 /**
  * A new record closes all links, which interrupts a raft quorum a second time. Changes that have waited for the key

@@ -8,17 +8,17 @@
  * If other devices may consider this device dead, its locks are lost. Unsent writes made under them are dropped, and
  * writes to these files fail until every program has closed them.
  */
-import type { Timers } from '../../clock.js'
-import type { DfsErrorCode } from '../../errors.js'
-import type { Files } from '../../file/files.js'
-import type { LockOp } from '../../log/ops.js'
-import type { QuorumEngine } from '../quorum/engine.js'
-import type { Lock } from '../quorum/lock-table.js'
-import { REFUSED_AFTER_MS } from '../quorum/proposer.js'
-import { SessionWatch } from '../quorum/session-watch.js'
-import type { LockRequest, MountLocks } from '../../vfs/locks/mount-locks.js'
-import type { Watchers } from '../../vfs/watchers.js'
-import { within } from '../../util/wait.js'
+import type { Timers } from '../clock.js'
+import type { DfsErrorCode } from '../errors.js'
+import type { Files } from '../file/files.js'
+import type { LockOp } from '../log/ops.js'
+import type { QuorumEngine } from '../order/quorum/engine.js'
+import type { Lock } from '../order/quorum/lock-table.js'
+import { REFUSED_AFTER_MS } from '../order/quorum/proposer.js'
+import { SessionWatch } from '../order/quorum/session-watch.js'
+import type { LockRequest, MountLocks } from '../vfs/locks/mount-locks.js'
+import type { Watchers } from '../vfs/watchers.js'
+import { within } from '../util/wait.js'
 import type { Quorum } from './quorum.js'
 
 /** Longest wait for kernel cache invalidation, which normally takes a few milliseconds. */

@@ -1,8 +1,8 @@
 /** Mining, proofs and records, for a drive with a chain (docs/reference/chain.md). */
-import type { ChainStatus, RecordAnswer, RecordRequest, SettingStatus } from '../../api.js'
-import { Notary } from '../../chain/notary.js'
-import type { Inode } from '../../tree/inode.js'
-import type { ChainEngine } from '../chain/engine.js'
+import type { ChainStatus, RecordAnswer, RecordRequest, SettingStatus } from '../api.js'
+import { Notary } from '../chain/notary.js'
+import type { Inode } from '../tree/inode.js'
+import type { ChainEngine } from '../order/chain/engine.js'
 import { CausalServices } from './causal-services.js'
 import type { OrderHost, OrderServices } from './order-services.js'
 

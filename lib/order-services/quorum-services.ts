@@ -1,12 +1,12 @@
 /** The connection to the quorum, its locks and its voters, for a drive with strong order (docs/reference/order.md). */
-import type { MoveOrderOptions, OnProgress, RemoveOptions, SettingStatus } from '../../api.js'
-import { fail } from '../../errors.js'
-import { deviceKey } from '../../placement/drive-placement.js'
-import type { Database } from '../../store/index/database.js'
-import { Alarm } from '../../util/alarm.js'
-import type { QuorumEngine, UpkeepPolicy } from '../quorum/engine.js'
-import { eraIn } from '../quorum/era.js'
-import { RAFT, RaftQuorum } from '../quorum/member/raft.js'
+import type { MoveOrderOptions, OnProgress, RemoveOptions, SettingStatus } from '../api.js'
+import { fail } from '../errors.js'
+import { deviceKey } from '../placement/drive-placement.js'
+import type { Database } from '../store/index/database.js'
+import { Alarm } from '../util/alarm.js'
+import type { QuorumEngine, UpkeepPolicy } from '../order/quorum/engine.js'
+import { eraIn } from '../order/quorum/era.js'
+import { RAFT, RaftQuorum } from '../order/quorum/member/raft.js'
 import { FileLocks } from './file-locks.js'
 import {
   NO_LOCKS_SETTING,

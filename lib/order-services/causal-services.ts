@@ -1,11 +1,11 @@
 /** Locks and views of open files, for a drive whose changes are merged (docs/reference/locks.md). */
-import type { Inode } from '../../tree/inode.js'
-import { DeviceLocks } from '../../vfs/locks/device-locks.js'
-import type { Delegations } from '../../vfs/locks/delegations.js'
-import type { MountLocks } from '../../vfs/locks/mount-locks.js'
-import { RedundantCopies } from '../../vfs/redundant-copies.js'
-import { FileViews } from '../../vfs/views/file-views.js'
-import type { CausalEngine } from '../causal/engine.js'
+import type { Inode } from '../tree/inode.js'
+import { DeviceLocks } from '../vfs/locks/device-locks.js'
+import type { Delegations } from '../vfs/locks/delegations.js'
+import type { MountLocks } from '../vfs/locks/mount-locks.js'
+import { RedundantCopies } from '../vfs/redundant-copies.js'
+import { FileViews } from '../vfs/views/file-views.js'
+import type { CausalEngine } from '../order/causal/engine.js'
 import { OrderServices, type OrderHost } from './order-services.js'
 
 export class CausalServices extends OrderServices {
