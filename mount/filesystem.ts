@@ -345,7 +345,7 @@ export class Filesystem implements Operations {
     const { posix, reader } = this.#drive
     const content = () => {
       const file = this.#inode(ino)
-      return file && (posix.standIns?.reading(file) ?? file)
+      return file && (posix.standIns.to.reading(file))
     }
     const inode = content()
     if (!inode) return E.ENOENT

@@ -121,7 +121,7 @@ export class KernelView {
   attr(inode: Inode, node: number): Attr {
     this.#blocks.answered(inode)
     const numbered = node === inode.ino ? inode : (Object.create(inode, { ino: { value: node } }) as Attr)
-    const { size, mtime, mtimeNs, ino } = this.#drive.posix.standIns?.contentFor(inode) ?? inode
+    const { size, mtime, mtimeNs, ino } = this.#drive.posix.standIns.to.contentFor(inode)
     if (ino !== inode.ino) return Object.assign(Object.create(numbered) as Attr, { size, mtime, mtimeNs })
     const attr = this.grown.attr(numbered)
     if (attr.nlink !== 0 || !this.#names.hasName(inode.ino)) return attr

@@ -33,7 +33,7 @@ export class ShownNames {
 
   /** Whether an inode that has no name in the tree is shown under one. */
   hasName(ino: number): boolean {
-    return this.#drive.posix.standIns?.isShown(ino) === true || this.#views?.isClone(ino) === true
+    return this.#drive.posix.standIns.to.isShown(ino) || this.#views?.isClone(ino) === true
   }
 
   /**

@@ -186,7 +186,7 @@ export function openUpkeep(
     },
   })
   // If the order does not merge content, a name refers only to the decided version.
-  if (engine.rules.mergesContent) posix.standIns = former
+  if (engine.rules.mergesContent) posix.standIns.bind(former)
   reader.prefetcher.policy.bind({
     isOn: () => replica.settings.get('prefetch') !== 'off',
     isPaused: () => below.trafficRules.holdsDownloads,

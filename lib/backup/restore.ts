@@ -203,7 +203,7 @@ class Restore {
       const lost = await filesIn(db, chunks, keys, needed.required)
       const restored = {
         set,
-        order: db.getMeta('order') as string,
+        order: db.getMeta('order')!,
         damagedSets,
         setsOfRemoved: this.#setsOfRemoved,
         lost,

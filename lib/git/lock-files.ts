@@ -42,7 +42,7 @@ export function adoptPackedRefs(
 ): Promise<void> | undefined {
   const { standIns } = posix
   const packed = lockName.toString() === 'index.lock' ? undefined : inodeBelow(tree, repository, 'packed-refs')
-  const shown = packed && standIns?.shownFor(packed.ino)
-  if (!shown || !standIns?.isShown(shown)) return undefined
-  return Promise.resolve(standIns.ready(shown)).then(() => standIns.adopt(shown))
+  const shown = packed && standIns.to.shownFor(packed.ino)
+  if (!shown || !standIns.to.isShown(shown)) return undefined
+  return Promise.resolve(standIns.to.ready(shown)).then(() => standIns.to.adopt(shown))
 }

@@ -16,8 +16,8 @@ export function chosenDeviceName(name = process.env['NODE_ID']): string {
 }
 
 /** The name stored in the index, or '' if there is none. */
-export function deviceNameIn(index: { getMeta(key: string): unknown }): string {
-  return nearestDeviceName((index.getMeta('device_name') as string | undefined) ?? '')
+export function deviceNameIn(index: { getMeta(key: 'device_name'): string | undefined }): string {
+  return nearestDeviceName(index.getMeta('device_name') ?? '')
 }
 
 /**

@@ -18,8 +18,8 @@ export class CausalServices extends OrderServices {
     this.views = new FileViews(host, engine, (device) => this.#locks.mayBeUsing(device))
     this.#locks = new DeviceLocks(host, this.views)
     this.delegations = this.#locks.delegations
-    host.posix.views = this.views
-    host.posix.redundant = new RedundantCopies(host)
+    host.posix.views.bind(this.views)
+    host.posix.redundant.bind(new RedundantCopies(host))
   }
 
   override start(): void {

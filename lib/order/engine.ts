@@ -9,7 +9,7 @@ import type { Epochs } from '../keys/epochs.js'
 import type { AsideOp, ChunkRef, ContentOp, Op } from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
 import type { Database } from '../store/index/database.js'
-import type { MetaKey } from '../store/index/meta.js'
+import type { MetaKey, MetaValue } from '../store/index/meta.js'
 import type { OpApplier } from '../tree/apply.js'
 import type { ChangeSet } from '../tree/changes.js'
 import type { History } from '../tree/history.js'
@@ -197,7 +197,7 @@ export interface EngineHost {
   /** Seq of the last entry of an incarnation that is in the log. */
   head(inc: number): number
   chunkNumber(ref: ChunkRef): number
-  getMeta(key: MetaKey): unknown
+  getMeta<Key extends MetaKey>(key: Key): MetaValue<Key> | undefined
   setMeta(key: MetaKey, value: number | string | Buffer): void
   /** An inode whose removal can not be taken back any more. */
   gone(ino: number): void

@@ -58,7 +58,7 @@ function isSamePlace(a: string, b: string): boolean {
 }
 
 export function hasBackend(db: Database): boolean {
-  return (db.getMeta('index_version') as number) >= WITH_BACKEND
+  return db.getMeta('index_version')! >= WITH_BACKEND
 }
 
 /** Copies the tables to an index that replaces this one. */
@@ -86,7 +86,7 @@ export class ObjectTable {
    * store, and is never removed.
    */
   get tag(): string {
-    return this.#db.getMeta(TAG) as string
+    return this.#db.getMeta(TAG)!
   }
 
   /** Call when the store was copied, or restored from a copy. */

@@ -117,9 +117,7 @@ function watch(host: MergeHost, path: Buffer): () => boolean {
   const mark = markContent(inodeAt(host, path)!)
   return () => {
     const now = inodeAt(host, path)
-    return (
-      now !== undefined && isUnchanged(mark, now) && !now.pending && !host.files.find(now.ino)?.writers
-    )
+    return now !== undefined && isUnchanged(mark, now) && !now.pending && !host.files.find(now.ino)?.writers
   }
 }
 

@@ -47,13 +47,13 @@ export class Handle implements FileHandle {
 
   async stat(): Promise<Stats> {
     const { inode } = this.file
-    const { size, mtimeMs } = statsOf(this.#api.posix.standIns?.contentFor(inode) ?? inode)
+    const { size, mtimeMs } = statsOf(this.#api.posix.standIns.to.contentFor(inode))
     return { ...statsOf(inode), size, mtimeMs }
   }
 
   /** The inode to read from. */
   #content(): Inode {
-    return this.#api.posix.standIns?.reading(this.file.inode) ?? this.file.inode
+    return this.#api.posix.standIns.to.reading(this.file.inode)
   }
 
   async read(offset: number, length: number): Promise<Buffer> {

@@ -52,11 +52,11 @@ export class MergedFiles implements OpenFiles {
   }
 
   mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean {
-    return this.#host.posix.views?.mustFollow(slice, waiting) ?? false
+    return this.#host.posix.views.to.mustFollow(slice, waiting)
   }
 
   beforeMerge(slice: readonly Arrived[]): (() => void) | undefined {
-    return this.#host.posix.views?.beforeMerge(slice)
+    return this.#host.posix.views.to.beforeMerge(slice)
   }
 
   *#dirty(inos: ReadonlySet<number>): Generator<OpenFile> {

@@ -489,7 +489,7 @@ export class PathApi {
         continue
       }
       const ino = this.posix.systemFolder.isWorkArea(dir, name) ? 0 : this.tree.lookup(dir, name)
-      const inode = ino === 0 ? undefined : this.tree.get(this.posix.standIns?.shownFor(ino) ?? ino)
+      const inode = ino === 0 ? undefined : this.tree.get(this.posix.standIns.to.shownFor(ino))
       if (!inode) {
         if (!last) throw error('ENOENT', path)
         return { parent: dir, name, inode: undefined }

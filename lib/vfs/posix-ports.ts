@@ -40,3 +40,35 @@ export interface OpenViews {
   originalOf(ino: number): Inode | undefined
   released(ino: number): void
 }
+
+/** Removes the conflict copies that have become redundant (redundant-copies.ts). */
+export interface CopyCleaner {
+  received(changes: ChangeSet): void
+  closed(ino: number): void
+}
+
+const nothing = (): undefined => undefined
+
+export const NO_STAND_INS: StandIns = {
+  shownFor: (ino) => ino,
+  isShown: () => false,
+  contentFor: (file) => file,
+  reading: (file) => file,
+  yieldToAppend: () => false,
+  adopt: nothing,
+  ready: nothing,
+  fileOf: (inode) => inode,
+  attributesChanged: nothing,
+  received: nothing,
+}
+
+export const NO_VIEWS: OpenViews = {
+  beforeMerge: nothing,
+  mustFollow: () => false,
+  received: nothing,
+  written: nothing,
+  originalOf: nothing,
+  released: nothing,
+}
+
+export const NO_COPY_CLEANER: CopyCleaner = { received: nothing, closed: nothing }

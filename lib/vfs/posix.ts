@@ -33,7 +33,8 @@ import { copyOf } from '../util/short-bytes.js'
 import { copyExtents, nextData, seekExtents } from './extent-calls.js'
 import { opsIntroducing } from '../tree/introduce.js'
 import { freshAttributes, type Access, type Owner } from './new-inodes.js'
-import type { OpenViews, StandIns } from './posix-ports.js'
+import { NO_COPY_CLEANER, NO_STAND_INS, NO_VIEWS, type StandIns } from './posix-ports.js'
+import { Port } from '../util/port.js'
 import type { Tasks } from '../faults/tasks.js'
 
 export type Result<T> = T | DfsErrorCode
@@ -87,9 +88,9 @@ export interface PosixHost extends OpenCopiesHost, SyncHost {
 }
 
 export class Posix {
-  standIns: StandIns | null = null
-  views: OpenViews | null = null
-  redundant: { received(changes: ChangeSet): void; closed(ino: number): void } | null = null
+  readonly standIns = new Port(NO_STAND_INS)
+  readonly views = new Port(NO_VIEWS)
+  readonly redundant = new Port(NO_COPY_CLEANER)
   readonly watchers: Watchers
   readonly systemFolder: SystemFolder
   readonly #p: PosixHost
@@ -114,16 +115,16 @@ export class Posix {
 
   /** Ops of other devices were applied, just now. */
   received(changes: ChangeSet): void {
-    this.redundant?.received(changes)
+    this.redundant.to.received(changes)
     this.copies.received(changes)
     this.tellChanges(changes)
-    this.views?.received(changes)
+    this.views.to.received(changes)
   }
 
   /** Tells all watchers what ops of other devices have changed. */
   tellChanges(changes: ChangeSet): void {
     this.#p.replicatedSync.changed(changes)
-    this.standIns?.received(changes)
+    this.standIns.to.received(changes)
     this.watchers.changed(changes)
   }
 
@@ -135,12 +136,12 @@ export class Posix {
     if (!parent.isDir) return 'ENOTDIR'
     const ino = this.#p.tree.lookup(parent, name)
     if (ino === 0) return name.length > MAX_NAME_BYTES ? 'ENAMETOOLONG' : 'ENOENT'
-    return this.#p.tree.get(this.standIns?.shownFor(ino) ?? ino) ?? 'EIO'
+    return this.#p.tree.get(this.standIns.to.shownFor(ino)) ?? 'EIO'
   }
 
   /** As Tree.list, but as programs see the directory: with stand-ins, and without the system folder. */
   list(dir: Inode, cookie: number, take: (name: Buffer, ino: number, cookie: number) => boolean): void {
-    this.#p.tree.list(dir, cookie, (name, ino, next) => this.systemFolder.hides(dir, name, ino) || take(name, this.standIns?.shownFor(ino) ?? ino, next))
+    this.#p.tree.list(dir, cookie, (name, ino, next) => this.systemFolder.hides(dir, name, ino) || take(name, this.standIns.to.shownFor(ino), next))
   }
 
   /** Makes a node of any type. `umask` counts unless the directory has a default ACL. */
@@ -373,13 +374,13 @@ export class Posix {
 
   /** The attributes of a frozen file are set on the file in the tree, too. */
   #submitAttributes(op: SetAttrOp | XattrOp): Soon<Outcome> {
-    const original = this.views?.originalOf(op.ino)
+    const original = this.views.to.originalOf(op.ino)
     const { engine, replica, tree } = this.#p
     // Others hear of it with the name.
     if (!original && engine.ownLog && tree.get(op.ino)!.flags & NEVER_LINKED) return replica.applyLocal(op)
     if (!original) {
       const outcome = engine.submit(op)
-      const follow = (known: Outcome) => (this.standIns?.attributesChanged(op.ino), known)
+      const follow = (known: Outcome) => (this.standIns.to.attributesChanged(op.ino), known)
       // A chmod can close the file's conflict copies too.
       for (const copy of tree.rows.conflictsOf(op.ino) ?? []) this.watchers.tell(null, (w) => w.inodeChanged(copy, -1, 0))
       return typeof outcome === 'string' ? follow(outcome) : outcome.then(follow)
@@ -410,7 +411,7 @@ export class Posix {
 
   /** The file for which `inode` is shown as the previous version, or else `inode` itself. */
   #fileBehind(inode: Inode): Inode {
-    return this.standIns?.isShown(inode.ino) ? this.standIns.fileOf(inode) : inode
+    return this.standIns.to.isShown(inode.ino) ? this.standIns.to.fileOf(inode) : inode
   }
 
   /** flags: 1 create, 2 replace. value null: remove. */
@@ -455,9 +456,9 @@ export class Posix {
   prepareWrite(inode: Inode, appends: boolean): 'stale' | Promise<void> | undefined {
     const { standIns } = this
     this.systemFolder.refuseFrozen(inode)
-    if (appends && standIns?.yieldToAppend(inode.ino)) return 'stale'
-    const ready = standIns?.ready(inode.ino)
-    if (!ready) standIns?.adopt(inode.ino)
+    if (appends && standIns.to.yieldToAppend(inode.ino)) return 'stale'
+    const ready = standIns.to.ready(inode.ino)
+    if (!ready) standIns.to.adopt(inode.ino)
     return ready
   }
 
@@ -491,7 +492,7 @@ export class Posix {
     if (!inode) return replica.localLog.isTakenBack(op.ino) ? engine.submit(op) : 'ENOENT'
     // A flush needs no check, because the file was opened for writing.
     if (!inode.pending) this.systemFolder.refuseFrozen(inode)
-    const outcome = this.views?.written(inode, op)
+    const outcome = this.views.to.written(inode, op)
     if (outcome !== undefined) {
       // The data has gone to a view, by an op that the redo file may never hear of.
       this.#p.journal.writes.drop(op.ino)
@@ -514,8 +515,8 @@ export class Posix {
     if (file.opens === 1) files.closed(file)
     files.release(file, mayWrite)
     if (mayWrite && file.writers === 0 && !journal.stopped) this.copies.closed(file)
-    this.views?.released(file.inode.ino)
-    if (mayWrite && file.writers === 0) this.redundant?.closed(file.inode.ino)
+    this.views.to.released(file.inode.ino)
+    if (mayWrite && file.writers === 0) this.redundant.to.closed(file.inode.ino)
     if (file.inode.nlink === 0) this.forget(file.inode.ino)
     if (mayWrite) journal.closed()
   }
@@ -528,14 +529,14 @@ export class Posix {
    */
   #beforeChange(inode: Inode, index: 'grows' | 'changes' | 'shrinks', other?: Inode): Promise<void> | undefined {
     const { standIns } = this
-    const ready = standIns?.ready(inode.ino) ?? (other && standIns?.ready(other.ino))
+    const ready = standIns.to.ready(inode.ino) ?? (other && standIns.to.ready(other.ino))
     if (ready) return ready
     this.#writable(inode, other)
     if (index === 'grows') this.#p.space.takeMeta()
     else if (index === 'changes') this.#p.space.takeChange()
     this.#p.files.appends?.submit()
-    standIns?.adopt(inode.ino)
-    if (other) standIns?.adopt(other.ino)
+    standIns.to.adopt(inode.ino)
+    if (other) standIns.to.adopt(other.ino)
     return undefined
   }
 

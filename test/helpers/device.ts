@@ -57,7 +57,7 @@ export class TestDevice {
       ops: (i, seq) => this.logs.get(i)![seq - 1]!.ops,
       head: (i) => this.logs.get(i)?.length ?? 0,
       chunkNumber: this.t.chunkNumber,
-      getMeta: (k) => this.#meta.get(k),
+      getMeta: (k) => this.#meta.get(k) as never,
       setMeta: (k, v) => { this.#meta.set(k, v) },
       gone: (ino) => { if (this.engine.mayReap(ino)) this.t.tree.reap(ino) },
     }, this)

@@ -316,7 +316,7 @@ test('a repository stays readable while a new pack does not arrive', async (t) =
   await desk.disconnect()
   const { tree, posix } = lap.drive
   const { ino } = inodeBelow(tree, tree.get(ROOT_INO)!, 'repo/.git/packed-refs')!
-  await until('the packed refs have a stand-in', () => posix.standIns!.shownFor(ino) !== ino, { limitMs: 60_000 })
+  await until('the packed refs have a stand-in', () => posix.standIns.to.shownFor(ino) !== ino, { limitMs: 60_000 })
   await posix.watchers.told()
   t.is(await git(lap, 'git show HEAD:big | wc -c'), '900000')
   await git(lap, 'commit lap')

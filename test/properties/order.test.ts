@@ -28,7 +28,7 @@ function causal(a: TestTree): Subject {
       logged.push(op)
       order.push({ id: INO_HIGH + counter++, op })
     },
-    commit: () => {}, ops: () => [], head: () => 0, chunkNumber: a.chunkNumber, getMeta: (k) => meta.get(k), setMeta: (k, v) => { meta.set(k, v) }, gone: () => {},
+    commit: () => {}, ops: () => [], head: () => 0, chunkNumber: a.chunkNumber, getMeta: (k) => meta.get(k) as never, setMeta: (k, v) => { meta.set(k, v) }, gone: () => {},
   })
   engine.share(1, 1)
   // A write to a copy that merging made needs what the engine remembers.

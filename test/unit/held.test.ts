@@ -89,7 +89,7 @@ test('changes to a file that stands in for another wait, too', async (t) => {
   drive.share()
   await drive.sync()
   // Pretend that other devices have replaced each file and then gone offline.
-  const standIns = drive.posix.standIns!
+  const standIns = drive.posix.standIns.to
   standIns.isShown = () => true
   standIns.adopt = () => {
     if (drive.journal.isHeld) throw new Error('not at this moment')

@@ -125,7 +125,7 @@ async function merged(runs: string[][]): Promise<string[]> {
 
 /** The inode to show for a directory entry: its stand-in if one is shown, otherwise `ino` itself. */
 export function inodeOf({ tree, posix }: PathApi, ino = 0): Inode | undefined {
-  return tree.get(posix.standIns?.shownFor(ino) ?? ino)
+  return tree.get(posix.standIns.to.shownFor(ino))
 }
 
 /** Whether `name` sorts between `folder` and `folder/`, as `a.b` does between `a` and `a/`. */

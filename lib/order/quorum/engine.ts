@@ -116,12 +116,12 @@ export class QuorumEngine implements DriveEngine {
       host.setMeta('shared', 1)
       host.setMeta('base_key', 0)
     }
-    this.#place = host.getMeta('base_key') as number
+    this.#place = host.getMeta('base_key')!
     const seen = host.db.sql.prepare('SELECT inc, final_op, context FROM seen').raw(true)
     for (const [inc, last, ops] of seen.all() as [number, number, Buffer][]) {
       this.#counted.set(inc, { last, ops: new Reader(ops).uint() })
     }
-    this.#locks = new LockTable(host.getMeta(LOCKS) as string | undefined)
+    this.#locks = new LockTable(host.getMeta(LOCKS))
     this.#locks.granted.on((session, ask) => {
       if (session === this.#session) this.lockGranted.emit(ask)
     })

@@ -227,7 +227,7 @@ export class Roster {
     const { db, clock } = this.#p
     const device = db.getMeta('copy_of')
     if (!device || device.length === 0) return
-    const sinceMs = db.getMeta('copy_ms') as number
+    const sinceMs = db.getMeta('copy_ms')!
     const isThere = this.#p.liveness.heardMs(device) > sinceMs + COPIED_SILENT_MS / 100
     if (!isThere && clock.nowMs() - sinceMs < COPIED_SILENT_MS) return
     if (!isThere && !this.#p.fencing.isAway(device)) this.#end(device, false, [device])

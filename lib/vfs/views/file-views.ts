@@ -12,7 +12,7 @@ import type { ContentOp, Op } from '../../log/ops.js'
 import type { CausalEngine } from '../../order/causal/engine.js'
 import type { Arrived } from '../../order/engine.js'
 import type { ChangeSet } from '../../tree/changes.js'
-import { JOURNALS, SHARED_MEMORY, splitSuffix, type Suffix } from '../../tree/companions.js'
+import { SHARED_MEMORY, splitSuffix, type Suffix } from '../../tree/companions.js'
 import { isConflictName, plainName } from '../../tree/conflict-name.js'
 import { isUnchanged } from '../../tree/content-mark.js'
 import { NEVER_LINKED, type Inode } from '../../tree/inode.js'
@@ -20,7 +20,8 @@ import type { Outcome } from '../../tree/tree.js'
 import type { Posix } from '../posix.js'
 import { DisplacedFiles } from './displaced-files.js'
 import { beside, FileView, type Clone } from './file-view.js'
-import { isReplayable, repaired, type PairingHost } from './journal-pairing.js'
+import { repaired, type PairingHost } from './journal-pairing.js'
+import { JournalReplays } from './journal-replays.js'
 import { guard } from './merge-guard.js'
 import type { NodeNumbers } from './node-numbers.js'
 import { SliceEffects } from './slice-effects.js'
@@ -39,8 +40,6 @@ export type Shown =
   | { kind: 'private'; view: FileView; suffix: Suffix; inode: Inode | undefined }
 
 export class FileViews {
-  /** Whether a program on this other device may be using a database without this device knowing of its locks. */
-  readonly #mayBeUsing: (device: Buffer) => boolean
   readonly #host: FileViewsHost
   readonly #engine: CausalEngine
   readonly #tree: ViewTree
@@ -53,13 +52,14 @@ export class FileViews {
   /** The former names of files that another device removed or replaced while they were open for writing here. */
   readonly #removedFrom = new Map<number, Place>()
   readonly #displaced: DisplacedFiles
+  readonly #replays: JournalReplays
   readonly #guarded: GuardedTable
 
   constructor(host: FileViewsHost, engine: CausalEngine, mayBeUsing: (device: Buffer) => boolean) {
-    this.#mayBeUsing = mayBeUsing
     this.#host = host
     this.#engine = engine
     this.#tree = new ViewTree(host, engine)
+    this.#replays = new JournalReplays(host, this.#tree, mayBeUsing)
     this.#guarded = new GuardedTable(host.replica.db)
     this.#displaced = new DisplacedFiles(host)
     host.posix.holders.add((ino) => this.#cloneOf(ino) !== undefined)
@@ -221,7 +221,7 @@ export class FileViews {
           this.#noteRemoval(op.type === 'unlink' ? op.ino : op.over)
       }
     }
-    const regained = this.#ownJournalsIn(slice)
+    const regained = this.#replays.ownJournalsIn(slice)
     if (views.size === 0 && regained.length === 0) return undefined
     // A companion is kept by the view of its main file.
     for (const view of [...views]) {
@@ -250,22 +250,6 @@ export class FileViews {
     }
   }
 
-  /** The databases whose journals this device wrote in entries that it had lost and is now recovering. */
-  #ownJournalsIn(slice: readonly Arrived[]): Place[] {
-    const {
-      device,
-      replica: { log },
-    } = this.#host
-    return slice
-      .filter(({ inc }) => log.deviceOf(inc).equals(device.publicKey))
-      .flatMap(({ ops }) => ops)
-      .flatMap((op) => {
-        if (op.type !== 'create' && op.type !== 'rename') return []
-        const { stem, suffix } = splitSuffix(op.type === 'create' ? op.name : op.newName)
-        return suffix === '' ? [] : { dir: op.type === 'create' ? op.parent : op.newParent, name: stem }
-      })
-  }
-
   /** Ops of other devices were applied, and the mounts have been sent the changes. */
   received(changes: ChangeSet): void {
     this.#displaced.received(changes)
@@ -288,7 +272,7 @@ export class FileViews {
       return view?.isLocked && this.#guardReplay(view) ? replica.applyLocal({ ...op, ino: view.main!.ino }) : undefined
     }
     const { view, suffix, clone } = found
-    if (suffix === SHARED_MEMORY || (suffix === '' ? this.#replaysClone(view) : op.size === 0)) return undefined
+    if (suffix === SHARED_MEMORY || (suffix === '' ? this.#replays.replaysClone(view) : op.size === 0)) return undefined
     const original = clone.of?.inode
     if (op.appends && original && original.nlink > 0 && !view.isDiverged && view.clones.size === 1) {
       // Appended lines are merged with the writes of other devices.
@@ -327,39 +311,11 @@ export class FileViews {
    * view.
    */
   #guardReplay(view: FileView): boolean {
-    const journals = view.isDatabase ? this.#foreignJournals(view) : []
-    if (!journals.some((journal) => this.#mayBeUsing(this.#tree.authorOf(journal)))) {
-      // A partial replay needs its journal, even if the journal's writer has finished with it meanwhile.
-      for (const journal of journals) this.#tree.takeOver(journal)
-      return false
-    }
+    if (this.#replays.admit(view)) return false
     // The journal's writer may be in the middle of its transaction, so the replay must not reach it.
     this.#freeze(view, view.members())
     this.#update(view)
     return true
-  }
-
-  /** The journals of other devices that a write to the main file replays. */
-  #foreignJournals(view: FileView): Inode[] {
-    const members = view.members()
-    return JOURNALS.flatMap((suffix) => members.get(suffix) ?? []).filter(
-      (journal) => !this.#tree.isOwn(journal) && isReplayable(journal, this.#host),
-    )
-  }
-
-  /**
-   * Whether a write to the main file only rolls back another device's journal, or copies pages from a write-ahead log.
-   */
-  #replaysClone(view: FileView): boolean {
-    // The replay may have begun in the tree, which must not be left with a partial replay.
-    if (view.isDiverged && view.clones.get('')?.of?.isOwn) return false
-    return (
-      view.isDatabase &&
-      JOURNALS.some((suffix) => {
-        const { inode, of } = view.clones.get(suffix) ?? {}
-        return inode && of && (suffix === '-wal' || !of.isOwn) && isReplayable(inode, this.#host)
-      })
-    )
   }
 
   /** The inode of the tree that a clone stands for. Attributes are set on both. */

@@ -83,7 +83,7 @@ export class Device {
       ops: (inc, seq) => this.#opsOf(this.entries.find((e) => e.log === logs[inc] && e.seq === seq)!),
       head: (inc) => this.#head(logs[inc]),
       chunkNumber: this.chunkNumber,
-      getMeta: (key) => meta.get(key),
+      getMeta: (key) => meta.get(key) as never,
       setMeta: (key, value) => meta.set(key, value),
       gone: (ino) => this.free(ino),
     })

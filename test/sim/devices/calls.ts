@@ -19,10 +19,10 @@ export function call(device: SimDevice, op: Op): Outcome {
 export function write(device: SimDevice, ino: number, off: number, data: Buffer, cut: number): void {
   const { world } = device
   attempt(device, async ({ posix, files, tree }) => {
-    const inode = tree.get(posix.standIns!.shownFor(ino))
-    if (!inode?.isFile || posix.standIns!.ready(inode.ino)) return
+    const inode = tree.get(posix.standIns.to.shownFor(ino))
+    if (!inode?.isFile || posix.standIns.to.ready(inode.ino)) return
     posix.systemFolder.refuseFrozen(inode)
-    posix.standIns!.adopt(inode.ino)
+    posix.standIns.to.adopt(inode.ino)
     const file = files.open(inode, true)
     try {
       if (cut < inode.size) files.truncate(inode, cut)
@@ -55,7 +55,7 @@ export function attempt(device: SimDevice, action: (drive: SimDrive) => unknown,
 }
 
 function callFor({ posix }: SimDrive, op: Op): unknown {
-  const shown = (ino: number): number => posix.standIns!.shownFor(ino)
+  const shown = (ino: number): number => posix.standIns.to.shownFor(ino)
   switch (op.type) {
     case 'create':
       return posix.make(op.parent, op.name, op.mode, 0, op, { target: op.target })

@@ -36,11 +36,14 @@ export interface Needs {
   isWhole?: boolean
 }
 
-/** 
+/**
  * Simulated devices have no repositories or mounts, and never pause. The removal scenario draws `late-files` itself, and
  * a knob varies the batching of writes.
  */
-type Drawn = Exclude<SettingName, 'git' | 'pause-allowance' | 'late-files' | 'whole-folders' | 'previews' | 'owners' | 'batch-writes'>
+type Drawn = Exclude<
+  SettingName,
+  'git' | 'pause-allowance' | 'late-files' | 'whole-folders' | 'previews' | 'owners' | 'batch-writes'
+>
 
 const VALUES: Record<Drawn, string[]> = {
   retention: ['auto', 'auto', '0', '3s', '20s', '30d'],
