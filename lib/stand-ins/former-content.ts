@@ -374,8 +374,14 @@ export class FormerContent {
     return this.#writes.yieldToAppend(ino)
   }
 
+  /** Resolves when the stand-in `ino` can be adopted; undefined if it can be now. Adopting needs log entries. */
   ready(ino: number): Promise<void> | undefined {
-    return this.#writes.ready(ino)
+    const { journal, localLog } = this.#p.replica
+    return journal.isHeld && this.isShown(ino)
+      ? new Promise((resolve) => {
+          localLog.whenReady(resolve)
+        })
+      : undefined
   }
 
   adopt(ino: number): void {

@@ -32,16 +32,6 @@ export class StandInWrites {
     return !this.#table.isShown(ino) && (this.#table.fileOf.has(ino) || this.#table.ended.has(ino))
   }
 
-  /** Resolves when the stand-in `ino` can be adopted; undefined if it can be now. Adopting needs log entries. */
-  ready(ino: number): Promise<void> | undefined {
-    const { journal, localLog } = this.#p.replica
-    return journal.isHeld && this.#table.isShown(ino)
-      ? new Promise((resolve) => {
-          localLog.whenReady(resolve)
-        })
-      : undefined
-  }
-
   /**
    * Called before `ino` is changed on this device. If it is a stand-in, it becomes the file of its name, and the new
    * version becomes a conflict copy. Throws EROFS, ENOSPC, or EBUSY if that is not possible at the moment.
