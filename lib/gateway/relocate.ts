@@ -7,7 +7,8 @@ import type { DriveApi, Path, Stats } from '../api.js'
 import { fail, ifThere } from '../errors.js'
 import { Copier } from '../transfer/copy.js'
 import { join } from '../transfer/host.js'
-import { contains, parentOf } from './address.js'
+import { markedName } from '../tree/conflict-name.js'
+import { contains, nameOf, parentOf } from './address.js'
 import { hashing } from './hashed-copy.js'
 import { locate, shownStats, writtenAt, type Location } from './locate.js'
 
@@ -104,8 +105,10 @@ async function copyFolderAlone(drive: DriveApi, from: Path, to: Path): Promise<v
 async function replace(drive: DriveApi, from: Path, to: Buffer, { replacesAnything }: MoveOptions): Promise<void> {
   const there = replacesAnything ? await ifThere(drive.lstat(to)) : undefined
   if (!there || !(isFolder(there) || isFolder(await drive.lstat(from)))) return drive.rename(from, to)
-  // Not a temporary name: those are deleted after a crash.
-  const aside = join(parentOf(to), `.dfs-replaced-${randomBytes(8).toString('hex')}`)
+  // A visible name, because it remains after a crash, and comes back if another device has changed the destination.
+  const mark = `replaced ${randomBytes(4).toString('hex')}`
+  const name = markedName(nameOf(to), mark, () => false)
+  const aside = join(parentOf(to), name)
   await drive.rename(to, aside)
   try {
     await drive.rename(from, to)
@@ -113,9 +116,7 @@ async function replace(drive: DriveApi, from: Path, to: Buffer, { replacesAnythi
     await drive.rename(aside, to)
     throw error
   }
-  const obsolete = await drive.temporary(to)
-  await drive.rename(aside, obsolete)
-  await drive.rm(obsolete, { recursive: true })
+  await drive.rm(aside, { recursive: true })
 }
 
 function isFolder({ type }: Stats): boolean {
