@@ -68,6 +68,10 @@ export interface LinkTarget {
   /** The global id of each inode along the path, hex. */
   inodes: string[]
   isDirectory: boolean
+  /** The ids of the latest inodes that saves have replaced. A device that was away may still save over one of them. */
+  replaced?: string[]
+  /** How many other folders a merge had united with this one. */
+  united?: number
   /** The last entry of each log at that time, by the incarnation's id in hex. */
   heads: Record<string, number>
 }

@@ -4,11 +4,14 @@
  * A link is bound to its path, because editors save by replacing the file. It also records the inodes along the path,
  * and the log heads at that time. If the inodes have changed, the ops since then show how long the path was vacant.
  * This also works for changes that were made while the server was off, or that arrive from another device in a batch.
+ *
+ * A merge can also put an unrelated file at the path, or unite an unrelated folder with the shared one. So the new inode
+ * must descend from the shared one, and any union ends the link.
  */
 import { systemTimers, toMs } from '../clock.js'
 import { Drive } from '../drive.js'
 import type { Op } from '../log/ops.js'
-import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { globalIdOf, INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import { split } from '../vfs/path-api.js'
 import { Alarm } from '../util/alarm.js'
 import type { AccessFile } from './access-file.js'
@@ -20,11 +23,16 @@ import { isWorking } from './shares.js'
 /** The longest time that a path may be vacant. An editor needs milliseconds. */
 export const MAX_EMPTY_MS = 2000
 const CHECK_MS = 1000
+const MAX_REPLACED = 32
 
 /** A name was removed or assigned. A rename over a file does both at once. */
 interface Event {
   timeMs: number
   isGiven: boolean
+  /** The inode that got or lost the name. */
+  ino: number
+  /** The inode in whose place a device has put `ino`, or 0. */
+  over: number
 }
 
 export class LinkWatch {
@@ -60,8 +68,9 @@ export class LinkWatch {
     const heads = headsOf(drive)
     const changes = new Map<string, Pick<Share, 'target' | 'endedMs'>>()
     const log = new OpsByName(drive)
+    const unions = drive.tree.rows.aliasCounts()
     for (const share of shares.filter(isWorking)) {
-      const change = this.#judge(share, drive, log, heads)
+      const change = this.#judge(share, drive, log, heads, unions)
       if (change) changes.set(share.secret, change)
     }
     this.#save(changes)
@@ -97,6 +106,7 @@ export class LinkWatch {
     drive: Drive,
     log: OpsByName,
     heads: LinkTarget['heads'],
+    unions: ReadonlyMap<number, number>,
   ): Pick<Share, 'target' | 'endedMs'> | undefined {
     const { secret, target } = share
     const nowMs = Date.now()
@@ -112,16 +122,24 @@ export class LinkWatch {
     const isDirectory = inodes.at(-1)!.isDir
     const since = this.#heads.get(secret) ?? target?.heads ?? {}
     const changed = target ? ids.findIndex((id, i) => id !== target.inodes[i]) : -1
-    if (target && changed < 0) {
+    const isSameItem = !target || ids.at(-1) === target.inodes.at(-1)
+    const united = unions.get(inodes.at(-1)!.ino) ?? 0
+    if (united > (isSameItem ? (target?.united ?? united) : 0)) return { endedMs: nowMs }
+    if (changed < 0 && target?.united === united) {
       this.#heads.set(secret, heads)
       return undefined
     }
-    if (target) {
+    let replaced = target?.replaced ?? []
+    if (target && changed >= 0) {
       const events = names.slice(changed).map((name, i) => log.events(since, inodes[changed + i].ino, name))
       if (isDirectory !== target.isDirectory || !isSave(events)) return { endedMs: nowMs }
+      const known = [...replaced, ...target.inodes.slice(changed)]
+      const heirs = heirsOf(drive, known, events.flat())
+      if (!isSameItem && !ids.some((id, i) => id !== target.inodes[i] && heirs.has(id))) return { endedMs: nowMs }
+      replaced = [...heirs].filter((id) => !ids.includes(id)).slice(-MAX_REPLACED)
     }
     this.#heads.delete(secret)
-    return { target: { inodes: ids, isDirectory, heads: headsOf(drive) } }
+    return { target: { inodes: ids, isDirectory, replaced, united, heads: headsOf(drive) } }
   }
 
   #save(changes: ReadonlyMap<string, Pick<Share, 'target' | 'endedMs'>>): void {
@@ -145,6 +163,17 @@ function isSave([top, ...below]: Event[][]): boolean {
     isEmpty = !isGiven
   }
   return emptiedMs !== undefined && below.every(([first]) => !first || first.timeMs - emptiedMs <= MAX_EMPTY_MS)
+}
+
+/** Returns these ids, and those of the inodes that have replaced them directly or in several steps. */
+function heirsOf({ log }: Drive, ids: readonly string[], events: readonly Event[]): Set<string> {
+  const idOf = (ino: number): string => globalIdOf(log.incarnationId(Math.floor(ino / INO_HIGH)), ino).toString('hex')
+  const successors = new Map<string, string[]>()
+  for (const { ino, over } of events.filter((event) => event.over !== 0))
+    if (!successors.get(idOf(over))?.push(idOf(ino))) successors.set(idOf(over), [idOf(ino)])
+  const heirs = new Set(ids)
+  for (const id of heirs) for (const next of successors.get(id) ?? []) heirs.add(next)
+  return heirs
 }
 
 /** The root and each inode of a path; undefined if there is nothing at its end. */
@@ -186,9 +215,12 @@ class OpsByName {
     journal.end()
     for (const [inc, last] of log.heads()) {
       const first = Math.max(log.head(inc).first, (since[log.incarnationId(inc).toString('hex')] ?? 0) + 1)
+      const vacatedBy = new Map<string, number>()
       for (let seq = first; seq <= last; seq++) {
         for (const { dir, name, ...event } of log.ops(inc, seq).flatMap(eventsOf)) {
           const key = `${tree.rows.resolve(dir)}/${name.toString('latin1')}`
+          if (event.isGiven) event.over ||= vacatedBy.get(key) ?? 0
+          vacatedBy.set(key, event.isGiven ? 0 : event.ino)
           if (!events.get(key)?.push(event)) events.set(key, [event])
         }
       }
@@ -200,10 +232,10 @@ class OpsByName {
 function eventsOf(op: Op): (Event & { dir: number; name: Buffer })[] {
   if (op.type !== 'create' && op.type !== 'link' && op.type !== 'unlink' && op.type !== 'rename') return []
   const timeMs = toMs(op.time.sec, op.time.nsec)
-  const own = { dir: op.parent, name: op.name, timeMs }
+  const own = { dir: op.parent, name: op.name, timeMs, ino: op.ino, over: 0 }
   if (op.type !== 'rename') return [{ ...own, isGiven: op.type !== 'unlink' }]
   return [
-    { ...own, isGiven: op.exchange },
-    { dir: op.newParent, name: op.newName, timeMs, isGiven: true },
+    { ...own, isGiven: op.exchange, ...(op.exchange && { ino: op.over, over: op.ino }) },
+    { dir: op.newParent, name: op.newName, timeMs, isGiven: true, ino: op.ino, over: op.over },
   ]
 }

@@ -301,6 +301,16 @@ export class Rows {
   }
 
   /** 0: none any more. */
+  /** For each directory with which merges have united others, their number. */
+  aliasCounts(): Map<number, number> {
+    const counts = new Map<number, number>()
+    for (const alias of this.#aliases.keys()) {
+      const ino = this.resolve(alias)
+      counts.set(ino, (counts.get(ino) ?? 0) + 1)
+    }
+    return counts
+  }
+
   setAlias(ino: number, target: number): void {
     this.recorder?.alias(ino, this.#aliases.get(ino) ?? 0)
     this.contentChanges(ino)
