@@ -1,6 +1,6 @@
 /**
  * Brings files and folders from the history back into the tree. Files that were added to a folder are kept. An
- * interruption takes effect between two files.
+ * interruption takes effect between two files, but not between a database and its journal.
  *
  * A file is written in place only if it is the very inode that is restored, and has no name outside the restore. Any
  * other file is replaced, so that its hard links and its permissions have no effect on the result.
@@ -43,6 +43,9 @@ export interface Named {
   name: Buffer
   ino: number
 }
+
+/** The restored files of a folder that are named like journals, by name in Latin-1. */
+type Journals = ReadonlyMap<string, number>
 
 /** The state that is restored. */
 export interface Source {
@@ -184,17 +187,17 @@ export class Restorer {
       if (there && !there.isDir) throw fail('ENOTDIR', `${text(path)} is not a folder`)
       parent = there?.ino ?? (await this.#make({ parent, name, path }, models.at(i + 1) ?? (parent || ROOT_INO)))
     }
-    const along = journalNames(journals.map(({ name }) => name))
+    const along = journalsAmong(journals)
     this.#formerFolders = above
     await this.#bring(ino, { ...goal, parent }, along)
     for (const journal of journals) await this.#bring(journal.ino, sibling({ ...goal, parent }, journal.name), along)
   }
 
-  async #bring(ino: number, goal: Goal, journals: Set<string>): Promise<void> {
+  async #bring(ino: number, goal: Goal, journals: Journals): Promise<void> {
     const { force, dryRun, onSkipped, onProgress } = this.#options
     const { report } = this
     await this.#source.pause()
-    this.checkSignal()
+    if (!journals.has(goal.name.toString('latin1'))) this.checkSignal()
     const inode = this.#source.inode(ino)
     const done = report.files + report.directories + report.unchanged
     onProgress?.({ phase: 'restoring', done, total: this.total, unit: 'files' })
@@ -240,9 +243,9 @@ export class Restorer {
     if (there) await this.#whole?.moveOut(there, goal.path, children)
     const parent = there?.ino ?? (await this.#make(goal, ino))
     this.#formerFolders.push(own)
-    const journals = journalNames(children.map(({ name }) => name))
+    const journals = journalsAmong(children)
     const byName = new Map(journals.size > 0 ? children.map((child) => [child.name.toString('latin1'), child.ino]) : [])
-    for (const { name, ino: child } of children) {
+    for (const { name, ino: child } of journals.size > 0 ? byDatabase(children) : children) {
       const at = { parent, name, path: below(goal.path, name) }
       const { onSkipped } = this.#options
       if (onSkipped && (await this.#isOutdatedJournal(child, at, byName))) onSkipped(at.path)
@@ -305,7 +308,7 @@ export class Restorer {
     return !(await this.#hasBytes(newer, contentOf(database))) && isJournal(this.#host, suffix, contentOf(ino))
   }
 
-  async #file(ino: number, goal: Goal, there: number | undefined, journals: Set<string>): Promise<void> {
+  async #file(ino: number, goal: Goal, there: number | undefined, journals: Journals): Promise<void> {
     const { tree, files } = this.#host
     const { onSkipped, keepsLoneJournals } = this.#options
     const content = (): ContentThen => this.#source.content(this.#source.inode(ino), goal.path)
@@ -326,6 +329,7 @@ export class Restorer {
     }
     const create = async (at: Goal): Promise<number> => {
       const made = file ?? (await this.#create(at, this.#source.inode(ino)))
+      if (journals.size > 0 && !onSkipped) await this.#emptyJournals(goal, journals)
       if (!isCurrent) await this.#writer.write(made, content(), goal.path)
       return file === undefined || isInPlace ? made : this.#writer.link(file, at)
     }
@@ -364,7 +368,7 @@ export class Restorer {
   }
 
   /** A newer journal would be applied to the restored database, and corrupt it. */
-  async #renameJournals(database: Goal, restored: Set<string>): Promise<void> {
+  async #renameJournals(database: Goal, restored: Journals): Promise<void> {
     for (const suffix of JOURNALS) {
       const journal = sibling(database, withSuffix(database.name, suffix))
       const inode = this.there(journal)
@@ -375,6 +379,19 @@ export class Restorer {
       if (!this.#options.dryRun) await this.#api.rename(journal.path, path)
       const renamed = (this.report.renamedJournals ??= [])
       if (renamed.length < MAX_LISTED_PATHS) renamed.push({ from: journal.path.toString(), to: path.toString() })
+    }
+  }
+
+  /** Empties the journals that are about to be overwritten, in case a full disk or a crash comes first. */
+  async #emptyJournals(database: Goal, restored: Journals): Promise<void> {
+    for (const suffix of JOURNALS) {
+      const journal = sibling(database, withSuffix(database.name, suffix))
+      const [inode, former] = [this.there(journal), restored.get(journal.name.toString('latin1'))]
+      if (!inode?.isFile || inode.nlink > 1 || former === undefined || !this.#source.inode(former).isFile) continue
+      const content = currentContent(this.#host.tree, inode)
+      if (!(await isJournal(this.#host, suffix, content))) continue
+      if (await this.#hasBytes(inode, this.#source.content(this.#source.inode(former), journal.path))) continue
+      await this.#writer.write(inode.ino, { ...content, size: 0, extents: [] }, journal.path)
     }
   }
 
@@ -394,8 +411,17 @@ export class Restorer {
   }
 }
 
-function journalNames(names: Buffer[]): Set<string> {
-  return new Set(names.filter((name) => splitSuffix(name).suffix !== '').map((name) => name.toString('latin1')))
+function journalsAmong(files: Named[]): Journals {
+  const journals = files.filter(({ name }) => splitSuffix(name).suffix !== '')
+  return new Map(journals.map(({ name, ino }) => [name.toString('latin1'), ino]))
+}
+
+/** Sorts the files so that journals directly follow their database. */
+function byDatabase(files: Named[]): Named[] {
+  return files
+    .map((file) => ({ file, stem: splitSuffix(file.name).stem }))
+    .sort((a, b) => a.stem.compare(b.stem) || a.file.name.compare(b.file.name))
+    .map(({ file }) => file)
 }
 
 /** Whether a file that is named like a journal is one that a database would apply. If it cannot be read, it may be. */

@@ -8,11 +8,13 @@
 import type { Path, Stats } from '../api.js'
 import { fail, ifThere, isDfsError } from '../errors.js'
 import { ACL_ACCESS, ACL_DEFAULT, EMPTY_ACL } from '../tree/acl.js'
+import { TEMPORARY } from '../tree/system-folder.js'
 import { nameOf, type Copier } from './copy.js'
 import { HostFiles, join, type Files } from './host.js'
 import { skipOpenCopies } from './open-files.js'
-import { isMainOfUnit, isSkipped, keepUnitsWhole, skipFor, type Pair } from './pairs.js'
+import { isMainOfUnit, isSkipped, keepUnitsWhole, skipFor, type Pair, type Unit } from './pairs.js'
 import { forEachAtOnce } from './slots.js'
+import { beginReplacing } from './units.js'
 
 const AT_ONCE = 16
 const OWNER_BITS = 0o700
@@ -26,12 +28,15 @@ export interface Destination {
 
 export class BatchCopy {
   readonly #destination: Destination
+  readonly #unit: Unit | undefined
   /** The temporary paths of the pairs. */
   readonly #built = new Map<Pair, Path>()
   /** The temporary folder in each folder that exists already. */
   readonly #temporaries = new Map<Pair | undefined, Path>()
 
-  constructor(destination: Destination) {
+  /** `unit` is given if the batch replaces another version of it. */
+  constructor(destination: Destination, unit?: Unit) {
+    this.#unit = unit
     this.#destination = destination
   }
 
@@ -52,6 +57,7 @@ export class BatchCopy {
       await sync?.()
       const tops = pairs.filter(({ parent }) => !parent || !this.#built.has(parent))
       if (to instanceof HostFiles) skipOpenCopies(tops)
+      if (this.#unit) await beginReplacing(this.#unit, pairs)
       await eachPair(
         tops.filter((pair) => !isMainOfUnit(pair)),
         (pair) => this.#place(pair),
@@ -124,7 +130,10 @@ export class BatchCopy {
     const { to } = this.#destination
     if (!this.#temporaries.has(parent)) {
       if (parent && this.#isReadOnly(parent)) await to.chmod(parent.to, OWNER_BITS | (parent.stats.mode & 0o77))
-      const temporary = await to.temporary(path)
+      // A unit can have more folders than a connection can have temporary names, so it uses only one of these.
+      const [first] = this.#unit ? this.#temporaries.values() : []
+      const inner = Buffer.from(`${TEMPORARY}${this.#temporaries.size}`)
+      const temporary = first ? join(first, inner) : await to.temporary(path)
       await to.mkdir(temporary, { mode: OWNER_BITS })
       this.#temporaries.set(parent, temporary)
       await this.#dropInheritedAcls(temporary)

@@ -19,7 +19,7 @@ export interface Pair {
   /** Its mode is lowered if the destination is more private. */
   stats: Stats & { dev?: number }
   readonly to: Path
-  /** What the walk found at `to`, unless that has been set aside. */
+  /** What the walk found at `to`, unless that will be set aside. */
   there: Stats | undefined
   /** Absent for a source that the user has named. */
   readonly parent?: Pair
@@ -31,6 +31,8 @@ export interface Pair {
   unit?: Unit | undefined
   /** A new folder that must not be merged with one that another device creates under the same name. */
   isIndivisible?: boolean
+  /** The first pair below this folder that has failed. */
+  failedBelow?: Pair
 }
 
 export interface Unit {
@@ -39,6 +41,8 @@ export interface Unit {
   /** The member by which the unit is recognized. It is the last to appear in a new copy, and the last to be removed. */
   readonly main: Pair
   readonly isDatabase: boolean
+  /** Present if the unit replaces another version, and so is copied in one batch. Sets aside the files that would override it. */
+  makeWay?: () => Promise<void>
 }
 
 /** By name in Latin-1. */
@@ -62,6 +66,11 @@ function withoutPath({ message }: DfsError): string {
 /** Whether the pair, or a folder above it, has been given up. */
 export function isSkipped(pair: Pair | undefined): boolean {
   return pair !== undefined && (pair.skip !== undefined || isSkipped(pair.parent))
+}
+
+/** Whether the copy lacks contents of this pair. Symlinks do not count, because some file systems have none. */
+export function hasFailed({ skip, stats }: Pair): boolean {
+  return (skip?.reason === 'error' || skip?.reason === 'in-use') && stats.type !== 'symlink'
 }
 
 export function isMainOfUnit(pair: Pair): boolean {

@@ -11,7 +11,7 @@ import { wholeFolderKind, type WholeFolderKind } from '../tree/whole-folder-kind
 import { headerOf } from '../vfs/file-header.js'
 import { HostFiles, join, type Files } from './host.js'
 import { COPY_IN_USE, OpenFiles } from './open-files.js'
-import { hasSameTime, list, type Listing, type Pair, type Skip } from './pairs.js'
+import { hasFailed, hasSameTime, list, skipFor, type Listing, type Pair, type Skip, type Unit } from './pairs.js'
 import { dataBlocksOf } from './sparse.js'
 import { isPlainCopy, isUnedited, STALE } from './stale-copy.js'
 
@@ -56,24 +56,24 @@ export async function reviewUnits(
 ): Promise<void> {
   if (folder.unit) return
   const sources: Listing = new Map([...children].map(([name, { stats }]) => [name, stats]))
-  const unite = (main: string, names: string[]): Pair[] => {
+  const unite = (main: string, names: string[]): Unit => {
     const unit = {
       main: children.get(main)!,
       members: names.flatMap((name) => children.get(name) ?? []),
       isDatabase: names !== GIT_STATE,
     }
     for (const pair of unit.members) pair.unit = unit
-    return unit.members
+    return unit
   }
   const kind = wholeFolderKind(
     () => basename(folder.source.toString()),
     (name) => sources.has(name),
   )
   if (kind) {
-    unite(kind.entries[0], [...children.keys()])
+    const unit = unite(kind.entries[0], [...children.keys()])
     folder.isIndivisible = true
     if (folder.there)
-      folder.skip = await settle(rules, folder, await wholeFolderIn(rules, folder, kind, sources, copies))
+      folder.skip = await settle(rules, folder, await wholeFolderIn(rules, folder, kind, sources, copies), unit)
     return
   }
   // Only the destination may have the marker. A move must not take a part of the other version away.
@@ -88,12 +88,11 @@ export async function reviewUnits(
     if (folder.skip) return
   }
   if (['HEAD', 'refs', 'objects'].every((name) => sources.has(name))) {
-    unite('HEAD', GIT_STATE)
-    if (folder.there)
-      folder.skip = await settle(rules, folder, {
-        ...(await repositoryIn(rules, folder, sources, copies)),
-        index: children.get('index'),
-      })
+    const unit = unite('HEAD', GIT_STATE)
+    if (folder.there) {
+      const versions = { ...(await repositoryIn(rules, folder, sources, copies)), index: children.get('index') }
+      folder.skip = await settle(rules, folder, versions, unit)
+    }
   }
   const databases = [
     ...(await databasesIn(rules.from, folder.source, sources)),
@@ -106,14 +105,10 @@ export async function reviewUnits(
     const asides: Versions['asides'] = async (extra) =>
       extra.filter((name) => name !== database).map((name) => [name, name])
     if (sources.get(database)?.type !== 'file') continue
-    const skip = await settle(rules, folder, {
-      what: 'database',
-      main: database,
-      sources: own(sources),
-      copies: own(copies),
-      asides,
-    })
-    for (const pair of unite(database, [...names, `${database}-shm`])) pair.skip = skip
+    const unit = unite(database, [...names, `${database}-shm`])
+    const versions = { what: 'database', main: database, sources: own(sources), copies: own(copies), asides }
+    const skip = await settle(rules, folder, versions, unit)
+    for (const pair of unit.members) pair.skip = skip
     folder.isIndivisible = true
   }
 }
@@ -212,11 +207,12 @@ export async function packedAmong(
   }
 }
 
-/** Returns why the unit cannot be copied, or else prepares the destination for it. */
+/** Returns why the unit cannot be copied, or else notes how it replaces the destination's. Changes no file. */
 async function settle(
   rules: UnitRules,
   folder: Pair,
   { what, main, sources, copies, index, asides }: Versions,
+  unit?: Unit,
 ): Promise<Skip | undefined> {
   const pairs = [...sources].map(([name, stats]): Pair => ({
     source: below(folder.source, name),
@@ -231,7 +227,7 @@ async function settle(
   const isCovered = shared.length === pairs.length && (overriding.length === 0 || what !== REPOSITORY)
   const isUnfinished = extra.length === 0 && !copies.has(main)
   if (equal.size === shared.length && (isCovered || isUnfinished)) return undefined
-  if (!rules.replaces) return { reason: 'differs', text: `the drive has a different version of this ${what}` }
+  if (!rules.replaces || !unit) return { reason: 'differs', text: `the drive has a different version of this ${what}` }
   const newestMs = pairs.reduce((ms, { stats }) => Math.max(ms, stats.mtimeMs), -Infinity)
   const isNewer = (pair: Pair): boolean =>
     !equal.has(pair) && !hasSameTime(pair) && pair.there!.mtimeMs > pair.stats.mtimeMs
@@ -246,12 +242,23 @@ async function settle(
   const open = rules.to instanceof HostFiles ? new OpenFiles() : undefined
   if ([...copies].some(([name, stats]) => open?.isWritable({ source: below(folder.to, name), stats })))
     return COPY_IN_USE
-  for (const [name, stem] of overriding) await setAside(rules, folder, name, stem)
   if (index?.there && isNewer(index)) {
-    await setAside(rules, folder, 'index', 'index')
+    overriding.push(['index', 'index'])
     index.there = undefined
   }
+  if (index) unit.members.push(Object.assign(index, { unit }))
+  unit.makeWay = async () => {
+    for (const [name, stem] of overriding) await setAside(rules, folder, name, stem)
+  }
   return undefined
+}
+
+/** Call it when the new version of a unit has been built. If any part has failed, the destination keeps its whole version. */
+export async function beginReplacing({ main, members, isDatabase, makeWay }: Unit, due: readonly Pair[]): Promise<void> {
+  // Refs also need the objects beside them.
+  const cause = members.find(hasFailed) ?? (isDatabase ? undefined : main.parent?.failedBelow)
+  if (!cause) return makeWay?.().catch((error: unknown) => [main, ...due].forEach((pair) => skipFor(pair, error)))
+  for (const pair of due) pair.skip ??= { reason: cause.skip!.reason, text: `it belongs with ${cause.source.toString()}` }
 }
 
 /** Renames a file of the destination to a name that the source lacks. It replaces only an unchanged plain copy. */

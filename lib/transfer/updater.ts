@@ -13,7 +13,7 @@ import { protectCopies } from './found-copies.js'
 import { HostFiles } from './host.js'
 import { groupByDatabase, reviewNamed } from './named-sources.js'
 import { skipOpenCopies } from './open-files.js'
-import { hasSameTime, isMainOfUnit, isSkipped, pairsFrom, type Pair, type Skip, type Walk } from './pairs.js'
+import { hasFailed, hasSameTime, isMainOfUnit, isSkipped, pairsFrom, type Pair, type Skip, type Unit, type Walk } from './pairs.js'
 import { rivalsAmong } from './rivals.js'
 import type { SourceRemover } from './source-remover.js'
 import { isPlainCopy, isUnedited, STALE } from './stale-copy.js'
@@ -75,7 +75,12 @@ export class Updater {
     for (const group of groupByDatabase(tops)) {
       const batch: Pair[] = []
       let roomBytes = limit()
+      const replacing = new Map<Unit, Pair[]>()
       for await (const pair of this.#walk(group)) {
+        if (pair.unit?.makeWay) {
+          if (!replacing.get(pair.unit)?.push(pair)) replacing.set(pair.unit, [pair])
+          continue
+        }
         const bytes = pair.stats.type === 'file' ? pair.stats.size : 0
         if (batch.length >= BATCH_PAIRS.value || bytes > roomBytes) {
           await this.#batch(batch.splice(0))
@@ -85,6 +90,7 @@ export class Updater {
         roomBytes -= bytes
       }
       await this.#batch(batch)
+      for (const [unit, pairs] of replacing) await this.#batch(pairs, unit)
     }
     if (remover && !dryRun) this.#tellSkipped(await remover.finish())
     return this.report
@@ -143,7 +149,8 @@ export class Updater {
     return tops
   }
 
-  async #batch(pairs: readonly Pair[]): Promise<void> {
+  /** With `unit`, the pairs are all of its members, and replace the destination's version together. */
+  async #batch(pairs: readonly Pair[], unit?: Unit): Promise<void> {
     const { to, sync, copy, remover, mergingDrive, dryRun } = this.#options
     if (copy.signal.aborted) throw fail('EINTR', 'interrupted')
     remover?.skipUnfit(pairs)
@@ -162,10 +169,12 @@ export class Updater {
         if (remover && !isRefreshed && !pair.isContents)
           await this.copier.closeLike(pair.source, pair.stats, pair.to, pair.there!)
       })
-      if (due.length > 0) await new BatchCopy(destination).run(due, links)
+      if (due.length > 0 || unit) await new BatchCopy(destination, unit).run(due, links)
       if (mergingDrive) await protectCopies(mergingDrive, destination, [...equal])
     }
     for (const pair of pairs) this.#count(pair, equal.has(pair), links.has(pair))
+    for (const failed of pairs.filter(hasFailed))
+      for (let folder = failed.parent; folder; folder = folder.parent) folder.failedBelow ??= failed
     this.#tellSkipped(pairs)
     if (remover && !dryRun)
       this.#tellSkipped(

@@ -26,7 +26,7 @@ export interface MoveOptions {
   replaces?: boolean
   signal?: AbortSignal
   /** Runs before each call in STEPS. If it throws, the call fails. */
-  before?: (call: string) => unknown
+  before?: (call: string, path: string) => unknown
 }
 
 /** Returns the reasons for the files that were kept. */
@@ -72,14 +72,14 @@ export async function updateCopy(drive: Drive, target: string, before?: MoveOpti
   return reasons
 }
 
-function watched(drive: Drive, before: (call: string) => unknown): Drive {
+function watched(drive: Drive, before: (call: string, path: string) => unknown): Drive {
   const methods = drive as unknown as Record<string, ((...args: unknown[]) => unknown) | undefined>
   return new Proxy(drive, {
     get(_, name: string) {
       const method = methods[name]?.bind(drive)
       if (!STEPS.includes(name)) return method
       return async (...args: unknown[]) => {
-        await before(name)
+        await before(name, String(args[0]))
         return method!(...args)
       }
     },
