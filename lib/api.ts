@@ -116,6 +116,8 @@ export interface FileHandle {
    * keeps changing. Absent through a daemon, and for previous versions.
    */
   identify?(): Promise<Buffer>
+  /** Whether the content has changed since the file was opened, other than by growing. Absent where `identify` is. */
+  isRewritten?(): boolean
   /**
    * Skips the hole at `offset`, if there is one, and returns the range after it. The range may contain holes, and reach
    * past the end of the file. If no data follows, it is empty and lies at the end of the file.

@@ -220,6 +220,7 @@ export class Files {
     const file = this.#change(inode, at === undefined && this.#host.engine.isShared ? 'append' : 'write')
     const time = this.#clock.now()
     if (answer && this.#hasRoom(file, data.length)) answer()
+    if (off < inode.size) inode.rewrites++
     this.#put(file, off, data)
     if (file.unjournaled) noteWritten(file, off, data.length)
     this.#stamp(file, time)
@@ -238,6 +239,7 @@ export class Files {
     const file = this.#change(inode, 'write')
     if (size < inode.size) {
       if (size === 0) this.saving.emit(inode.ino, 'emptied')
+      inode.rewrites++
       this.#carve(file, size, Infinity)
       if (size < file.cut) file.cut = size
     } else if (this.cutsUnseen && !isLeast && size < file.cut) file.cut = size
@@ -254,6 +256,7 @@ export class Files {
     const file = this.#change(inode, 'write')
     const end = Math.min(to, inode.size)
     if (from < end) {
+      inode.rewrites++
       this.#carve(file, from, end)
       file.dirty.insert({ off: from, len: end - from, slab: null, pos: 0, flush: null })
     }

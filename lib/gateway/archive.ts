@@ -10,6 +10,7 @@ import { percentEncode } from '../util/percent.js'
 import { checkScope, nameOf, parentOf, pathsInQuery } from './address.js'
 import { contentHeaders } from './content.js'
 import { scopedTo } from './scoped-drive.js'
+import { refuseMixture } from './outgoing.js'
 import { sendStreamed } from './streamed.js'
 import { entriesOf } from './walk.js'
 import { zip, type ZipEntry } from './zip.js'
@@ -124,6 +125,7 @@ async function* tree(drive: DriveApi, path: Buffer, stats: Stats, into: Folder):
 async function* blocks(file: FileHandle, size: number): AsyncGenerator<Buffer> {
   for (let at = 0; at < size;) {
     const block = await file.read(at, Math.min(BLOCK_BYTES, size - at))
+    refuseMixture(file)
     if (block.length === 0) return
     at += block.length
     yield block

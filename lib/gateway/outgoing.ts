@@ -47,7 +47,13 @@ async function readPiece(file: FileHandle, at: number, to: number, sentBytes: nu
   const target = block.subarray(0, Math.min(block.length, to - at))
   const bytes = file.readInto ? target.subarray(0, await file.readInto(at, target)) : await file.read(at, target.length)
   if (bytes.length === 0) throw shorter()
+  refuseMixture(file)
   return { block, bytes }
+}
+
+/** Call it after each read of a download. Throws EIO if the parts so far may be from two versions of the file. */
+export function refuseMixture(file: FileHandle): void {
+  if (file.isRewritten?.()) throw fail('EIO', 'the file was changed while it was being read; try again')
 }
 
 function shorter(): DfsError {
@@ -115,7 +121,8 @@ async function pump(file: FileHandle, out: ServerResponse, from: number, to: num
     let byLoopBytes = first.bytes.length
     let at = await sendPieces(first, from, to - from >= MIN_DIRECT_BYTES ? from + byLoopBytes : to)
     while (at !== undefined && at < to) {
-      at = await sendDirectly(file, out, at, to)
+      // The last byte goes through `readPiece`, so that a mixture of versions never looks complete.
+      at = await sendDirectly(file, out, at, to - 1)
       byLoopBytes *= 2
       if (at < to) at = await sendPieces(undefined, at, Math.min(to, at + byLoopBytes))
     }

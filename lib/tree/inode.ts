@@ -73,6 +73,8 @@ export class Inode {
   decided: Decided | null = null
   /** Counts the appends that were applied to content which their device had not seen. See ContentMark. */
   looseAppends = 0
+  /** Counts the changes, flushed or not, to bytes that the file had already. It is not stored. */
+  rewrites = 0
   /** The row differs from the database. */
   dirty = false
   /** Held by open files, dirty data, a walk: not to be evicted. */

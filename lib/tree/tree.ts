@@ -443,6 +443,7 @@ export class Tree {
     const view = inode.pending ?? inode
     if (op.appends && view.size + op.size > MAX_FILE_BYTES) return 'EFBIG'
     this.rows.touch(inode)
+    if (!op.appends && (Math.min(op.cut, op.size) < inode.stored.size || op.pieces.some((p) => p.off < inode.stored.size))) inode.rewrites++
     if (op.appends) this.#append(inode, op, opId, chunkNumber, isLoose)
     else {
       if (op.cut < view.size) {

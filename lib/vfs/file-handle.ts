@@ -11,6 +11,8 @@ import { error, text } from './paths.js'
 import { statsOf } from './stats.js'
 import type { SyncWishes } from './sync-wishes.js'
 
+const TIMES = ['mtime', 'mtimeNs', 'ctime', 'ctimeNs'] as const
+
 export interface HandleHost {
   readonly posix: Pick<
     Posix,
@@ -30,6 +32,7 @@ export class Handle implements FileHandle {
   readonly #path: Path
   readonly #writes: boolean
   readonly #appends: boolean
+  readonly #opened: Pick<Inode, 'rewrites' | 'mtime' | 'mtimeNs' | 'ctime' | 'ctimeNs'>
   #closed = false
 
   constructor(
@@ -43,6 +46,14 @@ export class Handle implements FileHandle {
     this.#path = path
     this.#writes = write
     this.#appends = appends
+    const { rewrites, mtime, mtimeNs, ctime, ctimeNs } = file.inode
+    this.#opened = { rewrites, mtime, mtimeNs, ctime, ctimeNs }
+  }
+
+  isRewritten(): boolean {
+    const differs = (field: 'rewrites' | (typeof TIMES)[number]): boolean => this.file.inode[field] !== this.#opened[field]
+    // The flush of an earlier write is counted too, but leaves the times as they are.
+    return differs('rewrites') && TIMES.some(differs)
   }
 
   async stat(): Promise<Stats> {

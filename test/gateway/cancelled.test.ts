@@ -142,3 +142,23 @@ test('a form that is cut short or malformed is refused, and stores no part of a 
   )
   t.alike(node.faults, [])
 })
+
+test('a download is cut if its file is overwritten, but not if it grows', async (t) => {
+  const { drive, server } = await httpNode(t)
+  await writeFile(drive, '/f', LARGE)
+  const file = await drive.open('/f', 'r+')
+  t.teardown(() => file.close())
+  const survives = async (path: string, offset: number) => {
+    const response = await fetch(`http://${server.address}${path}`)
+    await file.write(offset, Buffer.from('x'))
+    await file.sync()
+    return response.arrayBuffer().then(
+      () => response.ok,
+      () => false,
+    )
+  }
+  for (const path of ['/files/f', '/archive?path=/f']) {
+    t.ok(await survives(path, (await file.stat()).size), path)
+    t.absent(await survives(path, 0), path)
+  }
+})
