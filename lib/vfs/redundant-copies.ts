@@ -13,7 +13,7 @@ import type { ReadEngine } from '../file/read.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { isUnchanged, markContent } from '../tree/content-mark.js'
-import { authorOf, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
+import { authorOf, INO_HIGH, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { isCopyNumber } from '../tree/merge/numbers.js'
 import { rootOf, sizeOf, slice } from '../tree/seen-file.js'
 import type { Watchers } from './watchers.js'
@@ -177,6 +177,7 @@ export class RedundantCopies {
     // The join may have been undone, or the file emptied.
     const chunks = new Set(tree.rows.allExtents(file.ino).map((e) => e.chunk))
     if (!slice(tree.rows.allExtents(log.ino), 0, from).every((e) => chunks.has(e.chunk))) return false
+    if (!this.#areOwnLines(log, from, file)) return false
     const open = files.open(file, true)
     try {
       const end = file.size
@@ -188,6 +189,14 @@ export class RedundantCopies {
       files.release(open, true)
     }
     return file.nlink > 0
+  }
+
+  /** Whether this device has appended the bytes after `from`, and `file` lacks them. Another device would move its own too. */
+  #areOwnLines(log: Inode, from: number, file: Inode): boolean {
+    const { device, replica } = this.#host
+    const { appended } = replica.tree.rows
+    const isOwn = (op: number): boolean => replica.log.deviceOf(Math.floor(op / INO_HIGH)).equals(device.publicKey)
+    return appended.of(log.ino).every(({ op, off }) => off < from || (isOwn(op) && !appended.has(file.ino, op)))
   }
 
   async #read(inode: Inode, from: number, to: number): Promise<Buffer> {

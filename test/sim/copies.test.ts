@@ -30,5 +30,7 @@ test('each line that a program has fsynced is there, once, whatever was copied',
   for (const seed of IS_LONG ? [1, 11, 49, 87, 114, 121, 148, 153, 220] : [1, 87, 153, 220]) await runLines(seed, PLAIN)
   // A restored device takes its lines for shared, because another restored device has accepted them.
   await runLines(7, { ...PLAIN, hasAutoHistory: true })
+  // Two devices have the same joined log open, and each could move the lines of both.
+  if (IS_LONG) await runLines(850003, { counters: 'drawn', isStatusWatched: true })
   t.pass()
 })
