@@ -26,7 +26,10 @@ export async function receive(
   try {
     const hash = createHash('sha256')
     let size = 0
-    const file = await drive.open(temporary, 'wx', 0o644)
+    // Other users and devices see the temporary file, so the new contents of a private file are private from the start.
+    const there = await drive.lstat(beside).catch(() => undefined)
+    const isPrivate = there?.type === 'file' && (there.mode & 0o044) !== 0o044
+    const file = await drive.open(temporary, 'wx', isPrivate ? 0o600 : 0o644)
     try {
       for await (const block of bodyBlocks(bodyParts(stream))) {
         hash.update(block)

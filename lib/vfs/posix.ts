@@ -308,6 +308,8 @@ export class Posix {
   /** A handle or the kernel let go of an inode: without a name and unknown to all, it goes for good. */
   forget(ino: number): void {
     const { tree, files, journal, engine } = this.#p
+    // A handle can outlive its drive, as that of an upload does during a resync.
+    if (journal.stopped) return
     // One whose removal may yet be taken back stays until it may not.
     if (!engine.mayReap(ino)) return
     if ((files.find(ino)?.opens ?? 0) > 0) return

@@ -162,3 +162,20 @@ test('a download is cut if its file is overwritten, but not if it grows', async 
     t.absent(await survives(path, 0), path)
   }
 })
+
+test('an unfinished upload over a private file is private', async (t) => {
+  const node = await httpNode(t)
+  await writeFile(node.drive, '/secret', 'old')
+  await node.drive.chmod('/secret', 0o600)
+  const socket = send(node, ['PUT /files/secret\nContent-Length: 100'], 'new')
+  t.teardown(() => void socket.destroy())
+  const name = await until('the upload has begun', async () => (await namesIn(node)).find((one) => one !== 'secret'))
+  t.is((await node.drive.stat(`/${name}`)).mode & 0o777, 0o600)
+})
+
+test('the file of an upload can be closed after its drive', async (t) => {
+  const { drive } = await httpNode(t)
+  const file = await drive.createUnnamed('/f')
+  await drive.close()
+  await t.execution(file.close())
+})

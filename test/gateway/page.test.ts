@@ -111,12 +111,18 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   await page.getByText('berts plan').waitFor()
   t.alike(await complaints(page), [], 'a conflict')
   t.is(await page.locator('.conflict .primary').textContent(), 'Keep both', 'comes first')
-  await page
+  const keepBerts = page
     .getByRole('listitem')
     .filter({ hasText: 'bert' })
     .getByRole('button', { name: 'Keep this version' })
-    .click()
+  writeFileSync(anna.path('to ada.txt'), 'annas later plan\n')
+  await anna.ok('sync')
+  await keepBerts.click()
+  await page.getByText('has changed since it was listed').waitFor()
+  await page.getByText('annas later plan').waitFor()
+  await keepBerts.click()
   await until('it is what bert wrote', () => readFileSync(anna.path('to ada.txt'), 'utf8') === 'berts plan\n')
+  await page.getByText('Kept the version of').waitFor()
   await button(page, 'Undo').last().click()
   await until('both are back', () => readdirSync(anna.dir).filter((name) => name.startsWith('to ada')).length === 2)
 

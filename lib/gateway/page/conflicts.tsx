@@ -86,6 +86,18 @@ async function mayMerge(sides: Side[]): Promise<boolean> {
   return true
 }
 
+/** Whether both sides are still as the page shows them. */
+async function isCurrent(shown: Pick<Conflict, 'aside' | 'plain'>): Promise<boolean> {
+  const stateOf = ({ aside, plain }: typeof shown): string =>
+    JSON.stringify([aside, plain].map((side) => [side?.path, side?.size, side?.mtimeMs]))
+  return (await get<Conflict[]>(queryOf('conflicts'))).map(stateOf).includes(stateOf(shown))
+}
+
+async function etagAt(place: string): Promise<string | undefined> {
+  const answer = await ask('HEAD', urlOf(place)).catch(() => undefined)
+  return answer?.headers.get('etag') ?? undefined
+}
+
 function Choice({ conflict: { aside, plain }, session, onChanged }: ChoiceProps): JSX.Element {
   const [isOpen, open] = useState(false)
   const [isMerging, setMerging] = useState(false)
@@ -96,12 +108,20 @@ function Choice({ conflict: { aside, plain }, session, onChanged }: ChoiceProps)
   useEffect(() => void (plain && mayMerge(sides).then(setText, () => {})), [plain?.mtimeMs, aside.mtimeMs])
   const settle = (how: { keep: 'both' | 'mine' | 'theirs' } | { token: string; text?: string }, said: string): void =>
     attempt(async () => {
-      if ('keep' in how && how.keep !== 'both' && !(await mayLose('Delete the other version'))) return
+      if ('keep' in how && how.keep !== 'both') {
+        if (!(await mayLose('Delete the other version'))) return
+        if (!(await isCurrent({ aside, plain }))) {
+          onChanged()
+          throw new Error(`“${name}” has changed since it was listed. Compare the versions again.`)
+        }
+      }
       const atMs = Date.now()
       await call('keep' in how ? 'resolveConflict' : 'mergeConflict', { ...pathArg(placeOfPath(aside)), ...how })
       setMerging(false)
       onChanged()
+      const etag = await etagAt(place)
       notify(said, async () => {
+        if ((await etagAt(place)) !== etag) throw new Error(`Cannot undo, because “${name}” has changed again.`)
         await bringBack(
           sides.map((side) => ({ place: placeOfPath(side) })),
           atMs,
@@ -137,7 +157,7 @@ function Choice({ conflict: { aside, plain }, session, onChanged }: ChoiceProps)
         ))}
       </ul>
       {isOpen && plain && plain.type === 'file' && aside.type === 'file' && (
-        <Pair left={half(plain)} right={half(aside)} />
+        <Pair key={`${plain.mtimeMs} ${aside.mtimeMs}`} left={half(plain)} right={half(aside)} />
       )}
       <p class="actions">
         {session.mayWrite && (
