@@ -81,6 +81,7 @@ export class Space {
   #growth = 0
   /** Writes accepted since nothing was unflushed. */
   #writes = 0
+  #hasInodes = true
 
   constructor(dir: string, { index, segments, isWritten }: SpaceParts) {
     this.#dir = dir
@@ -157,12 +158,16 @@ export class Space {
   /** Bytes that may still be stored. */
   freeBytes(dirty: number): number {
     this.#ask()
-    return Math.max(0, this.#free - this.#margin - this.#content.missing - dirty)
+    return this.#lacksFiles ? 0 : Math.max(0, this.#free - this.#margin - this.#content.missing - dirty)
   }
+
+  /** The reserve has become a segment, and no further file can be created. Free blocks are then of no use for content. */
+  get #lacksFiles(): boolean { return !this.#hasInodes && this.#content.held === 0 && this.#content.wanted > 0 }
 
   /** Bytes that programs may still write, as statfs on the mount tells: with what is collected when a write needs it. */
   availableBytes(dirty: number): number {
     this.#ask()
+    if (this.#lacksFiles) return 0
     return Math.max(0, Math.floor((this.#free + this.roomMaker.to.reclaimableBytes() + this.roomMaker.to.historyBytes() + this.roomMaker.to.droppableBytes() - this.#margin - this.#content.missing) / SEALED_TIMES) - dirty)
   }
 
@@ -185,13 +190,14 @@ export class Space {
   /** `bytes` of file content are about to be accepted while `dirty` wait. Throws ENOSPC. */
   take(bytes: number, dirty: number): void {
     this.#taken += bytes
-    if (this.lackingBytes(bytes, dirty) > 0) throw diskFull()
+    if (this.lackingBytes(bytes, dirty) > 0) throw this.#lacksFiles ? fail('ENOSPC', 'the disk that holds the store has no free inodes') : diskFull()
     this.#writes = Math.min(this.#writes, dirty, MAX_COUNTED_WRITES) + 1
   }
 
   /** How much has to be freed before `take` accepts these bytes. */
   lackingBytes(bytes: number, dirty: number): number {
     if (this.#isStale()) this.#ask()
+    if (this.#lacksFiles) return this.totalBytes()
     const writes = Math.min(this.#writes, dirty, MAX_COUNTED_WRITES)
     const needed = (dirty + bytes) * SEALED_TIMES + writes * WRITE_INDEX_BYTES
     return Math.max(0, needed + this.#margin + this.#content.missing - this.#free)
@@ -247,6 +253,7 @@ export class Space {
     const fs = statfsSync(this.#dir)
     this.#growth = this.#index.isOpen ? this.#index.growthBytes() : 0
     this.#free = fs.bavail * fs.bsize - this.#growth - this.#segments.appendingBytes
+    this.#hasInodes = fs.files === 0 || fs.ffree > 0
     this.logChanged()
     this.#taken = 0
     this.#askedAt = performance.now()

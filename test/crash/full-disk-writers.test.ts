@@ -217,3 +217,21 @@ test('a program saves files on a mount until 64 MiB are full: all are whole afte
     [],
   )
 })
+
+test('a disk without free inodes refuses the writes that it could not store', async (t) => {
+  const { drive, disk } = await smallDevice(t, 'tmpfs', 128)
+  await put(drive, '/first', randomBytes(10))
+  await drive.sync()
+  const { files, ffree } = statfsSync(disk)
+  await must('mount', ['-o', `remount,nr_inodes=${files - ffree}`, disk])
+  const file = await drive.open('/large', 'w')
+  const fill = async () => {
+    for (let at = 0; ; at += 1 << 20) await file.write(at, randomBytes(1 << 20))
+  }
+  await t.exception(fill, /no free inodes/)
+  await t.execution(file.sync())
+  await file.close()
+  t.is((await drive.status()).disk.freeBytes, 0)
+  await must('mount', ['-o', `remount,nr_inodes=${files}`, disk])
+  await until('writing works again', () => put(drive, '/later', randomBytes(1 << 20)).then(() => true))
+})
