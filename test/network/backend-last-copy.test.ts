@@ -114,3 +114,17 @@ test('a copy of a store does not remove the objects that the original uses', asy
   await until('the copy has left the back end', () => copy.tiering.status() === undefined)
   t.alike([...provider.objects.keys()], before)
 })
+
+test('a back end that refuses uploads still has its dropped objects removed', async (t) => {
+  const { dir, provider } = await uploaded(t)
+  const drive = await opened(t, dir)
+  const [old] = provider.objects.keys()
+  provider.behaviour = (usual, { method }) =>
+    method === 'PUT' && provider.objects.has(old) ? s3Error(507, 'InsufficientStorage') : usual()
+  // More segments than lanes are waiting.
+  for (let n = 0; n < 4; n++) await write(drive, `/${n}`, randomBytes(100_000)).then(() => drive.store.sealHeads())
+  await drive.rm('/file')
+  await drive.gc()
+  await until('all segments are uploaded', () => drive.moveSegments().then(() => true))
+  t.absent(provider.objects.has(old))
+})

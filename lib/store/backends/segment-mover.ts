@@ -16,6 +16,12 @@ const LANES = 3
 /** Retry interval for failures that the user has to fix. */
 const STUCK_MS = 60_000
 
+/** Work on a segment, given by its number, or on an object, given by its name. */
+interface Job {
+  of: number | string
+  run(): Promise<void>
+}
+
 export class SegmentMover {
   readonly jobEnded = new Signal()
   /** The target is this disk, and no back end has an object any more. */
@@ -31,6 +37,8 @@ export class SegmentMover {
   lanes = 0
   failures = 0
   retryAtMs = 0
+  /** The kind of job that has failed last goes second. A full back end refuses uploads until objects are removed. */
+  #removesFirst = false
   /** Callbacks that run when a transfer or removal has finished or failed. */
   readonly #waiting = new Set<() => void>()
 
@@ -89,11 +97,17 @@ export class SegmentMover {
     }
   }
 
-  #next(): { of: number | string; run(): Promise<void> } | undefined {
+  #next(): Job | undefined {
     // This reads one byte, so it also runs during a pause.
     for (const object of this.#objects.unconfirmed)
       if (!this.busy.has(object.name)) return { of: object.name, run: () => this.#confirm(object) }
     if (this.#p.trafficRules.isPaused) return undefined
+    const job = (this.#removesFirst ? this.#nextRemoval() : undefined) ?? this.#nextMove() ?? this.#nextRemoval()
+    if (!job && this.#objects.target === 0 && this.#objects.stored.size === 0 && this.lanes === 0) this.emptied.emit()
+    return job
+  }
+
+  #nextMove(): Job | undefined {
     for (const segment of this.#objects.outstanding().keys())
       if (!this.busy.has(segment))
         return {
@@ -105,10 +119,13 @@ export class SegmentMover {
       for (const object of this.#objects.stored.values())
         if (!this.busy.has(object.segment) && this.#p.store.isHere(object.segment))
           return { of: object.segment, run: () => this.#keepCopyOnly(object) }
+    return undefined
+  }
+
+  #nextRemoval(): Job | undefined {
     for (const object of this.#objects.dropped.values())
       if (!this.busy.has(object.name) && !this.busy.has(object.segment))
         return { of: object.name, run: () => this.#erase(object) }
-    if (this.#objects.target === 0 && this.#objects.stored.size === 0 && this.lanes === 0) this.emptied.emit()
     return undefined
   }
 
@@ -120,6 +137,7 @@ export class SegmentMover {
       })
       return
     }
+    this.#removesFirst = typeof of === 'number'
     const fault = faultOf(error)
     this.retryAtMs = this.#p.timers.nowMs() + (fault === 'temporary' ? backoffMs(++this.failures, error) : STUCK_MS)
     if (!this.#providers.trouble) this.#p.warnings.set('backend', `cannot move a segment: ${(error as Error).message}`)
