@@ -14,6 +14,7 @@ import { driveDataIn, NeededFiles } from '../lib/transfer/needed-files.js'
 import type { Pair, Skip } from '../lib/transfer/pairs.js'
 import { roomCheck } from '../lib/transfer/room.js'
 import { SourceRemover } from '../lib/transfer/source-remover.js'
+import { syncFileSystem } from '../lib/transfer/sync-file-system.js'
 import { Updater, type UpdateOptions } from '../lib/transfer/updater.js'
 import { usage, type Context } from './context.js'
 import { privacyOptions } from './copy-permissions.js'
@@ -112,7 +113,8 @@ export async function updateLocal(
     if (sources.some(({ path }) => folder.startsWith(comparable(path).replace(/\/?$/, '/'))))
       context.notice(`${Buffer.from(folder, 'latin1').toString()} is a local folder, and is not copied`)
   }
-  await perform(context, { sources, target, copy }, wishes, { from: drive, to: new HostFiles(hostXattrs()) })
+  const sync = wishes.dryRun ? undefined : async (): Promise<void> => syncFileSystem(realPath(target))
+  await perform(context, { sources, target, copy }, wishes, { from: drive, to: new HostFiles(hostXattrs()), sync })
 }
 
 /** A device that has just joined gets the metadata here, and so has downloaded no content when the copy begins. */

@@ -9,7 +9,11 @@ export class StandInRoom implements ReplacedFiles {
   readonly #p: FormerContentHost
   readonly #table: StandInTable
 
-  constructor(host: FormerContentHost, table: StandInTable, readonly recheck: () => void) {
+  constructor(
+    host: FormerContentHost,
+    table: StandInTable,
+    readonly recheck: () => void,
+  ) {
     this.#p = host
     this.#table = table
   }

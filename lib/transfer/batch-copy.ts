@@ -22,7 +22,7 @@ const OWNER_BITS = 0o700
 export interface Destination {
   to: Files
   copier: Copier
-  /** Absent for local files, whose source remains. */
+  /** Makes everything durable that has been written so far. */
   sync?: (() => Promise<void>) | undefined
 }
 

@@ -254,11 +254,15 @@ async function settle(
 }
 
 /** Call it when the new version of a unit has been built. If any part has failed, the destination keeps its whole version. */
-export async function beginReplacing({ main, members, isDatabase, makeWay }: Unit, due: readonly Pair[]): Promise<void> {
+export async function beginReplacing(
+  { main, members, isDatabase, makeWay }: Unit,
+  due: readonly Pair[],
+): Promise<void> {
   // Refs also need the objects beside them.
   const cause = members.find(hasFailed) ?? (isDatabase ? undefined : main.parent?.failedBelow)
   if (!cause) return makeWay?.().catch((error: unknown) => [main, ...due].forEach((pair) => skipFor(pair, error)))
-  for (const pair of due) pair.skip ??= { reason: cause.skip!.reason, text: `it belongs with ${cause.source.toString()}` }
+  for (const pair of due)
+    pair.skip ??= { reason: cause.skip!.reason, text: `it belongs with ${cause.source.toString()}` }
 }
 
 /** Renames a file of the destination to a name that the source lacks. It replaces only an unchanged plain copy. */

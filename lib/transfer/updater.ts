@@ -13,7 +13,17 @@ import { protectCopies } from './found-copies.js'
 import { HostFiles } from './host.js'
 import { groupByDatabase, reviewNamed } from './named-sources.js'
 import { skipOpenCopies } from './open-files.js'
-import { hasFailed, hasSameTime, isMainOfUnit, isSkipped, pairsFrom, type Pair, type Skip, type Unit, type Walk } from './pairs.js'
+import {
+  hasFailed,
+  hasSameTime,
+  isMainOfUnit,
+  isSkipped,
+  pairsFrom,
+  type Pair,
+  type Skip,
+  type Unit,
+  type Walk,
+} from './pairs.js'
 import { rivalsAmong } from './rivals.js'
 import type { SourceRemover } from './source-remover.js'
 import { isPlainCopy, isUnedited, STALE } from './stale-copy.js'

@@ -25,8 +25,8 @@ test('an update keeps the old version if a part of the new one fails', async (t)
       let reads = 0
       const before = (call: string, path: string) => {
         if (call !== 'open' || path !== `/${failing}`) return
- reads++
- throw fail(code, 'injected')
+        reads++
+        throw fail(code, 'injected')
       }
       await codeOf(() => updateCopy(drive, copy, before))
       t.alike([reads > 0, localFiles(copy)], [true, old], `${code} on ${failing}`)
