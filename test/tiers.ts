@@ -52,7 +52,7 @@ const OTHER_TIER = new Set([
  * The CPU time that a tier may take, by times.json. The runner keeps two cores 85% busy, so the budget of the full tier
  * amounts to about 45 minutes.
  */
-export const BUDGET_SECONDS = { core: 14 * 60, full: 77 * 60 }
+export const BUDGET_SECONDS = { core: 14 * 60, full: 78 * 60 }
 
 /** Slow tests of the browser and of NAT routers. The full tier has shorter tests of each. */
 export const LONG = new Set([...within('gateway', 'page-changes page-manage page-photos'), 'network/internet'])
