@@ -27,7 +27,7 @@ export class StandInWrites {
     return true
   }
 
-  /** Whether `ino` is a stand-in whose name has gone back to the file. What is written to it would be lost. */
+  /** Whether `ino` is a stand-in whose name has gone back to the file. Writes to that stand-in would be lost. */
   #isOutdated(ino: number): boolean {
     return !this.#table.isShown(ino) && (this.#table.fileOf.has(ino) || this.#table.ended.has(ino))
   }
