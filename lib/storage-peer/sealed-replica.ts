@@ -26,6 +26,7 @@ import { readHead, type SnapshotLog, type VerifiedHead } from '../replica/snapsh
 import { MAX_CHUNK_BYTES } from '../limits.js'
 import { plainLength } from '../seal/chunk.js'
 import { verifyEntry } from '../seal/entry.js'
+import { Signal } from '../util/signal.js'
 import { nextTurn } from '../util/wait.js'
 import { SealedInbox } from './inbox.js'
 import { metaOfKept, readChunks, type SnapshotGift, type SnapshotMeta } from '../replica/snapshot/snapshot.js'
@@ -69,6 +70,8 @@ export class SealedReplica {
   readonly side: KeptSide
   readonly removedLogs: RemovedLogs
   readonly inbox: SealedInbox
+  /** These logs have become shorter. */
+  readonly shortened = new Signal<[incs: number[]]>()
   readonly #p: SealedParts
   readonly #snapshots: SealedSnapshots
   #head: VerifiedHead | undefined
@@ -192,9 +195,9 @@ export class SealedReplica {
 
   /**
    * Others have another history of a log from entry `seq` on: ours goes, with all that was written upon it, and with a
-   * snapshot that has it. Gives the logs that are shorter now, by their index.
+   * snapshot that has it.
    */
-  giveWay(name: { incarnation: Buffer }, seq: number): number[] {
+  giveWay(name: { incarnation: Buffer }, seq: number): void {
     this.journal.check()
     const { log } = this
     const cuts = new Map([[log.find(name.incarnation), seq - 1]])
@@ -210,7 +213,7 @@ export class SealedReplica {
     for (const [inc, last] of cuts) log.cutBack(inc, last)
     if (this.#head?.logs.some((l) => l.seq > (cuts.get(log.find(l.incarnation)) ?? Infinity))) this.forgetSnapshot()
     this.journal.touched()
-    return [...cuts.keys()]
+    this.shortened.emit([...cuts.keys()])
   }
 
   /** The first entry of a log, up to `last`, that has seen what is cut. */
@@ -313,8 +316,12 @@ export class SealedReplica {
   #goOn({ incarnation, device, seq, final, finalHash }: SnapshotLog): void {
     const { log } = this
     const inc = log.index(incarnation, device)
-    if (log.head(inc).seq < final) log.skip(inc, final, finalHash)
+    // This device followed a side that has to resync. Its entries no longer connect to the snapshot, so no peer could
+    // compare them with its own. Those of a removed device stay, because the user may want to recover files from them.
+    const isDetached = log.head(inc).first > seq + 1 && this.removedLogs.endAt(inc) === Infinity
+    if (isDetached || log.head(inc).seq < final) log.skip(inc, final, finalHash)
     else log.truncate(inc, this.#p.keepLogBytes ?? KEEP_LOG_BYTES, Math.min(final, seq))
+    if (isDetached) this.shortened.emit([inc])
   }
 
   #bytesSince(): number {

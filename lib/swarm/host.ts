@@ -149,7 +149,12 @@ interface ReaderParts {
 
 interface StorageParts {
   /** Keeps snapshots without reading them. */
-  readonly kept: SnapshotHolder & { readonly side: KeptSide } & { /** Drops what is held of a log behind `seq`: others have another history. Gives the logs that became shorter. */ giveWay(name: { incarnation: Buffer }, seq: number): number[] }
+  readonly kept: SnapshotHolder & {
+    readonly side: KeptSide
+    readonly shortened: Signal<[incs: number[]]>
+    /** Drops a log from `seq` on, because others have another history. */
+    giveWay(name: { incarnation: Buffer }, seq: number): void
+  }
   /** Whether it holds, or means to hold, every chunk of the drive. */
   readonly keepsEverything: boolean
   /** A device that may write has said what the plan is; empty: there is none. */

@@ -168,6 +168,7 @@ export class Peers {
       holder: drive.kept, timers: drive.timers, keys: drive.keys, send: (peer, m, priority) => this.#send(peer, m, priority),
     })
     this.#keeper?.renewed.on((peer) => this.#snapshotRenewed(peer))
+    this.#stops.push(drive.kept?.shortened.on((incs) => this.#cutBack(incs)))
     const notice = (text: string) => this.onNotice(text)
     this.#stops.push(drive.receipts?.network.bind(this.chunks), drive.receipts?.notices.on(notice))
     this.#lost = new LostTail({
@@ -355,13 +356,14 @@ export class Peers {
     }
   }
 
-  /** Devices learn from a new handshake that they can resync from this storage device. */
+  /** Devices learn from a new handshake that they can resync from this storage device, or that their logs go on after all. */
   #snapshotRenewed(from: Peer): void {
     const { side } = this.#drive.kept!
     const { view } = this.#peers.get(from)!.hello
     const isNews = view !== undefined && side.lags(view)
+    const isRetraction = view !== undefined && side.isRetractedBy(view)
     side.set(view)
-    for (const [peer, { link, hello }] of isNews ? [...this.#peers] : []) if (peer !== from && hello.kind === 'full') link.close('the storage device has a new snapshot')
+    for (const [peer, { link, hello }] of [...this.#peers]) if (hello.kind === 'full' && (isRetraction || (isNews && peer !== from))) link.close('the storage device has a new snapshot')
   }
 
   #down(peer: Peer, reason = 'closed'): void {
@@ -545,16 +547,15 @@ export class Peers {
     const [weHold, theyHold] = [this.#drive.log.head(this.#logs.find(log)).seq >= end, this.#sync.holds(peer, log, end)]
     if (weHold !== theyHold && !kept && connected.hello.kind !== 'storage') givesWay = theyHold
     if (!givesWay || this.#drive.replica.isAnother) return
-    if (kept) this.#drive.timers.soon(() => { if (!this.#isClosed) this.#cutBack(log, seq) })
+    if (kept) this.#drive.timers.soon(() => { if (!this.#isClosed) kept.giveWay(log, seq) })
     // It can not say that this device begins anew: what it keeps is for one that is new.
     else if (connected.hello.kind === 'storage') this.#drive.becomeAnother?.('this store was copied or restored from a backup: a storage device has a different version of its log')
     else this.#anew.parted(peer, log)
   }
 
   /** On a device that only stores. */
-  #cutBack(name: LogName, seq: number): void {
-    const { log, kept } = this.#drive
-    const incs = kept!.giveWay(name, seq)
+  #cutBack(incs: number[]): void {
+    const { log } = this.#drive
     this.#logs.cutBack(incs)
     this.#do(this.#sync.cutBack(this.#now(), incs.map((inc) => ({ name: { incarnation: log.incarnationId(inc), device: log.deviceOf(inc) }, seq: log.head(inc).seq })), this.#logs.held(incs)))
   }

@@ -53,6 +53,11 @@ export class KeptSide {
     return ended.some((id) => !has(this.view, id))
   }
 
+  /** Whether the snapshot shows an ended log that goes on for a full device. */
+  isRetractedBy(theirs: DeviceView): boolean {
+    return this.view?.ended.some((id) => !has(theirs, id)) ?? false
+  }
+
   /** Whether a full device has to resync from this snapshot. It must not replace it first. */
   leavesBehind(device: Buffer, theirs: DeviceView): boolean {
     const ours = this.view
