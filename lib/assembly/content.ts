@@ -14,6 +14,7 @@ import type { SealPool } from '../seal/pool.js'
 import { Arrivals } from '../swarm/chunks/received-chunks.js'
 import { Receipts } from '../swarm/receipts.js'
 import { ContentHashes } from '../vfs/content-hashes.js'
+import { revealEdits } from '../vfs/hidden-edits.js'
 import { MergedFiles } from '../vfs/merged-files.js'
 import { Posix } from '../vfs/posix.js'
 import { ReplicatedSync } from '../vfs/replicated-sync.js'
@@ -105,7 +106,10 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   journal.pending.bind(new UnflushedFiles({ files, flusher, named, timers }))
   tree.companions.reader.bind(reader)
   inbox.openFiles.bind(new MergedFiles({ tree, engine, files, posix }))
-  inbox.applied.on((_arrived, changes) => posix.received(changes))
+  inbox.applied.on((arrived, changes) => {
+ revealEdits(below, arrived, changes)
+ posix.received(changes)
+})
   replica.reapplied.on((changes) => posix.watchers.changed(changes))
   replica.gone.on((ino) => posix.forget(ino))
   replica.settings.submitted.on((ino) => posix.watchers.tell(null, (w) => w.inodeChanged(ino, -1, 0)))

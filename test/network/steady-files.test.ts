@@ -378,3 +378,18 @@ test('locks and ETags notice a change that is merged in before the last one', as
   t.alike(await texts(t, devices, 'edited'), ['mine', 'EDIT\nmore'])
   t.alike(await texts(t, devices, 'appended'), ['mine', 'base\nEDIT\nmore'])
 })
+
+test('an edit that a merge hides behind a later append or touch updates the ctime', async (t) => {
+  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const [a, b] = devices.all
+  await a.sh('echo base | tee appended touched')
+  await devices.part()
+  await a.sh('echo EDIT | tee appended touched; sync appended touched')
+  await a.drive.journal.settle()
+  await b.sh('echo more >>appended; sync appended; touch touched')
+  const ctimes = async () => (await b.sh('stat -c %z appended touched')).split('\n')
+  const before = await ctimes()
+  await devices.meet()
+  t.is(await b.sh('cat appended touched'), 'EDIT\nmore\nEDIT')
+  for (const [i, ctime] of (await ctimes()).entries()) t.not(ctime, before[i])
+})
