@@ -63,7 +63,7 @@ export function addLinks(app: FastifyInstance, { host, shares, watch, site, page
       throw new LinkError('EACCES', 'this link only accepts uploads; send a file with curl -T FILE LINK/files/')
     const top = topOf(share)
     const path = inner.length === 1 ? top : join(top, inner.subarray(1))
-    const scope = { mayWrite: false, folder: top }
+    const scope = { mayWrite: false, folder: top, isLink: true }
     await checkScope(host.drive, scope, path)
     const drive = scopedTo(host.drive, scope)
     return { share, top, path, drive, stats: await drive.lstat(path) }

@@ -8,7 +8,7 @@ import { fieldsOf, forEachGiven, type Call } from '../calls/call.js'
 import { DRIVE_CALLS } from '../calls/table.js'
 import { fail, isDfsError } from '../errors.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
-import { DOT_DFS } from '../tree/system-folder.js'
+import { DOT_DFS, TEMPORARY } from '../tree/system-folder.js'
 import { PathApi, split } from '../vfs/path-api.js'
 import { error as pathError } from '../vfs/paths.js'
 import type { Confinement } from './address.js'
@@ -19,7 +19,7 @@ const PATH_CALLS = new Map<string | symbol, Call>(
 )
 
 /** Returns the drive itself if the token covers the whole drive. `also` is a top-level folder that is allowed too. */
-export function scopedTo(drive: DriveApi, { folder }: Confinement, also?: string): DriveApi {
+export function scopedTo(drive: DriveApi, { folder, isLink }: Confinement & { isLink?: boolean }, also?: string): DriveApi {
   if (folder === '/') return drive
   if (!(drive instanceof PathApi)) throw new Error('invariant: only a PathApi drive can be limited to a folder')
   // Only a share link gets here with the root as its folder.
@@ -41,7 +41,8 @@ export function scopedTo(drive: DriveApi, { folder }: Confinement, also?: string
     },
     async *opendir(path, options) {
       check(path)
-      yield* drive.opendir(path, options)
+      // The visitors of a link must not see unfinished uploads.
+      for await (const entry of drive.opendir(path, options)) if (!isLink || !entry.name.toString('latin1').startsWith(TEMPORARY)) yield entry
     },
     async offerContent(parts, data) {
       for (const { path } of parts) check(path)

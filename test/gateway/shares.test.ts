@@ -24,6 +24,7 @@ test('a link leads to one folder, until it is ended', async (t) => {
   await writeFile(drive, '/in/deep/a b.txt', 'for you')
   await writeFile(drive, '/secret', 'not for you')
   await drive.symlink('/', '/in/up')
+  await writeFile(drive, await drive.temporary('/in/upload'), 'unfinished')
   const { id, address } = await shared(node, { path: '/in' })
   const listing = (await node.ask('GET', address)).json<{ path: string; entries: { name: string; url: string }[] }>()
   t.is(listing.path, '/', 'nothing is told of where it lies')
