@@ -38,7 +38,7 @@ test('list and remove work in place of the words of each command', async (t) => 
   await cli.ok('create')
   await cli.ok('mkdir', '/gone')
   await cli.ok('rm', '-r', '/gone')
-  t.ok(/RELEASE\n.* 1\.0$/m.test(await cli.ok('devices', 'list')))
+  t.ok(/RELEASE\n.* 1\.1$/m.test(await cli.ok('devices', 'list')))
   t.ok((await cli.ok('trash', 'list')).includes('gone'))
   t.is(await cli.ok('share', 'list', '--json'), await cli.ok('share', '--list', '--json'))
   t.alike(await cli.fails('share', 'remove', '3f09ab'), await cli.fails('share', '--end', '3f09ab'))

@@ -57,6 +57,7 @@ export const FEATURES = {
   rivals: 'hearing of contradicting removals through a storage device',
   /** Each release adds such a name, by which others recognize it. */
   'release-1-0': 'release 1.0',
+  'release-1-1': 'release 1.1',
 } as const
 
 export type Feature = keyof typeof FEATURES
@@ -79,6 +80,7 @@ const ON_DEMAND: readonly Feature[] = [
   'freed',
   'rivals',
   'release-1-0',
+  'release-1-1',
 ]
 
 /** Interval between checks of the membership. */
