@@ -32,16 +32,28 @@ export function takeDivergedFolders(host: DivergedFoldersHost): Inode[] {
     const [was, folder] = [old.tree.get(ino), before.around(ino)]
     if (was && folder && folder.ino !== ino && (isNamed || changes.isChangedHere(was))) changed.add(folder.ino)
   }
+  for (const ino of changes.leftFolders) {
+    const folder = before.around(ino)
+    if (folder) changed.add(folder.ino)
+  }
   const diverged = [...changed]
     .map((ino) => old.tree.get(ino)!)
     .filter((was) => host.isCopied(was) || isChangedThere(host, was))
   const ours = new Set(diverged.map(({ ino }) => ino))
-  const theirs = new Set(diverged.flatMap(({ ino }) => host.directoryNow(ino)?.ino ?? []))
-  for (const [ino, touched] of diverged.length > 0 ? changes.touched : []) {
+  const theirs = new Set<number>()
+  for (const folder of diverged.flatMap(({ ino }) => host.directoryNow(ino) ?? []))
+    for (const { inode } of namesBelow(host.now, folder)) theirs.add(inode.ino)
+  const isTheirs = (ino: number): boolean => theirs.has(old.now(ino)?.ino ?? 0)
+  for (const [ino, { isNamed }] of diverged.length > 0 ? [...changes.touched] : []) {
+    const was = old.tree.get(ino)
     if (ours.has(before.around(ino)?.ino ?? 0)) changes.touched.delete(ino)
-    // It was moved out of the folder here. The others keep theirs.
-    else if (theirs.has(after.around(old.now(ino)?.ino ?? 0)?.ino ?? 0)) touched.isNamed = false
+    else if (isNamed && was?.nlink && isTheirs(ino)) {
+      // It was moved out of the folder here. The others keep theirs, so it becomes a copy.
+      changes.recreate(ino)
+      for (const { inode } of was.isDir ? namesBelow(old.tree, was) : []) changes.recreate(inode.ino)
+    }
   }
+  for (const ino of theirs) old.untouchable.add(ino)
   return diverged
 }
 
@@ -64,12 +76,16 @@ function isChangedThere(host: DivergedFoldersHost, was: Inode): boolean {
   const { old } = host
   const now = host.directoryNow(was.ino)
   if (now && hasUnseenChanges(host, now)) return true
-  // The others may only have removed something.
-  for (const { inode, op } of namesBelow(old.tree, was)) if (old.isThere(op) && !old.now(inode.ino)) return true
+  // The others may only have removed something, or moved it out.
+  for (const { parent, name, inode, op } of namesBelow(old.tree, was)) {
+    if (!old.isThere(op)) continue
+    const folder = old.now(parent)
+    if (!old.now(inode.ino) || (folder && host.now.lookup(folder, name) === 0)) return true
+  }
   return false
 }
 
-function hasUnseenChanges({ now, wasSeen }: DivergedFoldersHost, folder: Inode, except?: Inode): boolean {
+export function hasUnseenChanges({ now, wasSeen }: DivergedFoldersHost, folder: Inode, except?: Inode): boolean {
   for (const { inode, op } of namesBelow(now, folder))
     if (inode.ino !== except?.ino && !(wasSeen(op) && wasSeen(inode.version))) return true
   return false

@@ -41,6 +41,8 @@ export class FormerIndex {
   readonly recovered: readonly Recovered[]
   /** By incarnation, as numbered in the former index. */
   readonly splits = new Map<number, Split>()
+  /** Inodes of the new index that must stay as they are. `now` never returns them. */
+  readonly untouchable = new Set<number>()
   /**
    * Logs of other devices that show no sign of a fork, but are only proven to be shared in part. Their later changes
    * are kept apart (doubtful-files.ts), and this device's changes do not replace them.
@@ -206,7 +208,7 @@ export class FormerIndex {
     const isUnproven = ino % INO_HIGH > (this.#unproven.get(inc)?.lastIno ?? Infinity)
     const n = isUnproven || this.splits.get(inc)?.isCreated(ino) ? undefined : this.number(ino)
     const inode = n === undefined ? undefined : this.#replica.tree.get(n)
-    return inode && inode.nlink > 0 ? inode : undefined
+    return inode && inode.nlink > 0 && !this.untouchable.has(inode.ino) ? inode : undefined
   }
 
   /** Whether the other devices have an op of the former index. */

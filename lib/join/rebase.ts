@@ -31,6 +31,7 @@ import { wholeContent } from '../tree/clone-content.js'
 import { differingNames, keepDifferingFiles } from './differing-files.js'
 import { keepDoubtfulFiles } from './doubtful-files.js'
 import { FormerIndex } from './former-index.js'
+import { keepGitObjects } from './git-objects.js'
 import { keepGuarding } from './guarded-databases.js'
 import { ReadableContent, type Content } from './readable-content.js'
 import { UnsharedChanges } from './unshared-changes.js'
@@ -110,6 +111,7 @@ class Rebase {
     this.#common.dropReapplied()
     const sides = { old: this.#old, now: this.#m.tree, changes: this.#changes, directoryNow: (ino: number) => this.#existingDir(ino), wasSeen: (op: number) => this.#wasSeen(op), isCopied: (was: Inode) => this.#made.has(was.ino + FOLDER_COPY) }
     const folders = this.#m.settings.keepsFoldersWhole ? takeDivergedFolders(sides) : []
+    if (this.#m.settings.knowsGit) keepGitObjects(sides)
     for (const { ino, parent } of this.#m.settings.knowsGit ? refreshedIndexes(sides) : []) {
       const from = { parent, name: Buffer.from(INDEX), op: 0 }
       this.#rename({ ino, from, to: from, isParked: false }, { parent, name: this.#conflictName(parent, from.name) })

@@ -28,6 +28,8 @@ interface Touched {
 
 export class UnsharedChanges {
   readonly touched = new Map<number, Touched>()
+  /** The folders from which this device has removed or moved a name. */
+  readonly leftFolders = new Set<number>()
   /** Files that other devices wrote to in entries that only the former index has. */
   readonly others = new Set<number>()
   /** Files with lines from another device's refused history. A second restore of that device may have lost them. */
@@ -53,6 +55,11 @@ export class UnsharedChanges {
     this.#gatherEntries()
     this.#gatherDroppedAttributes()
     this.#gatherDisplaced()
+  }
+
+  /** Has an inode created again if the other devices lack it, even though this device has not changed it. */
+  recreate(ino: number): void {
+    this.#touch(ino).isCreated = true
   }
 
   /**
@@ -211,9 +218,11 @@ export class UnsharedChanges {
         Object.assign(this.#touch(op.ino), { isNamed: true, isLinked: true })
         return
       case 'unlink':
+        this.leftFolders.add(op.parent)
         this.#touch(op.ino).isNamed = true
         return
       case 'rename':
+        this.leftFolders.add(op.parent)
         this.#touch(op.ino).isNamed = true
         if (op.over !== 0) this.#touch(op.over).isNamed = true
         return

@@ -1,5 +1,6 @@
 /** Each device's version of a whole folder stays available (docs/reference/whole-folders.md). */
 import test, { type Assert } from 'brittle'
+import { dirname } from 'node:path'
 import { conditionsOf } from '../../lib/alerts/conditions.js'
 import type { Drive } from '../../lib/drive.js'
 import { Group, names } from '../helpers/group.js'
@@ -161,6 +162,43 @@ test('a resync puts the returning version beside the folder', async (t) => {
   t.alike(await driveFiles(a.drive, others[1]), { 'Local State': 'b' })
   await a.drive.resolveConflict('/db', 'theirs')
   t.alike(await driveFiles(a.drive, '/db'), version('b'))
+})
+
+test('a resync keeps what was moved out of a folder, and the git objects that either side has pruned', async (t) => {
+  const home = new Household(t)
+  const [a, b] = [await home.add('desk'), await home.add('laptop')]
+  const object = `objects/ab/${'c'.repeat(38)}`
+  const write = async ({ fs }: Drive, path: string, text: string) => {
+    await fs.mkdir(dirname(path), { recursive: true })
+    await fs.writeFile(path, text)
+  }
+  /** One device commits in a repository, and the other prunes it. */
+  const useGit = async (drive: Drive, committed: string, pruned: string) => {
+    await write(drive, `${committed}/refs/heads/new`, '1')
+    await drive.fs.rm(dirname(`${pruned}/${object}`), { recursive: true })
+  }
+  await prepare(a.drive)
+  await a.drive.setConfig('git', 'on')
+  await write(a.drive, '/db/tables/1', '1')
+  for (const repository of ['/a', '/b'])
+    for (const name of ['HEAD', 'refs/heads/main', object]) await write(a.drive, `${repository}/${name}`, repository)
+  await settled([a.drive, b.drive])
+  await home.setAside(a, await home.leave(b))
+  await write(a.drive, '/db/CURRENT', 'a')
+  await useGit(a.drive, '/a', '/b')
+  await a.drive.gc()
+  await a.stop()
+  await b.start()
+  await b.drive.fs.rename('/db/tables', '/tables')
+  await write(b.drive, '/tables/0', 'b')
+  await useGit(b.drive, '/b', '/a')
+  await b.stop()
+  await a.start()
+  await home.comeBack(b, { resyncs: true })
+  await hasVersions([a.drive, b.drive])
+  t.alike(await driveFiles(a.drive, '/db/tables'), { 0: '0', 1: '1' })
+  t.alike(await driveFiles(a.drive, '/tables'), { 0: 'b', 1: '1' })
+  for (const repository of ['/a', '/b']) t.is(await a.drive.fs.readFile(`${repository}/${object}`, 'utf8'), repository)
 })
 
 test('a restore gives exactly the former version', async (t) => {

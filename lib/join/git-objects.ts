@@ -1,0 +1,54 @@
+/**
+ * In a resync, `git gc` on either side must not remove objects that the work of the other side may need. This does
+ * what git/pruned-objects.ts does in a merge.
+ */
+import { commonDirOf, GitFolders, inodeBelow } from '../git/directories.js'
+import { isObject } from '../git/pruned-objects.js'
+import { ELSEWHERE } from '../store/chunk-table.js'
+import type { Inode } from '../tree/inode.js'
+import type { Tree } from '../tree/tree.js'
+import { entriesOf } from '../tree/walk.js'
+import { hasUnseenChanges, type DivergedFoldersHost } from './diverged-folders.js'
+
+/** Amends `changes`, so that a repository that this device has changed keeps the objects of both sides. */
+export function keepGitObjects(host: DivergedFoldersHost): void {
+  const { old, now, changes } = host
+  const needed = new Set<number>()
+  for (const ours of changedRepositories(host)) {
+    const theirs = host.directoryNow(ours.ino)
+    if (!theirs || old.untouchable.has(inodeBelow(now, theirs, 'objects')?.ino ?? 0)) continue
+    for (const { path, ino } of objectsIn(old.tree, ours)) {
+      const there = inodeBelow(now, theirs, path)
+      if (there && (old.now(ino) || !host.wasSeen(there.version))) continue
+      // An object without contents would make git fail.
+      if (old.tree.rows.allExtents(ino).every(({ chunk }) => old.chunks.get(chunk)!.seg !== ELSEWHERE))
+        changes.recreate(ino)
+    }
+    if (hasUnseenChanges(host, theirs)) for (const { ino } of objectsIn(now, theirs)) needed.add(ino)
+  }
+  for (const ino of needed.size > 0 ? changes.touched.keys() : [])
+    if (!old.tree.get(ino)?.nlink && needed.has(old.now(ino)?.ino ?? 0)) changes.touched.delete(ino)
+}
+
+function changedRepositories({ old: { tree }, changes }: DivergedFoldersHost): Inode[] {
+  const folders = new GitFolders(tree)
+  const parents = new Set(changes.leftFolders)
+  for (const ino of changes.touched.keys()) parents.add(tree.get(ino)?.parent ?? 0)
+  const found = new Map<number, Inode>()
+  for (const parent of parents) {
+    const folder = folders.of(parent)
+    const repository = folder && commonDirOf(tree, folder.gitDir)
+    if (repository) found.set(repository.ino, repository)
+  }
+  return [...found.values()]
+}
+
+function* objectsIn(tree: Tree, repository: Inode): Generator<{ path: string; ino: number }> {
+  const objects = inodeBelow(tree, repository, 'objects')
+  for (const folder of objects?.isDir ? entriesOf(tree, objects.ino) : []) {
+    for (const { name, ino } of tree.get(folder.ino)?.isDir ? entriesOf(tree, folder.ino) : []) {
+      const path = `objects/${folder.name.toString('latin1')}/${name.toString('latin1')}`
+      if (isObject(path)) yield { path, ino }
+    }
+  }
+}
