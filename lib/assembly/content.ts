@@ -107,9 +107,9 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   tree.companions.reader.bind(reader)
   inbox.openFiles.bind(new MergedFiles({ tree, engine, files, posix }))
   inbox.applied.on((arrived, changes) => {
- revealEdits(below, arrived, changes)
- posix.received(changes)
-})
+    revealEdits(below, arrived, changes)
+    posix.received(changes)
+  })
   replica.reapplied.on((changes) => posix.watchers.changed(changes))
   replica.gone.on((ino) => posix.forget(ino))
   replica.settings.submitted.on((ino) => posix.watchers.tell(null, (w) => w.inodeChanged(ino, -1, 0)))

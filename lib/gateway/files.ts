@@ -13,6 +13,7 @@ import { conditionOf, etagOf, mayOverwriteIn } from './content.js'
 import { digestIn, place, receive } from './incoming.js'
 import { shownStats, writtenAt } from './locate.js'
 import { send } from './outgoing.js'
+import { hasConditions, holdPaths } from './path-locks.js'
 import { copyWithin, moveWithin } from './relocate.js'
 import { scopedTo } from './scoped-drive.js'
 import { settle } from './settle.js'
@@ -58,6 +59,8 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
     await checkScope(whole(), request.scope, path, { isItself })
     return { path, drive: () => scopedTo(whole(), request.scope) }
   }
+  const holding = <T>({ headers }: FastifyRequest, paths: Buffer[], write: () => Promise<T>): Promise<T> =>
+    holdPaths(whole(), paths, hasConditions(headers), write)
 
   app.route<{ Querystring: { after?: number; limit?: number; locality?: boolean; atMs?: number; thumbnail?: Size } }>({
     method: ['GET', 'HEAD'],
@@ -162,18 +165,21 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
       const placing: Placing = request.headers['if-none-match'] === '*' ? 'create' : 'replace'
       const real = await writtenAt(drive(), path)
       const body = request.body ?? Readable.from([])
-      const { size, hash } = await receive(drive(), real, body, digestIn(request.headers), async (temporary) => {
-        // Check the conditions again, because the file may have changed during the upload.
-        const now = await ifThere(drive().stat(real))
-        if (conditionOf(request.headers, now && etagOf(now), now?.mtimeMs ?? 0, false)) throw new Changed(path)
-        await place(drive(), temporary, real, placing)
-      })
-      // Before the wait, so that the ETag cannot be that of a later write, which the client has not seen.
-      const stats = await drive().stat(path)
+      let etag = ''
+      const { size, hash } = await receive(drive(), real, body, digestIn(request.headers), (temporary) =>
+        holding(request, [real], async () => {
+          // Check the conditions again, because the file may have changed during the upload.
+          const now = await ifThere(drive().stat(real))
+          if (conditionOf(request.headers, now && etagOf(now), now?.mtimeMs ?? 0, false)) throw new Changed(path)
+          await place(drive(), temporary, real, placing)
+          // Under the lock, so that the ETag cannot be that of a later write, which the client has not seen.
+          etag = etagOf(await drive().stat(real))
+        }),
+      )
       await settle(drive(), 'names')
       return reply
         .code(before ? 200 : 201)
-        .header('etag', etagOf(stats))
+        .header('etag', etag)
         .send({ ...pathFields(path), size, hash, url: base + urlOf(path), hashUrl: base + hashUrlOf(hash) })
     },
   )
@@ -196,11 +202,13 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
     async (request, reply) => {
       const { path, drive } = await target(request, true)
       if (path.length === 1) throw fail('EBUSY', 'the root of the drive cannot be removed')
-      const stats = await drive().lstat(path)
-      await checkConditions(drive(), path, request)
-      if (stats.type === 'directory' && !request.query.recursive)
-        throw fail('EISDIR', `${path.toString()} is a folder; add ?recursive=true to remove it and everything in it`)
-      await drive().rm(path, { recursive: request.query.recursive ?? false })
+      await holding(request, [path], async () => {
+        const stats = await drive().lstat(path)
+        await checkConditions(drive(), path, request)
+        if (stats.type === 'directory' && !request.query.recursive)
+          throw fail('EISDIR', `${path.toString()} is a folder; add ?recursive=true to remove it and everything in it`)
+        await drive().rm(path, { recursive: request.query.recursive ?? false })
+      })
       await settle(drive(), 'names')
       return reply.code(204).send()
     },
@@ -217,16 +225,18 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
         const { path: from, drive } = await target(request)
         const to = destination(request)
         await checkScope(whole(), request.scope, to, { isItself: method === 'MOVE' })
-        await checkConditions(drive(), from, request)
         const mayOverwrite = mayOverwriteIn(request.headers)
         let isThere = false
         const check = async (): Promise<void> => {
           isThere = (await ifThere(drive().lstat(to))) !== undefined
           if (isThere && !mayOverwrite) throw new Changed(to)
         }
-        await check()
-        if (method === 'MOVE') await moveWithin(drive(), from, to)
-        else await whileConnected(reply.raw, (signal) => copyWithin(drive(), from, to, { signal, check }))
+        await holding(request, method === 'MOVE' ? [from, to] : [to], async () => {
+          await checkConditions(drive(), from, request)
+          await check()
+          if (method === 'MOVE') await moveWithin(drive(), from, to)
+          else await whileConnected(reply.raw, (signal) => copyWithin(drive(), from, to, { signal, check }))
+        })
         await settle(drive(), method === 'MOVE' ? 'names' : 'content')
         return reply.code(isThere ? 200 : 201).send({ ...pathFields(to), url: base + urlOf(to) })
       },

@@ -19,7 +19,11 @@ const PATH_CALLS = new Map<string | symbol, Call>(
 )
 
 /** Returns the drive itself if the token covers the whole drive. `also` is a top-level folder that is allowed too. */
-export function scopedTo(drive: DriveApi, { folder, isLink }: Confinement & { isLink?: boolean }, also?: string): DriveApi {
+export function scopedTo(
+  drive: DriveApi,
+  { folder, isLink }: Confinement & { isLink?: boolean },
+  also?: string,
+): DriveApi {
   if (folder === '/') return drive
   if (!(drive instanceof PathApi)) throw new Error('invariant: only a PathApi drive can be limited to a folder')
   // Only a share link gets here with the root as its folder.
@@ -42,7 +46,8 @@ export function scopedTo(drive: DriveApi, { folder, isLink }: Confinement & { is
     async *opendir(path, options) {
       check(path)
       // The visitors of a link must not see unfinished uploads.
-      for await (const entry of drive.opendir(path, options)) if (!isLink || !entry.name.toString('latin1').startsWith(TEMPORARY)) yield entry
+      for await (const entry of drive.opendir(path, options))
+        if (!isLink || !entry.name.toString('latin1').startsWith(TEMPORARY)) yield entry
     },
     async offerContent(parts, data) {
       for (const { path } of parts) check(path)

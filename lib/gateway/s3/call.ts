@@ -11,7 +11,6 @@ import type { Signed } from './authorize.js'
 import type { Digests } from './digests.js'
 import { S3Error } from './errors.js'
 import type { Folders } from './folders.js'
-import type { KeyLocks } from './key-locks.js'
 import { latin1Of, textOf } from './names.js'
 import type { Uploads } from './uploads.js'
 import { treeOf } from './walk.js'
@@ -22,7 +21,6 @@ export interface Gateway {
   folders: Folders
   digests: Digests
   uploads: Uploads
-  keyLocks: KeyLocks
 }
 
 export interface Call {

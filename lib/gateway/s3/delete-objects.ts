@@ -6,6 +6,7 @@ import { slicer } from '../../clock.js'
 import { isDfsError } from '../../errors.js'
 import { settle } from '../settle.js'
 import { element, type Element } from '../xml.js'
+import { holdPaths } from '../path-locks.js'
 import { checkIsThere, notMadeByS3 } from './buckets.js'
 import { checkVersion, driveFor, sendXml, type Call } from './call.js'
 import { checkConditions, isConditional, quoted } from './conditions.js'
@@ -77,7 +78,7 @@ async function remove(call: Call, bucket: string, key: string, conditions: Incom
   const path = pathOf(bucket, key)
   const drive = driveFor(call, bucket, path)
   const tree = treeOf(call.gateway)
-  const wasThere = await call.gateway.keyLocks.hold(tree, path, isConditional(conditions), async () => {
+  const wasThere = await holdPaths(tree, [path], isConditional(conditions), async () => {
     const object = objectAt(tree, path, key.endsWith('/'))
     if (!object) return false
     checkConditions(conditions, object)

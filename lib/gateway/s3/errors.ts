@@ -95,6 +95,7 @@ const CODES: Partial<Record<DfsErrorCode, S3Code>> = {
   ELOOP: 'InvalidRequest',
   EOPNOTSUPP: 'NotImplemented',
   EBUSY: 'SlowDown',
+  ENOLCK: 'ServiceUnavailable',
   DAEMON_UNREACHABLE: 'ServiceUnavailable',
   STORE_JOINING: 'ServiceUnavailable',
   STORE_STOPPED: 'ServiceUnavailable',

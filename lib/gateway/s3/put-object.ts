@@ -2,6 +2,7 @@
 import type { FastifyReply } from 'fastify'
 import { isDfsError } from '../../errors.js'
 import { settle } from '../settle.js'
+import { holdPaths } from '../path-locks.js'
 import { driveFor, type Call } from './call.js'
 import { checksumHeaders } from './checksums.js'
 import { checkConditions, isConditional } from './conditions.js'
@@ -39,7 +40,7 @@ export async function putFolder(call: Call, bucket: string, key: string, kept: R
   const drive = driveFor(call, bucket, path)
   const tree = treeOf(gateway)
   await onTheWay(tree, drive, bucket, key, () =>
-    gateway.keyLocks.hold(tree, path, isConditional(headers), async () => {
+    holdPaths(tree, [path], isConditional(headers), async () => {
       const there = objectAt(tree, path, true)
       checkConditions(headers, there)
       try {

@@ -24,7 +24,6 @@ import { Digests } from './digests.js'
 import { S3Error, s3ErrorOf } from './errors.js'
 import { Folders } from './folders.js'
 import { restoreContentType } from './get-object.js'
-import { KeyLocks } from './key-locks.js'
 import { targetOf } from './names.js'
 import { ENCRYPTION } from './notes.js'
 import { operationFor } from './operations.js'
@@ -50,7 +49,6 @@ export async function serveS3(options: ListenOptions): Promise<Listening & { res
     folders: new Folders(),
     digests: new Digests(),
     uploads: new Uploads(host, onFault),
-    keyLocks: new KeyLocks(),
   }
   const tokens = new TokenBook(access)
   const names = [...app.site.names].filter((name) => !/^[\d.:[\]]+$/.test(name))

@@ -4,13 +4,13 @@ import { isDfsError } from '../../errors.js'
 import type { PathApi } from '../../vfs/path-api.js'
 import { bodyParts } from '../body.js'
 import { compose, type Composed } from '../incoming.js'
+import { holdPaths, quorumLocksOf } from '../path-locks.js'
 import { bodyOf } from './body.js'
 import type { Call } from './call.js'
 import type { StoredChecksum } from './checksums.js'
 import { checkConditions, isConditional, preconditionFailed } from './conditions.js'
 import { S3Error } from './errors.js'
 import type { Checksum } from './hashers.js'
-import { quorumLocksOf } from './key-locks.js'
 import { describe, encodeNote, NOTE, stampOf, type Note } from './notes.js'
 import { entryAt, objectAt, treeOf } from './walk.js'
 
@@ -97,7 +97,7 @@ export function placeObject(
     }
     if (hasConditions) checkConditions(headers, there && describe(drive, there))
   }
-  return gateway.keyLocks.hold(drive, path, hasConditions, async () => {
+  return holdPaths(drive, [path], hasConditions, async () => {
     try {
       // With a quorum, 'create' also fails if an unconditional writer on another device came first.
       const stats = await file.place(headers['if-none-match'] === '*' ? 'create' : 'replace', check)

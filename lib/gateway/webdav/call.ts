@@ -6,6 +6,7 @@ import { checkScope, isAbove, parentOf } from '../address.js'
 import { conditionOf, etagOf } from '../content.js'
 import type { Host } from '../host.js'
 import { locate, shownStats, type Location } from '../locate.js'
+import { hasConditions, holdPaths } from '../path-locks.js'
 import { scopedTo } from '../scoped-drive.js'
 import type { Scope } from '../tokens.js'
 import { XML_HEAD } from '../xml.js'
@@ -75,6 +76,15 @@ export function checkConditions({ request }: Call, stats: Stats | undefined): vo
       'the file does not meet the preconditions of the request, such as If-Match or If-None-Match',
     )
   }
+}
+
+/** Runs `write` while no other request changes these paths. The If header must still hold then. */
+export function holding<T>(call: Call, paths: Buffer[], write: () => Promise<T>): Promise<T> {
+  const isConditional = hasConditions(call.request.headers)
+  return holdPaths(call.host.drive, paths, isConditional, async () => {
+    if (isConditional) await checkIf(call, new Set())
+    return write()
+  })
 }
 
 /** Throws 409 unless the parent folder of `path` exists. */

@@ -15,7 +15,7 @@ import { copyWithin, moveWithin, overlaps } from '../relocate.js'
 import { settle } from '../settle.js'
 import { bodyText, escapeXml } from '../xml.js'
 import { hrefOf, pathAt } from './addresses.js'
-import { checkConditions, checkLocks, checkParent, DavError, keyOf, type Call } from './call.js'
+import { checkConditions, checkLocks, checkParent, DavError, holding, keyOf, type Call } from './call.js'
 import { Checksums } from './checksums.js'
 import { isHidden } from './propfind.js'
 import { timeIn } from './settable.js'
@@ -86,7 +86,9 @@ export async function put(call: Call): Promise<FastifyReply> {
       checksums.check()
       try {
         // Check again, because the destination may have changed during the upload.
-        return await file.place(request.headers['if-none-match'] === '*' ? 'create' : 'replace', check)
+        return await holding(call, [path], () =>
+          file.place(request.headers['if-none-match'] === '*' ? 'create' : 'replace', check),
+        )
       } catch (error) {
         if (!(error instanceof DavError)) await checkParent(call, path)
         throw error
@@ -120,20 +122,29 @@ export async function makeFolder(call: Call): Promise<FastifyReply> {
 export async function remove(call: Call): Promise<FastifyReply> {
   const { reply, path, drive, locks } = call
   if (path.length === 1) throw new DavError(403, 'the root of the drive cannot be removed')
-  checkConditions(call, await shownStats(drive, path))
-  const location = await locate(drive, path)
-  checkLocks(call, location, { isTree: true, isNamed: true })
-  await drive.rm(path, { recursive: true })
-  locks.removeBelow(keyOf(location.entry))
+  await holding(call, [path], async () => {
+    checkConditions(call, await shownStats(drive, path))
+    const location = await locate(drive, path)
+    checkLocks(call, location, { isTree: true, isNamed: true })
+    await drive.rm(path, { recursive: true })
+    locks.removeBelow(keyOf(location.entry))
+  })
   await settle(call.host.drive, 'names')
   return reply.code(204).send()
 }
 
 export async function copyOrMove(call: Call): Promise<FastifyReply> {
-  const { request, reply, path, drive, locks } = call
-  const isMove = request.method === 'MOVE'
-  const mayOverwrite = mayOverwriteIn(request.headers)
+  const isMove = call.request.method === 'MOVE'
   const to = await destination(call, isMove)
+  const hasReplaced = await holding(call, isMove ? [call.path, to] : [to], () => relocate(call, to, isMove))
+  await settle(call.host.drive, isMove ? 'names' : 'content')
+  return call.reply.code(hasReplaced ? 204 : 201).send()
+}
+
+/** Returns whether the destination existed. */
+async function relocate(call: Call, to: Buffer, isMove: boolean): Promise<boolean> {
+  const { request, reply, path, drive, locks } = call
+  const mayOverwrite = mayOverwriteIn(request.headers)
   // Clients see a symlink as its target, so that is what they get a copy of.
   const stats = await (isMove ? shownStats(drive, path) : drive.stat(path))
   const depth = String(request.headers.depth ?? 'infinity').toLowerCase()
@@ -167,8 +178,7 @@ export async function copyOrMove(call: Call): Promise<FastifyReply> {
   for (const { token } of locks.below(keyOf(target.entry))) locks.remove(token)
   // A lock that was taken through a symlink guards the name, which now has a file of its own.
   if (isMove && target.isLink) locks.rebind(keyOf(to), keyOf(target.entry))
-  await settle(call.host.drive, isMove ? 'names' : 'content')
-  return reply.code(isThere ? 204 : 201).send()
+  return isThere
 }
 
 async function destination({ request, host, scope }: Call, isItself: boolean): Promise<Buffer> {

@@ -1,0 +1,53 @@
+/** When conditional requests race on the HTTP and WebDAV servers of a quorum drive, exactly one wins. */
+import test from 'brittle'
+import { AccessFile } from '../../lib/gateway/access-file.js'
+import { serveHttp } from '../../lib/gateway/server.js'
+import { serveWebDav } from '../../lib/gateway/webdav/server.js'
+import { ask, type Answer, type Question } from '../helpers/http.js'
+import { orderedDrives, TestQuorum } from '../helpers/quorum.js'
+import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
+
+test('If-Match, If-None-Match and Overwrite hold between devices and protocols', async (t) => {
+  const drives = await orderedDrives(t, 2, new TestQuorum({ delayMs: 20 }))
+  const nodes = await Promise.all(
+    drives.map(async (drive, i) => {
+      const server = await [serveHttp, serveWebDav][i]({
+        host: { drive, status: () => drive.status() },
+        access: new AccessFile(scratchDir(t), drive.keys.accessKey),
+        address: '127.0.0.1:0',
+        onFault: (what) => t.fail(what),
+      })
+      t.teardown(() => server.close(), { order: -1, force: true })
+      const base = ['/files', ''][i]
+      const send = (method: string, path: string, question?: Question) =>
+        ask(server.address, method, base + path, question)
+      return { base, send, name: `from-${i}` }
+    }),
+  )
+  const hasOneWinner = async (path: string, answers: Promise<Answer>[]) => {
+    const outcomes = (await Promise.all(answers)).map(({ status }) => (status < 300 ? 'won' : status))
+    t.alike([...outcomes].sort(), [412, 'won'], path)
+    const { name } = nodes[outcomes.indexOf('won')]
+    for (const { send } of nodes)
+      await until('it has arrived', async () => (await send('GET', path)).body.includes(name))
+  }
+
+  await hasOneWinner(
+    '/file',
+    nodes.map(({ send, name }) => send('PUT', '/file', { body: name, headers: { 'if-none-match': '*' } })),
+  )
+  const tags = await Promise.all(nodes.map(async ({ send }) => (await send('GET', '/file')).headers.etag!))
+  await hasOneWinner(
+    '/file',
+    nodes.map(({ send, name }, i) => send('PUT', '/file', { body: name, headers: { 'if-match': tags[i] } })),
+  )
+  for (const { send, name } of nodes) await send('PUT', `/${name}`, { body: name })
+  for (const method of ['COPY', 'MOVE'])
+    await hasOneWinner(
+      `/${method}`,
+      nodes.map(({ send, name, base }) =>
+        send(method, `/${name}`, { headers: { destination: `${base}/${method}`, overwrite: 'F' } }),
+      ),
+    )
+})
