@@ -28,9 +28,11 @@ export function takeDivergedFolders(host: DivergedFoldersHost): Inode[] {
   const [before, after] = [new WholeFolders(old.tree), new WholeFolders(host.now)]
   keepChangedFolders(host, after)
   const changed = new Set<number>()
-  for (const [ino, { isNamed }] of changes.touched) {
+  for (const [ino, { isNamed, isLinked }] of changes.touched) {
     const [was, folder] = [old.tree.get(ino), before.around(ino)]
-    if (was && folder && folder.ino !== ino && (isNamed || changes.isChangedHere(was))) changed.add(folder.ino)
+    if (!was || !folder) continue
+    // Choosing a version counts as a change, so that the opposite choice on another device cannot delete it.
+    if (folder.ino === ino ? isLinked && !old.now(ino) : isNamed || changes.isChangedHere(was)) changed.add(folder.ino)
   }
   for (const ino of changes.leftFolders) {
     const folder = before.around(ino)
@@ -45,6 +47,8 @@ export function takeDivergedFolders(host: DivergedFoldersHost): Inode[] {
     for (const { inode } of namesBelow(host.now, folder)) theirs.add(inode.ino)
   const isTheirs = (ino: number): boolean => theirs.has(old.now(ino)?.ino ?? 0)
   for (const [ino, { isNamed }] of diverged.length > 0 ? [...changes.touched] : []) {
+    // The folder itself still gets the name and the permissions that it had here.
+    if (ours.has(ino) && old.now(ino)) continue
     const was = old.tree.get(ino)
     if (ours.has(before.around(ino)?.ino ?? 0)) changes.touched.delete(ino)
     else if (isNamed && was?.nlink && isTheirs(ino)) {
@@ -57,16 +61,18 @@ export function takeDivergedFolders(host: DivergedFoldersHost): Inode[] {
   return diverged
 }
 
-/** A folder that this device has deleted stays whole if the others have changed it. */
+/** A folder that this device has deleted stays whole if the others have changed, moved or chosen it. */
 function keepChangedFolders(host: DivergedFoldersHost, after: WholeFolders): void {
   const { old, changes } = host
   const removed = [...changes.touched.keys()].flatMap((ino) => {
     const now = old.tree.get(ino)?.nlink ? undefined : old.now(ino)
     return now ? { ino, now, folder: after.around(now.ino) } : []
   })
+  const isRenamed = ({ parent, ino }: Inode): boolean =>
+    !host.wasSeen(Math.abs(host.now.rows.findName(parent, ino)?.op ?? 0))
   const kept = new Set(
     removed
-      .filter(({ now, folder }) => folder?.ino === now.ino && hasUnseenChanges(host, now))
+      .filter(({ now, folder }) => folder?.ino === now.ino && (isRenamed(now) || hasUnseenChanges(host, now)))
       .map(({ now }) => now.ino),
   )
   for (const { ino, folder } of removed) if (folder && kept.has(folder.ino)) changes.touched.delete(ino)

@@ -70,6 +70,10 @@ class Rebase {
   readonly #device: Buffer
   /** Names before, by inode. */
   #names = new Map<number, Name[]>()
+  /** The present names of those inodes, by their present numbers. */
+  #namesNow = new Map<number, Name[]>()
+  /** The former numbers of the inodes that this device has renamed, by their present ones. */
+  readonly #renamed = new Map<number, number>()
   /** Directories before, and where they are now. */
   readonly #dirs = new Map<number, number>()
   // After a crash, a file whose name was committed and whose content was not would otherwise pass for another device's,
@@ -109,6 +113,10 @@ class Rebase {
     undoRejected(this.#old)
     this.#changes.gather()
     this.#common.dropReapplied()
+    for (const [ino, { isNamed }] of this.#changes.touched) {
+      const inode = isNamed && this.#old.tree.get(ino)?.nlink ? this.#old.now(ino) : undefined
+      if (inode) this.#renamed.set(inode.ino, ino)
+    }
     const sides = { old: this.#old, now: this.#m.tree, changes: this.#changes, directoryNow: (ino: number) => this.#existingDir(ino), wasSeen: (op: number) => this.#wasSeen(op), isCopied: (was: Inode) => this.#made.has(was.ino + FOLDER_COPY) }
     const folders = this.#m.settings.keepsFoldersWhole ? takeDivergedFolders(sides) : []
     if (this.#m.settings.knowsGit) keepGitObjects(sides)
@@ -123,7 +131,7 @@ class Rebase {
       const inode = this.#old.now(ino)
       if (inode) now.set(ino, inode.ino)
     }
-    const names = namesOf(this.#m.tree, { sql: this.#m.db.sql }, new Set(now.values()))
+    const names = this.#namesNow = namesOf(this.#m.tree, { sql: this.#m.db.sql }, new Set(now.values()))
     const removed: number[] = []
     const kept: number[] = []
     const missing: number[] = []
@@ -139,6 +147,7 @@ class Rebase {
     this.#remove(removed, names, false)
     for (const ino of inos) if (this.#changes.touched.get(ino)!.isCreated && this.#old.tree.get(ino)?.isDir && this.#old.tree.get(ino)!.nlink > 0) this.#dir(ino)
     this.#move(kept, now, names)
+    this.#renamed.clear()
     for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!, names.get(now.get(ino)!)?.[0])
     // A copy is listed as one only if the file beside it is there first.
     const { conflicts } = this.#old.tree.rows
@@ -244,10 +253,11 @@ class Rebase {
     }
   }
 
+  /** Updates `m.from`, so that `#namesNow` stays current. */
   #rename(m: Move, to: { parent: number; name: Buffer }): boolean {
     const inode = this.#m.tree.get(m.ino)!
     const outcome = this.#submit({ type: 'rename', parent: m.from.parent, name: m.from.name, ino: m.ino, newParent: to.parent, newName: to.name, over: 0, exchange: false, time: this.#time(inode) })
-    if (outcome === '') m.from = { ...to, op: 0 }
+    if (outcome === '') Object.assign(m.from, to, { op: 0 })
     return outcome === ''
   }
 
@@ -265,6 +275,7 @@ class Rebase {
       const place = this.#old.tree.rows.findName(was.parent, was.ino)
       const parent = this.#dir(was.parent)
       const name = place ? this.#old.tree.openName(place.key, place.name) : Buffer.from('recovered')
+      if (this.#isLeaving(parent, name)) this.#park(parent, name)
       const there = this.#made.has(was.ino) ? undefined : this.#lookup(parent, name)
       // Two snapshots with the same name must stay apart.
       to = there?.isDir && !this.#old.tree.getXattr(was, SNAPSHOT_XATTR) ? there.ino : this.#make(was, parent, name) ?? ROOT_INO
@@ -285,8 +296,24 @@ class Rebase {
       path.set(ino, tree.openName(place.key, place.name))
       ino = was.parent
     }
-    for (const name of [...path.values()].reverse()) dir &&= this.#lookup(dir.ino, name)
+    for (const name of [...path.values()].reverse()) dir &&= this.#isLeaving(dir.ino, name) ? undefined : this.#lookup(dir.ino, name)
     return dir
+  }
+
+  /** Whether a name that a new directory needs belongs to something that this device has renamed, as in `mv a b; mkdir a`. */
+  #isLeaving(parent: number, name: Buffer): boolean {
+    const { tree } = this.#m
+    const was = this.#renamed.get(this.#lookup(parent, name)?.ino ?? 0)
+    if (was === undefined || !this.#changes.touched.has(was) || !this.#old.now(was)) return false
+    return this.#wasSeen(Math.abs(tree.rows.named(parent, tree.keyOf(parent, name)!)!.op))
+  }
+
+  /** Frees such a name before `#move` runs. The target of the move may be inside the new directory. */
+  #park(parent: number, name: Buffer): void {
+    const { ino } = this.#lookup(parent, name)!
+    const from = this.#namesNow.get(ino)?.find((one) => isSame(one, { parent, name }))
+    const to = { parent, name: this.#conflictName(parent, name) }
+    if (from) this.#rename({ ino, from, to, isParked: true }, to)
   }
 
   #freeName(parent: number, name: Buffer): Buffer {
@@ -396,7 +423,7 @@ class Rebase {
       const dir = this.#dir(parent)
       const there = this.#lookup(dir, name)
       if (made === undefined) {
-        if (there && !this.#made.has(was.ino) && this.#common.mayReplace(was, there) && !this.#old.isEqual(was, there)) this.#write(was, there.ino)
+        if (there && isChanged && !this.#made.has(was.ino) && this.#common.mayReplace(was, there) && !this.#old.isEqual(was, there)) this.#write(was, there.ino)
         made = there && !this.#made.has(was.ino) && this.#old.isEqual(was, there) ? there.ino : this.#make(was, dir, name)
         if (made === undefined) return
       } else if (there?.ino !== made) {

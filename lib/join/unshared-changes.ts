@@ -3,6 +3,7 @@ import { headerIn } from '../log/entry.js'
 import { INO_HIGH, type Op } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
+import { isConflictName } from '../tree/conflict-name.js'
 import { WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import type { FormerIndex } from './former-index.js'
 import type { Append } from './reapply-appends.js'
@@ -14,7 +15,7 @@ interface Touched {
   isCreated: boolean
   /** It was given a name, or lost one. */
   isNamed: boolean
-  /** It was given an additional hard link. */
+  /** It got a name that outlasts a removal elsewhere: a hard link, or the place of a file or version that it replaced. */
   isLinked: boolean
   fields: Set<(typeof FIELDS)[number]>
   xattrs: Map<string, Buffer>
@@ -224,6 +225,7 @@ export class UnsharedChanges {
       case 'rename':
         this.leftFolders.add(op.parent)
         this.#touch(op.ino).isNamed = true
+        if (op.over !== 0 || isConflictName(op.name)) this.#touch(op.ino).isLinked = true
         if (op.over !== 0) this.#touch(op.over).isNamed = true
         return
       case 'setattr':

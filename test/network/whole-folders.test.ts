@@ -164,7 +164,7 @@ test('a resync puts the returning version beside the folder', async (t) => {
   t.alike(await driveFiles(a.drive, '/db'), version('b'))
 })
 
-test('a resync keeps what was moved out of a folder, and the git objects that either side has pruned', async (t) => {
+test('a resync keeps moved and replaced folders apart, and the git objects that either side has pruned', async (t) => {
   const home = new Household(t)
   const [a, b] = [await home.add('desk'), await home.add('laptop')]
   const object = `objects/ab/${'c'.repeat(38)}`
@@ -179,26 +179,64 @@ test('a resync keeps what was moved out of a folder, and the git objects that ei
   }
   await prepare(a.drive)
   await a.drive.setConfig('git', 'on')
-  await write(a.drive, '/db/tables/1', '1')
+  for (const path of ['/db/tables/1', '/plain/file', '/whole/Local State']) await write(a.drive, path, '1')
   for (const repository of ['/a', '/b'])
     for (const name of ['HEAD', 'refs/heads/main', object]) await write(a.drive, `${repository}/${name}`, repository)
   await settled([a.drive, b.drive])
   await home.setAside(a, await home.leave(b))
-  await write(a.drive, '/db/CURRENT', 'a')
+  for (const path of ['/db/CURRENT', '/whole/Local State']) await write(a.drive, path, 'a')
   await useGit(a.drive, '/a', '/b')
   await a.drive.gc()
   await a.stop()
   await b.start()
   await b.drive.fs.rename('/db/tables', '/tables')
   await write(b.drive, '/tables/0', 'b')
+  await b.drive.fs.mkdir('/private', 0o700)
+  await b.drive.fs.rename('/db', '/private/db')
+  for (const path of ['/plain/file', '/whole/Local State']) {
+    await b.drive.fs.rename(dirname(path), `${dirname(path)}.bak`)
+    await write(b.drive, path, 'b')
+  }
   await useGit(b.drive, '/b', '/a')
   await b.stop()
   await a.start()
   await home.comeBack(b, { resyncs: true })
   await hasVersions([a.drive, b.drive])
-  t.alike(await driveFiles(a.drive, '/db/tables'), { 0: '0', 1: '1' })
+  t.alike(await driveFiles(a.drive, '/private/db/tables'), { 0: '0', 1: '1' })
+  for (const [path, text] of Object.entries({ plain: 'b', 'plain.bak': '1', whole: 'b', 'whole.bak': 'a' }))
+    t.alike(Object.values(await driveFiles(a.drive, `/${path}`)), [text], path)
   t.alike(await driveFiles(a.drive, '/tables'), { 0: 'b', 1: '1' })
   for (const repository of ['/a', '/b']) t.is(await a.drive.fs.readFile(`${repository}/${object}`, 'utf8'), repository)
+})
+
+test('opposite choices lose nothing in a resync', async (t) => {
+  const home = new Household(t)
+  const [a, b] = [await home.add('desk'), await home.add('laptop')]
+  const copy = (path: string, mark: string) => `${path} (conflict, ${mark}, 2026-01-01)`
+  const choose = async ({ fs }: Drive, chosen: string, other: string) => {
+    for (const path of ['/folder', '/file']) {
+      await fs.rename(copy(path, chosen), path)
+      await fs.rm(copy(path, other), { recursive: true })
+    }
+  }
+  await prepare(a.drive)
+  for (const mark of ['a', 'b']) {
+    await a.drive.fs.mkdir(copy('/folder', mark))
+    await a.drive.fs.writeFile(`${copy('/folder', mark)}/Local State`, `folder ${mark}`)
+    await a.drive.fs.writeFile(copy('/file', mark), `file ${mark}`)
+  }
+  await settled([a.drive, b.drive])
+  await home.setAside(a, await home.leave(b))
+  await choose(a.drive, 'a', 'b')
+  await a.stop()
+  await b.start()
+  await choose(b.drive, 'b', 'a')
+  await b.stop()
+  await a.start()
+  await home.comeBack(b, { resyncs: true })
+  await settled([a.drive, b.drive])
+  const texts = Object.values(await driveFiles(a.drive)).filter((text) => text !== '0')
+  t.alike(texts.sort(), ['file a', 'file b', 'folder a', 'folder b'])
 })
 
 test('a restore gives exactly the former version', async (t) => {
