@@ -25,6 +25,7 @@ import { Alarm } from '../util/alarm.js'
 import { DIVERGED, type Warnings } from '../util/warnings.js'
 import type { Inbox } from '../replica/inbox.js'
 import type { Replica } from '../replica/replica.js'
+import { MAX_INT } from '../util/codec.js'
 import { delay } from '../util/wait.js'
 import { KeyChanges, type KeyChange } from './key-changes.js'
 import { SharedLog } from './shared-log.js'
@@ -388,12 +389,12 @@ export class Quorum {
   }
 }
 
-/** The number of the last call of each session. */
+/** The number of the last call of each session, as a snapshot would have it. */
 function callCounts(db: Database): Map<string, number> {
   const rows = db.sql
-    .prepare('SELECT hex(i.id), s.final_op FROM seen s JOIN incarnation i ON i.idx = s.inc')
+    .prepare('SELECT hex(i.id), min(s.final_op, ?) FROM seen s JOIN incarnation i ON i.idx = s.inc')
     .raw(true)
-    .all()
+    .all(MAX_INT)
   return new Map(rows as [string, number][])
 }
 

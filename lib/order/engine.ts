@@ -138,6 +138,8 @@ export interface DriveEngine extends OrderEngine, LogFollower {
   readonly waiting: number
   /** Whether a change has its outcome soon. */
   readonly answersSoon: boolean
+  /** Whether changes fail at once, because no majority has answered for a while. */
+  readonly isRefusing?: boolean
   /** Whether changes that no user has asked for must wait, because they could split the drive's history. */
   readonly defersUpkeep: boolean
 }

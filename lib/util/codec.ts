@@ -6,6 +6,9 @@
 import { fail } from '../errors.js'
 import { compact } from './compact.js'
 
+/** The largest number that `Writer.int` takes. */
+export const MAX_INT = 2 ** 52 - 1
+
 export class Writer {
   #buf: Buffer
   #at = 0
@@ -50,7 +53,7 @@ export class Writer {
     this.#at = at
   }
 
-  /** -(2^52) .. 2^52, zigzag. */
+  /** -(2^52) .. MAX_INT, zigzag. */
   int(v: number): void {
     this.uint(v < 0 ? -v * 2 - 1 : v * 2)
   }

@@ -338,6 +338,8 @@ export class Posix {
       if (inode.isDir) return 'EISDIR'
       if (!inode.isFile) return 'EINVAL'
       if (change.size > MAX_FILE_BYTES) return 'EFBIG'
+      // The truncation would take effect later, while the rest of the program's work fails.
+      if (this.#p.engine.isRefusing && inode.nlink > 0) return 'EROFS'
       if (change.size > inode.size) this.#p.space.takeMeta()
       files.truncate(inode, change.size)
     }

@@ -22,7 +22,7 @@ import { isReservedXattr } from '../../tree/settings.js'
 import type { Outcome } from '../../tree/tree.js'
 import { UndoRecorder } from '../../tree/undo-record.js'
 import { Alarm } from '../../util/alarm.js'
-import { Reader, Writer } from '../../util/codec.js'
+import { MAX_INT, Reader, Writer } from '../../util/codec.js'
 import type { Arrived, CallHost, DriveEngine, EngineHost } from '../engine.js'
 import { AttributesAhead, MAX_AHEAD, type AttributeOp } from './attributes-ahead.js'
 import { LockTable, type Lock } from './lock-table.js'
@@ -37,8 +37,8 @@ import { UndecidedChunks } from './undecided-chunks.js'
 import { Port } from '../../util/port.js'
 import { Signal } from '../../util/signal.js'
 
-/** Replaces the number of the last call of a session that has ended. */
-const ENDED = 2 ** 52
+/** Replaces the number of the last call of a session that has ended. Older versions store a larger one. */
+const ENDED = MAX_INT
 /** How long an unlock is delayed. A program that locks again right away does so within this time. */
 const LET_GO_MS = 1
 /** The index key for the locks of all devices. */
@@ -119,7 +119,7 @@ export class QuorumEngine implements DriveEngine {
     this.#place = host.getMeta('base_key')!
     const seen = host.db.sql.prepare('SELECT inc, final_op, context FROM seen').raw(true)
     for (const [inc, last, ops] of seen.all() as [number, number, Buffer][]) {
-      this.#counted.set(inc, { last, ops: new Reader(ops).uint() })
+      this.#counted.set(inc, { last: Math.min(last, ENDED), ops: new Reader(ops).uint() })
     }
     this.#locks = new LockTable(host.getMeta(LOCKS))
     this.#locks.granted.on((session, ask) => {
@@ -181,6 +181,10 @@ export class QuorumEngine implements DriveEngine {
 
   get answersSoon(): boolean {
     return this.proposer.isUp
+  }
+
+  get isRefusing(): boolean {
+    return this.proposer.isRefusing
   }
 
   get defersUpkeep(): boolean {

@@ -10,7 +10,7 @@
 import type Sqlite from 'better-sqlite3'
 import { fail } from '../../errors.js'
 import { knob } from '../../knobs.js'
-import { Reader, Writer } from '../../util/codec.js'
+import { MAX_INT, Reader, Writer } from '../../util/codec.js'
 import { META_SCOPE, scopeOf } from '../../store/index/scopes.js'
 import { DroppedHashes, SHORT_HASH_BYTES } from '../../log/dropped-hashes.js'
 import { S_IFDIR, S_IFMT } from '../../log/fields.js'
@@ -205,9 +205,10 @@ const NONSENSE: [what: string, query: string][] = [
 ]
 
 
+/** Larger numbers than MAX_INT are markers that older versions have stored. They must not prevent a snapshot. */
 function putValue(w: Writer, v: unknown): void {
   if (v === null) w.byte(0)
-  else if (typeof v === 'number') { w.byte(1); w.int(v) }
+  else if (typeof v === 'number') { w.byte(1); w.int(Math.min(v, MAX_INT)) }
   else if (typeof v === 'string') { w.byte(2); w.bytes(Buffer.from(v)) }
   else { w.byte(3); w.bytes(v as Buffer) }
 }
