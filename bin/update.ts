@@ -81,9 +81,8 @@ export async function updateDrive(
     const daemonPid = drive instanceof Client && !node ? drive.pid : undefined
     const needed = move ? new NeededFiles(neededPaths(context.config, status!, daemonPid)) : undefined
     const remover = needed ? new SourceRemover({ host, drive, comparer, needed, sync }) : undefined
-    const mergingDrive = move && /^(causal|chain)/.test(status!.order) ? drive : undefined
     const parts = {
-      mergingDrive,
+      movesInto: move ? drive : undefined,
       from: host,
       to: drive,
       sync,

@@ -656,7 +656,8 @@ export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, Invitation
   mkdir(path: Path, options?: { recursive?: boolean; mode?: number }): Promise<void>
   /** `isEmptyDirectory`: as rmdir(2), ENOTDIR or ENOTEMPTY for anything else. */
   rm(path: Path, options?: { recursive?: boolean; force?: boolean; isEmptyDirectory?: boolean }): Promise<void>
-  rename(from: Path, to: Path): Promise<void>
+  /** `noReplace`: EEXIST if `to` exists. With strong order, that holds across devices. */
+  rename(from: Path, to: Path, options?: { noReplace?: boolean }): Promise<void>
   link(existing: Path, path: Path): Promise<void>
   symlink(target: Path, path: Path): Promise<void>
   readlink(path: Path): Promise<Buffer>

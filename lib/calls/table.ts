@@ -112,8 +112,12 @@ export const DRIVE_CALLS = {
   rename: {
     access: 'write-folder',
     changesTree: true,
-    params: [arg('from', notSymlink), arg('to', drivePath('allowed'))],
-    rest: { summary: 'Rename or move a file or folder, replacing an existing file' },
+    params: [
+      arg('from', notSymlink),
+      arg('to', drivePath('allowed')),
+      options({ noReplace: since(7, optional(boolean)) }),
+    ],
+    rest: { summary: 'Rename or move a file or folder, replacing an existing file', omits: ['noReplace'] },
   },
   link: { access: 'write-folder', changesTree: true, params: [arg('existing', notSymlink), arg('path', notSymlink)] },
   symlink: { access: 'write-drive', changesTree: true, params: [arg('target', linkTarget), entry] },

@@ -225,17 +225,17 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
         const { path: from, drive } = await target(request)
         const to = destination(request)
         await checkScope(whole(), request.scope, to, { isItself: method === 'MOVE' })
-        const mayOverwrite = mayOverwriteIn(request.headers)
+        const noReplace = !mayOverwriteIn(request.headers)
         let isThere = false
         const check = async (): Promise<void> => {
           isThere = (await ifThere(drive().lstat(to))) !== undefined
-          if (isThere && !mayOverwrite) throw new Changed(to)
+          if (isThere && noReplace) throw new Changed(to)
         }
         await holding(request, method === 'MOVE' ? [from, to] : [to], async () => {
           await checkConditions(drive(), from, request)
           await check()
-          if (method === 'MOVE') await moveWithin(drive(), from, to)
-          else await whileConnected(reply.raw, (signal) => copyWithin(drive(), from, to, { signal, check }))
+          if (method === 'MOVE') await moveWithin(drive(), from, to, { noReplace })
+          else await whileConnected(reply.raw, (signal) => copyWithin(drive(), from, to, { signal, check, noReplace }))
         })
         await settle(drive(), method === 'MOVE' ? 'names' : 'content')
         return reply.code(isThere ? 200 : 201).send({ ...pathFields(to), url: base + urlOf(to) })

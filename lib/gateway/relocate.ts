@@ -15,6 +15,8 @@ import { locate, shownStats, writtenAt, type Location } from './locate.js'
 export interface MoveOptions {
   /** Replaces whatever is at the destination, as WebDAV does. Otherwise the rules of rename(2) apply. */
   replacesAnything?: boolean
+  /** Throws EEXIST if the destination exists, even if a program has created it at the last moment. */
+  noReplace?: boolean
 }
 
 export interface CopyOptions extends MoveOptions {
@@ -102,7 +104,13 @@ async function copyFolderAlone(drive: DriveApi, from: Path, to: Path): Promise<v
  * A rename cannot replace a folder, or replace a file with a folder. In those cases the destination is moved aside
  * until the rename has succeeded.
  */
-async function replace(drive: DriveApi, from: Path, to: Buffer, { replacesAnything }: MoveOptions): Promise<void> {
+async function replace(
+  drive: DriveApi,
+  from: Path,
+  to: Buffer,
+  { replacesAnything, noReplace }: MoveOptions,
+): Promise<void> {
+  if (noReplace) return drive.rename(from, to, { noReplace })
   const there = replacesAnything ? await ifThere(drive.lstat(to)) : undefined
   if (!there || !(isFolder(there) || isFolder(await drive.lstat(from)))) return drive.rename(from, to)
   // A visible name, because it remains after a crash, and comes back if another device has changed the destination.
@@ -113,7 +121,7 @@ async function replace(drive: DriveApi, from: Path, to: Buffer, { replacesAnythi
   try {
     await drive.rename(from, to)
   } catch (error) {
-    await drive.rename(aside, to)
+    await drive.rename(aside, to, { noReplace: true })
     throw error
   }
   await drive.rm(aside, { recursive: true })

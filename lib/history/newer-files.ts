@@ -32,7 +32,7 @@ export class NewerFiles {
       if (!this.isDryRun) {
         // The files may have been protected only by the folders above them.
         for (const made of [this.#aside, target]) await this.api.mkdir(made, { recursive: true, mode: 0o700 })
-        await this.api.rename(from, to)
+        await this.api.rename(from, to, { noReplace: true })
       }
       const renamed = (this.report.renamedJournals ??= [])
       if (renamed.length < MAX_REPORTED) renamed.push({ from: from.toString(), to: to.toString() })

@@ -376,7 +376,7 @@ export class Restorer {
       if (!(await isJournal(this.#host, suffix, currentContent(this.#host.tree, inode)))) continue
       const isTaken = (name: Buffer): boolean => this.there(sibling(journal, name)) !== undefined
       const { path } = sibling(journal, markedName(journal.name, 'before restore', isTaken))
-      if (!this.#options.dryRun) await this.#api.rename(journal.path, path)
+      if (!this.#options.dryRun) await this.#api.rename(journal.path, path, { noReplace: true })
       const renamed = (this.report.renamedJournals ??= [])
       if (renamed.length < MAX_LISTED_PATHS) renamed.push({ from: journal.path.toString(), to: path.toString() })
     }

@@ -196,8 +196,8 @@ const HANDLERS: Partial<Handlers> & Pick<Handlers, Exclude<keyof typeof OTHER_CA
     await session.drive.rm(path, options)
     session.finished(path)
   },
-  async rename(session, from, to) {
-    await session.drive.rename(from, to)
+  async rename(session, from, to, options) {
+    await session.drive.rename(from, to, options)
     session.finished(from)
   },
   status: ({ service }) => service.status(),

@@ -150,7 +150,11 @@ export class BatchCopy {
     const versionOf = (stats: Stats | undefined): string => [stats?.type, stats?.size, stats?.mtimeMs].join()
     if (versionOf(await ifThere(to.lstat(pair.to))) !== versionOf(pair.there))
       throw fail('EEXIST', 'the destination has changed during the copy, or has a name that differs only in case')
-    await to.rename(this.#built.get(pair)!, pair.to)
+    const built = this.#built.get(pair)!
+    // Node has no rename that refuses to replace.
+    await (pair.there || to instanceof HostFiles
+      ? to.rename(built, pair.to)
+      : to.rename(built, pair.to, { noReplace: true }))
   }
 
   #setAttributes(folders: readonly Pair[]): Promise<void> {

@@ -2,6 +2,7 @@
 import type { DriveApi, Path } from '../api.js'
 import { slicer } from '../clock.js'
 import { isDfsError } from '../errors.js'
+import type { OrderServices } from '../order-services/order-services.js'
 import { companionKind, JOURNALS, splitSuffix } from '../tree/companions.js'
 import { headerOf } from '../vfs/file-header.js'
 
@@ -13,9 +14,12 @@ export interface RenewsFiles {
   renewFiles(paths: Path[]): Promise<Renewal[] | undefined>
 }
 
-type Writable = Pick<DriveApi, 'open' | 'lstat' | 'utimes'>
+type Writable = Pick<DriveApi, 'open' | 'lstat' | 'utimes'> & { readonly order?: Pick<OrderServices, 'follower'> }
 
 export async function renewFiles(drive: Writable, paths: readonly Path[]): Promise<Renewal[]> {
+  const quorum = drive.order?.follower
+  // No change can come before those that a quorum has decided. The caller checks the files again afterwards.
+  if (quorum) return quorum.caughtUp().then(() => paths.map(() => 'renewed'))
   const results: Renewal[] = []
   const pause = slicer()
   for (const path of paths) {

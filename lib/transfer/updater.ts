@@ -50,8 +50,8 @@ export interface UpdateOptions extends Walk, Pick<Destination, 'sync'>, Pick<Uni
   comparer?: Comparer
   /** Present for a move. */
   remover?: SourceRemover | undefined
-  /** The destination of a move, if other devices can change it while they are disconnected. */
-  mergingDrive?: DriveApi | undefined
+  /** The destination of a move. Other devices may have changed the files that it has. */
+  movesInto?: DriveApi | undefined
   freeBytes?: (() => number) | undefined
   onSkip(source: Path, skip: Skip): void
 }
@@ -161,7 +161,7 @@ export class Updater {
 
   /** With `unit`, the pairs are all of its members, and replace the destination's version together. */
   async #batch(pairs: readonly Pair[], unit?: Unit): Promise<void> {
-    const { to, sync, copy, remover, mergingDrive, dryRun } = this.#options
+    const { to, sync, copy, remover, movesInto, dryRun } = this.#options
     if (copy.signal.aborted) throw fail('EINTR', 'interrupted')
     remover?.skipUnfit(pairs)
     const { equal, compared } = await this.#findEqual(pairs.filter(({ there }) => there))
@@ -180,7 +180,7 @@ export class Updater {
           await this.copier.closeLike(pair.source, pair.stats, pair.to, pair.there!)
       })
       if (due.length > 0 || unit) await new BatchCopy(destination, unit).run(due, links)
-      if (mergingDrive) await protectCopies(mergingDrive, destination, [...equal])
+      if (movesInto) await protectCopies(movesInto, destination, [...equal])
     }
     for (const pair of pairs) this.#count(pair, equal.has(pair), links.has(pair))
     for (const failed of pairs.filter(hasFailed))

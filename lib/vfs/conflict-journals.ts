@@ -56,7 +56,7 @@ async function setAside(api: PathApi, path: Buffer): Promise<void> {
   for (;;) {
     const isTaken = (name: Buffer): boolean => taken.some((other) => other.equals(name))
     const name = markedName(path.subarray(path.lastIndexOf('/') + 1), 'before resolve', isTaken)
-    if (!(await typeAt(api, beside(path, name)))) return api.rename(path, beside(path, name))
+    if (!(await typeAt(api, beside(path, name)))) return api.rename(path, beside(path, name), { noReplace: true })
     taken.push(name)
   }
 }

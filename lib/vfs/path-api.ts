@@ -181,12 +181,12 @@ export class PathApi {
     this.unfinished.ended(found.name)
   }
 
-  async rename(from: Path, to: Path): Promise<void> {
+  async rename(from: Path, to: Path, { noReplace = false } = {}): Promise<void> {
     const a = this.#find(from, false)
     if (!a.inode) throw error('ENOENT', from)
     const b = this.#find(to, false)
     if (a.inode.ino === ROOT_INO || b.inode?.ino === ROOT_INO) throw fail('EBUSY', 'the root of a drive cannot be renamed')
-    await this.#ok(this.posix.rename(a.parent.ino, a.name, b.parent.ino, b.name, 0), to)
+    await this.#ok(this.posix.rename(a.parent.ino, a.name, b.parent.ino, b.name, Number(noReplace)), to)
     this.unfinished.ended(a.name)
     this.#named(a, a.inode.isDir ? a.inode.ino : 0)
     this.#named(b)

@@ -133,7 +133,7 @@ class Aside {
 
   async #move(from: Buffer, name: Buffer): Promise<Buffer> {
     const to = beside(this.conflict.path, name)
-    await this.host.paths.rename(from, to)
+    await this.host.paths.rename(from, to, { noReplace: true })
     return to
   }
 }

@@ -47,7 +47,7 @@ export async function moveIn(
     sync,
     comparer,
     remover,
-    mergingDrive: drive,
+    movesInto: drive,
     copy,
     replaces,
     onSkip: (_, { reason }) => void reasons.push(reason),

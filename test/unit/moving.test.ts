@@ -31,6 +31,13 @@ test('a source that is opened under another path during the move is kept, with i
   t.alike(localFiles(source), DATABASE)
 })
 
+test('a move does not replace a file that appears at the last moment', async (t) => {
+  const [drive, source] = [await newDrive(t), plant(scratchDir(t), { file: 'moved' })]
+  await moveIn(drive, [source], { before: (call) => call === 'rename' && drive.fs.writeFile('/file', 'other') })
+  t.alike(await driveFiles(drive), { file: 'other' })
+  t.alike(localFiles(source), { file: 'moved' })
+})
+
 test('a source is kept if it or its copy changes after they were compared', async (t) => {
   const [drive, dir] = [await newDrive(t), scratchDir(t)]
   const files = { edited: 'old', overwritten: 'old', deleted: 'old' }

@@ -144,7 +144,7 @@ export async function copyOrMove(call: Call): Promise<FastifyReply> {
 /** Returns whether the destination existed. */
 async function relocate(call: Call, to: Buffer, isMove: boolean): Promise<boolean> {
   const { request, reply, path, drive, locks } = call
-  const mayOverwrite = mayOverwriteIn(request.headers)
+  const noReplace = !mayOverwriteIn(request.headers)
   // Clients see a symlink as its target, so that is what they get a copy of.
   const stats = await (isMove ? shownStats(drive, path) : drive.stat(path))
   const depth = String(request.headers.depth ?? 'infinity').toLowerCase()
@@ -162,16 +162,16 @@ async function relocate(call: Call, to: Buffer, isMove: boolean): Promise<boolea
   let isThere = false
   const check = async (): Promise<void> => {
     isThere = (await ifThere(drive.lstat(to))) !== undefined
-    if (isThere && !mayOverwrite) throw new DavError(412, 'the destination already exists, and Overwrite is F')
+    if (isThere && noReplace) throw new DavError(412, 'the destination already exists, and Overwrite is F')
     checkLocks(call, target, { isTree: true, isNamed: !isThere })
   }
   await check()
   if (isMove) {
     checkLocks(call, source, { isTree: true, isNamed: true })
-    await moveWithin(drive, path, to, { replacesAnything: true })
+    await moveWithin(drive, path, to, { replacesAnything: true, noReplace })
     locks.removeBelow(keyOf(source.entry))
   } else {
-    const options = { replacesAnything: true, isShallow: depth === '0', check }
+    const options = { replacesAnything: true, noReplace, isShallow: depth === '0', check }
     await whileConnected(reply.raw, (signal) => copyWithin(drive, source.real, to, { ...options, signal }))
   }
   // Drop the locks on the contents of the replaced folder. The lock on the destination itself stays.
