@@ -91,7 +91,11 @@ function isChangedThere(host: DivergedFoldersHost, was: Inode): boolean {
   return false
 }
 
-export function hasUnseenChanges({ now, wasSeen }: DivergedFoldersHost, folder: Inode, except?: Inode): boolean {
+export function hasUnseenChanges(
+  { now, wasSeen }: Pick<DivergedFoldersHost, 'now' | 'wasSeen'>,
+  folder: Inode,
+  except?: Inode,
+): boolean {
   for (const { inode, op } of namesBelow(now, folder))
     if (inode.ino !== except?.ino && !(wasSeen(op) && wasSeen(inode.version))) return true
   return false

@@ -8,6 +8,8 @@
  * beside it if they have (content). Content that is only in the former tree is
  * always kept: a removal by others that did not see it comes to nothing.
  *
+ * Changes state the present time, so that what they replace stays in the history for the whole retention.
+ *
  * May be run again, after a crash in the middle of it, wherever the commits fell:
  * what it makes is noted in the index with it (`rescued`), so that nothing is made
  * twice, and what was made in part is made whole.
@@ -40,7 +42,7 @@ import { UnsharedHistory } from './unshared-history.js'
 import { CommonVersions } from './common-versions.js'
 import { INDEX } from '../git/refreshed-index.js'
 import { folderName, versionNoteOp } from '../tree/whole-folders.js'
-import { namesBelow, refreshedIndexes, takeDivergedFolders } from './diverged-folders.js'
+import { hasUnseenChanges, namesBelow, refreshedIndexes, takeDivergedFolders } from './diverged-folders.js'
 
 /** Added to an inode number, it notes the copy that a repair has made. */
 const REPAIR_COPY = 2 ** 52
@@ -48,7 +50,7 @@ const REPAIR_COPY = 2 ** 52
 const FOLDER_COPY = 2 ** 51
 
 interface Name { parent: number; name: Buffer; op: number }
-interface Move { ino: number; from: Name; to: { parent: number; name: Buffer }; isParked: boolean }
+interface Move { ino: number; from: Name; to: { parent: number; name: Buffer } }
 
 /**
  * `old`: the index of before. `metadata`: started, of the new one. `mayAppend`: all members know ops that append. Commits; durable when the journal is.
@@ -72,7 +74,7 @@ class Rebase {
   #names = new Map<number, Name[]>()
   /** The present names of those inodes, by their present numbers. */
   #namesNow = new Map<number, Name[]>()
-  /** The former numbers of the inodes that this device has renamed, by their present ones. */
+  /** The former numbers of the inodes that this device has renamed or removed, by their present ones. */
   readonly #renamed = new Map<number, number>()
   /** Directories before, and where they are now. */
   readonly #dirs = new Map<number, number>()
@@ -114,7 +116,7 @@ class Rebase {
     this.#changes.gather()
     this.#common.dropReapplied()
     for (const [ino, { isNamed }] of this.#changes.touched) {
-      const inode = isNamed && this.#old.tree.get(ino)?.nlink ? this.#old.now(ino) : undefined
+      const inode = isNamed ? this.#old.now(ino) : undefined
       if (inode) this.#renamed.set(inode.ino, ino)
     }
     const sides = { old: this.#old, now: this.#m.tree, changes: this.#changes, directoryNow: (ino: number) => this.#existingDir(ino), wasSeen: (op: number) => this.#wasSeen(op), isCopied: (was: Inode) => this.#made.has(was.ino + FOLDER_COPY) }
@@ -122,7 +124,7 @@ class Rebase {
     if (this.#m.settings.knowsGit) keepGitObjects(sides)
     for (const { ino, parent } of this.#m.settings.knowsGit ? refreshedIndexes(sides) : []) {
       const from = { parent, name: Buffer.from(INDEX), op: 0 }
-      this.#rename({ ino, from, to: from, isParked: false }, { parent, name: this.#conflictName(parent, from.name) })
+      this.#rename({ ino, from, to: { parent, name: this.#conflictName(parent, from.name) } })
     }
     const inos = new Set(this.#changes.touched.keys())
     this.#names = namesOf(this.#old.tree, this.#old.db, inos)
@@ -139,15 +141,21 @@ class Rebase {
     const ours = new Set(databases.flatMap(({ was }) => [...was.values()].map(({ ino }) => ino)))
     const theirs = new Set(databases.flatMap((database) => [...database.now.values()].map(({ ino }) => ino)))
     for (const ino of inos) {
-      if (ours.has(ino) || theirs.has(now.get(ino) ?? 0)) continue
+      if (ours.has(ino) || theirs.has(now.get(ino) ?? 0)) {
+        this.#renamed.delete(now.get(ino) ?? 0)
+        continue
+      }
       const isLinked = (this.#old.tree.get(ino)?.nlink ?? 0) > 0
       if (!now.has(ino)) { if (isLinked) missing.push(ino) } else if (isLinked) kept.push(ino)
       else if (this.#changes.isRemovedHere(ino)) removed.push(now.get(ino)!)
     }
-    this.#remove(removed, names, false)
+    for (const dirs of [false, true]) this.#remove(removed, names, dirs)
     for (const ino of inos) if (this.#changes.touched.get(ino)!.isCreated && this.#old.tree.get(ino)?.isDir && this.#old.tree.get(ino)!.nlink > 0) this.#dir(ino)
     this.#move(kept, now, names)
     this.#renamed.clear()
+    // A directory that was removed here may stand for a new one of the same name.
+    const used = new Set(this.#dirs.values())
+    this.#remove(removed.filter((ino) => !used.has(ino)), names, true)
     for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!, names.get(now.get(ino)!)?.[0])
     // A copy is listed as one only if the file beside it is there first.
     const { conflicts } = this.#old.tree.rows
@@ -162,7 +170,6 @@ class Rebase {
       isUnchanged: (was, now) => this.#old.isThere(was.version) && this.#old.number(was.version) === now.version,
       isOwn: (was) => this.#old.isOwn(Math.floor(was.version / INO_HIGH)),
     })
-    this.#remove(removed, names, true)
     // A rejoin has saved all files in a snapshot.
     if (this.#old.hasUnprovenLogs && this.#m.db.getMeta('from_rejoin') !== 1) keepDoubtfulFiles({
       old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
@@ -209,7 +216,7 @@ class Rebase {
         const all = names.get(ino) ?? []
         // A finished journal goes wherever others have moved it: it would undo later changes of its database.
         if (!all.every((n) => this.#wasSeen(n.op) || !this.#m.tree.companions.isOrdinary(inode, n.parent, n.name))) continue
-        for (const { parent, name } of all) progress = this.#submit({ type: 'unlink', parent, name, ino, dir: dirs, time: this.#time(inode) }) === '' || progress
+        for (const { parent, name } of all) progress = this.#submit({ type: 'unlink', parent, name, ino, dir: dirs, time: this.#m.clock.now() }) === '' || progress
       }
     }
   }
@@ -217,6 +224,7 @@ class Rebase {
   /** Gives what was moved or linked here the names that it had. */
   #move(inos: number[], now: ReadonlyMap<number, number>, names: ReadonlyMap<number, Name[]>): void {
     const moves: Move[] = []
+    const links: { ino: number; parent: number; name: Buffer }[] = []
     for (const ino of inos) {
       if (!this.#changes.touched.get(ino)!.isNamed) continue
       const here = names.get(now.get(ino)!) ?? []
@@ -224,41 +232,36 @@ class Rebase {
         const dir = this.#old.now(parent)?.ino ?? this.#dirs.get(parent)
         return dir === undefined ? [] : [{ parent: dir, name }]
       })
-      if (before.length === 0 || !here.every((n) => this.#wasSeen(n.op))) continue
+      if (before.length === 0 || !here.every((n) => this.#wasSeen(n.op))) {
+        this.#renamed.delete(now.get(ino)!)
+        continue
+      }
       const lost = here.filter((n) => !before.some((b) => isSame(b, n)))
       const gained = before.filter((b) => !here.some((n) => isSame(b, n)))
       const inode = this.#m.tree.get(now.get(ino)!)!
-      while (lost.length > 0 && gained.length > 0) moves.push({ ino: inode.ino, from: lost.pop()!, to: gained.pop()!, isParked: false })
-      for (const { parent, name } of gained) if (!inode.isDir && !this.#lookup(parent, name)) this.#submit({ type: 'link', ino: inode.ino, parent, name, time: this.#time(inode) })
-      for (const { parent, name } of lost) this.#submit({ type: 'unlink', parent, name, ino: inode.ino, dir: false, time: this.#time(inode) })
+      while (lost.length > 0 && gained.length > 0) moves.push({ ino: inode.ino, from: lost.pop()!, to: gained.pop()! })
+      for (const to of inode.isDir ? [] : gained) links.push({ ino: inode.ino, ...to })
+      for (const { parent, name } of lost) this.#submit({ type: 'unlink', parent, name, ino: inode.ino, dir: false, time: this.#m.clock.now() })
     }
+    const { tree, clock } = this.#m
+    const isPossible = ({ ino, to }: Move): boolean => !tree.isWithin(tree.get(to.parent)!, tree.get(ino)!)
     while (moves.length > 0) {
-      let at = moves.findIndex((m) => !this.#lookup(m.to.parent, m.to.name))
-      if (at < 0) {
-        // Each waits for another, or for what others have put there.
-        at = moves.findIndex((m) => !m.isParked && moves.some((o) => o !== m && isSame(o.from, m.to)))
-        const park = at >= 0
-        if (!park) at = 0
-        const m = moves[at]!
-        const name = this.#freeName(m.to.parent, m.to.name)
-        if (park) {
-          if (this.#rename(m, { parent: m.from.parent, name: this.#freeName(m.from.parent, m.from.name) })) m.isParked = true
-          else moves.splice(at, 1)
-          continue
-        }
-        m.to = { parent: m.to.parent, name }
-      }
-      this.#rename(moves[at]!, moves[at]!.to)
-      moves.splice(at, 1)
+      const free = moves.findIndex((m) => !this.#lookup(m.to.parent, m.to.name) && isPossible(m))
+      // Otherwise each waits for another, or for what others have put there.
+      const [{ ino, from, to }] = moves.splice(free >= 0 ? free : Math.max(0, moves.findIndex(isPossible)), 1)
+      this.#vacate(to)
+      this.#rename({ ino, from, to: { parent: to.parent, name: this.#freeName(to.parent, to.name) } })
+    }
+    for (const link of links) {
+      this.#vacate(link)
+      if (!this.#lookup(link.parent, link.name)) this.#submit({ type: 'link', ...link, time: clock.now() })
     }
   }
 
-  /** Updates `m.from`, so that `#namesNow` stays current. */
-  #rename(m: Move, to: { parent: number; name: Buffer }): boolean {
-    const inode = this.#m.tree.get(m.ino)!
-    const outcome = this.#submit({ type: 'rename', parent: m.from.parent, name: m.from.name, ino: m.ino, newParent: to.parent, newName: to.name, over: 0, exchange: false, time: this.#time(inode) })
-    if (outcome === '') Object.assign(m.from, to, { op: 0 })
-    return outcome === ''
+  /** Updates `from`, so that `#namesNow` stays current. */
+  #rename({ ino, from, to }: Move): void {
+    const outcome = this.#submit({ type: 'rename', parent: from.parent, name: from.name, ino, newParent: to.parent, newName: to.name, over: 0, exchange: false, time: this.#m.clock.now() })
+    if (outcome === '') Object.assign(from, to, { op: 0 })
   }
 
   /** Where a directory of before is now; made again with those above it if it is not. */
@@ -275,7 +278,7 @@ class Rebase {
       const place = this.#old.tree.rows.findName(was.parent, was.ino)
       const parent = this.#dir(was.parent)
       const name = place ? this.#old.tree.openName(place.key, place.name) : Buffer.from('recovered')
-      if (this.#isLeaving(parent, name)) this.#park(parent, name)
+      this.#vacate({ parent, name })
       const there = this.#made.has(was.ino) ? undefined : this.#lookup(parent, name)
       // Two snapshots with the same name must stay apart.
       to = there?.isDir && !this.#old.tree.getXattr(was, SNAPSHOT_XATTR) ? there.ino : this.#make(was, parent, name) ?? ROOT_INO
@@ -300,20 +303,22 @@ class Rebase {
     return dir
   }
 
-  /** Whether a name that a new directory needs belongs to something that this device has renamed, as in `mv a b; mkdir a`. */
+  /** Whether a name that something else needs belongs to an inode that is yet to be moved or removed, as in `mv a b; mkdir a`. */
   #isLeaving(parent: number, name: Buffer): boolean {
     const { tree } = this.#m
-    const was = this.#renamed.get(this.#lookup(parent, name)?.ino ?? 0)
-    if (was === undefined || !this.#changes.touched.has(was) || !this.#old.now(was)) return false
-    return this.#wasSeen(Math.abs(tree.rows.named(parent, tree.keyOf(parent, name)!)!.op))
+    const was = this.#renamed.get(this.#lookup(parent, name)?.ino ?? 0) ?? 0
+    const now = this.#changes.touched.has(was) && this.#old.now(was)
+    if (!now || !this.#wasSeen(Math.abs(tree.rows.named(parent, tree.keyOf(parent, name)!)!.op))) return false
+    if (this.#old.tree.get(was)?.nlink) return true
+    return now.isDir && this.#changes.isRemovedHere(was) && !hasUnseenChanges({ now: tree, wasSeen: (op) => this.#wasSeen(op) }, now)
   }
 
-  /** Frees such a name before `#move` runs. The target of the move may be inside the new directory. */
-  #park(parent: number, name: Buffer): void {
+  /** Frees such a name ahead of time. */
+  #vacate({ parent, name }: Move['to']): void {
+    if (!this.#isLeaving(parent, name)) return
     const { ino } = this.#lookup(parent, name)!
     const from = this.#namesNow.get(ino)?.find((one) => isSame(one, { parent, name }))
-    const to = { parent, name: this.#conflictName(parent, name) }
-    if (from) this.#rename({ ino, from, to, isParked: true }, to)
+    if (from) this.#rename({ ino, from, to: { parent, name: this.#conflictName(parent, name) } })
   }
 
   #freeName(parent: number, name: Buffer): Buffer {
@@ -342,7 +347,7 @@ class Rebase {
       else this.#make(was, place?.parent ?? ROOT_INO, place?.name ?? Buffer.from('recovered'))
     }
     if (fields.size > 0) {
-      const op: SetAttrOp = { type: 'setattr', ino: now.ino, ctime: { sec: was.ctime, nsec: was.ctimeNs } }
+      const op: SetAttrOp = { type: 'setattr', ino: now.ino, ctime: this.#m.clock.now() }
       if (fields.has('mode')) op.mode = was.mode & 0o7777
       if (fields.has('uid')) op.uid = was.uid
       if (fields.has('gid')) op.gid = was.gid
@@ -404,7 +409,7 @@ class Rebase {
       const parent = copies.get(from) ?? top
       const ino = this.#make(inode, parent, name)
       if (ino !== undefined && inode.isDir) copies.set(inode.ino, ino)
-      else if (ino !== undefined && !this.#lookup(parent, name)) this.#submit({ type: 'link', ino, parent, name, time: this.#time(inode) })
+      else if (ino !== undefined && !this.#lookup(parent, name)) this.#submit({ type: 'link', ino, parent, name, time: this.#m.clock.now() })
     }
     this.#submit(versionNoteOp(top, clock))
   }
@@ -427,7 +432,7 @@ class Rebase {
         made = there && !this.#made.has(was.ino) && this.#old.isEqual(was, there) ? there.ino : this.#make(was, dir, name)
         if (made === undefined) return
       } else if (there?.ino !== made) {
-        this.#submit({ type: 'link', ino: made, parent: dir, name: this.#freeName(dir, name), time: this.#time(was) })
+        this.#submit({ type: 'link', ino: made, parent: dir, name: this.#freeName(dir, name), time: this.#m.clock.now() })
       }
     }
   }
@@ -502,11 +507,11 @@ class Rebase {
     const value = this.#old.tree.getXattr(was, name) ?? null
     const there = this.#m.tree.getXattr(now, name)
     if (value === null ? there === undefined : there?.equals(value)) return
-    this.#submit({ type: 'xattr', ino: now.ino, name, value, ctime: { sec: was.ctime, nsec: was.ctimeNs } })
+    this.#submit({ type: 'xattr', ino: now.ino, name, value, ctime: this.#m.clock.now() })
   }
 
   #write(was: Inode, ino: number, { size, extents }: Content = { size: was.size, extents: this.#old.tree.rows.allExtents(was.ino) }): void {
-    const ctime = { sec: was.ctime, nsec: was.ctimeNs }
+    const ctime = this.#m.clock.now()
     this.#keepPrivate(was, this.#m.tree.get(ino)!)
     const base = () => this.#m.tree.get(ino)!.version
     const chunk = (num: number) => (num > 0 ? this.#old.chunk(num) : { ...this.#m.tree.rows.chunks.identity(-num)!, num: -num })
