@@ -129,7 +129,7 @@ interface CommonHost extends ChunkTrafficHost {
 interface ReaderParts {
   readonly settings: Pick<Settings, 'get' | 'ofDevice' | 'pauseAllowanceBytes'>
   /** Who is too old for what has begun in the drive. */
-  readonly features: Pick<Features, 'refuses' | 'changed'>
+  readonly features: Pick<Features, 'refuses' | 'changed' | 'beforeSnapshot'>
   /** Whether a file that has a name has this chunk. */
   isInFile(num: number): Promise<boolean>
   isInGitDirectory(ino: number): boolean

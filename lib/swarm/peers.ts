@@ -438,6 +438,7 @@ export class Peers {
       case 'wantSnapshot': case 'snapshotCredit': case 'snapshotCancel':
         // What is given up is not given.
         if (m.type === 'wantSnapshot' && (this.#anew.taking || this.#drive.membership.isolation.isRejoining) && !this.#mayGiveFirst(link)) return this.#send(peer, { type: 'snapshotRefused', reason: 'none' }, 'bulk')
+        if (m.type === 'wantSnapshot') this.#drive.features?.beforeSnapshot(link.peer, this.#peers.get(peer)!.hello)
         this.#snapshots.message(peer, m, this.#peers.get(peer)!.hello.kind)
         return
       case 'wantChunks': case 'hurryChunks': case 'chunk': case 'noChunks': case 'cancelChunks': case 'haveChunks': case 'askChunks': case 'challenge': case 'proof': case 'status': case 'smallChunks':

@@ -67,6 +67,15 @@ test('a rejoin keeps the restored files, the new work, and the trash of the othe
   t.absent(readFileSync(`${old.store}/daemon.log`, 'utf8').includes('downloading the drive metadata again'))
 })
 
+test('a rejoin of a drive that had one device lists exactly the files that both have edited', async (t) => {
+  const { old, restored } = await restoredBeside(t)
+  for (const name of ['thesis', 'notes', 'untouched']) writeFileSync(restored.path(name), 'edited')
+  await restored.ok('devices', 'rejoin')
+  for (const name of ['notes', 'untouched']) await shows(old, name, 'edited')
+  await until('the conflict is listed', async () => (await old.status()).conflicts === 1)
+  t.ok((await old.ok('conflicts')).includes('/thesis'))
+})
+
 test('removing the former members also locks out a device that the backup did not know', async (t) => {
   const { old, restored } = await restoredBeside(t)
   const later = await invited(t, old, restored, 'later')

@@ -193,6 +193,22 @@ export class Features {
     return text
   }
 
+  /**
+   * Call it before a device gets a snapshot. If it is the first other member, features must begin now: after a rejoin,
+   * it needs them to recognize the changes that both have, and to mark its conflict copies.
+   */
+  beforeSnapshot(device: Buffer, { features = [] }: Greeting): void {
+    const { settings, replica } = this.#p
+    if (!replica.engine.ownLog || !replica.members.get(device) || settings.known(device).length > 0) return
+    this.#say(() =>
+      settings.setKnown(
+        device,
+        KNOWN.filter((feature) => features.includes(feature)),
+      ),
+    )
+    this.#look()
+  }
+
   /** May be called twice. */
   close(): void {
     for (const stop of this.#stops.splice(0)) stop()
