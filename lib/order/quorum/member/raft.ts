@@ -132,8 +132,12 @@ export class RaftQuorum implements StreamHost {
 
   /** Whether this device is the only voter, and no connected device has confirmed that. */
   get mayBeReplaced(): boolean {
+    return this.#isOnlyVoter && this.witnesses.isEmpty
+  }
+
+  get #isOnlyVoter(): boolean {
     const { ids } = this.#view
-    return ids.length === 1 && ids[0] === this.#id && this.witnesses.isEmpty
+    return ids.length === 1 && ids[0] === this.#id
   }
 
   get needed(): string[] {
@@ -163,7 +167,14 @@ export class RaftQuorum implements StreamHost {
 
   /** Refreshes the list of voters. */
   look(): Promise<void> {
-    if (this.mayBeReplaced) this.witnesses.find()
+    if (this.#isOnlyVoter) this.witnesses.find()
+    const rival = this.#isOnlyVoter && this.witnesses.rival
+    if (!rival) this.#p.warnings.clear('rival quorum')
+    else
+      this.#p.warnings.set(
+        'rival quorum',
+        `this device and ${rival.name} lead separate quorums, and changes on both would split the drive; on the one with the latest changes, run dfs quorum with the names of both`,
+      )
     return (this.#looking ??= this.#look().finally(() => {
       this.#looking = null
     }))

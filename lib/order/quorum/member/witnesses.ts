@@ -14,6 +14,7 @@ export class Witnesses {
   readonly #id: string
   readonly #links: ReadonlyMap<string, DeviceLink>
   readonly #agreeing = new Set<string>()
+  readonly #rivals = new WeakSet<DeviceLink>()
   /** The links with an unanswered request. Repeating it would use up the streams that a link allows. */
   readonly #asked = new Set<DeviceLink>()
 
@@ -27,9 +28,14 @@ export class Witnesses {
     return this.#agreeing.size === 0
   }
 
-  /** Asks the connected devices, unless one of them has agreed already. */
+  /** A connected device that leads a quorum without this one, because both have been rebuilt. */
+  get rival(): DeviceLink | undefined {
+    return [...this.#links.values()].find((link) => this.#rivals.has(link))
+  }
+
+  /** Asks the connected devices that have not agreed yet. */
   find(): void {
-    if (this.isEmpty) for (const link of this.#links.values()) void this.#ask(link)
+    for (const link of this.#links.values()) if (!this.#agreeing.has(link.id)) void this.#ask(link)
   }
 
   down(link: DeviceLink): void {
@@ -39,10 +45,12 @@ export class Witnesses {
   async #ask(link: DeviceLink): Promise<void> {
     if (this.#asked.has(link)) return
     this.#asked.add(link)
-    const ids = (await ask(link, { ask: 'voters' }).catch(() => undefined))?.voters?.ids
+    const { ids, leader } = (await ask(link, { ask: 'voters' }).catch(() => undefined))?.voters ?? {}
     this.#asked.delete(link)
     if (!Array.isArray(ids) || this.#links.get(link.id) !== link) return
+    this.#rivals.delete(link)
     // A device that has just joined knows no voters yet.
     if (ids.length === 0 || ids.includes(this.#id)) this.#agreeing.add(link.id)
+    else if (leader === link.id) this.#rivals.add(link)
   }
 }
