@@ -207,3 +207,11 @@ test('a copy of a discarded store comes back as an ordinary device', { skip: !IS
   t.absent(await isDiscardedOn(a, b))
   await until('its new file arrives', async () => (await read(a.drive, '/thesis')).equals(content))
 })
+
+test('a discard whose challenges keep failing gives up', async (t) => {
+  const a = await first(t)
+  const b = await joined(t, a)
+  await a.drive.pause()
+  await write(a.drive, '/large', randomBytes(32 << 20))
+  t.is(await codeOf(() => discard(a, [b], { stallMs: 4000 })), 'LAST_COPY')
+})

@@ -267,8 +267,10 @@ export class Withdrawal {
       // Other devices do not fetch the content of deleted files, unless a fixed retention keeps it.
       const settings = this.#drive?.settings
       const isDispensable = settings && named.files === 0 && (settings.isRetentionAuto || settings.retentionMs === 0)
-      if (isDispensable && (this.#isStalled() || timers.nowMs() - this.#progressMs >= UNNAMED_MS)) return
-      if (this.#isStalled()) {
+      // The traffic of the challenges themselves is no progress.
+      const isStalled = timers.nowMs() - this.#progressMs >= stallMs
+      if (isDispensable && (isStalled || timers.nowMs() - this.#progressMs >= UNNAMED_MS)) return
+      if (isStalled) {
         const bytes = formatSize(Math.max(0, unproven.totalBytes - unproven.doneBytes))
         const what = named.files > 0 ? listFiles(named) : `${bytes} of ${settings ? 'previous versions' : 'its data'}`
         throw fail('LAST_COPY', `no other device has proven that it keeps ${what}; ${this.#advice()}`)
