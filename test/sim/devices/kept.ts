@@ -44,6 +44,8 @@ function told(d: SimDevice, past: Past, atMs: number): string[] {
     seen.add(dir)
     for (const n of namesThen({ tree, history, past }, dir, atMs)) {
       const inode = tree.get(n.ino)
+      // A full cache also drops deleted files. The rows that still claim to keep one are checked above.
+      if (!inode && mayHaveGaps) continue
       if (!inode) found.push(`${tree.openName(n.key, n.name)} was inode ${n.ino} at ${atMs}, which is gone`)
       else if (inode.isDir) walk(inode.ino)
       // A full cache or a drained device drops versions, and marks the gap (History.#dropVersions). A device that resyncs from it gets the gap too.
