@@ -103,6 +103,7 @@ interface CommonHost extends ChunkTrafficHost {
   readonly store: {
     pathOf(segment: number): string
     isHere(segment: number): boolean
+    readonly elsewhere?: { isShared(segment: number): boolean } | null
     read(segment: number, offset: number, length: number): Promise<Buffer>
     holds(segment: number, offset: number, length: number): boolean
     usage(): Map<number, number>

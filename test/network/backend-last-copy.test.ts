@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
+import { Database } from '../../lib/store/index/database.js'
 import { Provider, s3Error } from '../helpers/provider.js'
 import { KEYS } from '../helpers/s3.js'
 import { scratchDir } from '../helpers/scratch.js'
@@ -113,6 +114,20 @@ test('a copy of a store does not remove the objects that the original uses', asy
   await moveTo(copy, undefined)
   await until('the copy has left the back end', () => copy.tiering.status() === undefined)
   t.alike([...provider.objects.keys()], before)
+})
+
+test('a copy that has become a separate device gets objects of its own', async (t) => {
+  const { dir, provider } = await uploaded(t)
+  const [copyDir, shared] = [join(scratchDir(t), 'copy'), [...provider.objects.keys()]]
+  cpSync(dir, copyDir, { recursive: true })
+  const db = Database.open(join(copyDir, 'index.db'))
+  db.setMeta('copy_of', Buffer.alloc(0))
+  db.close()
+  const copy = await opened(t, copyDir)
+  await moveTo(copy, provider, 0)
+  await copiesGone(copy)
+  for (const name of shared) t.ok(provider.objects.delete(name))
+  t.ok((await read(copy, '/file')).equals(CONTENT))
 })
 
 test('a back end that refuses uploads still has its dropped objects removed', async (t) => {

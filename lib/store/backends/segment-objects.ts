@@ -33,6 +33,8 @@ export interface TieringHost {
 
 export class SegmentObjects {
   readonly #p: TieringHost
+  /** The store has become a separate device. */
+  readonly #isCopy: boolean
   table: ObjectTable | undefined
   remote: RemoteSegments | undefined
   /** The objects that the index has durably recorded as stored, by segment. */
@@ -50,6 +52,7 @@ export class SegmentObjects {
 
   constructor(host: TieringHost) {
     this.#p = host
+    this.#isCopy = (host.db.getMeta('copy_of') ?? host.db.getMeta('formerly')) !== undefined
   }
 
   /**
@@ -87,6 +90,15 @@ export class SegmentObjects {
     }
   }
 
+  /**
+   * Whether the segment's object may belong to the device that this store is a copy of. That device may remove it at
+   * any time, so it is no second copy, and is uploaded again.
+   */
+  isShared(segment: number): boolean {
+    const object = this.stored.get(segment)
+    return this.#isCopy && object !== undefined && !object.name.startsWith(`${this.table!.tag}/`)
+  }
+
   /** Sizes of the segments that are not at the target yet, excluding those that are still being written. */
   outstanding(): Map<number, number> {
     const { store } = this.#p
@@ -96,7 +108,7 @@ export class SegmentObjects {
       if (
         this.target === 0
           ? !store.isHere(segment)
-          : this.stored.get(segment)?.backend !== this.target && store.isComplete(segment)
+          : (this.stored.get(segment)?.backend !== this.target || this.isShared(segment)) && store.isComplete(segment)
       )
         left.set(segment, bytes)
     }

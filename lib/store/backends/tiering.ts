@@ -77,6 +77,7 @@ export class Tiering {
       if (object) this.#objects.remote?.blocks.forget(object.name, object.bytes)
     })
     host.store.elsewhere = {
+      isShared: (segment) => this.#objects.isShared(segment),
       read: (segment, offset, length) =>
         this.#objects.remoteOf(segment).then(([remote, object]) => remote.read(object, offset, length)),
       reread: (segment, offset, length) =>

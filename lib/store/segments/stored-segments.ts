@@ -20,6 +20,8 @@ export interface SegmentsElsewhere {
   reread(segment: number, offset: number, length: number): Promise<Buffer>
   /** Rejects like `read`. */
   borrow(segment: number): Promise<Lent>
+  /** Whether another device may remove the segment's object. */
+  isShared(segment: number): boolean
   /** No index row needs the segment any more. */
   removed(segment: number): void
 }

@@ -595,7 +595,9 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   }
 
   async #prove(peer: Peer, id: Buffer, nonce: Buffer): Promise<void> {
-    const sealed = await this.#giving.read(id)
+    const { chunks, store } = this.#drive
+    const isShared = store.elsewhere?.isShared(chunks.placeOf(chunks.findById(id))?.seg ?? 0)
+    const sealed = isShared ? undefined : await this.#giving.read(id)
     if (sealed) this.#giving.counted(id)
     if (!this.#isClosed) this.#ask(this.#possession.proved(peer, id, sealed && proofOf(nonce, sealed)))
   }
