@@ -45,10 +45,15 @@ export class CompanionFiles {
 
   /** Whether the file of this name has a non-empty journal beside it. If so, the file is not the whole database. */
   hasJournal(parent: number, name: Buffer): boolean {
+    return this.journalOf(parent, name) !== undefined
+  }
+
+  journalOf(parent: number, name: Buffer): Inode | undefined {
     const dir = this.#names.get(parent)
-    return JOURNALS.map((suffix) => withSuffix(name, suffix)).some((journalName) => {
+    for (const journalName of JOURNALS.map((suffix) => withSuffix(name, suffix))) {
       const journal = dir && this.#names.get(this.#names.lookup(dir, journalName))
-      return journal !== undefined && journal.size > 0 && !this.isOrdinary(journal, parent, journalName)
-    })
+      if (journal && journal.size > 0 && !this.isOrdinary(journal, parent, journalName)) return journal
+    }
+    return undefined
   }
 }

@@ -98,10 +98,12 @@ export function sideOf(p: ConflictParts, inode: Inode, known?: Buffer): Conflict
   const { rows } = p.tree
   const path = known ?? (inode.nlink > 0 ? pathOf(p.tree, inode) : undefined)
   if (!path) return undefined
-  const inc = Math.floor((inode.version || inode.ino) / INO_HIGH)
+  // The latest commits of a database are in its write-ahead log, and any device may have copied the main file.
+  const latest = (inode.isFile && p.tree.companions.journalOf(inode.parent, path.subarray(path.lastIndexOf(47) + 1))) || inode
+  const inc = Math.floor((latest.version || latest.ino) / INO_HIGH)
   const device = inc > 0 ? p.log.deviceOf(inc) : undefined
   return {
-    path, type: typeOf(inode.mode), size: inode.size, mtimeMs: inode.mtime * 1000 + inode.mtimeNs / 1e6,
+    path, type: typeOf(inode.mode), size: inode.size, mtimeMs: latest.mtime * 1000 + latest.mtimeNs / 1e6,
     device: device ? encodeZ32(device) : null, deviceName: rows.author(inc), isThisDevice: device?.equals(p.device.publicKey) ?? false,
   }
 }

@@ -94,3 +94,16 @@ test('a write brings back an open diary that another device has removed', async 
   await group.settled()
   t.alike(await filesIn(bert, '/'), { 'work-journal': 'Dear diary, today' })
 })
+
+test('a database belongs to the device that wrote its log, whichever has copied the main file', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  const [a, b] = group.drives
+  const copy = 'db (conflict, anna, 2026-01-01)'
+  await group.settled()
+  await save(a, { db: `${SQLITE}1`, 'db-wal': 'rows of anna', [copy]: `${SQLITE}2` })
+  await group.settled()
+  await save(b, { [`${copy}-wal`]: 'rows of bert' })
+  await group.settled()
+  await b.resolveConflict('/db', 'mine')
+  t.is(await b.fs.readFile('/db-wal', 'utf8'), 'rows of bert')
+})
