@@ -56,7 +56,9 @@ class Shifts {
     net.heal()
     await this.#pass(10 * SHIFT_MS)
     const waiting = world.honest.find(({ live }) => live?.peers.resync === 'waiting')
-    if (waiting && variant !== 'restored' && variant !== 'removed')
+    // Others may have accepted the log of a returning device that came too late for this one.
+    const cannotMerge = Boolean(waiting?.s.replica.admission.unmergeable.length)
+    if (waiting && !cannotMerge && variant !== 'restored' && variant !== 'removed')
       world.violated(`${waiting.name} needs a full device`)
     if (waiting) {
       world.count('asked for a full device')
