@@ -31,6 +31,8 @@ export class UnsharedChanges {
   readonly touched = new Map<number, Touched>()
   /** The folders from which this device has removed or moved a name. */
   readonly leftFolders = new Set<number>()
+  /** The versions that this device has chosen in a conflict, and that the others have removed. */
+  readonly chosen = new Set<number>()
   /** Files that other devices wrote to in entries that only the former index has. */
   readonly others = new Set<number>()
   /** Files with lines from another device's refused history. A second restore of that device may have lost them. */
@@ -41,6 +43,8 @@ export class UnsharedChanges {
   readonly clonedChunks = new Set<number>()
   /** The hashes of the chunks in rejected ops. */
   readonly #rejectedChunks = new Set<string>()
+  /** The resolutions of conflicts: the files that each has kept, and the one that it has removed, or 0. */
+  readonly #choices: { kept: number[]; removed: number }[] = []
   readonly #old: FormerIndex
   readonly #replica: Replica
   /** The named former files that hold appended lines, by op. */
@@ -56,6 +60,7 @@ export class UnsharedChanges {
     this.#gatherEntries()
     this.#gatherDroppedAttributes()
     this.#gatherDisplaced()
+    this.#gatherOpposedChoices()
   }
 
   /** Has an inode created again if the other devices lack it, even though this device has not changed it. */
@@ -177,6 +182,19 @@ export class UnsharedChanges {
     }
   }
 
+  /** If the others have removed a version that this device has chosen, both choices survive, as in a merge. */
+  #gatherOpposedChoices(): void {
+    const old = this.#old
+    for (const { kept, removed } of this.#choices) {
+      const opposed = kept.filter(
+        (ino) => old.tree.get(ino)?.nlink && !old.now(ino) && !this.touched.get(ino)?.isCreated,
+      )
+      for (const ino of opposed) this.chosen.add(ino)
+      if (opposed.length > 0 && !old.tree.get(removed)?.nlink) this.touched.delete(removed)
+    }
+    for (const ino of this.chosen) this.recreate(ino)
+  }
+
   #touch(ino: number): Touched {
     ino = this.#old.tree.rows.resolve(ino)
     let t = this.touched.get(ino)
@@ -209,6 +227,11 @@ export class UnsharedChanges {
   }
 
   #gatherOp(op: Op, id: number): void {
+    if ((op.type === 'unlink' || op.type === 'rename') && op.basis?.keeps)
+      this.#choices.push({
+        kept: op.basis.keeps.map(({ ino }) => ino),
+        removed: op.type === 'unlink' ? op.ino : op.over,
+      })
     switch (op.type) {
       case 'create': {
         const t = this.#touch(op.ino)

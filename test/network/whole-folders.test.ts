@@ -218,12 +218,16 @@ test('opposite choices lose nothing in a resync', async (t) => {
       await fs.rename(copy(path, chosen), path)
       await fs.rm(copy(path, other), { recursive: true })
     }
+    await fs.rename(copy(`/${chosen}`, 'c'), `/${chosen}`)
+    await fs.rm(copy(`/${other}`, 'c'))
   }
   await prepare(a.drive)
   for (const mark of ['a', 'b']) {
     await a.drive.fs.mkdir(copy('/folder', mark))
     await a.drive.fs.writeFile(`${copy('/folder', mark)}/Local State`, `folder ${mark}`)
     await a.drive.fs.writeFile(copy('/file', mark), `file ${mark}`)
+    await a.drive.fs.writeFile(`/${mark}`, `plain ${mark}`)
+    await a.drive.fs.writeFile(copy(`/${mark}`, 'c'), `copy ${mark}`)
   }
   await settled([a.drive, b.drive])
   await home.setAside(a, await home.leave(b))
@@ -236,7 +240,10 @@ test('opposite choices lose nothing in a resync', async (t) => {
   await home.comeBack(b, { resyncs: true })
   await settled([a.drive, b.drive])
   const texts = Object.values(await driveFiles(a.drive)).filter((text) => text !== '0')
-  t.alike(texts.sort(), ['file a', 'file b', 'folder a', 'folder b'])
+  t.alike(
+    texts.sort(),
+    ['copy', 'file', 'folder', 'plain'].flatMap((kind) => [`${kind} a`, `${kind} b`]),
+  )
 })
 
 test('a restore gives exactly the former version', async (t) => {
