@@ -31,6 +31,7 @@ import { RECORD_BYTES } from '../store/segments/record.js'
 import { pushed } from '../util/short-lists.js'
 import type { OpenFile, FileFlush } from './file.js'
 import { asError, lockLost, type Files, type Flusher } from './files.js'
+import { checkReused, checkReusedNow } from './reused-chunks.js'
 import { HeldChunks, type HeldChunk } from './held-chunks.js'
 import { Lines, type LinesHost } from './lines.js'
 import { gather, isAlike, joined, plan, type Run } from './runs.js'
@@ -475,6 +476,8 @@ export class FlushEngine implements Flusher {
     const { chunks: table, pool, store } = this.#host
     const cuts = await pool.cut({ arena, runs: runs.map((r) => ({ start: r.pos, length: r.len })), average: runs[0]!.cut })
     table.expect(cuts)
+    const checking = checkReused(this.#host, cuts)
+    if (checking) await checking
     const done = new Array<LocalChunk>(cuts.length)
     const fresh: CutChunk[] = []
     let settle = () => {}
@@ -563,6 +566,7 @@ export class FlushEngine implements Flusher {
     const { sealer, chunks } = this.#host
     const h = sealer.contentHash(plain)
     const num = chunks.findByHash(h)
+    checkReusedNow(this.#host, num)
     const known = num > 0 && chunks.isThere(num, this.#host.store) ? { ...chunks.identity(num)!, num, seg: 0, off: 0 } : undefined
     if (known && !this.#host.engine.rules.keepsWriteOrder) return known
     const data = Buffer.allocUnsafe(sealedLength(plain.length))
