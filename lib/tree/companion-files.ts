@@ -45,14 +45,15 @@ export class CompanionFiles {
 
   /** Whether the file of this name has a non-empty journal beside it. If so, the file is not the whole database. */
   hasJournal(parent: number, name: Buffer): boolean {
-    return this.journalOf(parent, name) !== undefined
+    return this.journalOf(parent, name, ['companion', 'unknown']) !== undefined
   }
 
-  journalOf(parent: number, name: Buffer): Inode | undefined {
+  /** By default, only one that is certainly a journal. */
+  journalOf(parent: number, name: Buffer, kinds: CompanionKind[] = ['companion']): Inode | undefined {
     const dir = this.#names.get(parent)
     for (const journalName of JOURNALS.map((suffix) => withSuffix(name, suffix))) {
       const journal = dir && this.#names.get(this.#names.lookup(dir, journalName))
-      if (journal && journal.size > 0 && !this.isOrdinary(journal, parent, journalName)) return journal
+      if (journal && journal.size > 0 && kinds.includes(this.kindOf(journal, parent, journalName))) return journal
     }
     return undefined
   }
