@@ -184,7 +184,7 @@ export class FormerContent {
     t.fetch = 'unknown'
     this.#table.changed.add(file.ino)
     // The file's writer is active again, or another device is relaying its changes.
-    this.#table.show(file, t, false)
+    if (!this.#isFrozen(t)) this.#table.show(file, t, false)
     if (!edited) return
     t.isEdited = true
     t.source = fixedAt(t.source, edited.version)
@@ -265,7 +265,7 @@ export class FormerContent {
       if (journal.stopped) return
       this.#step(() => {
         const [t, inode] = [this.#table.tracked.get(ino), tree.get(ino)]
-        if (t && inode && t.isWhole(tree.rows, inode)) this.#table.show(inode, t, false)
+        if (t && inode && !this.#isFrozen(t) && t.isWhole(tree.rows, inode)) this.#table.show(inode, t, false)
       })
       await pause()
     }
@@ -317,7 +317,7 @@ export class FormerContent {
     const {
       cache,
       timers,
-      replica: { tree, log },
+      replica: { tree, log, fencing },
     } = this.#p
     const inode = tree.get(ino)
     // A stand-in must never hide what was written here.
@@ -329,9 +329,11 @@ export class FormerContent {
       else this.#table.show(inode, t, false)
       return
     }
+    if (this.#isFrozen(t)) return this.#table.followAttributes(inode, t)
     const isReachable = peers.has(encodeZ32(log.deviceOf(authorOf(inode))))
     if (t.wasReachable && !isReachable && inode.size === 0 && nowMs - t.movedMs < EMPTIED_MS) t.isCutShort = true
-    if (isReachable || inode.size > 0) t.isCutShort = false
+    // Nothing more will come from a log that has ended.
+    if (isReachable || inode.size > 0 || fencing.isEnded(authorOf(inode))) t.isCutShort = false
     t.wasReachable = isReachable
     if (t.isWhole(tree.rows, inode)) {
       if (t.isBeingFilled(inode)) this.#table.show(inode, t, false)
@@ -351,6 +353,11 @@ export class FormerContent {
       t,
       !mayCome && !this.#isBeingWritten(inode) && (this.#table.shown.has(ino) || !isJournaled(tree, inode)),
     )
+  }
+
+  /** A locked file keeps showing one version, so that a write under the lock replaces nothing unseen. */
+  #isFrozen({ standIn }: TrackedFile): boolean {
+    return this.#table.isShown(standIn) && this.#p.posix.views.to.isLocked(standIn)
   }
 
   #isBeingWritten(file: Inode): boolean {

@@ -38,6 +38,7 @@ export interface OpenViews {
   received(changes: ChangeSet): void
   written(inode: Inode, op: ContentOp): Outcome | Promise<Outcome> | undefined
   originalOf(ino: number): Inode | undefined
+  isLocked(ino: number): boolean
   released(ino: number): void
 }
 
@@ -65,6 +66,7 @@ export const NO_STAND_INS: StandIns = {
 export const NO_VIEWS: OpenViews = {
   beforeMerge: nothing,
   mustFollow: () => false,
+  isLocked: () => false,
   received: nothing,
   written: nothing,
   originalOf: nothing,

@@ -362,6 +362,11 @@ test('an empty file that is renamed over another is not taken for an interrupted
   const sizes = () => Promise.all(replaced.map(async (path) => (await reader.drive.stat(path)).size))
   await reader.has('/emptied', old)
   t.alike(await sizes(), [0, 0])
+  await until(
+    'the writer is set aside',
+    () => (reader.drive.replica.roster.setAside(writer.drive.device.publicKey), true),
+  )
+  await reader.has('/emptied', Buffer.alloc(0))
 })
 
 test('a former version has the permissions that its file has now, also once it is edited', async (t) => {
@@ -399,4 +404,28 @@ test('a former version has the permissions that its file has now, also once it i
   await reader.connect(writer)
   await writer.hears(reader)
   t.is((await writer.drive.getXattr('/dir/file', added)).toString(), 'green')
+})
+
+test('a stand-in that is locked stays, and a write under the lock keeps the new version', async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const old = randomBytes(BYTES)
+  await share(writer, reader, new Map([['/file', old]]))
+  writer.serves = 'none'
+  await written(writer, '/file')
+  await reader.hears(writer)
+  await reader.disconnect()
+  await reader.has('/file', old)
+  const handle = await reader.drive.open('/file')
+  const request = { ino: (await handle.stat()).ino, owner: '1', isFlock: true, start: 0, end: Infinity, pid: 1 }
+  const locks = reader.drive.order.locksForMount()!
+  t.is(await locks.lock(request, 'write', true, () => {}), '')
+  writer.serves = 'all'
+  await reader.connect(writer)
+  await until('the new version is here', () => reader.drive.chunks.lackedCount === 0)
+  await reader.drive.former.refresh()
+  t.ok((await reader.read('/file')).equals(old))
+  await written(reader, '/file')
+  await locks.unlock(request)
+  await handle.close()
+  t.is((await reader.drive.conflicts()).length, 1)
 })

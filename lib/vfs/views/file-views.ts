@@ -102,6 +102,10 @@ export class FileViews {
     return view
   }
 
+  isLocked(ino: number): boolean {
+    return this.#byNode.get(this.nodes.nodeOf(ino))?.isLocked === true
+  }
+
   #isSharedMemory(inode: Inode): boolean {
     if (inode.flags & NEVER_LINKED) return this.#cloneOf(inode.ino)?.suffix === SHARED_MEMORY
     return [...this.#databases].some(
