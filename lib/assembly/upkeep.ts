@@ -118,7 +118,10 @@ export function openUpkeep(
   const cache: Cache = life.own('upkeep', new Cache({ ...below, collector, ownShare, fleet, graceMs }))
   const owed = (): Owed => (ownShare.plan ? 'planned or pinned' : cache.keepsEverything ? 'everything' : 'pinned')
   const repair: Repair = life.own('upkeep', new Repair({ ...below, owed, onNotice, verifier: platform.makeVerifier() }))
-  const pendingRepacks = life.own('intake', new PendingRepacks({ ...below, collector, copies: placement.copies }))
+  const pendingRepacks = life.own(
+    'intake',
+    new PendingRepacks({ ...below, collector, copies: placement.copies, pins: cache.pins }),
+  )
   below.source.repacks.bind(pendingRepacks)
   const repacker = life.own('intake', new Repacker({ ...below, ownShare, pendingRepacks }))
   const soles = new SoleCopies({ ...below, placement, ownShare, reports })

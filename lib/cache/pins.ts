@@ -183,8 +183,16 @@ export class Pins {
     for await (const e of extentsOf(this.#p.tree, file)) {
       if (this.#isClosed || this.#p.journal.stopped) return
       this.#p.chunkUse.pinned(e.chunk)
+      if (e.seg === ELSEWHERE) this.#pinSources(e.chunk)
       if (e.seg === ELSEWHERE && missing.length < MAX_FOUND.value) missing.push({ num: e.chunk, fileBytes: file.size })
     }
+  }
+
+  /** Until a repacked chunk has been built here, the file is read from the old ones. */
+  #pinSources(num: number): void {
+    const { repacks, chunks } = this.#p.tree.rows
+    const repack = repacks.of(num)
+    for (const { chunk } of repack ? repacks.sourcesOf(repack) : []) if (chunks.placeOf(chunk)?.seg !== ELSEWHERE) this.#p.chunkUse.pinned(chunk)
   }
 
   /** Pinned chunks that are elsewhere; [] at the end, or after a while: `moreMissing` says when there is more. */

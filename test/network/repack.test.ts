@@ -1,5 +1,6 @@
 /** Repacking among several devices: what travels, and when the old chunks go. */
 import test from 'brittle'
+import { randomBytes } from 'node:crypto'
 import { cpSync, rmSync } from 'node:fs'
 import type { Drive } from '../../lib/drive.js'
 import { ELSEWHERE } from '../../lib/store/chunk-table.js'
@@ -132,6 +133,22 @@ test('a cache keeps a pinned file readable, and downloads nothing for another on
   for (const device of [a, newcomer]) await device.stop()
   t.ok(await holds(cache.drive, content))
   t.is((await cache.drive.locality('/other')).bytesElsewhere, DATABASE_BYTES)
+})
+
+test('a cache that is full and paused builds the new chunks of a pinned file', async (t) => {
+  const home = new Household(t)
+  const [a, cache] = [await home.add('desk'), await home.add('laptop', 16 << 20)]
+  const content = await wornFile(a.drive)
+  await a.drive.fs.writeFile('/filler', randomBytes(16 << 20))
+  await cache.drive.pin('/')
+  await settled([a.drive, cache.drive])
+  await until('all is here', async () => (await cache.drive.locality('/')).bytesElsewhere === 0)
+  await cache.drive.pause()
+  await repack(a.drive)
+  await released([a.drive, cache.drive])
+  await a.stop()
+  t.is((await cache.drive.locality('/db')).bytesElsewhere, 0)
+  t.ok(await holds(cache.drive, content))
 })
 
 test('a cache that was set aside keeps its version of a file that it never had in full', async (t) => {

@@ -2,6 +2,7 @@
  * Completes the repacks of all devices on this one. It builds each new chunk from the old ones, which also checks it,
  * and releases the old ones once the new one is replicated (docs/internals/repacking.md).
  */
+import type { Pins } from '../../cache/pins.js'
 import { slicer, type Clock } from '../../clock.js'
 import { fail } from '../../errors.js'
 import { isBug } from '../../faults/causes.js'
@@ -34,6 +35,7 @@ export interface PendingRepacksHost extends ChunkBuilderHost, RestoreSourcesHost
   readonly warnings: Warnings
   readonly arrivals: { keep(num: number, sealed: Buffer): Promise<boolean> }
   readonly copies: Pick<KnownCopies, 'awaitedHolders' | 'isOwed' | 'isThisKeeper'>
+  readonly pins: Pick<Pins, 'changed' | 'settle' | 'hasChunk'>
   readonly collector: { rouse(): void }
   readonly trafficRules: { readonly holdsDownloads: boolean }
 }
@@ -142,11 +144,16 @@ export class PendingRepacks {
 
   async #buildNew(): Promise<void> {
     const fresh = this.#table.all().filter((repack) => !this.#states.has(repack))
+    if (fresh.length === 0) return
+    // A full cache takes only the chunks that it knows to be pinned.
+    this.#host.pins.changed()
+    await this.#host.pins.settle()
     const pause = slicer()
     while (fresh.length > 0 && !this.#isOver) {
       await Promise.all(fresh.splice(0, STORED_CHUNKS.value).map((repack) => this.#buildIfPossible(repack)))
       await pause()
     }
+    this.#host.pins.changed()
   }
 
   async #buildIfPossible(repack: Repack): Promise<void> {
@@ -198,11 +205,12 @@ export class PendingRepacks {
 
   /** Whether this device has the new chunk if it should, and has compared it with the old ones that it stores. */
   async #isCompleteHere(repack: Repack, id: Buffer): Promise<boolean> {
-    const { copies, trafficRules } = this.#host
+    const { copies, trafficRules, pins } = this.#host
     const { isHere } = this.#builder
     if (!this.#states.has(repack)) return false
-    if (!isHere(repack) && copies.isOwed(id)) await this.#buildIfPossible(repack)
-    if (!isHere(repack) && copies.isOwed(id)) return false
+    const isWanted = copies.isOwed(id) || pins.hasChunk(repack.chunk)
+    if (!isHere(repack) && isWanted) await this.#buildIfPossible(repack)
+    if (!isHere(repack) && isWanted) return false
     if (this.#states.get(repack) === 'unchecked') {
       const stored = this.#table.sourcesOf(repack).filter(isHere)
       // A cache downloads nothing for this.
