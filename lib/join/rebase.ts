@@ -344,7 +344,11 @@ class Rebase {
       const isOnlyAppended = this.#mayAppend && isAppended && appended.length > 0 && !this.#changes.others.has(ino)
       if (isOnlyAppended && this.#append(appended, was, now)) { /* the lines are in the file of the others */ } else if (extends_ && !this.#changes.others.has(ino)) this.#write(was, now.ino, new ReadableContent(this.#old, this.#m).over(was, now, this.#changes.clonedChunks))
       else if (extends_ || this.#common.mayReplace(was, now) || Math.floor(now.version / INO_HIGH) === this.#m.journal.incarnation) this.#write(was, now.ino)
-      else this.#make(was, place?.parent ?? ROOT_INO, place?.name ?? Buffer.from('recovered'))
+      else {
+        const copy = this.#m.tree.get(this.#make(was, place?.parent ?? ROOT_INO, place?.name ?? Buffer.from('recovered')) ?? 0)
+        // The others may have made the file private.
+        if (copy && !fields.has('mode')) this.#close(copy, closedBy(permissionsOf(this.#m.tree, copy), permissionsOf(this.#m.tree, now)))
+      }
     }
     if (fields.size > 0) {
       const op: SetAttrOp = { type: 'setattr', ino: now.ino, ctime: this.#m.clock.now() }

@@ -3,7 +3,8 @@ import { headerIn } from '../log/entry.js'
 import { INO_HIGH, type Op } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
-import { isConflictName } from '../tree/conflict-name.js'
+import { splitSuffix } from '../tree/companions.js'
+import { plainName } from '../tree/conflict-name.js'
 import { WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import type { FormerIndex } from './former-index.js'
 import type { Append } from './reapply-appends.js'
@@ -15,7 +16,7 @@ interface Touched {
   isCreated: boolean
   /** It was given a name, or lost one. */
   isNamed: boolean
-  /** It got a name that outlasts a removal elsewhere: a hard link, or the place of a file or version that it replaced. */
+  /** It was linked or moved, which wins against a removal elsewhere. */
   isLinked: boolean
   fields: Set<(typeof FIELDS)[number]>
   xattrs: Map<string, Buffer>
@@ -248,7 +249,8 @@ export class UnsharedChanges {
       case 'rename':
         this.leftFolders.add(op.parent)
         this.#touch(op.ino).isNamed = true
-        if (op.over !== 0 || isConflictName(op.name)) this.#touch(op.ino).isLinked = true
+        // A finished journal must not come back.
+        if (splitSuffix(plainName(op.newName)).suffix === '') this.#touch(op.ino).isLinked = true
         if (op.over !== 0) this.#touch(op.over).isNamed = true
         return
       case 'setattr':
