@@ -6,7 +6,7 @@
 import type { Conflict, ConflictSide, Keep } from '../api.js'
 import { slicer } from '../clock.js'
 import { fail } from '../errors.js'
-import { GitFolders } from '../git/directories.js'
+import { GitFolders, inodeBelow } from '../git/directories.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Log } from '../log/log.js'
 import { moveWithJournals, namedLikeJournals, removeWithJournals } from './conflict-journals.js'
@@ -14,7 +14,7 @@ import type { PathApi } from './path-api.js'
 import { beside, text, typeOf } from './path-api.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
-import { JOURNALS, withSuffix } from '../tree/companions.js'
+import { JOURNALS, splitSuffix, withSuffix } from '../tree/companions.js'
 import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 
@@ -165,7 +165,7 @@ function conflictsAt(p: ConflictParts, path: Buffer, except?: Except): Conflict[
   const all = listConflicts(p, { isAll: true })
   const asAside = all.filter((c) => c.aside.path.equals(path))
   const chosen = asAside.length > 0 ? asAside : all.filter((c) => c.plain?.path.equals(path))
-  if (chosen.length > 0) return [chosen]
+  if (chosen.length > 0) return [chosen.map((c) => ofItsDatabase(p, c, all) ?? c)]
   const prefix = path.toString('latin1').replace(/\/?$/, '/')
   const below = new Map(listConflicts(p, { except }).map((c) => [c.aside.path.toString('latin1'), c] as const).filter(([at]) => at.startsWith(prefix)))
   const groups = new Map<string, Conflict[]>()
@@ -174,6 +174,14 @@ function conflictsAt(p: ConflictParts, path: Buffer, except?: Except): Conflict[
     groups.set(key, [c, ...groups.get(key) ?? []])
   }
   return [...groups.values()]
+}
+
+/** A journal cannot be chosen apart from its database, so its conflict stands for that of the database. */
+function ofItsDatabase({ tree }: ConflictParts, { aside }: Conflict, all: readonly Conflict[]): Conflict | undefined {
+  const { stem, suffix } = splitSuffix(aside.path)
+  const database = suffix === '' ? undefined : all.find((c) => c.aside.path.equals(stem))
+  const journal = database && inodeBelow(tree, tree.get(ROOT_INO)!, aside.path.toString('latin1'))
+  return journal && tree.companions.kindOf(journal, journal.parent, aside.path.subarray(aside.path.lastIndexOf(47) + 1)) === 'companion' ? database : undefined
 }
 
 function checkChoice(group: readonly Conflict[], keep: 'mine' | 'theirs'): void {

@@ -104,6 +104,7 @@ test('a database belongs to the device that wrote its log, whichever has copied 
   await group.settled()
   await save(b, { [`${copy}-wal`]: 'rows of bert' })
   await group.settled()
-  await b.resolveConflict('/db', 'mine')
+  await b.resolveConflict('/db-wal', 'mine')
+  t.is(await b.fs.readFile('/db', 'utf8'), `${SQLITE}2`, 'choosing the log chooses its database')
   t.is(await b.fs.readFile('/db-wal', 'utf8'), 'rows of bert')
 })
