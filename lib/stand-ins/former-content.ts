@@ -23,6 +23,7 @@ import type { ChangeSet } from '../tree/changes.js'
 import { authorOf, S_IFMT, S_IFREG, type Inode } from '../tree/inode.js'
 import { Ticker } from '../util/ticker.js'
 import { encodeZ32 } from '../keys/zbase32.js'
+import { headerIn } from '../log/entry.js'
 import { finishedJournals } from './finished-journals.js'
 import { renamedIn, ReplacedNames } from './replaced-names.js'
 import { fixedAt, isJournaled, isTooFragmented, type Source } from './stand-in.js'
@@ -317,7 +318,7 @@ export class FormerContent {
     const {
       cache,
       timers,
-      replica: { tree, log, fencing },
+      replica: { tree, log },
     } = this.#p
     const inode = tree.get(ino)
     // A stand-in must never hide what was written here.
@@ -332,8 +333,7 @@ export class FormerContent {
     if (this.#isFrozen(t)) return this.#table.followAttributes(inode, t)
     const isReachable = peers.has(encodeZ32(log.deviceOf(authorOf(inode))))
     if (t.wasReachable && !isReachable && inode.size === 0 && nowMs - t.movedMs < EMPTIED_MS) t.isCutShort = true
-    // Nothing more will come from a log that has ended.
-    if (isReachable || inode.size > 0 || fencing.isEnded(authorOf(inode))) t.isCutShort = false
+    if (t.isCutShort && (isReachable || inode.size > 0 || !this.#mayBeRefilled(inode))) t.isCutShort = false
     t.wasReachable = isReachable
     if (t.isWhole(tree.rows, inode)) {
       if (t.isBeingFilled(inode)) this.#table.show(inode, t, false)
@@ -353,6 +353,15 @@ export class FormerContent {
       t,
       !mayCome && !this.#isBeingWritten(inode) && (this.#table.shown.has(ino) || !isJournaled(tree, inode)),
     )
+  }
+
+  /** Whether the device that has emptied a file may have more of that save: its log goes on, and shows nothing much later. */
+  #mayBeRefilled(file: Inode): boolean {
+    const { log, fencing } = this.#p.replica
+    const author = authorOf(file)
+    if (fencing.isEnded(author) || this.#isWrittenHere(file)) return false
+    const last = log.stored(author, log.head(author).seq, 0).at(0)
+    return !last || headerIn(last.signed).clockMs - file.ctime * 1000 < EMPTIED_MS
   }
 
   /** A locked file keeps showing one version, so that a write under the lock replaces nothing unseen. */
