@@ -18,6 +18,7 @@ import type { Time } from '../clock.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { divergedDatabases, withData, type DivergedDatabase } from './diverged-databases.js'
 import { reapplyAppends, type Append } from './reapply-appends.js'
+import { namesOf, ReappliedNames, type Name, type Place } from './reapply-names.js'
 import { MAX_NAME_BYTES } from '../limits.js'
 import { INO_HIGH, type Op, type SetAttrOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
@@ -28,7 +29,7 @@ import { closedBy, closedByFolders } from '../tree/permissions.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { SNAPSHOT_XATTR, SystemFolder } from '../tree/system-folder.js'
-import type { Outcome, Tree, TreeSealer } from '../tree/tree.js'
+import type { Outcome, TreeSealer } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
 import { differingNames, keepDifferingFiles } from './differing-files.js'
 import { keepDoubtfulFiles } from './doubtful-files.js'
@@ -42,15 +43,12 @@ import { UnsharedHistory } from './unshared-history.js'
 import { CommonVersions } from './common-versions.js'
 import { INDEX } from '../git/refreshed-index.js'
 import { folderName, versionNoteOp } from '../tree/whole-folders.js'
-import { hasUnseenChanges, namesBelow, refreshedIndexes, takeDivergedFolders } from './diverged-folders.js'
+import { namesBelow, refreshedIndexes, takeDivergedFolders } from './diverged-folders.js'
 
 /** Added to an inode number, it notes the copy that a repair has made. */
 const REPAIR_COPY = 2 ** 52
 /** The same for the copy of a whole folder. */
 const FOLDER_COPY = 2 ** 51
-
-interface Name { parent: number; name: Buffer; op: number }
-interface Move { ino: number; from: Name; to: { parent: number; name: Buffer } }
 
 /**
  * `old`: the index of before. `metadata`: started, of the new one. `mayAppend`: all members know ops that append. Commits; durable when the journal is.
@@ -72,10 +70,7 @@ class Rebase {
   readonly #device: Buffer
   /** Names before, by inode. */
   #names = new Map<number, Name[]>()
-  /** The present names of those inodes, by their present numbers. */
-  #namesNow = new Map<number, Name[]>()
-  /** The former numbers of the inodes that this device has renamed or removed, by their present ones. */
-  readonly #renamed = new Map<number, number>()
+  readonly #places: ReappliedNames
   /** Directories before, and where they are now. */
   readonly #dirs = new Map<number, number>()
   // After a crash, a file whose name was committed and whose content was not would otherwise pass for another device's,
@@ -98,6 +93,7 @@ class Rebase {
     this.#changes = new UnsharedChanges(this.#old, replica)
     this.#history = new UnsharedHistory({ old: this.#old, replica, submit: (op) => this.#submit(op) })
     this.#common = new CommonVersions({ old: this.#old, replica, changes: this.#changes, history: this.#history })
+    this.#places = new ReappliedNames({ old: this.#old, replica, changes: this.#changes, wasSeen: (op) => this.#wasSeen(op), submit: (op) => this.#submit(op) })
     const { sql } = replica.db
     sql.exec('CREATE TABLE IF NOT EXISTS rescued(was INTEGER PRIMARY KEY, ino INTEGER NOT NULL, whole INTEGER NOT NULL)')
     for (const [was, ino, whole] of sql.prepare('SELECT was, ino, whole FROM rescued').raw(true).all() as [number, number, number][]) this.#made.set(was, { ino, isWhole: whole === 1 })
@@ -115,17 +111,11 @@ class Rebase {
     undoRejected(this.#old)
     this.#changes.gather()
     this.#common.dropReapplied()
-    for (const [ino, { isNamed }] of this.#changes.touched) {
-      const inode = isNamed ? this.#old.now(ino) : undefined
-      if (inode) this.#renamed.set(inode.ino, ino)
-    }
+    this.#places.notePending()
     const sides = { old: this.#old, now: this.#m.tree, changes: this.#changes, directoryNow: (ino: number) => this.#existingDir(ino), wasSeen: (op: number) => this.#wasSeen(op), isCopied: (was: Inode) => this.#made.has(was.ino + FOLDER_COPY) }
     const folders = this.#m.settings.keepsFoldersWhole ? takeDivergedFolders(sides) : []
     if (this.#m.settings.knowsGit) keepGitObjects(sides)
-    for (const { ino, parent } of this.#m.settings.knowsGit ? refreshedIndexes(sides) : []) {
-      const from = { parent, name: Buffer.from(INDEX), op: 0 }
-      this.#rename({ ino, from, to: { parent, name: this.#conflictName(parent, from.name) } })
-    }
+    for (const { ino, parent } of this.#m.settings.knowsGit ? refreshedIndexes(sides) : []) this.#places.putAside(ino, { parent, name: Buffer.from(INDEX), op: 0 })
     const inos = new Set(this.#changes.touched.keys())
     this.#names = namesOf(this.#old.tree, this.#old.db, inos)
     const now = new Map<number, number>()
@@ -133,7 +123,7 @@ class Rebase {
       const inode = this.#old.now(ino)
       if (inode) now.set(ino, inode.ino)
     }
-    const names = this.#namesNow = namesOf(this.#m.tree, { sql: this.#m.db.sql }, new Set(now.values()))
+    this.#places.load(new Set(now.values()))
     const removed: number[] = []
     const kept: number[] = []
     const missing: number[] = []
@@ -142,21 +132,20 @@ class Rebase {
     const theirs = new Set(databases.flatMap((database) => [...database.now.values()].map(({ ino }) => ino)))
     for (const ino of inos) {
       if (ours.has(ino) || theirs.has(now.get(ino) ?? 0)) {
-        this.#renamed.delete(now.get(ino) ?? 0)
+        this.#places.stays(now.get(ino) ?? 0)
         continue
       }
       const isLinked = (this.#old.tree.get(ino)?.nlink ?? 0) > 0
       if (!now.has(ino)) { if (isLinked) missing.push(ino) } else if (isLinked) kept.push(ino)
       else if (this.#changes.isRemovedHere(ino)) removed.push(now.get(ino)!)
     }
-    for (const dirs of [false, true]) this.#remove(removed, names, dirs)
+    this.#places.remove(removed)
     for (const ino of inos) if (this.#changes.touched.get(ino)!.isCreated && this.#old.tree.get(ino)?.isDir && this.#old.tree.get(ino)!.nlink > 0) this.#dir(ino)
-    this.#move(kept, now, names)
-    this.#renamed.clear()
+    this.#places.move(kept.filter((ino) => this.#changes.touched.get(ino)!.isNamed).map((ino) => [now.get(ino)!, this.#placesOf(ino)]))
     // A directory that was removed here may stand for a new one of the same name.
     const used = new Set(this.#dirs.values())
-    this.#remove(removed.filter((ino) => !used.has(ino)), names, true)
-    for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!, names.get(now.get(ino)!)?.[0])
+    this.#places.remove(removed.filter((ino) => !used.has(ino)))
+    for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!, this.#places.of(now.get(ino)!)[0])
     // A copy is listed as one only if the file beside it is there first.
     const { conflicts } = this.#old.tree.rows
     missing.sort((a, b) => Number(conflicts.has(a)) - Number(conflicts.has(b)))
@@ -196,72 +185,15 @@ class Rebase {
 
   // --- names ------------------------------------------------------------------
 
-  #lookup(parent: number, name: Buffer): Inode | undefined {
-    const dir = this.#m.tree.get(parent)
-    const ino = dir?.isDir ? this.#m.tree.lookup(dir, name) : 0
-    return ino === 0 ? undefined : this.#m.tree.get(ino)
-  }
-
   /** Whether an op of now was known here before, or is of this device since. */
   #wasSeen(op: number): boolean { return !this.#changes.displaced.has(op) && this.#old.wasSeen(op) }
 
-  /** Takes away what was removed here, unless others have changed it since. */
-  #remove(inos: number[], names: ReadonlyMap<number, Name[]>, dirs: boolean): void {
-    // From below.
-    for (let progress = true; progress;) {
-      progress = false
-      for (const ino of inos) {
-        const inode = this.#m.tree.get(ino)
-        if (!inode || inode.nlink === 0 || inode.isDir !== dirs || !this.#wasSeen(inode.version)) continue
-        const all = names.get(ino) ?? []
-        // A finished journal goes wherever others have moved it: it would undo later changes of its database.
-        if (!all.every((n) => this.#wasSeen(n.op) || !this.#m.tree.companions.isOrdinary(inode, n.parent, n.name))) continue
-        for (const { parent, name } of all) progress = this.#submit({ type: 'unlink', parent, name, ino, dir: dirs, time: this.#m.clock.now() }) === '' || progress
-      }
-    }
-  }
-
-  /** Gives what was moved or linked here the names that it had. */
-  #move(inos: number[], now: ReadonlyMap<number, number>, names: ReadonlyMap<number, Name[]>): void {
-    const moves: Move[] = []
-    const links: { ino: number; parent: number; name: Buffer }[] = []
-    for (const ino of inos) {
-      if (!this.#changes.touched.get(ino)!.isNamed) continue
-      const here = names.get(now.get(ino)!) ?? []
-      const before = (this.#names.get(ino) ?? []).flatMap(({ parent, name }) => {
-        const dir = this.#old.now(parent)?.ino ?? this.#dirs.get(parent)
-        return dir === undefined ? [] : [{ parent: dir, name }]
-      })
-      if (before.length === 0 || !here.every((n) => this.#wasSeen(n.op))) {
-        this.#renamed.delete(now.get(ino)!)
-        continue
-      }
-      const lost = here.filter((n) => !before.some((b) => isSame(b, n)))
-      const gained = before.filter((b) => !here.some((n) => isSame(b, n)))
-      const inode = this.#m.tree.get(now.get(ino)!)!
-      while (lost.length > 0 && gained.length > 0) moves.push({ ino: inode.ino, from: lost.pop()!, to: gained.pop()! })
-      for (const to of inode.isDir ? [] : gained) links.push({ ino: inode.ino, ...to })
-      for (const { parent, name } of lost) this.#submit({ type: 'unlink', parent, name, ino: inode.ino, dir: false, time: this.#m.clock.now() })
-    }
-    const { tree, clock } = this.#m
-    const isPossible = ({ ino, to }: Move): boolean => !tree.isWithin(tree.get(to.parent)!, tree.get(ino)!)
-    while (moves.length > 0) {
-      const free = moves.findIndex((m) => !this.#lookup(m.to.parent, m.to.name) && isPossible(m))
-      // Otherwise each waits for another, or for what others have put there.
-      const [{ ino, from, to }] = moves.splice(free >= 0 ? free : Math.max(0, moves.findIndex(isPossible)), 1)
-      this.#vacate(to)
-      this.#rename({ ino, from, to: { parent: to.parent, name: this.#freeName(to.parent, to.name) } })
-    }
-    for (const link of links) {
-      this.#vacate(link)
-      if (!this.#lookup(link.parent, link.name)) this.#submit({ type: 'link', ...link, time: clock.now() })
-    }
-  }
-
-  /** Updates `from`, so that `#namesNow` stays current. */
-  #rename({ ino, from, to }: Move): void {
-    const outcome = this.#submit({ type: 'rename', parent: from.parent, name: from.name, ino, newParent: to.parent, newName: to.name, over: 0, exchange: false, time: this.#m.clock.now() })
-    if (outcome === '') Object.assign(from, to, { op: 0 })
+  /** The names of a former inode, in the directories that exist now. */
+  #placesOf(ino: number): Place[] {
+    return (this.#names.get(ino) ?? []).flatMap(({ parent, name }) => {
+      const dir = this.#old.now(parent)?.ino ?? this.#dirs.get(parent)
+      return dir === undefined ? [] : [{ parent: dir, name }]
+    })
   }
 
   /** Where a directory of before is now; made again with those above it if it is not. */
@@ -278,8 +210,8 @@ class Rebase {
       const place = this.#old.tree.rows.findName(was.parent, was.ino)
       const parent = this.#dir(was.parent)
       const name = place ? this.#old.tree.openName(place.key, place.name) : Buffer.from('recovered')
-      this.#vacate({ parent, name })
-      const there = this.#made.has(was.ino) ? undefined : this.#lookup(parent, name)
+      this.#places.vacate({ parent, name })
+      const there = this.#made.has(was.ino) ? undefined : this.#places.lookup(parent, name)
       // Two snapshots with the same name must stay apart.
       to = there?.isDir && !this.#old.tree.getXattr(was, SNAPSHOT_XATTR) ? there.ino : this.#make(was, parent, name) ?? ROOT_INO
     }
@@ -299,34 +231,8 @@ class Rebase {
       path.set(ino, tree.openName(place.key, place.name))
       ino = was.parent
     }
-    for (const name of [...path.values()].reverse()) dir &&= this.#isLeaving(dir.ino, name) ? undefined : this.#lookup(dir.ino, name)
+    for (const name of [...path.values()].reverse()) dir &&= this.#places.isLeaving({ parent: dir.ino, name }) ? undefined : this.#places.lookup(dir.ino, name)
     return dir
-  }
-
-  /** Whether a name that something else needs belongs to an inode that is yet to be moved or removed, as in `mv a b; mkdir a`. */
-  #isLeaving(parent: number, name: Buffer): boolean {
-    const { tree } = this.#m
-    const was = this.#renamed.get(this.#lookup(parent, name)?.ino ?? 0) ?? 0
-    const now = this.#changes.touched.has(was) && this.#old.now(was)
-    if (!now || !this.#wasSeen(Math.abs(tree.rows.named(parent, tree.keyOf(parent, name)!)!.op))) return false
-    if (this.#old.tree.get(was)?.nlink) return true
-    return now.isDir && this.#changes.isRemovedHere(was) && !hasUnseenChanges({ now: tree, wasSeen: (op) => this.#wasSeen(op) }, now)
-  }
-
-  /** Frees such a name ahead of time. */
-  #vacate({ parent, name }: Move['to']): void {
-    if (!this.#isLeaving(parent, name)) return
-    const { ino } = this.#lookup(parent, name)!
-    const from = this.#namesNow.get(ino)?.find((one) => isSame(one, { parent, name }))
-    if (from) this.#rename({ ino, from, to: { parent, name: this.#conflictName(parent, name) } })
-  }
-
-  #freeName(parent: number, name: Buffer): Buffer {
-    return this.#lookup(parent, name) ? this.#conflictName(parent, name) : name
-  }
-
-  #conflictName(parent: number, name: Buffer): Buffer {
-    return conflictName(name, this.#m.deviceName, this.#m.clock.nowMs() / 1000, (free) => this.#lookup(parent, free) !== undefined)
   }
 
   // --- inodes -----------------------------------------------------------------
@@ -370,7 +276,7 @@ class Rebase {
     const { fields, xattrs } = this.#changes.touched.get(ino)!
     const place = this.#names.get(ino)?.[0]
     if (!place || fields.size + xattrs.size === 0 || this.#made.has(ino)) return
-    const there = was.isDir ? this.#existingDir(ino) : this.#lookup(this.#existingDir(place.parent)?.ino ?? 0, place.name)
+    const there = was.isDir ? this.#existingDir(ino) : this.#places.lookup(this.#existingDir(place.parent)?.ino ?? 0, place.name)
     if (there && (was.isDir ? there.isDir : this.#old.isEqual(was, there))) this.#change(ino, there, undefined)
   }
 
@@ -390,7 +296,7 @@ class Rebase {
     const { tree, deviceName, clock } = this.#m
     const parent = this.#dir(was)
     const main = members.get('')!
-    const isTaken = (name: Buffer) => (['', ...COMPANIONS] as const).some((suffix) => this.#lookup(parent, withSuffix(name, suffix)))
+    const isTaken = (name: Buffer) => (['', ...COMPANIONS] as const).some((suffix) => this.#places.lookup(parent, withSuffix(name, suffix)))
     // An earlier run may have chosen the name.
     const made = this.#made.get(main.ino)
     const place = made && tree.rows.findName(parent, made.ino)
@@ -398,7 +304,7 @@ class Rebase {
     const name = place ? tree.openName(place.key, place.name) : free
     for (const [suffix, inode] of withData(members)) {
       const called = withSuffix(name, suffix)
-      this.#make(inode, parent, called.length <= MAX_NAME_BYTES ? called : this.#conflictName(parent, withSuffix(stem, suffix)))
+      this.#make(inode, parent, called.length <= MAX_NAME_BYTES ? called : this.#places.conflictName(parent, withSuffix(stem, suffix)))
     }
   }
 
@@ -413,7 +319,7 @@ class Rebase {
       const parent = copies.get(from) ?? top
       const ino = this.#make(inode, parent, name)
       if (ino !== undefined && inode.isDir) copies.set(inode.ino, ino)
-      else if (ino !== undefined && !this.#lookup(parent, name)) this.#submit({ type: 'link', ino, parent, name, time: this.#m.clock.now() })
+      else if (ino !== undefined && !this.#places.lookup(parent, name)) this.#submit({ type: 'link', ino, parent, name, time: this.#m.clock.now() })
     }
     this.#submit(versionNoteOp(top, clock))
   }
@@ -430,13 +336,13 @@ class Rebase {
       // Others have removed the names that they knew, not a link that was made here.
       if (!isChanged && this.#old.isThere(op)) continue
       const dir = this.#dir(parent)
-      const there = this.#lookup(dir, name)
+      const there = this.#places.lookup(dir, name)
       if (made === undefined) {
         if (there && isChanged && !this.#made.has(was.ino) && this.#common.mayReplace(was, there) && !this.#old.isEqual(was, there)) this.#write(was, there.ino)
         made = there && !this.#made.has(was.ino) && this.#old.isEqual(was, there) ? there.ino : this.#make(was, dir, name)
         if (made === undefined) return
       } else if (there?.ino !== made) {
-        this.#submit({ type: 'link', ino: made, parent: dir, name: this.#freeName(dir, name), time: this.#m.clock.now() })
+        this.#submit({ type: 'link', ino: made, parent: dir, name: this.#places.freeName(dir, name), time: this.#m.clock.now() })
       }
     }
   }
@@ -449,7 +355,7 @@ class Rebase {
     const touched = this.#changes.touched.get(was.ino)
     const copy = was.isFile ? new ReadableContent(this.#old, this.#m).of(was, touched?.isAppended ? touched.appended : []) : undefined
     // A part of the file must not pass for all of it.
-    const called = copy?.isPart ? this.#conflictName(parent, name) : this.#freeName(parent, name)
+    const called = copy?.isPart ? this.#places.conflictName(parent, name) : this.#places.freeName(parent, name)
     const ino = begun && begun.nlink > 0 ? begun.ino : this.#create(was, parent, called, key)
     if (ino === undefined) return undefined
     const inode = this.#m.tree.get(ino)!
@@ -468,13 +374,13 @@ class Rebase {
   #create(was: Inode, parent: number, name: Buffer, key = was.ino): number | undefined {
     const ino = this.#m.journal.newIno()
     const op: Op = {
-      type: 'create', parent, name: this.#freeName(parent, name), ino, mode: was.mode, uid: was.uid, gid: was.gid, rdev: was.rdev, time: this.#time(was),
+      type: 'create', parent, name: this.#places.freeName(parent, name), ino, mode: was.mode, uid: was.uid, gid: was.gid, rdev: was.rdev, time: this.#time(was),
       ...((was.mode & S_IFMT) === S_IFLNK ? { target: this.#old.tree.readlink(was) } : {}),
     }
     // Before it: the op may be the last of its commit.
     this.#note(key, ino, false)
     let outcome = this.#submit(op)
-    if (outcome !== '') outcome = this.#submit({ ...op, parent: ROOT_INO, name: this.#freeName(ROOT_INO, name) })
+    if (outcome !== '') outcome = this.#submit({ ...op, parent: ROOT_INO, name: this.#places.freeName(ROOT_INO, name) })
     if (outcome === '') return ino
     this.#note(key, undefined)
     process.emitWarning(`cannot recreate a file or folder that existed only on this device (${outcome})`)
@@ -542,22 +448,4 @@ class Rebase {
     if (outcome === '') this.#ops++
     return outcome
   }
-}
-
-/** All names of some inodes, in one pass. */
-function namesOf(tree: Tree, db: Pick<Database, 'sql'>, inos: ReadonlySet<number>): Map<number, Name[]> {
-  const names = new Map<number, Name[]>()
-  tree.rows.flush()
-  for (const [parent, key, name, ino, op] of db.sql.prepare('SELECT parent, key, name, ino, op FROM dentry').raw(true).iterate() as Iterable<[number, Buffer, Buffer, number, number]>) {
-    if (!inos.has(ino)) continue
-    const list = names.get(ino)
-    const one = { parent, name: tree.openName(key, name), op: Math.abs(op) }
-    if (list) list.push(one)
-    else names.set(ino, [one])
-  }
-  return names
-}
-
-function isSame(a: { parent: number; name: Buffer }, b: { parent: number; name: Buffer }): boolean {
-  return a.parent === b.parent && a.name.equals(b.name)
 }

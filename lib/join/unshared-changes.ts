@@ -187,9 +187,13 @@ export class UnsharedChanges {
   #gatherOpposedChoices(): void {
     const old = this.#old
     for (const { kept, removed } of this.#choices) {
-      const opposed = kept.filter(
-        (ino) => old.tree.get(ino)?.nlink && !old.now(ino) && !this.touched.get(ino)?.isCreated,
-      )
+      const theirs = old.now(removed)
+      const opposed = kept.filter((ino) => {
+        const was = old.tree.get(ino)
+        if (!was?.nlink || old.now(ino) || this.touched.get(ino)?.isCreated) return false
+        // The conflict may have existed only here, so that they have this version in the file itself.
+        return !theirs || !old.isEqual(was, theirs)
+      })
       for (const ino of opposed) this.chosen.add(ino)
       if (opposed.length > 0 && !old.tree.get(removed)?.nlink) this.touched.delete(removed)
     }
