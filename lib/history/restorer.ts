@@ -321,6 +321,8 @@ export class Restorer {
     }
     const { file, isCurrent } = await this.#choose(ino, occupant, content)
     const isInPlace = file !== undefined && file === there
+    if (occupant && !isInPlace && this.#losesWrites(occupant))
+      throw fail('EBUSY', `a program is writing to ${goal.path.toString()}; close it, and repeat the restore`)
     if (!keepsLoneJournals || (occupant && !isInPlace)) await this.#renameJournals(goal, journals)
     if (isInPlace && isCurrent) {
       this.#restored.set(ino, file)
@@ -357,10 +359,16 @@ export class Restorer {
     if (names !== undefined && (await isCurrent(model))) return { file: ino, isCurrent: true }
     if (names === model.nlink) return { file: ino, isCurrent: false }
     const isFree = occupant && !namesInPlace(occupant) && !this.#adopted.has(occupant.ino)
-    if (!isFree || !(await isCurrent(occupant)) || !this.#writer.hasAttributes(model, occupant))
-      return { isCurrent: false }
+    if (!isFree || !this.#writer.hasAttributes(model, occupant)) return { isCurrent: false }
+    if (!(await isCurrent(occupant)))
+      return { isCurrent: false, ...(this.#losesWrites(occupant) && { file: occupant.ino }) }
     if (occupant.nlink > 1) this.#adopted.add(occupant.ino)
     return { file: occupant.ino, isCurrent: true }
+  }
+
+  /** Whether a program would go on writing to a deleted file if this one were replaced. */
+  #losesWrites({ ino, nlink }: Inode): boolean {
+    return nlink === 1 && (this.#host.files.find(ino)?.writers ?? 0) > 0
   }
 
   #hasBytes(file: Inode, content: ContentThen): Promise<boolean> {
