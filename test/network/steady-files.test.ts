@@ -393,3 +393,29 @@ test('an edit that a merge hides behind a later append or touch updates the ctim
   t.is(await b.sh('cat appended touched'), 'EDIT\nmore\nEDIT')
   for (const [i, ctime] of (await ctimes()).entries()) t.not(ctime, before[i])
 })
+
+test('an open file stays private when it outlives its folder, and keeps its name in a restore', async (t) => {
+  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const [a, b] = devices.all
+  const onA = await a.shell()
+  await onA.ask('mkdir -m 700 home; echo old | tee home/diary log; chmod 644 home/diary; exec 5>>home/diary 6>>log')
+  await devices.settle()
+  await b.sh('rm -r home')
+  await devices.settle()
+  await onA.ask('echo more >&5; exec 5>&-')
+  await devices.settle()
+  t.is(await b.sh('stat -c %a diary*'), '600')
+
+  await onA.ask('echo old >locked; chmod 644 locked; exec 5<>locked; flock 5')
+  for (const step of ['true', 'echo edit >locked', 'chmod 600 locked']) await b.sh(step).then(() => devices.settle())
+  await onA.ask('echo mine >&5; exec 5>&-')
+  await devices.settle()
+  t.is(await b.sh('stat -c %a locked*'), '600\n600', 'a write under a lock does not undo a chmod')
+
+  await a.drive.createSnapshot('one')
+  await onA.ask('echo undone >&6')
+  await a.drive.restore('/log', { snapshot: 'one' })
+  await onA.ask('echo new >&6; exec 6>&-')
+  await devices.settle()
+  t.is(await b.sh('cat log'), 'old\nnew')
+})

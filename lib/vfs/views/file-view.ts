@@ -210,6 +210,8 @@ export class FileView {
     const names = this.#names
     const hasHome = names !== undefined && (tree.get(names.home.dir)?.nlink ?? 0) > 0
     const near = hasHome ? names.home : { dir: ROOT_INO, name: names?.home.name ?? Buffer.from('recovered') }
+    const original = main.of?.inode.nlink ? main.of.inode : this.#tree.fileAt(near)
+    for (const [, { inode }] of clones) this.#tree.keepPrivate(inode, original, hasHome ? near.dir : undefined)
     // Large files take several entries. The names change in one, so that no device sees half of them.
     const places = new Map(
       clones.map(([suffix, { inode }]) => [suffix, this.#tree.introduce(inode, beside(near, suffix))]),

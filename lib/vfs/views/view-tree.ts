@@ -11,6 +11,8 @@ import { withSuffix, type Suffix } from '../../tree/companions.js'
 import { conflictName } from '../../tree/conflict-name.js'
 import { isUnchanged, markContent, type ContentMark } from '../../tree/content-mark.js'
 import { authorOf, S_IFREG, type Inode } from '../../tree/inode.js'
+import { closingOp, foldersFrom, permissionsOf } from '../../tree/inode-permissions.js'
+import { closedBy, closedByFolders } from '../../tree/permissions.js'
 import type { Extent } from '../../tree/rows.js'
 import { sizeOf, slice } from '../../tree/seen-file.js'
 import type { Outcome } from '../../tree/tree.js'
@@ -160,6 +162,25 @@ export class ViewTree {
     const ctime = { sec: inode.ctime, nsec: inode.ctimeNs }
     // While the log is held, this op is queued ahead of the caller's own op.
     void this.#engine.submit({ type: 'content', ino, base, cut: Infinity, size, chunks: [], pieces: [], mtime, ctime })
+  }
+
+  /**
+   * Call it before a clone gets a name in `dir`. Others may have closed or moved the file since it was cloned. Without
+   * `dir`, its folder is gone, and may have been its only protection.
+   */
+  keepPrivate(clone: Inode, original: Inode | undefined, dir: number | undefined): void {
+    const { replica, clock, posix } = this.#host
+    const { tree } = replica
+    const own = permissionsOf(tree, clone)
+    let closed = dir === undefined ? 0o077 : 0
+    if (original && dir !== undefined)
+      closed =
+        closedBy(own, permissionsOf(tree, original)) |
+        closedByFolders(own, foldersFrom(tree, original.parent), foldersFrom(tree, dir))
+    const op = closingOp(tree, clone, closed, clock.now())
+    if (!op) return
+    check(replica.applyLocal(op))
+    posix.watchers.tell(null, (watcher) => watcher.inodeChanged(clone.ino, -1, 0))
   }
 
   /** Makes a clone known to other devices, under a free name beside `place`. */
