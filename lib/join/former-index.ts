@@ -20,7 +20,7 @@ import { S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { IDENTITY_XATTR } from '../tree/repack.js'
 import { Rows } from '../tree/rows.js'
 import { Tree, type TreeSealer } from '../tree/tree.js'
-import { sharedPrefix, type SharedPrefix } from './shared-prefix.js'
+import { isBeyond, sharedPrefix, type SharedPrefix } from './shared-prefix.js'
 
 /** A log whose history differs on other devices. After entry `seq`, its numbers mean something else there. */
 interface Split {
@@ -165,7 +165,7 @@ export class FormerIndex {
     let seq = last
     while (seq >= first && this.#firstOpOf(inc, seq) > prefix.lastOp) seq--
     if (seq >= first) return this.#splitAfter(inc, seq, false)
-    const isCreated = (ino: number): boolean => ino % INO_HIGH > prefix.lastIno
+    const isCreated = (ino: number): boolean => isBeyond(prefix, ino)
     this.splits.set(inc, { seq, firstOp: prefix.lastOp + 1, isCreated, isExact: false })
   }
 
@@ -205,7 +205,8 @@ export class FormerIndex {
   /** The inode of the new index for a former inode number, if it still has a name. */
   now(ino: number): Inode | undefined {
     const inc = Math.floor(ino / INO_HIGH)
-    const isUnproven = ino % INO_HIGH > (this.#unproven.get(inc)?.lastIno ?? Infinity)
+    const prefix = this.#unproven.get(inc)
+    const isUnproven = prefix && isBeyond(prefix, ino)
     const n = isUnproven || this.splits.get(inc)?.isCreated(ino) ? undefined : this.number(ino)
     const inode = n === undefined ? undefined : this.#replica.tree.get(n)
     return inode && inode.nlink > 0 && !this.untouchable.has(inode.ino) ? inode : undefined

@@ -5,9 +5,12 @@
  * Two histories of a log use the same numbers for different changes, but do not make them at the same instant. So a
  * file with the same version, content and change time in both trees proves that the log is shared up to that version.
  */
+import { COUNTER_LIMIT } from '../limits.js'
 import { INO_HIGH } from '../log/ops.js'
+import { isSpare } from '../log/spare-numbers.js'
 import type { Database } from '../store/index/database.js'
 import type { Inode } from '../tree/inode.js'
+import { isCopyNumber } from '../tree/merge/numbers.js'
 import type { Tree } from '../tree/tree.js'
 
 /** An index, with the number that the log's incarnation has in it. */
@@ -54,15 +57,21 @@ export function sharedPrefix(
   return { lastOp: 0, lastIno: 0, isContradicted }
 }
 
+/** Whether the number of an inode may stand for another file in the other index. Spare numbers are never reused. */
+export function isBeyond(prefix: SharedPrefix, ino: number): boolean {
+  return isSpare(ino) ? isCopyNumber(ino) : ino % INO_HIGH > prefix.lastIno
+}
+
 /** The files that were last written in the log, newest first. */
 function written({ db, inc }: Side): [op: number, ino: number][] {
   return db.sql.prepare(WRITTEN).raw(true).all(rangeOf(inc)) as [number, number][]
 }
 
-/** The log's highest inode that is known to have existed at `lastOp`. */
+/** The log's highest inode that is known to have existed at `lastOp`, among those that are numbered in order. */
 function lastIno({ db, inc }: Side, lastOp: number): number {
   const query = db.sql.prepare(LAST_INO).pluck()
-  return query.get({ ...rangeOf(inc), lastOp }) as number
+  const { base } = rangeOf(inc)
+  return query.get({ base, end: base + COUNTER_LIMIT, lastOp }) as number
 }
 
 function rangeOf(inc: number): { base: number; end: number } {

@@ -164,8 +164,7 @@ for (const hasHashes of [true, false]) {
     const { world, wait, ada, bob, cyd } = await restored(t, hasHashes)
     cyd.leave()
     await passMonths(world, (day) => {
-      // With three ops a day, some writes get the number of a lost one, which reveals the fork.
-      for (const content of ['draft', 'final']) put(ada, `restored ${day}`, `${content} ${day}`)
+      put(ada, `restored ${day}`)
     })
 
     cyd.boot()
