@@ -76,11 +76,12 @@ function watched(drive: Drive, before: (call: string, path: string) => unknown):
   const methods = drive as unknown as Record<string, ((...args: unknown[]) => unknown) | undefined>
   return new Proxy(drive, {
     get(_, name: string) {
-      const method = methods[name]?.bind(drive)
+      if (typeof methods[name] !== 'function') return methods[name]
+      const method = methods[name].bind(drive)
       if (!STEPS.includes(name)) return method
       return async (...args: unknown[]) => {
         await before(name, String(args[0]))
-        return method!(...args)
+        return method(...args)
       }
     },
   })
