@@ -402,7 +402,14 @@ export class FlushEngine implements Flusher {
     if (flush.journaledTo) op.covers = flush.journaledTo
     const outer = this.#applying
     this.#applying = flush
-    try { return this.#host.posix.content(op) } finally { this.#applying = outer }
+    // These writes were counted when they were made.
+    const { rewrites } = inode
+    try {
+      return this.#host.posix.content(op)
+    } finally {
+      this.#applying = outer
+      inode.rewrites = rewrites
+    }
   }
 
   /** Lines merge with the appends of other devices. Other data is written at the end that the file has here. */

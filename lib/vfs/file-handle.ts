@@ -53,7 +53,7 @@ export class Handle implements FileHandle {
   isRewritten(): boolean {
     const differs = (field: 'rewrites' | (typeof TIMES)[number]): boolean =>
       this.file.inode[field] !== this.#opened[field]
-    // The flush of an earlier write is counted too, but leaves the times as they are.
+    // A flush that has waited for a quorum is counted too, but leaves the times as they are.
     return differs('rewrites') && TIMES.some(differs)
   }
 

@@ -179,3 +179,18 @@ test('the file of an upload can be closed after its drive', async (t) => {
   await drive.close()
   await t.execution(file.close())
 })
+
+test('an overwrite from before a download does not cut it when it is flushed together with an append', async (t) => {
+  const { drive } = await httpNode(t)
+  await writeFile(drive, '/f', Buffer.from('first'))
+  await drive.sync()
+  const writer = await drive.open('/f', 'r+')
+  await writer.write(0, Buffer.from('F'))
+  await drive.utimes('/f', 1000, 1000)
+  const reader = await drive.open('/f')
+  await writer.write(5, Buffer.from(' and more'))
+  await writer.close()
+  await drive.sync()
+  t.is(reader.isRewritten!(), false)
+  await reader.close()
+})
