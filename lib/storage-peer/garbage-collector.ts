@@ -318,6 +318,7 @@ export class GarbageCollector {
     const ends = new Map<number, AnsweredLog['end']>()
     for (const { incarnation, device, seq, end } of logs) {
       const inc = log.find(incarnation)
+      if (inc < 0 && seq === 0) continue
       if (inc < 0 || !log.deviceOf(inc).equals(device) || log.head(inc).seq < seq) return undefined
       applied.set(inc, seq)
       ends.set(inc, end)

@@ -3,6 +3,7 @@
  * asks one that may write after the other, and answers where the drive's state can be read.
  */
 import type { Certificate } from '../keys/certificate.js'
+import { MAX_HAVE_LOGS } from '../limits.js'
 import type { AppliedLog, LogName } from '../log/log.js'
 import type { AnsweredLog } from '../maintenance/unreferenced-chunks.js'
 import type { Hello } from './hello.js'
@@ -109,7 +110,7 @@ export class ReleaseLink {
       this.#waiting.delete(peer)
       if (this.#isClosed || !this.#p.peers.has(peer)) return
       const dead = drive.journal.stopped || this.#p.isReplaced() ? undefined : drive.deadChunks?.(ids, withoutHistory)
-      const logs = dead?.logs ?? []
+      const logs = dead ? [...dead.logs, ...this.#emptyLogsFor(peer)].slice(0, MAX_HAVE_LOGS) : []
       // An older dfs would take the ends for a malformed message.
       const knowsEnds = this.#p.peers.get(peer)!.hello?.features?.includes('saves')
       const historyCutMs = this.#knowsAutoHistory(peer) ? dead?.historyCutMs : undefined
@@ -118,6 +119,15 @@ export class ReleaseLink {
         ...(historyCutMs !== undefined && { historyCutMs }),
       })
     })
+  }
+
+  /** The logs that were ended before their first entry. A storage device may hold entries of them all the same. */
+  #emptyLogsFor(peer: Peer): AppliedLog[] {
+    const { log, replica: { fencing } } = this.#p.drive
+    // An older dfs would take a log without entries for a malformed message.
+    if (!fencing || !this.#p.peers.get(peer)!.hello?.features?.includes('release-1-1')) return []
+    const empty = [...fencing.ended()].filter((inc) => fencing.limit(inc) === 0 && log.head(inc).seq === 0)
+    return empty.map((inc) => ({ incarnation: log.incarnationId(inc), device: log.deviceOf(inc), seq: 0 }))
   }
 
   #endOf({ incarnation, device, seq }: AppliedLog, all: AppliedLog[]): NonNullable<AnsweredLog['end']> {

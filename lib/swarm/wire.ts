@@ -231,7 +231,7 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
     case 'askFactors': return { type, hashes: r.fixed(FACTOR_BUCKETS * 8) }
     case 'factors': return { type, buckets: r.list(0, FACTOR_BUCKETS, 2, () => readBucket(r)) }
     case 'releases': {
-      const logs = r.list(0, MAX_HAVE_LOGS, INCARNATION_BYTES + DEVICE_BYTES + 1, () => ({ ...readName(r), seq: r.atLeast(1) }))
+      const logs = r.list(0, MAX_HAVE_LOGS, INCARNATION_BYTES + DEVICE_BYTES + 1, () => ({ ...readName(r), seq: r.atLeast(0) }))
       const ids = readIds(r, 0)
       const ended = r.left > 0 ? logs.map((log) => ({ ...log, end: r.oneOf(LOG_ENDS) })) : logs
       return { type, logs: ended, ids, ...(r.left > 0 && { historyCutMs: r.uint() }) }
