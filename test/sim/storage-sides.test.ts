@@ -1,4 +1,4 @@
-/** Two devices set each other aside, and a storage device that has followed the losing side reunites them. */
+/** A storage device that has followed a device which was set aside reunites it with the others. */
 import test from 'brittle'
 import { S_IFREG } from '../../lib/log/fields.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
@@ -7,16 +7,17 @@ import { dump } from './devices/dump.js'
 import { SimKeeper } from './devices/keeper.js'
 import { World } from './devices/world.js'
 
+function create(world: World, d: SimDevice, name: string) {
+  const attributes = { mode: S_IFREG | 0o640, uid: 1, gid: 1, rdev: 0, time: d.clock.now() }
+  void d.submit({ type: 'create', parent: ROOT_INO, name: Buffer.from(name), ino: d.newIno(), ...attributes })
+  return world.run(world.net.nowMs + 1500)
+}
+
 test('the storage device passes on the changes of the device that resynced', async (t) => {
   const world = new World(5)
   t.teardown(() => world.close())
   const { net } = world
   const wait = (ms: number) => world.run(net.nowMs + ms)
-  const create = (d: SimDevice, name: string) => {
-    const attributes = { mode: S_IFREG | 0o640, uid: 1, gid: 1, rdev: 0, time: d.clock.now() }
-    void d.submit({ type: 'create', parent: ROOT_INO, name: Buffer.from(name), ino: d.newIno(), ...attributes })
-    return wait(1500)
-  }
   const [ada, bob, sue] = [world.add('ada'), world.add('bob'), new SimKeeper(world, 'sue')]
   ada.create()
   world.keepers.push(sue)
@@ -32,8 +33,8 @@ test('the storage device passes on the changes of the device that resynced', asy
   await wait(30_000)
   winner.s.replica.roster.setAside(loser.publicKey)
   loser.s.replica.roster.setAside(winner.publicKey)
-  await create(winner, 'winner')
-  for (let n = 0; n < 30; n++) await create(loser, `loser ${n}`)
+  await create(world, winner, 'winner')
+  for (let n = 0; n < 30; n++) await create(world, loser, `loser ${n}`)
   net.partition([[loser.name, 'sue'], [winner.name]])
   await wait(30_000)
   net.partition([[winner.name, 'sue'], [loser.name]])
@@ -44,4 +45,39 @@ test('the storage device passes on the changes of the device that resynced', asy
   t.alike(dump(ada), dump(bob))
   t.is(world.counts['begun anew'], 1)
   t.is(winner.s.peers.resync, undefined)
+})
+
+test('a log that a device began while it was away does not extend its ended one', async (t) => {
+  const world = new World(5)
+  t.teardown(() => world.close())
+  const { net } = world
+  const wait = (ms: number) => world.run(net.nowMs + ms)
+  const [[ada, bob, cyd], sue] = [['ada', 'bob', 'cyd'].map((name) => world.add(name)), new SimKeeper(world, 'sue')]
+  ada.create()
+  world.keepers.push(sue)
+  for (const d of [sue, bob, cyd]) d.boot()
+  ada.enroll(sue, 'storage')
+  net.every(700, () => net.connectAll())
+  await wait(30_000)
+
+  net.isDialed = (a, b) => [a, b].includes('sue')
+  net.partition([['ada'], ['bob'], ['cyd', 'sue']])
+  const { journal } = cyd.s.replica
+  const { incarnation, rolloverAt } = journal
+  journal.rolloverAt = 1
+  for (let n = 0; n < 100 && journal.incarnation === incarnation; n++) await create(world, cyd, `old ${n}`)
+  journal.rolloverAt = rolloverAt
+  t.not(journal.incarnation, incarnation)
+  await create(world, cyd, 'new')
+  await wait(30_000)
+  // The end stays undecided while bob is out of reach.
+  ada.s.replica.roster.setAside(cyd.publicKey)
+  net.partition([['ada', 'sue'], ['bob'], ['cyd']])
+  await wait(30_000)
+  t.is(ada.lookup(ROOT_INO, 'old 0'), 0)
+
+  net.heal()
+  await wait(120_000)
+  t.ok(ada.lookup(ROOT_INO, 'old 0') && ada.lookup(ROOT_INO, 'new'))
+  for (const d of [bob, cyd]) t.alike(dump(d), dump(ada))
 })

@@ -112,8 +112,10 @@ export class Fencing {
     return cap > end && !this.#removed.hasRejected ? end : cap
   }
 
-  /** Whether the entries of this incarnation can raise the cap of others. */
-  mayRaise(inc: number): boolean { return !this.isEnded(inc) && this.#removed.endAt(inc) === Infinity }
+  /** Whether the entries of this incarnation can raise the cap of others. A device that is set aside may have logs that nobody knew to end. */
+  mayRaise(inc: number): boolean {
+    return !this.isEnded(inc) && this.#removed.endAt(inc) === Infinity && !this.isAway(this.#log.deviceOf(inc))
+  }
 
   /**
    * An entry of `by`, which is not set aside, has seen so much of an incarnation. The limit follows what the voters have
