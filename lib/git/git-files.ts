@@ -41,7 +41,7 @@ export class GitFiles {
     if (!root) throw fail('EBUSY', 'the folder is no longer a git directory')
     this.#host = host
     this.#root = root
-    this.own = root === gitDir ? '' : `${this.pathOf(gitDir)}/`
+    this.own = root.ino === gitDir.ino ? '' : `${this.pathOf(gitDir)}/`
   }
 
   at(path: string): Inode | undefined {
@@ -163,7 +163,8 @@ export class GitFiles {
     const name = Buffer.from(names.pop()!, 'latin1')
     const dir = inodeBelow(tree, this.#root, names.join('/'))
     if (!dir?.isDir) throw fail(dir ? 'ENOTDIR' : 'EBUSY', 'a folder of a git directory is missing')
-    if (expected && posix.lookup(dir.ino, name) !== expected) check('EBUSY')
+    const shown = expected && posix.lookup(dir.ino, name)
+    if (typeof shown === 'string' || shown?.ino !== expected?.ino) check('EBUSY')
     return [dir, name]
   }
 

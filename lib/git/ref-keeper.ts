@@ -266,7 +266,16 @@ export class RefKeeper {
 
   async #work(): Promise<void> {
     if (this.#mayWork && this.#reapplied.size > 0) this.#noticeReapplied()
-    const repositories = await this.#dueByRepository()
+    // An inode that left the cache during a wait would go out of date.
+    const pinned: Inode[] = []
+    try {
+      await this.#tidy(await this.#dueByRepository(pinned))
+    } finally {
+      for (const inode of pinned) inode.pins--
+    }
+  }
+
+  async #tidy(repositories: ReadonlyMap<Inode, Due[]>): Promise<void> {
     await this.#tidyIndexes(repositories)
     for (const [gitDir, all] of repositories) {
       const versions = all.filter(({ path }) => path !== INDEX)
@@ -297,7 +306,8 @@ export class RefKeeper {
     }
   }
 
-  async #dueByRepository(): Promise<Map<Inode, Due[]>> {
+  /** Pins the inodes of its result, and adds them to `pinned`. */
+  async #dueByRepository(pinned: Inode[]): Promise<Map<Inode, Due[]>> {
     const { tree, timers } = this.#host
     const found = new Map<Inode, Due[]>()
     const pause = slicer(8, timers)
@@ -306,6 +316,10 @@ export class RefKeeper {
       const file = tree.get(typeof due === 'number' ? due : due.file)
       const folder = (file?.isFile || file?.isDir) && this.#placeOf(due, file)
       const version = folder && this.#versionOf(due, file, folder.path)
+      for (const inode of version ? [file, folder.gitDir] : []) {
+        inode.pins++
+        pinned.push(inode)
+      }
       if (!version) this.#due.delete(due)
       else if (found.has(folder.gitDir)) found.get(folder.gitDir)!.push({ ...version, due })
       else found.set(folder.gitDir, [{ ...version, due }])

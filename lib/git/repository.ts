@@ -177,7 +177,7 @@ export class Repository {
       const lockPath = `${SHALLOW}.lock`
       if (current?.isDir) throw fail('EISDIR', 'the file shallow cannot be replaced')
       const lock = await files.write(lockPath, [...lines].sort().join('\n'), sources, () => this.#refuseLocked(SHALLOW))
-      if (files.at(SHALLOW) !== current) {
+      if (files.at(SHALLOW)?.ino !== current?.ino) {
         await files.remove(lock, lockPath)
         throw fail('EBUSY', 'git is running')
       }

@@ -8,6 +8,7 @@ import { inodeBelow } from '../../lib/git/directories.js'
 import { MAX_CONFIG_BYTES, MAX_REF_DEPTH } from '../../lib/git/limits.js'
 import { Repository } from '../../lib/git/repository.js'
 import { WorkTrees } from '../../lib/git/work-trees.js'
+import { turnKnobs } from '../../lib/knobs.js'
 import { ACL_ACCESS, ACL_DEFAULT } from '../../lib/tree/acl.js'
 import { ROOT_INO, type Inode } from '../../lib/tree/inode.js'
 import { textOf } from '../helpers/fuzzing.js'
@@ -236,4 +237,17 @@ test('new files are readable only to those who can read their sources', async (t
   await new GitFiles(drive, inode('/repo')).bringBack(object, 'objects/ab/cd')
   await handle.close()
   t.is(await access('/repo/objects/ab/cd'), '440 5:6 0')
+})
+
+test('tidying does not depend on which inodes stay in the cache', async (t) => {
+  t.teardown(turnKnobs(({ name, real, min }) => (name === 'inode-cache.CACHE_INODES' ? min : real)))
+  const { drive, put, init, tidy, walk } = await open(t)
+  await init('/built')
+  for (let n = 0; n < 20; n++) await put(`/built/refs/heads/b${n}`, tip(1))
+  await put('/built/packed-refs.lock', '')
+  for (let n = 0; n < 20; n++) await put(`/built/refs/heads/b${n}${COPY}`, tip(2))
+  await drive.rm('/built/packed-refs.lock')
+  drive.tree.rows.flush()
+  await tidy()
+  t.is((await walk('/built')).filter((line) => line.includes('-conflict-')).length, 20)
 })
