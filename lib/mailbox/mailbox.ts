@@ -65,13 +65,14 @@ export class Mailbox {
   #surveying: Promise<unknown> | undefined
   #hasLostBundles = false
 
-  constructor(host: MailboxHost, recipients: Recipients, plan: MailboxPlan) {
+  /** `persist` makes the changes to `plan` durable. */
+  constructor(host: MailboxHost, recipients: Recipients, plan: MailboxPlan, persist: () => Promise<void>) {
     this.plan = plan
     this.#host = host
     this.#recipients = recipients
     this.#contents = new Contents(host)
     this.#receiver = new Receiver(host, this.#contents)
-    this.#sender = new Sender(host, this.#contents, plan)
+    this.#sender = new Sender(host, this.#contents, plan, persist)
     const key = host.device.publicKey.toString('hex')
     plan.poster ??= { key, letterMs: plan.lastSyncMs ?? 0 }
     if (plan.poster.key === key) return

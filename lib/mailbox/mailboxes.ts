@@ -58,7 +58,7 @@ export class Mailboxes {
   }
 
   #open(plan: MailboxPlan): void {
-    const mailbox = new Mailbox(this.#host, this.#recipients, plan)
+    const mailbox = new Mailbox(this.#host, this.#recipients, plan, () => this.#persist())
     this.#slots.set(plan.name, { mailbox, jobs: new Map(), triedMs: -Infinity, failures: 0, signs: '' })
   }
 
@@ -114,7 +114,7 @@ export class Mailboxes {
       postedEntries: 0,
     }
     const plan = { ...state, ...known, name, address, credentials, limitBytes, failure: null }
-    const mailbox = new Mailbox(this.#host, this.#recipients, plan)
+    const mailbox = new Mailbox(this.#host, this.#recipients, plan, () => this.#persist())
     const notices = isBesideStore
       ? [`${shownAddress(address)} is on the same file system as the store; is its disk mounted?`]
       : []
@@ -335,9 +335,13 @@ export class Mailboxes {
     journal.touched('derived')
   }
 
-  async #settingsChanged(): Promise<void> {
+  async #persist(): Promise<void> {
     this.#save()
     await this.#host.journal.settle()
+  }
+
+  async #settingsChanged(): Promise<void> {
+    await this.#persist()
     if (this.#isScheduled) this.schedule()
   }
 

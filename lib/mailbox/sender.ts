@@ -38,10 +38,12 @@ export class Sender {
   readonly #host: MailboxHost
   readonly #contents: Contents
   readonly #state: SenderState
+  readonly #persist: () => Promise<void>
   readonly #self: Buffer
   #demand: { of: string; demand: Demand } | undefined
 
-  constructor(host: MailboxHost, contents: Contents, state: SenderState) {
+  constructor(host: MailboxHost, contents: Contents, state: SenderState, persist: () => Promise<void>) {
+    this.#persist = persist
     this.#host = host
     this.#contents = contents
     this.#state = state
@@ -197,6 +199,8 @@ export class Sender {
       letter.report = (await reports.renew()) ?? letter.report
       letter.clockMs = Math.max(Math.floor(clock.nowMs()), reports.of(key)?.clockMs ?? 0, (last?.clockMs ?? 0) + 1)
       this.#state.poster = { key, letterMs: letter.clockMs }
+      // After a crash, a letter that the store does not know of would look like the sign of a restore.
+      await this.#persist()
       contents.letters.set(key, { ...letter, name: await contents.put(target, 'letter', writeLetter(letter)) })
     }
     const needed = new Set([contents.ownLetter!.name, ...letter.bundles.map(({ name }) => name)])

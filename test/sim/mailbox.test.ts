@@ -1,5 +1,6 @@
 /** Devices that sync through a faulty mailbox. More: npm run sim -- --shifts --mailbox. */
 import test from 'brittle'
+import type { SenderState } from '../../lib/mailbox/sender.js'
 import { IS_LONG } from '../helpers/long.js'
 import { MailboxShifts, runMailboxShifts } from './devices/mailbox-shifts.js'
 import { VARIANTS } from './devices/shifts.js'
@@ -26,4 +27,22 @@ test('an idle device makes at most 300 requests a day', async (t) => {
   await world.run(world.net.nowMs + IDLE_HOURS * 3_600_000)
   const perDay = (world.provider!.requests * 24) / IDLE_HOURS
   t.ok(perDay > 200 && perDay <= 300, `${perDay} requests`)
+})
+
+test('a device that crashes right after posting a letter still knows of it', async (t) => {
+  const world = worldOf(1, PLAIN, { isWhole: true })
+  t.teardown(() => world.close())
+  const shifts = new MailboxShifts(world)
+  await shifts.populate(2)
+  await shifts.drain()
+  const [[ada], { objects }] = [world.devices, world.provider!]
+  const letters = () => [...objects.keys()].filter((name) => name.includes('letter')).join()
+  const knownMs = () => (JSON.parse(ada.s.db.getMeta('mailboxes')!) as SenderState[])[0].poster!.letterMs
+  world.warp(2)
+  ada.boot()
+  const [before, beforeMs] = [letters(), knownMs()]
+  t.ok(await world.run(world.net.nowMs + 600_000, () => letters() !== before))
+  ada.crash(0)
+  ada.boot()
+  t.ok(knownMs() > beforeMs)
 })

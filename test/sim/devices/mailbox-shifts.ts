@@ -9,6 +9,7 @@ import { chunksIn } from '../../../lib/backup/pack.js'
 import { turn } from '../../../lib/clock.js'
 import { folderOf } from '../../../lib/mailbox/formats.js'
 import { chunkId } from '../../../lib/seal/chunk.js'
+import { ELSEWHERE } from '../../../lib/store/chunk-table.js'
 import type { SimDevice } from './device.js'
 import { SimKeeper } from './keeper.js'
 import { Programs } from './programs.js'
@@ -48,7 +49,7 @@ export class MailboxShifts {
   readonly #abandoned = new Set<string>()
   /** The folders that the latest statuses offer to give up. */
   #stranded: string[] = []
-  /** The chunks in the deleted packs of a removed or restored device, by id in hex. */
+  /** The chunks in the deleted packs of a removed or restored device that no running device kept, by id in hex. */
   readonly #cleared = new Set<string>()
 
   constructor(world: World) {
@@ -266,7 +267,12 @@ export class MailboxShifts {
       // A removed device still has the chunks of the packs that it deletes itself.
       if (!name.includes(packs) || (d.isOn && this.#world.gone.has(d))) return
       this.#world.count('watched pack cleared')
-      for (const sealed of chunksIn(bytes, undefined)) this.#cleared.add(chunkId(sealed).toString('hex'))
+      const keepers = this.#world.honest.flatMap((one) => (one !== d && one !== this.#cache && one.live?.chunks) || [])
+      for (const sealed of chunksIn(bytes, undefined)) {
+        const id = chunkId(sealed)
+        const isKept = keepers.some((chunks) => (chunks.placeOf(chunks.findById(id))?.seg ?? ELSEWHERE) !== ELSEWHERE)
+        if (!isKept) this.#cleared.add(id.toString('hex'))
+      }
     }
   }
 
