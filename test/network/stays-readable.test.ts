@@ -253,9 +253,11 @@ test('half a transaction is not shown after a restart either', async (t) => {
   t.is(standIns(reader), 0)
 })
 
-test('a former version follows hard links, and never meets a journal of another version', async (t) => {
+test('a former version follows hard links, and never meets a journal or whole folder of another version', async (t) => {
   const [writer, reader] = await pair(t, 'everything')
-  const paths = ['/db', '/db-wal', '/replaced', '/linked', '/shown']
+  const paths = ['/db', '/db-wal', '/replaced', '/linked', '/shown', '/whole/.dfs-whole', '/whole/part']
+  await writer.drive.setConfig('whole-folders', 'on')
+  await writer.drive.mkdir('/whole')
   const old = new Map(paths.map((path) => [path, randomBytes(BYTES)]))
   await share(writer, reader, old)
   await writer.drive.link('/linked', '/second name')
@@ -263,14 +265,15 @@ test('a former version follows hard links, and never meets a journal of another 
   await written(writer, '/unrelated')
   await writer.drive.rm('/replaced')
   await writer.drive.link('/unrelated', '/replaced')
-  for (const path of ['/db', '/db-wal', '/linked', '/shown']) await written(writer, path)
+  for (const path of ['/whole/part', '/db', '/db-wal', '/linked', '/shown']) await written(writer, path)
   await reader.hears(writer)
   const told = new Set<string>()
   reader.drive.posix.watchers.add({ entryChanged: (_dir, name) => void told.add(name.toString()), inodeChanged() {} })
   await reader.disconnect()
   for (const path of ['/linked', '/shown']) await reader.has(path, old.get(path))
   t.alike([...told].sort(), ['linked', 'second name', 'shown'], 'mounts hear of every name')
-  for (const path of ['/db', '/db-wal', '/unrelated']) t.is(await codeOf(() => reader.read(path)), 'EIO', path)
+  for (const path of ['/db', '/db-wal', '/unrelated', '/whole/part'])
+    t.is(await codeOf(() => reader.read(path)), 'EIO', path)
 
   await reader.write('/second name', Buffer.from('edit'), 'r+')
   const edited = Buffer.concat([Buffer.from('edit'), old.get('/linked')!.subarray(4)])
