@@ -37,6 +37,7 @@ export interface OpenViews {
   mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean
   received(changes: ChangeSet): void
   written(inode: Inode, op: ContentOp): Outcome | Promise<Outcome> | undefined
+  withCommit<T>(file: Inode, submit: () => T): T
   originalOf(ino: number): Inode | undefined
   isLocked(ino: number): boolean
   released(ino: number): void
@@ -69,6 +70,7 @@ export const NO_VIEWS: OpenViews = {
   isLocked: () => false,
   received: nothing,
   written: nothing,
+  withCommit: (_file, submit) => submit(),
   originalOf: nothing,
   released: nothing,
 }

@@ -231,7 +231,7 @@ export class Posix {
     if (this.#p.journal.writes.has(found.ino) && this.#p.replica.history.isOn()) void this.#p.files.leaveJournal(found.ino, RENAME_INLINE_BYTES)
     // Where a quorum decides, what has the name by then goes.
     const ino = engine.rules.namesBindInodes ? found.ino : 0
-    const outcome = engine.submit({ type: 'unlink', parent: parentIno, name: copyOf(name), ino, dir, time: clock.now() })
+    const outcome = this.views.to.withCommit(found, () => engine.submit({ type: 'unlink', parent: parentIno, name: copyOf(name), ino, dir, time: clock.now() }))
     return after(outcome, () => {
       if (found.nlink === 0) this.#unnamed(found.ino)
       return '' as const
@@ -505,7 +505,7 @@ export class Posix {
     // One that waits goes to the end that the file has then.
     if (op.appends && !replica.localLog.isHeld && !(engine.isShared && replica.mayAppend())) op = writtenAt(op, (inode.pending ?? inode).size)
     this.#p.replicatedSync.wrote(op)
-    if (inode.nlink > 0 || !engine.ownLog) return this.copies.flushed(inode, () => this.#p.engine.submit(op))
+    if (inode.nlink > 0 || !engine.ownLog) return this.copies.flushed(inode, () => this.views.to.withCommit(inode, () => engine.submit(op)))
     // Of one that may come back all must have the same. A copy that merging put away comes back with this.
     if (this.#p.engine.revises && !(inode.flags & NEVER_LINKED)) {
       return this.#p.engine.submit(this.#p.tree.isPutAway(inode) ? op : { ...op, unnamed: true })

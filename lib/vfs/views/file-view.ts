@@ -137,6 +137,14 @@ export class FileView {
     })
   }
 
+  /** This device's rollback journal, if it has since written to the database. Only the commit may be left to do. */
+  get journalToCommit(): Inode | undefined {
+    const { main } = this
+    const journal = this.isDatabase && !this.isFrozen ? this.members().get('-journal') : undefined
+    if (!main || !journal?.stored.size || main.version < journal.version) return undefined
+    return this.#tree.isOwn(main) && this.#tree.isOwn(journal) ? journal : undefined
+  }
+
   /** Pinned inodes keep their objects in the tree's cache, so a clone's are always current. */
   setClone(suffix: Suffix, clone: Clone | undefined): void {
     const old = this.#clones.get(suffix)

@@ -292,6 +292,22 @@ export class FileViews {
       : submit()
   }
 
+  /**
+   * Runs `submit`, which removes or changes a file. For a rollback journal that is the commit. A device that has all
+   * pages but not the commit rolls them back, so the entry must also write to the database, to make that a conflict.
+   */
+  withCommit<T>(file: Inode, submit: () => T): T {
+    if (this.#databases.size === 0 || !this.#engine.isShared) return submit()
+    const { files, replica } = this.#host
+    const isCommitted = (view: FileView) => view.main?.parent === file.parent && view.journalToCommit === file
+    const main = [...this.#databases].find(isCommitted)?.main
+    if (!main || files.find(main.ino)?.isDirty) return submit()
+    return replica.journal.together(() => {
+      if (!replica.applier.order.to.openOp(main.version)) this.#tree.takeOver(main)
+      return submit()
+    })
+  }
+
   #noteRemoval(ino: number): void {
     const inode = this.#host.files.find(ino)?.writers ? this.#host.replica.tree.get(ino) : undefined
     const place = inode?.nlink === 1 ? this.#tree.placeOf(inode) : undefined

@@ -3,7 +3,7 @@ import { JOURNALS, SHARED_MEMORY, type Suffix } from '../../tree/companions.js'
 import { isUnchanged } from '../../tree/content-mark.js'
 import { WAS_APPENDED_TO, type Inode } from '../../tree/inode.js'
 import type { FileView, Members } from './file-view.js'
-import { repaired, type PairingHost } from './journal-pairing.js'
+import { isReplayable, repaired, type PairingHost } from './journal-pairing.js'
 import type { Effect, SliceEffects } from './slice-effects.js'
 import type { Snapshot, ViewTree } from './view-tree.js'
 
@@ -52,6 +52,9 @@ export function guard(
     return suffix !== SHARED_MEMORY && isOwn && size > 0 && !effects.haveAllSeen(version)
   }
   const hasOwnUnseen = [...before].some(([suffix, snapshot]) => isUnseen(suffix, snapshot))
+  const toCommit = view.isLocked ? view.journalToCommit : undefined
+  // A commit writes nothing more to the database, so it would not publish the view.
+  const mayCommit = toCommit !== undefined && isReplayable(toCommit, host)
 
   return () => {
     const was = before.get('')!
@@ -67,7 +70,7 @@ export function guard(
         return !view.isAtHome(suffix, journal?.inode) || (journal !== undefined && tree.hasChanged(journal))
       })
     const isDisturbed = isChanged || isRemoved || isParted
-    const isTorn = isDisturbed && hasOwnJournal && hasOwnUnseen
+    const isTorn = isDisturbed && hasOwnJournal && (hasOwnUnseen || mayCommit)
     const freezes = view.isLocked ? isDisturbed : isTorn || (mayWrite && (isReplaced || (isRemoved && view.isDatabase)))
     const memory = before.get(SHARED_MEMORY)
     if (memory && !files.find(memory.inode.ino)) kept.delete(SHARED_MEMORY)
