@@ -1,4 +1,4 @@
-/** A storage device that has followed a device which was set aside reunites it with the others. */
+/** Devices that were set aside are reunited with the others, even through a storage device that has followed them. */
 import test from 'brittle'
 import { S_IFREG } from '../../lib/log/fields.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
@@ -80,4 +80,30 @@ test('a log that a device began while it was away does not extend its ended one'
   await wait(120_000)
   t.ok(ada.lookup(ROOT_INO, 'old 0') && ada.lookup(ROOT_INO, 'new'))
   for (const d of [bob, cyd]) t.alike(dump(d), dump(ada))
+})
+
+test('a resync ends although the device that called for it has been restored', async (t) => {
+  const world = new World(5)
+  t.teardown(() => world.close())
+  const { net } = world
+  const wait = (ms: number) => world.run(net.nowMs + ms)
+  const [ada, bob] = [world.add('ada'), world.add('bob')]
+  ada.create()
+  bob.boot()
+  net.every(700, () => net.connectAll())
+  await wait(30_000)
+  net.partition([['ada'], ['bob']])
+  await create(world, bob, 'apart')
+  await wait(30_000)
+  const backup = ada.disk.copy()
+  ada.s.replica.roster.setAside(bob.publicKey)
+  net.heal()
+  t.ok(await world.run(net.nowMs + 30_000, () => bob.s.peers.resync !== undefined))
+  ada.crash(0)
+  ada.putBack(backup)
+  ada.boot()
+  await wait(120_000)
+  t.is(bob.s.peers.resync, undefined)
+  t.ok(ada.lookup(ROOT_INO, 'apart'))
+  t.alike(dump(ada), dump(bob))
 })

@@ -49,7 +49,7 @@ export interface AnewWatchParts {
  * An enrolled storage device whose snapshot ends this device's log will do for every reason. Its word alone gives the
  * reason 'other', so that a lie does not keep this device from the writers.
  */
-type Reason = { kind: 'rejected' | 'clone' | 'repair' | 'forked' | 'ended' | 'other' } | { kind: 'lacking'; log: LogName; seq: number }
+type Reason = { kind: 'rejected' | 'clone' | 'repair' | 'forked' | 'other' } | { kind: 'ended'; by: Peer } | { kind: 'lacking'; log: LogName; seq: number }
 
 /** A resync is due. `lacking` is set if a missing entry is the cause that the text names. */
 interface Need { text: string; lacking?: { log: LogName; seq: number } | undefined }
@@ -181,7 +181,8 @@ export class AnewWatch {
     if (this.#p.drive.replica.isAnother) return { kind: 'clone' }
     if (this.#repairSource !== undefined) return { kind: 'repair' }
     if (this.#apartFrom()) return { kind: 'forked' }
-    if ([...this.#p.peers.keys()].some((peer) => this.#goesOnWithoutUs(peer))) return { kind: 'ended' }
+    const by = [...this.#p.peers.keys()].find((peer) => this.#goesOnWithoutUs(peer))
+    if (by !== undefined) return { kind: 'ended', by }
     return lacking ? { kind: 'lacking', ...lacking } : { kind: 'other' }
   }
 
@@ -190,6 +191,9 @@ export class AnewWatch {
    * If the connected peers give another reason for a resync, their metadata will do.
    */
   #reconsider(): void {
+    // The peer that ended this device's log may have lost that change in a resync or a restore.
+    const by = this.#reason.kind === 'ended' ? this.#reason.by : undefined
+    if (by !== undefined && this.isWriter(by) && !this.isServed) this.#reason = { kind: 'other' }
     const need = this.#reason.kind === 'forked' && !this.#apartFrom() ? this.#need() : undefined
     const reason = need && this.#reasonFor(need)
     if (reason && reason.kind !== 'other') this.#reason = reason
