@@ -1,5 +1,6 @@
 /** Hands over to the other devices when a drive closes, and closes it to reopen with new metadata or a new identity. */
 import { join } from 'node:path'
+import { fail } from '../errors.js'
 import { Resync } from '../join/resync.js'
 import { becomeAnother } from '../keys/another-device.js'
 import type { Device } from '../keys/device.js'
@@ -69,6 +70,11 @@ export class Departure implements Restarts {
       membership,
       onNotice,
       check: (taken) => {
+        if (this.#parts.db.getMeta('anew') === 1 && !journal.isHeld)
+          throw fail(
+            'EBUSY',
+            'the changes from before the last resync have not been reapplied; restart dfs to try again',
+          )
         checkHistory?.(taken)
         membership.isolation.resynced(taken)
       },

@@ -76,6 +76,8 @@ export class FormerIndex {
       verify: never,
     }
     this.log = new Log(old, opener)
+    // The store may have taken a new key since this index was closed.
+    this.#own.push(this.log.deviceOf(old.getMeta('incarnation')!))
     this.tree = new Tree({ rows: new Rows(old, this.chunks), sealer, incarnationId: (i) => this.log.incarnationId(i) })
     this.droppedAttributes = new DroppedAttributes({ db: old, log: this.log, tree: this.tree, sealer })
     for (const [inc, bound] of old.sql

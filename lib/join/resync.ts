@@ -222,13 +222,15 @@ export class Resync {
     if (!this.#isReady) return dropTaken(dir)
     const old = Database.open(join(dir, 'index.db'))
     const taken = Database.open(join(dir, TAKEN))
-    let incarnation: Buffer
+    let incarnation: Buffer | undefined
     try {
-      incarnation = await adopt(old, taken, keys, device, clock.nowMs())
+      // The index before that one still has the only copy of some changes.
+      if (old.getMeta('anew') !== 1) incarnation = await adopt(old, taken, keys, device, clock.nowMs())
     } finally {
       old.close()
       taken.close()
     }
+    if (!incarnation) return dropTaken(dir)
     exchangeIndex(dir)
     await setIncarnation(join(dir, 'keys'), incarnation)
   }
