@@ -28,6 +28,10 @@ export interface DivergedParts {
   isChangedHere(was: Inode): boolean
   /** Whether a file of the current tree has content that this device has not seen. */
   isChangedThere(now: Inode): boolean
+  /** Whether a file of the current tree has a name that this device has not seen. */
+  isNamedThere(now: Inode): boolean
+  /** Maps a file of the former tree to the current tree. */
+  fileNow(was: Inode): Inode | undefined
   /** Whether another device wrote a file of the former tree last. */
   isWrittenByOthers(was: Inode): boolean
   isEqual(was: Inode, now: Inode): boolean
@@ -91,5 +95,11 @@ function hasDiverged(parts: DivergedParts, was: Members, now: Members): boolean 
   if (ours.length === theirs.length && ours.every(isSame)) return false
   // A journal that only this device has written to needs the main file, which the others have removed.
   if (!now.has('') && !parts.isChangedHere(main)) return true
-  return theirs.some(([, inode]) => parts.isChangedThere(inode))
+  if (theirs.some(([, inode]) => parts.isChangedThere(inode))) return true
+  // This device's journal would not end up beside its database if the others have taken its name, or moved the database.
+  const named = [parts.fileNow(main), ...theirs.map(([, inode]) => inode)]
+  return (
+    ours.some(([suffix, inode]) => suffix !== '' && inode.size > 0) &&
+    named.some((inode) => inode && parts.isNamedThere(inode))
+  )
 }

@@ -285,6 +285,8 @@ class Rebase {
     const changed = [...this.#names].filter(([ino]) => this.#old.tree.get(ino)?.isFile).flatMap(([, names]) => names)
     const dirs = new Map([...new Set(changed.map(({ parent }) => parent))].map((ino) => [ino, this.#existingDir(ino)]))
     return divergedDatabases({
+      fileNow: (was) => this.#old.now(was.ino),
+      isNamedThere: ({ parent, ino }) => !this.#wasSeen(Math.abs(this.#m.tree.rows.findName(parent, ino)?.op ?? 0)),
       old: this.#old.tree, now: this.#m.tree, directoryNow: (ino) => dirs.get(ino), isChangedHere,
       isChangedThere: (now) => !this.#wasSeen(now.version), isEqual: (was, now) => this.#old.isEqual(was, now),
       isWrittenByOthers: (was) => !this.#old.isOwn(Math.floor(was.version / INO_HIGH)),

@@ -58,6 +58,28 @@ test('a journal that the returning device has finished goes, also if others have
   t.alike(await namesIn(desk), ['b.db'])
 })
 
+test('half a transaction keeps its journal if the others have begun one, or have moved the database', async (t) => {
+  const household = new Household(t)
+  const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
+  await save(laptop.drive, { 'a.db': 'base', 'b.db': 'base' })
+  await laptop.drive.waitPlaced()
+  const id = await household.leave(laptop)
+  await (await desk.drive.open('/a.db-journal', 'wx')).close()
+  await desk.drive.rename('/b.db', '/moved.db')
+  await household.setAside(desk, id)
+  await household.leave(desk)
+  await household.comeBack(laptop)
+  await save(laptop.drive, { 'a.db-journal': 'undo', 'a.db': 'half', 'b.db-journal': 'undo', 'b.db': 'half' })
+  await household.leave(laptop)
+  await household.comeBack(desk)
+  await household.comeBack(laptop, { resyncs: true })
+  const textOf = (name: string) => readFile(laptop.drive, name).then(String, () => 'missing')
+  const journals: string[] = []
+  for (const name of await namesIn(laptop))
+    if ((await textOf(name)) === 'half') journals.push(await textOf(`${name}-journal`))
+  t.alike(journals, ['undo', 'undo'])
+})
+
 test('a version of the others that won a merge on the returning device is not copied', async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
