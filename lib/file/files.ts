@@ -106,7 +106,7 @@ export class Files {
   /** Other devices wait for what changes: files are flushed when they are closed. */
   isLive = false
   /** All that programs wrote to the file is in the tree. */
-  readonly flushed = new Signal<[inode: Inode]>()
+  readonly flushed = new Signal<[inode: Inode, isRetimed: boolean]>()
   readonly saving = new Signal<[ino: number, event: SaveEvent]>()
   named: NamedFiles | null = null
   appends: JournaledAppends | null = null
@@ -510,9 +510,9 @@ export class Files {
     const { inode } = file
     if (file.isDirty || !inode.pending) return
     this.named?.forget(file)
-    inode.end()
+    const isRetimed = inode.end()
     inode.unflushed = null
-    this.flushed.emit(inode)
+    this.flushed.emit(inode, isRetimed)
   }
 
   /** The state of a file that is about to change. */

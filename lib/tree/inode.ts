@@ -92,18 +92,21 @@ export class Inode {
     this.pending ??= { size: this.size, mtime, mtimeNs, ctime, ctimeNs }
   }
 
-  /** The tree has caught up with what was written. */
-  end(): void {
-    const { pending, decided } = this
-    if (!pending) return
+  /**
+   * The tree has caught up with what was written. Returns whether that has changed the times that programs see, which
+   * happens if an op of another device came while the flush was waiting.
+   */
+  end(): boolean {
+    const { pending, decided, mtime, mtimeNs, ctime, ctimeNs } = this
+    if (!pending) return false
     this.size = pending.size
-    if (decided) {
-      decided.mtime = pending.mtime
-      decided.mtimeNs = pending.mtimeNs
-      decided.ctime = pending.ctime
-      decided.ctimeNs = pending.ctimeNs
-    }
+    const times = decided ?? this
+    times.mtime = pending.mtime
+    times.mtimeNs = pending.mtimeNs
+    times.ctime = pending.ctime
+    times.ctimeNs = pending.ctimeNs
     this.pending = null
+    return this.mtime !== mtime || this.mtimeNs !== mtimeNs || this.ctime !== ctime || this.ctimeNs !== ctimeNs
   }
 
   /** As a new one, to the tree; what is held and unflushed stays. */

@@ -106,7 +106,7 @@ export class Posix {
     this.#early = new EarlyAnswers(host)
     this.watchers = new Watchers(host)
     this.systemFolder = new SystemFolder(host.tree)
-    host.files.flushed.on((inode) => this.watchers.flushed(inode))
+    host.files.flushed.on((inode, isRetimed) => this.watchers.flushed(inode, isRetimed))
     this.copies = new OpenCopies(host, (parent, name) => {
       this.watchers.tell(null, (w) => w.entryChanged(parent, name, 0))
       this.watchers.events.rebound(parent, name)

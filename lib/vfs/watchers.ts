@@ -88,7 +88,8 @@ export class Watchers {
     for (const w of this.#all) w.ended?.()
   }
 
-  flushed(inode: Inode): void {
+  flushed(inode: Inode, isRetimed: boolean): void {
+    if (isRetimed) this.tell(null, (w) => w.inodeChanged(inode.ino, -1, 0))
     for (const w of this.#all) w.flushed?.(inode)
   }
 

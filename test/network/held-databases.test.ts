@@ -140,3 +140,19 @@ test('a write-ahead log stays with its database when its device is restored from
   t.alike((await databases(t, devices, 'app')).sort(), ['a', 'b'])
   await checkStores(t, devices)
 })
+
+test('a write that has waited for the log leaves the same times on all devices', async (t) => {
+  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const [a, b] = devices.all
+  await a.sh('echo 1 >log')
+  await devices.settle()
+  a.drive.replica.localLog.hold()
+  const written = a.sh('echo 2 >>log; sync log')
+  await until('the write waits', () => a.drive.engine.waiting > 0)
+  await b.sh('touch -d @1000 log; sync .')
+  await until('the change has arrived', async () => (await a.drive.stat('/log')).atimeMs === 1_000_000)
+  a.drive.replica.localLog.resume()
+  await written
+  await devices.settle()
+  t.is(await a.sh('stat -c %y%z log'), await b.sh('stat -c %y%z log'))
+})
