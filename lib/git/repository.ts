@@ -237,7 +237,8 @@ export class Repository {
     this.#refuseLocked(ref)
     const loose = this.#at(ref)
     const current = loose?.isFile ? await this.#tipIn(loose) : await this.#packedTip(ref)
-    if (current === tip) return undefined
+    // The next stash replaces the current one, so only the list keeps it.
+    if (current === tip && (ref !== STASH || (await this.#reflogOf(ref)).lists(tip))) return undefined
     const log = await this.#reflogOf(ref)
     if (ref === STASH && log.lists(tip)) return !loose && isNewestStash(log, tip, current) ? ref : undefined
     if (ref !== STASH && log.hasLeft(tip)) return undefined

@@ -251,3 +251,17 @@ test('tidying does not depend on which inodes stay in the cache', async (t) => {
   await tidy()
   t.is((await walk('/built')).filter((line) => line.includes('-conflict-')).length, 20)
 })
+
+test('the current stash gets a branch if only a copy of the list has it', async (t) => {
+  const { put, init, tidy, drive } = await open(t)
+  await init('/built')
+  await put('/built/refs/stash', tip(3))
+  await put('/built/logs/refs/stash', moves(1))
+  await put(`/built/logs/refs/stash${COPY}`, moves(2))
+  await tidy()
+  const branches = await drive.fs.readdir('/built/refs/heads')
+  t.alike(
+    branches.map((name) => name.slice(-7)),
+    [tip(3).slice(0, 7)],
+  )
+})
