@@ -88,7 +88,7 @@ export class Watchers {
     for (const w of this.#all) w.ended?.()
   }
 
-  flushed(inode: Inode, isRetimed: boolean): void {
+  flushed(inode: Inode, isRetimed = false): void {
     if (isRetimed) this.tell(null, (w) => w.inodeChanged(inode.ino, -1, 0))
     for (const w of this.#all) w.flushed?.(inode)
   }
