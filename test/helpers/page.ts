@@ -32,8 +32,12 @@ export const rowOf = (page: Page, name: string): Locator =>
 export const pick = (page: Page, name: string): Promise<void> => rowOf(page, name).locator('.pick').click()
 export const button = (page: Page, name: string): Locator => page.getByRole('button', { name, exact: true })
 
+/** Opens a view, and waits until it has replaced the placeholder that is shown while its code loads. */
 export async function go(page: Page, view: string): Promise<void> {
-  await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: view }).click()
+  const link = page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: view })
+  await link.click()
+  await link.and(page.locator('[aria-current=page]')).waitFor()
+  await page.getByRole('main').waitFor()
 }
 
 /** Two mounted devices with history, and a browser that `dfs web` has logged in to the first. */
