@@ -116,20 +116,32 @@ export class Repository {
   async #joinFolder({ file: copy, path }: Version): Promise<void> {
     const files = this.#files
     const from = this.#pathOfCopy(copy)
-    const pathOf = (name: Buffer): string => `${path}/${name.toString('latin1')}`
+    const rival = files.at(files.own + path)
+    // The branch `a` gives way to `a/b`, as it does in a merge.
+    if (rival?.isFile) {
+      this.#refuseLocked(path)
+      await files.rename(rival, files.own + path, this.#freePath(path, rival))
+    }
     for (const [name, entry] of files.list(from)) {
-      let tries = 0
-      const isTaken = (wanted: Buffer): boolean => {
-        if (++tries > MAX_NAME_TRIES) throw fail('EFBIG', 'a file of a git directory has too many copies')
-        return files.at(files.own + pathOf(wanted)) !== undefined
-      }
-      const free = isTaken(name) ? conflictName(name, this.#authorOf(entry), entry.mtime, isTaken) : name
-      const source = `${from}/${name.toString('latin1')}`
-      if (free !== name && entry.isFile && isObject(pathOf(name))) await files.remove(entry, source)
-      else await files.rename(entry, source, files.own + pathOf(free))
+      const [source, wanted] = [from, path].map((folder) => `${folder}/${name.toString('latin1')}`)
+      if (entry.isFile && isObject(wanted) && files.at(files.own + wanted)) await files.remove(entry, source)
+      else await files.rename(entry, source, this.#freePath(wanted, entry))
       await this.#pause()
     }
     await files.remove(copy, from)
+  }
+
+  /** The place for `entry` at `path`, with a conflict name if that is taken. */
+  #freePath(path: string, entry: Inode): string {
+    const start = path.lastIndexOf('/') + 1
+    const name = Buffer.from(path.slice(start), 'latin1')
+    const placeOf = (last: Buffer): string => this.#files.own + path.slice(0, start) + last.toString('latin1')
+    let tries = 0
+    const isTaken = (wanted: Buffer): boolean => {
+      if (++tries > MAX_NAME_TRIES) throw fail('EFBIG', 'a file of a git directory has too many copies')
+      return this.#files.at(placeOf(wanted)) !== undefined
+    }
+    return placeOf(isTaken(name) ? conflictName(name, this.#authorOf(entry), entry.mtime, isTaken) : name)
   }
 
   async #tidyRefs({ file, path, onlyRef, isCopy }: Version): Promise<void> {

@@ -265,3 +265,32 @@ test('the current stash gets a branch if only a copy of the list has it', async 
     [tip(3).slice(0, 7)],
   )
 })
+
+test('a copy of a folder of refs takes its name from a branch, which gets a conflict name', async (t) => {
+  const { put, init, tidy, drive } = await open(t)
+  await init('/built')
+  await put('/built/packed-refs.lock', '')
+  for (const folder of ['refs', 'logs/refs']) {
+    const text = (n: number) => (folder === 'refs' ? tip(n) : moves(1))
+    const heads = `/built/${folder}/heads`
+    await put(`${heads}/x`, text(2))
+    await put(`${heads}/x${COPY}/y`, text(3))
+    // Here the clash appears only when two folders are joined.
+    await put(`${heads}/deep/x`, text(4))
+    await put(`${heads}/deep${COPY}/x/y`, text(5))
+  }
+  await drive.rm('/built/packed-refs.lock')
+  await tidy()
+  for (const folder of ['refs', 'logs/refs']) {
+    const paths = await drive.fs.readdir(`/built/${folder}/heads`, { recursive: true })
+    t.alike(paths.map((path) => path.replace(/-conflict-.*/, '-conflict')).sort(), [
+      'deep',
+      'deep/x',
+      'deep/x-conflict',
+      'deep/x/y',
+      'x',
+      'x-conflict',
+      'x/y',
+    ])
+  }
+})
