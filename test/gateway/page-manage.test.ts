@@ -156,7 +156,7 @@ test('devices are invited, renamed, paused and removed; a login ends', async (t)
   await button(page, 'Save').click()
   await page.getByText('Saved the speed limits.').waitFor()
   const { upBytesPerS, downBytesPerS, pausedBy } = await anna.json<Record<string, unknown>>('limit')
-  t.alike([upBytesPerS, downBytesPerS, pausedBy], [2_500_000, null, 'user'])
+  t.alike([upBytesPerS, downBytesPerS, pausedBy], [2.5 * 2 ** 20, null, 'user'])
   await button(page, 'Resume').click()
   await page.getByText('Transfers are running').waitFor()
 
@@ -210,7 +210,7 @@ test('no click drops history without asking', async (t) => {
     await page.getByLabel(label).press('Enter')
     await page.getByRole('dialog').getByText(loss).waitFor()
   }
-  await enter(/Cache size/, '0.001', /drops up to 1/)
+  await enter(/Cache size/, '0.0005', /drops up to 1/)
   await button(page, 'Cancel').click()
   await enter(/^retention/, '', /1 deleted file/)
   await button(page, 'Cancel').click()

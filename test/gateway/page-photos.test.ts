@@ -133,7 +133,7 @@ test('an album is browsed through thumbnails, shared, and added to', async (t) =
   t.alike(await complaints(page), [], 'the dialog for an upload link')
   await button(page, 'Create link').click()
   await guest.page.goto(await page.getByLabel('Address', { exact: true }).inputValue())
-  await guest.page.getByText(/100\sMB left/).waitFor()
+  await guest.page.getByText(/100\sMiB left/).waitFor()
   const sent = join(anna.scratch, '1.jpg')
   writeFileSync(sent, 'from a guest')
   utimesSync(sent, new Date('2020-02-02'), new Date('2020-02-02'))
