@@ -22,7 +22,7 @@ export interface RememberedSet {
 /** All lists begin with the oldest set. */
 export interface Catalog {
   sets: ListedSet[]
-  /** Objects that are named like the head of a set, but are damaged or forged. */
+  /** Objects that are named like the head of a set, but are damaged or forged, or need a later key. */
   unreadable: ListedSet[]
   /** Remembered sets that the target no longer has. */
   missing: ListedSet[]
@@ -56,9 +56,15 @@ export async function readCatalog(target: Target, inventory: Inventory, options:
   const candidates = inOrder([...known.values(), ...inventory.sets.filter(({ id }) => !known.has(id))])
   for await (const [set, authenticated] of prefetch(candidates, PARALLEL_HEADS, authenticate)) {
     if (authenticated) catalog.sets.push(authenticated)
-    else catalog[inventory.bytesOf(set.head.name) === undefined ? 'missing' : 'unreadable'].push(set)
+    else if (inventory.bytesOf(set.head.name) === undefined) catalog.missing.push(set)
+    else catalog.unreadable.push(!known.has(set.id) && mayNeedKey(inventory, set) ? { ...set, mayNeedKey: true } : set)
   }
   return catalog
+}
+
+/** After a removal, a device that was restored with an earlier key cannot tell the later sets from damaged ones. */
+function mayNeedKey(inventory: Inventory, set: ListedSet): boolean {
+  return inventory.members.length > 0 && inventory.hasMetadataOf(set)
 }
 
 /** Unreadable heads may be real, but count only if they continue the numbers: a forged one could use them all up. */

@@ -25,7 +25,7 @@ export function periodsOf(sets: readonly { timeMs: number }[]): BackupKeep {
 export function expiredIn({ sets, unreadable, missing }: Catalog, keep: BackupKeep, nowMs: number): Set<ListedSet> {
   const intact = sets.filter(({ isIncomplete, damaged }) => !isIncomplete && !damaged)
   const partial = sets.filter(({ isIncomplete, damaged }) => isIncomplete ?? damaged)
-  const ranks = [intact, partial, missing, unreadable]
+  const ranks = [intact, partial, missing, unreadable.filter(({ mayNeedKey }) => !mayNeedKey)]
   const expired = new Set(
     ranks.flatMap((rank, i) => {
       const displaced = new Set(expiredSets(inOrder(ranks.slice(0, i + 1).flat()), keep, nowMs))

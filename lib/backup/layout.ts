@@ -17,6 +17,8 @@ export interface ListedSet extends BackupSet {
   head: StoredObject
   /** The names of its objects that are missing or damaged, if any. This is looked up only before sets are removed. */
   damaged?: string[]
+  /** Its head cannot be opened, but it may be intact, and sealed with a later secret than this device has. */
+  mayNeedKey?: true
 }
 
 export function newSetId(number: number, timeMs: number): string {

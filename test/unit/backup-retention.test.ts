@@ -5,7 +5,7 @@ import { basename, dirname, join } from 'node:path'
 import type { AddBackupOptions, BackupKeep, BackupSet } from '../../lib/api/backups.js'
 import { Target } from '../../lib/backup/target.js'
 import { becomeWriter } from '../../lib/backup/writer.js'
-import type { Drive } from '../../lib/drive.js'
+import { Drive } from '../../lib/drive.js'
 import {
   backedUpDrive,
   DAY_MS,
@@ -176,4 +176,23 @@ test('the small packs of many runs are combined', async (t) => {
   }
   t.ok(target.objects('packs').length <= 5, 'instead of 14')
   t.is(await restoredTree(t, key, { address: target.address }), await describe(drive))
+})
+
+test('a drive that was restored with an earlier key keeps the sets that it cannot open', async (t) => {
+  const world = await backedUpDrive(t, KEEP_ONE)
+  const { drive, key, clock, target } = world
+  const { address } = target
+  await runAfter(world, 0)
+  await drive.removeDevice(drive.keys.driveName)
+  const newKey = await drive.key('full')
+  const [{ id }] = await runAfter(world, 0)
+  const expected = await describe(drive)
+
+  const { copy } = await restored(t, key, { address })
+  await copy.close()
+  const stale = await Drive.open(copy.dir, { clock })
+  t.teardown(() => stale.close(), { force: true })
+  await stale.addBackup('usb', { address, takeOver: true, ...KEEP_ONE })
+  await runAfter({ ...world, drive: stale }, 0, 2, 2, 2)
+  t.is(await restoredTree(t, newKey, { address, setId: id }), expected)
 })
