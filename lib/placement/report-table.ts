@@ -14,4 +14,8 @@ export class ReportTable {
   put(device: Buffer, bytes: Buffer): void {
     this.#db.sql.prepare('INSERT OR REPLACE INTO report VALUES (?,?)').run(device, bytes)
   }
+
+  remove(device: Buffer): void {
+    this.#db.sql.prepare('DELETE FROM report WHERE device = ?').run(device)
+  }
 }

@@ -52,7 +52,9 @@ export interface ReportsHost {
 
 export class Reports {
   readonly #p: ReportsHost
-  readonly #known = new Map<string, { report: Report; bytes: Buffer }>()
+  readonly #known = new Map<string, { report: Report; bytes: Buffer; from?: string }>()
+  /** The devices that have another history of the log, in hex. */
+  readonly #diverged = new Set<string>()
   #state = ''
   #logs = ''
   #madeAtMs = -Infinity
@@ -122,12 +124,28 @@ export class Reports {
     // Its certificate may be on its way; what was ours comes back after this device was put back.
     if (!this.#p.isMember(report.device) || isOwn) return true
     const key = report.device.toString('hex')
+    if (this.#diverged.has(key) || this.#diverged.has(from)) return true
     if ((this.#known.get(key)?.report.clockMs ?? -1) >= report.clockMs) return true
     const isDeparture = report.stage !== undefined || this.stageOf(key) !== 'staying'
-    this.#keep(key, report, Buffer.from(bytes))
+    this.#keep(key, report, Buffer.from(bytes), from)
     if (isDeparture) void this.#acknowledge(Buffer.from(bytes))
     else this.received.emit(bytes, from)
     return true
+  }
+
+  /**
+   * Drops the reports that a diverged device has made or passed on, and takes no more of them. A report names log entries
+   * by their numbers, which stand for other changes on that side.
+   */
+  disregard(device: string): void {
+    this.#diverged.add(device)
+    for (const [key, { report, from }] of this.#known) {
+      if ((key !== device && from !== device) || report.stage === 'left') continue
+      this.#known.delete(key)
+      this.#unwritten.delete(key)
+      this.#p.table.remove(report.device)
+      this.#p.touched()
+    }
   }
 
   /** Stores a report durably, then sends it to all peers, including the device that signed it. */
@@ -142,8 +160,8 @@ export class Reports {
     this.received.emit(bytes, '')
   }
 
-  #keep(key: string, report: Report, bytes: Buffer): void {
-    this.#known.set(key, { report, bytes })
+  #keep(key: string, report: Report, bytes: Buffer, from?: string): void {
+    this.#known.set(key, { report, bytes, from })
     this.#unwritten.add(key)
   }
 

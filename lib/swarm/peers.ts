@@ -541,6 +541,8 @@ export class Peers {
     const connected = this.#peers.get(peer)
     if (!connected) return
     inbox.abandon?.(connected.giver)
+    // A storage device gives way by itself.
+    if (this.#drive.follower && connected.hello.kind !== 'storage') this.#drive.reports?.disregard(peer)
     // Calls cannot be applied again: a device that gave way would lose changes that programs were told are done.
     if (this.#drive.follower) return this.#drive.follower.parted(connected.certificate?.name ?? connected.hello.name)
     // Of the histories of a removed device, the one that its remover had stays.

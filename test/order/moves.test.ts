@@ -95,17 +95,27 @@ test('devices that went on differently after a restore both keep what they have'
   await b.unmount()
   const restore = await cluster.backUp()
   await makes(a, 'of anna')
+  writeFileSync(a.path('of anna/file'), 'only here')
   await a.unmount()
   await restore()
   await b.mount()
   await makes(b, 'of bert')
+  // This log is the longer one, so its reports seem to cover the other.
+  for (let n = 0; n < 10; n++) await makes(b, `of bert/${n}`)
   await a.mount('--peer', await b.address())
   await Promise.all([says(a, 'have diverged'), says(b, 'have diverged')])
   t.is((await b.status()).verdict?.code, 'diverged')
+  const isOnlyHere = async () => (await a.status()).onlyHere?.files === 1
+  await until('the file is known to be only on anna', isOnlyHere)
   await a.ok('quorum', 'move', '--force')
   await makes(a, 'after')
   await says(b, 'being moved')
-  t.is((await b.dfs(['quorum', 'move', '--force'])).code, 2, 'the other device cannot take the cluster back')
+  const { code, stderr } = await b.dfs(['quorum', 'move', '--force'])
+  t.is(code, 2, 'the other device cannot take the cluster back')
+  t.ok(stderr.includes('another name'), stderr)
+  await b.ok('quorum', 'move', `etcd://${cluster.endpoints}/another`, '--force')
+  await makes(b, 'of bert/after')
+  t.ok(await isOnlyHere())
   t.alike(
     [readdirSync(a.dir).sort(), readdirSync(b.dir).sort()],
     [

@@ -49,7 +49,8 @@ export async function moveOrder(p: MoveParts): Promise<Era | undefined> {
   if (await isAhead(to, found))
     throw fail(
       'USAGE',
-      'another device has already moved the drive to that cluster, with changes that this device does not have; connect the two devices, and this one will follow',
+      'another device has already moved the drive to that cluster, with changes that this device does not have; connect the two devices, and this one will follow. ' +
+        'If dfs status then says that they have diverged, and you want to keep the state of this one, run dfs quorum move --force with an address that ends in another name',
     )
   if (!source && !p.isForced)
     throw fail(
