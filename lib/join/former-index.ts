@@ -100,6 +100,11 @@ export class FormerIndex {
 
   readonly isOverlooked = (op: number): boolean => this.#overlooked.has(Math.floor(op / INO_HIGH)) && !this.isThere(op)
 
+  /** The ids of the logs in which an inode number may stand for another inode in the new index. */
+  get forkedLogs(): Buffer[] {
+    return [...this.splits.keys(), ...this.#unproven.keys()].map((inc) => this.log.incarnationId(inc))
+  }
+
   get hasUnprovenLogs(): boolean {
     return this.#unproven.size > 0
   }

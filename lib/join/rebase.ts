@@ -26,6 +26,7 @@ import type { Database } from '../store/index/database.js'
 import { COMPANIONS, withSuffix } from '../tree/companions.js'
 import { closingOp, foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
 import { closedBy, closedByFolders } from '../tree/permissions.js'
+import { closingOpsFor } from '../tree/close-version.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { SNAPSHOT_XATTR, SystemFolder } from '../tree/system-folder.js'
@@ -170,6 +171,7 @@ class Rebase {
     }, differing)
     this.#keepSnapshotTimes()
     this.#history.keep()
+    this.#m.db.setMeta('forked_logs', Buffer.concat(this.#old.forkedLogs))
     this.#m.journal.commit()
     return this.#ops
   }
@@ -323,6 +325,7 @@ class Rebase {
       if (ino !== undefined && inode.isDir) copies.set(inode.ino, ino)
       else if (ino !== undefined && !this.#places.lookup(parent, name)) this.#submit({ type: 'link', ino, parent, name, time: this.#m.clock.now() })
     }
+    for (const op of theirs ? closingOpsFor(tree, tree.get(top)!, theirs, clock.now()) : []) this.#submit(op)
     this.#submit(versionNoteOp(top, clock))
   }
 

@@ -22,6 +22,8 @@ import { announce, inodeAt, move, must, removeFolder, type Place, type Side } fr
 /** On a holder: the last known path of its directory, which is empty for the root. */
 const PATH_XATTR = Buffer.from('dfs.path')
 const GLOBAL_ID = /^[0-9a-f]{48}$/
+const GLOBAL_ID_BYTES = 24
+const LOG_ID_BYTES = 16
 /** An incomplete copy of a folder that is still in the shared drive. */
 const STAGING = 'staging-'
 /** A holder that never has a directory. */
@@ -204,6 +206,25 @@ export class Anchors {
   }
 
   /**
+   * After a resync, an id from a forked log may belong to an unrelated directory. If that has another path, the holder
+   * gets an id that nothing has, so that `reattach` goes by its path. Call it before the holders are used.
+   */
+  async releaseFrom(isForked: (log: Buffer) => boolean): Promise<void> {
+    const { tree } = this.#local
+    for await (const { ino, path } of this.#withPaths()) {
+      const holder = this.#holders.get(ino)!
+      if (!GLOBAL_ID.test(holder.name.toString())) continue
+      if (!isForked(Buffer.from(holder.name.toString(), 'hex').subarray(0, LOG_ID_BYTES))) continue
+      if (this.dirOf(ino) && tree.getXattr(tree.get(ino)!, PATH_XATTR)?.equals(path)) continue
+      const name = Buffer.from(randomBytes(GLOBAL_ID_BYTES).toString('hex'))
+      await move(this.#local, { dir: ROOT_INO, name: holder.name }, { dir: ROOT_INO, name })
+      Object.assign(holder, { name, named: 0 })
+    }
+    this.#index()
+    await this.#local.posix.sync()
+  }
+
+  /**
    * Puts orphans back where a new directory has the path of their parent, as after a checkout, a restore or a resync.
    * An orphan stays one if its name is taken.
    */
@@ -277,8 +298,8 @@ export class Anchors {
   #numberOf(name: Buffer): number {
     if (!GLOBAL_ID.test(name.toString())) return 0
     const id = Buffer.from(name.toString(), 'hex')
-    const incarnation = this.#shared.log.find(id.subarray(0, 16))
-    return incarnation < 0 ? 0 : incarnation * INO_HIGH + id.readUIntLE(16, 6)
+    const incarnation = this.#shared.log.find(id.subarray(0, LOG_ID_BYTES))
+    return incarnation < 0 ? 0 : incarnation * INO_HIGH + id.readUIntLE(LOG_ID_BYTES, 6)
   }
 
   async *#withPaths(): AsyncGenerator<{ ino: number; path: Buffer }> {

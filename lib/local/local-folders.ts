@@ -46,7 +46,7 @@ export type LocalFoldersHost = SharedSide &
     readonly device: Device
     readonly timers: Timers
     readonly space: Pick<Space, 'takeMeta'>
-    readonly journal: Pick<Journal, 'stopped'>
+    readonly journal: Pick<Journal, 'stopped' | 'touched'>
     readonly replica: Pick<Replica, 'localLog'>
     readonly inbox: Pick<Inbox, 'applied'>
     readonly paths: Pick<PathApi, 'stat'>
@@ -274,6 +274,7 @@ export class LocalFolders<D extends LocalDrive> {
     try {
       local = await openLocalStore(this.#opener, dir, device)
       const anchors = new Anchors(shared, local)
+      await this.#afterResync(anchors)
       this.#follow(anchors)
       local.journal.failed.on((cause) => this.failed.emit(cause))
       warnings.clear(UNAVAILABLE)
@@ -284,6 +285,16 @@ export class LocalFolders<D extends LocalDrive> {
       if (!isNew) warnings.set(UNAVAILABLE, failure.message)
       throw failure
     }
+  }
+
+  /** Until a resync has reapplied this device's changes, any log may turn out to be forked. */
+  async #afterResync(anchors: Anchors): Promise<void> {
+    const { db, journal } = this.#host
+    const [isReapplying, forked] = [db.getMeta('anew') === 1, db.getMeta('forked_logs') ?? Buffer.alloc(0)]
+    if (!isReapplying && forked.length === 0) return
+    await anchors.releaseFrom((log) => isReapplying || forked.includes(log))
+    db.setMeta('forked_logs', Buffer.alloc(0))
+    journal.touched('derived')
   }
 
   /** Keeps the anchors up to date with the shared tree. */

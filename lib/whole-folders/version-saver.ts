@@ -17,6 +17,8 @@ import type { CausalEngine } from '../order/causal/engine.js'
 import type { Arrived } from '../order/engine.js'
 import type { MergeGate } from '../replica/merge-gate.js'
 import type { Replica } from '../replica/replica.js'
+import type { ChangeSet } from '../tree/changes.js'
+import { closingOpsFor } from '../tree/close-version.js'
 import { conflictName, isConflictName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import { treeSealer } from '../tree/sealer.js'
@@ -70,11 +72,9 @@ export class VersionSaver implements MergeGate {
   }
 
   check(): ((entry: Arrived) => boolean) | undefined {
-    const { keys, replica, tasks, tree } = this.#host
+    const { replica, tasks, tree } = this.#host
     this.#due.clear()
-    // While the log is held, no op can be written until the arriving entries have been applied.
-    const mayWrite = keys.canWrite && replica.engine.ownLog && !replica.localLog.isHeld && !replica.isEnded
-    if (!mayWrite || !replica.settings.keepsFoldersWhole || tasks.isSuspended(TASK)) return undefined
+    if (!this.#mayWork) return undefined
     const folders = new WholeFolders(tree)
     const arriving = new ArrivingChanges(tree, folders)
     const contexts = new Map<number, Vector>()
@@ -103,10 +103,42 @@ export class VersionSaver implements MergeGate {
     })
   }
 
+  /** Call it when ops of other devices have been applied. Whatever they have made private becomes so in this device's versions. */
+  received({ inodes }: ChangeSet): void {
+    const { tree, tasks, replica, clock, posix } = this.#host
+    if (!this.#mayWork) return
+    tasks.run(TASK, () => {
+      const versions = this.#ownVersions()
+      if (versions.length === 0) return
+      const changed = [...inodes].flatMap(([ino, was]) => {
+        const now = tree.get(ino)
+        if (!was || !now?.nlink) return []
+        if (now.mode === was.mode && now.gid === was.gid) return []
+        return now.isDir ? now : (tree.get(now.parent) ?? [])
+      })
+      for (const { copy, original } of versions) {
+        const isMoved = inodes.has(original.ino) && original.parent !== copy.parent
+        if (!isMoved && !changed.some((dir) => tree.isWithin(dir, original))) continue
+        for (const op of closingOpsFor(tree, copy, original, clock.now())) {
+          replica.engine.ownLog!.submitNow(op)
+          posix.watchers.tell(null, (watcher) => watcher.inodeChanged(op.ino, -1, 0))
+        }
+      }
+    })
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true
     this.#retry.close()
     if (!this.#host.replica.localLog.isHeld) await this.#saving
+  }
+
+  get #mayWork(): boolean {
+    const { keys, replica, tasks } = this.#host
+    // While the log is held, no op can be written until the arriving entries have been applied.
+    const mayWrite =
+      keys.canWrite && replica.engine.ownLog !== undefined && !replica.localLog.isHeld && !replica.isEnded
+    return mayWrite && replica.settings.keepsFoldersWhole && !tasks.isSuspended(TASK)
   }
 
   /** The folders that both the entry and unseen changes of this device concern, and that have no copy with those. */
@@ -151,11 +183,19 @@ export class VersionSaver implements MergeGate {
 
   /** The ops that have completed this device's unresolved copies of a folder. */
   #savingOps(folder: Inode): number[] {
+    const { rows } = this.#host.tree
+    return this.#ownVersions()
+      .filter(({ original }) => original.ino === folder.ino)
+      .map(({ copy }) => Math.abs(rows.findName(copy.parent, copy.ino)!.op))
+  }
+
+  /** This device's unresolved copies. */
+  #ownVersions(): { copy: Inode; original: Inode }[] {
     const { tree, replica, versions } = this.#host
     return versions.folders.flatMap((copy) => {
       const isOwn = this.#isOwn(Math.floor(copy.ino / INO_HIGH)) && isConflictName(folderName(tree, copy))
       const original = isOwn && folderWithId(tree, replica.log, versionNoteOf(tree, copy)?.mixed ?? '')
-      return original && original.ino === folder.ino ? Math.abs(tree.rows.findName(copy.parent, copy.ino)!.op) : []
+      return original ? { copy, original } : []
     })
   }
 

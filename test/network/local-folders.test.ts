@@ -1,5 +1,5 @@
 /** Local folders on a drive with several devices. */
-import { existsSync, readdirSync, readFileSync, statfsSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, readFileSync, statfsSync, writeFileSync } from 'node:fs'
 import test from 'brittle'
 import type { LocalPatterns } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
@@ -10,6 +10,7 @@ import { IS_LONG } from '../helpers/long.js'
 import { need } from '../helpers/programs.js'
 import { releasedDfs } from '../helpers/released.js'
 import { shell } from '../helpers/run.js'
+import { scratchDir } from '../helpers/scratch.js'
 import { writeFiles } from '../helpers/snapshots.js'
 import { until } from '../helpers/until.js'
 
@@ -125,6 +126,34 @@ test('local folders follow directories that are merged, or recreated by a resync
   await household.comeBack(laptop, { resyncs: true })
   await until('both are attached', async () => (await localPaths(laptop.drive)).join() === '/p/d,/renamed/d')
   t.is(await readLocal(laptop.drive, '/renamed/d', 'file'), 'made while away')
+})
+
+test('a restored store keeps its local folders out of directories that have the same numbers', async (t) => {
+  const household = new Household(t)
+  const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
+  await writeFiles(laptop.drive, { '/shared/d/file': 'older' })
+  await laptop.drive.makeLocal('/shared/d')
+  await household.leave(laptop)
+  const copy = scratchDir(t)
+  cpSync(laptop.dir, copy, { recursive: true })
+  await household.comeBack(laptop)
+  for (let n = 0; n < 10; n++) await laptop.drive.mkdir(`/public-${n}`)
+  await household.leave(laptop)
+  await household.leave(desk)
+
+  cpSync(copy, laptop.dir, { recursive: true })
+  await laptop.start()
+  laptop.drive.replica.localLog.caughtUp()
+  for (const name of ['a', 'b', 'c']) {
+    await writeFiles(laptop.drive, { [`/${name}/d/file`]: name })
+    await laptop.drive.makeLocal(`/${name}/d`)
+  }
+  await laptop.stop()
+  await household.comeBack(desk)
+  await household.comeBack(laptop, { resyncs: true })
+  const expected = '/a/d,/b/d,/c/d,/shared/d'
+  await until('all are in place', async () => (await localPaths(laptop.drive)).join() === expected)
+  for (const name of ['a', 'b', 'c']) t.is(await readLocal(laptop.drive, `/${name}/d`, 'file'), name)
 })
 
 test('a released dfs is named, and its folder appears beside the local one', { skip: !IS_LONG }, async (t) => {

@@ -134,6 +134,31 @@ test('through a storage device, a version survives a choice that was made withou
   t.alike(await driveFiles(a.drive, '/db'), version('a'))
 })
 
+for (const resyncs of [false, true]) {
+  test(`a version is as private as another device has made the folder, after a ${resyncs ? 'resync' : 'merge'}`, async (t) => {
+    const home = new Household(t)
+    const [a, b] = [await home.add('desk'), await home.add('laptop')]
+    await prepare(a.drive)
+    const id = await home.leave(b)
+    if (resyncs) await home.setAside(a, id)
+    await work('a')(a.drive)
+    await a.drive.fs.chmod('/db', 0o750)
+    await a.drive.fs.chmod('/db/LOCK', 0o600)
+    await a.drive.gc()
+    await a.stop()
+    await b.start()
+    await work('b')(b.drive)
+    await b.stop()
+    await a.start()
+    await home.comeBack(b, { resyncs })
+    await hasVersions([a.drive, b.drive])
+    await a.drive.resolveConflict('/db', 'theirs')
+    t.alike(await driveFiles(a.drive, '/db'), version('b'))
+    const modes = ['', 'LOCK', 'log'].map(async (name) => (await a.drive.stat(`/db/${name}`)).mode & 0o777)
+    t.alike(await Promise.all(modes), [0o750, 0o600, 0o644])
+  })
+}
+
 test('a resync puts the returning version beside the folder', async (t) => {
   const home = new Household(t)
   const [a, b] = [await home.add('desk'), await home.add('laptop')]
