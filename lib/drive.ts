@@ -279,7 +279,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   async moveSegments(onProgress?: OnProgress): Promise<void> {
     // Data that programs have written may still be in memory. If a full disk refuses it, the move makes room.
-    await this.files.flushAll().catch(() => {})
+    await this.posix.flushAll().catch(() => {})
     return this.tiering.move(onProgress)
   }
 
@@ -299,7 +299,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   checkKey(text: string): Promise<KeyCheck> { return checkKey(text, keyIdentifier(this), this) }
 
   async soleFiles(): Promise<NamedFiles> {
-    await this.files.flushAll()
+    await this.posix.flushAll()
     await this.journal.entered()
     return this.repair.filesOf((await this.soles.find()).nums)
   }

@@ -56,7 +56,7 @@ export class FolderCopy {
   /** Records the current state of the folder at `place`. Throws EBUSY if a file in it is open for writing. */
   static async survey(from: Side, place: Place, job: Job): Promise<FolderCopy> {
     const copy = new FolderCopy(from, job)
-    await from.files.flushAll()
+    await from.posix.flushAll()
     await copy.#survey(place)
     return copy
   }

@@ -475,6 +475,9 @@ export class Posix {
   /** The whole drive, for the fsync of a folder. */
   syncFolder(wish?: AckOptions): Promise<void> { return this.#syncs.folder(wish) }
 
+  /** As Files.flushAll, for a command: throws EIO if the quorum does not respond. */
+  flushAll(): Promise<void> { return this.#syncs.flushed() }
+
   /** All ops so far, without the content that files have beyond them. */
   syncNames(): Promise<void> { return this.#syncs.names() }
 

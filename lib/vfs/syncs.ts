@@ -105,6 +105,11 @@ export class Syncs {
     return this.#inTime(this.#durable())
   }
 
+  /** Brings all writes so far into the tree, without making them durable. */
+  flushed(): Promise<void> {
+    return this.#inTime(this.#p.files.flushAll())
+  }
+
   /** Syncs the whole drive. */
   drive(wish?: AckOptions): Promise<void> {
     return this.#inTime(this.#drive(wish))

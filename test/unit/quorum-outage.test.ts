@@ -2,6 +2,7 @@
 import test from 'brittle'
 import { join } from 'node:path'
 import type { QuorumEngine } from '../../lib/order/quorum/engine.js'
+import { longTest } from '../helpers/long-test.js'
 import { driveFiles, localFiles, moveIn, plant } from '../helpers/moving.js'
 import { joinFrom, orderedDrives, TestQuorum } from '../helpers/quorum.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
@@ -32,4 +33,18 @@ test('without a majority, a move keeps its sources, and no file is truncated', a
   sequencer.isCut = false
   t.alike(await moveIn(drive, [source]), [])
   t.alike([localFiles(source), await driveFiles(drive)], [{}, files])
+})
+
+longTest('without a majority, commands do not wait forever for a write that is under way', async (t) => {
+  const quorum = new TestQuorum()
+  const [drive] = await orderedDrives(t, 1, quorum)
+  await drive.mkdir('/folder')
+  const file = await drive.open('/file', 'w')
+  quorum.mood = { ...quorum.mood, lost: 1 }
+  await file.write(0, Buffer.from('unsent'))
+  const codes = [codeOf(() => drive.makeLocal('/folder')), codeOf(() => drive.soleFiles())]
+  t.alike(await Promise.all(codes), ['EIO', 'EIO'])
+  quorum.mood = { ...quorum.mood, lost: 0 }
+  await file.close()
+  t.is(await drive.fs.readFile('/file', 'utf8'), 'unsent')
 })
