@@ -85,6 +85,7 @@ await step('root and an ordinary user mount a drive, and their devices sync', as
   const created = await system.must('root', 'dfs mount --port 4977 ~/drive')
   t.ok(created.includes('keep a copy'), created)
   await system.must('root', 'head -c 20M /dev/urandom > /srv/first; cp /srv/first drive/; dfs key > /srv/key')
+  await system.must('root', `chown ${USER} /srv/key`)
 
   const { stderr } = await system.run(USER, 'dfs mount /mnt/dfs')
   t.ok(stderr.includes('~/drive'), stderr)
