@@ -9,7 +9,7 @@ import { headerIn } from '../log/entry.js'
 import type { Log } from '../log/log.js'
 import { groupOf } from './placement.js'
 import type { Plan } from './plan.js'
-import { isWhole, NO_PLAN, type Report } from './report.js'
+import { isTold, NO_PLAN, type Report } from './report.js'
 
 /** Log entries read at a time. */
 const SLICE_BYTES = knob('held-groups.SLICE_BYTES', 1 << 20, 256)
@@ -20,6 +20,19 @@ export function groupCountOf(plan: Plan | null): number {
 
 export function groupIn(plan: Plan | null, id: Buffer): number {
   return plan?.groupOf(id) ?? groupOf(id)
+}
+
+/** A bitmap of the groups that a report lists as complete, and that mean the same in `plan`. */
+export function wholeGroups(report: Report, plan: Plan | null): Uint8Array {
+  const count = groupCountOf(plan)
+  const known = isTold(report, count - 1, plan ?? { digest: NO_PLAN }) ? count : PLACEMENT_GROUPS
+  const bitmap = new Uint8Array(count / 8)
+  bitmap.set(report.whole.subarray(0, known / 8))
+  return bitmap
+}
+
+export function hasGroup(bitmap: Uint8Array, group: number): boolean {
+  return (bitmap[group >> 3] & (1 << (group & 7))) !== 0
 }
 
 export class HeldGroups {
@@ -33,9 +46,10 @@ export class HeldGroups {
   constructor(report: Report, plan: Plan | null) {
     this.report = report
     this.plan = plan
-    this.groups = new Uint8Array(groupCountOf(plan))
-    const by = plan ?? { digest: NO_PLAN }
-    for (let group = 0; group < this.groups.length; group++) if (isWhole(report, group, by)) this.groups[group] = 1
+    const whole = wholeGroups(report, plan)
+    const groups = new Uint8Array(whole.length * 8)
+    for (let group = 0; group < groups.length; group++) groups[group] = (whole[group >> 3] >> (group & 7)) & 1
+    this.groups = groups
   }
 
   /** Processes the entries that have arrived since the last call. */

@@ -57,6 +57,10 @@ export const NOTHING_LOST: Lost = { files: 0, paths: [], byGroup: new Map() }
 
 const hexOf = (device: FleetDevice): string => device.key.toString('hex')
 
+function addTo(copies: Uint16Array, held: Uint8Array): void {
+  for (let group = 0; group < copies.length; group++) copies[group] += held[group]
+}
+
 export class KnownCopies {
   readonly #host: KnownCopiesHost
   readonly #placement: PlacementParts
@@ -108,7 +112,9 @@ export class KnownCopies {
   async least(isAllHere = false): Promise<number> {
     const copies = await this.#copiesByGroup(this.staying())
     const own = this.#ownGroups(copies.length, isAllHere)
-    return copies.reduce((least, n, group) => Math.min(least, n + own[group]), Infinity)
+    let least = copies[0] + own[0]
+    for (let group = 1; group < copies.length && least > 0; group++) least = Math.min(least, copies[group] + own[group])
+    return least
   }
 
   get isThisKeeper(): boolean {
@@ -253,7 +259,7 @@ export class KnownCopies {
       if (held?.report !== report || held.plan !== plan) held = new HeldGroups(report, plan)
       this.#held.set(hexOf(device), held)
       await held.update(this.#host.replica.log)
-      for (let group = 0; group < copies.length; group++) copies[group] += held.groups[group]
+      addTo(copies, held.groups)
     }
     return copies
   }

@@ -9,17 +9,16 @@
 import type { DriveStatus, OnlyHere } from '../api.js'
 import { slicer, turn, type Timers } from '../clock.js'
 import { knob } from '../knobs.js'
-import { PLACEMENT_GROUPS } from '../limits.js'
 import { headerIn } from '../log/entry.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { extentsOf } from '../tree/walk.js'
 import { Bits } from '../util/bits.js'
 import { Survey } from '../util/survey.js'
+import { groupCountOf, groupIn, hasGroup, wholeGroups } from './held-groups.js'
 import type { KnownCopies } from './known-copies.js'
 import type { OwnShare } from './own-share.js'
-import { groupOf } from './placement.js'
-import { isWhole, NO_PLAN, type Report } from './report.js'
+import type { Report } from './report.js'
 import type { Reports } from './reports.js'
 import type { Device } from '../keys/device.js'
 import type { Replica } from '../replica/replica.js'
@@ -60,7 +59,8 @@ export interface Sole {
 
 /** A holder of every chunk in some groups that was named up to the positions in `logs` (by incarnation, as latin1). */
 interface Cover {
-  has(group: number): boolean
+  /** A bitmap of these groups. */
+  groups: Uint8Array
   logs: ReadonlyMap<string, number>
   /** The holder's id in hex. It also has the chunks that its own entries have named since. */
   device?: string
@@ -108,11 +108,10 @@ export class SoleCopies {
   async find(): Promise<Sole> {
     const covers = this.#covers()
     const nums = new Bits()
-    const by = this.#by(covers)
-    const isCovered = by.every((i) => i >= 0)
-    const since = this.#since(covers, new Set(by))
+    const { covered, used, isCovered } = this.#combine(covers)
+    const since = this.#since(used)
     const out: Sole = { nums, bytes: 0, since: isCovered ? since : undefined }
-    if (!isCovered) await this.#scan(out, by)
+    if (!isCovered) await this.#scan(out, covered)
     if (covers.length > 0) await this.#named(out, covers, since)
     // A device that has the old chunks of a repack has the same bytes.
     const [{ repacks }, pause] = [this.#p.replica.tree.rows, slicer()]
@@ -201,13 +200,12 @@ export class SoleCopies {
     const here = new Set(this.#others())
     if (!memo.reports.every(([peer, clockMs]) => here.has(peer) && (reports.of(peer)?.clockMs ?? 0) === clockMs))
       return undefined
-    return { has: () => true, logs: new Map(memo.logs) }
+    return { groups: this.#emptyBitmap().fill(0xff), logs: new Map(memo.logs) }
   }
 
   /** The most up-to-date cover comes first. `all` includes covers without a complete group. */
   #covers(all = false): Cover[] {
     const { ownShare, reports } = this.#p
-    const plan = ownShare.plan ?? { digest: NO_PLAN }
     const covers: { cover: Cover; lag: number }[] = []
     const add = (cover: Cover) => {
       const lag = this.#lag(cover.logs)
@@ -218,7 +216,7 @@ export class SoleCopies {
     for (const peer of this.#others()) {
       const report: Report | undefined = reports.of(peer)
       if (report && (all || report.whole.some((bits) => bits !== 0)))
-        add({ has: (group) => isWhole(report, group, plan), logs: report.logs, device: peer })
+        add({ groups: wholeGroups(report, ownShare.plan), logs: report.logs, device: peer })
     }
     return covers.sort((a, b) => a.lag - b.lag).map((c) => c.cover)
   }
@@ -236,34 +234,45 @@ export class SoleCopies {
     return lag
   }
 
-  /** For each group, the index of the first cover that has all of it, or -1. */
-  #by(covers: readonly Cover[]): Int16Array {
-    const by = new Int16Array(this.#p.ownShare.plan?.groupCount ?? PLACEMENT_GROUPS).fill(-1)
-    for (let group = 0; group < by.length; group++) by[group] = covers.findIndex((cover) => cover.has(group))
-    return by
+  #emptyBitmap(): Uint8Array {
+    return new Uint8Array(groupCountOf(this.#p.ownShare.plan) / 8)
+  }
+
+  /** The groups that any cover has, and the covers that add a group to those before them. */
+  #combine(covers: readonly Cover[]): { covered: Uint8Array; used: Cover[]; isCovered: boolean } {
+    const covered = this.#emptyBitmap()
+    const used = covers.filter(({ groups }) => {
+      let added = 0
+      for (let i = 0; i < covered.length; i++) {
+        added |= groups[i] & ~covered[i]
+        covered[i] |= groups[i]
+      }
+      return added !== 0
+    })
+    return { covered, used, isCovered: Buffer.compare(covered, this.#emptyBitmap().fill(0xff)) === 0 }
   }
 
   /** The position in each log that all the `used` covers had reached. */
-  #since(covers: readonly Cover[], used: ReadonlySet<number>): Map<number, number> {
+  #since(used: readonly Cover[]): Map<number, number> {
     const { log } = this.#p.replica
     const since = new Map<number, number>()
     for (const [inc, seq] of log.heads()) {
       const id = log.incarnationId(inc).toString('latin1')
       let known = seq
-      for (const i of used) if (i >= 0) known = Math.min(known, covers[i].logs.get(id) ?? 0)
+      for (const { logs } of used) known = Math.min(known, logs.get(id) ?? 0)
       since.set(inc, known)
     }
     return since
   }
 
   /** Adds all chunks of the groups that no cover has completely. */
-  async #scan(out: Sole, by: Int16Array): Promise<void> {
+  async #scan(out: Sole, covered: Uint8Array): Promise<void> {
     const { chunks } = this.#p
     for (let from = 0; ;) {
       const rows = chunks.scan(from, SLICE_ROWS.value)
       for (const { num, id, len, seg, isNeeded } of rows) {
         from = num
-        if (isNeeded && seg !== ELSEWHERE && by[this.#groupOf(id)] < 0 && out.nums.add(num)) out.bytes += len
+        if (isNeeded && seg !== ELSEWHERE && !hasGroup(covered, this.#groupOf(id)) && out.nums.add(num)) out.bytes += len
       }
       if (rows.length < SLICE_ROWS.value) return
       await turn()
@@ -284,7 +293,7 @@ export class SoleCopies {
       for await (const { seq, signed } of this.#entries(inc, known)) {
         for (const id of headerIn(signed).chunks) {
           const group = this.#groupOf(id)
-          if (covers.some((cover, i) => reached[i] >= seq && cover.has(group))) continue
+          if (covers.some((cover, i) => reached[i] >= seq && hasGroup(cover.groups, group))) continue
           const num = chunks.findById(id)
           const row = num > 0 ? chunks.get(num) : undefined
           if (row && row.seg !== ELSEWHERE && chunks.identity(num)!.isNeeded && out.nums.add(num)) out.bytes += row.len
@@ -307,7 +316,7 @@ export class SoleCopies {
   }
 
   #groupOf(id: Buffer): number {
-    return this.#p.ownShare.plan?.groupOf(id) ?? groupOf(id)
+    return groupIn(this.#p.ownShare.plan, id)
   }
 
   /** The files that contain these chunks. Chunks that belong to no named file are removed from `sole`. */
