@@ -194,6 +194,15 @@ export class Files {
   /** As `write`, behind all that the file has when the bytes are taken. None of it is parted from the rest by what others append. */
   append(inode: Inode, data: Uint8Array): void | Promise<void> { return this.#write(inode, undefined, data) }
 
+  /** Appends and flushes `lines`. If the op contains nothing else, it gets the origin `again`. */
+  async appendAgain(file: OpenFile, lines: Uint8Array, again: number | undefined): Promise<void> {
+    if (file.isFresh) this.#flusher.start([file])
+    const waiting = this.append(file.inode, lines)
+    if (waiting) await waiting
+    else if (file.dirty.freshBytes === lines.length) for (const flush of this.#flusher.start([file])) flush.again = again
+    await this.flush(file)
+  }
+
   /** `at` undefined: the end. */
   #write(inode: Inode, at: number | undefined, data: Uint8Array, answer?: () => void): void | Promise<void> {
     if (data.length === 0) return

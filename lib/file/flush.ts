@@ -88,6 +88,7 @@ class Flush implements FileFlush {
   readonly cut: number
   readonly size: number
   appendedAt: number | undefined
+  again: number | undefined
   readonly journaledTo: number
   isSubmitted = false
   /** Its content is in the tree by another way; what it makes is not used. */
@@ -418,6 +419,7 @@ export class FlushEngine implements Flusher {
     const { inode } = flush.file
     const end = (inode.pending ?? inode).size
     op.appends = true
+    if (flush.again) op.again = flush.again
     // A quorum orders all appends as one file system would.
     if (!engine.rules.mergesContent || this.#lines.areIn(flush, end)) return op
     // While the log is held, the end is not known yet (replica/local-log.ts).

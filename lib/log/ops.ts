@@ -124,12 +124,20 @@ export interface ContentOp extends Pick<SeenContent, 'beside'>, Based {
   unnamed?: boolean
   /** `size` bytes go to the end that the file has at the op's place in the order, where the pieces begin at 0. Nothing is cut. */
   appends?: boolean
-  /** Identifies the append that this one reapplies (origin.ts). */
+  /** Identifies the append that this one reapplies (origin.ts), or the lines that it moves (`movedOrigin`). */
   again?: number
   /** Not in the log. It has what was written to the file up to this record of the redo file (journaled-writes.ts). */
   covers?: number
   /** Not in the log, except through the basis. A program appended these bytes, but they are not lines of text. */
   isRaw?: boolean
+}
+
+/**
+ * The origin of an append that moves lines to another file, given the origin of the first of them. The two differ,
+ * because a device may have the lines and lack the move.
+ */
+export function movedOrigin(origin: number): number {
+  return MAX_ORIGIN - origin
 }
 
 /** The same of an op that appends, to a file of `end` bytes, as one that writes there. */

@@ -278,7 +278,10 @@ export class Merge {
     if (op.basis && !op.unnamed) {
       const log = op.appends && this.#logs.successorOf(inode, op.basis, view)
       // Both get the lines: a program may still have the file open.
-      if (log && admitContents(this.#state, log, inode)) return this.#state.write(op, id, chunkNumber) || this.#append(log, { ...write, isSuperseded: false })
+      if (log && admitContents(this.#state, log, inode)) {
+        const rest = this.#logs.withoutTaken(log, op, view)
+        return this.#state.write(op, id, chunkNumber) || (rest ? this.#append(log, { ...write, op: rest, isSuperseded: false }) : '')
+      }
       this.#saves.edited(inode, op, id, view)
     }
     if (inode.nlink === 0 && !op.unnamed) {

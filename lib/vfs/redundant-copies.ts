@@ -10,6 +10,7 @@ import { slicer, type Clock } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
+import { movedOrigin } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { isUnchanged, markContent } from '../tree/content-mark.js'
@@ -181,14 +182,21 @@ export class RedundantCopies {
     const open = files.open(file, true)
     try {
       const end = file.size
-      await files.append(file, lines)
+      await files.appendAgain(open, lines, this.#originOfMove(log, from))
       posix.watchers.tell(null, (w) => w.inodeChanged(file.ino, end, 0))
       posix.watchers.events.written(file.ino)
-      await files.flush(open)
     } finally {
       files.release(open, true)
     }
     return file.nlink > 0
+  }
+
+  /** A third device may have started the log too. A merge then takes the lines from `log`, and must not add them again. */
+  #originOfMove(log: Inode, from: number): number | undefined {
+    const { tree, applier } = this.#host.replica
+    const first = tree.rows.appended.of(log.ino).find(({ off }) => off === from)
+    const origin = first && applier.order.to.originOf(first.op)
+    return origin && movedOrigin(origin)
   }
 
   /** Whether this device has appended the bytes after `from`, and `file` lacks them. Another device would move its own too. */

@@ -134,6 +134,44 @@ test('an open log gets no line twice if a third device had started it earlier', 
   t.is(await get(bert, '/log'), 'cleo 1\nbert 1\nanna 1\nbert 2\n')
 })
 
+for (const when of ['before they are moved', 'between them', 'after they are moved']) {
+  test(`the lines of a joined log appear once if a third device starts the log ${when}`, async (t) => {
+    const group = await Group.of(t, ['anna', 'bert', 'cleo'])
+    const [anna, bert, cleo] = group.drives
+    await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('merge-3')))
+    await group.apart()
+    const log = await bert.open('/log', 'a')
+    const append = async (line: string) => {
+      await log.write(0, Buffer.from(`${line}\n`))
+      await group.endEntry(bert)
+    }
+    const cleoStartsIf = async (moment: string) => {
+      if (when !== moment) return
+      await cleo.fs.appendFile('/log', 'cleo 1\n')
+      await group.endEntry(cleo)
+    }
+    await append('bert 1')
+    await anna.fs.appendFile('/log', 'anna 1\n')
+    await group.endEntry(anna)
+    for (const drive of [anna, bert]) await group.connect(drive)
+    await until('two logs are joined', async () => (await get(bert, '/log')).includes('anna'))
+    await append('bert 2')
+    await cleoStartsIf('between them')
+    await append('bert 3')
+    await cleoStartsIf('before they are moved')
+    await log.close()
+    await until('the lines are moved', async () => Object.keys(await filesIn(bert, '/')).length === 1)
+    await group.endEntry(bert)
+    await cleoStartsIf('after they are moved')
+    await group.connect(cleo)
+    await group.settled()
+    for (const drive of group.drives) {
+      const lines = Object.values(await filesIn(drive, '/')).flatMap((text) => text.trim().split('\n'))
+      t.alike(lines.sort(), ['anna 1', 'bert 1', 'bert 2', 'bert 3', 'cleo 1'])
+    }
+  })
+}
+
 test('an open log is not mistaken for the shorter log that was joined with it', async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives

@@ -89,7 +89,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     host.applier.order.bind({
       recordOf: (op) => this.#recordOf(op),
       openOp: (id) => this.#batchOps[id - host.incarnation * INO_HIGH - this.#batchFirst],
-      originOf: (op) => originOf(this.#tailOps.opOf(op), op, host.incarnationId(Math.floor(op / INO_HIGH))),
+      originOf: (op) => originOf(this.#tailOps.opOf(op) ?? host.applier.order.to.openOp(op), op, host.incarnationId(Math.floor(op / INO_HIGH))),
       compare: (a, b) => this.timeline.compareOps(a, b),
       isReordered: makePlaces !== undefined,
       unsettled: this.#tailOps,

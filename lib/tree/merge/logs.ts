@@ -6,6 +6,7 @@
  */
 import type { Time } from '../../clock.js'
 import type { Basis } from '../../log/basis.js'
+import { movedOrigin, type ContentOp } from '../../log/ops.js'
 import { sizeOf, split } from './contents.js'
 import { isCopyNumber } from './numbers.js'
 import { admitContents } from './privacy.js'
@@ -63,6 +64,37 @@ export class MergeLogs {
       at = this.#state.get(conflict.of)
     }
     return at?.isFile && at.nlink > 0 && this.#state.rootOf(at) === 0 ? at : undefined
+  }
+
+  /**
+   * If `op` moves lines out of a joined log, `successor` may have taken the first of them from that log already.
+   * Returns an op that appends the rest, or undefined if nothing is left.
+   */
+  withoutTaken(successor: MergeInode, op: ContentOp, view: View): ContentOp | undefined {
+    const taken = op.again && op.rules ? this.#takenBytes(successor, movedOrigin(op.again), view) : 0
+    if (taken === 0) return op
+    if (taken >= op.size) return undefined
+    const pieces = op.pieces.flatMap(({ off, len, chunk, coff }) => {
+      const cut = Math.max(0, taken - off)
+      return cut < len ? { off: off + cut - taken, len: len - cut, chunk, coff: coff + cut } : []
+    })
+    return { ...op, size: op.size - taken, pieces }
+  }
+
+  /** The length of the consecutive appends to another log that `successor` has, starting at the one with `origin`. */
+  #takenBytes(successor: MergeInode, origin: number, view: View): number {
+    const state = this.#state
+    const taken = new Set(state.runs(successor).map(({ op }) => op))
+    const first = [...taken].find((op) => state.originOf(op) === origin)
+    const append = first === undefined ? undefined : state.opOf(first)
+    const log = append?.type === 'content' ? state.get(append.ino) : undefined
+    let bytes = 0
+    for (const { op, len } of log ? state.runs(log) : []) {
+      if ((bytes === 0 && op !== first) || !view.sees(op)) continue
+      if (!taken.has(op)) break
+      bytes += len
+    }
+    return bytes
   }
 
   #displacedBy(inode: MergeInode): MergeInode[] {
