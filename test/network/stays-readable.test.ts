@@ -231,6 +231,20 @@ test('half a transaction is never shown as the former version of a database', as
   t.ok(shown === 'EIO' || old.get('/half')!.equals(shown as Buffer))
 })
 
+test('a database is not shown without the transactions of its write-ahead log', async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  await share(writer, reader, new Map([['/db', randomBytes(BYTES)]]))
+  await share(writer, reader, new Map([['/db-wal', randomBytes(BYTES)]]))
+  writer.serves = 'none'
+  await written(writer, '/db')
+  await reader.hears(writer)
+  await makeFinal(reader)
+  t.is(standIns(reader), 1)
+  await writer.drive.rm('/db-wal')
+  await reader.hears(writer)
+  t.is(standIns(reader), 0)
+})
+
 test('half a transaction is not shown after a restart either', async (t) => {
   const [writer, reader] = await pair(t, 'everything')
   await share(
