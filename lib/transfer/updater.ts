@@ -176,8 +176,7 @@ export class Updater {
       if (replaces) await eachPair([...equal, ...due], (pair) => this.#keepPrivate(pair))
       await eachPair([...equal], async (pair) => {
         const isRefreshed = replaces && (await this.#refreshAttributes(pair))
-        if (remover && !isRefreshed && !pair.isContents)
-          await this.copier.closeLike(pair.source, pair.stats, pair.to, pair.there!)
+        if (remover && !isRefreshed) await this.copier.closeLike(pair.source, pair.stats, pair.to, pair.there!)
       })
       if (due.length > 0 || unit) await new BatchCopy(destination, unit).run(due, links)
       if (movesInto) await protectCopies(movesInto, destination, [...equal])

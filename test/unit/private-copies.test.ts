@@ -36,6 +36,16 @@ test('a move keeps the stricter permissions of a file or folder that the drive h
   }
 })
 
+test('a move of the contents of a private folder closes a target that has other files', async (t) => {
+  const [drive, dir] = [await newDrive(t), scratchDir(t)]
+  await drive.chmod('/', 0o755)
+  await drive.fs.writeFile('/other', '1')
+  plant(dir, { diary: '2' })
+  chmodSync(dir, 0o700)
+  t.alike(await moveIn(drive, [`${dir}/`]), [])
+  t.alike(await modesIn(drive, '/'), ['700'])
+})
+
 test('no copy or update opens a destination that exists', async (t) => {
   const [drive, dir] = [await newDrive(t), scratchDir(t)]
   await drive.chmod('/', 0o755)
