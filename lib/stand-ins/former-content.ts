@@ -33,6 +33,7 @@ import { StandInTable, type FormerContentHost } from './stand-in-table.js'
 import { StandInWrites } from './stand-in-writes.js'
 import { EMPTIED_MS, SOON_MS, TrackedFile } from './tracked-file.js'
 import { unsettledChanges } from './unsettled-changes.js'
+import { WiderAccess } from './wider-access.js'
 
 /** Intervals between checks for arrived content and connected devices, while any file is tracked. */
 const PACE = { busyMs: 500, idleMs: 5000, restMs: 1000 }
@@ -136,7 +137,6 @@ export class FormerContent {
   #follow(changes: ChangeSet): void {
     const {
       cache,
-      timers,
       replica: { applier, tree },
     } = this.#p
     if (cache.roomBytes === 0) return
@@ -157,7 +157,7 @@ export class FormerContent {
       // Do not track a file whose former content is still arriving. Checking its last byte is enough to tell.
       else if (this.#isHere(ino, old.size - 1)) this.#track(ino, { kind: 'prefix', ...former }, file.version)
     }
-    const successors = this.#names.find(changes, timers.nowMs())
+    const successors = this.#withoutExposed(changes)
     this.#replaced(successors)
     // A file that was empty before it took over the path is complete, and not the start of a save.
     for (const ino of successors.keys()) {
@@ -175,6 +175,21 @@ export class FormerContent {
       const version = source.kind === 'version' ? source.version : tree.get(source.ino)?.version
       if (!version || since === 0 || applier.order.to.compare(version, since) > 0) this.#table.end(main)
     }
+  }
+
+  /** Stops tracking the files that more people can read now. Returns the replaced files whose successors are as private. */
+  #withoutExposed(changes: ChangeSet): Map<number, number> {
+    const { tree } = this.#p.replica
+    const { tracked } = this.#table
+    const access = new WiderAccess(tree, changes, (ino) => tracked.has(ino))
+    if (access.hasOpenedFolders) this.#names.forget()
+    for (const ino of access.hasOpenedFolders ? [...tracked.keys()] : changes.inodes.keys()) {
+      if (tracked.has(ino) && access.isOpened(ino)) this.#table.end(ino)
+    }
+    const successors = this.#names.find(changes, this.#p.timers.nowMs())
+    for (const [ino, from] of successors)
+      if (access.isWiderThan(tree.get(ino)!, tree.get(from)!)) successors.delete(ino)
+    return successors
   }
 
   /** `edited` is the file's state before the change, unless the file has only grown. */

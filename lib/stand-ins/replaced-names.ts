@@ -60,6 +60,13 @@ export class ReplacedNames {
     return this.#filesOf(candidates, nowMs)
   }
 
+  /** Forgets the files and directories of earlier changes. */
+  forget(): void {
+    this.#untilMs = 0
+    this.#vacated.clear()
+    this.#formerDirs.clear()
+  }
+
   /** Descends into the directories among `candidates`, and returns the pairs of files. */
   #filesOf(candidates: [now: number, before: number][], nowMs: number): Map<number, number> {
     const tree = this.#tree

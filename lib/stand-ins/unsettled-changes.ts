@@ -16,6 +16,7 @@ export function unsettledChanges({ engine, tree }: Replica, known: ReadonlyMap<n
       if (im.t === 'dentry') {
         if (!known.has(tree.rows.dentry(im.parent, im.key))) changes.dentry(im.parent, im.key, im.old)
       } else if (im.t === 'extent') changes.extents(im.ino, im.off, im.off + (im.old?.len ?? 1))
+      else if (im.t === 'xattr') changes.xattr(im.ino, im.key)
       else if (im.t === 'inode' && !known.has(im.ino)) {
         changes.inode(im.ino, im.row && inodeOf(im.ino, im.row))
       }
@@ -26,6 +27,6 @@ export function unsettledChanges({ engine, tree }: Replica, known: ReadonlyMap<n
 
 /** Rebuilds the inode fields that watchers can see from a row in an undo record (rowOf in tree/inode-cache.ts). */
 function inodeOf(ino: number, row: number[]): Inode {
-  const [, mode, nlink, uid, gid, , size, , version, , , mtime, mtimeNs, ctime, ctimeNs] = row
-  return Object.assign(new Inode(ino), { mode, nlink, uid, gid, size, version, mtime, mtimeNs, ctime, ctimeNs })
+  const [, mode, nlink, uid, gid, , size, parent, version, , , mtime, mtimeNs, ctime, ctimeNs] = row
+  return Object.assign(new Inode(ino), { mode, nlink, uid, gid, size, parent, version, mtime, mtimeNs, ctime, ctimeNs })
 }

@@ -7,7 +7,7 @@ import type { Inode } from './inode.js'
 import type { Named } from './undo-record.js'
 
 /** What a watcher can see of an inode. */
-interface Seen { mode: number; nlink: number; uid: number; gid: number; size: number; mtime: number; mtimeNs: number; ctime: number; ctimeNs: number; version: number }
+interface Seen { mode: number; nlink: number; uid: number; gid: number; size: number; mtime: number; mtimeNs: number; ctime: number; ctimeNs: number; version: number; parent: number }
 
 export class ChangeSet {
   /** As they were when first touched; null: there was none. */
@@ -15,6 +15,8 @@ export class ChangeSet {
   readonly dentries = new Map<number, Map<string, Named | null>>()
   /** Where extents of a file were touched. */
   readonly ranges = new Map<number, { from: number; to: number }>()
+  /** The keys, in latin1, of the extended attributes that were touched. */
+  readonly xattrs = new Map<number, Set<string>>()
   /** The first name of each new inode: its key in latin1, and the sealed name. */
   readonly firstNames = new Map<number, { parent: number; key: string; name: Buffer }>()
 
@@ -34,6 +36,10 @@ export class ChangeSet {
     if (this.inodes.get(ino) === null && !this.firstNames.has(ino)) this.firstNames.set(ino, { parent, key: key.toString('latin1'), name })
   }
 
+  xattr(ino: number, key: Buffer): void {
+    this.xattrs.set(ino, (this.xattrs.get(ino) ?? new Set<string>()).add(key.toString('latin1')))
+  }
+
   hasDentry(parent: number, key: Buffer): boolean {
     return this.dentries.get(parent)?.has(key.toString('latin1')) ?? false
   }
@@ -49,7 +55,7 @@ export class ChangeSet {
 }
 
 export function seen(i: Inode): Seen {
-  return { mode: i.mode, nlink: i.nlink, uid: i.uid, gid: i.gid, size: i.size, mtime: i.mtime, mtimeNs: i.mtimeNs, ctime: i.ctime, ctimeNs: i.ctimeNs, version: i.version }
+  return { mode: i.mode, nlink: i.nlink, uid: i.uid, gid: i.gid, size: i.size, mtime: i.mtime, mtimeNs: i.mtimeNs, ctime: i.ctime, ctimeNs: i.ctimeNs, version: i.version, parent: i.parent }
 }
 
 export function isSame(a: Seen, b: Seen): boolean {

@@ -522,6 +522,7 @@ export class Rows {
 
   setXattr(ino: number, key: Buffer, to: { name: Buffer; value: Buffer } | null): void {
     this.recorder?.xattr(ino, key, this.xattr(ino, key) ?? null)
+    this.changes?.xattr(ino, key)
     if (ino === ROOT_INO) this.rootXattrChanged.emit()
     if (to) this.#putXattr.run(ino, key, to.name, to.value)
     else this.#delXattr.run(ino, key)

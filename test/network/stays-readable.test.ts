@@ -1,6 +1,7 @@
 /** A file that was fully on this device stays readable after another device changes it, whatever the cache settings. */
 import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
+import { ACL_ACCESS } from '../../lib/tree/acl.js'
 import { LinkedDrive } from '../helpers/linked-drive.js'
 import { codeOf } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
@@ -384,6 +385,37 @@ test('an empty file that is renamed over another is not taken for an interrupted
     () => (reader.drive.replica.roster.setAside(writer.drive.device.publicKey), true),
   )
   await reader.has('/emptied', Buffer.alloc(0))
+})
+
+test('a former version is not shown once more people can read its file', async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const { drive } = writer
+  const opened = ['/chmod', '/replaced', '/private/moved', '/private/linked', '/opened/file', '/acl']
+  const old = new Map([...opened, '/private/renamed', '/public'].map((path) => [path, randomBytes(BYTES)]))
+  await share(writer, reader, old)
+  for (const path of ['/chmod', '/replaced']) await drive.chmod(path, 0o600)
+  for (const path of ['/private', '/opened']) await drive.chmod(path, 0o700)
+  // u::rw, u:5:-, g::r, m::r, o::r
+  const acl = Uint16Array.of(2, 0, 1, 6, 0, 0, 2, 0, 5, 0, 4, 4, 0, 0, 16, 4, 0, 0, 32, 4, 0, 0)
+  await drive.setXattr('/acl', ACL_ACCESS, Buffer.from(acl.buffer))
+  await reader.hears(writer)
+  await makeFinal(reader)
+  writer.serves = 'none'
+  for (const path of [...old.keys(), '/new']) if (path !== '/replaced') await written(writer, path)
+  await drive.chmod('/chmod', 0o644)
+  await drive.rename('/new', '/replaced')
+  await drive.rename('/private/moved', '/moved')
+  await drive.link('/private/linked', '/linked')
+  await drive.chmod('/opened', 0o755)
+  await drive.posix.setXattr((await drive.stat('/acl')).ino, ACL_ACCESS, null, 0, false)
+  await drive.rename('/private/renamed', '/private/still')
+  await drive.rename('/public', '/private/public')
+  await reader.hears(writer)
+  await reader.disconnect()
+  await reader.has('/private/still', old.get('/private/renamed'))
+  await reader.has('/private/public', old.get('/public'))
+  for (const path of ['/chmod', '/replaced', '/moved', '/linked', '/opened/file', '/acl'])
+    t.is(await codeOf(() => reader.read(path)), 'EIO', path)
 })
 
 test('a former version has the permissions that its file has now, also once it is edited', async (t) => {
