@@ -12,8 +12,8 @@ import { LOCAL_FOLDER } from './repository.js'
 export type Locks = 'connected' | 'local' | 'default'
 
 const SYNC_ATTEMPT_MS = 5000
-/** With small knobs, the box fetches one chunk at a time, and it learns of dead ones only once they are final. */
-export const SETTLE_MS = 300_000
+/** Waiting ends after such a period, other than the first, in which the box has made no progress. */
+export const SETTLE_MS = 150_000
 /** Reads of content that is out of reach fail soon, so that the programs go on. */
 const MOUNT_ARGS = ['-o', 'timeout=2']
 
@@ -36,7 +36,12 @@ export class Household {
   readonly links = new Links(['desktop', 'laptop', 'box'])
   /** Empty until `create` has run. */
   readonly all: Member[] = []
+  readonly #note: (text: string) => void
   #isClosed = false
+
+  constructor(note: (text: string) => void) {
+    this.#note = note
+  }
 
   get desktop(): Member {
     return this.all[0]
@@ -122,6 +127,20 @@ export class Household {
   /** Waits until every device has all changes and both mounts have the same listing. No program may be running. */
   async settle(): Promise<void> {
     await this.connected()
+    // With small knobs, the box fetches one chunk at a time, and asks about dead ones in the same way.
+    for (let lacked = Infinity; ;) {
+      try {
+        return await this.#waitForSync()
+      } catch (error) {
+        const { owed } = (await this.box.status()).chunks
+        if (owed >= lacked) throw error
+        lacked = owed
+        this.#note(`the devices have not synced yet, and the box lacks ${lacked} chunks`)
+      }
+    }
+  }
+
+  async #waitForSync(): Promise<void> {
     await until(
       'both mounts list the same, and all devices have synced',
       async () => {

@@ -21,7 +21,7 @@ import { Troubles, type Trouble } from './troubles.js'
 import { Profile } from './profile.js'
 
 /** A seed with no progress for this long has hung. This exceeds every timeout that has its own error message. */
-const STALL_MS = SETTLE_MS + 30_000
+const STALL_MS = 2 * SETTLE_MS + 30_000
 const DIAGNOSIS_MS = 10_000
 const LOG_LINES = 12
 
@@ -56,7 +56,7 @@ export async function runSeed(options: SeedOptions): Promise<SeedResult> {
   need('sqlite3', 'git', 'vim', 'rsync', 'ip')
   const folder = mkdtempSync(join(realpathSync(tmpdir()), `dfs-apps-${options.seed}-`))
   const journal = new Journal(join(folder, 'journal'), options.onLine)
-  const household = new Household()
+  const household = new Household((text) => journal.note(text))
   const checked = new Map<string, number>()
   const ending = new AbortController()
   try {
