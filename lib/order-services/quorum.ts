@@ -306,7 +306,7 @@ export class Quorum {
     this.#p.warnings.set(
       DIVERGED,
       `${name} and this device have diverged because the quorum was rebuilt or restored from a backup, or a removed device has interfered. ` +
-        'Both keep their data. Choose one device and run `dfs quorum move --force` on it, copy the files that you need from the other device, then join the other device to the drive again',
+        'Both keep their data. Choose one device, and run `dfs quorum move --force` on it if it is read-only. Copy the files that you need from the other device, then join that device to the drive again with a new store',
     )
   }
 

@@ -272,7 +272,8 @@ export class SoleCopies {
       const rows = chunks.scan(from, SLICE_ROWS.value)
       for (const { num, id, len, seg, isNeeded } of rows) {
         from = num
-        if (isNeeded && seg !== ELSEWHERE && !hasGroup(covered, this.#groupOf(id)) && out.nums.add(num)) out.bytes += len
+        if (isNeeded && seg !== ELSEWHERE && !hasGroup(covered, this.#groupOf(id)) && out.nums.add(num))
+          out.bytes += len
       }
       if (rows.length < SLICE_ROWS.value) return
       await turn()
