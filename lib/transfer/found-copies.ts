@@ -3,6 +3,7 @@
  * only a version that it has not seen survives the merge.
  */
 import type { DriveApi } from '../api.js'
+import { JOURNALS } from '../tree/companions.js'
 import { BatchCopy, eachPair, type Destination } from './batch-copy.js'
 import { inCalls } from './comparer.js'
 import { isSkipped, type Pair, type Skip } from './pairs.js'
@@ -11,6 +12,11 @@ import { renewFiles, type RenewsFiles } from './renew.js'
 const UNCONFIRMED: Skip = {
   reason: 'error',
   text: 'the drive has this file, but another device may have changed it; repeat the move when all devices are connected and in sync',
+}
+
+const UNPAIRED: Skip = {
+  reason: 'error',
+  text: 'another device may have a database of the same name; repeat the move when all devices are connected and in sync',
 }
 
 /** Gives up the pairs that it cannot protect. The caller has to sync the drive. */
@@ -37,6 +43,20 @@ export async function protectCopies(
     if (!(await (isCurrent ??= hasAllChanges(drive)))) pair.skip = UNCONFIRMED
   })
   await recreate(destination, ofType('symlink'))
+}
+
+/**
+ * Gives up the journals that would go into an existing folder while another device may create a database of the same
+ * name there. A merge could then put the journal beside that database. A new folder is never merged with another.
+ */
+export async function protectJournals(drive: DriveApi, pairs: readonly Pair[]): Promise<void> {
+  const journals = pairs.filter((pair) => {
+    const { unit, there, parent, stats, to } = pair
+    if (!unit?.isDatabase || there || (parent && !parent.there) || stats.size === 0 || isSkipped(pair)) return false
+    return JOURNALS.some((suffix) => to.toString().endsWith(suffix))
+  })
+  if (journals.length === 0 || (await hasAllChanges(drive))) return
+  for (const journal of journals) journal.skip = UNPAIRED
 }
 
 /** A symlink cannot be written, so an equal one takes its place. */

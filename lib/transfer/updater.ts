@@ -9,7 +9,7 @@ import { BatchCopy, eachPair, type Destination } from './batch-copy.js'
 import type { Comparer } from './comparer.js'
 import { Copier, destinations, linkKey, type CopyOptions, type CopyReport } from './copy.js'
 import { digestFiles } from './digest.js'
-import { protectCopies } from './found-copies.js'
+import { protectCopies, protectJournals } from './found-copies.js'
 import { HostFiles } from './host.js'
 import { groupByDatabase, reviewNamed } from './named-sources.js'
 import { skipOpenCopies } from './open-files.js'
@@ -163,6 +163,7 @@ export class Updater {
   async #batch(pairs: readonly Pair[], unit?: Unit): Promise<void> {
     const { to, sync, copy, remover, movesInto, dryRun } = this.#options
     if (copy.signal.aborted) throw fail('EINTR', 'interrupted')
+    if (movesInto) await protectJournals(movesInto, pairs)
     remover?.skipUnfit(pairs)
     const { equal, compared } = await this.#findEqual(pairs.filter(({ there }) => there))
     for (const pair of pairs) if (pair.there && !equal.has(pair)) pair.skip ??= await this.#whyKept(pair)

@@ -116,6 +116,18 @@ test('two devices that move in while apart get one tree, and no journal beside a
   t.is((await drive.fs.readdir('/')).length, 3, 'only the folder of the database has a conflict copy')
 })
 
+test('a database and its journal move into an existing folder only while all devices are connected', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  const [anna] = group.drives
+  const source = plant(scratchDir(t), { ...DATABASE, 'app/other': 'other' })
+  await group.apart()
+  t.is((await moveIn(anna, [`${source}/app/`])).length, 2)
+  t.alike([localFiles(source), await driveFiles(anna, '/')], [DATABASE, { other: 'other' }])
+  await group.together()
+  await until('the database moves', async () => (await moveIn(anna, [`${source}/app/`])).length === 0)
+  t.alike(await driveFiles(anna, '/'), { db: DATABASE['app/db'], 'db-wal': 'rows', other: 'other' })
+})
+
 test('new folders keep their modes and times, and inherit no ACL', async (t) => {
   const [drive, source] = [await newDrive(t), plant(scratchDir(t), { 'd/e/f': 'f' })]
   const entries = ['01000700ffffffff', '02000700d2040000', '04000000ffffffff', '10000700ffffffff', '20000000ffffffff']
