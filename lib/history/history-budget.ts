@@ -74,6 +74,8 @@ export class HistoryBudget {
   readonly #grown: Alarm
   /** The bytes of spare chunks at the previous check. Chunks that have become spare since belonged to files. */
   #spareBefore: number
+  /** The limit of the cache at the previous check, or 0 if that is not known. */
+  #limitBefore: number
   #cutting: Promise<void> = Promise.resolve()
   #cuts = 0
   #sparedMs = -Infinity
@@ -88,6 +90,7 @@ export class HistoryBudget {
     this.#ticker = new Alarm(host.timers).every(LOOK_MS, () => this.look())
     this.#grown = new Alarm(host.timers)
     this.#spareBefore = host.chunks.spare.totals.bytes
+    this.#limitBefore = host.cache.limitBytes ?? 0
     host.chunks.spare.changed.on(() => {
       if (!this.#grown.isSet) this.#grown.after(GROWN_MS, () => this.look())
     })
@@ -221,8 +224,12 @@ export class HistoryBudget {
     const limits = [Math.max(diskBytes * DISK_SHARE, (this.#peak.bytes + rowBytes) / LEFT_SHARE)]
     if (cache.limitBytes !== null) {
       const allowance = cache.limitBytes * CACHE_SHARE
-      limits.push(rowBytes + Math.max(allowance, spare - (storedBytes - cache.limitBytes - allowance)))
+      // Pins and unsent data can exceed the limit, which must not cost a deletion. A lower limit cuts once, as previewed.
+      const isLowered = cache.limitBytes < this.#limitBefore
+      const roomBytes = isLowered ? cache.limitBytes : Math.max(cache.limitBytes, this.#peak.bytes)
+      limits.push(rowBytes + Math.max(allowance, spare - (storedBytes - roomBytes - allowance)))
     }
+    this.#limitBefore = cache.limitBytes ?? Infinity
     return Math.min(...limits)
   }
 

@@ -199,6 +199,27 @@ test('deleting everything can be undone, for a week even if less than a tenth of
   t.ok(await w.isBack('/5', times[5], files[5]), 'the oldest goes first')
 })
 
+test('a deletion can be undone in a cache that is over its limit, until the limit is lowered', async (t) => {
+  const w = await setUp(t)
+  const lookAround = async () => {
+    w.drive.historyBudget.look()
+    await w.drive.historyBudget.idle()
+  }
+  await w.drive.setCache(17 * MIB)
+  const thesis = randomBytes(4 * MIB)
+  await write(w.drive, '/pinned', randomBytes(20 * MIB))
+  await write(w.drive, '/thesis', thesis)
+  const before = await w.moment()
+  await lookAround()
+  await w.drive.rm('/thesis')
+  await w.moment()
+  await lookAround()
+  t.ok(await w.isBack('/thesis', before, thesis))
+  await w.drive.setCache(16 * MIB)
+  await lookAround()
+  t.is(await codeOf(() => w.drive.openThen('/thesis', before)), 'ENOENT')
+})
+
 test('a preview counts the history that a retention or a cache limit would drop', async (t) => {
   const w = await setUp(t)
   const lossOf = async (value: string) => {
