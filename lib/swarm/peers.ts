@@ -347,7 +347,7 @@ export class Peers {
   #mayGive(peer: Peer): void {
     const { certificate, hello, link } = this.#peers.get(peer)!
     const side = hello.view && this.#drive.kept?.side
-    if (certificate?.role === 'full' && !hello.standing?.hasRejected && !side?.leavesBehind(link.peer, hello.view!)) this.#keeper?.up(peer, 'full', side?.lags(hello.view!) ? hello.view!.ended : undefined)
+    if (certificate?.role === 'full' && !hello.standing?.hasRejected && !side?.leavesBehind(link.peer, hello.view!)) this.#keeper?.up(peer, 'full', side?.lags(hello.view!) ? side.abandonedFor(link.peer, hello.view!) : undefined)
     else if (hello.kind === 'storage') this.#keeper?.up(peer, 'storage', certificate && side?.lags(hello.view!) ? [] : undefined)
     this.#anew.up(peer)
     this.#garbageCollector.up(peer)

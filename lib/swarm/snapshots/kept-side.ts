@@ -65,6 +65,17 @@ export class KeptSide {
     return !this.#ends(theirs, ours.first, ours) || isOfMore(theirs, ours) !== true
   }
 
+  /**
+   * The logs that a snapshot of a full device may lack. If it and the maker of this snapshot have set each other aside,
+   * it may not know of the logs that the other side has begun since.
+   */
+  abandonedFor(device: Buffer, theirs: DeviceView): Buffer[] {
+    const [ours, log] = [this.view, this.#log]
+    if (!ours || !this.#ends(ours, device, theirs)) return [...theirs.ended]
+    const isSetAside = (inc: number): boolean => this.#ends(theirs, log.deviceOf(inc), ours)
+    return [...theirs.ended, ...[...log.heads().keys()].filter(isSetAside).map((inc) => log.incarnationId(inc))]
+  }
+
   /** Whether one view has ended a log of the device that goes on in the other. */
   #ends(view: DeviceView, device: Buffer, other: DeviceView): boolean {
     const isOfDevice = (inc: number): boolean => inc >= 0 && this.#log.deviceOf(inc).equals(device)
