@@ -18,6 +18,7 @@
  */
 import { slicer, timeSlice } from '../clock.js'
 import { Alarm } from '../util/alarm.js'
+import type { Bits } from '../util/bits.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { authorOf, S_IFMT, S_IFREG, type Inode } from '../tree/inode.js'
@@ -124,6 +125,12 @@ export class FormerContent {
     const content = this.contentFor(file)
     if (content === file && t.handles !== 'none') t.handles = 'reading'
     return content
+  }
+
+  /** The files whose stand-ins contain any of these chunks. */
+  *filesKeptBy(nums: Pick<Bits, 'has'>): Generator<number> {
+    const { rows } = this.#p.replica.tree
+    for (const [standIn, file] of this.#table.fileOf) if (rows.allExtents(standIn).some((e) => nums.has(e.chunk))) yield file
   }
 
   // --- changes by other devices ---------------------------------------------

@@ -1,6 +1,7 @@
 /** A file that was fully on this device stays readable after another device changes it, whatever the cache settings. */
 import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
+import { Withdrawal } from '../../lib/service/discard/withdrawal.js'
 import { ACL_ACCESS } from '../../lib/tree/acl.js'
 import { LinkedDrive } from '../helpers/linked-drive.js'
 import { codeOf } from '../helpers/scratch.js'
@@ -416,6 +417,27 @@ test('a former version is not shown once more people can read its file', async (
   await reader.has('/private/public', old.get('/public'))
   for (const path of ['/chmod', '/replaced', '/moved', '/linked', '/opened/file', '/acl'])
     t.is(await codeOf(() => reader.read(path)), 'EIO', path)
+})
+
+test('a device is not discarded while its former version is the only readable one', async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const old = randomBytes(BYTES)
+  await share(writer, reader, new Map([['/doc', old]]))
+  writer.serves = 'none'
+  await written(writer, '/doc')
+  await reader.hears(writer)
+  await makeFinal(reader)
+  await writer.disconnect()
+  const { device } = await writer.drive.status()
+  await until('the writer is set aside', () => reader.drive.setDevice(device, { isAside: true, isForced: true }).then(() => true))
+  const heir = await reader.join(t)
+  const options = { isForced: false, signal: new AbortController().signal, onProgress() {} }
+  const discard = () => new Withdrawal(reader.drive, { ...options, stallMs: 60_000 }).run()
+  await t.exception(discard(), /only this device can read .*doc/)
+  await reader.has('/doc', old)
+  await reader.drive.utimes('/doc', 1000, 1000)
+  await discard()
+  await heir.has('/doc', old)
 })
 
 test('a former version has the permissions that its file has now, also once it is edited', async (t) => {

@@ -18,6 +18,7 @@ import type { StoragePeer } from '../../storage-peer/storage-peer.js'
 import { headsHere } from '../../swarm/log-sync/heads.js'
 import { SENT_IDS } from '../../swarm/messages.js'
 import { pauseReason } from '../../traffic/paused-devices.js'
+import { Bits } from '../../util/bits.js'
 import { delay, within } from '../../util/wait.js'
 import { awaitsAcceptance } from '../../placement/acceptance.js'
 
@@ -269,7 +270,7 @@ export class Withdrawal {
       const isDispensable = settings && named.files === 0 && (settings.isRetentionAuto || settings.retentionMs === 0)
       // The traffic of the challenges themselves is no progress.
       const isStalled = timers.nowMs() - this.#progressMs >= stallMs
-      if (isDispensable && (isStalled || timers.nowMs() - this.#progressMs >= UNNAMED_MS)) return
+      if (isDispensable && (isStalled || timers.nowMs() - this.#progressMs >= UNNAMED_MS)) return this.#checkStandIns(unproven)
       if (isStalled) {
         const bytes = formatSize(Math.max(0, unproven.totalBytes - unproven.doneBytes))
         const what = named.files > 0 ? listFiles(named) : `${bytes} of ${settings ? 'previous versions' : 'its data'}`
@@ -277,6 +278,25 @@ export class Withdrawal {
       }
       await this.#pause(Math.min(PASS_MS, stallMs))
     }
+  }
+
+  /** Throws LAST_COPY if a stand-in is the last version of a file that any device can read. */
+  async #checkStandIns(unproven: UnprovenChunks): Promise<void> {
+    const { former, placement, replica, repair, device } = this.#drive!
+    const files = [...former.filesKeptBy(unproven.nums)]
+    if (files.length === 0) return
+    const unreported = await placement.copies.unreportedBy(placement.copies.staying(device.publicKey))
+    const missing = new Bits()
+    for (const ino of files) {
+      for (const { chunk } of replica.tree.rows.allExtents(ino)) if (unreported.has(chunk)) missing.add(chunk)
+    }
+    const named = await repair.filesOf(missing)
+    if (named.files === 0) return
+    throw fail(
+      'LAST_COPY',
+      `only this device can read ${listFiles(named)}, because the latest contents are missing; ` +
+        'mount the drive, run touch on such files to keep their old contents, and try again',
+    )
   }
 
   /** A storage device cannot tell which of its chunks are garbage, so it asks a device that can read the drive. */
