@@ -130,7 +130,8 @@ export class FormerContent {
   /** The files whose stand-ins contain any of these chunks. */
   *filesKeptBy(nums: Pick<Bits, 'has'>): Generator<number> {
     const { rows } = this.#p.replica.tree
-    for (const [standIn, file] of this.#table.fileOf) if (rows.allExtents(standIn).some((e) => nums.has(e.chunk))) yield file
+    for (const [standIn, file] of this.#table.fileOf)
+      if (rows.allExtents(standIn).some((e) => nums.has(e.chunk))) yield file
   }
 
   // --- changes by other devices ---------------------------------------------

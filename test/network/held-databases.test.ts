@@ -2,6 +2,7 @@
 import test from 'brittle'
 import { cp, rm } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { becomeAnother } from '../../lib/keys/another-device.js'
 import { add, checkStores, create, databases, MODES, WHO } from '../helpers/databases.js'
 import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
 import { need } from '../helpers/programs.js'
@@ -114,6 +115,53 @@ for (const isKnown of [false, true]) {
     await checkStores(t, devices)
   })
 }
+
+test('a write-ahead log stays with its database when its store continues as a separate device', async (t) => {
+  need('sqlite3')
+  const devices = await MountedDevices.start(t, ['a', 'b', 'c'])
+  const [a, b, c] = devices.all
+  await b.sql('app.db', create('wal'))
+  await devices.part()
+  const program = b.database('app.db')
+  await program.ask(add('b'))
+  await crashWith(a, 'app.db', 'a')
+  await a.stop()
+  await becomeAnother(`${a.store}/keys`, a.drive.device)
+  await a.start()
+  const isReady = new Promise<void>((resolve) => {
+    a.drive.onResync = resolve
+  })
+  await a.connect([await c.connect([])])
+  await isReady
+  await a.stop()
+  await a.start()
+  await devices.meet()
+  t.is(await program.ask(add('b', 100)), '')
+  await program.end()
+  t.alike((await databases(t, devices, 'app')).sort(), ['a', 'b'])
+})
+
+test('the conflict copy of a write-ahead log is not applied to a later version of the database', async (t) => {
+  need('sqlite3')
+  const devices = await MountedDevices.start(t, ['a', 'b', 'c'])
+  const [a, b] = devices.all
+  await a.sql('app.db', create('wal'))
+  await devices.part()
+  await a.sh('cp app.db other.db')
+  await crashWith(a, 'other.db', 'stale')
+  await a.sh('cp other.db-wal app.db-wal && rm other.db*')
+  await a.drive.sync()
+  await a.drive.journal.entered()
+  await b.sh('echo later > app.db-wal')
+  // Nothing becomes final while c is away.
+  const two = new MountedDevices([a, b])
+  await two.meet()
+  await b.sh('rm app.db-wal')
+  await two.settle()
+  t.is(await a.sql('app.db', add('a', 100)), '')
+  await two.settle()
+  t.is(await b.sql('app.db', `pragma integrity_check; ${WHO}`), 'ok\na')
+})
 
 test('a write-ahead log stays with its database when its device is restored from an older backup', async (t) => {
   need('sqlite3')

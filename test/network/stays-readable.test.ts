@@ -429,7 +429,9 @@ test('a device is not discarded while its former version is the only readable on
   await makeFinal(reader)
   await writer.disconnect()
   const { device } = await writer.drive.status()
-  await until('the writer is set aside', () => reader.drive.setDevice(device, { isAside: true, isForced: true }).then(() => true))
+  await until('the writer is set aside', () =>
+    reader.drive.setDevice(device, { isAside: true, isForced: true }).then(() => true),
+  )
   const heir = await reader.join(t)
   const options = { isForced: false, signal: new AbortController().signal, onProgress() {} }
   const discard = () => new Withdrawal(reader.drive, { ...options, stallMs: 60_000 }).run()

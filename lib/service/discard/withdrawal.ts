@@ -270,7 +270,8 @@ export class Withdrawal {
       const isDispensable = settings && named.files === 0 && (settings.isRetentionAuto || settings.retentionMs === 0)
       // The traffic of the challenges themselves is no progress.
       const isStalled = timers.nowMs() - this.#progressMs >= stallMs
-      if (isDispensable && (isStalled || timers.nowMs() - this.#progressMs >= UNNAMED_MS)) return this.#checkStandIns(unproven)
+      if (isDispensable && (isStalled || timers.nowMs() - this.#progressMs >= UNNAMED_MS))
+        return this.#checkStandIns(unproven)
       if (isStalled) {
         const bytes = formatSize(Math.max(0, unproven.totalBytes - unproven.doneBytes))
         const what = named.files > 0 ? listFiles(named) : `${bytes} of ${settings ? 'previous versions' : 'its data'}`

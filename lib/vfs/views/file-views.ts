@@ -69,6 +69,8 @@ export class FileViews {
   /** Restores the views of databases that the last session has left with a journal. */
   start(): void {
     const { localLog } = this.#host.replica
+    // Under a new key, this device does not recognize its journals. The resync that follows needs the table as it is.
+    if (this.#host.replica.isAnother) return
     const restore = () => {
       for (const ino of this.#guarded.all()) {
         const view = this.#viewOf(this.nodes.nodeOf(ino))

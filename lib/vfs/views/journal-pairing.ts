@@ -35,6 +35,8 @@ export function repaired(view: FileView, tree: ViewTree, { replica }: PairingHos
           .flatMap((ino) => rows.get(ino) ?? [])
           .filter((copy) => copy.parent === home.dir && copy.nlink > 0 && copy.size > 0 && !tree.isFinal(copy.version))
           .filter((copy) => tree.authorOf(copy).equals(tree.authorOf(main)))
+          // A device that knew of the conflict has written the database without that journal.
+          .filter((copy) => !tree.hadSeen(main.version, rows.conflicts.get(copy.ino)!.op))
   let isRepaired = false
   for (const suffix of JOURNALS) {
     const there = members.get(suffix)

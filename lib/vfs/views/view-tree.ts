@@ -92,10 +92,11 @@ export class ViewTree {
 
   /** Whether two ops were made without knowledge of each other. */
   areConcurrent(a: number, b: number): boolean {
-    return !this.#hadSeen(a, b) && !this.#hadSeen(b, a)
+    return !this.hadSeen(a, b) && !this.hadSeen(b, a)
   }
 
-  #hadSeen(op: number, other: number): boolean {
+  /** Whether the device that made `op` knew of `other`. */
+  hadSeen(op: number, other: number): boolean {
     const { timeline } = this.#engine
     const entry = timeline.findOp(op)
     // An op without an entry is final, or in the open batch.
