@@ -13,39 +13,51 @@ function create(world: World, d: SimDevice, name: string) {
   return world.run(world.net.nowMs + 1500)
 }
 
-test('the storage device passes on the changes of the device that resynced', async (t) => {
-  const world = new World(5)
-  t.teardown(() => world.close())
-  const { net } = world
-  const wait = (ms: number) => world.run(net.nowMs + ms)
-  const [ada, bob, sue] = [world.add('ada'), world.add('bob'), new SimKeeper(world, 'sue')]
-  ada.create()
-  world.keepers.push(sue)
-  sue.boot()
-  ada.enroll(sue, 'storage')
-  bob.boot()
-  net.every(700, () => net.connectAll())
-  await wait(30_000)
+async function beginLog(world: World, d: SimDevice) {
+  const { journal } = d.s.replica
+  const { incarnation, rolloverAt } = journal
+  journal.rolloverAt = 1
+  for (let n = 0; n < 100 && journal.incarnation === incarnation; n++) await create(world, d, `old ${n}`)
+  journal.rolloverAt = rolloverAt
+  if (journal.incarnation === incarnation) throw new Error('the device has not begun a new log')
+}
 
-  const [winner, loser] = [ada, bob].sort((a, b) => Buffer.compare(a.publicKey, b.publicKey))
-  net.isDialed = (a, b) => [a, b].includes('sue')
-  net.partition([['ada'], ['bob'], ['sue']])
-  await wait(30_000)
-  winner.s.replica.roster.setAside(loser.publicKey)
-  loser.s.replica.roster.setAside(winner.publicKey)
-  await create(world, winner, 'winner')
-  for (let n = 0; n < 30; n++) await create(world, loser, `loser ${n}`)
-  net.partition([[loser.name, 'sue'], [winner.name]])
-  await wait(30_000)
-  net.partition([[winner.name, 'sue'], [loser.name]])
-  await wait(30_000)
-  net.heal()
-  await wait(60_000)
-  t.ok(winner.lookup(ROOT_INO, 'loser 29') && loser.lookup(ROOT_INO, 'winner'))
-  t.alike(dump(ada), dump(bob))
-  t.is(world.counts['begun anew'], 1)
-  t.is(winner.s.peers.resync, undefined)
-})
+for (const beginsLog of [false, true]) {
+  test(`the storage device passes on the changes of the device that resynced${beginsLog ? ' and had begun a log' : ''}`, async (t) => {
+    const world = new World(5)
+    t.teardown(() => world.close())
+    const { net } = world
+    const wait = (ms: number) => world.run(net.nowMs + ms)
+    const [ada, bob, sue] = [world.add('ada'), world.add('bob'), new SimKeeper(world, 'sue')]
+    ada.create()
+    world.keepers.push(sue)
+    sue.boot()
+    ada.enroll(sue, 'storage')
+    bob.boot()
+    net.every(700, () => net.connectAll())
+    await wait(30_000)
+
+    const [winner, loser] = [ada, bob].sort((a, b) => Buffer.compare(a.publicKey, b.publicKey))
+    net.isDialed = (a, b) => [a, b].includes('sue')
+    net.partition([['ada'], ['bob'], ['sue']])
+    await wait(30_000)
+    winner.s.replica.roster.setAside(loser.publicKey)
+    if (beginsLog) await beginLog(world, loser)
+    loser.s.replica.roster.setAside(winner.publicKey)
+    await create(world, winner, 'winner')
+    for (let n = 0; n < 30; n++) await create(world, loser, `loser ${n}`)
+    net.partition([[loser.name, 'sue'], [winner.name]])
+    await wait(30_000)
+    net.partition([[winner.name, 'sue'], [loser.name]])
+    await wait(30_000)
+    net.heal()
+    await wait(60_000)
+    t.ok(winner.lookup(ROOT_INO, 'loser 29') && loser.lookup(ROOT_INO, 'winner'))
+    t.alike(dump(ada), dump(bob))
+    t.is(world.counts['begun anew'], 1)
+    t.is(winner.s.peers.resync, undefined)
+  })
+}
 
 test('a log that a device began while it was away does not extend its ended one', async (t) => {
   const world = new World(5)
@@ -62,12 +74,7 @@ test('a log that a device began while it was away does not extend its ended one'
 
   net.isDialed = (a, b) => [a, b].includes('sue')
   net.partition([['ada'], ['bob'], ['cyd', 'sue']])
-  const { journal } = cyd.s.replica
-  const { incarnation, rolloverAt } = journal
-  journal.rolloverAt = 1
-  for (let n = 0; n < 100 && journal.incarnation === incarnation; n++) await create(world, cyd, `old ${n}`)
-  journal.rolloverAt = rolloverAt
-  t.not(journal.incarnation, incarnation)
+  await beginLog(world, cyd)
   await create(world, cyd, 'new')
   await wait(30_000)
   // The end stays undecided while bob is out of reach.
