@@ -61,9 +61,22 @@ export class Session {
     if (!call?.survivesReopen) this.#hasState = true
     if (!call) throw fail('EINVAL', `the daemon knows no call '${name.slice(0, 40)}'; it may be older than this command: restart it with \`dfs stop\``)
     await this.#service.permit?.(call, request.args)
-    const result = await dispatch(name, call, request, HANDLERS, this)
+    const result = await this.#dispatch(name, call, request)
     if (call.changesTree) await this.drive.told?.()
     return (call.result ?? plain).pack(result)
+  }
+
+  /** A query whose connection survives a reopening is repeated if the store was closed under it. */
+  async #dispatch(name: string, call: Call, request: Incoming): Promise<unknown> {
+    const { drive } = this
+    try {
+      return await dispatch(name, call, request, HANDLERS, this)
+    } catch (error) {
+      if (!call.survivesReopen || call.access !== 'read-drive') throw error
+      await this.#service.ready?.()
+      if (this.drive === drive) throw error
+      return this.#dispatch(name, call, request)
+    }
   }
 
   /** Whether its client may take what it was told for what the drive is. */
