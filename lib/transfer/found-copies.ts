@@ -55,8 +55,11 @@ export async function protectJournals(drive: DriveApi, pairs: readonly Pair[]): 
     if (!unit?.isDatabase || there || (parent && !parent.there) || stats.size === 0 || isSkipped(pair)) return false
     return JOURNALS.some((suffix) => to.toString().endsWith(suffix))
   })
-  if (journals.length === 0 || (await hasAllChanges(drive))) return
-  for (const journal of journals) journal.skip = UNPAIRED
+  let isCurrent: Promise<boolean> | undefined
+  // A token may not be allowed to list the devices. That keeps these journals, and must not end the move.
+  await eachPair(journals, async (journal) => {
+    if (!(await (isCurrent ??= hasAllChanges(drive)))) journal.skip = UNPAIRED
+  })
 }
 
 /** A symlink cannot be written, so an equal one takes its place. */

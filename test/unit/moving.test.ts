@@ -128,6 +128,13 @@ test('a database and its journal move into an existing folder only while all dev
   t.alike(await driveFiles(anna, '/'), { db: DATABASE['app/db'], 'db-wal': 'rows', other: 'other' })
 })
 
+test('a move that may not list the devices keeps only the database', async (t) => {
+  const [drive, source] = [await newDrive(t), plant(scratchDir(t), { ...DATABASE, 'app/other': 'other' })]
+  drive.devices = () => Promise.reject(fail('EACCES', 'the token is limited to a folder'))
+  await moveIn(drive, [`${source}/app/`])
+  t.alike([localFiles(source), await driveFiles(drive, '/')], [DATABASE, { other: 'other' }])
+})
+
 test('new folders keep their modes and times, and inherit no ACL', async (t) => {
   const [drive, source] = [await newDrive(t), plant(scratchDir(t), { 'd/e/f': 'f' })]
   const entries = ['01000700ffffffff', '02000700d2040000', '04000000ffffffff', '10000700ffffffff', '20000000ffffffff']
