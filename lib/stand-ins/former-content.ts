@@ -28,7 +28,7 @@ import { encodeZ32 } from '../keys/zbase32.js'
 import { headerIn } from '../log/entry.js'
 import { finishedJournals } from './finished-journals.js'
 import { renamedIn, ReplacedNames } from './replaced-names.js'
-import { fixedAt, isJournaled, isTooFragmented, type Source } from './stand-in.js'
+import { fixed, isJournaled, isTooFragmented, type Source } from './stand-in.js'
 import { StandInRoom } from './stand-in-room.js'
 import { StandInTable, type FormerContentHost } from './stand-in-table.js'
 import { StandInWrites } from './stand-in-writes.js'
@@ -154,14 +154,14 @@ export class FormerContent {
       const file = old && (old.mode & S_IFMT) === S_IFREG ? tree.get(ino) : undefined
       if (!old || file?.ino !== ino) continue
       if ((this.#table.tracked.get(ino)?.version ?? old.version) !== old.version) this.#table.end(ino)
-      const former = { ino, size: old.size, mtime: { sec: old.mtime, nsec: old.mtimeNs } }
+      const former = { ino, size: old.size, version: old.version, mtime: { sec: old.mtime, nsec: old.mtimeNs } }
       const hasGrown = file.size >= old.size && (changes.ranges.get(ino)?.from ?? Infinity) >= old.size
       const known = this.#table.tracked.get(ino)
-      if (known) this.#changedAgain(file, known, hasGrown ? undefined : old)
+      if (known) this.#changedAgain(file, known, hasGrown)
       else if (old.size === 0 || file.version === old.version || !changes.ranges.has(ino)) continue
       // Watching such a file would cost a pass over all of its extents for each change.
       else if (isTooFragmented(tree, file, old.size)) continue
-      else if (!hasGrown) this.#track(ino, { kind: 'version', ...former, version: old.version }, file.version)
+      else if (!hasGrown) this.#track(ino, { kind: 'version', ...former }, file.version)
       // Do not track a file whose former content is still arriving. Checking its last byte is enough to tell.
       else if (this.#isHere(ino, old.size - 1)) this.#track(ino, { kind: 'prefix', ...former }, file.version)
     }
@@ -180,7 +180,7 @@ export class FormerContent {
       const source = this.#table.tracked.get(main)?.source
       if (!source) continue
       // After a restart, it is not known which version a stand-in holds.
-      const version = source.kind === 'version' ? source.version : tree.get(source.ino)?.version
+      const version = source.kind === 'inode' ? tree.get(source.ino)?.version : source.version
       if (!version || since === 0 || applier.order.to.compare(version, since) > 0) this.#table.end(main)
     }
   }
@@ -200,19 +200,18 @@ export class FormerContent {
     return successors
   }
 
-  /** `edited` is the file's state before the change, unless the file has only grown. */
-  #changedAgain(file: Inode, t: TrackedFile, edited: { version: number } | undefined): void {
+  #changedAgain(file: Inode, t: TrackedFile, hasOnlyGrown: boolean): void {
     t.changedMs = t.movedMs = this.#p.timers.nowMs()
     this.#table.followAttributes(file, t)
+    // A late append is merged in before the last one, and leaves the version as it is.
+    if (!hasOnlyGrown) t.source = fixed(this.#p.replica, t.source)
     if (t.version === file.version) return
     t.version = file.version
     t.fetch = 'unknown'
     this.#table.changed.add(file.ino)
     // The file's writer is active again, or another device is relaying its changes.
     if (!this.#isFrozen(t)) this.#table.show(file, t, false)
-    if (!edited) return
-    t.isEdited = true
-    t.source = fixedAt(t.source, edited.version)
+    t.isEdited ||= !hasOnlyGrown
   }
 
   /** `files` has, for each file that has taken over a path, the file that was there before. */
@@ -227,7 +226,7 @@ export class FormerContent {
       }
       // That version never became complete, so the one before it is still the last readable one.
       this.#table.untrack(from)
-      return [ino, fixedAt(t.source, before.version), t.standIn]
+      return [ino, fixed(this.#p.replica, t.source), t.standIn]
     })
     for (const [ino, source, standIn] of found) {
       this.#table.end(ino)

@@ -11,7 +11,7 @@ import type { Warnings } from '../util/warnings.js'
 import type { Cache } from '../cache/cache.js'
 import type { PeerStatus } from '../api.js'
 import type { Replica } from '../replica/replica.js'
-import { createStandIn, hasNewContent, namesOf } from './stand-in.js'
+import { createStandIn, hasNewContent, isTemporary, namesOf } from './stand-in.js'
 import type { TrackedFile } from './tracked-file.js'
 import type { Tasks } from '../faults/tasks.js'
 
@@ -82,7 +82,10 @@ export class StandInTable {
 
   /** Creates the stand-in. If the former version is unknown, incomplete or too large, untracks and returns false. */
   keep(inode: Inode, t: TrackedFile): boolean {
-    const standIn = createStandIn(this.#p.replica, inode, t.source)
+    const { replica } = this.#p
+    // A stand-in for the beginning of an upload would make a device with a share fetch all the rest.
+    const isUpload = t.isBeginningOf(replica.tree, inode) && isTemporary(replica.tree, inode)
+    const standIn = isUpload ? undefined : createStandIn(replica, inode, t.source)
     if (!standIn) {
       this.untrack(inode.ino)
       return false

@@ -4,8 +4,10 @@ import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import { cloneUnlinked } from '../tree/clone.js'
 import { JOURNALS, splitSuffix, withSuffix } from '../tree/companions.js'
+import { lastFinalVersion } from '../tree/earlier-version.js'
 import type { Inode } from '../tree/inode.js'
 import type { Extent } from '../tree/rows.js'
+import { slice } from '../tree/seen-file.js'
 import { TEMPORARY } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 
@@ -18,18 +20,29 @@ interface Content {
   extents: Extent[]
 }
 
-/** Where the former version is found until a stand-in holds it. */
+/**
+ * Where the former version is found until a stand-in holds it. A stand-in is always a state that the file has had in the
+ * current order of ops. A late op can be merged in before a version that is not final, which moves its last bytes, so
+ * such a version is never cut to the size that it once had.
+ */
 export type Source =
   /** All of another inode. */
   | { kind: 'inode'; ino: number; size: number }
-  /** The first `size` bytes of a file that has only grown since. */
-  | { kind: 'prefix'; ino: number; size: number; mtime: Time }
-  /** The first `size` bytes of an earlier version, which undo records hold until the change is final. */
+  /** The first `size` bytes of a file that has only grown since it was at `version`. */
+  | { kind: 'prefix'; ino: number; size: number; mtime: Time; version: number }
+  /** All of an earlier version, which undo records hold until the change is final. */
   | { kind: 'version'; ino: number; size: number; mtime: Time; version: number }
+  /** The first `size` bytes of a version that is final. */
+  | { kind: 'final prefix'; ino: number; size: number; mtime: Time; version: number }
 
-/** A source that stays valid when its file, which is at `version`, is changed in any way. */
-export function fixedAt(source: Source, version: number): Source {
-  return source.kind === 'prefix' ? { ...source, kind: 'version', version } : source
+/** A source that stays valid although ops that are not final have changed its file in any way. */
+export function fixed({ applier, tree }: Replica, source: Source): Source {
+  if (source.kind !== 'prefix') return source
+  const file = tree.get(source.ino)
+  const order = applier.order.to
+  return file && order.unsettled.isFinal(source.version)
+    ? { ...source, kind: 'final prefix', version: lastFinalVersion(order, file) }
+    : { ...source, kind: 'version' }
 }
 
 /** Whether the first `size` bytes of a file have far too many extents for a stand-in, even if a change has just split some. */
@@ -49,20 +62,19 @@ export function createStandIn(replica: Replica, inode: Inode, source: Source): I
 function contentOf({ applier, tree }: Replica, source: Source): Content | undefined {
   const inode = tree.get(source.ino)
   if (!inode || (source.kind === 'inode' && isJournaled(tree, inode))) return undefined
-  // A stand-in for the beginning of an upload would make a device with a share fetch all the rest.
-  if (source.kind === 'prefix' && isTemporary(tree, inode)) return undefined
+  if (source.kind === 'version' || source.kind === 'final prefix') {
+    const then = applier.versionOf(inode, source.version)
+    if (!then) return undefined
+    const size = source.kind === 'version' ? then.size : source.size
+    return { size, mtime: source.mtime, extents: slice(then.extents, 0, size) }
+  }
   const now = inode.pending ?? inode
   const { size, mtime } =
     source.kind === 'inode' ? { size: now.size, mtime: { sec: now.mtime, nsec: now.mtimeNs } } : source
-  const extents: Extent[] | undefined =
-    source.kind === 'version'
-      ? applier.versionOf(inode, source.version)?.extents
-      : tree.rows.extents(inode.ino, 0, size, MAX_EXTENTS + 1)
-  const within = extents?.filter((e) => e.off < size).map((e) => ({ ...e, len: Math.min(e.len, size - e.off) }))
-  return within && { size, mtime, extents: within }
+  return { size, mtime, extents: slice(tree.rows.extents(inode.ino, 0, size, MAX_EXTENTS + 1), 0, size) }
 }
 
-function isTemporary(tree: Tree, file: Inode): boolean {
+export function isTemporary(tree: Tree, file: Inode): boolean {
   return namesOf(tree, file).some(({ name }) => name.toString('latin1').startsWith(TEMPORARY))
 }
 

@@ -42,10 +42,12 @@ export class TrackedFile {
    */
   handles: 'none' | 'idle' | 'reading' | 'former' = 'none'
   readonly #timers: Timers
+  readonly #hasGrownFirst: boolean
 
   constructor(timers: Timers, source: Source, version: number) {
     this.#timers = timers
     this.source = source
+    this.#hasGrownFirst = source.kind === 'prefix'
     this.version = version
     this.sinceMs = this.changedMs = this.movedMs = timers.nowMs()
   }
@@ -61,7 +63,7 @@ export class TrackedFile {
   isBeginningOf(tree: Tree, file: Inode): boolean {
     if (this.isSuccessor) return false
     const standIn = this.standIn === 0 ? undefined : tree.get(this.standIn)
-    return standIn ? hasOnlyGrown(tree, file, standIn) : this.source.kind === 'prefix'
+    return standIn ? hasOnlyGrown(tree, file, standIn) : this.#hasGrownFirst && !this.isEdited
   }
 
   /** Whether all of the file is here. */

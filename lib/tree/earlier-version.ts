@@ -70,6 +70,16 @@ export function earlierVersion(rows: Rows, records: Records, inode: Inode, wante
   }
 }
 
+/** The version that the file had before all ops that are not final. */
+export function lastFinalVersion(records: Pick<Records, 'recordOf'>, inode: Inode): number {
+  for (let at = inode.version; ;) {
+    const image = at === 0 ? undefined : records.recordOf(at)?.find((im) => im.t === 'inode' && im.ino === inode.ino)
+    const before = image?.t === 'inode' ? image.row?.[VERSION] : undefined
+    if (before === undefined || before === at) return at
+    at = before
+  }
+}
+
 function sorted<T extends { off: number }>(items: Map<number, T>): T[] {
   return [...items.values()].sort((a, b) => a.off - b.off)
 }

@@ -502,3 +502,47 @@ test('a stand-in that is locked stays, and a write under the lock keeps the new 
   await handle.close()
   t.is((await reader.drive.conflicts()).length, 1)
 })
+
+test('a former version of a log is never cut where a late line has pushed its last one', async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const late = await writer.join(t)
+  const paths = ['/at once', '/afterwards']
+  const append = async (d: LinkedDrive, path: string, line: string) => {
+    await d.write(path, Buffer.from(line), 'a')
+    d.drive.journal.commit()
+  }
+  await share(writer, reader, new Map(paths.map((path) => [path, Buffer.from('one\n')])))
+  await late.hears(writer)
+  await late.disconnect()
+  await reader.disconnect()
+  // The reader has the content of these two lines, because they equal the first.
+  await append(writer, '/at once', 'one\n')
+  await append(late, '/afterwards', 'one\n')
+  for (const path of paths) await append(reader, path, 'a longer line\n')
+  writer.serves = 'none'
+  for (const path of paths) await append(writer, path, 'missing\n')
+  await reader.connect(writer)
+  await reader.hears(writer)
+  await late.connect(writer)
+  await reader.hears(late)
+  await reader.disconnect()
+  for (const path of paths) {
+    await reader.has(path)
+    t.ok(/^(one\n)+a longer line\n$/.test((await reader.read(path)).toString()), `${path} has whole lines`)
+  }
+})
+
+test('a file that is overwritten after its growth has become final has its former version', async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const old = randomBytes(BYTES)
+  await share(writer, reader, new Map([['/file', old]]))
+  writer.serves = 'none'
+  await writer.write('/file', randomBytes(1000), 'a')
+  await reader.hears(writer)
+  await makeFinal(reader)
+  await written(writer, '/file')
+  await reader.hears(writer)
+  await reader.disconnect()
+  await reader.has('/file')
+  t.ok((await reader.read('/file')).equals(old))
+})
