@@ -41,6 +41,8 @@ export interface MailboxPlan extends Omit<MailboxStatus, 'hasUnposted'>, SenderS
   wasLinked?: boolean
   /** When the last round that collected has ended. `lastSyncMs` includes rounds that only post. */
   collectedMs?: number
+  /** The keys, in hex, of the devices whose changes that round could not collect. */
+  uncollected?: string[]
   former?: FormerPoster
 }
 
@@ -141,7 +143,8 @@ export class Mailbox {
       while (!(await this.#round(target, options)));
       const storedBytes = sizeOf(this.#contents.of(device.publicKey))
       Object.assign(this.plan, { storedBytes, lastSyncMs: Math.floor(clock.nowMs()), failure: null })
-      if (isCollecting(options.reason)) this.plan.collectedMs = clock.nowMs()
+      if (isCollecting(options.reason))
+        Object.assign(this.plan, { collectedMs: clock.nowMs(), uncollected: this.#receiver.uncollected() })
       return { ...this.status, sentBytes: target.writtenBytes, receivedBytes: target.readBytes }
     })
   }

@@ -221,16 +221,21 @@ export class Mailboxes {
   }
 
   /**
-   * Throws EBUSY if removing a device may discard changes that the user has not had a chance to collect. It does not collect
+   * Throws EBUSY if removing these devices may discard changes that the user has not had a chance to collect. It does not collect
    * them itself, because they may be a thief's. Returns the warnings for the user.
    */
-  checkRemoval({ isForced }: { isForced?: boolean | undefined }): string[] {
+  checkRemoval(devices: readonly Buffer[], { isForced }: { isForced?: boolean | undefined }): string[] {
     const nowMs = this.#host.clock.nowMs()
     return [...this.#slots.values()].map(({ mailbox }) => {
-      const { name, collectedMs = 0 } = mailbox.plan
+      const { name, collectedMs = 0, uncollected = [] } = mailbox.plan
       const risk = `changes that the device has left in the mailbox ${name} will be lost`
       if (!isForced && Math.abs(nowMs - collectedMs) > 2 * IDLE_MS)
         throw fail('EBUSY', `any ${risk}; collect them with dfs mailbox sync, or use --force`)
+      if (!isForced && devices.some((device) => uncollected.includes(device.toString('hex'))))
+        throw fail(
+          'EBUSY',
+          `the ${risk}, because the last sync could not collect them; check the output of dfs mailbox sync, or use --force to give them up`,
+        )
       return `Warning: any ${risk}, unless you run dfs mailbox sync first.`
     })
   }

@@ -52,8 +52,7 @@ export class Receiver {
   /** Applies the entries that a letter announces. Returns why some remain. */
   async takeEntries(target: Target, { device, name }: Certificate, letter: Letter): Promise<Obstacle | undefined> {
     const { replica, log, clock, journal, tasks } = this.#host
-    const isBehind = (position: Position): boolean =>
-      letter.heads.some((head) => lacks(replica, head, position.get(idOf(head))))
+    const isBehind = (position: Position): boolean => this.#isBehind(letter, position)
     const mayContinue = (): boolean =>
       !target.signal.aborted && !journal.stopped && !tasks.isSuspended('receiving') && !ownObstacle(this.#host)
     const isLate =
@@ -76,6 +75,21 @@ export class Receiver {
     }
     if (!letter.heads.some((head) => lacks(replica, head))) return undefined
     return { kind: 'delay', text: `${name} has further changes, and will post them when it next syncs` }
+  }
+
+  #isBehind({ heads }: Letter, position: Position): boolean {
+    return heads.some((head) => lacks(this.#host.replica, head, position.get(idOf(head))))
+  }
+
+  /** The keys, in hex, of the devices that have posted entries which this one lacks, or whose letter is unreadable. */
+  uncollected(): string[] {
+    const contents = this.#contents
+    return this.#host.replica.members.writers().flatMap(({ device }) => {
+      const key = device.toString('hex')
+      const [letter, newest] = [contents.letters.get(key), contents.of(device, 'letter').at(-1)]
+      const isUnreadable = newest !== undefined && contents.damaged.has(newest.name)
+      return isUnreadable || letter?.bundles.some(({ to }) => this.#isBehind(letter, to)) ? key : []
+    })
   }
 
   /** Stores the chunks of all packs that this device lacks. Returns false if its disk has no room for them. */

@@ -63,7 +63,7 @@ export async function planRemoval(host: RemovalHost, id: string, options: Remove
       ...deviceNotices(host, removed, staying, plan.isCheckpoint ? 'checkpoints' : 'removal'),
       ...(outdated.length > 0 ? [`Warning: ${weakRemovalText(outdated)}.`] : []),
       ...orderNotices,
-      ...(deviceKeysOf(removed).length > 0 ? host.mailboxJobs.checkRemoval(options) : []),
+      ...(deviceKeysOf(removed).length > 0 ? host.mailboxJobs.checkRemoval(deviceKeysOf(removed), options) : []),
       ...credentialNotices(host, removed),
     ],
   }
@@ -74,7 +74,7 @@ export async function removeDevice(host: RemovalHost, id: string, options: Remov
   const { removed, staying } = checked(host, id, options)
   const names = removed.map((member) => described(host, member))
   await order.checkRemoval(deviceKeysOf(removed), options)
-  if (deviceKeysOf(removed).length > 0) host.mailboxJobs.checkRemoval(options)
+  if (deviceKeysOf(removed).length > 0) host.mailboxJobs.checkRemoval(deviceKeysOf(removed), options)
   const remove = (): void => {
     const confirmed = { keep: staying.map(({ key }) => key), isForOlder: recordUpgrade.outdated(staying).length > 0 }
     const avoidsCheckpoint = lacking(host, staying, 'checkpoints').length > 0

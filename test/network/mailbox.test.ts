@@ -202,6 +202,30 @@ test('posting at an unmount does not count as the sync that a removal requires',
   t.is(await get(a, '/last'), 'last')
 })
 
+test('a removal is refused if the last sync could not collect the changes of that device', async (t) => {
+  const {
+    drives: [a, lost, idle],
+    objects,
+  } = await withMailbox(t, { devices: ['anna', 'lost', 'idle'] })
+  await turns(a, lost, idle, a, lost, idle, a)
+  const known = objects(/entries|letter/)
+  await put(lost, '/last', 'last')
+  await turns(lost)
+  const { device } = await lost.status()
+  for (const kind of [/letter/, /entries/]) {
+    const path = objects(kind).find((one) => !known.includes(one))!
+    const intact = readFileSync(path)
+    writeFileSync(path, Buffer.alloc(intact.length))
+    await turns(a)
+    t.is(await codeOf(() => a.removeDevice(device)), 'EBUSY', `with a damaged ${kind.source} object`)
+    await t.execution(a.planRemoval((await idle.status()).device), 'another device can be removed')
+    writeFileSync(path, intact)
+  }
+  await turns(a)
+  await a.removeDevice(device)
+  t.is(await get(a, '/last'), 'last')
+})
+
 test('a drive with a replication factor gets its copies through a mailbox', async (t) => {
   const { group, drives } = await withMailbox(t)
   const [a, b] = drives
