@@ -324,7 +324,14 @@ export class Cache {
     this.pins.tick()
     if (this.#limit === null) return
     if (space.isTight) this.#pressure = Math.max(this.#pressure, PRESSURE_BYTES)
-    if (this.#pressure > 0 || this.usedBytes > this.#limit * HIGH_SHARE) this.#work()
+    if (this.#pressure > 0 || this.#excessBytes(this.#limit) > 0) this.#work()
+  }
+
+  /** How much has to go. Small content in the index is not part of `usedBytes`, and counts only if nothing may stay. */
+  #excessBytes(limit: number): number {
+    const used = this.usedBytes
+    if (used > limit * HIGH_SHARE) return used - limit * LOW_SHARE
+    return limit === 0 && this.#p.collector.hasInline ? 1 : 0
   }
 
   /** The disk is full: makes room of what nothing needs, then of what others have, if anything may go. Undefined: nothing may; else it resolves when that was tried. */
@@ -356,7 +363,7 @@ export class Cache {
   async #shrink(): Promise<void> {
     while (!this.#isClosed && this.#limit !== null) {
       const used = this.usedBytes
-      const needed = Math.max(used > this.#limit * HIGH_SHARE ? used - this.#limit * LOW_SHARE : 0, this.#pressure)
+      const needed = Math.max(this.#excessBytes(this.#limit), this.#pressure)
       if (needed <= 0) return
       this.#pressure = 0
       this.chunkUse.flush()

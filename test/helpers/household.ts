@@ -45,6 +45,11 @@ export class Household {
     return device
   }
 
+  /** Advances the clock of all devices. */
+  skip(ms: number): void {
+    this.#aheadMs += ms
+  }
+
   /** Stops a device once all running devices are in sync, and advances the clock until it counts as silent. Returns its id. */
   async leave(device: Device): Promise<string> {
     const drives = this.#running().map(({ drive }) => drive)

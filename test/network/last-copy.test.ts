@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { cpSync } from 'node:fs'
 import type { Drive } from '../../lib/drive.js'
 import type { DfsError } from '../../lib/errors.js'
+import { GRACE_MS } from '../../lib/limits.js'
 import { Household } from '../helpers/household.js'
 import { IS_LONG } from '../helpers/long.js'
 import { dfs } from '../helpers/mount.js'
@@ -256,6 +257,19 @@ scenario('a restored store returns: no database is paired with a journal of the 
     listed.filter((path) => path.endsWith('.db')),
     ['/a (conflict, lap).db', '/b (conflict, lap).db'],
   )
+})
+
+scenario('a drained device that is empty also gives up a small file that it writes then', async (t) => {
+  const home = new Household(t)
+  const [desk, box] = [await home.add('desk'), await home.add('box')]
+  await desk.drive.setConfig('replication', '1')
+  await desk.drive.setDevice(await idOf(desk), { isDrained: true })
+  await until('the desktop is to keep nothing', () => desk.drive.cache.limitBytes === 0)
+  await write(desk.drive, '/last', Buffer.from('words'))
+  await desk.drive.waitPlaced()
+  home.skip(GRACE_MS)
+  await until('it has gone', async () => (await desk.drive.locality('/last')).bytesHere === 0)
+  t.is(String(await read(box.drive, '/last')), 'words')
 })
 
 // The scenarios run concurrently, since they mostly wait for reports.
