@@ -322,8 +322,10 @@ function keep(world: World, phaseMs: number, isOver: () => boolean): void {
 function unkept(k: SimKeeper, d: SimDevice): number {
   const { sql } = d.s.db
   const here = new Set((k.live!.db.sql.prepare('SELECT hex(id) AS id FROM chunk WHERE seg >= 0').all() as { id: string }[]).map((c) => c.id))
-  const live = sql.prepare('SELECT DISTINCT hex(c.id) AS id, c.h FROM chunk c JOIN extent e ON e.chunk = c.num WHERE e.ino NOT IN (SELECT ino FROM orphan WHERE op = 0 UNION SELECT ino FROM retired)').all() as { id: string; h: Buffer }[]
-  return live.filter((c) => !here.has(c.id) && !d.world.isExcused(c.h.toString('hex'))).length
+  const live = sql.prepare('SELECT hex(c.id) AS id, c.h, min(e.ino IN (SELECT ino FROM orphan)) AS isRemoved FROM chunk c JOIN extent e ON e.chunk = c.num WHERE e.ino NOT IN (SELECT ino FROM orphan WHERE op = 0 UNION SELECT ino FROM retired) GROUP BY c.num').all() as { id: string; h: Buffer; isRemoved: number }[]
+  // A snapshot omits the chunks of the automatic history. If a fixed retention takes them over, only the next one names them.
+  const isUnheardOf = (c: (typeof live)[number]) => c.isRemoved && d.world.hadAutoHistory && k.live!.chunks.findById(Buffer.from(c.id, 'hex')) === 0
+  return live.filter((c) => !here.has(c.id) && !isUnheardOf(c) && !d.world.isExcused(c.h.toString('hex'))).length
 }
 
 /** A new device that reaches the storage peer and nobody else. */

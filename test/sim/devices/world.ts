@@ -102,6 +102,7 @@ export class World {
   /** Writes to files that had no name on their device. Another device may have renamed such a file meanwhile. */
   readonly #unnamed: Pick<Written, 'h' | 'device'>[] = []
   readonly #excused = new Set<string>()
+  #choseAutoHistory = false
   readonly #removed = new Set<SimDevice>()
   /** When devices dropped chunks that nothing there needed, by the chunks' ids. */
   readonly #dropped = new Map<string, Map<SimDevice, number>>()
@@ -117,7 +118,11 @@ export class World {
     const slow = this.chance(0.2)
     this.net = new SimNetwork({ seed, delayMs: slow ? [50, 800] : [1, 40], bytesPerMs: slow ? 50 : 10_000 })
     this.net.isDialed = (a, b) => this.dials(a, b) || this.dials(b, a)
+    this.settingChanged.on((name, value) => { this.#choseAutoHistory ||= name === 'retention' && value === 'auto' })
   }
+
+  /** Whether the drive has had `retention auto` at any time. */
+  get hadAutoHistory(): boolean { return this.#choseAutoHistory || this.firstSettings.retention === 'auto' }
 
   // --- chance and time ----------------------------------------------------
 
