@@ -436,8 +436,7 @@ export class Peers {
         if (this.#sync.isAwaited()) this.#drive.inbox.kick()
         return
       case 'wantSnapshot': case 'snapshotCredit': case 'snapshotCancel':
-        // What is given up is not given.
-        if (m.type === 'wantSnapshot' && (this.#anew.taking || this.#drive.membership.isolation.isRejoining) && !this.#mayGiveFirst(link)) return this.#send(peer, { type: 'snapshotRefused', reason: 'none' }, 'bulk')
+        if (m.type === 'wantSnapshot' && !this.#anew.mayGiveOwn(peer)) return this.#send(peer, { type: 'snapshotRefused', reason: 'none' }, 'bulk')
         if (m.type === 'wantSnapshot') this.#drive.features?.beforeSnapshot(link.peer, this.#peers.get(peer)!.hello)
         this.#snapshots.message(peer, m, this.#peers.get(peer)!.hello.kind)
         return
@@ -527,12 +526,6 @@ export class Peers {
     this.#isSettling = true
     activity.during('receiving', () => this.#drive.tasks.track('receiving', () => this.#drive.journal.settle())).catch(() => { /* stopped; every caller learns from check() */ })
     queueMicrotask(() => { this.#isSettling = false })
-  }
-
-  /** Two that both go on as another device, with nobody else there, would wait for each other: the one with the smaller key gives first. */
-  #mayGiveFirst(link: Link): boolean {
-    const { replica, device } = this.#drive
-    return replica.isAnother === true && !this.#drive.membership.isolation.isRejoining && Buffer.compare(device.publicKey, link.peer) < 0
   }
 
   /** A peer has another history of a log, from entry `seq` on. */

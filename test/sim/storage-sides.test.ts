@@ -5,6 +5,7 @@ import { ROOT_INO } from '../../lib/tree/inode.js'
 import type { SimDevice } from './devices/device.js'
 import { dump } from './devices/dump.js'
 import { SimKeeper } from './devices/keeper.js'
+import { Programs } from './devices/programs.js'
 import { World } from './devices/world.js'
 
 function create(world: World, d: SimDevice, name: string) {
@@ -113,4 +114,82 @@ test('a resync ends although the device that called for it has been restored', a
   t.is(bob.s.peers.resync, undefined)
   t.ok(ada.lookup(ROOT_INO, 'apart'))
   t.alike(dump(ada), dump(bob))
+})
+
+// The order of the keys decides which of two devices gives its metadata first, so each takes both parts.
+for (const restoredName of ['ada', 'bob']) {
+  test(`a restored ${restoredName} that has set the other device aside does not wait for it forever`, async (t) => {
+    const world = new World(5)
+    t.teardown(() => world.close())
+    const { net } = world
+    const wait = (ms: number) => world.run(net.nowMs + ms)
+    const [ada, bob, sue] = [world.add('ada'), world.add('bob'), new SimKeeper(world, 'sue')]
+    const [restored, other] = restoredName === 'ada' ? [ada, bob] : [bob, ada]
+    ada.create()
+    world.keepers.push(sue)
+    for (const d of [sue, bob]) d.boot()
+    ada.enroll(sue, 'storage')
+    net.every(700, () => net.connectAll())
+    await wait(30_000)
+    const backup = restored.disk.copy()
+    await create(world, restored, 'before')
+    new Programs(world).write(restored, restored.lookup(ROOT_INO, 'before'), true)
+    await wait(10_000)
+
+    net.partition([['ada'], ['bob'], ['sue']])
+    restored.crash(1)
+    restored.putBack(backup)
+    restored.boot()
+    await wait(30_000)
+    await create(world, restored, 'after')
+    await create(world, other, 'other')
+    restored.s.replica.roster.setAside(other.publicKey)
+    // The storage device shows it that it is a copy, and is gone before it can resync from there.
+    net.partition([[restored.name, 'sue'], [other.name]])
+    await world.run(net.nowMs + 30_000, () => world.counts['became another'] === 1)
+    sue.crash(1)
+    net.heal()
+    await wait(300_000)
+    t.is(world.counts['became another'], 1)
+    t.ok(['before', 'after', 'other'].every((name) => ada.lookup(ROOT_INO, name)))
+    t.alike(dump(ada), dump(bob))
+    t.alike([ada.s.peers.resync, bob.s.peers.resync], [undefined, undefined])
+  })
+}
+
+test('a clone does not replace the snapshot that it needs from the storage device', async (t) => {
+  const world = new World(5)
+  t.teardown(() => world.close())
+  const { net } = world
+  const wait = (ms: number) => world.run(net.nowMs + ms)
+  const [ada, sue] = [world.add('ada'), new SimKeeper(world, 'sue')]
+  ada.create()
+  world.keepers.push(sue)
+  sue.boot()
+  ada.enroll(sue, 'storage')
+  net.every(700, () => net.connectAll())
+  await wait(30_000)
+  const backup = ada.disk.copy()
+  await create(world, ada, 'before')
+
+  net.partition([['ada'], ['sue']])
+  ada.crash(1)
+  ada.putBack(backup)
+  ada.boot()
+  await wait(30_000)
+  await create(world, ada, 'after')
+  net.heal()
+  await world.run(net.nowMs + 30_000, () => world.counts['became another'] === 1)
+  net.partition([['ada'], ['sue']])
+  await wait(5000)
+  await create(world, ada, 'as a clone')
+  // The storage device wants a new snapshot.
+  Object.defineProperty(sue.live!.sealed, 'isDue', { value: true })
+  const sent = world.counts.snapshotBegin
+  net.heal()
+  await world.run(net.nowMs + 60_000, () => world.counts['begun anew'] === 1)
+  t.is(world.counts.snapshotBegin, sent + 1, 'only the storage device has sent its snapshot')
+  await wait(30_000)
+  t.ok(ada.lookup(ROOT_INO, 'before') && ada.lookup(ROOT_INO, 'after'))
+  t.is(ada.s.peers.resync, undefined)
 })

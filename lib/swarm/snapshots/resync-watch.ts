@@ -134,6 +134,21 @@ export class AnewWatch {
     return certificate?.role === 'full' && (!hello!.standing?.hasRejected || this.#p.drive.replica.removedLogs.hasRejected)
   }
 
+  /**
+   * Whether a peer that asks gets this device's metadata. A device that resyncs refuses, unless it is a clone for which
+   * the peer would wait forever: the peer has been set aside here, or is also a clone and has the greater key.
+   */
+  mayGiveOwn(peer: Peer): boolean {
+    const { replica, membership, device } = this.#p.drive
+    if (membership.isolation.isRejoining) return false
+    if (!replica.isAnother) return !this.#taking
+    const { link, hello } = this.#p.peers.get(peer)!
+    // It would replace a snapshot from which this device can resync by one from which it cannot.
+    if (hello.kind === 'storage' && hello.view) return false
+    if (!this.#taking || this.#isLeftBehind(peer)) return true
+    return !this.#goesOnWithoutUs(peer) && Buffer.compare(device.publicKey, link.peer) < 0
+  }
+
   #hasNoRejected(peer: Peer): boolean { return this.isWriter(peer) && !this.#p.peers.get(peer)!.hello.standing?.hasRejected }
 
   #mustDropRejected(): boolean { return this.#p.drive.replica.removedLogs.hasRejected && [...this.#p.peers.keys()].some((peer) => this.#hasNoRejected(peer)) }
