@@ -20,6 +20,10 @@ test('devices that are put back to older states, or run twice, have one tree in 
   )
 })
 
+test('content that was written to a removed file may be lost with a restored disk', async (t) => {
+  await t.execution(runCopies(900069, { counters: 'drawn', isStatusWatched: true }))
+})
+
 test('each line that a program has fsynced is there, once, whatever was copied', async (t) => {
   // A copied device told others of what it wrote (11); the last common entry was dropped (148), or what comes next (220); an old state was written
   // over appended lines (153); two copies of a device did the same again (114, 121); only a third device

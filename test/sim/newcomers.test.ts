@@ -24,7 +24,7 @@ test(`seeds 1 to ${SEEDS}: devices that join from what a storage device keeps, w
 })
 
 test('seed 900033: a storage device need not have what only the automatic history held when it joined', async (t) => {
-  await t.execution(runNewcomers(900033))
+  await t.execution(runNewcomers(900033, { counters: 'drawn', isStatusWatched: true }))
 })
 
 test('it is noticed: a device that takes the log of any newcomer, and compares no logs', async (t) => {

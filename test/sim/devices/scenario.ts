@@ -275,10 +275,10 @@ function endedOn(d: SimDevice): string[] {
 }
 
 /** Chunks that it should have and has not. */
-function missing(d: SimDevice): number {
+function missing(d: SimDevice, but?: ReadonlySet<string>): number {
   const plan = d.s.placement?.ownShare.plan
-  const rows = d.s.db.sql.prepare('SELECT id, h FROM chunk WHERE seg < 0 AND refs > past').all() as { id: Buffer; h: Buffer }[]
-  return rows.filter((r) => (!plan || plan.isMine(r.id)) && !d.world.isExcused(r.h.toString('hex'))).length
+  const rows = d.s.db.sql.prepare('SELECT id, hex(id) AS hex, h FROM chunk WHERE seg < 0 AND refs > past').all() as { id: Buffer; hex: string; h: Buffer }[]
+  return rows.filter((r) => (!plan || plan.isMine(r.id)) && !but?.has(r.hex) && !d.world.isExcused(r.h.toString('hex'))).length
 }
 
 /** Everybody has every entry and every chunk. */
@@ -322,10 +322,19 @@ function keep(world: World, phaseMs: number, isOver: () => boolean): void {
 function unkept(k: SimKeeper, d: SimDevice): number {
   const { sql } = d.s.db
   const here = new Set((k.live!.db.sql.prepare('SELECT hex(id) AS id FROM chunk WHERE seg >= 0').all() as { id: string }[]).map((c) => c.id))
-  const live = sql.prepare('SELECT hex(c.id) AS id, c.h, min(e.ino IN (SELECT ino FROM orphan)) AS isRemoved FROM chunk c JOIN extent e ON e.chunk = c.num WHERE e.ino NOT IN (SELECT ino FROM orphan WHERE op = 0 UNION SELECT ino FROM retired) GROUP BY c.num').all() as { id: string; h: Buffer; isRemoved: number }[]
-  // A snapshot omits the chunks of the automatic history. If a fixed retention takes them over, only the next one names them.
-  const isUnheardOf = (c: (typeof live)[number]) => c.isRemoved && d.world.hadAutoHistory && k.live!.chunks.findById(Buffer.from(c.id, 'hex')) === 0
-  return live.filter((c) => !here.has(c.id) && !isUnheardOf(c) && !d.world.isExcused(c.h.toString('hex'))).length
+  const live = sql.prepare('SELECT DISTINCT hex(c.id) AS id, c.h FROM chunk c JOIN extent e ON e.chunk = c.num WHERE e.ino NOT IN (SELECT ino FROM orphan WHERE op = 0 UNION SELECT ino FROM retired)').all() as { id: string; h: Buffer }[]
+  const unheard = unheardOf(k, d)
+  return live.filter((c) => !here.has(c.id) && !unheard.has(c.id) && !d.world.isExcused(c.h.toString('hex'))).length
+}
+
+/**
+ * The ids, in hex, of the chunks in a device's history that the keeper need not know. A snapshot omits those of the automatic history, and if a
+ * fixed retention takes them over, only the next one names them.
+ */
+function unheardOf(k: SimKeeper, d: SimDevice): Set<string> {
+  if (!d.world.hadAutoHistory) return new Set()
+  const former = d.s.db.sql.prepare('SELECT hex(id) FROM chunk WHERE num NOT IN (SELECT e.chunk FROM extent e JOIN inode i ON i.ino = e.ino WHERE i.nlink > 0)').pluck().all() as string[]
+  return new Set(former.filter((id) => k.live!.chunks.findById(Buffer.from(id, 'hex')) === 0))
 }
 
 /** A new device that reaches the storage peer and nobody else. */
@@ -359,6 +368,7 @@ async function restore(world: World, keeper: SimKeeper): Promise<void> {
   if (!keeper.live!.sealed.head) world.violated(`${keeper.name} has no snapshot`)
   const [first] = world.honest as [SimDevice]
   const d = await joinAlone(world, keeper, 'gus')
+  const unheard = unheardOf(keeper, d)
   world.count('restored from a keeper')
   if (d.s.replica.mustBeginAnew !== undefined) {
     // The storage peer has more of a log than was left of it when it was ended: only a device that writes can put that right.
@@ -366,7 +376,7 @@ async function restore(world: World, keeper: SimKeeper): Promise<void> {
     world.net.heal()
     return settle(world)
   }
-  if (!await world.run(world.net.nowMs + 120_000, () => missing(d) === 0)) world.violated(`${d.name} lacks ${missing(d)} chunks`)
+  if (!await world.run(world.net.nowMs + 120_000, () => missing(d, unheard) === 0)) world.violated(`${d.name} lacks ${missing(d, unheard)} chunks`)
   // It has noted its features in the root, of which the others have not heard.
   compare(world, first, d, (line) => line.replace(/"dfs\.device\.\w+\.features=[^"]*",?/g, '').replace(/^(\["inode","0+:1".*)"ctime".*/, '$1'))
   const found = findings(d)

@@ -399,6 +399,8 @@ export class World {
       if (!there.has(w.h)) this.#excused.add(w.h)
       if (w.device === d) w.op = -1
     }
+    // A merge can give a name to a removed file that was written to.
+    for (const { h } of this.#unnamed) if (!there.has(h)) this.#excused.add(h)
     for (const x of this.#dismissed) if (x.device === d) x.op = -1
     this.#written = this.#written.filter((w) => !this.#excused.has(w.h))
   }
@@ -409,7 +411,7 @@ export class World {
     this.#goneMs.set(d, this.net.nowMs)
     const there = this.#onDisks([...this.devices.filter((o) => !this.gone.has(o)), ...this.keepers])
     const had = this.#onDisks([d])
-    for (const w of this.#written) if (!there.has(w.h) && (w.device === d || had.has(w.h))) this.#excused.add(w.h)
+    for (const w of [...this.#written, ...this.#unnamed]) if (!there.has(w.h) && (w.device === d || had.has(w.h))) this.#excused.add(w.h)
   }
 
   /** A device has told its user that content which only set-aside devices have may be lost. */
