@@ -44,6 +44,10 @@ test('a device that is restored from a storage device does not wait for the chun
   t.is((await run(6, { ...PLAIN, hasAutoHistory: true })).counts['restored from a keeper'], 1)
 })
 
+test('a restored device may reveal a hidden edit before the others hear of it', async (t) => {
+  t.is((await run(900099, { counters: 'drawn', isStatusWatched: true })).counts['restored from a keeper'], 1)
+})
+
 test('a seed replays exactly', async (t) => {
   for (const seed of IS_LONG ? [3, 38, 107] : [3]) t.is((await run(seed)).digest, (await run(seed)).digest)
 })

@@ -377,8 +377,8 @@ async function restore(world: World, keeper: SimKeeper): Promise<void> {
     return settle(world)
   }
   if (!await world.run(world.net.nowMs + 120_000, () => missing(d, unheard) === 0)) world.violated(`${d.name} lacks ${missing(d, unheard)} chunks`)
-  // It has noted its features in the root, of which the others have not heard.
-  compare(world, first, d, (line) => line.replace(/"dfs\.device\.\w+\.features=[^"]*",?/g, '').replace(/^(\["inode","0+:1".*)"ctime".*/, '$1'))
+  // The others have not heard that it noted its features in the root, or touched a ctime to reveal an edit (hidden-edits.ts).
+  compare(world, first, d, (line) => line.replace(/"dfs\.device\.\w+\.features=[^"]*",?/g, '').replace(/^(\["inode","0+:1".*)"ctime".*/, '$1').replace(/"ctime(_ns)?":\d+,/g, ''))
   const found = findings(d)
   if (found.length > 0) world.violated(`the tree of ${d.name} is not sound: ${found.slice(0, 3).join('; ')}`)
   if (!await world.run(world.net.nowMs + 60_000, () => heads(keeper, endedOn(d)) === heads(d, endedOn(d)))) world.violated(`${keeper.name} has not taken what ${d.name} wrote: ${heads(keeper)}, ${heads(d)}`)
