@@ -34,12 +34,13 @@ import {
   type RepositoryHost,
   type Version,
 } from './repository.js'
+import { folderOf, loadNotes, nameIn, type Note } from './tip-notes.js'
 
 /** The changes of one merge arrive in batches, and the later ones may make a tip outdated. */
 const GATHER_MS = 50
 const MAX_GATHER_MS = 5000
 const LONGEST_RETRY_MS = 5000
-/** How long finality waits for the contents of an index. */
+/** How long finality waits for contents, or for git to release a lock. */
 const MAX_HOLD_MS = 600_000
 
 export interface RefKeeperHost extends RepositoryHost {
@@ -51,15 +52,6 @@ export interface RefKeeperHost extends RepositoryHost {
     'applier' | 'engine' | 'journal' | 'log' | 'tree' | 'settings' | 'isEnded' | 'localLog'
   >
   readonly connection: { readonly network: { peers(): PeerStatus[] } | null }
-}
-
-/** The tip that `file` has for the name in the folder `dir`. `key` and `name` are the sealed entry, in hex. */
-interface Note {
-  file: number
-  isPacked: boolean
-  dir: number
-  key: string
-  name: string
 }
 
 /** A version, and the member of `#due` that stands for it. */
@@ -97,7 +89,7 @@ export class RefKeeper {
 
   start(): void {
     const { db, tree, replica } = this.#host
-    for (const note of JSON.parse(db.getMeta('git_tips') ?? '[]') as (number | Note)[]) this.#due.add(note)
+    for (const note of loadNotes(db)) this.#due.add(note)
     const switched = (): void => {
       if (this.#isOn && !this.#wasOn) for (const ino of tree.rows.conflicts.keys()) this.#due.add(ino)
       this.#wasOn = this.#isOn
@@ -120,10 +112,11 @@ export class RefKeeper {
     return true
   }
 
-  /** The common version of two indexes is only known until their changes are final. */
+  /** The common version of two indexes, and a noted version that git has replaced, are only known until they are final. */
   mayBeFinal(): boolean {
     const { tree, timers } = this.#host
     if (!this.#mayWork || timers.nowMs() >= this.#holdsUntilMs) return true
+    if ([...this.#due].some((due) => typeof due !== 'number')) return false
     const copies = [...this.#due].flatMap(
       (due) => (typeof due === 'number' && tree.rows.conflicts.has(due) && tree.get(due)) || [],
     )
@@ -332,7 +325,7 @@ export class RefKeeper {
   #placeOf(due: number | Note, file: Inode): GitFolder | undefined {
     const { tree } = this.#host
     const folders = new GitFolders(tree)
-    if (typeof due !== 'number') return folders.of(due.dir)
+    if (typeof due !== 'number') return folderOf(tree, folders, due)
     return file.nlink > 0 ? folders.of(file.parent) : formerPlace(tree, folders, due)
   }
 
@@ -345,8 +338,7 @@ export class RefKeeper {
         ? { file, path, isCopy: true }
         : undefined
     }
-    const path =
-      folderPath + tree.openName(Buffer.from(due.key, 'hex'), Buffer.from(due.name, 'hex')).toString('latin1')
+    const path = folderPath + nameIn(tree, due).toString('latin1')
     if (!due.isPacked || path === PACKED_REFS) return { file, path, isCopy: false }
     return { file, path: PACKED_REFS, onlyRef: path, isCopy: false }
   }

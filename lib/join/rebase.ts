@@ -43,6 +43,7 @@ import { undoRejected } from './rejected-ops.js'
 import { UnsharedHistory } from './unshared-history.js'
 import { CommonVersions } from './common-versions.js'
 import { INDEX } from '../git/refreshed-index.js'
+import { replacedVersions } from '../git/tip-notes.js'
 import { folderName, versionNoteOp } from '../tree/whole-folders.js'
 import { namesBelow, refreshedIndexes, takeDivergedFolders } from './diverged-folders.js'
 
@@ -154,6 +155,10 @@ class Rebase {
     for (const ino of missing) this.#changeByPath(ino)
     for (const database of databases) this.#copyDatabase(database)
     for (const folder of folders) this.#copyFolder(folder)
+    for (const { file, parent, name } of this.#m.settings.knowsGit ? replacedVersions(this.#old.db, this.#old.tree) : []) {
+      const dir = this.#dir(parent)
+      this.#make(file, dir, this.#places.conflictName(dir, name))
+    }
     keepGuarding({
       old: { db: this.#old.db, tree: this.#old.tree }, replica: this.#m, submit: (op) => void this.#submit(op),
       now: (was) => this.#m.tree.get(this.#made.get(was.ino)?.ino ?? 0) ?? this.#old.now(was.ino),

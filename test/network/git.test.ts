@@ -2,10 +2,12 @@
 import test, { type Assert } from 'brittle'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { Household } from '../helpers/household.js'
 import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
 import { need } from '../helpers/programs.js'
 import { REPOSITORY } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
+import type { Drive } from '../../lib/drive.js'
 import { inodeBelow } from '../../lib/git/directories.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
 
@@ -185,6 +187,19 @@ test('the branches a and a/b both survive, packed or not', async (t) => {
   await checkHealthy(t, desk, ['a', 'a/x', 'b', 'b/x', 'c', 'c/x', 'd', 'd/x'])
 })
 
+test('a hidden tip is kept if git packs the refs again, and removes their folder, before the tidying', async (t) => {
+  const { devices, desk, lap, meet } = await repository(t, 'git checkout -qb topic/a')
+  await git(desk, 'commit desk; git pack-refs --all')
+  await git(lap, 'commit lap')
+  for (const { drive } of devices.all) await drive.gitRefs.close()
+  await devices.meet()
+  await git(desk, 'git pack-refs --all; test ! -e .git/refs/heads/topic')
+  await devices.part()
+  for (const device of devices.all) await device.stop().then(() => device.start())
+  await meet()
+  await checkHealthy(t, lap, ['desk', 'lap'])
+})
+
 test('a tip that arrives while git holds the lock is kept, also across a restart', async (t) => {
   const { devices, desk, lap, meet } = await repository(t)
   await git(lap, 'commit lap')
@@ -324,4 +339,40 @@ test('a repository stays readable while a new pack does not arrive', async (t) =
   await lap.start()
   await meet()
   await checkHealthy(t, lap, ['second', 'third', 'lap'])
+})
+
+test('a resync keeps a packed tip that was hidden by a merge, and then packed away', async (t) => {
+  const home = new Household(t)
+  const [desk, lap] = [await home.add('desk'), await home.add('lap')]
+  const [first, ofDesk, ofLap] = ['1', '2', '3'].map((digit) => digit.repeat(40))
+  const main = '/git/refs/heads/main'
+  const replace = async ({ fs }: Drive, path: string, line: string) => {
+    await fs.writeFile(`${path}.lock`, `${line}\n`)
+    await fs.rename(`${path}.lock`, path)
+  }
+  const pack = (drive: Drive, tip: string) =>
+    replace(drive, '/git/packed-refs', `${tip} refs/heads/main`).then(() => drive.fs.rm(main))
+  await desk.drive.setConfig('git', 'on')
+  for (const path of ['/git/objects', '/git/refs/heads']) await desk.drive.fs.mkdir(path, { recursive: true })
+  await replace(desk.drive, '/git/HEAD', 'ref: refs/heads/main')
+  await replace(desk.drive, main, first)
+  await home.leave(lap)
+  await replace(desk.drive, main, ofDesk)
+  await desk.stop()
+  await lap.start()
+  await pack(lap.drive, ofLap)
+  // The lock delays the tidying until after the resync.
+  await lap.drive.fs.writeFile(`${main}.lock`, '')
+  await lap.stop()
+  await desk.start()
+  // The desk stands for a device that never receives the packed tip.
+  await desk.drive.gitRefs.close()
+  await home.comeBack(lap)
+  await until('the loose ref hides the packed one', () => lap.drive.fs.readFile(main))
+  await pack(lap.drive, ofDesk)
+  await home.setAside(desk, await home.leave(lap))
+  await home.comeBack(lap, { resyncs: true })
+  await lap.drive.fs.rm(`${main}.lock`)
+  const branch = () => desk.drive.fs.readFile('/git/refs/heads/main-conflict-lap-3333333', 'utf8')
+  t.is(await until('the tip has a branch', branch), `${ofLap}\n`)
 })
