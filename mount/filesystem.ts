@@ -27,7 +27,7 @@ import { storedXattr, unknownName, xattrList } from './xattrs.js'
 import type {
   Attr, Caller, Created, DirSink, Errno, Interrupt, Notifier, Opened, Operations, Reply, SetAttr, StatFs, Writing,
 } from './operations.js'
-import { adoptPackedRefs, formerGitName, repositoryLockedBy } from '../lib/git/lock-files.js'
+import { formerGitName, prepareLock, repositoryLockedBy } from '../lib/git/lock-files.js'
 import { refusesPreview } from './previewers.js'
 
 const O_EXCL = 0o200, O_TRUNC = 0o1000, O_ACCMODE = 3, O_APPEND = 0o2000
@@ -311,7 +311,7 @@ export class Filesystem implements Operations {
     if (!repository) return this.#create(parent, name, mode, flags, umask, caller, answer)
     const [keptName, keptCaller] = [Buffer.from(name), { ...caller }]
     const create = () => this.#create(parent, keptName, mode, flags, umask, keptCaller)
-    return this.#drive.order.exclusively(repository, () => adoptPackedRefs(this.#drive, repository, keptName)?.then(create) ?? create())
+    return this.#drive.order.exclusively(repository, () => prepareLock(this.#drive, repository, parent, keptName)?.then(create) ?? create())
   }
 
   #create(parent: number, name: Buffer, mode: number, flags: number, umask: number, caller: Caller, answer?: (made: Created) => void): Reply<Created> {

@@ -1,8 +1,11 @@
 /** Git locks a file by creating `NAME.lock` beside it. These functions let a mount make that exclude other devices. */
+import type { ReadEngine } from '../file/read.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import type { Posix } from '../vfs/posix.js'
 import { commonDirOf, GitFolders, inodeBelow } from './directories.js'
+import { MAX_REFLOG_BYTES } from './limits.js'
+import { readWhole } from './read-whole.js'
 
 const SUFFIX = '.lock'
 
@@ -31,15 +34,45 @@ export function formerGitName(
   return { parent: grave.parent, name: tree.openName(grave.key, grave.name) }
 }
 
+interface LockingHost {
+  readonly tree: Tree
+  readonly posix: Pick<Posix, 'standIns'>
+  readonly reader: Pick<ReadEngine, 'start'>
+}
+
+/** Await the result, if there is one, before a lock file is created. It rejects if git must not get the lock. */
+export function prepareLock(
+  host: LockingHost,
+  repository: Inode,
+  parent: number,
+  lockName: Buffer,
+): Promise<unknown> | undefined {
+  const adopting = adoptPackedRefs(host, repository, lockName)
+  const fetch = (): Promise<unknown> | undefined => fetchList(host, parent, lockName)
+  return adopting?.then(fetch) ?? fetch()
+}
+
+/**
+ * Git takes a read error in a reflog or in `shallow` for the end of the file, and would replace the file by what it has
+ * read. It therefore gets the lock only if the whole file can be read.
+ */
+function fetchList(
+  { tree, posix, reader }: LockingHost,
+  parent: number,
+  lockName: Buffer,
+): Promise<Buffer> | undefined {
+  const name = lockName.subarray(0, -SUFFIX.length)
+  const path = (new GitFolders(tree).of(parent)?.path ?? '') + name.toString('latin1')
+  const ino = /^(logs\/|shallow$)/.test(path) ? tree.lookup(tree.get(parent)!, name) : 0
+  const file = ino === 0 ? undefined : tree.get(posix.standIns.to.shownFor(ino))
+  return file && file.size <= MAX_REFLOG_BYTES ? readWhole(reader, file, MAX_REFLOG_BYTES) : undefined
+}
+
 /**
  * If the contents of a new `packed-refs` have not arrived, git sees a stand-in with older tips, and a commit would hide
  * the real ones. Adopting the stand-in turns the new file into a conflict copy, whose tips get branches.
  */
-export function adoptPackedRefs(
-  { tree, posix }: { tree: Tree; posix: Pick<Posix, 'standIns'> },
-  repository: Inode,
-  lockName: Buffer,
-): Promise<void> | undefined {
+function adoptPackedRefs({ tree, posix }: LockingHost, repository: Inode, lockName: Buffer): Promise<void> | undefined {
   const { standIns } = posix
   const packed = lockName.toString() === 'index.lock' ? undefined : inodeBelow(tree, repository, 'packed-refs')
   const shown = packed && standIns.to.shownFor(packed.ino)

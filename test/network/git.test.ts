@@ -341,6 +341,26 @@ test('a repository stays readable while a new pack does not arrive', async (t) =
   await checkHealthy(t, lap, ['second', 'third', 'lap'])
 })
 
+test('git cannot empty a list of stashes that it fails to read', async (t) => {
+  const { desk, lap, meet } = await repository(t)
+  await git(desk, 'echo 1 >first; git stash push -qm desk; sync .')
+  await desk.drive.journal.entered()
+  const { tree, arrivals } = lap.drive
+  const keep = arrivals.keep.bind(arrivals)
+  arrivals.keep = () => Promise.resolve(false)
+  await git(desk, 'git update-ref -m "$(printf %090000d 0)" refs/stash main; sync .')
+  await desk.drive.journal.entered()
+  await lap.connect([await desk.connect([])])
+  const log = () => inodeBelow(tree, tree.get(ROOT_INO)!, 'repo/.git/logs/refs/stash')
+  await until('the list has arrived without its contents', () => log()!.size > 90_000)
+  await desk.disconnect()
+  await lap.drive.posix.watchers.told()
+  t.ok(/Input.output error/.test(await git(lap, 'git reflog expire refs/stash 2>&1 || true')))
+  arrivals.keep = keep
+  await meet()
+  t.ok((await git(lap, 'git reflog expire refs/stash; git reflog refs/stash')).includes('On main: desk'))
+})
+
 test('a resync keeps a packed tip that was hidden by a merge, and then packed away', async (t) => {
   const home = new Household(t)
   const [desk, lap] = [await home.add('desk'), await home.add('lap')]
