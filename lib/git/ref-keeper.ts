@@ -49,7 +49,7 @@ export interface RefKeeperHost extends RepositoryHost {
   readonly keys: { readonly canWrite: boolean }
   readonly replica: Pick<
     Replica,
-    'applier' | 'engine' | 'journal' | 'log' | 'tree' | 'settings' | 'isEnded' | 'localLog'
+    'applier' | 'engine' | 'journal' | 'log' | 'tree' | 'settings' | 'isEnded' | 'localLog' | 'reapplied'
   >
   readonly connection: { readonly network: { peers(): PeerStatus[] } | null }
 }
@@ -61,7 +61,7 @@ export class RefKeeper {
   readonly #host: RefKeeperHost
   /** Conflict copies and pruned objects by inode number, and notes. */
   readonly #due = new Set<number | Note>()
-  /** The files that a resync has created or renamed. They count as concurrent with all others. */
+  /** The files that a resync has just created. They count as concurrent with all others. */
   readonly #reapplied = new Set<number>()
   readonly #alarm: Alarm
   readonly #backoff = new Backoff(GATHER_MS, LONGEST_RETRY_MS)
@@ -73,23 +73,22 @@ export class RefKeeper {
   constructor(host: RefKeeperHost) {
     this.#host = host
     this.#alarm = new Alarm(host.timers)
-    let isResyncing = host.db.getMeta('anew') === 1
+    for (const note of loadNotes(host.db)) this.#due.add(note)
     host.tree.accepted.on((op) => {
       if (op.type !== 'rename' && op.type !== 'create') return
-      isResyncing &&= host.db.getMeta('anew') === 1
       // A write to a previous version makes a copy with an ordinary op.
-      const isCopy = isConflictName(op.type === 'rename' ? op.newName : op.name)
-      if (!(isCopy || isResyncing) || !this.#isOn) return
+      if (!isConflictName(op.type === 'rename' ? op.newName : op.name) || !this.#isOn) return
       if (!new GitFolders(host.tree).of(op.type === 'rename' ? op.newParent : op.parent)) return
-      if (isCopy) this.#due.add(op.ino)
-      else this.#reapplied.add(op.ino)
+      this.#due.add(op.ino)
       this.#soon()
+    })
+    host.replica.reapplied.on(() => {
+      if (this.#isOn) host.tasks.run('git', () => this.#noticeReapplied())
     })
   }
 
   start(): void {
-    const { db, tree, replica } = this.#host
-    for (const note of loadNotes(db)) this.#due.add(note)
+    const { tree, replica } = this.#host
     const switched = (): void => {
       if (this.#isOn && !this.#wasOn) for (const ino of tree.rows.conflicts.keys()) this.#due.add(ino)
       this.#wasOn = this.#isOn
@@ -130,7 +129,7 @@ export class RefKeeper {
   }
 
   get #hasWork(): boolean {
-    return this.#due.size + this.#reapplied.size > 0
+    return this.#due.size > 0
   }
 
   get #isOn(): boolean {
@@ -165,17 +164,24 @@ export class RefKeeper {
     if (this.#due.size > before) this.#soon()
   }
 
+  /** It looks only at the result, because a git directory may lack its `HEAD` while a resync is reapplying changes. */
   #noticeReapplied(): void {
-    const { tree } = this.#host
+    const { db, tree, replica } = this.#host
     const folders = new GitFolders(tree)
+    const first = replica.journal.incarnation * INO_HIGH
+    tree.rows.flush()
+    const created = db.sql.prepare('SELECT ino, parent FROM inode WHERE ino >= ? AND ino < ? AND nlink > 0').raw(true)
+    for (const [ino, parent] of created.all(first, first + INO_HIGH) as [number, number][])
+      if (folders.of(parent)) this.#reapplied.add(ino)
     for (const ino of this.#reapplied) {
-      const file = tree.get(ino)
-      const folder = file?.isFile && folders.of(file.parent)
-      const place = folder && tree.rows.findName(file.parent, ino)
-      if (place) this.#arrived(folder, place.parent, place.key, place.name, file)
+      const file = tree.get(ino)!
+      const place = file.isFile && tree.rows.findName(file.parent, ino)
+      if (place) this.#arrived(folders.of(file.parent)!, place.parent, place.key, place.name, file)
+      else if (hasConflictName(tree, file)) this.#due.add(ino)
     }
     this.#reapplied.clear()
     this.#saveNotes()
+    this.#soon()
   }
 
   #arrived({ gitDir, path: folderPath }: GitFolder, dir: number, key: Buffer, sealed: Buffer, file: Inode): void {
@@ -258,7 +264,6 @@ export class RefKeeper {
   }
 
   async #work(): Promise<void> {
-    if (this.#mayWork && this.#reapplied.size > 0) this.#noticeReapplied()
     // An inode that left the cache during a wait would go out of date.
     const pinned: Inode[] = []
     try {

@@ -265,7 +265,7 @@ export function finishResync(p: { former: FormerIndex | undefined; db: Database;
       watchAgain()
       before?.close()
       replica.tree.rows.changes = null
-      if (changes) replica.reapplied.emit(changes)
+      replica.reapplied.emit(changes ?? new ChangeSet())
     }
     rebased(db)
     db.setMeta('anew', 0)

@@ -126,7 +126,7 @@ export class Replica {
   readonly finality = new Port(ALWAYS_FINAL)
   /** The removal of an inode can not be taken back any more. */
   readonly gone = new Signal<[ino: number]>()
-  /** A resync has reapplied this device's changes while programs could already use the drive. */
+  /** A resync has reapplied this device's changes. They are listed only if programs could already use the drive. */
   readonly reapplied = new Signal<[changes: ChangeSet]>()
 
   constructor(p: ReplicaParts) {

@@ -361,38 +361,67 @@ test('git cannot empty a list of stashes that it fails to read', async (t) => {
   t.ok((await git(lap, 'git reflog expire refs/stash; git reflog refs/stash')).includes('On main: desk'))
 })
 
-test('a resync keeps a packed tip that was hidden by a merge, and then packed away', async (t) => {
+const [FIRST, OF_DESK, OF_LAP] = ['1', '2', '3'].map((digit) => digit.repeat(40))
+const MAIN = '/git/refs/heads/main'
+
+async function replace({ fs }: Drive, path: string, line: string) {
+  await fs.writeFile(`${path}.lock`, `${line}\n`)
+  await fs.rename(`${path}.lock`, path)
+}
+
+async function pack(drive: Drive, tip: string) {
+  await replace(drive, '/git/packed-refs', `${tip} refs/heads/main`)
+  await drive.fs.rm(MAIN)
+}
+
+/** Two devices with a git directory but without mounts. The second one has left. */
+async function household(t: Assert) {
   const home = new Household(t)
   const [desk, lap] = [await home.add('desk'), await home.add('lap')]
-  const [first, ofDesk, ofLap] = ['1', '2', '3'].map((digit) => digit.repeat(40))
-  const main = '/git/refs/heads/main'
-  const replace = async ({ fs }: Drive, path: string, line: string) => {
-    await fs.writeFile(`${path}.lock`, `${line}\n`)
-    await fs.rename(`${path}.lock`, path)
-  }
-  const pack = (drive: Drive, tip: string) =>
-    replace(drive, '/git/packed-refs', `${tip} refs/heads/main`).then(() => drive.fs.rm(main))
   await desk.drive.setConfig('git', 'on')
   for (const path of ['/git/objects', '/git/refs/heads']) await desk.drive.fs.mkdir(path, { recursive: true })
   await replace(desk.drive, '/git/HEAD', 'ref: refs/heads/main')
-  await replace(desk.drive, main, first)
-  await home.leave(lap)
-  await replace(desk.drive, main, ofDesk)
+  await replace(desk.drive, MAIN, FIRST)
+  const conflictingTip = () =>
+    until('a conflict branch', async () => {
+      const { fs } = desk.drive
+      const branch = (await fs.readdir('/git/refs/heads')).find((name) => name.startsWith('main-conflict-'))
+      return (await fs.readFile(`/git/refs/heads/${branch}`, 'utf8')).trim()
+    })
+  return { home, desk, lap, lapId: await home.leave(lap), conflictingTip }
+}
+
+test('a resync that replaces HEAD keeps the packed tip that a reapplied ref hides', async (t) => {
+  const { home, desk, lap, lapId, conflictingTip } = await household(t)
+  await pack(desk.drive, OF_DESK)
+  await home.setAside(desk, lapId)
   await desk.stop()
   await lap.start()
-  await pack(lap.drive, ofLap)
+  await replace(lap.drive, MAIN, OF_LAP)
+  await replace(lap.drive, '/git/HEAD', 'ref: refs/heads/side')
+  await lap.stop()
+  await desk.start()
+  await home.comeBack(lap, { resyncs: true })
+  t.is(await conflictingTip(), OF_DESK)
+})
+
+test('a resync keeps a packed tip that was hidden by a merge, and then packed away', async (t) => {
+  const { home, desk, lap, conflictingTip } = await household(t)
+  await replace(desk.drive, MAIN, OF_DESK)
+  await desk.stop()
+  await lap.start()
+  await pack(lap.drive, OF_LAP)
   // The lock delays the tidying until after the resync.
-  await lap.drive.fs.writeFile(`${main}.lock`, '')
+  await lap.drive.fs.writeFile(`${MAIN}.lock`, '')
   await lap.stop()
   await desk.start()
   // The desk stands for a device that never receives the packed tip.
   await desk.drive.gitRefs.close()
   await home.comeBack(lap)
-  await until('the loose ref hides the packed one', () => lap.drive.fs.readFile(main))
-  await pack(lap.drive, ofDesk)
+  await until('the loose ref hides the packed one', () => lap.drive.fs.readFile(MAIN))
+  await pack(lap.drive, OF_DESK)
   await home.setAside(desk, await home.leave(lap))
   await home.comeBack(lap, { resyncs: true })
-  await lap.drive.fs.rm(`${main}.lock`)
-  const branch = () => desk.drive.fs.readFile('/git/refs/heads/main-conflict-lap-3333333', 'utf8')
-  t.is(await until('the tip has a branch', branch), `${ofLap}\n`)
+  await lap.drive.fs.rm(`${MAIN}.lock`)
+  t.is(await conflictingTip(), OF_LAP)
 })
