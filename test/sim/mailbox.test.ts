@@ -15,6 +15,11 @@ test(`seeds 1 to ${SEEDS}: the devices end with one tree and an empty mailbox`, 
   t.ok(writes > 5 * SEEDS, `${writes} durable writes have survived`)
 })
 
+test('a restored device may delete a pack whose chunks it has itself', async (t) => {
+  const { counts } = await runMailboxShifts(910018, { counters: 'drawn', isStatusWatched: true })
+  t.ok(counts['watched pack cleared'] > 0)
+})
+
 test('an idle device makes at most 300 requests a day', async (t) => {
   const world = worldOf(1, PLAIN, { isWhole: true })
   t.teardown(() => world.close())

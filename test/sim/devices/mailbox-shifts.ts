@@ -267,10 +267,15 @@ export class MailboxShifts {
       // A removed device still has the chunks of the packs that it deletes itself.
       if (!name.includes(packs) || (d.isOn && this.#world.gone.has(d))) return
       this.#world.count('watched pack cleared')
-      const keepers = this.#world.honest.flatMap((one) => (one !== d && one !== this.#cache && one.live?.chunks) || [])
+      const keepers = this.#world.honest.flatMap((one) => (one !== this.#cache && one.live?.chunks) || [])
       for (const sealed of chunksIn(bytes, undefined)) {
         const id = chunkId(sealed)
-        const isKept = keepers.some((chunks) => (chunks.placeOf(chunks.findById(id))?.seg ?? ELSEWHERE) !== ELSEWHERE)
+        const isKept = keepers.some((chunks) => {
+          const num = chunks.findById(id)
+          // A restored store may hold a chunk that its tree does not refer to, and would delete it.
+          if (chunks === d.live?.chunks && !chunks.identity(num)?.refs) return false
+          return (chunks.placeOf(num)?.seg ?? ELSEWHERE) !== ELSEWHERE
+        })
         if (!isKept) this.#cleared.add(id.toString('hex'))
       }
     }
