@@ -19,6 +19,8 @@ const UNLOCK = `find .git \\( -name '*.lock' -o -name gc.pid -o -name packed-ref
 /** `git stash` ends with a reset to the HEAD that it has read. As on a local disk, that drops commits made meanwhile. */
 const RESET_AWAY = `awk '/reset: moving to HEAD$/ && $1 != $2 { print $1 }' .git/logs/HEAD* |
   xargs -r git log --format=%s`
+/** Git 2.39 retries and warns for ever if it cannot list a folder of a dead mount. The closed pipe ends it. */
+const LIMIT_WARNINGS = 'exec 2> >(head -c 1M >&2)'
 const SYNC = 'sync "$1/.git"'
 const OWN_TREE = `[ -e "../tree-$4" ] || git worktree add -f -B "topic-$4" "../tree-$4" main; cd "../tree-$4"
   git rebase --quit 2>/dev/null || true; git checkout -qf "topic-$4"`
@@ -59,10 +61,10 @@ export class Repository implements App {
     // Lock files are removed only while no other git is running.
     const unlocks = this.#running === 0 && this.#failed.delete(member)
     step.note(`git ${what}${unlocks ? ' after removing lock files' : ''}`)
-    const script = `cd "$1"; ${unlocks ? `${UNLOCK}; ` : ''}${SCRIPTS[what]}`
+    const script = `${LIMIT_WARNINGS}; cd "$1"; ${unlocks ? `${UNLOCK}; ` : ''}${SCRIPTS[what]}`
     const args = ['-ec', script, 'sh', member.at('repo'), file, tag, member.name]
     this.#running++
-    const ran = await run('sh', args, { env: ENV, input }).finally(() => this.#running--)
+    const ran = await run('bash', args, { env: ENV, input }).finally(() => this.#running--)
     if (ran.code === 0 && ran.stdout.includes(tag)) this.#owed.push(tag)
     if (ran.code === 0) return
     this.#failed.add(member)
