@@ -36,5 +36,7 @@ test('each line that a program has fsynced is there, once, whatever was copied',
   await runLines(7, { ...PLAIN, hasAutoHistory: true })
   // Two devices have the same joined log open, and each could move the lines of both.
   if (IS_LONG) await runLines(850003, { counters: 'drawn', isStatusWatched: true })
+  // A line is only in a conflict copy, which is lost with a restored disk.
+  await runLines(910068, { counters: 'drawn', isStatusWatched: true })
   t.pass()
 })

@@ -133,7 +133,9 @@ class Lines {
     if (world.chance(0.5)) {
       await file.sync()
       world.count('fsync')
-      const extents = drive.tree.rows.allExtents(inode.ino)
+      // Lines that were written while the log was held may have gone to a conflict copy.
+      const holders = new Set([inode.ino, (await file.stat()).ino])
+      const extents = [...holders].flatMap((ino) => drive.tree.rows.allExtents(ino))
       const chunks = [...new Set(extents.map((e) => d.s.chunks.identity(e.chunk)!.h.toString('hex')))]
       if (d.live?.drive === drive) for (const line of lines) this.#written.set(line, chunks)
     }
