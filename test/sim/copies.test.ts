@@ -38,5 +38,7 @@ test('each line that a program has fsynced is there, once, whatever was copied',
   if (IS_LONG) await runLines(850003, { counters: 'drawn', isStatusWatched: true })
   // A line is only in a conflict copy, which is lost with a restored disk.
   await runLines(910068, { counters: 'drawn', isStatusWatched: true })
+  // Two logs have forked, and each side has to yield for one of them.
+  await runLines(910073, { counters: 'drawn', isStatusWatched: true })
   t.pass()
 })

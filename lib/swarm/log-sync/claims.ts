@@ -11,7 +11,7 @@ import { LogGaps, type Claim } from './log-gaps.js'
 /** Maximum number of liars that are remembered. The host keeps its own record of them. */
 const MAX_LIARS = 1024
 
-interface PeerClaims {
+export interface PeerClaims {
   /** Logs for which the peer has made a claim. */
   readonly logs: Set<string>
   /** Logs for which the peer can send entries that are missing here. */

@@ -7,7 +7,7 @@ import type { LogName } from '../../log/log.js'
 import { Signal } from '../../util/signal.js'
 import type { Peer, SignedEntry } from '../messages.js'
 import type { Agreement } from './agreement.js'
-import type { Claims } from './claims.js'
+import type { Claims, PeerClaims } from './claims.js'
 import type { SyncEffect } from './effects.js'
 import type { Claim, LogGaps } from './log-gaps.js'
 
@@ -15,6 +15,11 @@ import type { Claim, LogGaps } from './log-gaps.js'
 const COMPARE_MS = 20_000
 /** How long a peer's entries wait for it to show that it shares our history. Then other peers are asked. */
 const UNSURE_MS = 10_000
+/**
+ * A peer with another history sends no entries, so a fork in a log of which it has more goes unnoticed. If neither
+ * device has yielded after this time, each may be waiting for the other because of a different log.
+ */
+const STANDOFF_MS = 30_000
 
 interface ComparisonHost {
   readonly nowMs: number
@@ -33,6 +38,7 @@ export class LogComparison {
    * Peers that have not shown in time that they have the entry that `agrees` asked about. The reader clears the set.
    */
   readonly unsure = new Set<Peer>()
+  readonly #apartSinceMs = new WeakMap<PeerClaims, number>()
   readonly #host: ComparisonHost
   readonly #claims: Claims
   readonly #hashOf: (log: LogName, seq: number) => Buffer | undefined
@@ -83,8 +89,14 @@ export class LogComparison {
     this.#claims.of(peer).apart.delete(log.key)
     // The hash of a later entry does not show whether the peer has our last entry, so request that one.
     const { first, seq } = log.claims.get(peer)!
-    if (this.#host.isQuiet && log.durable > agreed.upTo && seq > log.durable && first <= log.durable + 1)
+    const getsNoEntries = this.#host.isQuiet || this.#isStandoff(peer)
+    if (getsNoEntries && log.durable > agreed.upTo && seq > log.durable && first <= log.durable + 1)
       agreed.want(log.durable, this.#host.nowMs)
+  }
+
+  #isStandoff(peer: Peer): boolean {
+    const sinceMs = this.#claims.isApart(peer) ? this.#apartSinceMs.get(this.#claims.of(peer)) : undefined
+    return sinceMs !== undefined && this.#host.nowMs - sinceMs >= STANDOFF_MS
   }
 
   /** The last entry of a log that some peer is known to share. */
@@ -106,6 +118,7 @@ export class LogComparison {
     const claim = log.claims.get(peer)
     if (!claim) return
     claim.agreed.differ(seq, theirs)
+    if (!this.#claims.isApart(peer)) this.#apartSinceMs.set(this.#claims.of(peer), this.#host.nowMs)
     this.#claims.of(peer).apart.add(log.key)
     this.diverged.emit(peer)
     this.#pursue(peer, log, claim)

@@ -10,6 +10,7 @@ import type { SwarmHost } from '../host.js'
 import { logKey, type Peer } from '../messages.js'
 import type { LogName } from '../../log/log.js'
 import type { Link } from '../net/link.js'
+import { CrossedForks } from './crossed-forks.js'
 import { SnapshotLinks } from './links.js'
 
 /** Nobody gives what comes next of a log for so long: it is nowhere. Two sides are seen for so long: neither is about to hear what the other knows. */
@@ -64,6 +65,7 @@ export class AnewWatch {
   #endedAs: readonly number[] | undefined
   /** Devices to which this one gives way, and the logs of which they have another history. */
   readonly #others = new Map<Peer, LogName>()
+  readonly #crossed = new CrossedForks()
   /** The peers whose history cannot be compared with ours, and since when. */
   #incomparable = new Map<Peer, number>()
   #reason: Reason = { kind: 'other' }
@@ -136,12 +138,13 @@ export class AnewWatch {
 
   /**
    * Whether a peer that asks gets this device's metadata. A device that resyncs refuses, unless it is a clone for which
-   * the peer would wait forever: the peer has been set aside here, or is also a clone and has the greater key.
+   * the peer would wait forever: the peer has been set aside here, or is also a clone and has the greater key. Of two
+   * devices that yield to each other, one also gives its metadata (crossed-forks.ts).
    */
   mayGiveOwn(peer: Peer): boolean {
     const { replica, membership, device } = this.#p.drive
     if (membership.isolation.isRejoining) return false
-    if (!replica.isAnother) return !this.#taking
+    if (!replica.isAnother) return !this.#taking || (this.#reason.kind === 'forked' && this.#crossed.goesFirst(peer))
     const { link, hello } = this.#p.peers.get(peer)!
     // It would replace a snapshot from which this device can resync by one from which it cannot.
     if (hello.kind === 'storage' && hello.view) return false
@@ -160,14 +163,19 @@ export class AnewWatch {
 
   down(link: Link, reason: string): void {
     this.#others.delete(link.peer.toString('hex'))
+    this.#crossed.down(link.peer.toString('hex'))
     this.#taking?.down(link, reason)
   }
 
   /** A peer has another history of a log, and this device gives way. */
   parted(peer: Peer, log: LogName): void {
     this.#others.set(peer, log)
+    this.#crossed.note(peer, log, { yields: true })
     this.up(peer)
   }
+
+  /** A peer has another history of a log, and has to give way. */
+  prevailed(peer: Peer, log: LogName): void { this.#crossed.note(peer, log, { yields: false }) }
 
   tick(): void {
     this.#yieldToIncomparable()
@@ -212,6 +220,8 @@ export class AnewWatch {
     const need = this.#reason.kind === 'forked' && !this.#apartFrom() ? this.#need() : undefined
     const reason = need && this.#reasonFor(need)
     if (reason && reason.kind !== 'other') this.#reason = reason
+    const isBack = (peer: Peer) => this.isWriter(peer) && !this.#apartFrom()
+    if (this.#reason.kind === 'forked' && this.#crossed.isSettled(isBack, this.#p.drive.timers.nowMs())) this.#reason = { kind: 'other' }
   }
 
   /** Nothing proves such a peer's history, so this device first waits for one that has the entries. */
