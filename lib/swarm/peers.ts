@@ -542,7 +542,7 @@ export class Peers {
     const end = this.#drive.replica.removedLogs.endOf(log)
     const [weHold, theyHold] = [this.#drive.log.head(this.#logs.find(log)).seq >= end, this.#sync.holds(peer, log, end)]
     if (weHold !== theyHold && !kept && connected.hello.kind !== 'storage') givesWay = theyHold
-    if (!givesWay) return this.#anew.prevailed(peer, log)
+    if (!givesWay) return this.#anew.notePeerYields(peer, log)
     if (this.#drive.replica.isAnother) return
     if (kept) this.#drive.timers.soon(() => { if (!this.#isClosed) kept.giveWay(log, seq) })
     // It can not say that this device begins anew: what it keeps is for one that is new.

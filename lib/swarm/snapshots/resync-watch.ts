@@ -174,8 +174,8 @@ export class AnewWatch {
     this.up(peer)
   }
 
-  /** A peer has another history of a log, and has to give way. */
-  prevailed(peer: Peer, log: LogName): void { this.#crossed.note(peer, log, { yields: false }) }
+  /** Records that a peer has a different history of a log, and must adopt this device's. */
+  notePeerYields(peer: Peer, log: LogName): void { this.#crossed.note(peer, log, { yields: false }) }
 
   tick(): void {
     this.#yieldToIncomparable()
