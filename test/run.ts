@@ -8,6 +8,8 @@
  *   npm test -- posix fsck      the files of any tier whose path holds one of these words
  *   npm test -- --record WORD   also writes their times to times.json
  *
+ * Before the last line come the files that needed more CPU time than times.json has for them, and the total.
+ *
  * Each process has a folder of its own for temporary files, which goes when it ends, with mounts and processes that it left: also when it died.
  * The folder is in memory if there is room, unless TMPDIR is set or the files need a disk.
  *
@@ -17,15 +19,16 @@ import { spawn, spawnSync, type ChildProcess } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { chmodSync, mkdtempSync, readFileSync, readdirSync, realpathSync, rmSync, statfsSync } from 'node:fs'
 import { availableParallelism, cpus, tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { knownFlags } from '../lib/service/heap-flags.js'
-import { CpuMeter } from './helpers/cpu-meter.js'
+import { allProcesses, CpuMeter } from './helpers/cpu-meter.js'
 import { IS_LONG } from './helpers/long.js'
 import { mountpoints } from './helpers/mounts.js'
+import { rerunWithOpenFolders } from './helpers/open-folders.js'
 import { batches, BUILT, type Batch } from './tiers.js'
-import { recordTimes, type Time } from './times.js'
+import { compareTimes, recordTimes, type Time } from './times.js'
 
 const FLAG = { type: 'boolean' } as const
 const MINUTE_MS = 60_000
@@ -61,8 +64,8 @@ const running = new Set<ChildProcess>()
 /** For each file that failed, its result and the lines that say why. They are repeated at the end of a long run. */
 const failures: string[] = []
 const totals = { passed: 0, failed: 0, skipped: 0 }
-/** With --record: the cost of each file that passed. */
-let times: Record<string, Time> | undefined
+/** The cost of each file that passed. */
+const times: Record<string, Time> = {}
 let isInterrupted = false
 
 async function main(): Promise<void> {
@@ -77,7 +80,6 @@ async function main(): Promise<void> {
 
   const { values, positionals: words } = parseArgs({ options: { quick: FLAG, full: FLAG, record: FLAG }, allowPositionals: true })
   const tier = values.quick ? 'quick' : words.length > 0 || (values.full && IS_LONG) ? 'long' : values.full ? 'full' : 'core'
-  if (values.record) times = {}
   const started = performance.now()
   const queue = batches(tier, (file) => words.length === 0 || words.some((word) => `${file}.test.js`.includes(word)))
   const files = queue.flatMap((batch) => batch.files).length
@@ -108,7 +110,9 @@ async function main(): Promise<void> {
   }
   clearInterval(look)
   await Promise.all(under)
-  if (times) recordTimes(times)
+  // The record has the times without LONG.
+  if (!IS_LONG && files > 0) console.log(`\n${compareTimes(times).join('\n')}`)
+  if (values.record) recordTimes(times)
   if (files > 1 && failures.length > 0) console.log(`\n${failures.join('\n')}`)
   if (files === 0) console.log(words.length ? `no test file has ${words.join(' or ')} in its path` : 'there are no test files: run npm run build')
   console.log(`\n${files} files, ${((performance.now() - started) / 1000).toFixed(0)} s${isInterrupted ? ', interrupted' : ''}`)
@@ -137,7 +141,7 @@ function runBatch(batch: Batch): Promise<string[]> {
   const args = [...HEAP_FLAGS, LARGE_POOL, join(BUILT, 'load.js'), ...(batch.isQuick ? ['--quick'] : []), ...(batch.keepsThreads ? ['--keep-threads'] : []), ...batch.files]
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], env: { ...environment(mark), TMPDIR: scratch, XDG_STATE_HOME: join(scratch, 'state') }, detached: true })
   running.add(child)
-  const meter = times && new CpuMeter(() => processesOf(mark))
+  const meter = new CpuMeter((pid) => hasMark(pid, mark))
   const left = [...batch.files]
   let report = new Report(left.shift()!)
   let rest = ''
@@ -183,7 +187,7 @@ function runBatch(batch: Batch): Promise<string[]> {
         clear(scratch)
         take(rest)
         show(report.file, report.outcome(code, signal, isLate ? limitMs : undefined), meter)
-        meter?.close()
+        meter.close()
         resolve(left.splice(0))
       }
       child.once('close', done)
@@ -231,14 +235,14 @@ class Report {
   }
 }
 
-function show(file: string, { passed, failed, skipped, trouble, output, tookMs }: Outcome, meter: CpuMeter | undefined): void {
-  const cpu = meter?.take()
-  if (times && !failed) times[file] = { wall: tookMs / 1000, cpu: cpu! }
+function show(file: string, { passed, failed, skipped, trouble, output, tookMs }: Outcome, meter: CpuMeter): void {
+  const cpu = meter.take()
+  if (!failed) times[file] = { wall: tookMs / 1000, cpu }
   totals.passed += passed
   totals.failed += failed
   totals.skipped += skipped
   const counts = [`${passed} passed`, failed && `${failed} failed`, skipped && `${skipped} skipped`].filter(Boolean).join(', ')
-  const line = `${failed ? 'FAIL' : 'ok  '} ${file}: ${counts} (${(tookMs / 1000).toFixed(1)} s)${trouble ? `: ${trouble}` : ''}`
+  const line = `${failed ? 'FAIL' : 'ok  '} ${file}: ${counts} (${(tookMs / 1000).toFixed(1)} s, CPU ${cpu.toFixed(1)} s)${trouble ? `: ${trouble}` : ''}`
   if (failed) {
     console.log(`\n${output.slice(-KEPT_OUTPUT_CHARS).trimEnd()}\n`)
     failures.push(line, ...reasonsIn(output))
@@ -281,8 +285,10 @@ function kill(child: ChildProcess, signal: NodeJS.Signals): void {
 
 /** Processes with this in their environment: what a test file started, daemons of their own sessions included. */
 function processesOf(mark: string): number[] {
-  return readdirSync('/proc').filter((name) => /^\d+$/.test(name) && proc(name, 'environ').split('\0').includes(mark)).map(Number)
+  return allProcesses().filter((pid) => hasMark(pid, mark))
 }
+
+function hasMark(pid: number, mark: string): boolean { return proc(pid, 'environ').split('\0').includes(mark) }
 
 /** What it does: for whoever has to find out why it hangs. */
 function describe(pid: number): string {
@@ -322,4 +328,6 @@ function environment(mark: string): NodeJS.ProcessEnv {
   return { ...rest, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', [name!]: value }
 }
 
-await main()
+const exitCode = await rerunWithOpenFolders([BUILT, dirname(process.execPath), tmpdir()])
+if (exitCode === undefined) await main()
+else process.exitCode = exitCode

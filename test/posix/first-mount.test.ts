@@ -1,6 +1,5 @@
 /** A first mount that fails creates no drive, or says that it did. */
 import test from 'brittle'
-import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer, type AddressInfo } from 'node:net'
@@ -12,8 +11,6 @@ import { until } from '../helpers/until.js'
 
 const NOBODY = 65534
 const isRoot = process.geteuid!() === 0
-/** False if the clone or Node is in a private folder, such as /root. */
-const canRunAsUser = isRoot && spawnSync(process.execPath, [DFS, '-V'], { uid: NOBODY, gid: NOBODY }).status === 0
 
 function isDaemonAlive(store: string): boolean {
   const file = join(store, 'lock.pid')
@@ -35,7 +32,7 @@ test('an unusable mount point or option is refused before a drive is created', a
   }
 })
 
-test('an ordinary user is told to choose a folder of their own', { skip: !canRunAsUser }, async (t) => {
+test('an ordinary user is told to choose a folder of their own', { skip: !isRoot }, async (t) => {
   const cli = makeCli(t)
   const [home, mnt] = [join(cli.dir, 'home'), join(cli.dir, 'mnt')]
   chmodSync(cli.dir, 0o755)
