@@ -1,18 +1,19 @@
 /**
- * npm run soak -- exhaustive [--depth N] [--program FILE] [FAMILY...]
+ * npm run soak -- exhaustive [--depth N] [--loss-only] [--program FILE] [FAMILY...]
  *
- * Plays all scripts of up to N steps under every schedule of finality, and prints the first that fail. `--program`
- * checks the `dist/bin/dfs.js` of another build.
+ * Checks all scripts of up to N steps for loss and exposure, plays them under every schedule of finality unless
+ * `--loss-only` is given, and prints the first that fail. `--program` checks the `dist/bin/dfs.js` of another build.
  */
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { buildOf } from '../helpers/convergence/build.js'
-import { enumerate, FAMILIES } from '../helpers/convergence/exhaustive.js'
+import { checkMarkers, checkSchedules, enumerate, FAMILIES } from '../helpers/convergence/exhaustive.js'
+import type { Script } from '../helpers/convergence/play.js'
 
 const SHOWN_FAILURES = 5
 
 const { values, positionals } = parseArgs({
-  options: { depth: { type: 'string', default: '4' }, program: { type: 'string' } },
+  options: { depth: { type: 'string', default: '4' }, program: { type: 'string' }, 'loss-only': { type: 'boolean' } },
   allowPositionals: true,
 })
 const depth = Number(values.depth)
@@ -22,9 +23,11 @@ if (!Number.isInteger(depth) || depth < 1 || positionals.some((name) => !names.i
   process.exit(2)
 }
 const build = values.program ? await buildOf(resolve(values.program)) : undefined
+const check = (start: Script, script: Script): number =>
+  checkMarkers(start, script, build) && (values['loss-only'] ? 1 : checkSchedules(start, script, build))
 
 for (const name of positionals.length > 0 ? positionals : names) {
-  const { scripts, runs, failures } = enumerate(FAMILIES[name], depth, build)
+  const { scripts, runs, failures } = enumerate(FAMILIES[name], depth, check)
   console.log(`${name}: ${scripts} scripts passed in ${runs} runs, ${failures.length} failed`)
   for (const failure of failures.slice(0, SHOWN_FAILURES)) console.log(failure)
   if (failures.length > 0) process.exitCode = 1

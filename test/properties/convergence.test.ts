@@ -2,6 +2,7 @@
 import test from 'brittle'
 import { checkSchedules, enumerate, FAMILIES } from '../helpers/convergence/exhaustive.js'
 import { RELEASED_FAULTS } from '../helpers/convergence/faults.js'
+import { orders } from '../helpers/convergence/outcomes.js'
 import { failureOf, parse, playing } from '../helpers/convergence/play.js'
 import { checkSeed, scriptOf } from '../helpers/convergence/random.js'
 import { visibleFiles } from '../helpers/convergence/repacks.js'
@@ -27,7 +28,7 @@ function outcomeOf(script: string): { redone: number; sizes: Record<string, numb
 
 for (const [name, family] of Object.entries(FAMILIES)) {
   test(`all short scripts converge under every schedule: ${name}`, (t) => {
-    const { scripts, runs, failures } = enumerate(family, IS_LONG ? 3 : 2)
+    const { scripts, runs, failures } = enumerate(family, IS_LONG ? 3 : 2, checkSchedules)
     t.alike(failures, [])
     t.ok(runs > scripts && scripts > 0, 'there were schedules to choose from')
   })
@@ -100,15 +101,6 @@ test('a conflict copy that a late edit restores is listed again', (t) => {
     t.is(play.finish().filter((row) => row.includes('copy of')).length, 1)
   })
 })
-
-/** All ways to interleave the calls of two devices. */
-function orders(a: readonly string[], b: readonly string[]): string[][] {
-  if (a.length + b.length === 0) return [[]]
-  return [
-    ...(a.length > 0 ? orders(a.slice(1), b).map((rest) => [`1 ${a[0]}`, ...rest]) : []),
-    ...(b.length > 0 ? orders(a, b.slice(1)).map((rest) => [`2 ${b[0]}`, ...rest]) : []),
-  ]
-}
 
 for (const [mover, other, expected] of [
   ['mv f g', 'mv f f~, rm f~', { g: 10 }],

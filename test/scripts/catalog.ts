@@ -51,6 +51,7 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     large: { file: 'posix/large', about: 'a very large file, written and read back' },
     lines: { file: 'soak/lines', about: 'appends to shared files while devices fail', threads: 96 },
     merge: { file: 'properties/merge-seeds', about: 'many seeds of concurrent changes to a tree' },
+    mutations: { file: 'soak/mutations', about: "whether the merge's tests notice a broken rule" },
     namespaces: { file: 'network/namespaces', about: 'three devices on a private network that is cut' },
     placement: { file: 'soak/placement', about: 'daemons that lose two of their number', threads: 32 },
     plans: { file: 'sim/placement/command', about: 'a simulation of placement plans' },

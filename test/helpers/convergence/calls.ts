@@ -11,7 +11,7 @@ import { opsIntroducing } from '../../../lib/tree/introduce.js'
 import type { Device } from './device.js'
 import { repackOf } from './repacks.js'
 
-const LINE_BYTES = 10
+export const LINE_BYTES = 10
 
 type Call = (d: Device, file: string, argument: string) => boolean
 
@@ -23,7 +23,7 @@ interface Found {
 const timeOf = (d: Device) => ({ sec: Math.floor(d.clockMs / 1000), nsec: 0 })
 const attributes = (d: Device, mode: number) => ({ ino: d.newIno(), mode, uid: 0, gid: 0, rdev: 0, time: timeOf(d) })
 
-function find(d: Device, file: string): Found {
+export function find(d: Device, file: string): Found {
   const { tree } = d
   let inode = tree.get(file === '@' ? d.handle : ROOT_INO)
   if (file === '@') return { inode }

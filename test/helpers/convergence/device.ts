@@ -81,7 +81,7 @@ export class Device {
       },
       commit: () => this.commit(),
       ops: (inc, seq) => this.#opsOf(this.entries.find((e) => e.log === logs[inc] && e.seq === seq)!),
-      head: (inc) => this.#head(logs[inc]),
+      head: (inc) => this.head(logs[inc]),
       chunkNumber: this.chunkNumber,
       getMeta: (key) => meta.get(key) as never,
       setMeta: (key, value) => meta.set(key, value),
@@ -113,7 +113,7 @@ export class Device {
     const [first, count, { clockMs }] = [this.#first, this.#nextOp - this.#first, this]
     if (count === 0 && !isForced) return
     const context = this.engine.context().map(([inc, seq]): [number, number] => [this.#logs[inc], seq])
-    const seq = this.#head(this.id) + 1
+    const seq = this.head(this.id) + 1
     this.engine.closed({ seq, clockMs, first, count })
     const { key } = this.engine.timeline.tail.at(-1)!
     this.entries.push({ log: this.id, seq, key, clockMs, first, context, ops: this.#batch.take() })
@@ -176,7 +176,13 @@ export class Device {
     return this.store.dump(this.#logs)
   }
 
-  #head(log: number): number {
+  /** An inode's number as all devices know it. */
+  globalId(ino: number): string {
+    return `${this.#logs[Math.floor(ino / INO_HIGH)]}.${ino % INO_HIGH}`
+  }
+
+  /** The number of entries of a log that this device has. */
+  head(log: number): number {
     return this.entries.findLast((entry) => entry.log === log)?.seq ?? 0
   }
 

@@ -2,6 +2,7 @@
 import type { Build } from './build.js'
 import type { Traits } from './device.js'
 import { parse, playing, replay, type Schedule, type Script } from './play.js'
+import { Witness } from './witness.js'
 
 /** After `start`, the devices sync. Each further step is a pull, or one of `calls` on either device. */
 export interface Family {
@@ -108,20 +109,34 @@ export function checkSchedules(start: Script, script: Script, build?: Build): nu
   return runs
 }
 
+/**
+ * Throws if the script loses or exposes a write. Returns 1, or 0 if the last step is not possible. One run is enough,
+ * because all schedules give the same tree.
+ */
+export function checkMarkers(start: Script, script: Script, build?: Build): number {
+  return playing([{ build }, { build }], (play) => {
+    const witness = (play.witness = new Witness())
+    if (![...start, '1 sync', ...script].map((step) => play.step(step)).at(-1)) return 0
+    play.meet()
+    witness.checkLoss(play.devices[0])
+    return 1
+  })
+}
+
 export interface Enumerated {
   scripts: number
   runs: number
   failures: string[]
 }
 
-/** Checks all scripts of a family that have up to `depth` steps. */
-export function enumerate(family: Family, depth: number, build?: Build): Enumerated {
+/** Checks all scripts of a family that have up to `depth` steps. A check returns its number of runs, as `checkSchedules`. */
+export function enumerate(family: Family, depth: number, check: (start: Script, script: Script) => number): Enumerated {
   const start = parse(family.start)
   const steps = [1, 2].flatMap((d) => [...parse(family.calls), `pull ${3 - d}`].map((call) => `${d} ${call}`))
   const result: Enumerated = { scripts: 0, runs: 0, failures: [] }
   const visit = (script: Script): void => {
     try {
-      const runs = checkSchedules(start, script, build)
+      const runs = check(start, script)
       if (runs === 0) return
       result.scripts++
       result.runs += runs

@@ -7,6 +7,7 @@
 import { checkTree } from '../../../lib/tree/check.js'
 import { CALLS } from './calls.js'
 import { Device, type Entry, type Traits } from './device.js'
+import type { Witness } from './witness.js'
 
 export type Script = readonly string[]
 
@@ -34,6 +35,8 @@ export function replay(entries: readonly Entry[], { build }: Traits = {}): strin
 export class Play {
   readonly devices: Device[]
   schedule = NEVER
+  /** It reads the trees between the steps, which fills caches and flushes rows. So convergence is checked without it too. */
+  witness: Witness | undefined
   readonly #traits: Traits
   #steps = 0
 
@@ -66,7 +69,8 @@ export class Play {
         return true
     }
     this.#finalize(d)
-    const isDone = CALLS[action](d, file, argument)
+    const call = () => CALLS[action](d, file, argument)
+    const isDone = this.witness ? this.witness.watch(d, action, file, argument, call) : call()
     if (!step.endsWith('&')) d.commit()
     return isDone
   }
@@ -92,6 +96,7 @@ export class Play {
     for (const d of this.devices) {
       this.check(d, expected)
       for (const { detail } of checkTree(d.store.db)) throw new Error(`device ${d.id} is inconsistent: ${detail}`)
+      this.witness?.checkLoss(d)
     }
     return expected
   }
@@ -104,6 +109,7 @@ export class Play {
     if (entries.length === 0) return false
     this.#finalize(d)
     d.receive(entries)
+    this.witness?.look(d)
     if (acknowledges && d.engine.owesStatement(1, Infinity)) d.commit(true)
     return true
   }

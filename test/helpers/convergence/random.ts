@@ -4,6 +4,7 @@ import { withDrawnKnobs } from '../knobs.js'
 import type { Traits } from './device.js'
 import { FAMILIES } from './exhaustive.js'
 import { failureOf, parse, playing, type Play, type Script } from './play.js'
+import { Witness } from './witness.js'
 
 /**
  * What a program may do to the file F, where G is another file and T a text. Its calls are single steps, between which
@@ -63,7 +64,13 @@ export function scriptOf(seed: number, steps: number): Script {
 }
 
 /** Plays a script with the devices and the schedule of a seed, and then calls `end`. */
-export function playSeed<T>(seed: number, script: Script, common: Traits, end: (play: Play) => T): T {
+export function playSeed<T>(
+  seed: number,
+  script: Script,
+  common: Traits,
+  end: (play: Play) => T,
+  witness?: Witness,
+): T {
   const p = new Programs(seed)
   const traits = [1, 2, 3].map((): Traits => {
     const left = [1, 2, 3, 4]
@@ -74,6 +81,7 @@ export function playSeed<T>(seed: number, script: Script, common: Traits, end: (
   const eager = 1 + p.below(3)
   return playing(traits, (play) => {
     play.schedule = (device, ways) => (device === eager ? ways : p.below(3) === 0 ? p.below(ways + 1) : 0)
+    play.witness = witness
     for (const step of script) play.step(step)
     return end(play)
   })
@@ -83,6 +91,16 @@ export function playSeed<T>(seed: number, script: Script, common: Traits, end: (
 export const checkSeed = withDrawnKnobs((seed, script: Script, common: Traits = {}) => {
   playSeed(seed, script, common, (play) => play.finish())
 })
+
+/** The script with a text of its own for every write. */
+export function withUniqueTexts(script: Script): Script {
+  return script.map((step) => step.replace(/ (append|write|patch|download) (\S+) \d+/, ' $1 $2'))
+}
+
+/** Throws if the script loses or exposes a write. */
+export function checkSeedMarkers(seed: number, script: Script, common: Traits = {}): void {
+  playSeed(seed, script, common, (play) => play.finish(), new Witness())
+}
 
 /** Removes the steps that a failing script does not need. */
 export function shortened(script: Script, check: (script: Script) => unknown): Script {

@@ -10,7 +10,7 @@ import type { Device } from './device.js'
 /** By hash. Any other chunk consists of the first byte of its hash. */
 const contents = new Map<string, Buffer>()
 
-function bytesOf(d: Device, extents: readonly Extent[]): Buffer {
+export function bytesOf(d: Device, extents: readonly Extent[]): Buffer {
   const parts = extents.map(({ chunk, coff, len }) => {
     const { h } = d.store.chunks.identity(chunk)!
     return contents.get(h.toString('hex'))?.subarray(coff, coff + len) ?? Buffer.alloc(len, h[0])

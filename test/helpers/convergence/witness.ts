@@ -1,0 +1,92 @@
+/**
+ * The check for loss (docs/internals/conformance.md). It watches the calls of a script, and shares no code with the
+ * merge. The text of a write is its marker. In the end, each marker must be in a named file, unless a device that had it
+ * has removed or overwritten it. exposure.ts checks who can read it.
+ */
+import { find } from './calls.js'
+import type { Device } from './device.js'
+import { Exposure } from './exposure.js'
+import { admittedTo, linesOf, namesOf, type Named } from './view.js'
+
+/** The lines that a call is meant to destroy in its file. */
+const OVERWRITES: Record<string, ((lines: number[]) => number[]) | undefined> = {
+  write: (lines) => lines,
+  empty: (lines) => lines,
+  patch: (lines) => lines.slice(0, 1),
+  shorten: (lines) => lines.slice(-1),
+}
+const WRITES = new Set(['write', 'patch', 'append', 'download'])
+const MOVES = new Set(['mv', 'swap', 'ln'])
+const CHANGES_ACCESS = new Set([...MOVES, 'chmod', 'chown', 'share'])
+
+export class Witness {
+  readonly #owed = new Set<number>()
+  readonly #exposure = new Exposure()
+  /** By device and id. A removed file that is still open can come back there, through another device. */
+  readonly #lastNames = new Map<string, Named[]>()
+  /** For each text, the devices that have taken one of its hard links, and whether they renamed a file over it. */
+  readonly #takenLinks = new Map<number, { device: number; isReplaced: boolean }[]>()
+
+  /** Makes a call of calls.ts through `call`, and notes what it was meant to do. */
+  watch(d: Device, action: string, file: string, argument: string, call: () => boolean): boolean {
+    const { inode } = find(d, file)
+    const other = MOVES.has(action) ? find(d, argument).inode : undefined
+    const [id, otherId] = [inode, other].map((one) => one && d.globalId(one.ino))
+    const orFormer = (names: Named[]): Named[] => {
+      const former = names.length > 0 ? undefined : this.#lastNames.get(`${d.id} ${id}`)
+      return former?.map((name) => ({ ...name, admits: admittedTo(d, inode!) })) ?? names
+    }
+    const lines = inode ? linesOf(d, inode) : []
+    const seq = d.head(d.id) + 1
+    const before = namesOf(d)
+    const was = namesWith(before, id)
+    const wasAt = orFormer(was)
+    if (!call()) return false
+    const after = namesOf(d)
+    const is = namesWith(after, id)
+
+    if (action === 'rm') this.#unnamed(d, was, false)
+    if (action === 'mv') this.#unnamed(d, namesWith(before, otherId), true)
+    for (const text of OVERWRITES[action]?.(lines) ?? []) this.#owed.delete(text)
+    // A write or a link has given a name to an unnamed file, or to a conflict copy that a merge had removed.
+    for (const text of was.length === 0 && is.length > 0 ? is[0].lines.filter(Boolean) : []) {
+      this.#owed.add(text)
+      this.#exposure.written(d, text, is, false)
+    }
+    if (WRITES.has(action)) {
+      if (was.length > 0) this.#owed.add(Number(argument))
+      if (wasAt.length > 0) this.#exposure.written(d, Number(argument), wasAt, action === 'append')
+    }
+    if (CHANGES_ACCESS.has(action)) this.#exposure.changed(d, seq, action, wasAt, orFormer(is))
+    if (action === 'swap') this.#exposure.changed(d, seq, action, namesWith(before, otherId), namesWith(after, otherId))
+    this.look(d, after)
+    return true
+  }
+
+  /** Call it when the device's tree has changed. Throws if it shows a marker to a stranger. */
+  look(d: Device, names = namesOf(d)): void {
+    for (const { id } of names) this.#lastNames.set(`${d.id} ${id}`, namesWith(names, id))
+    this.#exposure.check(d, names)
+  }
+
+  /** Call it when the device has all entries. Throws if it lacks a marker. */
+  checkLoss(d: Device): void {
+    const present = new Set(namesOf(d).flatMap(({ lines }) => lines))
+    const lost = [...this.#owed].filter((text) => !present.has(text))
+    if (lost.length > 0) throw new Error(`device ${d.id} has lost the text ${lost.join(' and ')}`)
+  }
+
+  /** A call has taken one of these names. If devices replace different hard links, the file can lose all of them. */
+  #unnamed(d: Device, names: Named[], isReplaced: boolean): void {
+    for (const text of names[0]?.lines ?? []) {
+      const taken = [...(this.#takenLinks.get(text) ?? []), { device: d.id, isReplaced }]
+      this.#takenLinks.set(text, taken)
+      const isGone = taken.some(({ device }) => device !== d.id) && taken.some((link) => link.isReplaced)
+      if (names.length === 1 || isGone) this.#owed.delete(text)
+    }
+  }
+}
+
+function namesWith(names: Named[], id: string | undefined): Named[] {
+  return names.filter((one) => one.id === id)
+}

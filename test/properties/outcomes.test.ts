@@ -1,0 +1,116 @@
+/** The results that docs/internals/merging.md promises. outcomes.ts explains their notation. */
+import test from 'brittle'
+import { outcomeOf, outcomesOf } from '../helpers/convergence/outcomes.js'
+
+/** The calls of each device, and the results of all their orders. */
+type Case = [calls: string[], ...results: string[]]
+
+function check(name: string, start: string, cases: Case[]): void {
+  test(name, (t) => {
+    for (const [calls, ...results] of cases) t.alike(outcomesOf(start, ...calls), results.sort(), calls.join(' | '))
+  })
+}
+
+const FILE = '1 create f, 1 write f 1'
+/** The file has the text 3, and its copy the text 2. */
+const conflictOf = (start: string): string => `${start}, 1 sync, 1 write f 2, 2 write f 3`
+const BOTH_VERSIONS = ['f*=2 f=3', 'f*=3 f=2']
+
+check('a write or a move wins against a removal', FILE, [
+  [['write f 2', 'rm f'], 'f=2'],
+  [['append f 2', 'rm f'], 'f=1+2'],
+  [['write f 2', 'create tmp, write tmp 3, mv tmp f'], ...BOTH_VERSIONS],
+  [['mv f g', 'rm f'], 'g=1'],
+  [['mv f g, mv g f', 'rm f'], 'f=1'],
+])
+
+check('a file goes only with its last hard link', `${FILE}, 1 ln f g`, [
+  [['rm f', 'rm g'], 'f=1', 'g=1'],
+  [['create tmp, mv tmp f', 'create tmp, mv tmp g'], 'f= g='],
+])
+
+check('each of two writes is applied to the content that it was made to', `${FILE}, 1 download f 4`, [
+  [['patch f 2', 'write f 3'], 'f*=2+4 f=3', 'f*=3 f=2+4'],
+  [['patch f 2, patch f 5', 'patch f 3'], 'f*=3+4 f=5+4', 'f*=5+4 f=3+4'],
+])
+
+check('appended lines follow the written content, but not other appended data', FILE, [
+  [['append f 2', 'append f 3'], 'f=1+2+3', 'f=1+3+2'],
+  [['append f 2', 'write f 3'], 'f=3+2'],
+  [['append f 2', 'empty f'], 'f=2'],
+  [['append f 2', 'download f 3'], 'f*=1+2 f=1+3', 'f*=1+3 f=1+2'],
+  [['write f 2, append f 4', 'write f 3'], 'f*=2+4 f=3', 'f*=3 f=2+4'],
+])
+
+test('a removal has no effect if the file has other lines than its device saw', (t) => {
+  t.is(outcomeOf('1 create f, 1 sync, 2 append f 1, 2 empty f, 3 patch f 2, 3 fetch 2, 3 rm f'), 'f=2')
+})
+
+test('a write does not continue a version of the same size that has other lines', (t) => {
+  const script = '1 create f, 1 sync, 1 download f 1, 3 empty f, 2 append f 2, 1 fetch 2, 1 write f 3'
+  t.is(outcomeOf(script), 'f*=1 f*=2 f=3')
+})
+
+check('an edit of a file that is saved with a backup becomes a conflict copy', FILE, [
+  [['write f 2', 'mv f f~, create f, write f 3'], 'f*=2 f=3 f~=1'],
+  [['write f 2', 'ln f f~, create tmp, write tmp 3, mv tmp f'], 'f*=2 f=3 f~=1'],
+  [['write f 2', 'mv f g'], 'g=2'],
+  [['append f 2', 'mv f f.1, create f'], 'f.1=1+2 f='],
+])
+
+check('every version that a resolution keeps survives', conflictOf(FILE), [
+  [['rm 0', 'rm 0'], 'f=3'],
+  [['mv 0 f', 'mv 0 f'], 'f=2'],
+  [['rm 0', 'mv 0 f'], ...BOTH_VERSIONS],
+  [['rm 0', 'write f 2'], 'f*=3 f=2'],
+  // In one order, the copy comes back under its name, but is no longer listed.
+  [['rm 0', 'rm f'], 'f*=2 f=3', 'f=3 f?=2'],
+  [['mv 0 g', 'mv 0 f'], 'f*=3 f=2', 'f=3 g=2'],
+])
+
+check('a conflict copy stays listed for as long as it has its name', conflictOf(FILE), [
+  [['ln 0 g, rm g', 'create h'], 'f*=2 f=3 h='],
+])
+
+check('logs that are created under one name become one file', '', [
+  [['create f, append f 1', 'create f, append f 2'], 'f=1+2', 'f=2+1'],
+])
+
+test('a file that was written to is not joined as a log', (t) => {
+  t.is(outcomeOf('1 create f, 1 write f 1, 1 empty f, 1 append f 3, 2 create f, 2 append f 2'), 'f*=3 f=2')
+})
+
+test('a log takes over the lines of files that an empty one has displaced', (t) => {
+  t.is(outcomeOf('1 create f, 1 append f 1, 2 create f, 3 create f, 3 append f 3'), 'f=1+3')
+})
+
+check('a finished journal leaves no copy', `${FILE}, 1 create f-wal, 1 write f-wal 4`, [
+  [['write f-wal 2, rm f-wal', 'write f-wal 3'], 'f-wal*=3 f=1', 'f-wal=3 f=1'],
+  // The rule is for journals only. Another file keeps a copy that was made before its removal.
+  [['write f 2, rm f', 'write f 3'], 'f*=2 f-wal=4 f=3', 'f*=3 f-wal=4', 'f-wal=4 f=3'],
+])
+
+// In the cases from here on, it is the check for exposure that matters.
+const SHARED = '1 create f, 1 share f 5, 1 write f 1'
+
+check('a conflict copy has the ACL of its file', SHARED, [[['write f 2', 'write f 3'], ...BOTH_VERSIONS]])
+check('a version that a resolution keeps has the ACL of its file', conflictOf(SHARED), [
+  [['rm 0', 'write f 2'], 'f*=3 f=2'],
+])
+
+test('a private log is joined only with one of the same owner', (t) => {
+  t.is(
+    outcomeOf('1 create f, 1 chmod f 0o600, 1 chown f 5, 1 append f 1, 2 create f, 2 chown f 6, 2 append f 2'),
+    'f*=1 f=2',
+  )
+})
+
+check('a private folder that comes back stays apart from that of another owner', '1 mkprivate d, 1 chown d 6', [
+  [['rm d, mkdir d, chown d 5', 'create d/f, write d/f 1'], 'd*/f=1', 'd/f=1'],
+])
+
+test('a file that comes back without its private folder becomes private', (t) => {
+  const script = `1 mkprivate d, 1 sync, 1 create d/f, 1 write d/f 1, 1 open d/f, 2 create d/f, 2 write d/f 2, 1 sync,
+    2 write d/f 1, 2 rm d/f, 2 rm d, 1 sync, 1 append @ 3`
+  t.is(outcomeOf(script), 'f*=1+3')
+})
