@@ -4,7 +4,9 @@ import type { LocalChunk, Op } from '../log/ops.js'
 import { wholeContent } from './clone-content.js'
 import { conflictName } from './conflict-name.js'
 import { authorOf, ROOT_INO, type Inode } from './inode.js'
-import type { Tree } from './tree.js'
+import { setMode } from './permission-changes.js'
+import { ALL_READERS, closing } from './permissions.js'
+import type { Outcome, Tree } from './tree.js'
 
 /** A free name for a removed file that comes back: its last one if possible, and in the root if its folder is gone. */
 export function formerPlace(tree: Tree, inode: Inode): { parent: number; name: Buffer } {
@@ -15,6 +17,12 @@ export function formerPlace(tree: Tree, inode: Inode): { parent: number; name: B
   const isTaken = (wanted: Buffer): boolean => tree.lookup(dir, wanted) !== 0
   const author = tree.rows.author(authorOf(inode))
   return { parent: dir.ino, name: isTaken(name) ? conflictName(name, author, inode.mtime, isTaken) : name }
+}
+
+/** Makes a removed file private if its folder is gone, because that folder may have kept others from reading it. */
+export function closeWithoutFolder(tree: Tree, inode: Inode): Outcome {
+  if (!tree.get(tree.rows.orphan(inode.ino)!.parent)?.nlink) setMode(tree, inode, closing(inode.mode, ALL_READERS))
+  return ''
 }
 
 /** `id` is the id that the first op will get. */

@@ -110,7 +110,8 @@ check('a private folder that comes back stays apart from that of another owner',
 ])
 
 test('a file that comes back without its private folder becomes private', (t) => {
-  const script = `1 mkprivate d, 1 sync, 1 create d/f, 1 write d/f 1, 1 open d/f, 2 create d/f, 2 write d/f 2, 1 sync,
-    2 write d/f 1, 2 rm d/f, 2 rm d, 1 sync, 1 append @ 3`
-  t.is(outcomeOf(script), 'f*=1+3')
+  const start = `1 mkprivate d, 1 sync, 1 create d/f, 1 write d/f 1, 1 open d/f, 2 create d/f, 2 write d/f 2, 1 sync,
+    2 write d/f 1, 2 rm d/f, 2 rm d`
+  t.is(outcomeOf(`${start}, 1 sync, 1 append @ 3`), 'f*=1+3', 'sent again')
+  t.is(outcomeOf(`${start}, 1 fetch 2, 1 fetch 2, 1 fetch 2, 1 append @ 3`), 'recovered=1+3', 'restored by the merge')
 })

@@ -19,7 +19,7 @@ import { faultOf } from '../../log/ranges.js'
 import { decodeVector, encodeVector, type Vector } from '../../log/version-vector.js'
 import { ChangeSet } from '../../tree/changes.js'
 import { NEVER_LINKED } from '../../tree/inode.js'
-import { formerPlace, opsIntroducing } from '../../tree/introduce.js'
+import { closeWithoutFolder, formerPlace, opsIntroducing } from '../../tree/introduce.js'
 import type { Outcome } from '../../tree/tree.js'
 import { undo } from '../../tree/undo.js'
 import { UndoRecorder, type UndoRecord } from '../../tree/undo-record.js'
@@ -271,7 +271,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     const inode = tree.get(op.ino)!
     const { parent, name } = op.type === 'link' ? op : formerPlace(tree, inode)
     if (!tree.get(parent)?.nlink) return 'ENOENT'
-    const outcome = this.#create(() => '', () => opsIntroducing(tree, inode, parent, name, this.#host.newId()))
+    const outcome = this.#create(() => (op.type === 'link' ? '' : closeWithoutFolder(tree, inode)), () => opsIntroducing(tree, inode, parent, name, this.#host.newId()))
     if (op.type === 'content') op.base = inode.version
     return outcome
   }

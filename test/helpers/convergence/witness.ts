@@ -51,7 +51,7 @@ export class Witness {
     // A write or a link has given a name to an unnamed file, or to a conflict copy that a merge had removed.
     for (const text of was.length === 0 && is.length > 0 ? is[0].lines.filter(Boolean) : []) {
       this.#owed.add(text)
-      this.#exposure.written(d, text, is, false)
+      if (action === 'ln') this.#exposure.written(d, text, is, false)
     }
     if (WRITES.has(action)) {
       if (was.length > 0) this.#owed.add(Number(argument))
