@@ -14,9 +14,10 @@ import { operationsOf } from '../../mount/router.js'
 import { mountKernel } from '../../mount/kernel/mount.js'
 import { checkAgreement } from './agreement.js'
 import { mountpoint } from './memmount.js'
-import { must, run, type Ran } from './run.js'
+import type { Ran } from './run.js'
 import { scratchDir } from './scratch.js'
 import { settled } from './settled.js'
+import { runCheaply } from './spawner.js'
 import { until } from './until.js'
 
 /** A program that reads commands from its input. */
@@ -75,7 +76,8 @@ export class MountedDevice {
 
   async start(): Promise<void> {
     this.drive = await Drive.open(this.store, this.options)
-    const mount = await mountKernel({ dir: this.dir, operations: operationsOf(this.drive) })
+    // Polling for the next request would keep the other drives of this process waiting.
+    const mount = await mountKernel({ dir: this.dir, operations: operationsOf(this.drive), options: { spin: 0 } })
     this.#unmount = async () => {
       await mount.unmount().catch(() => mount.unmount({ lazy: true }))
       await mount.closed
@@ -106,11 +108,13 @@ export class MountedDevice {
 
   /** Runs a script in the mounted folder, and throws if it fails. */
   async sh(script: string): Promise<string> {
-    return (await must('sh', ['-ec', `cd "$0"; ${script}`, this.dir])).trim()
+    const { code, signal, stdout, stderr } = await this.attempt(script)
+    if (code !== 0) throw new Error(`${script}: ${signal ?? `exit code ${code}`}\n${(stderr || stdout).slice(-2000)}`)
+    return stdout.trim()
   }
 
   attempt(script: string): Promise<Ran> {
-    return run('sh', ['-ec', `cd "$0"; ${script}`, this.dir])
+    return runCheaply('sh', ['-ec', `cd "$0"; ${script}`, this.dir])
   }
 
   /** A shell in the mounted folder. */
@@ -127,7 +131,7 @@ export class MountedDevice {
 
   /** Runs SQL in a new sqlite3 process and returns its output, including errors. */
   async sql(name: string, text: string): Promise<string> {
-    const { stdout, stderr } = await run('sqlite3', [this.path(name), text])
+    const { stdout, stderr } = await runCheaply('sqlite3', [this.path(name), text])
     return (stdout + stderr).trim()
   }
 }
