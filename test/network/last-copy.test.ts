@@ -272,7 +272,13 @@ scenario('a drained device that is empty also gives up a small file that it writ
   t.is(String(await read(box.drive, '/last')), 'words')
 })
 
-// The scenarios run concurrently, since they mostly wait for reports.
+/** Scenarios mostly wait for reports. But each open drive has its own threads, which only a later drive can reuse. */
+const AT_ONCE = 2
+
 test('the last copy of a file', async (t) => {
-  await Promise.all([...scenarios].map(([name, run]) => t.test(name, run)))
+  const left = [...scenarios]
+  const runRest = async (): Promise<void> => {
+    for (let next = left.shift(); next; next = left.shift()) await t.test(...next)
+  }
+  await Promise.all(Array.from({ length: AT_ONCE }, runRest))
 })

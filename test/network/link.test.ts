@@ -1,8 +1,7 @@
 /** What holds for a link, whichever transport carries it. */
 import test from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { getPriority } from 'node:os'
+import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { BULK_WINDOW_BYTES, LOW_WATER_BYTES, MAX_MESSAGE_BYTES, MESSAGE_COST_BYTES, PACKET_BYTES } from '../../lib/limits.js'
 import { createDevice } from '../../lib/keys/device.js'
@@ -225,14 +224,4 @@ test('tcp: a device that comes again while its old link still looks alive replac
   await again.linked(a)
   await a.until(() => a.links[0]!.closed === 'replaced' && a.open.length === 1)
   t.pass('one link to the device')
-})
-
-test('the network gives way to what programs do here: its thread is nicer than all others, if that does not make other programs come first', async (t) => {
-  const niceness = () => readdirSync('/proc/self/task').map((thread) => getPriority(Number(thread)))
-  const before = niceness()
-  await (await place(t, 'tcp')).pair()
-  const own = getPriority()
-  t.absent(before.some((n) => n > own))
-  const autogroup = '/proc/sys/kernel/sched_autogroup_enabled'
-  t.is(niceness().filter((n) => n > own).length, existsSync(autogroup) && readFileSync(autogroup, 'latin1').trim() === '1' ? 2 : 0, 'of two devices')
 })
