@@ -172,7 +172,10 @@ export class Liar {
 export const chunksOf = ({ signed }: SignedEntry): Buffer[] => decodeHeader(signed.subarray(0, signed.length - SIGNATURE_BYTES)).chunks
 
 export const ZERO = Buffer.alloc(32)
-export const ids = (n: number): Buffer[] => Array.from({ length: n }, () => randomBytes(32))
+export function ids(n: number): Buffer[] {
+  const bytes = randomBytes(32 * n)
+  return Array.from({ length: n }, (_, i) => bytes.subarray(32 * i, 32 * (i + 1)))
+}
 
 /** How a snapshot is not what it should be. */
 export interface SnapshotLie {

@@ -194,7 +194,7 @@ const LIES: Lie[] = [
   {
     what: 'logs without end',
     tell: (x) => x.flood(100, () => encode({
-      type: 'have', isFull: false, logs: ids(1024).map((device) => ({ device, incarnation: randomBytes(16), first: 1, seq: 1 + Math.floor(Math.random() * 1e9), hash: ZERO })),
+      type: 'have', isFull: false, logs: ids(1024).map((device) => ({ device, incarnation: device.subarray(16), first: 1, seq: 1 + Math.floor(Math.random() * 1e9), hash: ZERO })),
     })),
   },
   {
