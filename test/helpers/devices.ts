@@ -140,7 +140,7 @@ export async function joinDrive(from: TestDevice, to: TestDevice, kind?: 'read-o
 }
 
 /** Two devices with the drive mounted on each, and in sync. */
-export async function twoDevices(t: Assert): Promise<[TestDevice, TestDevice]> {
+export async function twoDevices(t: Pick<Assert, 'teardown'>): Promise<[TestDevice, TestDevice]> {
   const [a, b] = [new TestDevice(t, 'anna'), new TestDevice(t, 'bert')]
   await a.mount()
   await joinDrive(a, b)

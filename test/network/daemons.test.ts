@@ -7,14 +7,25 @@ import { join } from 'node:path'
 import type { ConflictSide, DeviceStatus, NetworkStatus, PeerStatus } from '../../lib/api.js'
 import { joinDrive, sameTree, TestDevice, twoDevices } from '../helpers/devices.js'
 import { cachedPages, knowsExpiry } from '../helpers/kernel.js'
+import { longTest } from '../helpers/long-test.js'
 import { isMounted, processesOf } from '../helpers/mount.js'
 import { freePorts } from '../helpers/ports.js'
 import { errnoOf } from '../helpers/refused.js'
 import { must } from '../helpers/run.js'
+import { shared, stopShared } from '../helpers/shared.js'
 import { until } from '../helpers/until.js'
 
 interface Shown extends Omit<ConflictSide, 'path'> { path: string }
 interface ConflictsJson { conflicts: (Shown & { with: Shown | null })[] }
+
+/** Each test leaves both mounted and without conflicts. */
+const pair = shared(twoDevices)
+/** A device for others to join. */
+const host = shared(async (t) => {
+  const a = new TestDevice(t, 'anna')
+  await a.mount()
+  return a
+})
 
 test('join by key and mount: files both ways, a folder moved, a file followed, who is connected', async (t) => {
   const a = new TestDevice(t, 'anna')
@@ -100,7 +111,7 @@ test('join by key and mount: files both ways, a folder moved, a file followed, w
 })
 
 test('written on both while apart: the same on both after, both versions there, and one is chosen', async (t) => {
-  const [a, b] = await twoDevices(t)
+  const [a, b] = await pair(t)
   for (const name of ['mine.txt', 'theirs.txt', 'both.txt', 'plain.txt', 'calm.txt']) await fs.writeFile(a.path(name), 'base')
   await sameTree(a, b)
   await b.unmount()
@@ -156,8 +167,7 @@ test('written on both while apart: the same on both after, both versions there, 
 })
 
 test('joined with a key for reading: sees all, changes nothing, and is enrolled by another', async (t) => {
-  const a = new TestDevice(t, 'anna')
-  await a.mount()
+  const a = await host(t)
   await fs.writeFile(a.path('file'), 'content')
   const b = new TestDevice(t, 'tv')
   await joinDrive(a, b, 'read-only')
@@ -224,8 +234,7 @@ test('nobody there: it says what it waits for, ctrl-C leaves nothing, and later 
 })
 
 test('joined under a passphrase: the first mount asks once, and standard input can hold it', async (t) => {
-  const a = new TestDevice(t, 'anna')
-  await a.mount()
+  const a = await host(t)
   const b = new TestDevice(t, 'bert')
   await fs.writeFile(join(b.scratch, 'secret'), 'of bert')
   const key = await a.ok('key')
@@ -238,7 +247,7 @@ test('joined under a passphrase: the first mount asks once, and standard input c
 })
 
 test('both are restarted, in any order: they find each other where they were', async (t) => {
-  const [a, b] = await twoDevices(t)
+  const [a, b] = await pair(t)
   const address = await a.address()
   await a.unmount()
   await a.mount()
@@ -269,7 +278,7 @@ test('both are restarted, in any order: they find each other where they were', a
 })
 
 test('kill -9 of a device that writes and takes: it goes on, and both are the same', async (t) => {
-  const [a, b] = await twoDevices(t)
+  const [a, b] = await pair(t)
   const source = join(a.scratch, 'source')
   for (let i = 0; i < 20; i++) {
     await fs.mkdir(join(source, String(i)), { recursive: true })
@@ -287,7 +296,7 @@ test('kill -9 of a device that writes and takes: it goes on, and both are the sa
   for (const d of [a, b]) t.is((await d.json<{ problems: unknown[] }>('fsck', '--data')).problems.length, 0)
 })
 
-test('through a DHT of their own, without an address', async (t) => {
+longTest('through a DHT of their own, without an address', async (t) => {
   const [port] = await freePorts(4)
   const env = { DFS_DISCOVERY: 'dht', DFS_BOOTSTRAP: `127.0.0.1:${port}` }
   const [a, b] = [new TestDevice(t, 'anna', env), new TestDevice(t, 'bert', env)]
@@ -305,3 +314,5 @@ test('through a DHT of their own, without an address', async (t) => {
   dht.child.kill('SIGINT')
   t.is(await dht.ended, 0)
 })
+
+stopShared()

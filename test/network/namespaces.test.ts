@@ -3,7 +3,7 @@
  * come together again with nothing lost (trio.ts; more rounds: npm run soak -- namespaces). And what a program on one device sees of
  * work on another while it has something open.
  */
-import test, { type Assert } from 'brittle'
+import test from 'brittle'
 import { spawn } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
 import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync, statSync } from 'node:fs'
@@ -15,6 +15,7 @@ import { need } from '../helpers/programs.js'
 import { compile } from '../helpers/run.js'
 import { IS_LONG } from '../helpers/long.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { shared, stopShared } from '../helpers/shared.js'
 import { until } from '../helpers/until.js'
 import { Watching } from '../helpers/watching.js'
 import { playTrio, Trio } from './trio.js'
@@ -27,12 +28,12 @@ test('three devices on a private DHT: cut off, written on both sides, killed: th
   t.pass(`seed ${seed}`)
 })
 
-async function pair(t: Assert, joinArgs: string[] = []): Promise<Trio> {
+const pair = shared(async (t) => {
   const dir = scratchDir(t)
-  const trio = await Trio.make(dir, 'peer', { names: ['a', 'b'], joinArgs })
+  const trio = await Trio.make(dir, 'peer', { names: ['a', 'b'] })
   t.teardown(() => trio.close(), { order: 1, force: true })
   return trio
-}
+})
 
 test('what is open on one device shows what another does', async (t) => {
   need('inotifywait')
@@ -127,3 +128,5 @@ test('a chunk whose only holder is cut off: the reader can be interrupted, and h
   await trio.same()
   t.is(await shaOf(b.at('far')), createHash('sha256').update(content).digest('hex'))
 })
+
+stopShared()
