@@ -2,9 +2,10 @@
 import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { promises as fs, rmSync } from 'node:fs'
-import { join } from 'node:path'
 import type { DriveStatus } from '../../lib/api.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
+import { IS_LONG } from '../helpers/long.js'
+import { MountedDevices } from '../helpers/mounted-devices.js'
 import { must, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
@@ -81,6 +82,8 @@ test('three copies on five devices; two die and are wiped: no read fails, all co
   await settled([a, b, c], 3)
   for (const one of [a, b, c]) t.is((await one.dfs(['fsck', '--data'])).code, 0, `${one.name} is sound`)
 
+  // The simulator and last-copy also have devices that join and are drained.
+  if (!IS_LONG) return
   const f = await join1(t, [a, b, c], 'f')
   const g = await join1(t, [a, b, c, f], 'g')
   await until('they take part', async () => (await devices(a)).filter((x) => (x.placement?.share ?? 0) > 0).length === 5)
@@ -137,13 +140,16 @@ test('more copies than devices, a capacity of 0, zones, a size that is none, a d
 })
 
 test('a setting that is made while a device is away is known to it when it comes back', async (t) => {
-  const [a, b] = await fleet(t, ['a', 'b'], 'all') as [TestDevice, TestDevice]
-  await b.unmount()
-  await a.ok('config', 'set', 'replication', '2')
-  await a.ok('config', 'set', 'replication', '1')
-  await b.mount('--peer', await a.address())
-  await until('it is known', async () => (await b.ok('config', 'get', 'replication')).trim() === '1')
-  t.alike((await must('getfattr', ['-d', '-m', '-', b.dir])).trim(), '', 'programs see nothing of it')
-  t.is((await must('sh', ['-c', `setfattr -n dfs.replication -v 3 '${b.dir}' 2>&1 || true`])).includes('not supported'), true)
-  t.is((await fs.readdir(join(b.dir))).length, 0)
+  const both = await MountedDevices.start(t, ['a', 'b'], { replication: 'all' })
+  const [a, b] = both.all
+  await both.part()
+  await b.stop()
+  await a.drive.setConfig('replication', '2')
+  await a.drive.setConfig('replication', '1')
+  await b.start()
+  await both.meet()
+  await until('it is known', async () => (await b.drive.config()).find(({ name }) => name === 'replication')!.value === '1')
+  t.alike(await b.sh('getfattr -d -m - .'), '', 'programs see nothing of it')
+  t.is((await b.sh('setfattr -n dfs.replication -v 3 . 2>&1 || true')).includes('not supported'), true)
+  t.is(await b.sh('ls -A'), '')
 })

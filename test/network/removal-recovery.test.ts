@@ -6,9 +6,15 @@ import type { MemberName, RecoveredFiles } from '../../lib/api.js'
 import { Drive } from '../../lib/drive.js'
 import { recoverFiles } from '../../lib/join/recover-files.js'
 import type { LateChanges } from '../../lib/swarm/log-sync/late-changes.js'
+import { assertSameTrees } from '../helpers/agreement.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
+import { names } from '../helpers/group.js'
+import { Household } from '../helpers/household.js'
+import { dfs } from '../helpers/mount.js'
 import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { settled } from '../helpers/settled.js'
+import { write } from '../helpers/storing.js'
 import { listing, Thief } from '../helpers/thief.js'
 import { until } from '../helpers/until.js'
 
@@ -99,23 +105,23 @@ test('a recovery fails if the storage device goes away before it has said which 
 })
 
 test('with late-files set to drop, a device keeps no file of the removed one', async (t) => {
-  const [desk, lap, lost] = ['desk', 'lap', 'lost'].map((name) => new TestDevice(t, name, LOOPBACK))
-  await desk.mount()
-  await desk.ok('config', 'set', 'late-files', 'drop')
-  for (const device of [lap, lost]) {
-    await joinDrive(desk, device)
-    await device.mount()
-  }
-  await sameTree(desk, lap, lost)
-  await desk.unmount()
-  writeFileSync(lost.path('late'), 'late')
-  await sameTree(lap, lost)
-  const removal = await desk.dfs(['devices', 'remove', 'lost', '--yes'])
+  const home = new Household(t)
+  const desk = await home.add('desk')
+  await desk.drive.setConfig('late-files', 'drop')
+  const [lap, lost] = [await home.add('lap'), await home.add('lost')]
+  await home.leave(desk)
+  await write(lost.drive, '/late', Buffer.from('late'))
+  await home.leave(lost)
+  t.alike(await names(lap.drive), ['late'])
+  const removal = await dfs(['--store', desk.dir, 'devices', 'remove', 'lost', '--yes'])
   t.ok(/lap: may have changes.*discards.*late-files keep/.test(removal.stderr), removal.stderr)
-  await desk.mount()
-  writeFileSync(desk.path('new'), 'new')
-  await sameTree(desk, lap)
-  t.alike(readdirSync(lap.dir), ['new'])
+  await lap.stop()
+  await desk.start()
+  await write(desk.drive, '/new', Buffer.from('new'))
+  await home.comeBack(lap, { resyncs: true })
+  await settled([desk.drive, lap.drive])
+  await assertSameTrees([desk.dir, lap.dir])
+  t.alike(await names(lap.drive), ['new'])
 })
 
 test('a device that has removed itself is reported, and can be removed by its name', async (t) => {
