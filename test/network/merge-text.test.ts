@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import type { Drive } from '../../lib/drive.js'
 import { sameTree, twoDevices } from '../helpers/devices.js'
 import { Group } from '../helpers/group.js'
+import { IS_LONG } from '../helpers/long.js'
 import { filesIn, get, put, Saver, WAYS } from '../helpers/saving.js'
 import { codeOf } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
@@ -54,17 +55,25 @@ const WITHOUT_BASE = new Set([
   ].map((way) => `/in place, then emacs + ${way}/f`),
 ])
 
-// The second number counts the copies that hold no draft. A few pairs have none, for example if both sides append.
-for (const [saves, finished] of [
-  [1, 315],
-  [3, 63],
-]) {
+/**
+ * A run takes one pair in `stride`, which still puts each way on each side. `finished` counts the copies that hold no
+ * draft. A few pairs have none, for example if both sides append.
+ */
+const RUNS = IS_LONG
+  ? [
+      { saves: 1, stride: 1, finished: 315 },
+      { saves: 3, stride: 5, finished: 63 },
+    ]
+  : [
+      { saves: 1, stride: 5, finished: 63 },
+      { saves: 3, stride: 17, finished: 20 },
+    ]
+
+for (const { saves, stride, finished } of RUNS) {
   test(`after ${saves} saves in any two ways, the last versions have their common base`, async (t) => {
     const group = await Group.of(t, ['anna', 'bert', 'cleo'])
     const ways = Object.keys(WAYS)
-    const pairs = ways
-      .flatMap((one) => ways.map((other): Pair => [one, other]))
-      .filter((_, i) => saves === 1 || i % 5 === 0)
+    const pairs = ways.flatMap((one) => ways.map((other): Pair => [one, other])).filter((_, i) => i % stride === 0)
     await group.write(async (a) => {
       for (const pair of pairs) await a.mkdir(dirOf(pair)).then(() => put(a, `${dirOf(pair)}/f`, 'older\n'))
       await a.sync()

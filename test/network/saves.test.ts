@@ -2,6 +2,7 @@
 import test, { type Assert } from 'brittle'
 import type { Drive } from '../../lib/drive.js'
 import { Group } from '../helpers/group.js'
+import { IS_LONG } from '../helpers/long.js'
 import { filesIn, get, put, Saver, WAYS, type Step } from '../helpers/saving.js'
 import { until } from '../helpers/until.js'
 
@@ -89,7 +90,8 @@ for (const [order, schedule] of Object.entries(SCHEDULES)) {
   for (const isLinked of [false, true]) {
     test(`both texts survive all ways of saving ${isLinked ? 'a hard link' : 'a file'} (${order})`, async (t) => {
       const group = await pair(t)
-      const all = races(WAYS)
+      // One pair in five still puts each way on each device.
+      const all = races(WAYS).filter((_, i) => IS_LONG || !isLinked || i % 5 === 0)
       await prepare(group, all, isLinked)
       await race(group, all, schedule)
       t.alike(await failures(group.drives, all), [])
