@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { Alert } from '../../lib/alerts/alert.js'
 import { readNote } from '../../lib/util/note-file.js'
 import { joinDrive, sameTree, TestDevice, twoDevices } from '../helpers/devices.js'
+import { longTest } from '../helpers/long-test.js'
 import { DFS } from '../helpers/mount.js'
 import { need } from '../helpers/programs.js'
 import { shell, sleep } from '../helpers/run.js'
@@ -71,7 +72,8 @@ test('a mass deletion is shown on the desktop once, and its command undoes it', 
   )
 })
 
-test('many conflicts give one alert, which a restart does not repeat', async (t) => {
+// The alert is delayed on purpose. unit/alert-schedule tests that delay without waiting.
+longTest('many conflicts give one alert, which a restart does not repeat', async (t) => {
   const [a, b] = await twoDevices(t)
   const alerts = await recorded(a)
   await b.unmount()

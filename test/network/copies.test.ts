@@ -2,6 +2,7 @@
 import test, { type Assert } from 'brittle'
 import { rmSync } from 'node:fs'
 import { open, readdir, readFile } from 'node:fs/promises'
+import { longTest } from '../helpers/long-test.js'
 import { closeMembers, Member } from '../helpers/member.js'
 import { freePort } from '../helpers/ports.js'
 import { must } from '../helpers/run.js'
@@ -101,7 +102,7 @@ test('a store that is put back to a backup and written to before it meets anybod
   t.absent(/disconnected the device/.test(a.log + b.log), 'nobody is accused')
 })
 
-test('an older copy that meets its original only through another device becomes a device of its own', async (t) => {
+longTest('an older copy that meets its original only through another device becomes a device of its own', async (t) => {
   const parent = scratchDir(t)
   const [a, b, c] = [await member(t, 'a', parent), await member(t, 'b', parent), await member(t, 'c', parent)]
   await b.mount()

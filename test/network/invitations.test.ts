@@ -10,6 +10,7 @@ import { joinByInvitation, type InvitedJoinOptions } from '../../lib/invite/join
 import { parseWords } from '../../lib/invite/words.js'
 import { ServedNetwork } from '../../lib/service/network.js'
 import { TestDevice } from '../helpers/devices.js'
+import { longTest } from '../helpers/long-test.js'
 import { Member } from '../helpers/member.js'
 import { Lan } from '../helpers/namespaces.js'
 import { refused } from '../helpers/refused.js'
@@ -95,7 +96,8 @@ test('a device of each role joins with --peer and the usual port, and is enrolle
   await t.exception((await daemonOf(t, box)).invite({ role: 'storage' }), /this is a storage device/)
 })
 
-test('the words suffice on a private DHT, and the new device then needs no discovery', async (t) => {
+// network/manual also joins by words on a private DHT.
+longTest('the words suffice on a private DHT, and the new device then needs no discovery', async (t) => {
   const testnet = await createTestnet(3, { host: HOST })
   t.teardown(() => testnet.destroy(), { order: 100 })
   const env = {

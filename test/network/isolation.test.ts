@@ -3,6 +3,7 @@ import test, { type Assert } from 'brittle'
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { FolderTarget } from '../helpers/backups.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
+import { longTest } from '../helpers/long-test.js'
 import { releasedDfs } from '../helpers/released.js'
 import { until } from '../helpers/until.js'
 
@@ -39,7 +40,7 @@ async function invited(t: Assert, by: TestDevice, other: TestDevice, name: strin
   return device
 }
 
-test('a device of an earlier release does not notice a restored drive', async (t) => {
+longTest('a device of an earlier release does not notice a restored drive', async (t) => {
   const { old, restored } = await restoredBeside(t, await releasedDfs(t, '9a4394ee'))
   t.is((await old.json<{ devices: unknown[] }>('devices')).devices.length, 1)
   t.alike([read(old, 'thesis'), read(restored, 'thesis')], ['ruined', 'thesis'])
@@ -67,7 +68,7 @@ test('a rejoin keeps the restored files, the new work, and the trash of the othe
   t.absent(readFileSync(`${old.store}/daemon.log`, 'utf8').includes('downloading the drive metadata again'))
 })
 
-test('a rejoin of a drive that had one device lists exactly the files that both have edited', async (t) => {
+longTest('a rejoin of a drive that had one device lists exactly the files that both have edited', async (t) => {
   const { old, restored } = await restoredBeside(t)
   for (const name of ['thesis', 'notes', 'untouched']) writeFileSync(restored.path(name), 'edited')
   await restored.ok('devices', 'rejoin')
@@ -121,7 +122,7 @@ test('a restored drive gets the later changes from a storage device that has sur
   t.alike(readdirSync(restored.dir), ['thesis'])
 })
 
-test('a second restore can rejoin the first, and brings back nothing that was purged there', async (t) => {
+longTest('a second restore can rejoin the first, and brings back nothing that was purged there', async (t) => {
   const { old, restored, target } = await restoredBeside(t)
   await old.unmount()
   rmSync(restored.path('untouched'))

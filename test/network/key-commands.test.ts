@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import test, { type Assert } from 'brittle'
 import { unitText } from '../../lib/service/systemd/unit-file.js'
 import { joinDrive, TestDevice, twoDevices } from '../helpers/devices.js'
+import { longTest } from '../helpers/long-test.js'
 import { IS_LONG } from '../helpers/long.js'
 import { isMounted, processesOf } from '../helpers/mount.js'
 import { onTerminal } from '../helpers/terminal.js'
@@ -126,7 +127,7 @@ test('removing the checked key issues a new one, although a key that nobody has 
   t.is(await remove(unsaved), undefined, 'no key is issued while a checked one stays')
 })
 
-test('a drive with a replication factor lists a discarded device', async (t) => {
+longTest('a drive with a replication factor lists a discarded device', async (t) => {
   const [a, b] = await twoDevices(t)
   t.is((await a.dfs(['config', 'set', 'replication', '2'])).stderr, '')
   await b.ok('discard', '--yes')

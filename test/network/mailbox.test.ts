@@ -8,6 +8,7 @@ import { Drive } from '../../lib/drive.js'
 import { openRandom } from '../../lib/seal/random-nonce.js'
 import { names } from '../helpers/group.js'
 import { setKnobs } from '../helpers/knobs.js'
+import { IS_LONG } from '../helpers/long.js'
 import { LIMIT_BYTES, turns, withMailbox } from '../helpers/mailbox.js'
 import { unpacked } from '../helpers/released.js'
 import { bytesOf, get, put } from '../helpers/saving.js'
@@ -87,7 +88,7 @@ test('a changed file shows its new contents as soon as a sync has returned', asy
 })
 
 for (const diskMiB of [undefined, 30]) {
-  const options = { skip: diskMiB !== undefined && process.geteuid!() !== 0 }
+  const options = { skip: diskMiB !== undefined && (!IS_LONG || process.geteuid!() !== 0) }
   test(
     `small files go first, and one that exceeds the ${diskMiB ? 'disk' : 'limit'} takes several trips`,
     options,

@@ -7,6 +7,7 @@ import { spawn } from 'node:child_process'
 import { accessSync, constants, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { DFS, dhtOf } from '../helpers/cli.js'
+import { longTest } from '../helpers/long-test.js'
 import { freePort, freePorts } from '../helpers/ports.js'
 import { REPOSITORY, run } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
@@ -89,7 +90,7 @@ test('the commands of the getting-started page work as typed, and do what it say
   t.ok(/^http:\/\/localhost:\d+\/#login=/.test(outputOf('dfs web')))
 })
 
-test('the fire drill and the recipe for ransomware work as typed, beside a running device', async (t) => {
+longTest('the fire drill and the recipe for ransomware work as typed, beside a running device', async (t) => {
   const fromGuide = (machine: string, words: string): Block => {
     const { script } = blocksOf('docs/guide/undo.md').find((block) => block.script.includes(words))!
     const local = script

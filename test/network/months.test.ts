@@ -1,5 +1,5 @@
 /** Three months of `npm run soak -- years`, with work on every sixth day. */
-import test from 'brittle'
+import { longTest } from '../helpers/long-test.js'
 import { neededBytes } from '../helpers/repacking.js'
 import { live, setUp, verify } from '../soak/years/day.js'
 import { Family } from '../soak/years/family.js'
@@ -7,7 +7,7 @@ import { Family } from '../soak/years/family.js'
 const WORKING_DAYS = 15
 const IDLE_MS = 5 * 86_400_000
 
-test('a drive that is used for months keeps its files, and little else', async (t) => {
+longTest('a drive that is used for months keeps its files, and little else', async (t) => {
   const family = await Family.start(t)
   const { desk, laptop } = family
   await setUp(desk)

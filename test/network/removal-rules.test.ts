@@ -10,6 +10,7 @@ import { openKeyFile } from '../../lib/keys/keyfile.js'
 import { ChunkSealer, sealedLength } from '../../lib/seal/chunk.js'
 import { backedUpDrive, FolderTarget, restored } from '../helpers/backups.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
+import { longTest } from '../helpers/long-test.js'
 import { fillRecords } from '../helpers/members.js'
 import { releasedDfs } from '../helpers/released.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
@@ -80,7 +81,7 @@ test('the files of a device that the remover has never heard of are kept apart',
   t.alike([...kept, readFileSync(anna.path('old'), 'utf8')], ['old by cora', 'new by cora', 'anna'])
 })
 
-test('a device of 9a4394ee syncs through a removal, and its upgrade begins a fresh epoch', async (t) => {
+longTest('a device of 9a4394ee syncs through a removal, and its upgrade begins a fresh epoch', async (t) => {
   const [anna, bert, lost, late] = ['anna', 'bert', 'lost', 'late'].map((name) => new TestDevice(t, name))
   const program = await releasedDfs(t, '9a4394ee')
   await anna.mount()

@@ -12,7 +12,7 @@ import {
 } from 'node:fs'
 import type { DriveStatus, MemberName } from '../../lib/api.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
-import { IS_LONG } from '../helpers/long.js'
+import { longTest } from '../helpers/long-test.js'
 import { freePorts } from '../helpers/ports.js'
 import { releasedDfs } from '../helpers/released.js'
 import { until } from '../helpers/until.js'
@@ -101,7 +101,7 @@ test('a device that was away drops what the thief sent it, and keeps its own wor
   }
 })
 
-test('the remover says whose changes wait for a resync that a storage device cannot serve', async (t) => {
+longTest('the remover says whose changes wait for a resync that a storage device cannot serve', async (t) => {
   const [anna, box] = ['anna', 'box'].map((name) => new TestDevice(t, name, LOOPBACK))
   await anna.mount()
   const [bert, thief] = [await mounted(t, anna, 'bert'), await mounted(t, anna, 'thief')]
@@ -182,7 +182,7 @@ test('after a removal, paper keys of each role work through a storage device alo
   await statusOf(tv, 'knows that its key was removed', ({ membership }) => membership?.removed)
 })
 
-test('after a removal, invitations work for each role, and a device that never came can be removed', async (t) => {
+longTest('after a removal, invitations work for each role, and a device that never came can be removed', async (t) => {
   const anna = new TestDevice(t, 'anna', LOOPBACK)
   await anna.mount()
   await anna.ok('devices', 'remove', 'original full key', '--yes')
@@ -208,7 +208,7 @@ test('after a removal, invitations work for each role, and a device that never c
   t.ok((await absent.dfs(['mount', absent.dir])).stderr.includes('no longer valid'))
 })
 
-test('on the DHT, members find a device that was away and answer no removed one', async (t) => {
+longTest('on the DHT, members find a device that was away and answer no removed one', async (t) => {
   const [port] = await freePorts(4)
   const env = { ...LOOPBACK, DFS_DISCOVERY: 'dht', DFS_BOOTSTRAP: `127.0.0.1:${port}` }
   const [anna, bert, thief, fresh] = ['anna', 'bert', 'thief', 'fresh'].map((name) => new TestDevice(t, name, env))
@@ -238,8 +238,8 @@ test('on the DHT, members find a device that was away and answer no removed one'
   await hasFile(fresh, 'new', 'new')
 })
 
-for (const release of IS_LONG ? ['c1b247c', '2c43fe2'] : ['2c43fe2']) {
-  test(`a device of ${release} is told to upgrade after a removal, and then catches up`, async (t) => {
+for (const release of ['c1b247c', '2c43fe2']) {
+  longTest(`a device of ${release} is told to upgrade after a removal, and then catches up`, async (t) => {
     const anna = new TestDevice(t, 'anna', LOOPBACK)
     const older = new TestDevice(t, 'older', LOOPBACK, await releasedDfs(t, release))
     await older.mount()

@@ -5,6 +5,7 @@ import { existsSync, promises as fs } from 'node:fs'
 import { join } from 'node:path'
 import type { DeviceStatus } from '../../lib/api.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
+import { longTest } from '../helpers/long-test.js'
 import { isAlive, isMounted, kill, processesOf } from '../helpers/mount.js'
 import { must, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
@@ -86,7 +87,8 @@ test('set aside, and back with what was written meanwhile: one tree, nothing los
   await sameTree(a, b)
 })
 
-test('killed at every stage of beginning anew: what was written alone is there, once', async (t) => {
+// The core stops a resync at each step without daemons (crash/anew).
+longTest('killed at every stage of beginning anew: what was written alone is there, once', async (t) => {
   const a = new TestDevice(t, 'anna')
   const b = new TestDevice(t, 'bert')
   await a.mount()

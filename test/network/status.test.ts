@@ -9,6 +9,7 @@ import { Drive } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { Household } from '../helpers/household.js'
+import { longTest } from '../helpers/long-test.js'
 import { releasedDfs } from '../helpers/released.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { Device, LOCAL, write } from '../helpers/storing.js'
@@ -65,7 +66,7 @@ test('from a lone device to three, and back to an only copy', async (t) => {
   t.ok((await desk.ok('status')).startsWith('The daemon has died.'))
 })
 
-test('a daemon of an older release is never called safe, and other devices notice its version', async (t) => {
+longTest('a daemon of an older release is never called safe, and other devices notice its version', async (t) => {
   const [laptop, desk] = ['laptop', 'desk'].map((name) => new TestDevice(t, name, ENV))
   const old = laptop.with(await releasedDfs(t))
   await old.mount()

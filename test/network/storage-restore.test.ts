@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import type { PeerStatus } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
 import { TestDevice } from '../helpers/devices.js'
+import { IS_LONG } from '../helpers/long.js'
 import { closeMembers, Member, removeAll } from '../helpers/member.js'
 import { freePort } from '../helpers/ports.js'
 import { need } from '../helpers/programs.js'
@@ -177,6 +178,8 @@ test('two devices are wiped, and a new one gets every byte back from the storage
     const { peers } = await s.json<{ peers: PeerStatus[] }>('peers')
     return peers.length === 1 && peers[0]!.owedFromPeer === 0 && (await s.status()).chunks.owed === 0 && (await c.status()).dirtyBytes === 0
   })
+  // network/removal also joins with a read-only key through a storage device alone.
+  if (!IS_LONG) return
   const now = await all(c)
   await wipe(c)
 

@@ -77,7 +77,7 @@ for (const keep of ['mine', 'theirs', 'both'] as const) {
     t.alike(await lap.drive.conflicts(), [])
   })
 
-  declareFor('theirs')(`Chromium: ${keep}`, async (t) => {
+  longTest(`Chromium: ${keep}`, async (t) => {
     need('chromium')
     const page = join(scratchDir(t), 'page.html')
     writeFileSync(
