@@ -3,23 +3,8 @@ import test from 'brittle'
 import { ROOT_INO, S_IFDIR, S_IFLNK, S_IFREG } from '../../lib/tree/inode.js'
 import type { SimDevice } from './devices/device.js'
 import { dump } from './devices/dump.js'
-import { withoutHashes } from './devices/without-hashes.js'
-import { World } from './devices/world.js'
-
-/** Entries that a device has received are acknowledged after a minute, and become final soon after that. */
-const FINAL_MS = 100_000
-
-function put(d: SimDevice, name: string, content = name, parent = ROOT_INO): void {
-  const time = d.clock.now()
-  const attributes = { mode: S_IFREG | 0o644, uid: 1, gid: 1, rdev: 0, time }
-  if (d.lookup(parent, name) === 0)
-    d.submit({ type: 'create', parent, name: Buffer.from(name), ino: d.newIno(), ...attributes })
-  const ino = d.lookup(parent, name)
-  const base = d.s.replica.tree.get(ino)!.version
-  const parts = { chunks: [d.chunk(content)], pieces: [{ off: 0, len: 100, chunk: 0, coff: 0 }] }
-  d.submit({ type: 'content', ino, base, cut: 0, size: 100, ...parts, mtime: time, ctime: time })
-  d.s.replica.journal.commit()
-}
+import { contentOf, FINAL_MS, numbered, put, threeDevices, type Test } from './devices/scripted.js'
+import type { World } from './devices/world.js'
 
 function append(d: SimDevice, name: string, line: string): void {
   const [ino, time] = [d.lookup(ROOT_INO, name), d.clock.now()]
@@ -34,13 +19,7 @@ function remove(d: SimDevice, name: string): void {
   d.submit({ type: 'unlink', parent: ROOT_INO, name: Buffer.from(name), ino, dir: false, time: d.clock.now() })
 }
 
-function contentOf(d: SimDevice, name: string, parent = ROOT_INO): string {
-  const { rows } = d.s.replica.tree
-  return String(rows.allExtents(d.lookup(parent, name)).map((e) => rows.chunks.identity(e.chunk)!.h.toString('hex')))
-}
-
 const isRecovered = (name: string) => name.startsWith('recovered (')
-const numbered = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix} ${i}`)
 
 /** Lets enough time pass for absent devices to be set aside, and for the entries of the others to be dropped. */
 async function passMonths(world: World, eachDay: (day: number) => void): Promise<void> {
@@ -50,25 +29,6 @@ async function passMonths(world: World, eachDay: (day: number) => void): Promise
     await world.run(world.net.nowMs + 1000)
   }
   await world.run(world.net.nowMs + 2 * FINAL_MS)
-}
-
-type Test = { teardown(fn: () => void): void }
-
-async function threeDevices(t: Test, hasHashes = true) {
-  const world = new World(1)
-  t.teardown(() => world.close())
-  if (!hasHashes) world.onBoot = withoutHashes
-  const [ada, bob, cyd] = ['ada', 'bob', 'cyd'].map((name) => world.add(name))
-  const wait = (ms: number) => world.run(world.net.nowMs + ms)
-  ada.create()
-  for (const d of [bob, cyd]) d.boot()
-  world.net.every(500, () => world.net.connectAll())
-  await world.run(30_000, () => world.devices.every((d) => d.live))
-  await wait(3000)
-  ada.s.replica.settings.begin('hashes')
-  for (const name of ['edited', 'removed', 'kept']) put(ada, name)
-  await wait(3000)
-  return { world, wait, ada, bob, cyd }
 }
 
 /** Returns three devices. Ada and bob have just been put back to a state that cyd has long left behind. */
