@@ -1,0 +1,98 @@
+/**
+ * The owner and a thief remove each other, and a third device first takes the thief's side. Nothing that it brings back
+ * may make the owner resync (docs/internals/removal.md).
+ */
+import test, { type Assert } from 'brittle'
+import { encodeZ32 } from '../../lib/keys/zbase32.js'
+import type { Message } from '../../lib/swarm/messages.js'
+import { ROOT_INO } from '../../lib/tree/inode.js'
+import type { SimDevice } from './devices/device.js'
+import { dump } from './devices/dump.js'
+import { SimKeeper } from './devices/keeper.js'
+import type { Liar } from './devices/liar.js'
+import { FINAL_MS, put } from './devices/scripted.js'
+import { World } from './devices/world.js'
+
+async function start<Third extends SimDevice | SimKeeper>(t: Assert, addThird: (world: World) => Third) {
+  const world = new World(1)
+  t.teardown(() => world.close())
+  const wait = (ms: number) => world.run(world.net.nowMs + ms)
+  const [owner, thief, third] = [world.add('owner'), world.add('thief'), addThird(world)]
+  owner.create()
+  for (const d of [thief, third]) d.boot()
+  if (third instanceof SimKeeper) owner.enroll(third, 'storage')
+  world.net.every(700, () => world.net.connectAll())
+  await wait(30_000)
+  world.net.partition([['owner'], ['thief', 'third']])
+  await wait(3000)
+  remove(owner, thief)
+  world.removed(thief)
+  const followOwner = async () => {
+    const { membership } = third.live!
+    world.net.partition([['owner', 'third'], ['thief']])
+    t.ok(await world.run(world.net.nowMs + FINAL_MS, () => membership.rivals.length > 0), 'it was on the other side')
+    membership.follow(encodeZ32(owner.publicKey))
+  }
+  return { world, wait, owner, thief, third, followOwner }
+}
+
+function remove({ s }: SimDevice, { publicKey }: SimDevice): void {
+  s.replica.remove(s.membership.members().filter(({ key }) => key.equals(publicKey)))
+}
+
+/** Drops a device's messages of one type. The returned function ends that, and makes the device reconnect. */
+function holdBack(d: SimDevice, held: Message['type']): () => void {
+  const liar: Pick<Liar, 'tamper'> = { tamper: ({ type }, bytes) => (type === held ? [] : [bytes]) }
+  d.world.liars.set(d, liar as Liar)
+  return () => {
+    d.world.liars.delete(d)
+    for (const peer of [...d.links.keys()]) d.world.net.disconnect(d.name, peer)
+  }
+}
+
+const hasResynced = (d: SimDevice): boolean => d.notices.some((text) => text.includes('downloading the drive metadata'))
+
+test('the owner does not resync from a snapshot that was made on the side of the thief', async (t) => {
+  const { world, wait, owner, thief, third, followOwner } = await start(t, (world) => {
+    world.keepers.push(new SimKeeper(world, 'third'))
+    return world.keepers[0]
+  })
+  put(thief, 'late')
+  remove(thief, owner)
+  await wait(FINAL_MS)
+  // A handshake makes the storage device renew its snapshot.
+  world.net.disconnect('thief', 'third')
+  await wait(10_000)
+  const { log, side } = third.live!.sealed
+  const isOwners = (id: Buffer) => log.deviceOf(log.find(id)).equals(owner.publicKey)
+  t.ok(side.view?.ended.some(isOwners), "the snapshot ends the owner's log")
+
+  await followOwner()
+  await wait(2 * FINAL_MS)
+  t.absent(hasResynced(owner))
+  t.absent(owner.lookup(ROOT_INO, 'late'))
+})
+
+test('the owner does not apply an entry from the side of the thief that ends its log', async (t) => {
+  const { world, wait, owner, thief, third, followOwner } = await start(t, (world) => world.add('third'))
+  // The owner could not apply an entry that depends on those of the thief.
+  const sendEntries = holdBack(thief, 'entries')
+  remove(thief, owner)
+  put(thief, 'late')
+  put(third, 'by third')
+  await wait(20_000)
+  t.ok(third.s.replica.fencing.isAway(owner.publicKey), 'the third device has set the owner aside')
+  t.absent(third.lookup(ROOT_INO, 'late'))
+  sendEntries()
+  t.ok(await world.run(world.net.nowMs + FINAL_MS, () => third.lookup(ROOT_INO, 'late') > 0), 'it then has a late file')
+
+  // The entries of the third device reach the owner before its request for a snapshot does.
+  const askForSnapshot = holdBack(third, 'wantSnapshot')
+  await followOwner()
+  await wait(10_000)
+  askForSnapshot()
+  await wait(2 * FINAL_MS)
+  t.alike([owner, third].map(hasResynced), [false, true])
+  t.alike(owner.names(ROOT_INO), ['by third'])
+  t.alike(dump(third), dump(owner))
+})
