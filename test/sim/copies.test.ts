@@ -1,44 +1,54 @@
-/** Devices that are put back to older states, and cloned: docs/internals/simulation.md. Any number of seeds: npm run sim -- --copies, --lines. */
-import test from 'brittle'
+/**
+ * Devices that are put back to older states, and cloned: docs/internals/simulation.md. Any number of seeds:
+ * npm run sim -- --copies, --lines.
+ */
+import test, { type Assert } from 'brittle'
+import { longTest } from '../helpers/long-test.js'
 import { IS_LONG } from '../helpers/long.js'
 import { runCopies } from './devices/copies.js'
 import { runLines } from './devices/lines.js'
+import type { Result } from './devices/scenario.js'
 import { PLAIN } from './devices/variation.js'
 
-test('devices that are put back to older states, or run twice, have one tree in the end, with all that was durable', async (t) => {
-  const counts: Record<string, number> = {}
-  // In 28 a device did not hear that another had its lost entries back, and refused what that wrote from then on.
-  // In 19 a device that has resynced is offered a former log of its own, which has not seen what is final by now.
-  // In 138 one device builds on entries in the middle of a log that the others cannot merge.
-  for (const seed of IS_LONG ? [1, 2, 3, 4, 5, 6, 19, 28, 138] : [1, 19, 28, 138]) {
-    for (const [what, n] of Object.entries((await runCopies(seed, seed < 19 ? {} : PLAIN)).counts))
-      counts[what] = (counts[what] ?? 0) + n
-  }
-  t.ok(
-    (counts['put back'] ?? 0) + (counts['cloned'] ?? 0) > 3,
-    `put back ${counts['put back']} times, cloned ${counts['cloned']}`,
-  )
-})
+const SEEDS = IS_LONG ? 6 : 2
+/** What a seed does changes with the code, so more are run until every kind of event has happened. */
+const MAX_SEEDS = 20
+/** As in `npm run sim`. */
+const DRAWN = { counters: 'drawn', isStatusWatched: true } as const
 
-test('content that was written to a removed file may be lost with a restored disk', async (t) => {
-  await t.execution(runCopies(900069, { counters: 'drawn', isStatusWatched: true }))
+async function runSeeds(t: Assert, run: (seed: number) => Promise<Result>): Promise<void> {
+  const results: Result[] = []
+  const total = (what: string) => results.reduce((sum, { counts }) => sum + (counts[what] ?? 0), 0)
+  const isEnough = () => total('put back') + total('cloned') > 3 && ['put back', 'cloned', 'begun anew'].every(total)
+  for (let seed = 1; seed <= SEEDS || (seed <= MAX_SEEDS && !isEnough()); seed++) results.push(await run(seed))
+  t.ok(isEnough(), `${total('put back')} restores, ${total('cloned')} clones, ${total('begun anew')} resyncs`)
+  t.ok(
+    results.some(({ synced }) => synced > 0),
+    'durable writes were looked for',
+  )
+}
+
+test('devices that are put back to older states, or run twice, have one tree in the end, with all that was durable', async (t) => {
+  await runSeeds(t, runCopies)
 })
 
 test('each line that a program has fsynced is there, once, whatever was copied', async (t) => {
-  // A copied device told others of what it wrote (11); the last common entry was dropped (148), or what comes next (220); an old state was written
-  // over appended lines (153); two copies of a device did the same again (114, 121); only a third device
-  // had a line, in a log that was merged with another (49).
-  // In 220 a restored device also appends to a log that its lost entries join with another.
-  // In 1, two devices are restored at once, and one vouches for an entry that comes too late for the third.
-  // In 87, a log forks at its first entry.
-  for (const seed of IS_LONG ? [1, 11, 49, 87, 114, 121, 148, 153, 220] : [1, 87, 153, 220]) await runLines(seed, PLAIN)
-  // A restored device takes its lines for shared, because another restored device has accepted them.
-  await runLines(7, { ...PLAIN, hasAutoHistory: true })
-  // Two devices have the same joined log open, and each could move the lines of both.
-  if (IS_LONG) await runLines(850003, { counters: 'drawn', isStatusWatched: true })
-  // A line is only in a conflict copy, which is lost with a restored disk.
-  await runLines(910068, { counters: 'drawn', isStatusWatched: true })
-  // Two logs have forked, and each side has to yield for one of them.
-  await runLines(910073, { counters: 'drawn', isStatusWatched: true })
-  t.pass()
+  await runSeeds(t, (seed) => runLines(seed, PLAIN))
+})
+
+longTest('content that was written to a removed file may be lost with a restored disk', async (t) => {
+  t.ok((await runCopies(900069, DRAWN)).counts['excused a write to a removed file'] > 0)
+})
+
+longTest('a line that is only in a conflict copy may be lost with a restored disk', async (t) => {
+  t.ok((await runLines(910068, DRAWN)).counts['excused a line in a conflict copy'] > 0)
+})
+
+// What a seed does changes with the scenario, so these are only further samples. The scripted tests of such
+// situations are in dropped-entries.test.ts and crossed-forks.test.ts.
+longTest('seeds that have found faults', async (t) => {
+  for (const seed of [19, 28, 138]) await t.execution(runCopies(seed, PLAIN), `copies, seed ${seed}`)
+  for (const seed of [11, 49, 87, 114, 121, 148, 153, 220]) await t.execution(runLines(seed, PLAIN), `seed ${seed}`)
+  await t.execution(runLines(7, { ...PLAIN, hasAutoHistory: true }), 'seed 7')
+  for (const seed of [850003, 910073]) await t.execution(runLines(seed, DRAWN), `seed ${seed}`)
 })

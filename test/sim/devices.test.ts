@@ -11,9 +11,11 @@ import { timelineOf } from '../helpers/timeline.js'
 import { IS_LONG } from '../helpers/long.js'
 import { PLAIN } from './devices/variation.js'
 
-const SEEDS = IS_LONG ? 40 : 4
+const SEEDS = IS_LONG ? 40 : 2
 const TESTS = 2
 const CROWDED = IS_LONG ? 25 : 3
+/** Of the crowded seeds that have run. */
+const digests = new Map<number, string>()
 
 for (let part = 0; part < TESTS; part++) {
   const from = 1 + part * SEEDS / TESTS
@@ -27,16 +29,20 @@ for (let part = 0; part < TESTS; part++) {
 
 test('the same where devices get in each other\'s way as much as they can', async (t) => {
   let synced = 0
-  for (let seed = 1; seed <= CROWDED; seed++) synced += (await run(seed, { isCrowded: true })).synced
+  for (let seed = 1; seed <= CROWDED; seed++) {
+    const result = await run(seed, { isCrowded: true })
+    synced += result.synced
+    digests.set(seed, result.digest)
+  }
   t.ok(synced > 10 * CROWDED, `${synced} durable writes were looked for`)
 })
 
 /** Longer than a run, and shorter: rows go while the device is at work. */
-for (const [what, retentionMs, seeds] of [['all of it is kept', 1e8, 5], ['it passes', 12_000, IS_LONG ? 4 : 3]] as const) {
+for (const [what, retentionMs, seeds] of [['all of it is kept', 1e8, IS_LONG ? 5 : 3], ['it passes', 12_000, IS_LONG ? 4 : 3]] as const) {
   test(`with a retention, and ${what}: references are to the one what is held, and every moment that is known can be told`, async (t) => {
     let kept = 0
     for (let seed = 1; seed <= seeds; seed++) kept += (await run(seed, { retentionMs, isCrowded: seed % 3 === 0 })).counts['kept'] ?? 0
-    t.ok(retentionMs < 1e8 || kept > 250, `${kept} rows were kept`)
+    t.ok(retentionMs < 1e8 || kept > 50 * seeds, `${kept} rows were kept`)
   })
 }
 
@@ -44,12 +50,14 @@ test('a device that is restored from a storage device does not wait for the chun
   t.is((await run(6, { ...PLAIN, hasAutoHistory: true })).counts['restored from a keeper'], 1)
 })
 
-test('a restored device may reveal a hidden edit before the others hear of it', async (t) => {
-  t.is((await run(900099, { counters: 'drawn', isStatusWatched: true })).counts['restored from a keeper'], 1)
+longTest('a restored device may reveal a hidden edit before the others hear of it', async (t) => {
+  const { counts } = await run(900099, { counters: 'drawn', isStatusWatched: true })
+  t.alike([counts['restored from a keeper'], counts['excused a ctime']], [1, 1])
 })
 
 test('a seed replays exactly', async (t) => {
-  for (const seed of IS_LONG ? [3, 38, 107] : [3]) t.is((await run(seed)).digest, (await run(seed)).digest)
+  t.is((await run(3, { isCrowded: true })).digest, digests.get(3))
+  for (const seed of IS_LONG ? [3, 38, 107] : []) t.is((await run(seed)).digest, (await run(seed)).digest)
 })
 
 // These seeds once found faults. What a seed does changes with the scenario, so they are only further samples.
@@ -89,7 +97,7 @@ const SABOTAGE: [what: string, how: (d: SimDevice) => void, notices: RegExp, ret
   }, /can not be told|references|reference count/, 1e8],
 ]
 
-test('it is noticed: a storage peer that drops entries which its snapshot does not have', async (t) => {
+longTest('it is noticed: a storage peer that drops entries which its snapshot does not have', async (t) => {
   const sabotageKeeper = ({ live }: SimKeeper) => {
     const { sealed, timers } = live!
     timers.every(500, () => { if (sealed.head) for (const inc of sealed.log.heads().keys()) sealed.log.truncate(inc, 0) })
@@ -106,7 +114,7 @@ test('it is noticed: a storage peer that drops entries which its snapshot does n
 })
 
 for (const [what, how, notices, retentionMs] of SABOTAGE) {
-  test(`it is noticed: ${what}`, async (t) => {
+  longTest(`it is noticed: ${what}`, async (t) => {
     for (let seed = 1; seed < 30; seed++) {
       try {
         await run(seed, { ...PLAIN, sabotage: how, ...(retentionMs && { retentionMs }) })

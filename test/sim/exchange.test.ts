@@ -266,7 +266,7 @@ function randomRun(seed: number): { chunks: number; messages: number } {
 
 test('after everything has healed everybody has what he wants', (t) => {
   const only = process.env.SIM_SEED
-  const seeds = only ? [Number(only)] : Array.from({ length: Number(process.env.SIM_SEEDS ?? (IS_LONG ? 400 : 40)) }, (_, i) => i + 1)
+  const seeds = only ? [Number(only)] : Array.from({ length: Number(process.env.SIM_SEEDS ?? (IS_LONG ? 400 : 20)) }, (_, i) => i + 1)
   const started = performance.now()
   let chunks = 0, messages = 0
   for (const seed of seeds) {

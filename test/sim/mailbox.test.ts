@@ -1,6 +1,7 @@
 /** Devices that sync through a faulty mailbox. More: npm run sim -- --shifts --mailbox. */
 import test from 'brittle'
 import type { SenderState } from '../../lib/mailbox/sender.js'
+import { longTest } from '../helpers/long-test.js'
 import { IS_LONG } from '../helpers/long.js'
 import { MailboxShifts, runMailboxShifts } from './devices/mailbox-shifts.js'
 import { VARIANTS } from './devices/shifts.js'
@@ -15,9 +16,10 @@ test(`seeds 1 to ${SEEDS}: the devices end with one tree and an empty mailbox`, 
   t.ok(writes > 5 * SEEDS, `${writes} durable writes have survived`)
 })
 
-test('a restored device may delete a pack whose chunks it has itself', async (t) => {
+longTest('a restored device may delete a pack whose chunks it has itself', async (t) => {
   const { counts } = await runMailboxShifts(910018, { counters: 'drawn', isStatusWatched: true })
   t.ok(counts['watched pack cleared'] > 0)
+  t.ok(counts['only the sender has the chunk'] > 0)
 })
 
 test('an idle device makes at most 300 requests a day', async (t) => {

@@ -14,7 +14,7 @@ test('many devices keep few links, stay one network, and end with equal trees', 
 
 test('crashes, copied stores and removals end well when devices reach each other through others', async (t) => {
   let advances = 0
-  for (let seed = 1; seed <= (IS_LONG ? 30 : 2); seed++)
+  for (let seed = 1; seed <= (IS_LONG ? 30 : 1); seed++)
     for (const scenario of [run, runCopies, runRemoval])
       advances += (await scenario(seed, { isSparse: true })).counts.advances ?? 0
   t.ok(advances > 0)

@@ -3,6 +3,7 @@
  * (docs/internals/simulation.md). Any number of seeds: npm run sim -- --newcomers --seeds N.
  */
 import test from 'brittle'
+import { longTest } from '../helpers/long-test.js'
 import { IS_LONG } from '../helpers/long.js'
 import { runNewcomers } from './devices/newcomers.js'
 import { PLAIN } from './devices/variation.js'
@@ -23,11 +24,12 @@ test(`seeds 1 to ${SEEDS}: devices that join from what a storage device keeps, w
   t.ok(anew >= SEEDS / 4 && again > SEEDS, `${anew} began anew since others had gone on, and did ${again} ops again`)
 })
 
-test('seed 900033: a storage device need not have what only the automatic history held when it joined', async (t) => {
-  await t.execution(runNewcomers(900033, { counters: 'drawn', isStatusWatched: true }))
+longTest('seed 900033: a storage device need not have what only the automatic history held when it joined', async (t) => {
+  const { counts } = await runNewcomers(900033, { counters: 'drawn', isStatusWatched: true })
+  t.ok(counts['excused history that a keeper has not heard of'] > 0)
 })
 
-test('it is noticed: a device that takes the log of any newcomer, and compares no logs', async (t) => {
+longTest('it is noticed: a device that takes the log of any newcomer, and compares no logs', async (t) => {
   for (let seed = 186; seed < 266; seed++) {
     try {
       await runNewcomers(seed, { ...PLAIN, sabotage: ({ s: { replica, inbox } }) => {

@@ -3,6 +3,7 @@
  * seeds: npm run sim -- --placed --seeds N.
  */
 import test from 'brittle'
+import { longTest } from '../helpers/long-test.js'
 import { IS_LONG } from '../helpers/long.js'
 import type { SimDevice } from './devices/device.js'
 import { runPlaced } from './devices/placed.js'
@@ -21,7 +22,8 @@ test(`seeds 1 to ${SEEDS}: nothing is lost by placing, dropping and letting go, 
   for (const what of events) t.ok((total[what] ?? 0) > 0, `${what}: ${total[what]}`)
 })
 
-test('seed 20, slow: a device is not doubted for dropping a chunk before others learn that its removal is final', async (t) => {
+// This seed once found a fault, whose situation unit/plan scripts. It is only a further sample.
+longTest('seed 20, slow: no honest device is doubted', async (t) => {
   const { counts } = await runPlaced(20, { ...PLAIN, isSlow: true })
   t.absent(counts.doubted)
 })
@@ -30,7 +32,7 @@ for (const [what, sabotage] of [
   ['that lets go of chunks without asking', (d: SimDevice) => { d.s.placement!.cache.holders!.confirm = (chunks) => Promise.resolve(chunks.map(() => true)) }],
   ['that fetches nothing of what it is to hold', (d: SimDevice) => { d.s.placement!.ownShare.next = () => [] }],
 ] as const) {
-  test(`it is noticed: a device ${what}`, async (t) => {
+  longTest(`it is noticed: a device ${what}`, async (t) => {
     for (let seed = 1; seed < 10; seed++) {
       try {
         await runPlaced(seed, { ...PLAIN, sabotage })

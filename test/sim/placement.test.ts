@@ -1,5 +1,6 @@
 import test from 'brittle'
 import { PLACEMENT_GROUPS } from '../../lib/limits.js'
+import { longTest } from '../helpers/long-test.js'
 import { balance } from './placement/balance.js'
 import { changes } from './placement/changes.js'
 import { chunksPerGroup } from './placement/chunks.js'
@@ -24,7 +25,7 @@ test('chunks fall on groups as their ids would', (t) => {
   t.ok(Math.abs(variance / mean - 1) < 0.03, `variance / mean ${variance / mean}`)
 })
 
-test('a seed replays exactly', (t) => {
+longTest('a seed replays exactly', (t) => {
   const [first, again, another] = [1, 1, 2].map((seed) => live({ planned: 0.1 }, 6, 0, 2, seed))
   t.alike(again, first)
   t.unlike(another, first)
@@ -38,7 +39,7 @@ test('a failure is repaired after the grace period; what moves is near what must
   t.is(o.lostChunks, 0)
 })
 
-test('where devices fail faster than they are repaired, chunks are lost, in the order of what is expected, and fewer with three copies', (t) => {
+longTest('where devices fail faster than they are repaired, chunks are lost, in the order of what is expected, and fewer with three copies', (t) => {
   const two = live({ failures: 4 }, 8, 0, 10)
   const ratio = two.lostChunks / two.years / two.expectedLostChunks
   t.ok(ratio > 0.25 && ratio < 4, `${ratio} of what is expected`)

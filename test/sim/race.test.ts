@@ -11,19 +11,22 @@ import { runLastCopy, runRace } from './devices/race.js'
 import { PLAIN } from './devices/variation.js'
 
 const SEEDS = IS_LONG ? 24 : 8
+/** Of the seeds that have run. */
+const digests = new Map<number, string>()
 
 test(`seeds 1 to ${SEEDS}: whoever drops, lets go of or releases a chunk, nothing is lost that anybody can need`, async (t) => {
   const total: Record<string, number> = {}
   // Few seeds make a storage device release a chunk, and which ones do changes with the code.
   for (let seed = 1; seed <= SEEDS || (seed <= 60 && !total['chunk released']); seed++) {
-    const { counts } = await runRace(seed, { hasAutoHistory: seed > 8 && seed <= SEEDS })
+    const { counts, digest } = await runRace(seed, { hasAutoHistory: seed > 8 && seed <= SEEDS })
+    if (seed <= 8) digests.set(seed, digest)
     for (const [what, n] of Object.entries(counts)) total[what] = (total[what] ?? 0) + n
   }
   for (const what of ['chunk dropped', 'chunk let go', 'chunk released', 'repacked', 'restored', 'copy', 'crash', 'open', 'setting']) t.ok((total[what] ?? 0) > 0, `${what}: ${total[what]}`)
 })
 
 test('a seed replays exactly', async (t) => {
-  for (const seed of IS_LONG ? [4, 9] : [4]) t.is((await runRace(seed)).digest, (await runRace(seed)).digest)
+  for (const seed of IS_LONG ? [4, 9] : [4]) t.is((await runRace(seed)).digest, digests.get(seed) ?? (await runRace(seed)).digest)
 })
 
 // These seeds once found faults. What a seed does changes with the scenario, so they are only further samples.
@@ -53,7 +56,7 @@ const SABOTAGE: [what: string, how: { sabotage: (d: SimDevice) => void }, from: 
 ]
 
 for (const [what, how, from] of SABOTAGE) {
-  test(`it is noticed: ${what}`, async (t) => {
+  longTest(`it is noticed: ${what}`, async (t) => {
     for (let seed = from; seed < from + 30; seed++) {
       try {
         await runRace(seed, { ...PLAIN, ...how })

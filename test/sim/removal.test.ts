@@ -18,19 +18,17 @@ test(`seeds 1 to ${SEEDS}: after removals, the others have one tree and all thei
   t.ok(total.resyncs > 0, `${total.resyncs} devices dropped what a removed device had sent them`)
 })
 
-test('with the boxes of release 9a4394ee, the thief obtains a secret', async (t) => {
+longTest('with the boxes of release 9a4394ee, the thief obtains a secret', async (t) => {
   const run = async () => {
     for (let seed = 1; seed <= 20; seed++) await runRemoval(seed, { ...PLAIN, hasOldBoxes: true })
   }
   await t.exception(run, /the thief can decrypt/)
 })
 
-test('neither a snapshot nor an entry from the side of the thief makes the owner resync', async (t) => {
-  for (const seed of [168, 198]) t.ok((await runRemoval(seed)).synced > 0, `seed ${seed}`)
-})
-
-// Each of these seeds has lost a durable write or ended with different trees.
+// Each of these seeds has lost a durable write or ended with different trees. What a seed does changes with the
+// scenario, so they are only further samples. thief-side.test.ts scripts the situations of the last two.
 longTest('seeds that have found faults', async (t) => {
   for (const seed of [23, 27, 54, 162])
     t.ok((await runRemoval(seed, { ...PLAIN, isHonest: true })).synced > 0, `seed ${seed}`)
+  for (const seed of [168, 198]) t.ok((await runRemoval(seed)).synced > 0, `seed ${seed}`)
 })

@@ -2,6 +2,7 @@
 import test from 'brittle'
 import { allKnobs } from '../../lib/knobs.js'
 import { FootprintIndex } from '../../lib/order/causal/footprint-index.js'
+import { longTest } from '../helpers/long-test.js'
 import { run } from './devices/scenario.js'
 
 test('a seed with all layers replays exactly, runs commands, and leaves the knobs as they were', async (t) => {
@@ -17,7 +18,7 @@ test('a seed with all layers replays exactly, runs commands, and leaves the knob
   )
 })
 
-test('it is noticed: notes that have overflowed are taken for complete', async (t) => {
+longTest('it is noticed: notes that have overflowed are taken for complete', async (t) => {
   const { cover } = FootprintIndex.prototype
   FootprintIndex.prototype.cover = function (entries) {
     cover.call(this, entries)

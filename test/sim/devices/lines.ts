@@ -46,6 +46,8 @@ class Lines {
   readonly #world: World
   /** Lines that an fsync has promised, and the content that they are in, by its hashes. */
   readonly #written = new Map<string, string[]>()
+  /** Those of them that have gone to a conflict copy at once. */
+  readonly #inCopies = new Set<string>()
   #lines = 0
 
   constructor(world: World) {
@@ -105,7 +107,11 @@ class Lines {
     copies.step(d)
     if ((counts['put back'] ?? 0) === before) return
     const there = contentsOf(devices)
-    for (const [line, chunks] of this.#written) if (chunks.some((h) => !there.has(h))) this.#written.delete(line)
+    for (const [line, chunks] of this.#written) {
+      if (chunks.every((h) => there.has(h))) continue
+      this.#written.delete(line)
+      if (this.#inCopies.has(line)) this.#world.count('excused a line in a conflict copy')
+    }
   }
 
   #step(d: SimDevice): void {
@@ -138,6 +144,7 @@ class Lines {
       const extents = [...holders].flatMap((ino) => drive.tree.rows.allExtents(ino))
       const chunks = [...new Set(extents.map((e) => d.s.chunks.identity(e.chunk)!.h.toString('hex')))]
       if (d.live?.drive === drive) for (const line of lines) this.#written.set(line, chunks)
+      if (holders.size > 1) for (const line of lines) this.#inCopies.add(line)
     }
     await file.close()
   }

@@ -270,13 +270,14 @@ export class MailboxShifts {
       const keepers = this.#world.honest.flatMap((one) => (one !== this.#cache && one.live?.chunks) || [])
       for (const sealed of chunksIn(bytes, undefined)) {
         const id = chunkId(sealed)
-        const isKept = keepers.some((chunks) => {
+        const holders = keepers.filter((chunks) => {
           const num = chunks.findById(id)
           // A restored store may hold a chunk that its tree does not refer to, and would delete it.
           if (chunks === d.live?.chunks && !chunks.identity(num)?.refs) return false
           return (chunks.placeOf(num)?.seg ?? ELSEWHERE) !== ELSEWHERE
         })
-        if (!isKept) this.#cleared.add(id.toString('hex'))
+        if (holders.length === 0) this.#cleared.add(id.toString('hex'))
+        if (holders.length === 1 && holders[0] === d.live?.chunks) this.#world.count('only the sender has the chunk')
       }
     }
   }

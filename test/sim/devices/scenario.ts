@@ -324,6 +324,7 @@ function unkept(k: SimKeeper, d: SimDevice): number {
   const here = new Set((k.live!.db.sql.prepare('SELECT hex(id) AS id FROM chunk WHERE seg >= 0').all() as { id: string }[]).map((c) => c.id))
   const live = sql.prepare('SELECT DISTINCT hex(c.id) AS id, c.h FROM chunk c JOIN extent e ON e.chunk = c.num WHERE e.ino NOT IN (SELECT ino FROM orphan WHERE op = 0 UNION SELECT ino FROM retired)').all() as { id: string; h: Buffer }[]
   const unheard = unheardOf(k, d)
+  if (live.some((c) => unheard.has(c.id))) d.world.count('excused history that a keeper has not heard of')
   return live.filter((c) => !here.has(c.id) && !unheard.has(c.id) && !d.world.isExcused(c.h.toString('hex'))).length
 }
 
@@ -378,7 +379,10 @@ async function restore(world: World, keeper: SimKeeper): Promise<void> {
   }
   if (!await world.run(world.net.nowMs + 120_000, () => missing(d, unheard) === 0)) world.violated(`${d.name} lacks ${missing(d, unheard)} chunks`)
   // The others have not heard that it noted its features in the root, or touched a ctime to reveal an edit (hidden-edits.ts).
-  compare(world, first, d, (line) => line.replace(/"dfs\.device\.\w+\.features=[^"]*",?/g, '').replace(/^(\["inode","0+:1".*)"ctime".*/, '$1').replace(/"ctime(_ns)?":\d+,/g, ''))
+  const withoutFeatures = (line: string) => line.replace(/"dfs\.device\.\w+\.features=[^"]*",?/g, '').replace(/^(\["inode","0+:1".*)"ctime".*/, '$1')
+  compare(world, first, d, (line) => withoutFeatures(line).replace(/"ctime(_ns)?":\d+,/g, ''))
+  const lines = new Set(dump(first).map(withoutFeatures))
+  if (!dump(d).every((line) => lines.has(withoutFeatures(line)))) world.count('excused a ctime')
   const found = findings(d)
   if (found.length > 0) world.violated(`the tree of ${d.name} is not sound: ${found.slice(0, 3).join('; ')}`)
   if (!await world.run(world.net.nowMs + 60_000, () => heads(keeper, endedOn(d)) === heads(d, endedOn(d)))) world.violated(`${keeper.name} has not taken what ${d.name} wrote: ${heads(keeper)}, ${heads(d)}`)

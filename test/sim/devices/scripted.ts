@@ -31,12 +31,18 @@ export function hashesOf(d: SimDevice, ino: number): string {
 
 export const contentOf = (d: SimDevice, name: string, parent = ROOT_INO): string => hashesOf(d, d.lookup(parent, name))
 
-export const numbered = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix} ${i}`)
+export const numbered = (prefix: string, count: number): string[] =>
+  Array.from({ length: count }, (_, i) => `${prefix} ${i}`)
 
 export type Test = { teardown(fn: () => void): void }
 
+interface ThreeDevices extends Record<'ada' | 'bob' | 'cyd', SimDevice> {
+  world: World
+  wait: (ms: number) => Promise<unknown>
+}
+
 /** Three connected devices that have the files `edited`, `removed` and `kept`. */
-export async function threeDevices(t: Test, hasHashes = true) {
+export async function threeDevices(t: Test, hasHashes = true): Promise<ThreeDevices> {
   const world = new World(1)
   t.teardown(() => world.close())
   if (!hasHashes) world.onBoot = withoutHashes

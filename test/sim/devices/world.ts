@@ -446,7 +446,10 @@ export class World {
   // --- what must be true at the end ---------------------------------------
 
   /** Whether nobody need have the chunk: a liar has made it, or it was lost with a device, or with what a backup lacks. */
-  isExcused(h: string): boolean { return this.#excused.has(h) || [...this.#written, ...this.#unnamed].some((w) => w.h === h && (this.liars.has(w.device) || this.#removed.has(w.device))) }
+  isExcused(h: string): boolean {
+    if (this.#excused.has(h) && this.#unnamed.some((w) => w.h === h)) this.count('excused a write to a removed file')
+    return this.#excused.has(h) || [...this.#written, ...this.#unnamed].some((w) => w.h === h && (this.liars.has(w.device) || this.#removed.has(w.device)))
+  }
 
   /** Every write that was acknowledged is there, unless somebody who saw it took it away. */
   checkSynced(): void {
