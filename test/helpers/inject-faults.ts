@@ -13,6 +13,7 @@ import { readNote } from '../../lib/util/note-file.js'
 
 const isPoison = (name: unknown): boolean => String(name) === 'poison'
 const isPoisonOp = ([op]: unknown[]): boolean => isPoison((op as { name?: Buffer }).name)
+const isObject = (kind: string) => (args: unknown[]) => String(args[0]).includes(kind)
 
 /** The module, class and methods of each place, and the calls that fail. They do so after the method has run. */
 const PLACES: Record<string, [string, string, string, ((args: unknown[]) => boolean)?]> = {
@@ -35,6 +36,12 @@ const PLACES: Record<string, [string, string, string, ((args: unknown[]) => bool
   'whole-folders': ['lib/whole-folders/folder-changes', 'ArrivingChanges', 'foldersOf'],
   alerts: ['lib/alerts/mass-changes', 'MassChanges', 'received'],
   mailboxes: ['lib/mailbox/contents', 'Contents', 'survey'],
+  'entries-posted': ['lib/backup/target', 'Target', 'put', isObject('entries')],
+  'pack-posted': ['lib/backup/target', 'Target', 'put', isObject('pack')],
+  'letter-posted': ['lib/backup/target', 'Target', 'put', isObject('letter')],
+  'entries-collected': ['lib/mailbox/receiver', 'Receiver', 'takeEntries'],
+  'chunk-collected': ['lib/swarm/chunks/received-chunks', 'Arrivals', 'keep'],
+  'pack-removed': ['lib/backup/target', 'Target', 'remove', isObject('pack')],
   'repack-stored': ['lib/swarm/chunks/received-chunks', 'Arrivals', 'keep'],
   'repack-applied': ['lib/tree/repack-table', 'RepackTable', 'add'],
   'repack-built': ['lib/maintenance/repack/chunk-builder', 'ChunkBuilder', 'sealAs'],
