@@ -5,16 +5,22 @@ import { createHash, randomBytes } from 'node:crypto'
 import { closeSync, existsSync, mkdirSync, openSync, readdirSync, readFileSync, readSync, writeFileSync } from 'node:fs'
 import { link, mkdir, open, readdir, rename, stat, symlink, truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DFS, dfs, isAlive, isMounted, processesOf, withMount } from '../helpers/mount.js'
+import { DFS, dfs, isAlive, isMounted, processesOf, withMount, type TestMount } from '../helpers/mount.js'
 import { clearAway, clearedDir } from '../helpers/cleared.js'
 import { ended } from '../helpers/memmount.js'
 import { errnoOf, refused } from '../helpers/refused.js'
 import { sleep } from '../helpers/run.js'
+import { triedOf } from '../helpers/steps.js'
 
 const LIMIT_BYTES = 2 ** 47
 
-test('names of 256 bytes, by every call that makes one', async (t) => {
+test('limits', async (t) => {
   const m = await withMount(t)
+  await t.test('names of 256 bytes, by every call that makes one', (t) => checkLongNames(t, m))
+  await t.test('files past the size limit', (t) => checkSizeLimit(t, m))
+})
+
+async function checkLongNames(t: Assert, m: TestMount): Promise<void> {
   const long = join(m.dir, 'n'.repeat(256))
   const umlauts = join(m.dir, 'ü'.repeat(128))
   await writeFile(join(m.dir, 'f'), 'x')
@@ -35,10 +41,9 @@ test('names of 256 bytes, by every call that makes one', async (t) => {
     t.ok(/too long|255/.test(message), message)
   }
   t.alike((await readdir(m.dir)).sort(), ['f', 'l', 'n'.repeat(255)])
-})
+}
 
-test('files past the size limit', async (t) => {
-  const m = await withMount(t)
+async function checkSizeLimit(t: Assert, m: TestMount): Promise<void> {
   const path = join(m.dir, 'f')
   await writeFile(path, 'x')
   const handle = await open(path, 'r+')
@@ -56,7 +61,7 @@ test('files past the size limit', async (t) => {
   t.alike([readSync(fd, last, 0, 2, LIMIT_BYTES - 2), last.toString('latin1')], [2, '\0y'])
   closeSync(fd)
   t.is((await m.dfs('fsck', '--data')).code, 0)
-})
+}
 
 /** Programs that append to files of their own until they are refused, and count what was answered. */
 function writers(dir: string, count: number): { answered: number[]; digests: () => string[]; ends: Promise<string[]> } {
@@ -93,7 +98,7 @@ function checkWritten(t: Assert, dir: string, { answered, digests }: ReturnType<
 
 test('SIGINT, SIGTERM or SIGHUP to the daemon during heavy writing: all that was answered is kept, the mount is gone', async (t) => {
   const m = await withMount(t)
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+  for (const signal of triedOf(['SIGTERM', 'SIGINT', 'SIGHUP'] as const)) {
     const pid = await m.pid()
     await mkdir(join(m.dir, signal))
     const work = writers(join(m.dir, signal), 3)

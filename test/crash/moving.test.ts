@@ -1,4 +1,4 @@
-/** `dfs put --move` on a small disk, on a second device, and with a crash at every step. */
+/** `dfs put --move` on a small disk, on a second device, and with crashes at its steps. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -12,6 +12,7 @@ import { must, run, shell } from '../helpers/run.js'
 import { bytesOf } from '../helpers/saving.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { smallDisk } from '../helpers/small-disk.js'
+import { STEP_STRIDE } from '../helpers/steps.js'
 import { plantTree, TREE_SCRIPT_NEEDS } from '../posix/special-tree.js'
 
 test(
@@ -68,7 +69,7 @@ test('after a kill at any step, each file is whole in one place, and the move co
   const contents = { a: randomBytes(10), 'd/b': randomBytes(300_000), 'd/c': randomBytes(20_000) }
   const child = new URL('moving-child.js', import.meta.url).pathname
   let step = 0
-  for (let isKilled = true; isKilled; step++) {
+  for (let isKilled = true; isKilled; step += STEP_STRIDE) {
     const [store, source] = ['store', 'source'].map((name) => join(dir, `${name}-${step}`))
     mkdirSync(join(source, 'd'), { recursive: true })
     for (const [name, bytes] of Object.entries(contents)) writeFileSync(join(source, name), bytes)

@@ -1,4 +1,4 @@
-/** Kills the daemons of the author and of another device at each step of a repack. */
+/** Kills the daemons of the author and of another device at the steps of a repack. */
 import test from 'brittle'
 import { existsSync, promises as fs } from 'node:fs'
 import { join } from 'node:path'
@@ -14,7 +14,9 @@ const WEAR = `head -c 2M /dev/urandom >"$0"; sync "$0"
   sync "$0"`
 
 /** A daemon that is killed more often is no longer restarted at once. */
-const SERIES = [['repack-stored', 'repack-built'], ['repack-applied', 'repack-released'], ...(IS_LONG ? [['gc']] : [])]
+const ALL_SERIES = [['repack-stored', 'repack-built'], ['repack-applied', 'repack-released'], ['gc']]
+/** The full tier kills at the two steps that change which chunks are kept. */
+const SERIES = IS_LONG ? ALL_SERIES : [['repack-applied', 'repack-released']]
 
 for (const places of SERIES) {
   test(`a repack loses nothing and completes after kill -9 at: ${places.join(', ')}`, async (t) => {

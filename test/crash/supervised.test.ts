@@ -8,11 +8,14 @@ import { join } from 'node:path'
 import { mountAt } from '../../mount/table.js'
 import { sameTree, TestDevice, twoDevices } from '../helpers/devices.js'
 import { FaultyDevice, mountedWith, restarted, save } from '../helpers/faulty.js'
+import { longTest } from '../helpers/long-test.js'
+import { IS_LONG } from '../helpers/long.js'
 import { mountpoint } from '../helpers/memmount.js'
 import { isAlive, isMounted, processesOf, supervisorOf } from '../helpers/mount.js'
 import { mountpoints } from '../helpers/mounts.js'
 import { errnoOf } from '../helpers/refused.js'
 import { must, run, sleep } from '../helpers/run.js'
+import { isTried, triedOf } from '../helpers/steps.js'
 import { until } from '../helpers/until.js'
 
 const IS_ROOT = process.geteuid!() === 0
@@ -40,7 +43,8 @@ test('the drive comes back with its mounts, options and servers', async (t) => {
   const options = () => Promise.all([a.dir, second].map(async (dir) => (await mountAt(dir))!.options))
   const before = await options()
   const deaths = { bug: () => a.failNow('throw'), crash: () => killDaemon(a, 'SIGSEGV'), killed: () => killDaemon(a) }
-  for (const [cause, die] of Object.entries(deaths)) {
+  const tried = triedOf(Object.entries(deaths))
+  for (const [cause, die] of tried) {
     await save(a.path(cause), cause)
     await restarted(a, await die())
     const status = await mountedWith(a, 'both mounts are back', ({ mountpoints }) => mountpoints.length === 2)
@@ -50,7 +54,8 @@ test('the drive comes back with its mounts, options and servers', async (t) => {
     t.is(/bug in dfs/.test(status.warnings!.join()), cause !== 'killed')
     t.ok(/hidden\.txt/.test(status.warnings!.join()))
   }
-  t.ok(/^dfs_restarts 3$/m.test(await (await fetch(`${servers!.http!.url}/metrics`)).text()))
+  const metrics = await (await fetch(`${servers!.http!.url}/metrics`)).text()
+  t.ok(metrics.split('\n').includes(`dfs_restarts ${tried.length}`))
   t.is(mountpoints().filter((dir) => dir === a.dir).length, 1)
   await a.ok('stop')
   await allEnded(a)
@@ -65,7 +70,7 @@ test('a program that writes all the time never reaches the folder below', { skip
     timeoutMs: 200_000,
   })
   try {
-    for (let i = 0; i < 3; i++) await restarted(a, await killDaemon(a))
+    for (let i = 0; i < (IS_LONG ? 3 : 1); i++) await restarted(a, await killDaemon(a))
   } finally {
     writeFileSync(stop, '')
     await writer
@@ -82,8 +87,9 @@ const ENDINGS: Record<string, (a: TestDevice, pid: number) => unknown> = {
   'dfs discard while the daemon is down': (a) => killDaemon(a).then(() => a.dfs(['discard', '--yes', '--force'])),
   'umount while the daemon is down': (a) => killDaemon(a).then(() => must('fusermount3', ['-uz', a.dir])),
 }
-for (const [how, end] of Object.entries(ENDINGS)) {
-  test(`${how} ends everything`, async (t) => {
+for (const [i, [how, end]] of Object.entries(ENDINGS).entries()) {
+  const declare = isTried(i) ? test : longTest
+  declare(`${how} ends everything`, async (t) => {
     const a = new TestDevice(t, 'anna')
     await a.mount()
     await end(a, (await a.status()).pid)
@@ -108,11 +114,11 @@ test('a command that mounts the drive first takes over from the supervisor', asy
 
 test('without a supervisor, the daemon exits and the mount point stays covered', async (t) => {
   const a = new FaultyDevice(t)
-  for (const args of [
+  for (const args of triedOf([
     ['mount', '--no-supervise'],
     ['mount', '--foreground'],
     ['serve', '--mount'],
-  ]) {
+  ])) {
     const { ended, said } = a.start(...args, a.dir)
     await until('the daemon has started', () => /Mounted on|is running/.test(said()))
     if (args.includes('--no-supervise')) await ended
@@ -143,7 +149,7 @@ test('a typed passphrase is kept in memory only; once it has changed, the drive 
   t.ok(/could not be restarted \(it needs the passphrase/.test((await a.dfs(['doctor'])).stdout))
 })
 
-for (const how of ['loop', 'deadlock']) {
+for (const how of triedOf(['loop', 'deadlock'])) {
   test(`a daemon that is frozen in a ${how} is replaced, and programs stop hanging`, async (t) => {
     const a = new FaultyDevice(t, 'anna', { DFS_FREEZE_SECONDS: '2' })
     await a.mount()

@@ -4,6 +4,7 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { DFS, makeCli, type Cli } from '../helpers/cli.js'
+import { longTest } from '../helpers/long-test.js'
 import { need } from '../helpers/programs.js'
 import { run, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
@@ -75,15 +76,15 @@ function cpuMs(pid: number): number {
 
 const isMounted = (dir: string) => readFileSync('/proc/self/mountinfo', 'latin1').includes(` ${dir} `)
 
-for (const [kind, state, args] of [
-  ['pipe', 'gone', ['serve']],
-  ['pipe', 'full', ['serve', '--no-fork']],
-  ['tty', 'gone', ['serve', '--no-fork']],
-  ['tty', 'full', ['serve']],
-  ['pipe', 'gone', ['mount', '-f']],
-  ['tty', 'gone', ['mount', '-f']],
+for (const [declare, kind, state, args] of [
+  [test, 'pipe', 'gone', ['serve']],
+  [test, 'pipe', 'full', ['serve', '--no-fork']],
+  [longTest, 'tty', 'gone', ['serve', '--no-fork']],
+  [test, 'tty', 'full', ['serve']],
+  [longTest, 'pipe', 'gone', ['mount', '-f']],
+  [test, 'tty', 'gone', ['mount', '-f']],
 ] as const) {
-  test(`dfs ${args.join(' ')} with a ${kind} that is ${state} goes on, and ends on SIGTERM`, async (t) => {
+  declare(`dfs ${args.join(' ')} with a ${kind} that is ${state} goes on, and ends on SIGTERM`, async (t) => {
     const cli = makeCli(t)
     const mnt = join(cli.dir, 'mnt'),
       other = join(cli.dir, 'other')
