@@ -25,7 +25,8 @@ async function gone(pid: number): Promise<void> {
 
 /** A first mount is checked by the command. Once the drive exists, it is the daemon that fails. */
 async function createDrive(store: string): Promise<void> {
-  await must(process.execPath, [DFS, '--store', store, 'create'])
+  const { code, stderr } = await dfs(['--store', store, 'create'])
+  if (code !== 0) throw new Error(`dfs create: ${stderr}`)
 }
 
 /** A daemon that could not mount says so, and then ends. */

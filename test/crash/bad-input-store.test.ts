@@ -8,6 +8,7 @@ import { basename, join } from 'node:path'
 import { isAlive, isMounted, kill, makeMount, withMount, withStore, type TestMount } from '../helpers/mount.js'
 import { errnoOf, refused } from '../helpers/refused.js'
 import { sleep } from '../helpers/run.js'
+import { scratchDir } from '../helpers/scratch.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
 
 /** More than what is kept in the index. */
@@ -45,6 +46,13 @@ async function twoFiles(t: Assert): Promise<{ m: TestMount } & Omit<TwoFiles, 's
   made ??= await writeTwoFiles()
   const { store, contents, inos } = made
   return { m: withStore(t, store), contents, inos }
+}
+
+/** A new drive that has never been mounted. */
+async function created(t: Assert): Promise<TestMount> {
+  const m = withStore(t, scratchDir(t))
+  t.is((await m.dfs('create')).code, 0)
+  return m
 }
 
 async function writeTwoFiles(): Promise<TwoFiles> {
@@ -255,8 +263,7 @@ test('writing the lost content again brings it back', async (t) => {
 
 // Killed in create, between the index and the keys: neither open nor create again.
 test('a create that was cut short can be run again', async (t) => {
-  const m = await withMount(t)
-  await m.unmount()
+  const m = await created(t)
   // As it is before its last two steps: the key file, and the note that all is done.
   rmSync(join(m.store!, 'keys'))
   const db = new Sqlite(join(m.store!, 'index.db'))
@@ -269,7 +276,7 @@ test('a create that was cut short can be run again', async (t) => {
 
 // Killed sooner: the index has no tables yet.
 test('a create or a join that was cut short before anything was in the index can be run again, or a mount', async (t) => {
-  const from = await withMount(t)
+  const from = await created(t)
   const key = (await from.dfs('key')).stdout.trim()
   const blank = join(from.scratch, 'blank.db')
   const db = new Sqlite(blank)
@@ -313,8 +320,7 @@ test('a key file that is gone, or not one', async (t) => {
 
 test('the key file of another drive', async (t) => {
   const { m } = await twoFiles(t)
-  const other = await withMount(t)
-  await other.unmount()
+  const other = await created(t)
   cpSync(join(other.store!, 'keys'), join(m.store!, 'keys'))
   const [code, message] = refused(await m.dfs('ls'))
   t.is(code, 5)

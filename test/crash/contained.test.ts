@@ -67,40 +67,53 @@ const PROVOKE: Record<Exclude<Task, 'receiving'>, (a: TestDevice, b: TestDevice)
   thumbnails: async (_, b) => (await fetch(`http://${(await b.status()).http}/files/a.png?thumbnail=small`)).text(),
 }
 
-/** A task that changes the drive, one that a command starts, and one that a remote change starts. */
-const USUAL_TASKS = ['history', 'backups', 'events']
+type Provoked = keyof typeof PROVOKE
 
-for (const task of Object.keys(PROVOKE) as (keyof typeof PROVOKE)[]) {
-  const declare = USUAL_TASKS.includes(task) ? test : longTest
-  declare(`the task ${task} is suspended if it keeps failing`, async (t) => {
-    const { a, b } = await pair(t, { mount: task === 'prefetching' ? ['--cache', '64M'] : [] })
-    if (task === 'backups') await b.ok('backup', 'add', 'usb', join(b.scratch, 'usb'))
-    if (task === 'mailboxes') await b.ok('mailbox', 'add', 'usb', join(b.scratch, 'usb'))
-    if (task === 'alerts') await b.ok('alerts', 'command', 'true')
-    if (task === 'merge-bases' || task === 'superseded-copies') {
-      await b.unmount()
-      await b.dfs(['put', '-', '/disputed'], { input: 'by bert' })
-      await writeTo(a, 'disputed')
-      await b.mount()
-      await sameTree(a, b)
-    }
-    if (task === 'thumbnails') {
-      await fs.copyFile(join(REPOSITORY, 'docs/page.png'), b.path('a.png'))
-      await b.ok('http', 'on', '127.0.0.1:0')
-    }
-    const { pid } = await b.status()
-    b.inject(task)
-    const status = await b.suspended(task, () => PROVOKE[task](a, b))
-    await checkUsable(t, b, status)
-    t.is(status.pid, pid)
-    t.is(
-      status.faults!.restarts > 0,
-      ['history', 'previous-versions', 'gc', 'git', 'superseded-copies', 'whole-folders'].includes(task),
-      'reopened only if necessary',
-    )
+async function checkSuspension(t: Assert, task: Provoked, a: TestDevice, b: FaultyDevice): Promise<void> {
+  if (task === 'backups') await b.ok('backup', 'add', 'usb', join(b.scratch, 'usb'))
+  if (task === 'mailboxes') await b.ok('mailbox', 'add', 'usb', join(b.scratch, 'usb'))
+  if (task === 'alerts') await b.ok('alerts', 'command', 'true')
+  if (task === 'merge-bases' || task === 'superseded-copies') {
+    await b.unmount()
+    await b.dfs(['put', '-', '/disputed'], { input: 'by bert' })
+    await writeTo(a, 'disputed')
+    await b.mount()
     await sameTree(a, b)
-    b.cure(task)
-    await checkRecovers(t, a, b)
+  }
+  if (task === 'thumbnails') {
+    await fs.copyFile(join(REPOSITORY, 'docs/page.png'), b.path('a.png'))
+    await b.ok('http', 'on', '127.0.0.1:0')
+  }
+  const { pid } = await b.status()
+  b.inject(task)
+  const status = await b.suspended(task, () => PROVOKE[task](a, b))
+  await checkUsable(t, b, status)
+  t.is(status.pid, pid)
+  t.is(
+    status.faults!.restarts > 0,
+    ['history', 'previous-versions', 'gc', 'git', 'superseded-copies', 'whole-folders'].includes(task),
+    'reopened only if necessary',
+  )
+  await sameTree(a, b)
+  b.cure(task)
+  await checkRecovers(t, a, b)
+}
+
+/**
+ * A task that a command starts, one that a remote change starts, and one that changes the drive. That one comes last,
+ * because it makes the daemon reopen the drive.
+ */
+const USUAL_TASKS: Provoked[] = ['backups', 'events', 'history']
+
+test(`the tasks ${USUAL_TASKS.join(', ')} are suspended if they keep failing`, async (t) => {
+  const { a, b } = await pair(t)
+  for (const task of USUAL_TASKS) await checkSuspension(t, task, a, b)
+})
+
+for (const task of (Object.keys(PROVOKE) as Provoked[]).filter((one) => !USUAL_TASKS.includes(one))) {
+  longTest(`the task ${task} is suspended if it keeps failing`, async (t) => {
+    const { a, b } = await pair(t, { mount: task === 'prefetching' ? ['--cache', '64M'] : [] })
+    await checkSuspension(t, task, a, b)
   })
 }
 

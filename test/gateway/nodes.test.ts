@@ -5,12 +5,12 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { DFS } from '../helpers/cli.js'
+import { DFS, runDfs } from '../helpers/commands.js'
 import { TestDevice } from '../helpers/devices.js'
 import { ask, statusAfterSending } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
 import { releasedDfs } from '../helpers/released.js'
-import { run, shell, sleep, type Ran } from '../helpers/run.js'
+import { shell, sleep, type Ran } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
@@ -43,7 +43,7 @@ async function folder(t: Assert, home: string, name: string, lines: string[] = [
   return {
     dir,
     port,
-    dfs: (...args) => run(process.execPath, [DFS, ...args], { cwd: dir, env }),
+    dfs: (...args) => runDfs(DFS, args, { cwd: dir, env }),
     async serve() {
       const child = spawn(process.execPath, [DFS, 'serve'], { cwd: dir, env, stdio: ['ignore', 'pipe', 'pipe'] })
       const ended = new Promise<number | null>((resolve) => child.once('close', resolve))
@@ -116,22 +116,24 @@ test('who has a drive in the default store keeps it, and is told how to get anot
   t.absent(existsSync(join(one.dir, '.dfs')))
 })
 
-test('devices of a released dfs reach a node on the port that HTTP shares', async (t) => {
+test('HTTP and the devices share one port', async (t) => {
   const node = await folder(t, scratchDir(t), 'node1')
   await node.serve()
+  await t.test('who says nothing gets to the gate; what is no request gets no answer', (t) => checkGate(t, node))
+  await t.test('a refused upload gets its response through the port for devices', (t) => checkRefusal(t, node))
+  await t.test('devices of a released dfs reach the node', (t) => checkRelease(t, node))
+})
+
+async function checkRelease(t: Assert, node: Folder): Promise<void> {
   const before = new TestDevice(t, 'before', {}, await releasedDfs(t))
   await before.ok('join', (await node.dfs('key')).stdout.trim(), '--peer', `127.0.0.1:${node.port}`)
   await before.mount()
   writeFileSync(before.path('a'), 'of before')
-  await until(
-    'the node has its file',
-    async () => (await ask(`127.0.0.1:${node.port}`, 'GET', '/files/a')).body.toString() === 'of before',
-  )
-})
+  const hasFile = async () => (await ask(`127.0.0.1:${node.port}`, 'GET', '/files/a')).body.toString() === 'of before'
+  t.ok(await until('the node has its file', hasFile))
+}
 
-test('who says nothing gets to the gate; what is no request gets no answer', async (t) => {
-  const node = await folder(t, scratchDir(t), 'node1')
-  await node.serve()
+async function checkGate(t: Assert, node: Folder): Promise<void> {
   const talk = async (text: string, afterMs = 0) => {
     const socket = connect(node.port, '127.0.0.1')
     const parts: Buffer[] = []
@@ -170,11 +172,9 @@ test('who says nothing gets to the gate; what is no request gets no answer', asy
   t.is((await talk('\x00\x01')).length, GATE_NONCE_BYTES, 'who leaves at once counts no more')
   const foreign = await ask(`127.0.0.1:${node.port}`, 'GET', '/', { headers: { host: 'example.org' } })
   t.is(foreign.status, 421)
-})
+}
 
-test('a refused upload gets its response through the port for devices', async (t) => {
-  const node = await folder(t, scratchDir(t), 'node1')
-  await node.serve()
+async function checkRefusal(t: Assert, node: Folder): Promise<void> {
   const url = `http://127.0.0.1:${node.port}/files/a`
   t.is(await statusAfterSending('PUT', url, { authorization: 'Bearer unknown' }, Buffer.alloc(48 << 20)), 401)
-})
+}

@@ -201,14 +201,17 @@ export async function makeCertificates(dir: string): Promise<void> {
   )
 }
 
-/** Two devices that have mounted the same drive, ordered by a new cluster. */
-export async function orderedPair(t: Assert): Promise<{ cluster: EtcdCluster; a: TestDevice; b: TestDevice }> {
+/** Two devices that have mounted the same drive with these arguments, ordered by a new cluster. */
+export async function orderedPair(
+  t: Assert,
+  ...args: string[]
+): Promise<{ cluster: EtcdCluster; a: TestDevice; b: TestDevice }> {
   const cluster = await EtcdCluster.start(t)
   const [a, b] = [new TestDevice(t, 'anna'), new TestDevice(t, 'bert')]
   await a.ok('create', '--order', `etcd://${cluster.endpoints}/family`)
-  await a.mount()
+  await a.mount(...args)
   await joinDrive(a, b)
-  await b.mount()
+  await b.mount(...args)
   return { cluster, a, b }
 }
 

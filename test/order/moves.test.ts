@@ -6,6 +6,7 @@ import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { EtcdCluster, HAS_ETCD, orderedPair } from '../helpers/etcd.js'
 import { IS_LONG } from '../helpers/long.js'
 import { releasedDfs } from '../helpers/released.js'
+import { sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
 const WITH_ETCD = { skip: !HAS_ETCD }
@@ -67,7 +68,7 @@ test(
       for (let i = 0; !isMoved; i++)
         await mkdir(b.path('made', String(i))).then(
           () => made.push(String(i)),
-          () => {},
+          () => sleep(5),
         )
     })()
     await a.ok('quorum', 'move', order)

@@ -93,11 +93,7 @@ test(
   'with cto a file that was closed on one device is up to date when it is opened on another',
   WITH_ETCD,
   async (t) => {
-    const { cluster, a, b } = await orderedPair(t)
-    for (const device of [a, b]) {
-      await device.ok('unmount', device.dir)
-      await device.mount('-o', 'cto')
-    }
+    const { cluster, a, b } = await orderedPair(t, '-o', 'cto')
     await until('both reach the cluster', () =>
       [a, b].every((device) => {
         mkdirSync(device.path(device.name), { recursive: true })

@@ -7,10 +7,13 @@ import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { closeSync, fstatSync, mkdirSync, openSync, readFileSync, readSync, readdirSync, readlinkSync, renameSync, statSync, symlinkSync, unlinkSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
+import { Drive } from '../../lib/drive.js'
 import { IS_LONG } from '../helpers/long.js'
 import { bytesOnDisk, isAlive, kill, withMount, type TestMount } from '../helpers/mount.js'
 import { need } from '../helpers/programs.js'
 import { must, sleep } from '../helpers/run.js'
+import { scratchDir } from '../helpers/scratch.js'
+import { write as writeTo } from '../helpers/storing.js'
 import { random } from '../helpers/tree.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
 
@@ -147,8 +150,8 @@ test('no 8 bytes of contents, names, targets or attributes are readable in the s
 })
 
 /** Hex of the ids (and keyed content hashes) of all chunks; the store must not be open. */
-function chunksOf(mount: TestMount): { ids: string[]; hashes: string[] } {
-  const db = new Sqlite(join(mount.store!, 'index.db'), { readonly: true })
+function chunksOf(store: string): { ids: string[]; hashes: string[] } {
+  const db = new Sqlite(join(store, 'index.db'), { readonly: true })
   try {
     const rows = db.prepare('SELECT hex(id) AS id, hex(h) AS h FROM chunk').all() as { id: string; h: string }[]
     return { ids: rows.map((r) => r.id), hashes: rows.map((r) => r.h) }
@@ -161,11 +164,11 @@ test('two drives share no chunk id and no content hash for equal content', async
   const content = Buffer.concat([randomBytes(3_000_000), Buffer.alloc(2_000_000), Buffer.from('the same text\n'.repeat(50_000))])
   const found = []
   for (let i = 0; i < 2; i++) {
-    const mount = await withMount(t)
-    writeFileSync(join(mount.dir, 'same'), content)
-    writeFileSync(join(mount.dir, 'small'), 'the same small file')
-    await mount.unmount()
-    found.push(chunksOf(mount))
+    const drive = await Drive.create(scratchDir(t))
+    await writeTo(drive, '/same', content)
+    await writeTo(drive, '/small', Buffer.from('the same small file'))
+    await drive.close()
+    found.push(chunksOf(drive.dir))
   }
   const [one, two] = found as [{ ids: string[]; hashes: string[] }, { ids: string[]; hashes: string[] }]
   t.ok(one.ids.length > 10, `${one.ids.length} chunks`)

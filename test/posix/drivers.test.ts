@@ -8,11 +8,18 @@ import { chmodSync, chownSync, closeSync, existsSync, linkSync, lstatSync, mkdir
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { Drive } from '../../lib/drive.js'
+import { isDfsError } from '../../lib/errors.js'
+import { mountFuseNative } from '../../mount/fuse-native.js'
+import { mountKernel } from '../../mount/kernel/mount.js'
+import { parseMountOptions } from '../../mount/options.js'
+import { operationsOf } from '../../mount/router.js'
 import { longTest } from '../helpers/long-test.js'
 import { IS_LONG } from '../helpers/long.js'
 import { isMounted, LET_GO } from '../helpers/mount.js'
 import { compile, run, shell } from '../helpers/run.js'
-import { ServedMount, type DriverName } from '../helpers/served-mount.js'
+import { ServedMount, type DriverName, type ServedOptions } from '../helpers/served-mount.js'
+import { read, write } from '../helpers/storing.js'
 
 const NOBODY = 65534
 const ENTRIES = IS_LONG ? 10_000 : 1500
@@ -306,6 +313,28 @@ function scratch(t: Assert): { store: string; dir: string } {
 
 const message = (e: unknown): string => (e instanceof Error ? e.message : String(e))
 
+/** The code and text with which a mount is refused. That needs no process of its own. */
+async function refusedMount({ store, dir, driver, options: list = '' }: ServedOptions): Promise<string> {
+  let drive: Drive | undefined
+  try {
+    const options = parseMountOptions(list)
+    drive = Drive.exists(store) ? await Drive.open(store) : await Drive.create(store)
+    const mount = driver === 'kernel' ? mountKernel : mountFuseNative
+    await (await mount({ dir, operations: operationsOf(drive, options), options })).unmount({ lazy: true })
+    return 'mounted'
+  } catch (e) {
+    return `${isDfsError(e) ? e.code : 'ERROR'} ${message(e)}`
+  } finally {
+    await drive?.close()
+  }
+}
+
+/** The text of a file in a store that is at rest. */
+async function storedText(store: string, path: string): Promise<string> {
+  const drive = await Drive.open(store)
+  return String(await read(drive, path).finally(() => drive.close()))
+}
+
 /** fuse-native hands each call from thread to thread: 10,000 files take 10 s, and a minute where others compute. */
 const LIFE_MS = 150_000
 
@@ -382,16 +411,13 @@ function suite(driver: DriverName): void {
     const stopped = mount.stop()
     await late
     await stopped
-    const again = await ServedMount.start(t, { store, dir, driver })
-    t.is(readFileSync(join(dir, 'x'), 'utf8'), 'one\ntwo\nthree\n')
-    await again.stop()
+    t.is(await storedText(store, '/x'), 'one\ntwo\nthree\n')
   })
 
   lifeCycleTest(`${driver}: -o ro`, async t => {
     const { store, dir } = scratch(t)
-    const first = await ServedMount.start(t, { store, dir, driver })
-    writeFileSync(join(dir, 'x'), 'text')
-    await first.stop()
+    const drive = await Drive.create(store)
+    await write(drive, '/x', Buffer.from('text')).finally(() => drive.close())
     const mount = await ServedMount.start(t, { store, dir, driver, options: 'ro,noexec' })
     t.is(readFileSync(join(dir, 'x'), 'utf8'), 'text')
     t.is(await refusal(() => writeFileSync(join(dir, 'y'), '')), 'EROFS')
@@ -402,14 +428,14 @@ function suite(driver: DriverName): void {
 
   lifeCycleTest(`${driver}: a bad mountpoint is named`, async t => {
     const { store, dir } = scratch(t)
-    const start = async (on: string, options = '') => message(await ServedMount.start(t, { store, dir: on, driver, options }).catch((e: unknown) => e))
+    const start = (on: string) => refusedMount({ store, dir: on, driver })
     t.ok((await start(`${dir}/none`)).startsWith('MOUNTPOINT_MISSING'), 'missing')
     writeFileSync(`${store}.file`, '')
     t.ok((await start(`${store}.file`)).startsWith('MOUNTPOINT_BUSY'), 'not a directory')
     const mount = await ServedMount.start(t, { store, dir, driver })
     t.ok((await start(dir)).startsWith('STORE_LOCKED'), 'the same store')
     const other = scratch(t)
-    t.ok(message(await ServedMount.start(t, { store: other.store, dir, driver }).catch((e: unknown) => e)).startsWith('MOUNTPOINT_BUSY'), 'a mount that lives')
+    t.ok((await refusedMount({ store: other.store, dir, driver })).startsWith('MOUNTPOINT_BUSY'), 'a mount that lives')
     await mount.stop()
   })
 }
@@ -417,7 +443,7 @@ function suite(driver: DriverName): void {
 test('fuse-native: options that it lacks are refused', async t => {
   const { store, dir } = scratch(t)
   for (const options of ['writeback', 'spin=10']) {
-    const said = message(await ServedMount.start(t, { store, dir, driver: 'fuse-native', options }).catch((e: unknown) => e))
+    const said = await refusedMount({ store, dir, driver: 'fuse-native', options })
     t.ok(said.startsWith('USAGE') && said.includes('requires --driver kernel'), said)
   }
 })

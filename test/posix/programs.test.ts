@@ -1,5 +1,5 @@
 /** Programs that people use, on the mount: their own checks say whether it is a file system. */
-import test from 'brittle'
+import test, { type Assert } from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
 import { closeSync, fsyncSync, linkSync, mkdirSync, openSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,14 +17,16 @@ const GIT = {
 }
 
 let shared: Promise<TestMount> | undefined
+/** What the tests check once everything has to come from the store again. They share that mount too. */
+const inNewMount = new Map<string, (t: Assert) => Promise<void> | void>()
 
 /** A folder for one test, on the mount that all of them use, and one outside of it. */
-async function folder(name: string): Promise<Pick<TestMount, 'dir' | 'scratch' | 'remount'>> {
+async function folder(name: string): Promise<Pick<TestMount, 'dir' | 'scratch'>> {
   const mount = await (shared ??= makeMount())
   const [dir, scratch] = [join(mount.dir, name), join(mount.scratch, name)]
   mkdirSync(dir)
   mkdirSync(scratch)
-  return { dir, scratch, remount: () => mount.remount() }
+  return { dir, scratch }
 }
 
 test('git: clone, commit, gc and fsck of this repository', async (t) => {
@@ -45,26 +47,28 @@ test('git: clone, commit, gc and fsck of this repository', async (t) => {
   await git('checkout', '-q', '-b', 'other', 'HEAD~5')
   await git('checkout', '-q', '-')
   await git('gc', '-q', '--prune=now')
-  await mount.remount()
-  await git('fsck', '--full', '--strict')
-  t.is(await git('status', '--porcelain'), '', 'clean after gc and a new mount')
-  t.is(Number(await git('rev-list', '--count', 'HEAD')), commits + 10)
+  inNewMount.set('git', async (t) => {
+    await git('fsck', '--full', '--strict')
+    t.is(await git('status', '--porcelain'), '', 'clean after gc and a new mount')
+    t.is(Number(await git('rev-list', '--count', 'HEAD')), commits + 10)
+  })
 })
 
-test('rsync -aHAX there and back without a difference', async (t) => {
+test('rsync -aHAX there and back without a difference', async () => {
   need('rsync', ...TREE_SCRIPT_NEEDS)
   const mount = await folder('rsync')
   const from = join(mount.scratch, 'from')
   const back = join(mount.scratch, 'back')
   await plantTree(from)
   await must('rsync', ['-aHAX', '--numeric-ids', `${from}/`, `${mount.dir}/tree/`])
-  await mount.remount()
-  t.is(await must('rsync', ['-aHAXnic', '--numeric-ids', '--delete', `${from}/`, `${mount.dir}/tree/`]), '', 'nothing to do in the mount')
-  await must('rsync', ['-aHAX', '--numeric-ids', `${mount.dir}/tree/`, `${back}/`])
-  t.is(await must('rsync', ['-aHAXnic', '--numeric-ids', '--delete', `${from}/`, `${back}/`]), '', 'nothing differs on the way back')
+  inNewMount.set('rsync', async (t) => {
+    t.is(await must('rsync', ['-aHAXnic', '--numeric-ids', '--delete', `${from}/`, `${mount.dir}/tree/`]), '', 'nothing to do in the mount')
+    await must('rsync', ['-aHAX', '--numeric-ids', `${mount.dir}/tree/`, `${back}/`])
+    t.is(await must('rsync', ['-aHAXnic', '--numeric-ids', '--delete', `${from}/`, `${back}/`]), '', 'nothing differs on the way back')
+  })
 })
 
-test('tar there and back with modes, owners, links, xattrs and times', async (t) => {
+test('tar there and back with modes, owners, links, xattrs and times', async () => {
   need('tar', 'rsync', ...TREE_SCRIPT_NEEDS)
   const mount = await folder('tar')
   const from = join(mount.scratch, 'from')
@@ -76,14 +80,15 @@ test('tar there and back with modes, owners, links, xattrs and times', async (t)
   const unpack = ['--xattrs', '--xattrs-include=*', '--acls', '--numeric-owner', '--same-owner', '-p']
   await must('tar', [...pack, '-cf', join(mount.scratch, 'a.tar'), '-C', from, '.'])
   await must('tar', [...unpack, '-xf', join(mount.scratch, 'a.tar'), '-C', join(mount.dir, 'tree')])
-  await mount.remount()
-  await must('tar', [...pack, '-cf', join(mount.dir, 'b.tar'), '-C', join(mount.dir, 'tree'), '.'])
-  await must('tar', [...unpack, '-xf', join(mount.dir, 'b.tar'), '-C', back])
-  t.is(await must('rsync', ['-aHAXnic', '--numeric-ids', '--delete', `${from}/`, `${back}/`]), '', 'nothing differs on the way back')
-  const listing = async (dir: string) => (await must('find', ['.', '-printf', '%P %y %m %U:%G %l %T@', '(', '-type', 'd', '-printf', '\\0', '-o', '-printf', ' %n %s\\0', ')'], { cwd: dir })).split('\0').sort()
-  const [wanted, got] = [await listing(from), await listing(join(mount.dir, 'tree'))]
-  t.alike(got.filter((line) => !wanted.includes(line)), [], 'names, types, modes, owners, links, times to the nanosecond')
-  t.is(got.length, wanted.length)
+  inNewMount.set('tar', async (t) => {
+    await must('tar', [...pack, '-cf', join(mount.dir, 'b.tar'), '-C', join(mount.dir, 'tree'), '.'])
+    await must('tar', [...unpack, '-xf', join(mount.dir, 'b.tar'), '-C', back])
+    t.is(await must('rsync', ['-aHAXnic', '--numeric-ids', '--delete', `${from}/`, `${back}/`]), '', 'nothing differs on the way back')
+    const listing = async (dir: string) => (await must('find', ['.', '-printf', '%P %y %m %U:%G %l %T@', '(', '-type', 'd', '-printf', '\\0', '-o', '-printf', ' %n %s\\0', ')'], { cwd: dir })).split('\0').sort()
+    const [wanted, got] = [await listing(from), await listing(join(mount.dir, 'tree'))]
+    t.alike(got.filter((line) => !wanted.includes(line)), [], 'names, types, modes, owners, links, times to the nanosecond')
+    t.is(got.length, wanted.length)
+  })
 })
 
 for (const journal of ['wal', 'delete']) {
@@ -98,16 +103,15 @@ for (const journal of ['wal', 'delete']) {
     db.close()
     const child = fileURLToPath(new URL('sqlite-child.js', import.meta.url))
     await Promise.all(['one', 'two'].map((id) => must(process.execPath, [child, path, journal, id, String(rows)])))
-    const check = (when: string) => {
+    const check = (t: Assert, when: string) => {
       const reader = new Sqlite(path)
       t.is(reader.pragma('integrity_check', { simple: true }), 'ok', `integrity ${when}`)
       t.is(reader.prepare('SELECT count(*) FROM item').pluck().get(), 2 * rows, `every row ${when}`)
       t.alike(reader.prepare('SELECT balance FROM account ORDER BY id').pluck().all(), [-2 * rows, 2 * rows], `no lost update ${when}`)
       reader.close()
     }
-    check('while mounted')
-    await mount.remount()
-    check('in a new mount')
+    check(t, 'while mounted')
+    inNewMount.set(`SQLite in ${journal} mode`, (t) => check(t, 'in a new mount'))
   })
 }
 
@@ -149,32 +153,40 @@ test('the save dance of editors: write aside, fsync, keep a backup link, rename 
     closeSync(folder)
     if (readFileSync(path, 'utf8') !== text) t.fail(`version ${version} is not what was saved`)
   }
-  await mount.remount()
-  t.is(readFileSync(path, 'utf8'), 'version 100\n'.repeat(1000))
-  t.is(readFileSync(backup, 'utf8'), 'version 99\n'.repeat(990))
-  t.alike(readdirSync(mount.dir).sort(), ['document.txt', 'document.txt~'], 'no temporary file is left')
-  t.is(statSync(path).nlink, 1)
+  inNewMount.set('saved documents', (t) => {
+    t.is(readFileSync(path, 'utf8'), 'version 100\n'.repeat(1000))
+    t.is(readFileSync(backup, 'utf8'), 'version 99\n'.repeat(990))
+    t.alike(readdirSync(mount.dir).sort(), ['document.txt', 'document.txt~'], 'no temporary file is left')
+    t.is(statSync(path).nlink, 1)
+  })
 })
 
-test('two processes write one file through shared mappings', async (t) => {
+test('two processes write one file through shared mappings', async () => {
   const program = compile('test/posix/mmap.c')
   const mount = await folder('mapped')
   const path = join(mount.dir, 'mapped')
   await must(program, ['write', path, '1000', '42'])
   await must(program, ['check', path, '1000', '42'])
-  await mount.remount()
-  await must(program, ['check', path, '1000', '42'])
-  t.pass('each page has both halves')
+  inNewMount.set('shared mappings', async (t) => {
+    await must(program, ['check', path, '1000', '42'])
+    t.pass('each page has both halves')
+  })
 })
 
 const DD_MIB = IS_LONG ? 256 : 96
 
-test(`dd of ${DD_MIB} MiB of random data comes back the same from a new mount`, async (t) => {
+test(`dd of ${DD_MIB} MiB of random data comes back the same from a new mount`, async () => {
   const mount = await folder('dd')
   const data = Buffer.concat(Array.from({ length: DD_MIB / 16 }, () => randomBytes(16 * 1024 * 1024)))
   await must('dd', [`of=${join(mount.dir, 'big')}`, 'bs=1M', 'iflag=fullblock', 'conv=fsync'], { input: data })
-  await mount.remount()
-  t.is((await must('sha256sum', [join(mount.dir, 'big')])).split(' ')[0], createHash('sha256').update(data).digest('hex'))
+  inNewMount.set('dd', async (t) => {
+    t.is((await must('sha256sum', [join(mount.dir, 'big')])).split(' ')[0], createHash('sha256').update(data).digest('hex'))
+  })
+})
+
+test('all of that is right in a new mount', async (t) => {
+  await (await (shared ??= makeMount())).remount()
+  for (const [name, check] of inNewMount) await t.test(name, check)
 })
 
 test('the drive is sound after all of them', async (t) => {

@@ -31,6 +31,7 @@ test('the programs of docs/reference/library.md have types, and do what it says'
   all.forEach(({ code }, i) => writeFileSync(join(dir, `${i}.ts`), code))
   const options = [
     '--strict',
+    '--skipDefaultLibCheck',
     '--module',
     'nodenext',
     '--target',

@@ -5,12 +5,12 @@ import { join } from 'node:path'
 import { makeCli } from '../helpers/cli.js'
 import { need } from '../helpers/programs.js'
 import { shell } from '../helpers/run.js'
+import { createAndServeHere } from '../helpers/serve-here.js'
 
 async function withSource(t: Assert) {
   const cli = makeCli(t)
   const sh = (script: string) => shell(script, { cwd: cli.dir })
-  await cli.ok('create')
-  await cli.serve()
+  await createAndServeHere(t, cli.store)
   await sh('mkdir -p src/d && for f in a b d/c; do echo $f > src/$f; touch -d 2020-01-01 src/$f; done')
   const report = async (...args: string[]) => {
     const { code, stdout } = await cli.dfs([...args, '-r', '--json'])
