@@ -23,6 +23,7 @@ test('a file that is written to comes back after changes of names in its directo
 })
 
 test(`${SEEDS / 4} seeds where programs append to files, too`, (t) => {
-  for (let seed = 1; seed <= SEEDS / 4; seed++) reorganise(seed, 1 + (seed % DEPTHS), true)
-  t.pass()
+  let redone = 0
+  for (let seed = 1; seed <= SEEDS / 4; seed++) redone += reorganise(seed, 1 + (seed % DEPTHS), true).redone
+  t.ok(redone > SEEDS / 4, `${redone} ops were taken back and applied anew`)
 })
