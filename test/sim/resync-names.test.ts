@@ -67,7 +67,7 @@ function change(world: World, d: SimDevice, folder: string): void {
   const modes = inode.isDir && !hasPrivateFolders(folder) ? OPEN_MODES : MODES
   if (inode.isFile && world.chance(0.2)) overwrite(d, inode.ino, `content ${nextNumber++}`)
   else if (inode.isFile && world.chance(0.25)) saveByRename(d, parent, name, inode.ino)
-  else if (!inode.isLink && world.chance(0.15))
+  else if (!inode.isLink && world.chance(inode.isFile ? 0.4 : 0.15))
     void d.submit({ type: 'setattr', ino: inode.ino, mode: world.pick(modes), ctime: common.time })
   else if (world.chance(0.25)) void d.submit({ type: 'unlink', ...common, dir: inode.isDir })
   else if (!over && !inode.isDir && world.chance(0.3))
