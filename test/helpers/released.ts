@@ -1,19 +1,27 @@
 /** A released dfs, from test/fixtures. */
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import type { Assert } from 'brittle'
+import type { Drive } from '../../lib/client/index.js'
+import { TestDevice } from './devices.js'
+import { listingOf } from './listing.js'
 import { linkModules } from './modules.js'
 import { must, REPOSITORY } from './run.js'
 import { scratchDir } from './scratch.js'
+import { until } from './until.js'
 
-/** For each release, a time for `setClock` that is shortly after its stores were written. */
+/** For each release, oldest first, a time for `setClock` that is shortly after its stores were written. */
 export const FIXTURE_TIMES = {
   c1b247c: '2026-12-27T00:00Z',
   '2c43fe2': '2026-12-27T00:00Z',
   '9a4394ee': '2026-12-31T00:00Z',
   dfdd1394: '2027-01-02T00:00Z',
+  '02e6595a': '2027-01-04T12:00Z',
 }
 export type Release = keyof typeof FIXTURE_TIMES
 export const RELEASES = Object.keys(FIXTURE_TIMES) as Release[]
+export const LAST_RELEASE = RELEASES[RELEASES.length - 1]
 
 /** Options that also open the stores of 9a4394ee whose key files have a passphrase. */
 export const WITH_PASSPHRASE = { passphrase: async (): Promise<Buffer> => Buffer.from('correct horse') }
@@ -37,6 +45,31 @@ export async function releasedDfs(t: Assert, release = 'c1b247c'): Promise<strin
   const dir = await unpacked(t, release, 'dfs.tar.xz')
   linkModules(dir)
   return join(dir, 'dist/bin/dfs.js')
+}
+
+/**
+ * A device whose commands and daemon are those of a release: '02e6595a' for 1.1, or 'dfdd1394' for 1.0. Use it like any
+ * other TestDevice. To upgrade it, stop its daemon and continue with `device.with(DFS)`.
+ */
+export async function releasedDevice(t: Assert, name: string, release: Release = LAST_RELEASE): Promise<TestDevice> {
+  return new TestDevice(t, name, {}, await releasedDfs(t, release))
+}
+
+/** Reads a listing (listing.ts) that a release has recorded. */
+export function recordedListing(...path: string[]): string[] {
+  return readFileSync(join(...path), 'utf8')
+    .trimEnd()
+    .split('\n')
+}
+
+/** Waits briefly, because a file shows its old contents until the new ones have arrived. Reports only the lines that differ. */
+export async function checkListing(t: Assert, drive: Drive, expected: string[]): Promise<void> {
+  let found: string[] = []
+  const isExpected = async () => isDeepStrictEqual((found = await listingOf(drive)), expected)
+  await until('the tree is as expected', isExpected, { limitMs: 20_000 }).catch((error: Error) => t.fail(error.message))
+  const missing = expected.filter((line) => !found.includes(line))
+  const extra = found.filter((line) => !expected.includes(line))
+  t.alike({ missing, extra }, { missing: [], extra: [] }, `the tree of ${drive.deviceName}`)
 }
 
 /** Sets this process's clock for the rest of a test, so that the history in a fixture never passes its retention. */

@@ -22,15 +22,13 @@ import test, { type Assert } from 'brittle'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { isDeepStrictEqual } from 'node:util'
 import { Drive } from '../../lib/drive.js'
 import type { CausalEngine } from '../../lib/order/causal/engine.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { connect } from '../../lib/store/index/connect.js'
 import { SupersededCopies } from '../../lib/vfs/superseded/superseded-copies.js'
 import { restored } from '../helpers/backups.js'
-import { listingOf } from '../helpers/listing.js'
-import { FIXTURE_TIMES, fixtureOf, setClock, unpacked } from '../helpers/released.js'
+import { checkListing, FIXTURE_TIMES, fixtureOf, recordedListing, setClock, unpacked } from '../helpers/released.js'
 import { codeOf } from '../helpers/scratch.js'
 import { Device, joined } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
@@ -39,7 +37,6 @@ const RELEASE = 'dfdd1394'
 const KEY = readFileSync(fixtureOf(RELEASE, 'key.txt'), 'utf8').trim()
 const REMOVED_KEY = readFileSync(fixtureOf(RELEASE, 'removed-key.txt'), 'utf8').trim()
 
-const linesOf = (path: string) => readFileSync(path, 'utf8').trimEnd().split('\n')
 const unstableOf = (drive: Drive) => (drive.engine as CausalEngine).timeline.tail
 const deviceNames = async (drive: Drive) => (await drive.devices()).map(({ name }) => name).sort()
 
@@ -56,16 +53,6 @@ function start<D extends Drive | StoragePeer = Drive>(
 ): Promise<Device<D>> {
   const addresses = peers.map(({ address }) => address)
   return new Device<D>(t, dir, addresses).start()
-}
-
-/** Waits briefly, because a file shows its old contents until the new ones have arrived. Reports only the lines that differ. */
-async function checkListing(t: Assert, drive: Drive, expected: string[]): Promise<void> {
-  let found: string[] = []
-  const isExpected = async () => isDeepStrictEqual((found = await listingOf(drive)), expected)
-  await until('the tree is as expected', isExpected, { limitMs: 20_000 }).catch((error: Error) => t.fail(error.message))
-  const missing = expected.filter((line) => !found.includes(line))
-  const extra = found.filter((line) => !expected.includes(line))
-  t.alike({ missing, extra }, { missing: [], extra: [] }, `the tree of ${drive.deviceName}`)
 }
 
 async function checkData(t: Assert, ...stores: (Drive | StoragePeer)[]): Promise<void> {
@@ -96,7 +83,7 @@ test(`unfinished merges of ${RELEASE} end with the tree that the release gives`,
     t.ok(device.drive.features.has('merge-2'))
     t.is(new Set(unfinished.map(({ log }) => log.toString('hex'))).size, logs, 'logs with entries that are not final')
     t.ok(unfinished.every(({ flags }) => flags.every(Boolean)))
-    await checkListing(t, device.drive, linesOf(join(dir, `${name}.txt`)))
+    await checkListing(t, device.drive, recordedListing(dir, `${name}.txt`))
     devices.push(device)
   }
   const drives = devices.map(({ drive }) => drive)
@@ -118,7 +105,7 @@ test(`unfinished merges of ${RELEASE} end with the tree that the release gives`,
     'the entries are final',
     holdsForAll((drive, inc, seq) => !unstableOf(drive).some((entry) => entry.inc === inc && entry.seq === seq)),
   )
-  for (const drive of drives) await checkListing(t, drive, linesOf(fixtureOf(RELEASE, 'merged.txt')))
+  for (const drive of drives) await checkListing(t, drive, recordedListing(fixtureOf(RELEASE, 'merged.txt')))
   await checkData(t, ...drives)
 })
 
@@ -129,7 +116,7 @@ test(`a removal by ${RELEASE} holds, and the other stores open whole`, async (t)
   index.close()
   t.ok(String(redoState).includes('"appends":true'), 'bert has appends in its redo file')
 
-  const before = linesOf(join(dir, 'anna.txt'))
+  const before = recordedListing(dir, 'anna.txt')
   const anna = await start(t, join(dir, 'anna'))
   await checkListing(t, anna.drive, before)
   const removals = anna.drive.membership.records.filter(({ removed }) => removed.length > 0)
@@ -157,7 +144,7 @@ test(`a storage device of ${RELEASE} restores the drive for the new key only`, a
   const box = await start<StoragePeer>(t, join(dir, 'box'))
   t.is(await codeOf(() => joined(t, box, REMOVED_KEY)), 'KEY_INVALID')
   const { drive } = await joined(t, box, KEY)
-  await checkListing(t, drive, linesOf(join(dir, 'anna.txt')))
+  await checkListing(t, drive, recordedListing(dir, 'anna.txt'))
 })
 
 test(`every set of a backup of ${RELEASE} can be restored`, async (t) => {
@@ -166,12 +153,12 @@ test(`every set of a backup of ${RELEASE} can be restored`, async (t) => {
   const last = await restored(t, KEY, { address })
   t.alike([last.damagedSets, last.lost.files], [[], 0])
   t.ok(last.copy.membership.isUpgraded, 'it has records of version 2')
-  await checkListing(t, last.copy, linesOf(join(dir, 'last.txt')))
+  await checkListing(t, last.copy, recordedListing(dir, 'last.txt'))
   t.is(await last.copy.fs.readFile('/.dfs/snapshots/kept/deleted.txt', 'utf8'), 'deleted\n')
   await checkData(t, last.copy)
 
   const first = await restored(t, KEY, { address, atMs: last.set.timeMs - 1 })
-  await checkListing(t, first.copy, linesOf(join(dir, 'first.txt')))
+  await checkListing(t, first.copy, recordedListing(dir, 'first.txt'))
   const stale = await restored(t, REMOVED_KEY, { address })
   t.alike([stale.isKeyRemoved, stale.set], [true, first.set], 'the removed key opens only the first set')
 })
@@ -182,7 +169,7 @@ test(`the changes and the removal in a mailbox of ${RELEASE} are collected`, asy
     ['anna', 'bert'].map(async (name) => {
       const drive = await Drive.open(join(dir, name))
       t.teardown(() => drive.close(), { force: true, order: -1 })
-      await checkListing(t, drive, linesOf(join(dir, `${name}.txt`)))
+      await checkListing(t, drive, recordedListing(dir, `${name}.txt`))
       return drive
     }),
   )
@@ -194,7 +181,7 @@ test(`the changes and the removal in a mailbox of ${RELEASE} are collected`, asy
   t.is(await codeOf(() => bert.stat('/numbers.txt')), 'ENOENT')
   t.alike(await deviceNames(bert), ['anna', 'bert', 'phone'])
 
-  const collected = linesOf(join(dir, 'collected.txt'))
+  const collected = recordedListing(dir, 'collected.txt')
   // bert goes first, so that it reads only what the release has posted.
   for (const drive of [bert, anna]) {
     // The mailbox is in another folder now.
