@@ -1,4 +1,4 @@
-/** The merge rules of release 1.0, run from its own build beside those of this one. */
+/** The merge rules of releases 1.0 and 1.1, run from their own builds beside those of this one. */
 import test from 'brittle'
 import { buildOf, type Build } from '../helpers/convergence/build.js'
 import { checkSchedules, FAMILIES } from '../helpers/convergence/exhaustive.js'
@@ -8,13 +8,15 @@ import { playSeed, scriptOf } from '../helpers/convergence/random.js'
 import { IS_LONG } from '../helpers/long.js'
 import { releasedDfs } from '../helpers/released.js'
 
-const FEATURES = [[], ['saves'], ['saves', 'merge-2'], ['saves', 'merge-2']]
+const FEATURES_1_0 = [[], ['saves'], ['saves', 'merge-2'], ['saves', 'merge-2']]
+const FEATURES_1_1 = ['saves', 'merge-2', 'merge-3']
+const SEEDS = IS_LONG ? 1000 : 8
 
-/** The entries and the trees of all devices, which need not agree with each other under these rules. */
-function outcomeOf(seed: number, build?: Build): string {
+/** The entries and the trees of all devices, which need not agree with each other under the rules of 1.0. */
+function outcomeOf(seed: number, features: string[], build?: Build): string {
   let outcome = ''
   const failure = failureOf(() =>
-    playSeed(seed, scriptOf(seed, 80), { build, features: FEATURES[seed % FEATURES.length] }, (play) => {
+    playSeed(seed, scriptOf(seed, 80), { build, features }, (play) => {
       play.meet()
       outcome = play.devices.flatMap((d) => [...d.dump(), ...d.entries.map((e) => e.ops.toString('hex'))]).join('\n')
     }),
@@ -28,6 +30,14 @@ test('ops without a horizon merge as in release 1.0, in which the check of conve
   const released = await buildOf(await releasedDfs(t, 'dfdd1394'))
   for (const [name, script] of Object.entries(RELEASED_FAULTS))
     await t.exception(() => checkSchedules(parse(FAMILIES[name].start), parse(script), released), /differs/)
-  for (let seed = 1; seed <= (IS_LONG ? 1000 : 24); seed++)
-    t.ok(outcomeOf(seed) === outcomeOf(seed, released), `seed ${seed}`)
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const features = FEATURES_1_0[seed % FEATURES_1_0.length]
+    t.ok(outcomeOf(seed, features) === outcomeOf(seed, features, released), `seed ${seed}`)
+  }
+})
+
+test('ops under merge-3 merge as in release 1.1', async (t) => {
+  const released = await buildOf(await releasedDfs(t, '02e6595a'))
+  for (let seed = 1; seed <= SEEDS; seed++)
+    t.ok(outcomeOf(seed, FEATURES_1_1) === outcomeOf(seed, FEATURES_1_1, released), `seed ${seed}`)
 })

@@ -1,25 +1,38 @@
 /**
  * Stores and programs from earlier releases keep working. For each release, test/fixtures/COMMIT contains:
  *   stores.tar.xz   two devices of one drive that have merged a conflict: `laptop` was stopped, `desktop` was killed;
- *                   from 2c43fe2 on there are more, which released-stores.test.ts opens. dfdd1394 has other archives.
+ *                   from 2c43fe2 on there are more, which released-stores.test.ts opens. Later releases have
+ *                   other archives.
  *   program.mjs     a program that uses the release's library; program.out is its output
  *   dfs.tar.xz      the release itself, with its addon
  *   key-files.json  c1b247c only: passphrase-protected key files (test/unit/secrets-as-kept.test.ts)
- * released-9a4394ee.test.ts and released-dfdd1394.test.ts describe the other files of those releases.
+ * From 9a4394ee on, released-COMMIT.test.ts describes the other files of a release.
  */
 import test from 'brittle'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { Drive, readFile } from '../../lib/client/index.js'
 import { sameTree, TestDevice } from '../helpers/devices.js'
+import { longTest } from '../helpers/long-test.js'
 import { DFS } from '../helpers/mount.js'
-import { FIXTURE_TIMES, fixtureOf, releasedDfs, RELEASES, setClock, unpacked } from '../helpers/released.js'
+import {
+  FIXTURE_TIMES,
+  fixtureOf,
+  LAST_RELEASE,
+  releasedDevice,
+  RELEASES,
+  setClock,
+  unpacked,
+  type Release,
+} from '../helpers/released.js'
 import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
-const LOOPBACK = { NODE_HOST: '127.0.0.1' }
+/** Only the long tier runs the programs of these releases. Their stores are opened in the core. */
+const MIDDLE_RELEASES: Release[] = ['2c43fe2', '9a4394ee']
+const tierOf = (release: Release) => (MIDDLE_RELEASES.includes(release) ? longTest : test)
 
 const FILES = [
   'docs',
@@ -74,7 +87,7 @@ test('stores of c1b247c open whole', async (t) => {
 })
 
 for (const release of RELEASES) {
-  test(`a program written for the library of ${release} runs`, async (t) => {
+  tierOf(release)(`a program written for the library of ${release} runs`, async (t) => {
     const dir = scratchDir(t)
     mkdirSync(join(dir, 'node_modules'))
     symlinkSync(ROOT, join(dir, 'node_modules/dfs'))
@@ -83,9 +96,9 @@ for (const release of RELEASES) {
     t.is(printed, readFileSync(fixtureOf(release, 'program.out'), 'utf8'))
   })
 
-  test(`a daemon of ${release} and one of today sync a drive`, async (t) => {
-    const before = new TestDevice(t, 'before', LOOPBACK, await releasedDfs(t, release))
-    const today = new TestDevice(t, 'today', LOOPBACK)
+  tierOf(release)(`a daemon of ${release} and one of today sync a drive`, async (t) => {
+    const before = await releasedDevice(t, 'before', release)
+    const today = new TestDevice(t, 'today')
     await before.mount()
     writeFileSync(before.path('first'), 'of before')
     const key = (await before.ok('key')).trim()
@@ -128,26 +141,28 @@ for (const release of RELEASES) {
   })
 }
 
-test('a device of 9a4394ee joins a drive of today by invitation, and follows a removal', async (t) => {
-  const today = new TestDevice(t, 'today', LOOPBACK)
-  const before = new TestDevice(t, 'before', LOOPBACK, await releasedDfs(t, '9a4394ee'))
-  await today.mount()
-  writeFileSync(today.path('first'), 'of today')
-  await before.ok('join', (await today.ok('invite')).trim(), '--peer', await today.address())
-  await before.mount()
-  writeFileSync(before.path('second'), 'of before')
-  await sameTree(today, before)
+for (const release of ['9a4394ee', LAST_RELEASE] as const) {
+  tierOf(release)(`a device of ${release} joins a drive of today by invitation, and follows a removal`, async (t) => {
+    const today = new TestDevice(t, 'today')
+    const before = await releasedDevice(t, 'before', release)
+    await today.mount()
+    writeFileSync(today.path('first'), 'of today')
+    await before.ok('join', (await today.ok('invite')).trim(), '--peer', await today.address())
+    await before.mount()
+    writeFileSync(before.path('second'), 'of before')
+    await sameTree(today, before)
 
-  await today.ok('devices', 'remove', 'original storage key', '--yes')
-  await until('before has heard of the removal', async () => (await before.status()).membership?.removals === 1)
-  writeFileSync(today.path('third'), 'of today')
-  writeFileSync(before.path('fourth'), 'of before')
-  await sameTree(today, before)
-  for (const device of [today, before]) {
-    t.alike(
-      ['first', 'second', 'third', 'fourth'].map((name) => readFileSync(device.path(name), 'utf8')),
-      ['of today', 'of before', 'of today', 'of before'],
-      device.name,
-    )
-  }
-})
+    await today.ok('devices', 'remove', 'original storage key', '--yes')
+    await until('before has heard of the removal', async () => (await before.status()).membership?.removals === 1)
+    writeFileSync(today.path('third'), 'of today')
+    writeFileSync(before.path('fourth'), 'of before')
+    await sameTree(today, before)
+    for (const device of [today, before]) {
+      t.alike(
+        ['first', 'second', 'third', 'fourth'].map((name) => readFileSync(device.path(name), 'utf8')),
+        ['of today', 'of before', 'of today', 'of before'],
+        device.name,
+      )
+    }
+  })
+}

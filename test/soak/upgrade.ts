@@ -1,6 +1,7 @@
 /**
  * npm run soak -- upgrade [RELEASE]: three devices of a release are upgraded one at a time, while programs keep writing
- * on the others. In the end all must have the same tree, with everything that a program has synced.
+ * on the others. In the end all must have the same tree, with everything that a program has synced. The default is the
+ * last release.
  */
 import assert from 'node:assert/strict'
 import { mkdir, rmdir } from 'node:fs/promises'
@@ -9,12 +10,12 @@ import { join } from 'node:path'
 import { Member } from '../helpers/member.js'
 import { linkModules } from '../helpers/modules.js'
 import { Lan } from '../helpers/namespaces.js'
-import { fixtureOf } from '../helpers/released.js'
+import { fixtureOf, LAST_RELEASE } from '../helpers/released.js'
 import { must, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 import { runAlone } from './fleet.js'
 
-const RELEASE = process.argv[2] ?? 'dfdd1394'
+const RELEASE = process.argv[2] ?? LAST_RELEASE
 const PHASE_MS = 30_000
 /** $1 is the device's name, and $2 the number of its step. */
 const STEP = `echo "$1 $2" >>log; sync log
