@@ -11,7 +11,7 @@ import type { Target } from './targets.js'
 export const DFS_TARGETS = ['dfs', 'dfs-off', 'dfs-on']
 
 /** A daemon finalizes changes, and tidies up its store, within this time after the last change. */
-const DEFERRED_MS = 7500
+export const DEFERRED_MS = 7500
 const QUIET_MS = 500
 const QUIET_CPU_SEC = 0.025
 const MAX_BUSY_MS = 300_000

@@ -27,6 +27,7 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     order: bench('order', 'applying and reordering entries'),
     page: bench('page', 'a folder of photos in a browser'),
     quorum: bench('quorum', 'a drive with strong order, beside bare etcd'),
+    release: bench('release', 'the CPU time of small operations, beside that of the last release'),
     remote: bench('remote', 'the transfer of content between two devices'),
     repair: bench('repair', 'restoring the copies of a lost device'),
     retention: bench('retention', 'the cost of a history'),
