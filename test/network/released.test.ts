@@ -142,7 +142,7 @@ for (const release of RELEASES) {
 }
 
 for (const release of ['9a4394ee', LAST_RELEASE] as const) {
-  tierOf(release)(`a device of ${release} joins a drive of today by invitation, and follows a removal`, async (t) => {
+  longTest(`a device of ${release} joins a drive of today by invitation, and follows a removal`, async (t) => {
     const today = new TestDevice(t, 'today')
     const before = await releasedDevice(t, 'before', release)
     await today.mount()
