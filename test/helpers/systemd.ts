@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import type { Assert } from 'brittle'
 import { LET_GO } from './mount.js'
 import { need } from './programs.js'
-import { run, sleep, type Ran, type RunOptions } from './run.js'
+import { REPOSITORY, run, sleep, type Ran, type RunOptions } from './run.js'
 import { scratchDir } from './scratch.js'
 
 const BOOT_MS = 20_000
@@ -65,7 +65,7 @@ export class Machine {
 
   async #boot(): Promise<void> {
     this.#said = ''
-    const child = spawn('unshare', ['--mount', '--propagation', 'private', '--', 'bash', '-c', BOOT, 'boot', this.dir, this.#group], { stdio: ['ignore', 'pipe', 'pipe'] })
+    const child = spawn('unshare', ['--mount', '--propagation', 'private', '--', 'bash', '-c', BOOT, 'boot', this.dir, this.#group, REPOSITORY], { stdio: ['ignore', 'pipe', 'pipe'] })
     this.#process = child
     for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (part: string) => (this.#said += part))
     for (const start = performance.now(); ; await sleep(50)) {
@@ -148,7 +148,7 @@ function initOf(pid: number): number {
 
 const INIT = existsSync('/usr/lib/systemd/systemd') ? '/usr/lib/systemd/systemd' : '/lib/systemd/systemd'
 
-/** In mounts of its own: a cgroup, then the namespaces of the machine. $1 its folder, $2 the group. */
+/** In mounts of its own: a cgroup, then the namespaces of the machine. $1 its folder, $2 the group, $3 the clone. */
 const BOOT = `
 set -e
 ${LET_GO}
@@ -160,6 +160,7 @@ umount /sys/fs/cgroup
 exec unshare --pid --fork --kill-child --mount --propagation private --cgroup --uts --ipc --net -- bash -c '
 set -e
 mount -t proc proc /proc
+exec 5< "$3"
 mount -t cgroup2 none /sys/fs/cgroup
 mount --bind "$1/etc" /etc
 mount -t tmpfs -o mode=755 tmpfs /run
@@ -177,6 +178,9 @@ mount -t tmpfs -o mode=1777 tmpfs /run/dev/shm
 ln -s /proc/self/fd /run/dev/fd; ln -s fd/0 /run/dev/stdin; ln -s fd/1 /run/dev/stdout; ln -s fd/2 /run/dev/stderr
 if [ -e /run/dev/fuse ]; then umount /run/dev/fuse; rm /run/dev/fuse; cp -a /dev/fuse /run/dev/fuse; chmod 666 /run/dev/fuse; fi
 mount --move /run/dev /dev
+# The clone may be below a folder that has just been covered.
+[ -e "$3/package.json" ] || { mkdir -p "$3"; mount --no-canonicalize --rbind /proc/self/fd/5 "$3"; }
+exec 5<&-
 # Nothing but what the test asks for: a journal.
 units=$(readlink -f /lib/systemd/system)
 for d in $units/*.target.wants $units/../system-generators; do mount -t tmpfs tmpfs $d; done
