@@ -140,7 +140,7 @@ export class Rig {
     await sleep(100)
     const meters = [this.desk, this.lap, this.box]
       .map(({ store }) => processesOf(store))
-      .map((pids) => new CpuMeter(() => pids))
+      .map((pids) => new CpuMeter((pid) => pids.includes(pid)))
     const takeCpu = (): number[] => meters.map((meter) => meter.take())
     takeCpu()
     const startMs = performance.now()
