@@ -53,8 +53,12 @@ const REASON_CHARS = 300
 /** Time for a file's own teardowns after SIGTERM. */
 const GRACE_MS = 5000
 const DRAIN_MS = 2000
-/** Tests allocate many large buffers. With V8's small initial heap, collecting them takes a quarter of the time. */
-const HEAP_FLAGS = knownFlags(['--min-semi-space-size=16', '--initial-old-space-size=256', '--single-threaded-gc'])
+/**
+ * Tests allocate many large buffers. With V8's small initial heap, collecting them takes a quarter of the time. Little of
+ * their code runs for long enough to repay its optimization.
+ */
+const HEAP_FLAGS = knownFlags(['--min-semi-space-size=16', '--initial-old-space-size=256', '--single-threaded-gc',
+  '--max-inlined-bytecode-size-cumulative=150', '--interrupt-budget=1000000'])
 /** In every thread, Node's pool of buffers gets the size that it has in Node 26, where it is eight times that of Node 20. */
 const LARGE_POOL = '--import=data:text/javascript,Buffer.poolSize=65600'
 

@@ -25,7 +25,7 @@ interface Suite {
 }
 
 const SUITES: Record<string, Suite> = {
-  network: { isQuick: false, limitMinutes: 8, filesPerProcess: 4 },
+  network: { isQuick: false, limitMinutes: 8, filesPerProcess: 6 },
   crash: { isQuick: false, limitMinutes: 8, filesPerProcess: 1 },
   posix: { isQuick: false, limitMinutes: 8, filesPerProcess: 1 },
   order: { isQuick: false, limitMinutes: 5, filesPerProcess: 3 },
@@ -62,7 +62,7 @@ export const CORE = new Set([
   ...within('crash', 'anew full-disk kill killed-mount power-cut reopen'),
   ...within('posix', 'fsrand kernel-files kernel-mount write-paths'),
   ...within('network', 'aside backup conflicts namespaces released-9a4394ee released-dfdd1394 released-stores'),
-  ...within('network', 'link-faults resync-after-merge stress'),
+  ...within('network', 'released-02e6595a link-faults resync-after-merge stress'),
   ...within('gateway', 'files page-typing s3 webdav'),
   ...within('unit', 'hostile-folder journaled-writes runner segments'),
   'order/drives',
@@ -85,7 +85,7 @@ const ON_DISK = [
  * Files that watch threads start or end, and the simulator, whose devices have no threads. The processes of all others
  * keep threads for the next drive.
  */
-const NEW_THREADS = [...within('network', 'change link'), 'sim/']
+const NEW_THREADS = [...within('network', 'change link-thread'), 'sim/']
 
 /** Files that drop the caches of the whole machine, which other tests observe. Nothing runs beside them. */
 const ALONE = ['posix/fsrand', 'posix/local-folders', 'order/mounts']

@@ -1,4 +1,5 @@
 /** The process of commands.ts. For each request, it sets up `process` as a shell would, and runs the command line. */
+import './sparse-reserves.js'
 import { fstatSync, readdirSync } from 'node:fs'
 import { Readable, Writable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
