@@ -26,7 +26,7 @@ export class MeasuredDrive {
   private constructor(devices: TestDevice[], pids: number[]) {
     this.#devices = devices
     this.#pids = pids
-    this.#meters = pids.map((pid) => new CpuMeter(() => [pid]))
+    this.#meters = pids.map((pid) => new CpuMeter((one) => one === pid))
   }
 
   /** The teardowns of `t` remove the drive. */
