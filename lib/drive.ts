@@ -191,8 +191,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   async waitPlaced(onProgress?: OnProgress): Promise<void> {
     if (this.backupJobs.copyOfMs !== undefined) return
     await this.placement.wait(onProgress)
-    if (await this.gitRefs.flush()) await this.placement.wait(onProgress)
-    if (await this.supersededCopies.flush()) await this.placement.wait(onProgress)
+    if (await this.afterMerge.flush()) await this.placement.wait(onProgress)
   }
 
   handOver(options?: HandOverOptions, onProgress?: OnProgress): Promise<OnlyHere> { return this.mailboxJobs.handOver(this.leaving.run(options, onProgress), options, onProgress) }

@@ -34,9 +34,7 @@ export function start(parts: Parts): void {
   former.start()
   order.start()
   parts.backupJobs.start()
-  parts.gitRefs.start()
-  parts.arrivingPacks.start()
-  parts.supersededCopies.start()
+  parts.afterMerge.start()
   // Unlinked files were held open by programs of the previous session.
   for (const ino of tree.rows.orphans()) posix.forget(ino)
   collector.start()

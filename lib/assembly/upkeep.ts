@@ -21,6 +21,7 @@ import type { OrderServices } from '../order-services/order-services.js'
 import { DrivePlacement } from '../placement/drive-placement.js'
 import { HandOver } from '../placement/hand-over.js'
 import { SoleCopies } from '../placement/sole-copies.js'
+import { AfterMerge } from '../replica/after-merge.js'
 import { Tiering } from '../store/backends/tiering.js'
 import { firstToMakeRoom } from '../store/room-maker.js'
 import { ConflictBases } from '../text-merge/conflict-bases.js'
@@ -66,6 +67,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly allConflicts: AllConflicts
   readonly conflictBases: ConflictBases
   readonly supersededCopies: SupersededCopies
+  readonly afterMerge: AfterMerge
   /** Which chunks should be on this device. */
   owed(): Owed
   /** Removes the temporary files that a killed session has left. */
@@ -155,23 +157,24 @@ export function openUpkeep(
   const namedSnapshots = life.own('intake', new NamedSnapshots({ ...below, paths }))
   const historyBudget = life.own('intake', new HistoryBudget({ ...below, collector, cache }))
   const gitRefs = life.own('intake', new RefKeeper(below))
-  below.inbox.applied.on((_arrived, changes) => gitRefs.received(changes))
   const arrivingPacks = life.own('intake', new ArrivingPacks({ ...below, cache }))
   const repositories = new NotableRepositories(below)
-  below.tree.accepted.on((op) => repositories.notice(op))
-  below.inbox.applied.on((arrived, changes) => {
-    arrivingPacks.received(changes)
-    for (const { ops } of arrived) for (const op of ops) repositories.notice(op)
-  })
   const versions = savedVersions(replica)
   const versionSaver = life.own('intake', new VersionSaver({ ...below, paths, versions }))
   below.inbox.gate.bind(versionSaver)
-  below.inbox.applied.on((_arrived, changes) => versionSaver.received(changes))
   const allConflicts = new AllConflicts({ ...below, paths, versions, repositories })
   const conflictBases = life.own('intake', new ConflictBases(below))
-  below.inbox.applied.on((_arrived, changes) => conflictBases.received(changes))
   const supersededCopies = life.own('intake', new SupersededCopies(below))
-  below.inbox.applied.on((arrived, changes) => supersededCopies.received(arrived, changes))
+  const afterMerge = new AfterMerge(below, [
+    conflictBases,
+    supersededCopies,
+    // Stand-ins learn of a merge through Posix, because they have to be in place before the mounts are told.
+    { mayBeFinal: () => former.mayBeFinal() },
+    gitRefs,
+    arrivingPacks,
+    repositories,
+    versionSaver,
+  ])
 
   space.roomMaker.bind({
     // History goes last: the others give up nothing that cannot be fetched again.
@@ -185,10 +188,7 @@ export function openUpkeep(
   replica.finality.bind({
     statesSoon: () => collector.isMuchRemoved,
     statesLater: () => cache.pins.open.isAwaiting,
-    mayBeFinal: () => {
-      conflictBases.capture()
-      return [supersededCopies, former, gitRefs, arrivingPacks].every((part) => part.mayBeFinal())
-    },
+    mayBeFinal: () => afterMerge.mayBeFinal(),
   })
   // If the order does not merge content, a name refers only to the decided version.
   if (engine.rules.mergesContent) posix.standIns.bind(former)
@@ -230,6 +230,7 @@ export function openUpkeep(
     allConflicts,
     conflictBases,
     supersededCopies,
+    afterMerge,
     owed,
     clearLeftovers,
   }

@@ -7,6 +7,7 @@ import { slicer, type Timers } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { Tasks } from '../faults/tasks.js'
 import { encodeZ32 } from '../keys/zbase32.js'
+import { tidyingOf, type MergeFollower, type TidyingHost } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { authorOf, type Inode } from '../tree/inode.js'
@@ -22,17 +23,16 @@ const LOOK_MS = 1000
 const POLL_MS = 100
 const PACK_FOLDERS = ['objects/pack', 'objects/info', 'objects/info/commit-graphs']
 
-export interface ArrivingPacksHost extends GitFilesHost {
+export interface ArrivingPacksHost extends GitFilesHost, TidyingHost {
   readonly replica: Replica
   readonly tasks: Tasks
   readonly timers: Timers
-  readonly keys: { readonly canWrite: boolean }
   readonly cache: { readonly keepsEverything: boolean; readonly pins: { of(inode: Inode): string } }
   readonly trafficRules: { readonly isPaused: boolean }
   readonly connection: { readonly network: { peers(): PeerStatus[] } | null }
 }
 
-export class ArrivingPacks {
+export class ArrivingPacks implements MergeFollower {
   readonly #host: ArrivingPacksHost
   /** For each git directory with an incomplete pack, the removed objects that have not been brought back. */
   readonly #removed: Map<number, number[]>
@@ -55,7 +55,6 @@ export class ArrivingPacks {
     this.#alarm.soon(() => this.#run())
   }
 
-  /** Call it when ops of other devices have been applied. */
   received(changes: ChangeSet): void {
     if (this.#isOn) this.#host.tasks.run('git', () => this.#notice(changes))
   }
@@ -99,8 +98,7 @@ export class ArrivingPacks {
   }
 
   get #mayWork(): boolean {
-    const { engine, journal, isEnded } = this.#host.replica
-    return !this.#isClosed && !journal.stopped && !engine.isHeld && !isEnded && this.#isOn
+    return !this.#isClosed && this.#isOn && tidyingOf(this.#host) === 'now'
   }
 
   #notice({ inodes }: ChangeSet): void {

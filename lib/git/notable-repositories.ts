@@ -3,6 +3,8 @@ import { slicer } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Op } from '../log/ops.js'
+import type { Arrived } from '../order/engine.js'
+import type { MergeFollower } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
 import type { Inode } from '../tree/inode.js'
 import { SystemFolder } from '../tree/system-folder.js'
@@ -31,7 +33,7 @@ export interface NotableRepositoriesHost {
   readonly reader: Pick<ReadEngine, 'start'>
 }
 
-export class NotableRepositories {
+export class NotableRepositories implements MergeFollower {
   /** Grows whenever a conflict branch may have come or gone. */
   changes = 0
   readonly #host: NotableRepositoriesHost
@@ -42,10 +44,14 @@ export class NotableRepositories {
     const { tree } = host.replica
     this.#host = host
     this.#list = new FolderList(host.replica, 'git_notable', (folder) => isGitDirectory(tree, folder))
+    tree.accepted.on((op) => this.#notice(op))
   }
 
-  /** Call it for the ops of all devices. */
-  notice(op: Op): void {
+  received(_changes: unknown, arrived: readonly Arrived[]): void {
+    for (const { ops } of arrived) for (const op of ops) this.#notice(op)
+  }
+
+  #notice(op: Op): void {
     if (op.type !== 'create' && op.type !== 'rename') return
     const name = op.type === 'rename' ? op.newName : op.name
     const isBranch = name.length > MARK.length + 8 && name.includes(MARK)

@@ -13,6 +13,7 @@ import { slicer } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { Tasks } from '../faults/tasks.js'
 import type { PeerStatus } from '../api.js'
+import { tidyingOf, type MergeFollower, type TidyingHost } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
 import type { Database } from '../store/index/database.js'
 import type { ChangeSet } from '../tree/changes.js'
@@ -43,21 +44,17 @@ const LONGEST_RETRY_MS = 5000
 /** How long finality waits for contents, or for git to release a lock. */
 const MAX_HOLD_MS = 600_000
 
-export interface RefKeeperHost extends RepositoryHost {
+export interface RefKeeperHost extends RepositoryHost, TidyingHost {
   readonly db: Database
   readonly tasks: Tasks
-  readonly keys: { readonly canWrite: boolean }
-  readonly replica: Pick<
-    Replica,
-    'applier' | 'engine' | 'journal' | 'log' | 'tree' | 'settings' | 'isEnded' | 'localLog' | 'reapplied'
-  >
+  readonly replica: Replica
   readonly connection: { readonly network: { peers(): PeerStatus[] } | null }
 }
 
 /** A version, and the member of `#due` that stands for it. */
 type Due = Version & { readonly due: number | Note }
 
-export class RefKeeper {
+export class RefKeeper implements MergeFollower {
   readonly #host: RefKeeperHost
   /** Conflict copies and pruned objects by inode number, and notes. */
   readonly #due = new Set<number | Note>()
@@ -82,9 +79,6 @@ export class RefKeeper {
       this.#due.add(op.ino)
       this.#soon()
     })
-    host.replica.reapplied.on(() => {
-      if (this.#isOn) host.tasks.run('git', () => this.#noticeReapplied())
-    })
   }
 
   start(): void {
@@ -98,12 +92,14 @@ export class RefKeeper {
     replica.settings.changed.on(switched)
   }
 
-  /** Call it when ops of other devices have been applied. */
   received(changes: ChangeSet): void {
     if (this.#isOn) this.#host.tasks.run('git', () => this.#notice(changes))
   }
 
-  /** Does the outstanding work now, as far as possible. Returns false if there was none. */
+  resynced(): void {
+    if (this.#isOn) this.#host.tasks.run('git', () => this.#noticeReapplied())
+  }
+
   async flush(): Promise<boolean> {
     if (!this.#hasWork) return false
     await this.#running
@@ -258,9 +254,8 @@ export class RefKeeper {
   }
 
   get #mayWork(): boolean {
-    const { replica, tasks } = this.#host
-    const isHeld = replica.engine.isHeld || replica.isEnded || replica.journal.stopped !== null
-    return !this.#isClosed && !isHeld && this.#isOn && !tasks.isSuspended('git')
+    const mayTidy = tidyingOf(this.#host) === 'now' && !this.#host.tasks.isSuspended('git')
+    return !this.#isClosed && this.#isOn && mayTidy
   }
 
   async #work(): Promise<void> {

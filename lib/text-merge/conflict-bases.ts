@@ -5,6 +5,7 @@ import type { ReadEngine } from '../file/read.js'
 import { isInGitDirectory, nameOf } from '../git/directories.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { CausalEngine } from '../order/causal/engine.js'
+import type { MergeFollower } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
 import { ValueSealer } from '../seal/value.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
@@ -35,7 +36,7 @@ export interface BasesHost {
   readonly files: { readonly dirtyBytes: number }
 }
 
-export class ConflictBases {
+export class ConflictBases implements MergeFollower {
   readonly #host: BasesHost
   readonly #ancestors: CommonAncestors | undefined
   readonly #alarm: Alarm
@@ -54,7 +55,6 @@ export class ConflictBases {
     if (replica.engine instanceof CausalEngine) this.#ancestors = new CommonAncestors(replica, replica.engine)
   }
 
-  /** Call it when the ops of other devices have been applied. */
   received(changes: ChangeSet): void {
     const { rows } = this.#host.replica.tree
     if (rows.conflicts.size === 0 || !this.#ancestors) return
@@ -101,7 +101,12 @@ export class ConflictBases {
     this.#alarm.after(GATHER_MS, () => this.capture())
   }
 
-  /** Finds the bases of new conflicts. Call it before entries become final. */
+  mayBeFinal(): boolean {
+    this.capture()
+    return true
+  }
+
+  /** Finds the bases of new conflicts. */
   capture(): void {
     const { tasks, chunks, replica } = this.#host
     if (this.#changed.size > 0 && !replica.journal.stopped) tasks.run(TASK, () => this.#noteRivals())

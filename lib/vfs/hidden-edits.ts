@@ -4,22 +4,22 @@
  */
 import type { Clock } from '../clock.js'
 import type { Arrived } from '../order/engine.js'
+import { tidyingOf, type TidyingHost } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
 import type { Tree } from '../tree/tree.js'
 
 const VISIBLE = ['size', 'mtime', 'mtimeNs', 'ctime', 'ctimeNs'] as const
 
-export interface HiddenEditsHost {
-  readonly replica: Pick<Replica, 'tree' | 'engine' | 'isEnded'>
-  readonly keys: { readonly canWrite: boolean }
+export interface HiddenEditsHost extends TidyingHost {
+  readonly replica: Replica
   readonly clock: Pick<Clock, 'now'>
 }
 
 /** Call it after a merge, before watchers are told of the changes. */
 export function revealEdits(host: HiddenEditsHost, arrived: readonly Arrived[], changes: ChangeSet): void {
-  const { replica, keys, clock } = host
-  if (!keys.canWrite || !replica.engine.rules.mergesContent || replica.isEnded) return
+  const { replica, clock } = host
+  if (!replica.engine.rules.mergesContent || tidyingOf(host) === 'never') return
   for (const { ops } of arrived)
     for (const op of ops)
       if (op.type === 'content' && !op.appends && isHidden(replica.tree, op.ino, changes))

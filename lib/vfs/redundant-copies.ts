@@ -11,6 +11,7 @@ import { isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
 import { movedOrigin } from '../log/ops.js'
+import { tidyingOf, type TidyingHost } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { isUnchanged, markContent } from '../tree/content-mark.js'
@@ -24,9 +25,8 @@ const COMPARED_BYTES = 1 << 20
 const MAX_MOVED_BYTES = 4 << 20
 const NEWLINE = 0x0a
 
-export interface RedundantCopiesHost {
+export interface RedundantCopiesHost extends TidyingHost {
   readonly device: { readonly publicKey: Buffer }
-  readonly keys: { readonly canWrite: boolean }
   readonly clock: Clock
   readonly files: Files
   readonly reader: Pick<ReadEngine, 'read'>
@@ -102,7 +102,7 @@ export class RedundantCopies {
   }
 
   get #isOver(): boolean {
-    return this.#host.life.isClosing || Boolean(this.#host.replica.journal.stopped)
+    return this.#host.life.isClosing || tidyingOf(this.#host) === 'never'
   }
 
   async #tidy(ino: number): Promise<void> {
@@ -131,13 +131,13 @@ export class RedundantCopies {
   #watch(inode: Inode): () => boolean {
     const {
       files,
-      replica: { tree, engine },
+      replica: { tree },
     } = this.#host
     const { ino } = inode
     const mark = markContent(inode)
     return () =>
       !this.#isOver &&
-      !engine.isHeld &&
+      tidyingOf(this.#host) === 'now' &&
       tree.get(ino) === inode &&
       inode.nlink === 1 &&
       isUnchanged(mark) &&

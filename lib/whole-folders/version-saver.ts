@@ -15,6 +15,7 @@ import { INO_HIGH } from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
 import type { CausalEngine } from '../order/causal/engine.js'
 import type { Arrived } from '../order/engine.js'
+import { tidyingOf, type MergeFollower } from '../replica/after-merge.js'
 import type { MergeGate } from '../replica/merge-gate.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
@@ -45,6 +46,7 @@ const RETRY_MS = { first: 2000, longest: 300_000 }
 
 export interface VersionSaverHost extends NamedSnapshotsHost {
   readonly replica: Replica
+  readonly membership: { readonly isRemoved: boolean }
   readonly tasks: Tasks
   readonly timers: Timers
   readonly warnings: Warnings
@@ -52,7 +54,7 @@ export interface VersionSaverHost extends NamedSnapshotsHost {
   readonly versions: FolderList
 }
 
-export class VersionSaver implements MergeGate {
+export class VersionSaver implements MergeGate, MergeFollower {
   readonly #host: VersionSaverHost
   readonly #own = new Map<number, OwnChanges>()
   /** The folders to save, each with the device whose change is waiting. */
@@ -103,7 +105,7 @@ export class VersionSaver implements MergeGate {
     })
   }
 
-  /** Call it when ops of other devices have been applied. Whatever they have made private becomes so in this device's versions. */
+  /** Whatever other devices have made private becomes so in this device's versions. */
   received({ inodes }: ChangeSet): void {
     const { tree, tasks, replica, clock, posix } = this.#host
     if (!this.#mayWork) return
@@ -134,10 +136,9 @@ export class VersionSaver implements MergeGate {
   }
 
   get #mayWork(): boolean {
-    const { keys, replica, tasks } = this.#host
+    const { replica, tasks } = this.#host
     // While the log is held, no op can be written until the arriving entries have been applied.
-    const mayWrite =
-      keys.canWrite && replica.engine.ownLog !== undefined && !replica.localLog.isHeld && !replica.isEnded
+    const mayWrite = replica.engine.ownLog !== undefined && tidyingOf(this.#host) === 'now'
     return mayWrite && replica.settings.keepsFoldersWhole && !tasks.isSuspended(TASK)
   }
 

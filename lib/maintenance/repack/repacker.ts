@@ -9,6 +9,7 @@ import type { Space } from '../../store/space.js'
 import { lengthOf, mayRepack } from '../../tree/repack.js'
 import type { ReadExtent } from '../../tree/rows.js'
 import { SystemFolder } from '../../tree/system-folder.js'
+import { tidyingOf } from '../../replica/after-merge.js'
 import { Alarm } from '../../util/alarm.js'
 import { Survey } from '../../util/survey.js'
 import { ChunkBuilder, type ChunkBuilderHost } from './chunk-builder.js'
@@ -131,10 +132,11 @@ export class Repacker {
   }
 
   get #mayWrite(): boolean {
-    const { replica, keys, membership } = this.#host
-    const { engine, journal, localLog, settings, db } = replica
-    if (this.#isClosed || journal.stopped || !keys.canWrite || membership.isRemoved || localLog.isHeld) return false
-    const isResyncing = replica.isGivenUp || replica.mustBeginAnew !== undefined || db.getMeta('anew') === 1
+    const { replica } = this.#host
+    const { engine, settings, db } = replica
+    if (this.#isClosed || tidyingOf(this.#host) !== 'now') return false
+    // The changes that a resync has yet to reapply may refer to the old chunks.
+    const isResyncing = replica.mustBeginAnew !== undefined || db.getMeta('anew') === 1
     return !isResyncing && engine.answersSoon && !engine.defersUpkeep && settings.get('repack') !== 'off'
   }
 
