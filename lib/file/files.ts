@@ -84,7 +84,7 @@ export interface FilesHost {
   readonly timers: Timers
   readonly space: Pick<Space, 'take' | 'dirtyLimit' | 'roomMaker'>
   readonly tree: { readonly rows: Pick<Rows, 'contentChanges'> }
-  readonly journal: Pick<Journal, 'takesAlong' | 'takeAlong' | 'isTrickling' | 'flushLater'>
+  readonly journal: Pick<Journal, 'takesAlong' | 'takeAlong' | 'isTrickling' | 'flushLater' | 'written'>
   /** `isShared`: other devices may append to the same files. */
   readonly engine: { readonly isShared: boolean; readonly rules: { readonly mergesContent: boolean } }
 }
@@ -120,7 +120,9 @@ export class Files {
     this.#slab = this.pool.take()
   }
 
-  get flusher(): Flusher { return this.#flusher }
+  get flusher(): Flusher {
+    return this.#flusher
+  }
 
   /** Call it once, before the first write. These parts are built later, because they work on these files. */
   connect(flusher: Flusher, named: NamedFiles | null = null, appends: JournaledAppends | null = null): void {
@@ -130,25 +132,46 @@ export class Files {
   }
 
   /** Others may have made a file longer than is known here: who sets its size says where to cut in any case. */
-  get cutsUnseen(): boolean { return !this.#host.engine.rules.mergesContent }
+  get cutsUnseen(): boolean {
+    return !this.#host.engine.rules.mergesContent
+  }
 
   /** What is written to a closed file goes to others with the entry that makes the file, and need not be flushed before. */
-  isTakenAlong(file: OpenFile): boolean { return file.isSmall && this.#host.journal.takesAlong(file.inode.ino) }
+  isTakenAlong(file: OpenFile): boolean {
+    return file.isSmall && this.#host.journal.takesAlong(file.inode.ino)
+  }
 
-  isTrickling(file: OpenFile): boolean { return this.#host.journal.isTrickling(file.inode.ino) }
+  isTrickling(file: OpenFile): boolean {
+    return this.#host.journal.isTrickling(file.inode.ino)
+  }
+
+  /** The file has got its first unflushed write. A later change must not leave that behind in a batch. */
+  becameFresh(file: OpenFile): void {
+    this.#host.journal.written(file.inode.ino)
+    this.flushLater(file)
+  }
 
   /** Leaves the appends to a trickling file to the next commit. Returns false if the file has to be flushed. */
   flushLater(file: OpenFile): boolean {
-    const mayWait = file.appendedAt !== undefined && file.isSmall && !file.error && file.flushes.length === 0 && this.isTrickling(file)
+    const mayWait =
+      file.appendedAt !== undefined &&
+      file.isSmall &&
+      !file.error &&
+      file.flushes.length === 0 &&
+      this.isTrickling(file)
     if (mayWait) this.#host.journal.flushLater(file.inode.ino)
     return mayWait
   }
 
   /** Bytes written by programs that the tree does not have. */
-  get dirtyBytes(): number { return this.#dirtyBytes }
+  get dirtyBytes(): number {
+    return this.#dirtyBytes
+  }
 
   /** The state of a file, if it is open or dirty. */
-  find(ino: number): OpenFile | undefined { return this.#open.get(ino) }
+  find(ino: number): OpenFile | undefined {
+    return this.#open.get(ino)
+  }
 
   /** What is open and has no name any more. */
   *unlinked(): IterableIterator<Inode> {
@@ -175,7 +198,9 @@ export class Files {
   }
 
   /** Files with writes that no flush has taken, in the order of the first of them. */
-  get freshFiles(): ReadonlySet<OpenFile> { return this.#schedule.fresh }
+  get freshFiles(): ReadonlySet<OpenFile> {
+    return this.#schedule.fresh
+  }
 
   /** All that has unflushed writes. */
   *dirtyFiles(): Generator<OpenFile> {
@@ -189,17 +214,22 @@ export class Files {
    * answer the writer only when it settles, since too much waits for the disk.
    * Throws EFBIG, ENOSPC. `answer` may be called before the bytes are copied: nothing fails or waits after that.
    */
-  write(inode: Inode, off: number, data: Uint8Array, answer?: () => void): void | Promise<void> { return this.#write(inode, off, data, answer) }
+  write(inode: Inode, off: number, data: Uint8Array, answer?: () => void): void | Promise<void> {
+    return this.#write(inode, off, data, answer)
+  }
 
   /** As `write`, behind all that the file has when the bytes are taken. None of it is parted from the rest by what others append. */
-  append(inode: Inode, data: Uint8Array): void | Promise<void> { return this.#write(inode, undefined, data) }
+  append(inode: Inode, data: Uint8Array): void | Promise<void> {
+    return this.#write(inode, undefined, data)
+  }
 
   /** Appends and flushes `lines`. If the op contains nothing else, it gets the origin `again`. */
   async appendAgain(file: OpenFile, lines: Uint8Array, again: number | undefined): Promise<void> {
     if (file.isFresh) this.#flusher.start([file])
     const waiting = this.append(file.inode, lines)
     if (waiting) await waiting
-    else if (file.dirty.freshBytes === lines.length) for (const flush of this.#flusher.start([file])) flush.again = again
+    else if (file.dirty.freshBytes === lines.length)
+      for (const flush of this.#flusher.start([file])) flush.again = again
     await this.flush(file)
   }
 
@@ -210,7 +240,9 @@ export class Files {
     checkOffset(off)
     const end = off + data.length
     if (end > MAX_FILE_BYTES) throw fail('EFBIG', `file too large: the maximum size is ${MAX_FILE_BYTES} bytes`)
-    try { this.#space.take(data.length, this.#dirtyBytes) } catch (error) {
+    try {
+      this.#space.take(data.length, this.#dirtyBytes)
+    } catch (error) {
       const room = isDfsError(error, 'ENOSPC') ? this.#space.roomMaker.to.makeRoom(data.length) : undefined
       const refuse = (): never => {
         this.saving.emit(inode.ino, 'refused')
@@ -225,7 +257,8 @@ export class Files {
     }
     const { appends } = this
     // Without room, a flush would begin in the middle of this write.
-    if (appends?.file?.inode === inode && !(this.#hasRoom(appends.file, data.length) && appends.mayAdd(data))) appends.submit()
+    if (appends?.file?.inode === inode && !(this.#hasRoom(appends.file, data.length) && appends.mayAdd(data)))
+      appends.submit()
     const file = this.#change(inode, at === undefined && this.#host.engine.isShared ? 'append' : 'write')
     const time = this.#clock.now()
     if (answer && this.#hasRoom(file, data.length)) answer()
@@ -235,7 +268,11 @@ export class Files {
     this.#stamp(file, time)
     file.nextWrite = end
     const dirty = file.dirty
-    if (dirty.freshBytes >= FLUSH_BYTES || dirty.fresh >= MAX_RANGES.value || (file.stream && file.stream.used === SLAB_BYTES)) {
+    if (
+      dirty.freshBytes >= FLUSH_BYTES ||
+      dirty.fresh >= MAX_RANGES.value ||
+      (file.stream && file.stream.used === SLAB_BYTES)
+    ) {
       this.flushSoon([file])
     }
     if (this.#dirtyBytes > this.#limit) return this.#throttle(file)
@@ -332,7 +369,9 @@ export class Files {
 
   /** What the redo file lacks of the file's writes, small enough to go there as it is; undefined: it has to go into the tree. */
   toJournal(file: OpenFile): JournaledWrite | undefined {
-    return (this.#host.engine.isShared ? this.appends?.mayJournal(file) : !this.isLive) ? unjournaledOf(file) : undefined
+    return (this.#host.engine.isShared ? this.appends?.mayJournal(file) : !this.isLive)
+      ? unjournaledOf(file)
+      : undefined
   }
 
   /** The redo file has it, in this record. */
@@ -349,7 +388,12 @@ export class Files {
   leaveJournal(ino: number, limitBytes = Infinity): Promise<void> | undefined {
     const file = this.#open.get(ino)
     try {
-      return file && this.flushSmall(file, limitBytes)?.catch(() => { /* as below */ })
+      return (
+        file &&
+        this.flushSmall(file, limitBytes)?.catch(() => {
+          /* as below */
+        })
+      )
     } catch {
       return undefined
     }
@@ -364,7 +408,8 @@ export class Files {
   /** As `flush`, at once where the fresh state is at most `limitBytes`. Undefined: done. */
   flushSmall(file: OpenFile, limitBytes: number): Promise<void> | undefined {
     if (!file.isDirty) return undefined
-    if (file.flushes.length === 0 && file.dirty.freshBytes <= limitBytes && this.#flusher.inline(file, limitBytes)) return undefined
+    if (file.flushes.length === 0 && file.dirty.freshBytes <= limitBytes && this.#flusher.inline(file, limitBytes))
+      return undefined
     return this.flush(file)
   }
 
@@ -399,7 +444,9 @@ export class Files {
   }
 
   /** The last handle went. */
-  closed(file: OpenFile): void { this.#schedule.closed(file) }
+  closed(file: OpenFile): void {
+    this.#schedule.closed(file)
+  }
 
   /** A flush is taking the fresh state of `file`. */
   taken(file: OpenFile): void {
@@ -540,7 +587,11 @@ export class Files {
     this.named?.changes(file)
     if (file.isFresh && (file.appendedAt === undefined) !== (kind === 'write')) {
       let isDone = false
-      try { isDone = this.#flusher.inline(file, SMALL_CLOSED_BYTES) } catch { /* told to whoever syncs the file */ }
+      try {
+        isDone = this.#flusher.inline(file, SMALL_CLOSED_BYTES)
+      } catch {
+        /* told to whoever syncs the file */
+      }
       if (!isDone) this.#flusher.start([file])
     }
   }
@@ -557,7 +608,9 @@ export class Files {
 
   #throttle(file: OpenFile): Promise<void> {
     if (this.#schedule.fresh.size > 0 && this.#waiters.length === 0) this.#flusher.start([...this.#schedule.fresh])
-    return new Promise((go, fail) => { this.#waiters.push({ file, go, fail }) })
+    return new Promise((go, fail) => {
+      this.#waiters.push({ file, go, fail })
+    })
   }
 
   #carve(file: OpenFile, from: number, to: number): void {
@@ -568,7 +621,12 @@ export class Files {
 
   /** Whether so many bytes go into memory that is there, and their writer need not wait. */
   #hasRoom(file: OpenFile, bytes: number): boolean {
-    return file.stream === null && bytes < STREAM_WRITE_BYTES && this.#slab.used + bytes <= SLAB_BYTES && this.#dirtyBytes + bytes <= this.#limit
+    return (
+      file.stream === null &&
+      bytes < STREAM_WRITE_BYTES &&
+      this.#slab.used + bytes <= SLAB_BYTES &&
+      this.#dirtyBytes + bytes <= this.#limit
+    )
   }
 
   /** Copies `data` into slabs and maps it. */
@@ -602,7 +660,13 @@ export class Files {
       slab.used += n
       const next = dirty.at(at)
       const before = next > 0 ? dirty.ranges[next - 1] : undefined
-      if (before !== undefined && before.flush === null && before.slab === slab && before.off + before.len === at && before.pos + before.len === pos) {
+      if (
+        before !== undefined &&
+        before.flush === null &&
+        before.slab === slab &&
+        before.off + before.len === at &&
+        before.pos + before.len === pos
+      ) {
         dirty.grown(before, n)
       } else {
         slab.refs++
@@ -625,7 +689,7 @@ export class Files {
       this.#streams++
       file.stream = this.pool.take()
       // Slabs end where the file's offset is a multiple of their size, so that equal files are cut alike.
-      file.stream.used = off % SLAB_BYTES + least <= SLAB_BYTES ? off % SLAB_BYTES : 0
+      file.stream.used = (off % SLAB_BYTES) + least <= SLAB_BYTES ? off % SLAB_BYTES : 0
       return file.stream
     }
     if (this.#slab.used + least > SLAB_BYTES) {
@@ -633,7 +697,8 @@ export class Files {
       this.#slab = this.pool.take()
       this.#host.journal.takeAlong(file.inode.ino)
       const inside: OpenFile[] = []
-      for (const f of this.#schedule.fresh) if (f.stream === null && f.dirty.fresh > 0 && !this.isTakenAlong(f)) inside.push(f)
+      for (const f of this.#schedule.fresh)
+        if (f.stream === null && f.dirty.fresh > 0 && !this.isTakenAlong(f)) inside.push(f)
       if (inside.length) this.#flusher.start(inside)
       this.pool.release(full)
     }
@@ -643,10 +708,15 @@ export class Files {
 
 /** What a program is told that goes on as if it had its lock. */
 export function lockLost(): DfsError {
-  return fail('EIO', 'the lock on this file was lost because this device was unreachable, and another device may hold it now; close the file and open it again')
+  return fail(
+    'EIO',
+    'the lock on this file was lost because this device was unreachable, and another device may hold it now; close the file and open it again',
+  )
 }
 
-function lengthOf(flush: FileFlush): number { return flush.ranges.reduce((n, r) => n + r.len, 0) }
+function lengthOf(flush: FileFlush): number {
+  return flush.ranges.reduce((n, r) => n + r.len, 0)
+}
 
 export function asError(e: unknown): Error {
   return e instanceof Error ? e : new DfsError('EIO', String(e))

@@ -25,6 +25,7 @@ export interface ScheduledFiles {
   isTakenAlong(file: OpenFile): boolean
   isTrickling(file: OpenFile): boolean
   flushLater(file: OpenFile): boolean
+  becameFresh(file: OpenFile): void
 }
 
 export class FlushSchedule {
@@ -53,6 +54,7 @@ export class FlushSchedule {
     if (!this.fresh.has(file)) {
       this.fresh.add(file)
       file.dirtySince = now
+      this.#files.becameFresh(file)
       if (!this.#ticker.isSet) this.#ticker.after(TICK_MS, () => this.#tick())
     }
     file.lastWrite = now

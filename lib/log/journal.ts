@@ -161,31 +161,55 @@ export class Journal {
     this.#incarnation = o.incarnation
     this.#size = new CommitSize(o.db)
     this.#spare = new SpareNumbers(o.clock, (ino) => o.rows.get?.(ino) !== undefined)
-    this.#redo = new RedoTail(o.db, () => ({ sealer: o.sealer, drive: o.drive, incarnation: o.log.incarnationId(this.incarnation) }))
-    const row = o.db.sql.prepare('SELECT next_op, next_ino FROM counter WHERE inc = ?').get(o.incarnation) as { next_op: number; next_ino: number } | undefined
+    this.#redo = new RedoTail(o.db, () => ({
+      sealer: o.sealer,
+      drive: o.drive,
+      incarnation: o.log.incarnationId(this.incarnation),
+    }))
+    const row = o.db.sql.prepare('SELECT next_op, next_ino FROM counter WHERE inc = ?').get(o.incarnation) as
+      { next_op: number; next_ino: number } | undefined
     this.#nextOp = row?.next_op ?? 1
     this.#nextIno = row?.next_ino ?? 1
     this.#begin = o.db.sql.prepare('BEGIN')
     this.#commit = o.db.sql.prepare('COMMIT')
     this.#setCounters = o.db.sql.prepare('INSERT OR REPLACE INTO counter VALUES (?, ?, ?)')
     this.#batch = new OpBatch(o, o.incarnation)
-    this.#durability = new Durability(this, { ...o, redo: this.#redo, batch: this.#batch, isMakingFiles: () => !this.#making.isEmpty })
+    this.#durability = new Durability(this, {
+      ...o,
+      redo: this.#redo,
+      batch: this.#batch,
+      isMakingFiles: () => !this.#making.isEmpty,
+    })
     this.synced = this.#durability.synced
     this.#begin.run()
     o.db.autocommitting.on(() => this.#noticeRollback())
   }
 
-  get stopped(): Error | null { return this.#stopped }
+  get stopped(): Error | null {
+    return this.#stopped
+  }
   /** Local index of our own incarnation. */
-  get incarnation(): number { return this.#incarnation }
-  get nextOpCounter(): number { return this.#nextOp }
+  get incarnation(): number {
+    return this.#incarnation
+  }
+  get nextOpCounter(): number {
+    return this.#nextOp
+  }
   /** Inodes that this incarnation has numbered so far. */
-  get inodesMade(): number { return this.#nextIno - 1 }
-  get isRolloverDue(): boolean { return Math.max(this.#nextOp, this.#nextIno) >= this.rolloverAt }
+  get inodesMade(): number {
+    return this.#nextIno - 1
+  }
+  get isRolloverDue(): boolean {
+    return Math.max(this.#nextOp, this.#nextIno) >= this.rolloverAt
+  }
   /** Whether the log has every op, and the tree has every write in the redo file. */
-  get isDrained(): boolean { return this.#batch.count === 0 && this.writes.isEmpty }
+  get isDrained(): boolean {
+    return this.#batch.count === 0 && this.writes.isEmpty
+  }
   /** Bytes of files that only the redo file has for good. */
-  get writes(): JournaledWrites { return this.#redo.writes }
+  get writes(): JournaledWrites {
+    return this.#redo.writes
+  }
 
   /** A new inode number of our own. */
   newIno(): number {
@@ -199,13 +223,18 @@ export class Journal {
    */
   #idOf(counter: number): number {
     if (counter >= COUNTER_LIMIT && !this.#isRecovering && !this.#held) {
-      throw fail('ENOSPC', "this device's log has run out of numbers; run `dfs stop` and mount the drive again to start a new log")
+      throw fail(
+        'ENOSPC',
+        "this device's log has run out of numbers; run `dfs stop` and mount the drive again to start a new log",
+      )
     }
     return this.incarnation * INO_HIGH + counter
   }
 
   /** A new inode number that is also safe if the counter is out of date. For inodes that dfs makes for itself. */
-  spareIno(): number { return this.#spare.next(this.incarnation) }
+  spareIno(): number {
+    return this.#spare.next(this.incarnation)
+  }
 
   /** The id of the op that comes next; `append` it right after it was applied. */
   newOpId(): number {
@@ -236,7 +265,9 @@ export class Journal {
   together<T>(work: () => T): T {
     if (this.#isTogether) return work()
     this.#isTogether = this.#maySplit = true
-    try { return work() } finally {
+    try {
+      return work()
+    } finally {
       this.#isTogether = this.#maySplit = false
       if (this.#isForced) this.commit()
       else this.#endIfFull()
@@ -248,7 +279,9 @@ export class Journal {
     if (!this.pending.to.isOwed && !this.pending.to.hasSyncedAppends) return
     const isTogether = this.#isTogether
     this.#isTogether = true
-    try { this.pending.to.submitOwed() } catch (e) {
+    try {
+      this.pending.to.submitOwed()
+    } catch (e) {
       this.stop(e as Error)
       throw e
     } finally {
@@ -259,16 +292,27 @@ export class Journal {
 
   #endIfFull(): void {
     if (this.#isNearlyTooLarge && !this.room.fitsCommit(this.#commitBytes)) this.commit()
-    else if (this.#batch.count >= this.maxOps || this.#batch.bytes >= COMMIT_BYTES || (!this.#making.isEmpty && this.#isNearlyTooLarge)) this.#full()
+    else if (
+      this.#batch.count >= this.maxOps ||
+      this.#batch.bytes >= COMMIT_BYTES ||
+      (!this.#making.isEmpty && this.#isNearlyTooLarge)
+    )
+      this.#full()
   }
 
-  get #commitBytes(): number { return this.#size.open(this.#batch.count, this.#batch.bytes) }
+  get #commitBytes(): number {
+    return this.#size.open(this.#batch.count, this.#batch.bytes)
+  }
 
   /** Early enough for the batch to end between two files. */
-  get #isNearlyTooLarge(): boolean { return !this.room.fitsCommit(this.#commitBytes * EARLY_TIMES) }
+  get #isNearlyTooLarge(): boolean {
+    return !this.room.fitsCommit(this.#commitBytes * EARLY_TIMES)
+  }
 
   /** Whether `ops` of other devices, with `bytes` of log entries, may be applied in one transaction. */
-  fitsOneCommit(ops: number, bytes: number): boolean { return this.room.fitsCommit(this.#size.of(ops, bytes)) }
+  fitsOneCommit(ops: number, bytes: number): boolean {
+    return this.room.fitsCommit(this.#size.of(ops, bytes))
+  }
 
   /** Whether the disk has room for them at all. An entry without ops is always taken: it lets deleted data go. */
   hasRoomFor(ops: number, bytes: number): boolean {
@@ -278,11 +322,14 @@ export class Journal {
   }
 
   /** Whether the last ops that `hasRoomFor` was asked about did not fit. */
-  get isShortOfRoom(): boolean { return this.#isShortOfRoom }
+  get isShortOfRoom(): boolean {
+    return this.#isShortOfRoom
+  }
 
   /** Ends the batch here, or as soon as that cuts no file off from its content. */
   #full(): void {
-    if (this.#making.isEmpty || this.#batch.count >= this.maxOps * OVERFULL_TIMES || this.#batch.bytes >= COMMIT_BYTES) return this.commit()
+    if (this.#making.isEmpty || this.#batch.count >= this.maxOps * OVERFULL_TIMES || this.#batch.bytes >= COMMIT_BYTES)
+      return this.commit()
     if (this.#making.isDue) return
     this.#making.mayEnd()
     // The op that has just come is not over.
@@ -303,12 +350,23 @@ export class Journal {
     this.#isHurried = true
     this.#timers.soon(() => {
       if (!this.#isHurried || this.#stopped) return
-      try { this.end() } catch { /* stopped; every caller learns from check() */ }
+      try {
+        this.end()
+      } catch {
+        /* stopped; every caller learns from check() */
+      }
     })
   }
 
   /** Whether the next small change to this file will wait for others. */
-  isTrickling(ino: number): boolean { return this.#isLive && !this.#held && this.#trickles.has(ino, this.#timers.nowMs()) }
+  isTrickling(ino: number): boolean {
+    return this.#isLive && !this.#held && this.#trickles.has(ino, this.#timers.nowMs())
+  }
+
+  /** Call it when a file gets unflushed writes. */
+  written(ino: number): void {
+    this.#trickles.written(ino)
+  }
 
   /** Has the next commit take along what was appended to a trickling file, which then needs only one chunk. */
   flushLater(ino: number): void {
@@ -319,7 +377,9 @@ export class Journal {
   }
 
   /** Ends the longer delay for trickles and bookkeeping, and schedules an ordinary commit. */
-  hurry(): void { if (this.#patientTimer.isSet) this.#change() }
+  hurry(): void {
+    if (this.#patientTimer.isSet) this.#change()
+  }
 
   #commitPatiently(): void {
     if (!this.#patientTimer.isSet) this.#patientTimer.after(PATIENT_COMMIT_MS, () => this.#endSoon())
@@ -329,21 +389,37 @@ export class Journal {
     this.#changed = true
     if (this.#timer.isSet) return
     if (mayWait && this.#isLive) return this.#commitPatiently()
-    this.#timer.after(!this.#isLive ? COMMIT_AFTER_MS : this.isKeptElsewhere ? KEPT_MS : Math.min(this.roundMs, ROUND_COMMIT_MS) || this.#livePace.next(this.#timers.nowMs()), () => this.#endSoon())
+    this.#timer.after(
+      !this.#isLive
+        ? COMMIT_AFTER_MS
+        : this.isKeptElsewhere
+          ? KEPT_MS
+          : Math.min(this.roundMs, ROUND_COMMIT_MS) || this.#livePace.next(this.#timers.nowMs()),
+      () => this.#endSoon(),
+    )
   }
 
   /** The time for the next entry has come. */
   #endSoon(): void {
     if (this.#stopped) return
     if (!this.#making.mayEnd()) this.#timer.after(LOOK_AGAIN_MS, () => this.#endSoon())
-    else try { this.end() } catch { /* stopped; every caller learns from check() */ }
+    else
+      try {
+        this.end()
+      } catch {
+        /* stopped; every caller learns from check() */
+      }
   }
 
   /** A program has closed a file: somebody may have waited for this moment. */
   closed(): void {
     if (this.#stopped) return
     if (this.#making.isDue && this.#making.mayEnd()) {
-      try { this.end() } catch { /* stopped; every caller learns from check() */ }
+      try {
+        this.end()
+      } catch {
+        /* stopped; every caller learns from check() */
+      }
     }
     if (this.#waiting.size > 0 && this.#making.isWhole(this.#timers.nowMs())) for (const go of [...this.#waiting]) go()
   }
@@ -360,7 +436,11 @@ export class Journal {
       const go = () => {
         cancel()
         this.#waiting.delete(go)
-        try { resolve(work()) } catch (e) { reject(e as Error) }
+        try {
+          resolve(work())
+        } catch (e) {
+          reject(e as Error)
+        }
       }
       const look = () => {
         if (this.#timers.nowMs() - startMs >= WHOLE_MS || this.#making.isWhole(startMs)) go()
@@ -380,15 +460,22 @@ export class Journal {
   }
 
   /** Brings what was written to the files that the batch makes into the batch, but for one. Not while an op is applied. */
-  takeAlong(but = 0): void { if (!this.#held) this.#making.flush(but) }
+  takeAlong(but = 0): void {
+    if (!this.#held) this.#making.flush(but)
+  }
 
   /** What was written to these and is not in the entry that has ended follows in the next. */
   #cut(made: ReadonlySet<number>): void {
-    if (made.size > 0) this.#timers.soon(() => { if (!this.#stopped && !this.#held) for (const ino of made) this.pending.to.flush(ino) })
+    if (made.size > 0)
+      this.#timers.soon(() => {
+        if (!this.#stopped && !this.#held) for (const ino of made) this.pending.to.flush(ino)
+      })
   }
 
   /** Whether the batch makes this file, and takes along what is written to it. */
-  takesAlong(ino: number): boolean { return this.#isLive && this.#making.has(ino) }
+  takesAlong(ino: number): boolean {
+    return this.#isLive && this.#making.has(ino)
+  }
 
   /** Before each change. STORE_STOPPED, also when SQLite has rolled the open transaction back: what is in memory is no longer what the index has. */
   check(): void {
@@ -454,21 +541,33 @@ export class Journal {
   }
 
   /** As Durability.durable. */
-  durable(alone = false): Promise<void> { return this.#held ? this.#held.over.then(() => this.durable(alone)) : this.#durability.durable(alone) }
+  durable(alone = false): Promise<void> {
+    return this.#held ? this.#held.over.then(() => this.durable(alone)) : this.#durability.durable(alone)
+  }
 
   /** As Durability.entered. */
-  entered(): Promise<EntryPlace> { return this.#held ? this.#held.over.then(() => this.entered()) : this.#durability.entered() }
+  entered(): Promise<EntryPlace> {
+    return this.#held ? this.#held.over.then(() => this.entered()) : this.#durability.entered()
+  }
 
   /** As Durability.journaled. Declines while a rollover is due, which has to wait until the tree has all such writes. */
-  journaled(write: JournaledWrite, alone: boolean): { number: number; done: Promise<void> } | undefined { return this.isRolloverDue ? undefined : this.#durability.journaled(write, alone) }
+  journaled(write: JournaledWrite, alone: boolean): { number: number; done: Promise<void> } | undefined {
+    return this.isRolloverDue ? undefined : this.#durability.journaled(write, alone)
+  }
 
   /** As Durability.settle. */
-  settle(): Promise<void> { return this.#durability.settle() }
+  settle(): Promise<void> {
+    return this.#durability.settle()
+  }
 
   /** As `settle`, except for the changes that may wait. */
-  settleUrgent(): Promise<void> { return this.#patientTimer.isSet && !this.#timer.isSet ? this.#durability.syncCommitted() : this.settle() }
+  settleUrgent(): Promise<void> {
+    return this.#patientTimer.isSet && !this.#timer.isSet ? this.#durability.syncCommitted() : this.settle()
+  }
 
-  get isSyncing(): boolean { return this.#durability.isSyncing }
+  get isSyncing(): boolean {
+    return this.#durability.isSyncing
+  }
 
   // --- another incarnation ------------------------------------------------
 
@@ -480,16 +579,23 @@ export class Journal {
     this.check()
     if (this.#held) throw new Error('invariant: the journal is held already')
     let end!: () => void
-    this.#held = { over: new Promise((resolve) => { end = resolve }), end }
+    this.#held = {
+      over: new Promise((resolve) => {
+        end = resolve
+      }),
+      end,
+    }
     const ops = this.#batch.takeBack()
-    const first = this.#nextOp -= ops.length
+    const first = (this.#nextOp -= ops.length)
     this.#redo.giveUp()
     this.#durability.changedWithoutOp()
     this.#change()
     return { ops, first }
   }
 
-  get isHeld(): boolean { return this.#held !== null }
+  get isHeld(): boolean {
+    return this.#held !== null
+  }
 
   /** Entries are made again, by `incarnation` (a local index; a new one's log is empty). */
   release(incarnation: number): void {
@@ -514,15 +620,24 @@ export class Journal {
    * then on. `apply` applies an op of our own with its id; `written` makes the op of a write that had none, if its file is
    * there, and `appended` submits one for appends on a drive with other devices. STORE_DAMAGED if one is refused that was not.
    */
-  recover(path: string, apply: (op: Op, id: number) => string, written: (write: JournaledWrite) => Op | undefined, appended: (write: JournaledWrite) => void): void {
+  recover(
+    path: string,
+    apply: (op: Op, id: number) => string,
+    written: (write: JournaledWrite) => Op | undefined,
+    appended: (write: JournaledWrite) => void,
+  ): void {
     const from = this.#nextOp
     const lost = this.#redo.lost(path, from)
     if (!lost) return
     const redo = (op: Op) => {
       const outcome = apply(op, this.newOpId())
-      if (outcome !== '') throw fail('STORE_DAMAGED', `the redo file ${path} does not match the index (${op.type}: ${outcome}); restore the store from a backup`)
+      if (outcome !== '')
+        throw fail(
+          'STORE_DAMAGED',
+          `the redo file ${path} does not match the index (${op.type}: ${outcome}); restore the store from a backup`,
+        )
       if (op.type === 'create' && Math.floor(op.ino / INO_HIGH) === this.incarnation && !isSpare(op.ino)) {
-        this.#nextIno = Math.max(this.#nextIno, op.ino % INO_HIGH + 1)
+        this.#nextIno = Math.max(this.#nextIno, (op.ino % INO_HIGH) + 1)
       }
       this.append(op)
     }
@@ -534,7 +649,11 @@ export class Journal {
     }
     // In one commit with the note that they are recovered: after another crash, they must not be appended again.
     this.#isTogether = true
-    try { lost.appends.forEach(appended) } finally { this.#isTogether = this.#isRecovering = false }
+    try {
+      lost.appends.forEach(appended)
+    } finally {
+      this.#isTogether = this.#isRecovering = false
+    }
     if (this.#nextOp === from) return
     this.#redo.recovered(lost.last)
     noteRecovered(this.#db, { incarnation: this.incarnation, from, to: this.#nextOp - 1 })
@@ -548,7 +667,9 @@ export class Journal {
     this.commit()
     this.#commit.run()
     this.#hasLeftTransaction = true
-    try { work() } finally {
+    try {
+      work()
+    } finally {
       this.#hasLeftTransaction = false
       this.#begin.run()
     }
@@ -583,7 +704,8 @@ export class Journal {
     this.entryClosed.emit(entry)
     // Half as hysteresis: truncation scans the sizes.
     const keepBytes = this.canTruncate && this.room.isLow ? LOW_KEEP_LOG_BYTES : KEEP_LOG_BYTES
-    if (this.canTruncate && this.#log.head(this.incarnation).bytes > keepBytes * 1.5) this.#log.truncate(this.incarnation, keepBytes)
+    if (this.canTruncate && this.#log.head(this.incarnation).bytes > keepBytes * 1.5)
+      this.#log.truncate(this.incarnation, keepBytes)
     return entry.seq
   }
 }

@@ -1,7 +1,7 @@
 /** Files that are changed in small steps while other devices are connected. */
 import test, { type Assert } from 'brittle'
 import { turnKnobs } from '../../lib/knobs.js'
-import type { ContentOp } from '../../lib/log/ops.js'
+import type { ContentOp, Op } from '../../lib/log/ops.js'
 import { Trickles } from '../../lib/log/trickles.js'
 import { drive, make } from '../helpers/cut-store.js'
 import { until } from '../helpers/until.js'
@@ -53,6 +53,32 @@ test('another change takes a trickle along', async (t) => {
   make(d, 'done')
   await until('the file is committed', () => sent().length > 0)
   t.alike(sent().sort(), ['content', 'create'])
+})
+
+test('another change takes along a line that was written just before it', async (t) => {
+  const { d, log } = await tricklingLog(t)
+  d.journal.end()
+  const seq = d.replica.log.head(d.journal.incarnation).seq
+  void d.files.append(log, Buffer.from('result\n'))
+  make(d, 'done')
+  d.journal.end()
+  t.alike(
+    d.replica.log
+      .ops(d.journal.incarnation, seq + 1)
+      .map(({ type }) => type)
+      .sort(),
+    ['content', 'create'],
+  )
+})
+
+test('a write that another change has overtaken does not wait', (t) => {
+  const trickles = new Trickles()
+  for (const nowMs of [0, 1000, 2000, 3000]) trickles.note(write(80), nowMs)
+  trickles.written(7)
+  t.absent(trickles.note({ type: 'unlink' } as Op, 3100))
+  t.absent(trickles.note(write(80), 3200))
+  trickles.written(7)
+  t.ok(trickles.note(write(80), 3300), 'the next one does')
 })
 
 test('nothing waits if batch-writes is off', async (t) => {
