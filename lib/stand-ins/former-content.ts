@@ -224,6 +224,15 @@ export class FormerContent {
       if (!t || (t.isWhole(tree.rows, before) && !t.isBeingFilled(before))) {
         return [ino, { kind: 'inode', ino: from, size: before.size }, 0]
       }
+      // It has moved on to replace another file, and needs its stand-in there.
+      if (this.#names.isInPlace(from)) {
+        const standIn = t.standIn === 0 ? undefined : tree.get(t.standIn)
+        return [
+          ino,
+          standIn ? { kind: 'inode', ino: standIn.ino, size: standIn.size } : fixed(this.#p.replica, t.source),
+          0,
+        ]
+      }
       // That version never became complete, so the one before it is still the last readable one.
       this.#table.untrack(from)
       return [ino, fixed(this.#p.replica, t.source), t.standIn]
@@ -347,7 +356,7 @@ export class FormerContent {
     // A stand-in must never hide what was written here.
     if (!inode || inode.version !== t.version || cache.roomBytes === 0) return this.#table.end(ino)
     const nowMs = timers.nowMs()
-    if (inode.nlink === 0 || (inode.nlink > 1 && t.isSuccessor)) {
+    if (inode.nlink === 0 || (t.isSuccessor && (inode.nlink > 1 || this.#names.hasPassedThrough(ino)))) {
       // Another file may be about to take its name, or its temporary name may be about to be removed.
       if (nowMs - t.changedMs >= EMPTIED_MS) this.#table.end(ino)
       else this.#table.show(inode, t, false)

@@ -20,6 +20,13 @@ interface Remembered {
   untilMs: number
 }
 
+/** A file has taken over the name `key` in `parent` from the file `before`. */
+interface Takeover {
+  parent: number
+  key: Buffer
+  before: number
+}
+
 export class ReplacedNames {
   readonly #tree: Tree
   readonly #systemFolder: SystemFolder
@@ -27,6 +34,7 @@ export class ReplacedNames {
   readonly #vacated = new RecentMap<string, Remembered>(MAX_REMEMBERED)
   /** For each directory, the directory that previously had its path. */
   readonly #formerDirs = new RecentMap<number, Remembered>(MAX_REMEMBERED)
+  readonly #takeovers = new RecentMap<number, Takeover>(MAX_REMEMBERED)
   /** All remembered entries have expired by this time. */
   #untilMs = 0
 
@@ -39,6 +47,10 @@ export class ReplacedNames {
   find(changes: ChangeSet, nowMs: number): Map<number, number> {
     const { rows } = this.#tree
     const candidates: [now: number, before: number][] = []
+    const offer = (now: number, takeover: Takeover): void => {
+      candidates.push([now, takeover.before])
+      if (takeover.before !== 0) this.#takeovers.set(now, takeover)
+    }
     const created: [parent: number, key: Buffer][] = []
     for (const [parent, names] of changes.dentries) {
       for (const [text, old] of names) {
@@ -47,7 +59,7 @@ export class ReplacedNames {
         if (!old) created.push([parent, key])
         else if (now !== old.ino) {
           this.#remember(this.#vacated, placeOf(parent, key), old.ino, nowMs)
-          if (now !== 0) candidates.push([now, old.ino])
+          if (now !== 0) offer(now, { parent, key, before: old.ino })
         }
       }
     }
@@ -55,9 +67,26 @@ export class ReplacedNames {
       const before = recall(this.#vacated, placeOf(parent, key), nowMs)
       const formerDir = before === 0 ? recall(this.#formerDirs, parent, nowMs) : 0
       const now = before !== 0 || formerDir !== 0 ? rows.named(parent, key) : undefined
-      if (now) candidates.push([now.ino, before || this.#childOf(formerDir, this.#tree.openName(key, now.name), nowMs)])
+      if (now)
+        offer(now.ino, {
+          parent,
+          key,
+          before: before || this.#childOf(formerDir, this.#tree.openName(key, now.name), nowMs),
+        })
     }
     return this.#filesOf(candidates, nowMs)
+  }
+
+  /** Whether a file still has the last name that it has taken over. */
+  isInPlace(ino: number): boolean {
+    const takeover = this.#takeovers.get(ino)
+    return takeover !== undefined && this.#tree.rows.dentry(takeover.parent, takeover.key) === ino
+  }
+
+  /** Whether a file has only passed through a name that another had left before it, as with a temporary name. */
+  hasPassedThrough(ino: number): boolean {
+    const takeover = this.#takeovers.get(ino)
+    return takeover !== undefined && !this.isInPlace(ino) && Boolean(this.#tree.get(takeover.before)?.nlink)
   }
 
   /** Forgets the files and directories of earlier changes. */

@@ -33,6 +33,24 @@ const CHANGES: Record<string, Change> = {
     await pause()
     return renamedOver(d, dir)
   },
+  'renamed over, with the temporary name used again': async (d, dir, _old, pause) => {
+    const content = await written(d, `${dir}/new`)
+    await pause()
+    await d.drive.rename(`${dir}/new`, `${dir}/file`)
+    await pause()
+    await written(d, `${dir}/new`)
+    await pause()
+    await d.drive.rm(`${dir}/new`)
+    return content
+  },
+  'saved twice with a backup': async (d, dir, _old, pause) => {
+    const save = async (): Promise<Buffer> => {
+      await d.drive.rename(`${dir}/file`, `${dir}/file~`)
+      await pause()
+      return written(d, `${dir}/file`).finally(pause)
+    }
+    return save().then(save)
+  },
   'overwritten and renamed over': async (d, dir, _old, pause) => {
     await written(d, `${dir}/file`)
     await pause()
@@ -346,6 +364,29 @@ test('the beginning of a new file is not shown under the name that it got when i
   writer.serves = 'all'
   await reader.connect(writer)
   for (const path of [...fresh, '/replaced']) await reader.has(path, content)
+})
+
+test('a new file does not show the contents of another that was saved through the same temporary name', async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const old = randomBytes(BYTES)
+  await share(
+    writer,
+    reader,
+    new Map([
+      ['/tmp', randomBytes(BYTES)],
+      ['/witness', old],
+    ]),
+  )
+  writer.serves = 'none'
+  await writer.drive.rename('/tmp', '/first')
+  await written(writer, '/tmp')
+  await reader.hears(writer)
+  await writer.drive.rename('/tmp', '/second')
+  await written(writer, '/witness')
+  await reader.hears(writer)
+  await reader.disconnect()
+  await reader.has('/witness', old)
+  t.is((await reader.drive.stat('/second')).size, BYTES + 1000)
 })
 
 test('a device that has the beginning of an upload does not fetch the rest', async (t) => {
