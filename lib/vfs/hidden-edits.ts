@@ -1,6 +1,7 @@
 /**
- * A merge can put an edit before a later append or `touch`, which then still gives the file its times. If the size stays
- * the same too, git, backup programs and ETags would miss the edit. This device therefore updates the file's ctime.
+ * A merge can put a change before a later one, which then still gives the file or folder its times. Git, backup programs
+ * and ETags would miss an edit that keeps the size, and mail indexers skip a folder whose time is the same. This device
+ * therefore updates the ctime of such a file, and both times of such a folder.
  */
 import type { Clock } from '../clock.js'
 import type { Arrived } from '../order/engine.js'
@@ -9,7 +10,8 @@ import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
 import type { Tree } from '../tree/tree.js'
 
-const VISIBLE = ['size', 'mtime', 'mtimeNs', 'ctime', 'ctimeNs'] as const
+const TIMES = ['mtime', 'mtimeNs', 'ctime', 'ctimeNs'] as const
+const VISIBLE = ['size', ...TIMES] as const
 
 export interface HiddenEditsHost extends TidyingHost {
   readonly replica: Replica
@@ -24,6 +26,21 @@ export function revealEdits(host: HiddenEditsHost, arrived: readonly Arrived[], 
     for (const op of ops)
       if (op.type === 'content' && !op.appends && isHidden(replica.tree, op.ino, changes))
         void replica.engine.submit({ type: 'setattr', ino: op.ino, ctime: clock.now() })
+  for (const ino of changes.dentries.keys()) {
+    if (!hidesNames(replica.tree, ino, changes)) continue
+    const time = clock.now()
+    void replica.engine.submit({ type: 'setattr', ino, mtime: time, ctime: time })
+  }
+}
+
+/** A program that sets the mtime of a folder back on purpose, as rsync does, changes its ctime. */
+function hidesNames(tree: Tree, ino: number, changes: ChangeSet): boolean {
+  const [before, now] = [changes.inodes.get(ino), tree.get(ino)]
+  if (!before || now?.ino !== ino || now.nlink === 0 || TIMES.some((field) => before[field] !== now[field]))
+    return false
+  for (const [key, old] of changes.dentries.get(ino)!)
+    if (tree.rows.dentry(ino, Buffer.from(key, 'latin1')) !== (old?.ino ?? 0)) return true
+  return false
 }
 
 function isHidden(tree: Tree, ino: number, changes: ChangeSet): boolean {
