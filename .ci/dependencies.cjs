@@ -41,6 +41,7 @@ const FLOORS = [
   'maintenance',
   'history',
   'stand-ins',
+  'offline-work',
   'chain',
   'order-services',
   'swarm',

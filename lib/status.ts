@@ -43,7 +43,7 @@ import { backupWarnings } from './status/backup-warnings.js'
 import { formatSpan } from './status/wording.js'
 import { verdictOf } from './status/verdict.js'
 import type { Inode } from './tree/inode.js'
-import { reftablesText, type ConflictCounts } from './status/conflict-findings.js'
+import { reftablesText, returnedText, type ConflictCounts } from './status/conflict-findings.js'
 import { pathOf } from './vfs/conflicts.js'
 import type { Membership } from './membership/membership.js'
 import { membershipStatus, membershipWarnings } from './membership/membership-status.js'
@@ -141,6 +141,7 @@ export interface DriveStatusHost extends StatusHost {
   readonly local?: { status(): Promise<DriveStatus['local']>; readonly tracked: { warnings(): Promise<string[]> } }
   /** Absent in the simulator. */
   readonly treeChecks?: { differences(): TreeDifference[] }
+  readonly offlineWork: { readonly returned: { list(maxPaths: number): { paths: string[]; count: number } } }
   readonly keys: DriveKeys
   readonly engine: Pick<LogFollower, 'unsettled'> & Pick<OrderEngine, 'settled'> & Pick<DriveEngine, 'ownLog' | 'answersSoon'>
   readonly order: Pick<OrderServices, 'name' | 'voter'>
@@ -301,7 +302,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const treeDifferences = d.treeChecks?.differences() ?? []
   const status: DriveStatus = {
     ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0),
-    warnings: [...(copyNote ? [copyNote] : []), ...problems, ...faultWarnings(common.faults, d.clock.nowMs()), ...historyWarnings(history, d.clock.nowMs())],
+    warnings: [...(copyNote ? [copyNote] : []), ...problems, ...faultWarnings(common.faults, d.clock.nowMs()), ...historyWarnings(history, d.clock.nowMs()), ...returnedText(d.offlineWork.returned)],
     history,
     backups,
     ...(mailboxes.length > 0 && { mailboxes }),

@@ -16,6 +16,7 @@ export type Task =
   | 'comparing'
   | 'merge-bases'
   | 'superseded-copies'
+  | 'offline-work'
   | 'whole-folders'
   | 'alerts'
 

@@ -17,6 +17,7 @@ import type { Owed } from '../maintenance/missing-chunks.js'
 import { PendingRepacks } from '../maintenance/repack/pending-repacks.js'
 import { Repacker } from '../maintenance/repack/repacker.js'
 import { Repair } from '../maintenance/repair.js'
+import { OfflineWork } from '../offline-work/offline-work.js'
 import type { OrderServices } from '../order-services/order-services.js'
 import { DrivePlacement } from '../placement/drive-placement.js'
 import { HandOver } from '../placement/hand-over.js'
@@ -67,6 +68,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly allConflicts: AllConflicts
   readonly conflictBases: ConflictBases
   readonly supersededCopies: SupersededCopies
+  readonly offlineWork: OfflineWork
   readonly afterMerge: AfterMerge
   /** Which chunks should be on this device. */
   owed(): Owed
@@ -165,9 +167,11 @@ export function openUpkeep(
   const allConflicts = new AllConflicts({ ...below, paths, versions, repositories })
   const conflictBases = life.own('intake', new ConflictBases(below))
   const supersededCopies = life.own('intake', new SupersededCopies(below))
+  const offlineWork = life.own('intake', new OfflineWork(below))
   const afterMerge = new AfterMerge(below, [
     conflictBases,
     supersededCopies,
+    offlineWork,
     // Stand-ins learn of a merge through Posix, because they have to be in place before the mounts are told.
     { mayBeFinal: () => former.mayBeFinal() },
     gitRefs,
@@ -230,6 +234,7 @@ export function openUpkeep(
     allConflicts,
     conflictBases,
     supersededCopies,
+    offlineWork,
     afterMerge,
     owed,
     clearLeftovers,

@@ -23,6 +23,7 @@ export const TASKS: Record<Task, { title: string; changesDrive: boolean }> = {
   comparing: { title: 'comparing trees with other devices', changesDrive: false },
   'merge-bases': { title: 'finding the common versions of conflicts', changesDrive: false },
   'superseded-copies': { title: 'removing outdated conflict copies', changesDrive: true },
+  'offline-work': { title: 'keeping offline work where it was saved', changesDrive: true },
   alerts: { title: 'sending alerts', changesDrive: false },
   'whole-folders': { title: 'saving the versions of folders in conflict', changesDrive: true },
 }

@@ -8,7 +8,7 @@ const SPANS = [
   ['minute', 60_000],
 ] as const
 /** A longer list is cut, so that the sentence stays readable. */
-const MAX_LISTED = 3
+export const MAX_LISTED = 3
 
 /** '1 file', '1,200 files'. Avoids Intl, which takes a command several milliseconds to load. */
 export function plural(count: number, one: string, many = `${one}s`): string {

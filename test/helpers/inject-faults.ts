@@ -33,6 +33,7 @@ const PLACES: Record<string, [string, string, string, ((args: unknown[]) => bool
   comparing: ['lib/maintenance/comparison/tree-checks', 'TreeChecks', 'digest'],
   'merge-bases': ['lib/text-merge/common-ancestor', 'CommonAncestors', 'isConcurrent'],
   'superseded-copies': ['lib/vfs/superseded/name-changes', 'NameChanges', 'readEntry'],
+  'offline-work': ['lib/offline-work/recent-ops', 'RecentOps', 'readEntry'],
   'whole-folders': ['lib/whole-folders/folder-changes', 'ArrivingChanges', 'foldersOf'],
   alerts: ['lib/alerts/mass-changes', 'MassChanges', 'received'],
   mailboxes: ['lib/mailbox/contents', 'Contents', 'survey'],

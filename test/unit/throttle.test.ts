@@ -10,7 +10,7 @@ import { systemTimers } from '../../lib/clock.js'
 
 const LIMIT = 1 << 20
 const ALONE = {
-  timers: systemTimers, tree: { rows: { contentChanges: () => {} } }, journal: { takesAlong: () => false, takeAlong: () => {}, isTrickling: () => false, flushLater: () => {} },
+  timers: systemTimers, tree: { rows: { contentChanges: () => {} } }, journal: { takesAlong: () => false, takeAlong: () => {}, isTrickling: () => false, flushLater: () => {}, written: () => {} },
   engine: { isShared: false, rules: { mergesContent: true } },
 }
 

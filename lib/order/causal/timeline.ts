@@ -61,6 +61,10 @@ export class Timeline {
     return this.#byInc.get(inc)?.[0]
   }
 
+  last(inc: number): PlacedEntry | undefined {
+    return this.#byInc.get(inc)?.at(-1)
+  }
+
   /** Those with entries in the tail. */
   incarnations(): IterableIterator<number> { return this.#byInc.keys() }
 

@@ -157,6 +157,8 @@ export interface Meta {
   /** JSON: two lists of lib/vfs/folder-list.ts. */
   git_notable: string
   folder_versions: string
+  /** JSON: the list of lib/offline-work/returned-items.ts. */
+  returned_items: string
   /** After a resync, until lib/local/local-folders.ts has read it: the ids of the logs whose inode numbers may have changed their meaning. */
   forked_logs: Buffer
   /** JSON: the git directories that lib/local/tracked-folders.ts watches. */

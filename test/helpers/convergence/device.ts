@@ -1,5 +1,8 @@
 /** A tree and its order engine. Devices exchange encoded entries, and each has its own numbers for the logs. */
 import { INO_HIGH, type ChunkRef, type InodeCodec, type Op } from '../../../lib/log/ops.js'
+import type { Vector } from '../../../lib/log/version-vector.js'
+import { widen, type Order } from '../../../lib/offline-work/recent-ops.js'
+import { Review } from '../../../lib/offline-work/review.js'
 import type { CausalEngine } from '../../../lib/order/causal/engine.js'
 import { stable, type StabilityParts } from '../../../lib/order/causal/stability.js'
 import type { OpApplier } from '../../../lib/tree/apply.js'
@@ -34,6 +37,8 @@ export interface Traits {
   isWriting?: boolean
   /** It restarts before each merge. */
   restarts?: boolean
+  /** It reviews offline work when a script says so. Unlike the other traits, this changes the tree, by further ops. */
+  reviews?: boolean
 }
 
 export class Device {
@@ -52,6 +57,8 @@ export class Device {
   readonly #logs: number[]
   readonly #codec: InodeCodec
   readonly #batch = new Writer(512)
+  /** The concurrent entries that it has not reviewed. */
+  #window: Vector = new Map()
   #first = 1
   #nextOp = 1
   #nextIno = 1
@@ -142,10 +149,43 @@ export class Device {
       })),
     )
     restore?.()
+    if (this.#traits.reviews) for (const { log, seq } of entries) widen(this.#window, this.#order, local(log), seq)
+  }
+
+  /** Keeps offline work in its place, as a drive does after a merge. Returns whether that took any op. */
+  review(): boolean {
+    if (this.#window.size === 0) return false
+    this.commit()
+    const { tree, engine } = this
+    const host = {
+      tree,
+      order: this.#order,
+      now: () => ({ sec: Math.floor(this.clockMs / 1000), nsec: 0 }),
+      newIno: () => this.newIno(),
+      reserve: () => {},
+      submit: (op: Op) => engine.submitNow(op),
+      isBeingWritten: (ino: number) => ino === this.handle,
+      returned: () => {},
+    }
+    const before = this.#nextOp
+    new Review(host, this.#window).advance(() => false)
+    this.#window = new Map()
+    this.commit()
+    return this.#nextOp > before
+  }
+
+  get #order(): Order {
+    const { engine, applier } = this
+    return {
+      timeline: engine.timeline,
+      unsettled: applier.order.to.unsettled,
+      contextAt: (inc, seq) => engine.contextAt(inc, seq),
+    }
   }
 
   /** Each legal way to finalize further ops now, from the fewest to the most. */
   waysToFinalize(devices: readonly Device[]): (() => void)[] {
+    if (this.#window.size > 0) return []
     const { engine } = this
     const { timeline } = engine
     const members = devices.map(({ id }) => [this.#logs.indexOf(id)])
@@ -170,6 +210,8 @@ export class Device {
     this.store.rows.flush()
     this.store.rows.reload()
     this.engine.reload()
+    if (this.#traits.reviews)
+      for (const { inc, seq } of this.engine.timeline.tail) widen(this.#window, this.#order, inc, seq)
   }
 
   dump(): string[] {

@@ -37,9 +37,10 @@ export function outcomeOf(script: string): string {
   }
 }
 
-function describe(d: Device): string {
-  const listed = new Set([...d.tree.rows.conflicts.keys()].map((ino) => d.globalId(ino)))
-  return namesOf(d)
+export function describe(d: Device): string {
+  const names = namesOf(d)
+  const listed = new Set(names.flatMap(({ id, isListed }) => (isListed ? id : [])))
+  return names
     .filter(({ isFolder }) => !isFolder)
     .map(({ path, id, above, lines }) => {
       const mark = [id, ...above].some((one) => listed.has(one)) ? '*' : '?'

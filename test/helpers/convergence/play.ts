@@ -14,6 +14,8 @@ export type Script = readonly string[]
 /** Asked before a device applies anything. Returns 0 to finalize nothing, or one of its `ways`, counted from 1. */
 export type Schedule = (device: number, ways: number) => number
 
+const MAX_REVIEWS = 4
+
 export const NEVER: Schedule = () => 0
 
 export function parse(text: string): Script {
@@ -61,6 +63,15 @@ export class Play {
         this.meet(true)
         this.meet()
         return true
+      case 'review':
+        return this.#review(d)
+      case 'rest':
+        this.rest()
+        return true
+      // The time has passed in which the reuse of a name counts as a save.
+      case 'forget':
+        d.applier.notes.forget()
+        return true
       case 'restart':
         d.restart()
         return true
@@ -77,6 +88,13 @@ export class Play {
 
   meet(acknowledges = false): void {
     for (const d of this.devices) for (const other of this.devices) this.#receive(d, d.lacks(other), acknowledges)
+  }
+
+  /** The devices meet and review at the same time, until none has anything to do. Then all work must be in its place. */
+  rest(): void {
+    for (let round = 0; this.meet(), this.devices.filter((d) => this.#review(d)).length > 0; round++)
+      if (round === MAX_REVIEWS) throw new Error('the reviews do not come to rest')
+    this.witness?.checkPlaces(this.devices[0])
   }
 
   /** Throws if a device has another tree than expected. */
@@ -112,6 +130,12 @@ export class Play {
     this.witness?.look(d)
     if (acknowledges && d.engine.owesStatement(1, Infinity)) d.commit(true)
     return true
+  }
+
+  #review(d: Device): boolean {
+    const hasChanged = d.review()
+    if (hasChanged) this.witness?.look(d)
+    return hasChanged
   }
 
   #finalize(d: Device): void {

@@ -38,6 +38,8 @@ export interface Named {
   /** The text of each line, with 0 for a hole. A folder has none. */
   lines: number[]
   isFolder: boolean
+  /** Whether `dfs conflicts` lists it as a copy. */
+  isListed: boolean
 }
 
 export function namesOf(d: Device): Named[] {
@@ -45,7 +47,17 @@ export function namesOf(d: Device): Named[] {
   const visit = (inode: Inode, path: string, above: string[], reachedBy: Users): void => {
     const [id, admits] = [d.globalId(inode.ino), admittedTo(d, inode)]
     const owner = usersWho(({ uid }) => uid === inode.uid)
-    all.push({ path, id, above, reachedBy, admits, owner, lines: linesOf(d, inode), isFolder: inode.isDir })
+    all.push({
+      path,
+      id,
+      above,
+      reachedBy,
+      admits,
+      owner,
+      lines: linesOf(d, inode),
+      isFolder: inode.isDir,
+      isListed: d.tree.rows.conflicts.has(inode.ino),
+    })
     const entries: [name: string, ino: number][] = []
     if (inode.isDir) d.tree.list(inode, 0, (name, ino) => entries.push([name.toString(), ino]) > 0)
     for (const [name, ino] of entries) visit(d.tree.get(ino)!, `${path}/${name}`, [...above, id], reachedBy & admits)

@@ -1,12 +1,13 @@
 /**
  * The check for loss (docs/internals/conformance.md). It watches the calls of a script, and shares no code with the
  * merge. The text of a write is its marker. In the end, each marker must be in a named file, unless a device that had it
- * has removed or overwritten it. exposure.ts checks who can read it.
+ * has removed or overwritten it. exposure.ts checks who can read it, and whereabouts.ts where it is.
  */
 import { find } from './calls.js'
 import type { Device } from './device.js'
 import { Exposure } from './exposure.js'
 import { admittedTo, linesOf, namesOf, type Named } from './view.js'
+import { Whereabouts } from './whereabouts.js'
 
 /** The lines that a call is meant to destroy in its file. */
 const OVERWRITES: Record<string, ((lines: number[]) => number[]) | undefined> = {
@@ -22,6 +23,7 @@ const CHANGES_ACCESS = new Set([...MOVES, 'chmod', 'chown', 'share'])
 export class Witness {
   readonly #owed = new Set<number>()
   readonly #exposure = new Exposure()
+  readonly #whereabouts = new Whereabouts()
   /** By device and id. A removed file that is still open can come back there, through another device. */
   readonly #lastNames = new Map<string, Named[]>()
   /** For each text, the devices that have taken one of its hard links, and whether they renamed a file over it. */
@@ -59,6 +61,7 @@ export class Witness {
     }
     if (CHANGES_ACCESS.has(action)) this.#exposure.changed(d, seq, action, wasAt, orFormer(is))
     if (action === 'swap') this.#exposure.changed(d, seq, action, namesWith(before, otherId), namesWith(after, otherId))
+    this.#whereabouts.called(before, after, action === 'append' ? Number(argument) : 0)
     this.look(d, after)
     return true
   }
@@ -74,6 +77,12 @@ export class Witness {
     const present = new Set(namesOf(d).flatMap(({ lines }) => lines))
     const lost = [...this.#owed].filter((text) => !present.has(text))
     if (lost.length > 0) throw new Error(`device ${d.id} has lost the text ${lost.join(' and ')}`)
+  }
+
+  /** Call it when the device has all entries, and all devices have reviewed them. */
+  checkPlaces(d: Device): void {
+    this.checkLoss(d)
+    this.#whereabouts.check(namesOf(d), this.#owed)
   }
 
   /** A call has taken one of these names. If devices replace different hard links, the file can lose all of them. */

@@ -1,0 +1,63 @@
+/**
+ * A save by rename gives a document a new inode. If another device has moved the old inode meanwhile, the merge leaves the
+ * old text under the new name, and the edit under the old name. The edit has to join the document.
+ */
+import { foldersFrom } from '../tree/inode-permissions.js'
+import type { Inode } from '../tree/inode.js'
+import { isAsDescribed, rootOf } from '../tree/seen-file.js'
+import { isMove, type Move, type Name, type NameChange } from './recent-ops.js'
+import type { Scene } from './scene.js'
+
+/** Call it for each file whose names have changed. */
+export function followMoves(scene: Scene, ino: number): void {
+  const changes = scene.ops.changesOf(ino)
+  if (changes.length < 2) return
+  for (const move of changes.filter(isMove)) followMove(scene, ino, move, changes)
+}
+
+function followMove(scene: Scene, ino: number, move: Move, changes: NameChange[]): void {
+  const { tree, ops, places, edits } = scene
+  const { lost: from } = move
+  const saved = places.at(from)
+  if (!saved || saved.inode.ino === ino || !ops.areConcurrent(saved.op, move.id)) return
+  // If the moving device has put a file there too, the merge has made a conflict of the two.
+  if (ops.isFilledAfter(from, move.id)) return
+  const bySaver = changes.filter(({ id }) => ops.areConcurrent(id, move.id))
+  if (!bySaver.some(({ id, lost }) => ops.isSame(lost, from) && ops.hasSeen(saved.op, id))) return
+
+  // The moving device may have moved the document again, or replaced it by a save of its own.
+  const last = changes.findLast(({ id }) => ops.hasSeen(id, move.id))!
+  const to = last.gained ?? last.lost!
+  const [edit, there] = [saved.inode, places.at(to)?.inode]
+  if (!there || there === edit || edit.nlink > 1 || isInConflict(scene, edit)) return
+  if (!places.isOrdinary(edit, from) || !places.isOrdinary(there, to)) return
+
+  const left = foldersFrom(tree, from.dir)
+  const isOnlyFiled = there.ino === ino && to.name === from.name && !isInConflict(scene, there)
+  const fate = isOnlyFiled ? fateOf(scene, there, bySaver, from, to) : 'unclear'
+  if (fate === 'unclear') edits.move(edit, from, edits.conflictNameAt(to, edit), left)
+  else if (fate === 'replaced') edits.move(edit, from, to, left, there)
+  else if (edits.move(there, to, fate, [])) edits.move(edit, from, to, left)
+}
+
+/**
+ * What becomes of the old version if the edit takes its place: it is replaced as it was on the saving device, or gets the
+ * name of the backup which that device has kept. `bySaver` has that device's changes to its names.
+ */
+function fateOf(scene: Scene, old: Inode, bySaver: NameChange[], from: Name, to: Name): Name | 'replaced' | 'unclear' {
+  const { tree, ops, places } = scene
+  const last = bySaver.at(-1)!
+  const writes = [old.version, rootOf(tree.rows, old), ...tree.rows.appended.lastOps(old.ino)]
+  if (scene.isBeingWritten(old.ino) || !writes.every((write) => ops.hasSeen(last.id, write))) return 'unclear'
+  if (old.nlink > 1) return 'replaced'
+  if (last.discarded) return isAsDescribed(tree.rows, old, last.discarded) ? 'replaced' : 'unclear'
+  const kept = bySaver.findLast(({ gained }) => gained)?.gained
+  const isBackup = kept?.name.startsWith(from.name) && ops.isSame({ dir: kept.dir, name: from.name }, from)
+  const backup = kept && isBackup ? { dir: to.dir, name: kept.name } : undefined
+  return backup && !places.at(backup) ? backup : 'unclear'
+}
+
+function isInConflict({ tree }: Scene, { ino }: Inode): boolean {
+  const { rows } = tree
+  return rows.conflicts.has(ino) || [...(rows.conflictsOf(ino) ?? [])].some((copy) => tree.get(copy)?.nlink)
+}

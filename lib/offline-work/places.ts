@@ -1,0 +1,87 @@
+/** Finds names in the tree, and tells the places apart in which offline work must not end up or be touched. */
+import { foldersUpFrom, isInGitDirectory, nameOf } from '../git/directories.js'
+import { isInCan } from '../history/desktop-trash.js'
+import { knob } from '../knobs.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { SystemFolder, TEMPORARY } from '../tree/system-folder.js'
+import type { Tree } from '../tree/tree.js'
+import { entriesOf } from '../tree/walk.js'
+import { WholeFolders } from '../tree/whole-folders.js'
+import { bytesOf, type Name } from './recent-ops.js'
+
+const SHARED_CANS = Buffer.from('.Trash')
+const SEARCHES_PER_LISTING = knob('places.SEARCHES_PER_LISTING', 32)
+
+/** The file or folder that has a name, and the op that has put it there. */
+export interface Occupant {
+  inode: Inode
+  op: number
+}
+
+export class Places {
+  readonly #tree: Tree
+  /** By folder. A listing may be outdated. */
+  readonly #listings = new Map<number, Map<number, string>>()
+  readonly #searches = new Map<number, number>()
+
+  constructor(tree: Tree) {
+    this.#tree = tree
+  }
+
+  at({ dir, name }: Name): Occupant | undefined {
+    const tree = this.#tree
+    const folder = tree.get(dir)
+    const key = folder?.nlink ? tree.keyOf(folder.ino, bytesOf(name)) : undefined
+    const entry = key && tree.rows.named(folder!.ino, key)
+    const inode = entry && tree.get(entry.ino)
+    return inode && { inode, op: Math.abs(entry.op) }
+  }
+
+  /** The name of a file or folder that has one. */
+  of(inode: Inode): Name {
+    const [tree, dir] = [this.#tree, inode.parent]
+    const listing = this.#listings.get(dir)
+    const name = listing?.get(inode.ino)
+    if (name !== undefined && this.at({ dir, name })?.inode === inode) return { dir, name }
+    // Each search reads the whole folder, so a folder that is searched often is listed instead.
+    const searches = (this.#searches.get(dir) ?? 0) + 1
+    this.#searches.set(dir, searches % SEARCHES_PER_LISTING.value)
+    if (searches === SEARCHES_PER_LISTING.value)
+      this.#listings.set(
+        dir,
+        new Map([...entriesOf(tree, dir)].map((entry) => [entry.ino, entry.name.toString('latin1')])),
+      )
+    return { dir, name: nameOf(tree, inode) }
+  }
+
+  /** Whether a folder is a file manager's trash can. */
+  isCan(dir: Inode): boolean {
+    const tree = this.#tree
+    const isAtTop = dir.parent === ROOT_INO
+    if (!isAtTop && dir.parent !== tree.lookup(tree.get(ROOT_INO)!, SHARED_CANS)) return false
+    return isInCan(`${isAtTop ? '' : '/.Trash'}/${this.of(dir).name}`)
+  }
+
+  /** The can that is or contains a folder. A removed folder counts where it was last. */
+  canAround(dir: number): Inode | undefined {
+    const seen = new Set<Inode>()
+    for (let at = this.#tree.get(dir); at && at.ino !== ROOT_INO && !seen.has(at); at = this.#tree.get(at.parent)) {
+      if (at.nlink > 0 && this.isCan(at)) return at
+      seen.add(at)
+    }
+    return undefined
+  }
+
+  /**
+   * Whether a file is a document in a visible place: not in a trash, a snapshot or a copy that dfs is still making, and
+   * not among files that belong together.
+   */
+  isOrdinary(file: Inode, { dir, name }: Name): boolean {
+    const tree = this.#tree
+    if (!file.isFile || this.canAround(dir) || new SystemFolder(tree).contains(file)) return false
+    const names = [name, ...[...foldersUpFrom(tree, dir)].map((folder) => this.of(folder).name)]
+    if (names.some((one) => one.startsWith(TEMPORARY))) return false
+    if (isInGitDirectory(tree, dir) || new WholeFolders(tree).around(dir)) return false
+    return tree.companions.isOrdinary(file, dir, bytesOf(name)) && !tree.companions.hasJournal(dir, bytesOf(name))
+  }
+}

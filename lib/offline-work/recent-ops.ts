@@ -1,0 +1,158 @@
+/** An index of the ops around a merge. It tells which ops were concurrent, and what each did as its own device saw it. */
+import { INO_HIGH, type Op } from '../log/ops.js'
+import type { Vector } from '../log/version-vector.js'
+import type { Timeline } from '../order/causal/timeline.js'
+import type { UnsettledOps } from '../tree/merge-order.js'
+import { plainName } from '../tree/conflict-name.js'
+import type { Tree } from '../tree/tree.js'
+import { nameChangesOf, type Name, type NameChange } from '../vfs/superseded/name-changes.js'
+
+export type { Name, NameChange }
+
+/** A change that has taken one name from a file or folder, and given it another. */
+export type Move = NameChange & { lost: Name; gained: Name }
+
+export interface Order {
+  readonly timeline: Timeline
+  readonly unsettled: UnsettledOps
+  contextAt(inc: number, seq: number): Vector
+}
+
+/**
+ * Extends `window`, which has the first entry to read in each log, by the entry `seq` of the log `inc`, if that has ops
+ * and is concurrent with other ops. The entries that it had not seen belong to the window too, and so do the entries that
+ * those had not seen, because a merge can arrive in parts.
+ */
+export function widen(window: Vector, order: Order, inc: number, seq: number): void {
+  if (!order.timeline.find(inc, seq)?.count) return
+  for (const unseen of firstUnseen(order, inc, seq)) {
+    if ((order.contextAt(...unseen).get(inc) ?? 0) >= seq) continue
+    for (const [log, from] of [[inc, seq], unseen, ...firstUnseen(order, ...unseen)])
+      window.set(log, Math.min(from, window.get(log) ?? Infinity))
+  }
+}
+
+/** In each other log, the first entry with ops that an entry had not seen. */
+function firstUnseen({ timeline, contextAt }: Order, inc: number, seq: number): [inc: number, seq: number][] {
+  const found: [number, number][] = []
+  let context: Vector | undefined
+  for (const log of timeline.incarnations()) {
+    if (log === inc) continue
+    context ??= contextAt(inc, seq)
+    let entry = timeline.find(log, Math.max((context.get(log) ?? 0) + 1, timeline.first(log)!.seq))
+    while (entry?.count === 0) entry = timeline.find(log, entry.seq + 1)
+    if (entry) found.push([log, entry.seq])
+  }
+  return found
+}
+
+export class RecentOps {
+  /** By inode, the ops that have given it content or a name. */
+  readonly writes = new Map<number, number[]>()
+  readonly #order: Order
+  readonly #tree: Tree
+  /** For each log, the first entry that has not been read. */
+  readonly #nextSeqs: Vector
+  readonly #changes = new Map<number, NameChange[]>()
+  /** By folder and name, the ops that have given a file that name, or the name of a conflict copy of it. */
+  readonly #fillings = new Map<string, number[]>()
+
+  /** It reads from the start of the `window` to the end of the logs. */
+  constructor(order: Order, tree: Tree, window: Vector) {
+    this.#order = order
+    this.#tree = tree
+    this.#nextSeqs = new Map(window)
+    for (const inc of order.timeline.incarnations())
+      if (!window.has(inc)) this.#nextSeqs.set(inc, order.timeline.last(inc)!.seq + 1)
+  }
+
+  /** Reads one more entry. Returns false if the index is up to date. */
+  readEntry(): boolean {
+    const { timeline, unsettled } = this.#order
+    for (const inc of timeline.incarnations()) {
+      const entry = timeline.find(inc, Math.max(this.#nextSeqs.get(inc) ?? 0, timeline.first(inc)!.seq))
+      if (!entry) continue
+      const first = inc * INO_HIGH + entry.first
+      for (let id = first; id < first + entry.count; id++) this.#read(unsettled.opOf(id)!, id)
+      this.#nextSeqs.set(inc, entry.seq + 1)
+      return true
+    }
+    return false
+  }
+
+  /** The files and folders whose names have changed. */
+  get renamed(): number[] {
+    return [...this.#changes.keys()]
+  }
+
+  /** In the order of their ops. */
+  changesOf(ino: number): NameChange[] {
+    return this.#changes.get(ino)?.toSorted((a, b) => this.compare(a.id, b.id)) ?? []
+  }
+
+  /** Negative if the op `a` comes before `b`. */
+  compare(a: number, b: number): number {
+    return this.#order.timeline.compareOps(a, b)
+  }
+
+  /** Whether the op `id` was made with knowledge of the op `other`. */
+  hasSeen(id: number, other: number): boolean {
+    const { timeline, unsettled } = this.#order
+    if (timeline.isFinal(other)) return true
+    if (id === 0 || timeline.isFinal(id)) return false
+    if (logOf(id) === logOf(other)) return other <= id
+    // An op that is in no entry yet is this device's own.
+    return unsettled.viewOf(id)?.sees(other) ?? true
+  }
+
+  areConcurrent(a: number, b: number): boolean {
+    return !this.hasSeen(a, b) && !this.hasSeen(b, a)
+  }
+
+  /** Whether a device that knew of the op `id` has put a file or a conflict copy at this name. */
+  isFilledAfter(place: Name, id: number): boolean {
+    return this.#fillings.get(this.#keyOf(place))?.some((filling) => this.hasSeen(filling, id)) ?? false
+  }
+
+  isSame(a: Name | undefined, b: Name): boolean {
+    return a?.name === b.name && this.#tree.rows.resolve(a.dir) === this.#tree.rows.resolve(b.dir)
+  }
+
+  #read(op: Op, id: number): void {
+    for (const change of nameChangesOf(op, id)) {
+      if (!change.lost && !change.gained) continue
+      add(this.#changes, this.#tree.rows.resolve(change.ino), change)
+      if (change.gained) this.#named(change.ino, change.gained, id)
+    }
+    if (op.type === 'create') this.#named(op.ino, { dir: op.parent, name: op.name.toString('latin1') }, id)
+    else if (op.type === 'content' && !op.unnamed) add(this.writes, op.ino, id)
+  }
+
+  #named(ino: number, place: Name, id: number): void {
+    add(this.#fillings, this.#keyOf(place), id)
+    add(this.writes, ino, id)
+  }
+
+  #keyOf({ dir, name }: Name): string {
+    const plain = name.includes('(') ? plainName(bytesOf(name)).toString('latin1') : name
+    return `${this.#tree.rows.resolve(dir)}/${plain}`
+  }
+}
+
+export function isMove(change: NameChange): change is Move {
+  return change.lost !== undefined && change.gained !== undefined
+}
+
+export function bytesOf(name: string): Buffer {
+  return Buffer.from(name, 'latin1')
+}
+
+export function logOf(id: number): number {
+  return Math.floor(id / INO_HIGH)
+}
+
+function add<K, T>(map: Map<K, T[]>, key: K, item: T): void {
+  const known = map.get(key)
+  if (known) known.push(item)
+  else map.set(key, [item])
+}

@@ -1,0 +1,56 @@
+/**
+ * An edit follows its file when another device moves the file or its folder. If that device has put a different file at
+ * the path, the author would find that one and miss the edit. The edit then also appears there as a conflict copy.
+ */
+import { foldersUpFrom } from '../git/directories.js'
+import { foldersFrom } from '../tree/inode-permissions.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
+import type { Permissions } from '../tree/permissions.js'
+import { hasSameContent, rootOf } from '../tree/seen-file.js'
+import type { Name } from './recent-ops.js'
+import type { Scene } from './scene.js'
+
+/** Call it for each file that has been written. Appended lines follow their file, as in a rotated log. */
+export function copyToFormerPath(scene: Scene, ino: number): void {
+  const { tree, ops, places, edits } = scene
+  const file = tree.get(ino)
+  if (!file?.isFile || file.nlink !== 1 || file.size === 0 || tree.rows.conflicts.has(ino)) return
+  const write = rootOf(tree.rows, file)
+  const around = [file, ...foldersUpFrom(tree, file.parent)]
+  if (!around.some((inode) => placeBefore(scene, inode, write))) return
+
+  const left = foldersFrom(tree, file.parent)
+  const place = pathOf(scene, file, write, left, new Set())
+  const there = place && places.at(place)
+  if (!there || there.inode === file || ops.hasSeen(there.op, write) || ops.isFilledAfter(place, write)) return
+  if (hasSameContent(tree, file, there.inode)) return
+  if (places.isOrdinary(file, places.of(file)) && places.isOrdinary(there.inode, place))
+    edits.copy(file, edits.conflictNameAt(place, file), left)
+}
+
+/**
+ * The place that the author of `write` knew for a file or folder, if a concurrent op has moved it. It counts as not moved
+ * if a device has given it a name since, with knowledge of the write.
+ */
+function placeBefore({ ops }: Scene, { ino }: Inode, write: number): Name | undefined {
+  const changes = ops.changesOf(ino)
+  const unseen = changes.filter(({ id }) => ops.areConcurrent(id, write))
+  const last = changes.findLast(({ gained }) => gained)
+  return last && unseen.includes(last) ? unseen.find(({ lost }) => lost)?.lost : undefined
+}
+
+/**
+ * Follows the path that the author of `write` saw through the present tree. Where nothing has taken the place of a moved
+ * folder, it follows that folder. Adds the permissions of the author's folders to `left`.
+ */
+function pathOf(scene: Scene, inode: Inode, write: number, left: Permissions[], below: Set<Inode>): Name | undefined {
+  const { tree, ops, places } = scene
+  const { dir, name } = placeBefore(scene, inode, write) ?? places.of(inode)
+  const folder = tree.get(dir)
+  if (!folder || below.has(folder)) return undefined
+  if (folder.ino === ROOT_INO) return { dir, name }
+  left.push(...foldersFrom(tree, dir))
+  const above = folder.nlink > 0 ? pathOf(scene, folder, write, left, below.add(folder)) : undefined
+  const successor = above && places.at(above)
+  return { dir: successor?.inode.isDir && !ops.hasSeen(successor.op, write) ? successor.inode.ino : dir, name }
+}

@@ -1,0 +1,175 @@
+/**
+ * A file manager deletes an item by moving it into a can, and a concurrent write would follow it there. A write wins
+ * against a deletion, so the item comes back. Its path is that of the rename op: anybody can write a `.trashinfo`.
+ */
+import { foldersUpFrom, inodeBelow } from '../git/directories.js'
+import { foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
+import { ROOT_INO, S_IFDIR, type Inode } from '../tree/inode.js'
+import type { Permissions } from '../tree/permissions.js'
+import { isMove, type Move, type Name, type NameChange } from './recent-ops.js'
+import type { Scene } from './scene.js'
+
+/** Stands for a folder whose permissions are no longer known. */
+const PRIVATE: Permissions = { mode: S_IFDIR | 0o700, uid: 0, gid: 0 }
+
+/** A folder outside the cans, and the permissions of the folders for which it stands. */
+interface Home {
+  dir: number
+  left: Permissions[]
+}
+
+export class TrashReturns {
+  readonly #scene: Scene
+  /** By item, its moves into a can. */
+  readonly #trashings = new Map<number, Move[]>()
+  /** By item, a write that its trashing had not seen. */
+  readonly #due = new Map<number, number>()
+  /** The items that were written to inside a can, and have to stay as private as that. */
+  #writtenInCans: Set<number> | undefined
+
+  constructor(scene: Scene) {
+    this.#scene = scene
+  }
+
+  get isEmpty(): boolean {
+    return this.#trashings.size === 0
+  }
+
+  /** Call it for each file and folder whose names have changed, before `check`. */
+  note(ino: number): void {
+    const moves = this.#scene.ops.changesOf(ino).filter(isMove)
+    const trashings = moves.filter(({ lost, gained }) => this.#isSlot(gained) && !this.#isSlot(lost))
+    if (trashings.length > 0) this.#trashings.set(ino, trashings)
+  }
+
+  /** Call it for each file and folder that was written. It may be in an item that was trashed without knowledge of that. */
+  check(ino: number): void {
+    const { ops } = this.#scene
+    const items = this.#itemsAround(ino)
+    const item = items.at(-1)
+    if (!item || this.#due.has(item.ino)) return
+    const trashings = items.flatMap((one) => this.#trashings.get(one.ino)!)
+    const { id } = this.#trashings.get(item.ino)!.at(-1)!
+    const write = this.#writesTo(ino).find(
+      (one) => !ops.hasSeen(one, id) && !trashings.some((trashing) => ops.hasSeen(trashing.id, one)),
+    )
+    if (write !== undefined) this.#due.set(item.ino, write)
+  }
+
+  /** The items to bring back. Folders come first, from the last to be trashed, because other items may belong in them. */
+  get due(): number[] {
+    const { tree, ops } = this.#scene
+    const rankOf = (ino: number): number => (tree.get(ino)?.isDir ? 0 : 1)
+    const trashingOf = (ino: number): number => this.#trashings.get(ino)!.at(-1)!.id
+    return [...this.#due.keys()].sort((a, b) => rankOf(a) - rankOf(b) || ops.compare(trashingOf(b), trashingOf(a)))
+  }
+
+  /** Brings back one of the `due` items, unless another device has done so. */
+  bringBack(ino: number): void {
+    const { tree, ops, places } = this.#scene
+    const [item, write, { id }] = [tree.get(ino), this.#due.get(ino)!, this.#trashings.get(ino)!.at(-1)!]
+    // It may have been trashed again meanwhile.
+    if (
+      !item?.nlink ||
+      ops.changesOf(ino).some((one) => one.gained && this.#isSlot(one.gained) && ops.hasSeen(one.id, write))
+    )
+      return
+    if (places.canAround(item.parent)) this.#moveHome(item, write)
+    const naming = places.canAround(item.parent) ? 0 : (places.at(places.of(item))?.op ?? 0)
+    if (ops.hasSeen(naming, write) && ops.hasSeen(naming, id)) this.#scene.returned(item.ino, id)
+  }
+
+  /** The trashed items that are or contain a file or folder, from the innermost. */
+  #itemsAround(ino: number): Inode[] {
+    const { tree } = this.#scene
+    const inode = tree.get(ino)
+    if (!inode?.nlink) return []
+    return [inode, ...foldersUpFrom(tree, inode.parent)].filter((one) => this.#trashings.has(one.ino))
+  }
+
+  /** Of the changes to the names of a trashed item itself, only a plain move counts. */
+  #writesTo(ino: number): number[] {
+    const { ops } = this.#scene
+    const others = this.#trashings.has(ino) ? ops.changesOf(ino).filter((one) => !this.#isPlainMove(ino, one)) : []
+    return ops.writes.get(ino)!.filter((write) => !others.some(({ id }) => id === write))
+  }
+
+  /** A save moves the old version out of the way, and a file manager moves items within the can that it is emptying. */
+  #isPlainMove(ino: number, change: NameChange): change is Move {
+    const { ops } = this.#scene
+    if (!isMove(change) || this.#isSlot(change.gained) || ops.isFilledAfter(change.lost, change.id)) return false
+    return !ops.changesOf(ino).some(({ id, discarded }) => discarded && ops.hasSeen(id, change.id))
+  }
+
+  /** Whether a name is directly in one of a can's own folders. */
+  #isSlot({ dir }: Name): boolean {
+    const { tree, places } = this.#scene
+    const can = tree.get(tree.get(dir)?.parent ?? 0)
+    return can !== undefined && places.isCan(can)
+  }
+
+  #moveHome(item: Inode, write: number): void {
+    const { tree, ops, places, edits } = this.#scene
+    const trashing = this.#trashings.get(item.ino)!.at(-1)!
+    const from = places.of(item)
+    const can = places.canAround(from.dir)!
+    // A move wins against a deletion too.
+    const moves = ops.changesOf(item.ino).filter((one) => this.#isPlainMove(item.ino, one))
+    const origin = moves.findLast(({ id }) => ops.areConcurrent(id, trashing.id))?.gained ?? trashing.lost
+    const { dir, left } = this.#homeOf(origin.dir, new Set([item.ino]))
+    if (this.#isWrittenInCan(item)) left.push(permissionsOf(tree, can))
+    const place = { dir, name: origin.name }
+    // A merge puts the conflict copies of a file beside it.
+    const copies = [...(tree.rows.conflictsOf(item.ino) ?? [])].flatMap((ino) => tree.get(ino) ?? [])
+    if (!edits.move(item, from, places.at(place) ? edits.conflictNameAt(place, item, write) : place, left)) return
+    for (const copy of copies.filter((one) => this.#isVersionInCan(one)))
+      edits.move(copy, places.of(copy), edits.conflictNameAt(place, copy), left)
+
+    const name = `${trashing.gained.name}.trashinfo`
+    const info = inodeBelow(tree, can, `info/${name}`)
+    if (info?.isFile && !places.at(trashing.gained)) edits.remove(info, { dir: info.parent, name })
+  }
+
+  /** Another item that was trashed under the same name is no version of this one. */
+  #isVersionInCan(copy: Inode): boolean {
+    return (
+      copy.nlink === 1 && !copy.isDir && !this.#trashings.has(copy.ino) && !!this.#scene.places.canAround(copy.parent)
+    )
+  }
+
+  #isWrittenInCan(item: Inode): boolean {
+    const { ops } = this.#scene
+    const isAfterTrashing = (ino: number, around: Inode): boolean =>
+      this.#writesTo(ino).some((write) => ops.hasSeen(write, this.#trashings.get(around.ino)!.at(-1)!.id))
+    this.#writtenInCans ??= new Set(
+      [...ops.writes.keys()].flatMap((ino) =>
+        this.#itemsAround(ino).flatMap((one) => (isAfterTrashing(ino, one) ? one.ino : [])),
+      ),
+    )
+    return this.#writtenInCans.has(item.ino)
+  }
+
+  /** Creates the folder `ino` again if it has been removed or trashed. `below` has the folders on the way to it. */
+  #homeOf(ino: number, below: Set<number>): Home {
+    const { tree, places, edits } = this.#scene
+    const folder = tree.get(ino)
+    if (folder?.nlink && !places.canAround(folder.ino)) return { dir: folder.ino, left: foldersFrom(tree, folder.ino) }
+    const place = folder && !below.has(folder.ino) && !places.isCan(folder) ? this.#formerPlaceOf(folder) : undefined
+    if (!folder || !place) return { dir: ROOT_INO, left: [PRIVATE] }
+    const above = this.#homeOf(place.dir, below.add(folder.ino))
+    const wanted = { dir: above.dir, name: place.name }
+    const there = places.at(wanted)?.inode
+    const home = there?.isDir ? there : edits.createLike(folder, there ? edits.conflictNameAt(wanted, folder) : wanted)
+    return { dir: home?.ino ?? above.dir, left: [permissionsOf(tree, folder), ...above.left] }
+  }
+
+  #formerPlaceOf(folder: Inode): Name | undefined {
+    const { tree, places } = this.#scene
+    const trashing = this.#trashings.get(folder.ino)?.at(-1)
+    if (trashing || folder.nlink > 0) return trashing?.lost ?? places.of(folder)
+    const grave = tree.rows.orphan(folder.ino)
+    return grave?.name.length
+      ? { dir: grave.parent, name: tree.openName(grave.key, grave.name).toString('latin1') }
+      : undefined
+  }
+}

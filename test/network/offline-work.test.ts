@@ -1,0 +1,124 @@
+/** Drives keep offline work in its place by themselves. properties/offline-work.test.ts has the rules. */
+import test, { type Assert } from 'brittle'
+import { Drive } from '../../lib/drive.js'
+import { Group } from '../helpers/group.js'
+import { until } from '../helpers/until.js'
+
+async function pair(t: Assert, files: Record<string, string>): Promise<Group> {
+  const group = await Group.of(t, ['desk', 'laptop'])
+  const { fs } = group.drives[0]
+  await until('the features have begun', () => group.drives.every((drive) => drive.features.has('merge-3')))
+  for (const [path, text] of Object.entries(files)) {
+    await fs.mkdir(path.replace(/[^/]+$/, ''), { recursive: true })
+    await fs.writeFile(path, text)
+  }
+  return group
+}
+
+async function filesOf({ fs }: Drive, dir = ''): Promise<string[]> {
+  const found: string[] = []
+  for (const entry of await fs.readdir(dir || '/', { withFileTypes: true })) {
+    const path = `${dir}/${String(entry.name)}`
+    if (entry.isDirectory()) found.push(...(await filesOf({ fs } as Drive, path)))
+    else found.push(`${path.replace(/, [\d-]+\)/, ')')}=${await fs.readFile(path, 'utf8')}`)
+  }
+  return found.sort()
+}
+
+async function expectFiles(t: Assert, group: Group, files: string[]): Promise<void> {
+  for (const drive of group.drives)
+    await until(`the files are ${files.join(' ')}`, async () => String(await filesOf(drive)) === String(files))
+  await group.settled()
+  for (const drive of group.drives) t.alike(await filesOf(drive), files)
+}
+
+async function trash({ fs }: Drive, name: string): Promise<void> {
+  for (const dir of ['files', 'info']) await fs.mkdir(`/.Trash-1000/${dir}`, { recursive: true, mode: 0o700 })
+  await fs.writeFile(`/.Trash-1000/info/${name}.trashinfo`, '[Trash Info]\nPath=elsewhere\n')
+  await fs.rename(`/${name}`, `/.Trash-1000/files/${name}`)
+}
+
+const saveByRename = async ({ fs }: Drive, path: string, text: string): Promise<void> => {
+  await fs.writeFile(`${path}.tmp`, text)
+  await fs.rename(`${path}.tmp`, path)
+}
+
+test('a folder comes back from the trash, and both devices say so until it is deleted again', async (t) => {
+  const group = await pair(t, { '/book/outline': 'outline' })
+  await group.write(
+    (desk) => trash(desk, 'book'),
+    (laptop) => laptop.fs.writeFile('/book/chapter', 'work'),
+  )
+  await expectFiles(t, group, ['/book/chapter=work', '/book/outline=outline'])
+  const tells = async (drive: Drive) =>
+    (await drive.status()).warnings!.some((text) => text.startsWith('/book has come back'))
+  for (const drive of group.drives) await until('the status tells', () => tells(drive))
+  t.is((await group.drives[0].fs.stat('/book')).mode & 0o777, 0o755)
+  await trash(group.drives[0], 'book')
+  await group.settled()
+  for (const drive of group.drives) t.absent(await tells(drive))
+})
+
+test('a device that closes right after a merge reviews it when it is opened again', async (t) => {
+  const group = await pair(t, { '/book/outline': 'outline' })
+  for (const drive of group.drives) drive.offlineWork.close()
+  await group.write(
+    (desk) => trash(desk, 'book'),
+    (laptop) => laptop.fs.writeFile('/book/chapter', 'work'),
+  )
+  const [desk, laptop] = group.drives
+  for (const drive of [desk, laptop, desk]) {
+    drive.replica.acknowledge()
+    await group.settled()
+  }
+  await desk.replica.finalize()
+  t.ok((await filesOf(desk)).includes('/.Trash-1000/files/book/chapter=work'))
+  await desk.close()
+  const opened = await Drive.open(desk.dir)
+  t.teardown(() => opened.close(), { force: true, order: -1 })
+  await until('the folder is back', async () => (await filesOf(opened)).includes('/book/chapter=work'))
+})
+
+test('saves by rename join documents that were sorted or renamed, and their conflicts can be resolved', async (t) => {
+  const group = await pair(t, { '/inbox/a': 'old a', '/inbox/b': 'old b', '/filed/c': 'c' })
+  await group.write(
+    async ({ fs }) => {
+      await fs.rename('/inbox/a', '/filed/a')
+      await fs.rename('/inbox/b', '/filed/letter')
+    },
+    async (laptop) => {
+      for (const name of ['a', 'b']) await saveByRename(laptop, `/inbox/${name}`, `new ${name}`)
+    },
+  )
+  const unchanged = ['/filed/a=new a', '/filed/c=c']
+  await expectFiles(t, group, [...unchanged, '/filed/letter (conflict, laptop)=new b', '/filed/letter=old b'])
+  await group.drives[1].resolveConflict('/filed/letter', 'mine')
+  await expectFiles(t, group, [...unchanged, '/filed/letter=new b'])
+})
+
+test('an edit in a folder that was replaced also appears at its path', async (t) => {
+  const group = await pair(t, { '/site/index': 'old' })
+  await group.write(
+    async ({ fs }) => {
+      await fs.rename('/site', '/site.old')
+      await fs.mkdir('/site')
+      await fs.writeFile('/site/index', 'new')
+    },
+    (laptop) => laptop.fs.writeFile('/site/index', 'edit'),
+  )
+  await expectFiles(t, group, ['/site.old/index=edit', '/site/index (conflict, laptop)=edit', '/site/index=new'])
+  t.is((await group.drives[0].conflicts()).length, 1)
+})
+
+test("a folder's time changes when a merge adds a file before its last change", async (t) => {
+  const group = await pair(t, { '/sent/first': '' })
+  let before = 0
+  await group.write(
+    (desk) => desk.fs.writeFile('/sent/one', ''),
+    async ({ fs }) => {
+      await fs.writeFile('/sent/two', '')
+      before = (await fs.stat('/sent')).mtimeMs
+    },
+  )
+  for (const { fs } of group.drives) t.ok((await fs.stat('/sent')).mtimeMs > before)
+})

@@ -1,0 +1,118 @@
+/**
+ * After a merge, whatever a device has saved is at its path, has plainly moved, or is listed as a conflict. `restingAfter`
+ * checks that, and also checks for loss and exposure, and that the reviews come to rest.
+ */
+import test from 'brittle'
+import { CAN, CHANGES, everydayScript, on, restingAfter, SAVES } from '../helpers/convergence/everyday.js'
+import { failureOf, parse, type Script } from '../helpers/convergence/play.js'
+import { IS_LONG } from '../helpers/long.js'
+
+const THREE = [undefined, undefined, undefined]
+
+/** The first device saves the text 2, and the second makes a change, in either order. */
+function bothOrders(save: string, change: string): Script[] {
+  const [saving, changing] = [on(1, save), on(2, change)]
+  return [saving.concat(changing), changing.concat(saving)]
+}
+
+function resultsOf(save: string, change: string): string[] {
+  return [...new Set(bothOrders(SAVES[save], CHANGES[change]).map((steps) => restingAfter(steps)))].sort()
+}
+
+for (const [name, change] of Object.entries(CHANGES)) {
+  test(`each way of saving meets: ${name}`, (t) => {
+    for (const [how, save] of Object.entries(SAVES)) {
+      for (const steps of bothOrders(save, change)) {
+        const atOnce = restingAfter(steps)
+        const versions = atOnce.split(' ').filter((file) => /^[dep]\/[fg]=/.test(file))
+        t.ok(
+          versions.length < 2 || atOnce.includes('*') || name.includes('replace'),
+          `${how}: no silent fork in ${atOnce}`,
+        )
+        if (IS_LONG) t.is(restingAfter([...steps, '1 pull 2', '1 review']), atOnce, 'one device does the same alone')
+      }
+    }
+  })
+}
+
+const BY_RENAME = ['by rename', 'twice by rename', 'with a passing backup', 'by exchange', 'by removing']
+
+test('a save follows a document that has only gone to another folder', (t) => {
+  for (const save of BY_RENAME) t.alike(resultsOf(save, 'file'), ['e/f=2'], save)
+  t.alike(resultsOf('with a backup', 'file'), ['e/f=2 e/f~=1'])
+})
+
+test('a save becomes a conflict copy of a document that was renamed, or changed in its new place', (t) => {
+  for (const save of BY_RENAME) {
+    t.alike(resultsOf(save, 'rename'), ['d/g*=2 d/g=1'], save)
+    t.alike(resultsOf(save, 'file and save'), ['e/f*=2 e/f=3'], save)
+  }
+  t.alike(resultsOf('by rename', 'file and edit'), ['e/f*=2 e/f=3'])
+})
+
+test('a save follows nothing into the trash, or among files that belong together', (t) => {
+  for (const save of BY_RENAME) t.alike(resultsOf(save, 'trash'), ['d/f=2'], save)
+  for (const folder of ['.hg', 'x.git']) {
+    const change = `mkdir ${folder}, create ${folder}/requires, mv d/f ${folder}/f`
+    for (const steps of bothOrders(SAVES['by rename'], change))
+      t.is(restingAfter(steps), [`${folder}/f=1`, `${folder}/requires=`, 'd/f=2'].sort().join(' '))
+  }
+})
+
+test('a save that follows its document out of a private folder stays private', (t) => {
+  const steps = ['1 mv d/f p/f', '1 sync', ...on(1, 'create p/tmp, write p/tmp T, mv p/tmp p/f'), '2 mv p/f e/f']
+  t.is(restingAfter(steps), 'e/f=2')
+})
+
+test('an edit also appears at its path if another file has taken that', (t) => {
+  t.alike(resultsOf('in place', 'replace later'), ['d/f*=2 d/f=3 e/f=2'])
+  t.alike(resultsOf('in place', 'replace the folder'), ['d/f*=2 d/f=3 e/d/f=2'])
+  t.alike(resultsOf('appending', 'replace later'), ['d/f=3 e/f=1+2'], 'appended lines follow their file')
+  t.alike(resultsOf('in place', 'file'), ['e/f=2'])
+})
+
+test('a copy at the former path stays deleted', (t) => {
+  const steps = ['1 mv d/f f', '1 sync', '1 write f 2', ...on(2, 'mv f g, forget, create f'), '1 rest', '1 rm 0']
+  t.is(restingAfter(steps), 'f= g=2')
+})
+
+test('a write brings an item back from the trash, whole if the trash still has it', (t) => {
+  t.alike(resultsOf('a new file', 'trash the folder'), ['d/f=1 d/n=2'])
+  t.alike(resultsOf('a new file', 'trash the folder and empty'), ['d/n=2'])
+  for (const change of ['trash', 'trash and empty', 'trash and remove the folder', 'trash one by one'])
+    t.alike(resultsOf('in place', change), ['d/f=2'], change)
+  t.alike(resultsOf('in place', 'edit and trash'), ['d/f*=2 d/f=3', 'd/f*=3 d/f=2'])
+  t.alike(resultsOf('in place', 'trash and replace'), ['d/f*=2 d/f=3'], 'it replaces nothing')
+  for (const steps of bothOrders('mv d/f e/f', CHANGES.trash)) t.is(restingAfter(steps), 'e/f=1', 'a move wins too')
+})
+
+test('an item stays in the trash unless it has contents or names that the deletion had not seen', (t) => {
+  const trash = `mv d ${CAN}/d`
+  for (const other of ['chmod d/f 0o600', 'rm d/f', 'create d/lock, rm d/lock', `write d/f T, mv d ${CAN}/e`])
+    for (const steps of bothOrders(other, trash)) t.is(restingAfter(steps), '', other)
+  t.is(restingAfter(parse(`1 write d/f 2, 2 ${trash}, 1 rest, 2 ${trash}`)), '', 'trashed again')
+})
+
+test('an item that was written to inside the trash stays as private as that', (t) => {
+  t.is(restingAfter(parse(`1 create d/n, 2 mv d ${CAN}/d, 2 write ${CAN}/d/f 3`)), 'd/f=3 d/n=')
+})
+
+test('a third device that arrives late loses nothing', (t) => {
+  for (const change of ['rename', 'file', 'replace later', 'trash', 'trash the folder'])
+    for (const late of ['in place', 'by rename', 'with a backup'])
+      for (const save of ['in place', 'by rename']) {
+        const meeting = ['1 pull 2', '2 pull 1', '1 review', '2 review']
+        const early = [...on(3, SAVES[late]), ...bothOrders(SAVES[save], CHANGES[change])[0], ...meeting]
+        const result = restingAfter(early, THREE)
+        t.ok(result.includes('=2') && result.includes('=4'), `${change}, ${save}, ${late}: ${result}`)
+      }
+})
+
+test('random actions on three devices keep the rule', (t) => {
+  for (let seed = 1; seed <= (IS_LONG ? 1000 : 60); seed++)
+    t.is(
+      failureOf(() => restingAfter(everydayScript(seed, 5), THREE)),
+      undefined,
+      `seed ${seed}`,
+    )
+})
