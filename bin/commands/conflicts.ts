@@ -11,7 +11,7 @@ interface Options extends GlobalOptions { json?: boolean; keep?: Keep; merge?: b
 export function define(command: Command): void {
   command
     .description(`Lists or resolves conflicts. A conflict occurs when two devices change the same file before they
-have synced. dfs keeps both versions: the later one has the original name, and the earlier one
+have synced. dfs keeps both versions: one has the original name, not always the later one. The other
 becomes a conflict copy named \`name (conflict, DEVICE, DATE).ext\`. Both are ordinary files, so you
 can also leave them, or rename or delete one yourself.
 

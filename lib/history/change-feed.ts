@@ -8,7 +8,7 @@ import { knob } from '../knobs.js'
 import type { Database } from '../store/index/database.js'
 import type { History } from '../tree/history.js'
 import type { PastHost } from '../tree/past.js'
-import { notBefore, stepsOf, type How, type NameStep, type Step } from '../tree/steps.js'
+import { stepsOf, type How, type NameStep, type Step } from '../tree/steps.js'
 
 export interface FeedHost {
   db: Database
@@ -100,19 +100,12 @@ async function readTail(host: FeedHost, wanted: Wanted): Promise<{ tail: Tail; e
       for (const { op, id, record } of entry.ops) {
         const steps = stepsOf(op, id, record, 0)
         if (steps.length === 0) continue
-        clock.place(op, history.evidence(id, entry.key), (proposedMs) => {
-          let tMs = proposedMs
-          if (tMs < clock.latestMs) {
-            for (const { ino } of steps) tMs = notBefore(tMs, lastMs.get(ino) ?? history.lastMs(ino))
-          }
-          for (const { ino, what } of steps) if (what === 'name' || wanted === 'all') lastMs.set(ino, tMs)
-          return {
-            tMs,
-            move: tail.add(
-              steps.filter((step) => isWanted(step, wanted)),
-              tMs,
-            ),
-          }
+        clock.place(op, steps, history.evidence(id, entry.key), {
+          lastMs: (ino) => lastMs.get(ino) ?? history.lastMs(ino),
+          record() {
+            for (const { ino, what, tMs } of steps) if (what === 'name' || wanted === 'all') lastMs.set(ino, tMs)
+            return tail.add(steps.filter((step) => isWanted(step, wanted)))
+          },
         })
       }
       await pause()
@@ -127,10 +120,10 @@ class Tail {
   #rows: Row[] = []
 
   /** Returns a function that corrects the time of these steps. */
-  add(steps: Step[], tMs: number): (toMs: number) => void {
+  add(steps: Step[]): (toMs: number) => void {
     const from = this.#times.length
     for (const step of steps) {
-      this.#times.push(tMs)
+      this.#times.push(step.tMs)
       if (this.#rows.push(toRow(step)) < PAGE_ROWS.value) continue
       this.#pages.push(serialize(this.#rows))
       this.#rows = []

@@ -8,6 +8,7 @@
 import { fail } from '../errors.js'
 import { knob } from '../knobs.js'
 import type { History } from '../tree/history.js'
+import { countAt } from '../tree/moments.js'
 import type { NameThen, Past } from '../tree/past.js'
 import type { NameStep, Step } from '../tree/steps.js'
 import type { Tree } from '../tree/tree.js'
@@ -32,15 +33,19 @@ export function* listThen(
   visit: (entry: NameThen) => void,
 ): Reading<void> {
   const names = new Map<string, NameThen>()
-  for (let from: Buffer | undefined = Buffer.alloc(0); from; yield) {
-    const rows = source.tree.rows.listDentries(dir, from, PAGE_ROWS.value)
-    for (const [key, name, ino] of rows) names.set(key.toString('latin1'), { key, name, ino })
-    from = rows.length < PAGE_ROWS.value ? undefined : Buffer.concat([rows[rows.length - 1][0], Buffer.alloc(1)])
-  }
-  yield* changesSince(source, dir, atMs, ({ key, name, was }) => {
+  const undo = ({ key, name, was }: NameStep): void => {
     if (was === 0) names.delete(key.toString('latin1'))
     else names.set(key.toString('latin1'), { key, name, ino: was })
-  })
+  }
+  const overtaken = new Set<string>()
+  do {
+    names.clear()
+    for (let from: Buffer | undefined = Buffer.alloc(0); from; yield) {
+      const rows = source.tree.rows.listDentries(dir, from, PAGE_ROWS.value)
+      for (const [key, name, ino] of rows) names.set(key.toString('latin1'), { key, name, ino })
+      from = rows.length < PAGE_ROWS.value ? undefined : Buffer.concat([rows[rows.length - 1][0], Buffer.alloc(1)])
+    }
+  } while (!(yield* undoSince(source, dir, atMs, overtaken, undo)))
   for (const [i, key] of [...names.keys()].sort().entries()) {
     if (i % PAGE_ROWS.value === 0) yield
     const entry = names.get(key)!
@@ -51,31 +56,52 @@ export function* listThen(
 
 /** The inode that a name referred to; 0 if there was none. */
 export function* lookupThen(source: PastSource, dir: number, key: Buffer, atMs: number): Reading<number> {
-  let ino = source.tree.rows.dentry(dir, key)
-  yield* changesSince(source, dir, atMs, (step) => {
-    if (step.key.equals(key)) ino = step.was
-  })
-  return source.past.ifBorn(ino, atMs)
+  const now = source.tree.rows.dentry(dir, key)
+  const steps = yield* stepsSince(source, dir, key, -Infinity)
+  return source.past.ifBorn(steps.at(countAt(steps, atMs))?.was ?? now, atMs)
 }
 
 /** The changes of one name since that time, oldest first. */
 export function* stepsSince(source: PastSource, dir: number, key: Buffer, atMs: number): Reading<NameStep[]> {
   const steps: NameStep[] = []
-  yield* changesSince(source, dir, atMs, (step) => {
-    if (step.key.equals(key)) steps.push(step)
+  yield* eachChange(source, dir, (step) => {
+    if (step.tMs > atMs && step.key.equals(key)) steps.push(step)
   })
   return steps.reverse()
 }
 
-/** Calls `undo` for each change of a name in the folder after `atMs`, newest first. */
-function* changesSince(
-  { history, past }: PastSource,
+/**
+ * Calls `undo` for the changes of names in the folder after `atMs`, newest first. A name whose steps may not be in the
+ * order of their times needs all of them at once. Such names are rare, so only those in `overtaken` are collected.
+ * Returns false if it has added names to that set, and the caller must start again.
+ */
+function* undoSince(
+  source: PastSource,
   dir: number,
   atMs: number,
+  overtaken: Set<string>,
   undo: (step: NameStep) => void,
-): Reading<void> {
+): Reading<boolean> {
+  const collected = new Map([...overtaken].map((key) => [key, new Array<NameStep>()]))
+  let earliestMs = Infinity
+  yield* eachChange(source, dir, (step) => {
+    if (step.tMs > earliestMs && earliestMs <= atMs) overtaken.add(step.key.toString('latin1'))
+    earliestMs = Math.min(earliestMs, step.tMs)
+    const steps = collected.size > 0 ? collected.get(step.key.toString('latin1')) : undefined
+    if (steps) steps.push(step)
+    else if (step.tMs > atMs) undo(step)
+  })
+  for (const steps of collected.values()) {
+    const first = steps.reverse().at(countAt(steps, atMs))
+    if (first) undo(first)
+  }
+  return overtaken.size === collected.size
+}
+
+/** Visits all changes of names in the folder, the last one first. */
+function* eachChange({ history, past }: PastSource, dir: number, visit: (step: NameStep) => void): Reading<void> {
   const take = (step: Step): void => {
-    if (step.what === 'name' && step.tMs > atMs) undo(step)
+    if (step.what === 'name') visit(step)
   }
   // Steps move from the tail to the history during a pause, so both are delimited in one turn.
   for (const step of past.tailOf(dir).toReversed()) take(step)

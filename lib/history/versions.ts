@@ -14,6 +14,7 @@ import type { Log } from '../log/log.js'
 import { split, text, typeOf } from '../vfs/path-api.js'
 import type { History } from '../tree/history.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
+import { momentsOf } from '../tree/moments.js'
 import type { Past } from '../tree/past.js'
 import type { ContentStep, NameStep, Step } from '../tree/steps.js'
 import { SystemFolder } from '../tree/system-folder.js'
@@ -217,14 +218,15 @@ class Versions {
   async #sizeAt(inode: Inode, atMs: number): Promise<number | null> {
     let sizes = this.#sizes.get(inode.ino)
     if (!sizes) {
-      sizes = []
+      const steps: { tMs: number; size: number | null }[] = []
       let size: number | null = inode.size
       for await (const s of this.#back(inode.ino)) {
         if (s.what !== 'content') continue
-        sizes.push({ tMs: s.tMs, size })
+        steps.push({ tMs: s.tMs, size })
         // The versions before a gap were dropped, along with their sizes.
         size = s.after === s.version ? null : s.size
       }
+      sizes = [...momentsOf(steps.reverse())].map(({ tMs, count }) => ({ tMs, size: steps[count - 1]!.size })).sort((a, b) => a.tMs - b.tMs).reverse()
       sizes.push({ tMs: -Infinity, size })
       this.#sizes.set(inode.ino, sizes)
     }

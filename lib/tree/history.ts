@@ -28,8 +28,8 @@ import { UnwrittenHistory, type HistoryRow as Row } from './history-rows.js'
 import { movedTo, replacedIn } from './repack.js'
 import type { Rows } from './rows.js'
 import { Settings } from './settings.js'
-import { StepClock, type Evidence, type Recorded } from './step-clock.js'
-import { notBefore, stepsOf, type ContentStep, type ExtentBefore, type How, type NameStep, type Step } from './steps.js'
+import { StepClock, type Evidence } from './step-clock.js'
+import { stepsOf, type ContentStep, type ExtentBefore, type How, type NameStep, type Step } from './steps.js'
 import type { UndoRecord } from './undo-record.js'
 
 /**
@@ -94,7 +94,7 @@ export interface HistoryParts {
   db: Database
   chunks: ChunkTable
   nowMs(): number
-  rows: Pick<Rows, 'retired' | 'flush' | 'flushing' | 'isOrphan'>
+  rows: Pick<Rows, 'get' | 'retired' | 'flush' | 'flushing' | 'isOrphan'>
   settings: Pick<Settings, 'retentionMs' | 'isRetentionAuto' | 'purgeMark'>
   /** Rows were changed outside of an op. */
   touched(): void
@@ -115,7 +115,8 @@ export class History {
   readonly time: RetentionClock
   readonly #p: HistoryParts
   readonly #arrivals: EntryArrivals
-  #clock = new StepClock(-Infinity)
+  readonly #isFolder = (ino: number): boolean => this.#p.rows.get(ino)?.isDir === true
+  #clock = new StepClock(-Infinity, this.#isFolder)
   /** The times that recent rows would have had if they had not been moved, by `n`. */
   readonly #naturalMs = new RecentMap<number, number>(MAX_NATURAL_TIMES.value)
   #isOn = false
@@ -193,7 +194,7 @@ export class History {
   #resetClock(): void {
     this.flush()
     const recent = this.#from.all(Math.max(this.#first, this.#next - BATCH_ROWS.value) - 1, BATCH_ROWS.value) as Row[]
-    this.#clock = new StepClock(Math.max(...recent.map((row) => row[5])))
+    this.#clock = new StepClock(Math.max(...recent.map((row) => row[5])), this.#isFolder)
   }
 
   /**
@@ -313,20 +314,17 @@ export class History {
     const kept = new Set<ExtentBefore>()
     const steps = stepsOf(op, id, record, 0)
     this.#followClock()
-    this.#clock.place(op, evidence, (proposedMs, naturalMs): Recorded | undefined => {
-      let tMs = proposedMs
-      if (tMs < this.#clock.latestMs) for (const s of steps) tMs = notBefore(tMs, this.lastMs(s.ino))
+    this.#clock.place(op, steps, evidence, { lastMs: (ino) => this.lastMs(ino), record: (naturalMs) => {
       const from = this.#next
       for (const s of steps) {
-        s.tMs = tMs
         if (s.what === 'content') {
           for (const [, old] of this.#addContent(s, naturalMs, nowMs)) kept.add(old)
         } else this.#add(s, nowMs)
       }
       const to = this.#next
-      if (tMs !== naturalMs) for (let n = from; n < to; n++) this.#naturalMs.set(n, naturalMs)
-      return steps.length > 0 ? { tMs, move: (toMs) => this.#move(from, to, toMs) } : undefined
-    })
+      if (steps.some((s) => s.tMs !== naturalMs)) for (let n = from; n < to; n++) this.#naturalMs.set(n, naturalMs)
+      return (toMs) => this.#move(from, to, toMs)
+    } })
     // By identity: an op may come to an offset twice.
     for (const im of record) if (im.t === 'extent' && im.old && !kept.has(im.old)) chunks.ref(im.old.chunk, -1)
   }

@@ -11,10 +11,11 @@
 import type { Op } from '../log/ops.js'
 import type { Time } from '../clock.js'
 import type { History } from './history.js'
+import { countAt } from './moments.js'
 import { noteRepack, withRepacks, type Replaced } from './repack.js'
 import type { Extent } from './rows.js'
 import type { StepClock } from './step-clock.js'
-import { notBefore, stepsOf, type ContentStep, type NameStep, type Step } from './steps.js'
+import { stepsOf, type ContentStep, type NameStep, type Step } from './steps.js'
 import type { Tree } from './tree.js'
 import type { UndoRecord } from './undo-record.js'
 
@@ -74,13 +75,8 @@ export class Past {
           continue
         }
         const steps = stepsOf(op, id, record, 0)
-        clock.place(op, history.evidence(id, e.key), (proposedMs) => {
-          let tMs = proposedMs
-          if (tMs < clock.latestMs) for (const s of steps) tMs = notBefore(tMs, this.#lastMs(s.ino))
-          const move = (toMs: number) => { for (const s of steps) s.tMs = toMs }
-          move(tMs)
-          return steps.length > 0 ? { tMs, move } : undefined
-        })
+        const move = (toMs: number): void => { for (const s of steps) s.tMs = toMs }
+        clock.place(op, steps, history.evidence(id, e.key), { lastMs: (ino) => this.#lastMs(ino), record: () => move })
         for (const s of steps) this.#add(s)
         const names = steps.filter((s) => s.what === 'name')
         if (names.length > 1) this.#together.set(id, names)
@@ -141,11 +137,11 @@ export class Past {
     const now = inode.pending ?? inode
     const then: ContentThen = { size: now.size, mtime: { sec: now.mtime, nsec: now.mtimeNs }, extents: [] }
     const steps = this.contentsOf(ino)
-    const first = steps.findIndex((s) => s.tMs > atMs)
+    const first = countAt(steps, atMs)
     const extents = new Map<number, Extent>()
     for (const e of this.#p.tree.rows.allExtents(ino)) extents.set(e.off, e)
     let { version } = inode
-    for (let i = steps.length - 1; first >= 0 && i >= first; i--) {
+    for (let i = steps.length - 1; i >= first; i--) {
       const s = steps[i]!
       if (s.after !== version) return undefined
       takeBack(extents, s)
