@@ -583,6 +583,10 @@ export interface VersionEvent {
   isThisDevice: boolean
   /** Of a drive with a chain; null: in no block yet. */
   block?: Place | null
+  /** It completes a save that has replaced the file, for example by a rename. */
+  isSave?: true
+  /** It is another step of such a save. */
+  isPartOfSave?: true
 }
 /** Where a change stands in a chain: the height of its block, and how many blocks follow it. */
 export interface Place { height: number; confirms: number }

@@ -1,10 +1,11 @@
 import { writeFile } from 'node:fs/promises'
 import { InvalidArgumentError, type Command } from 'commander'
-import type { DriveApi, VersionEvent } from '../../lib/api.js'
+import type { DriveApi, Path, VersionEvent } from '../../lib/api.js'
 import { hasWildcards } from '../../lib/client/wildcards.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { namesIn, type NameOf } from '../device-names.js'
 import { formatBytes, nameFields, printable, visible, write, writeJson } from '../output.js'
+import { readLines } from '../log-lines.js'
 import { formatSpan, formatTime } from '../time.js'
 
 interface Options extends GlobalOptions { json?: boolean; n: number; proof?: string; recursive?: boolean }
@@ -14,7 +15,8 @@ export function define(command: Command): void {
     .description(`Shows the history of a file, newest first: when it was created, written, renamed and deleted, and
 on which device. For a folder, shows what was created, renamed and deleted in it. With -r, also
 shows writes, and everything in its subfolders. PATH may be a file or folder that has been deleted.
-Use \`dfs restore\` to get a previous version back.
+A save that replaces the file is one line; --json lists its steps. Use \`dfs restore\` to get a
+previous version back.
 
 The retention setting determines how far back the history goes, for example \`dfs config set
 retention 30d\`.`)
@@ -35,9 +37,13 @@ Examples:
       if (options.proof !== undefined && options.recursive) throw usage('--proof applies to a single file, and cannot be combined with -r')
       const drive = await context.drive()
       if (options.proof !== undefined) return prove(context, drive, path, options.proof)
-      let log = await drive.versions(await context.path(path), { limit: options.n, recursive: options.recursive })
+      const read = (at: Path) => {
+        const versions = (limit: number) => drive.versions(at, { limit, recursive: options.recursive })
+        return options.json ? versions(options.n) : readLines(versions, options.n)
+      }
+      let log = await read(await context.path(path))
       // A name with wildcards may be that of a file that was deleted.
-      if (log.events.length === 0 && hasWildcards(path)) log = await drive.versions(await context.onePath(path), { limit: options.n, recursive: options.recursive })
+      if (log.events.length === 0 && hasWildcards(path)) log = await read(await context.onePath(path))
       if (options.json) {
         return writeJson({ retentionMs: log.retentionMs, from: log.fromMs === null ? null : new Date(log.fromMs).toISOString(), events: log.events.map(fields) })
       }
@@ -61,8 +67,8 @@ async function line(e: VersionEvent, nameOf: NameOf): Promise<void> {
   const who = `${visible(nameOf({ device: e.device, name: e.deviceName }) || 'an unknown device')}${e.isThisDevice ? ' (this device)' : ''}`
   const place = e.block === undefined ? '' : e.block ? `  block ${e.block.height}, confirmations: ${e.block.confirms}` : '  not in a block yet'
   const size = e.size === null ? '' : `  ${formatBytes(e.size)}`
-  const from = e.from ? [Buffer.from('  from '), Buffer.from(printable(e.from))] : []
-  await write(Buffer.concat([Buffer.from(`${formatTime(e.timeMs)}  ${WORDS[e.what].padEnd(8)}  `), Buffer.from(printable(e.path)), ...from, Buffer.from(`${size}  ${who}${place}\n`)]))
+  const from = e.from && !e.isSave ? [Buffer.from('  from '), Buffer.from(printable(e.from))] : []
+  await write(Buffer.concat([Buffer.from(`${formatTime(e.timeMs)}  ${(e.isSave ? 'saved' : WORDS[e.what]).padEnd(8)}  `), Buffer.from(printable(e.path)), ...from, Buffer.from(`${size}  ${who}${place}\n`)]))
 }
 
 /** Waits for the block that has it, if it is new. */

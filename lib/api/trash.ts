@@ -17,9 +17,9 @@ export interface TrashEntry {
   device: string | null
   deviceName: string
   isThisDevice: boolean
-  /** The name is one that programs use for temporary files. Listed only with `all`. */
+  /** Programs use its name for temporary files, or it was the backup during a save. Listed only with `all`. */
   isTemporary: boolean
-  /** Another file was renamed over it. Listed only with `all`. */
+  /** Another file was renamed over it, or took its name during a save. Listed only with `all`. */
   isReplaced: boolean
   /** Something has this path now. Listed only with `all`. */
   existsAgain: boolean

@@ -6,7 +6,7 @@ import { deserialize, serialize } from 'node:v8'
 import { slicer } from '../clock.js'
 import { knob } from '../knobs.js'
 import type { Database } from '../store/index/database.js'
-import type { History } from '../tree/history.js'
+import { OP_ROWS, type History } from '../tree/history.js'
 import type { PastHost } from '../tree/past.js'
 import { stepsOf, type How, type NameStep, type Step } from '../tree/steps.js'
 
@@ -29,8 +29,11 @@ const PAGE_ROWS = knob('change-feed.PAGE_ROWS', 512)
 type Row = [ino: number, what: number, how: number, op: number, was: number, gone: number, key: string, name: string]
 type StoredRow = [n: number, tMs: number, ...row: Row]
 
-/** `removals`: only the steps that deleted a name, or replaced the last name of a file. `leaving`: those that took a name in these folders. */
-type Wanted = 'all' | 'removals' | { leaving: number[] }
+/**
+ * `departures`: only the steps that took a name from a file or folder. `leaving`: those that did so in these folders.
+ * `entering`: those whose op has renamed it into these folders.
+ */
+type Wanted = 'all' | 'departures' | { leaving: number[] } | { entering: number[] }
 
 export async function* readChanges(host: FeedHost, wanted: Wanted): AsyncGenerator<Change> {
   const { db, history } = host
@@ -41,13 +44,10 @@ export async function* readChanges(host: FeedHost, wanted: Wanted): AsyncGenerat
     await pause()
   }
   history.flush()
-  const which =
-    typeof wanted === 'object' ? `ino IN (${wanted.leaving.join()})` : `(gone = 1 OR how = ${HOW.indexOf('unlink')})`
-  const filter = wanted === 'all' ? '' : `AND was <> 0 AND ${which}`
   const select = db.sql
     .prepare(
-      `SELECT n, t, ino, what, how, op, was, gone, hex(key), hex(name) FROM history
-      WHERE n >= ? AND n < ? ${filter} ORDER BY n DESC`,
+      `SELECT n, t, ino, what, how, op, was, gone, hex(key), hex(name) FROM history h
+      WHERE n >= ? AND n < ? ${filterOf(wanted)} ORDER BY n DESC`,
     )
     .raw(true)
   const first = Math.max(firstValidRow(db), oldestRow(db))
@@ -75,10 +75,22 @@ function oldestRow(db: Database): number {
   return (db.sql.prepare('SELECT min(n) FROM history').pluck().get() as number | null) ?? Infinity
 }
 
-function isWanted(step: Step, wanted: Wanted): boolean {
+function filterOf(wanted: Wanted): string {
+  if (typeof wanted === 'string') return wanted === 'all' ? '' : 'AND was <> 0'
+  if ('leaving' in wanted) return `AND was <> 0 AND ino IN (${wanted.leaving.join()})`
+  const folders = wanted.entering.join()
+  return `AND was <> 0 AND how = ${HOW.indexOf('rename')} AND ino NOT IN (${folders}) AND EXISTS (SELECT 1 FROM history o
+    WHERE o.n BETWEEN h.n - ${OP_ROWS} AND h.n + ${OP_ROWS} AND o.op = h.op AND +o.ino IN (${folders}))`
+}
+
+/** `steps` are all those of its op. */
+function isWanted(step: Step, steps: Step[], wanted: Wanted): boolean {
   if (wanted === 'all') return true
   if (step.what !== 'name' || step.was === 0) return false
-  return wanted === 'removals' ? step.isGone || step.how === 'unlink' : wanted.leaving.includes(step.ino)
+  if (wanted === 'departures') return true
+  if ('leaving' in wanted) return wanted.leaving.includes(step.ino)
+  const isInside = ({ ino }: Step): boolean => wanted.entering.includes(ino)
+  return step.how === 'rename' && !isInside(step) && steps.some(isInside)
 }
 
 /**
@@ -104,7 +116,7 @@ async function readTail(host: FeedHost, wanted: Wanted): Promise<{ tail: Tail; e
           lastMs: (ino) => lastMs.get(ino) ?? history.lastMs(ino),
           record() {
             for (const { ino, what, tMs } of steps) if (what === 'name' || wanted === 'all') lastMs.set(ino, tMs)
-            return tail.add(steps.filter((step) => isWanted(step, wanted)))
+            return tail.add(steps.filter((step) => isWanted(step, steps, wanted)))
           },
         })
       }

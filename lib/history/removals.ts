@@ -1,11 +1,14 @@
 /** Reads the removals of single names at or below a path, newest first. */
+import { slicer } from '../clock.js'
 import { JOURNALS, splitSuffix, type Suffix } from '../tree/companions.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
-import type { NameStep } from '../tree/steps.js'
+import { Past } from '../tree/past.js'
+import type { NameStep, Step } from '../tree/steps.js'
 import type { Tree } from '../tree/tree.js'
 import { RecentMap } from '../util/recent-map.js'
 import { readChanges, type FeedHost } from './change-feed.js'
 import type { Folder, Folders } from './folders.js'
+import { withRoles, type Departure } from './save-leftovers.js'
 import { isOwnTemporary, isTemporaryFile } from './temporary-files.js'
 
 export interface Removal {
@@ -24,7 +27,7 @@ export interface Removal {
   isTemporary: boolean
   /** It is temporary because a folder above it is. */
   isInTemporaryFolder: boolean
-  /** Another file was renamed over it. */
+  /** Another file was renamed over it, or took its name as part of a save. */
   isReplaced: boolean
   /** The same name in the same folder was deleted again later. */
   isSuperseded: boolean
@@ -49,6 +52,7 @@ export class Removals {
   readonly #journals = new RecentMap<string, NameStep>(REMEMBERED_NAMES)
   readonly #areTemporary = new WeakMap<Folder, boolean>()
   readonly #uploads: number
+  #past: Past | undefined
 
   constructor(host: FeedHost & { tree: Tree }, folders: Folders) {
     this.#host = host
@@ -58,14 +62,34 @@ export class Removals {
 
   /** `check` is called for each removal in the drive, and may throw to stop the reading. */
   async *read(check: () => void): AsyncGenerator<Removal> {
-    for await (const change of readChanges(this.#host, 'removals')) {
-      check()
-      const removal = change.what === 'name' ? this.#describe(change) : undefined
+    for await (const departure of withRoles(this.#host.tree, this.#departures(check), (ino) => this.#birthOf(ino))) {
+      const { isGone, how } = departure.step
+      const removal = isGone || how === 'unlink' ? this.#describe(departure) : undefined
       if (removal) yield removal
     }
   }
 
-  #describe(step: NameStep): Removal | undefined {
+  async *#departures(check: () => void): AsyncGenerator<NameStep> {
+    for await (const change of readChanges(this.#host, 'departures')) {
+      check()
+      if (change.what === 'name') yield change
+    }
+  }
+
+  /** Only for a file. The changes that are not final are read once, when the first of them is needed. */
+  async #birthOf(ino: number): Promise<Step | undefined> {
+    const { tree, history, engine } = this.#host
+    if (!tree.get(ino)?.isFile) return undefined
+    const birth = history.birthOf(ino)
+    if (birth) return birth
+    if (!this.#past) {
+      this.#past = new Past({ tree, history, engine, nowMs: () => 0, commit: () => {} })
+      for (const pause = slicer(); !this.#past.sync(() => true);) await pause()
+    }
+    return this.#past.birthOf(ino)
+  }
+
+  #describe({ step, role }: Departure): Removal | undefined {
     const { tree } = this.#host
     const folders = this.#folders
     const folder = folders.get(step.ino)
@@ -102,10 +126,10 @@ export class Removals {
       timeMs: step.tMs,
       op: step.op,
       isTarget,
-      isReplaced,
+      isReplaced: isReplaced || role === 'replaced',
       isSuperseded,
       isInTemporaryFolder,
-      isTemporary: isInTemporaryFolder || this.#isTemporary(folder, name, inode),
+      isTemporary: isInTemporaryFolder || role === 'backup' || this.#isTemporary(folder, name, inode),
     }
   }
 

@@ -9,8 +9,10 @@ import type { Tree } from '../tree/tree.js'
 import { timeText } from '../util/parse-time.js'
 import { RecentMap } from '../util/recent-map.js'
 import { split, text } from '../vfs/path-api.js'
+import { DocumentTrail } from './document-trail.js'
 import { checkPastTime, listThen, lookupThen, stepsSince, type Reading } from './past-listing.js'
 import { currentContent, type Named, type Source } from './restorer.js'
+import { stepsBefore } from './steps-before.js'
 import { entriesOf } from '../tree/walk.js'
 
 const SLICE_MS = 20
@@ -142,14 +144,19 @@ export class PastState implements StateSource {
     return stayed.has(ino)
   }
 
-  /** The way to the first inode that existed at the time, and that has been at `names` below `ino` since. */
+  /** The way to the first file or folder that existed at the time, and that has been at `names` below `ino` since. */
   async #movedTo(ino: number, names: Buffer[], tried: Set<string>): Promise<number[] | undefined> {
     const { tree, past } = this.#host
     const attempt = `${ino} ${names.length}`
     if (!tree.get(ino) || tried.has(attempt)) return undefined
     tried.add(attempt)
-    if (names.length === 0) return past.ifBorn(ino, this.#atMs) === 0 ? undefined : [ino]
     const key = this.#keyOf(ino, names[0])
+    if (names.length === 1) {
+      past.sync()
+      const trail = new DocumentTrail(this.#host, stepsBefore(this.#host, this.#slicer))
+      const found = await trail.inodeAt(ino, key, this.#atMs)
+      return found === 0 ? undefined : [ino, found]
+    }
     const steps = await this.#read(stepsSince(this.#host, ino, key, this.#atMs))
     for (const holder of [...steps.map(({ was }) => was), tree.rows.dentry(ino, key)]) {
       const way = await this.#movedTo(holder, names.slice(1), tried)

@@ -39,6 +39,12 @@ export function isOwnTemporary(name: string): boolean {
   return OF_DFS.test(name)
 }
 
+/** Whether a name is that of a temporary file wherever it occurs. */
+export function isTemporaryName(name: Buffer): boolean {
+  const text = name.toString('latin1')
+  return TEMPORARY.test(text) || isOwnTemporary(text)
+}
+
 /** Names are in Latin-1. */
 export function isTemporaryFile(name: string, surroundings: Surroundings): boolean {
   if (TEMPORARY.test(name) || isOwnTemporary(name)) return true

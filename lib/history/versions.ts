@@ -16,11 +16,14 @@ import type { History } from '../tree/history.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import { momentsOf } from '../tree/moments.js'
 import type { Past } from '../tree/past.js'
-import type { ContentStep, NameStep, Step } from '../tree/steps.js'
+import type { ContentStep, NameStep } from '../tree/steps.js'
 import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 import { readChanges, type Change, type FeedHost } from './change-feed.js'
+import { DocumentTrail, type Stay } from './document-trail.js'
 import { Folders } from './folders.js'
+import { markSaves, type FileEvent as Event } from './mark-saves.js'
+import { stepsBefore, type StepsBefore } from './steps-before.js'
 
 export interface VersionParts {
   tree: Tree
@@ -36,16 +39,11 @@ export interface VersionParts {
 /** The loop is had for so long. */
 const SLICE_MS = 10
 
-/** A file that was renamed more often than this is not followed further. */
-const MAX_RENAMES = 100
 const DEFAULT_LIMIT = 1000
-/** Steps of the history that are read at once: few at first, for often the next one is it. */
-const FIRST_PAGE_ROWS = knob('versions.FIRST_PAGE_ROWS', 8)
 const PAGE_ROWS = knob('versions.PAGE_ROWS', 256)
 
 /** A place for a name: there, or there once. */
 interface Spot { dir: number; key: Buffer; path: Buffer }
-type Event = Omit<VersionEvent, 'device' | 'deviceName' | 'isThisDevice'> & { op: number }
 
 /** The last first. ENOENT if nothing is known of such a path. `past` has taken in what is not final. */
 export function listVersions(parts: VersionParts, path: Buffer, limit = DEFAULT_LIMIT): Promise<VersionLog> {
@@ -60,8 +58,10 @@ export function listVersionsBelow(parts: VersionParts & FeedHost, path: Buffer, 
 class Versions {
   readonly #p: VersionParts
   readonly #limit: number
-  /** Rows from here on are not looked at: what they tell of was not final when this began, and is in the past's tail. */
-  readonly #end: number
+  readonly #back: StepsBefore
+  readonly #trail: DocumentTrail
+  /** The inodes whose creation and writes have been listed. */
+  readonly #known = new Set<number>()
   #events: Event[] = []
   readonly #breathe: () => Promise<void> | undefined
   /** Events are told once: one op may be come upon from both of its names. */
@@ -79,8 +79,9 @@ class Versions {
     this.#p = parts
     this.#limit = limit
     this.#system = new SystemFolder(parts.tree).ino
-    this.#end = parts.history.end
     this.#breathe = slicer(SLICE_MS, parts.timers)
+    this.#back = stepsBefore(parts, this.#breathe)
+    this.#trail = new DocumentTrail(parts, this.#back)
   }
 
   async list(path: Buffer): Promise<VersionLog> {
@@ -136,12 +137,13 @@ class Versions {
     const path = place && await this.#pathBelow(folders, place.parent, () => place.name)
     if (!path) return
     if (what === 'birth') await this.#birthEvent(inode, path)
-    else this.#tell({ timeMs: tMs, what: 'written', path, from: null, type: 'file', size: await this.#sizeAt(inode, tMs), op })
+    else this.#tell({ timeMs: tMs, what: 'written', path, from: null, type: 'file', size: await this.#sizeAt(inode, tMs), op, ino: inode.ino })
   }
 
   #log(): VersionLog {
     const { history } = this.#p
     this.#cut()
+    markSaves(this.#events)
     return { fromMs: history.fromMs === Infinity ? null : history.fromMs, retentionMs: history.retentionMs(), events: this.#events.map((e) => this.#signed(e)) }
   }
 
@@ -158,7 +160,7 @@ class Versions {
     this.#events.push(event)
   }
 
-  #signed({ op, ...e }: Event): VersionEvent {
+  #signed({ op, ino: _ino, over: _over, ...e }: Event): VersionEvent {
     const { log, tree, device: own } = this.#p
     const inc = Math.floor(op / INO_HIGH)
     const device = inc > 0 ? log.deviceOf(inc) : undefined
@@ -166,28 +168,6 @@ class Versions {
   }
 
   // --- steps ----------------------------------------------------------------
-
-  /** What has happened to a file or in a directory, the last first; before `before`, which is one of them. */
-  async *#back(ino: number, before?: Step): AsyncGenerator<Step> {
-    const { past, history } = this.#p
-    const place = before?.what === 'name' ? before.n : undefined
-    if (place === undefined) {
-      const tail = past.tailOf(ino)
-      for (let i = before ? tail.indexOf(before) - 1 : tail.length - 1; i >= 0; i--) {
-        yield tail[i]!
-        if (i % PAGE_ROWS.value === 0) await this.#breathe()
-      }
-    }
-    let rows = FIRST_PAGE_ROWS.value
-    for (let end = place ?? this.#end; ;) {
-      const page = history.before(ino, end, rows)
-      for (const [, step] of page) yield step
-      if (page.length < rows) return
-      end = page.at(-1)![0]
-      rows = Math.min(PAGE_ROWS.value, rows * 4)
-      await this.#breathe()
-    }
-  }
 
   async *#names({ dir, key }: Pick<Spot, 'dir' | 'key'>, before?: NameStep): AsyncGenerator<NameStep> {
     for await (const s of this.#back(dir, before)) if (s.what === 'name' && s.key.equals(key)) yield s
@@ -246,15 +226,7 @@ class Versions {
   async #placeEvents(spot: Spot): Promise<void> {
     const { rows } = this.#p.tree
     let next = rows.dentry(spot.dir, spot.key)
-    const known = new Set<number>()
-    const stood = async (ino: number, endMs: number) => {
-      const at = rows.resolve(ino)
-      const inode = ino === 0 || known.has(at) ? undefined : this.#p.tree.get(at)
-      if (!inode) return
-      known.add(at)
-      await this.#birthEvent(inode, spot.path)
-      if (inode.isFile) await this.#contentEvents(inode, endMs, spot.path)
-    }
+    const stood = (ino: number, endMs: number) => this.#fileEvents(ino, endMs, spot.path)
     await stood(next, Infinity)
     const before = this.#events.length
     let steps = 0
@@ -267,11 +239,20 @@ class Versions {
     }
   }
 
+  async #fileEvents(ino: number, endMs: number, path: Buffer): Promise<void> {
+    const at = this.#p.tree.rows.resolve(ino)
+    const inode = ino === 0 || this.#known.has(at) ? undefined : this.#p.tree.get(at)
+    if (!inode) return
+    this.#known.add(at)
+    await this.#birthEvent(inode, path)
+    if (inode.isFile) await this.#contentEvents(inode, endMs, path)
+  }
+
   async #birthEvent(inode: Inode, path: Buffer): Promise<void> {
     const birth = this.#p.past.birthOf(inode.ino)
     if (!birth || inode.ino === this.#system) return
     const size = inode.isFile ? await this.#sizeAt(inode, -Infinity) : null
-    this.#tell({ timeMs: birth.tMs, what: birth.how === 'other' ? 'aside' : 'created', path, from: null, type: typeOf(inode.mode), size, op: birth.op })
+    this.#tell({ timeMs: birth.tMs, what: birth.how === 'other' ? 'aside' : 'created', path, from: null, type: typeOf(inode.mode), size, op: birth.op, ino: inode.ino })
   }
 
   async #contentEvents(inode: Inode, endMs: number, path: Buffer): Promise<void> {
@@ -280,7 +261,7 @@ class Versions {
     for await (const s of this.#back(inode.ino)) {
       if (s.what !== 'content') continue
       if (s.tMs <= endMs) {
-        this.#tell({ timeMs: s.tMs, what: 'written', path, from: null, type: 'file', size, op: s.op })
+        this.#tell({ timeMs: s.tMs, what: 'written', path, from: null, type: 'file', size, op: s.op, ino: inode.ino })
         if (++told >= this.#limit) return
       }
       ;({ size } = s as ContentStep)
@@ -299,30 +280,38 @@ class Versions {
     else if (went) { /* it is */ }
     else if (s.was !== 0 && !came) await this.#event(s, s.was, 'deleted', spot.path, null)
     if (s.how === 'rename' && came) {
-      await this.#event(s, came.was, 'renamed', spot.path, await this.#pathAt(spot, came))
-      if (follows) await this.#formerNames(spot, came)
+      await this.#event(s, came.was, 'renamed', spot.path, await this.#pathAt(spot, came), s.was)
+      if (follows) await this.#formerStays(spot, s, came.was)
     } else if (s.was === 0 && next !== 0 && s.how === 'link') await this.#event(s, next, 'linked', spot.path, null)
     else if (s.was === 0 && next !== 0 && s.how === 'other') await this.#event(s, next, 'aside', spot.path, null)
   }
 
-  async #event(s: NameStep, ino: number, what: VersionEvent['what'], path: Buffer, from: Buffer | null): Promise<void> {
+  async #event(s: NameStep, ino: number, what: VersionEvent['what'], path: Buffer, from: Buffer | null, over = 0): Promise<void> {
     const { tree } = this.#p
     const inode = tree.get(tree.rows.resolve(ino))
     if (inode?.ino === this.#system) return
-    this.#tell({ timeMs: s.tMs, what, path, from, type: inode ? typeOf(inode.mode) : 'file', size: inode?.isFile ? await this.#sizeAt(inode, s.tMs) : null, op: s.op })
+    this.#tell({ timeMs: s.tMs, what, path, from, type: inode ? typeOf(inode.mode) : 'file', size: inode?.isFile ? await this.#sizeAt(inode, s.tMs) : null, op: s.op, ino: inode?.ino ?? ino, over })
   }
 
-  /** The renames before: how that came to `step.ino` which left it by `step`. */
-  async #formerNames(spot: Spot, step: NameStep): Promise<void> {
-    for (let at: NameStep | undefined = step, n = 0; at && n < MAX_RENAMES; n++) {
+  /** What happened to a document under other names, before the rename `arrival` brought it to `spot` as `ino`. */
+  async #formerStays(spot: Spot, arrival: NameStep, ino: number): Promise<void> {
+    let count = 0
+    for await (const stay of this.#trail.stays({ ...spot, ino, end: undefined }, arrival)) {
+      if (!stay.end) continue
       // What was at the place that is asked for is told of there.
-      if (at.ino === spot.dir && at.key.equals(spot.key)) return
-      const ino: number = at.was
-      const before: NameStep | undefined = (await this.#names({ dir: at.ino, key: at.key }, at).next()).value as NameStep | undefined
-      const came: NameStep | undefined = before?.how === 'rename' ? this.#p.past.siblings(before).find((o) => o.was === ino) : undefined
-      if (came) await this.#event(before!, ino, 'renamed', await this.#pathAt(spot, at), await this.#pathAt(spot, came))
-      at = came
+      if ((stay.dir === spot.dir && stay.key.equals(spot.key)) || ++count > this.#limit) return
+      await this.#stayEvents(spot, stay, stay.end)
     }
+  }
+
+  async #stayEvents(spot: Spot, { ino, rename, replaced }: Stay, end: NameStep): Promise<void> {
+    const path = await this.#pathAt(spot, end)
+    await this.#fileEvents(ino, end.tMs, path)
+    if (rename) await this.#event(rename.to, ino, 'renamed', path, await this.#pathAt(spot, rename.from), rename.to.was)
+    if (!replaced || replaced === rename?.to) return
+    const backup = this.#trail.destinationOf(replaced)
+    if (backup) await this.#event(replaced, replaced.was, 'renamed', await this.#pathAt(spot, backup), path)
+    else await this.#event(replaced, replaced.was, 'deleted', path, null)
   }
 
   /** The path of the name that a step changed; its directory where that is now. */
@@ -375,7 +364,7 @@ class Versions {
       const next = later.get(k)?.ino ?? tree.rows.dentry(dir, s.key)
       const spot = { dir, key: s.key, path: inside(await this.#nameOf(s)) }
       await this.#nameEvents(spot, s, next, false)
-      if (next !== 0 && !hasCome(s)) await made(next, spot.path.subarray(path.length + 1))
+      if (next !== 0 && !hasCome(s) && !this.#p.past.siblings(s).some(({ was }) => was === next)) await made(next, spot.path.subarray(path.length + 1))
       later.set(k, { ino: s.was, key: s.key, name: spot.path.subarray(path.length + 1) })
       if (this.#events.length - before >= this.#limit) break
     }

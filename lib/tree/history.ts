@@ -43,7 +43,7 @@ const MAX_AHEAD_MS = 86_400_000
 /** A clock that says less than this has not been set since the machine started. */
 const UNSET_BEFORE_MS = Date.UTC(2025, 0, 1)
 /** An op has no more of them, as far as anybody asks. */
-const OP_ROWS = 16
+export const OP_ROWS = 16
 /** Rows that are looked at before the time is. */
 const BATCH_ROWS = knob('history.BATCH_ROWS', 256)
 /** Rows whose time was moved, and whose natural time is remembered. */

@@ -104,7 +104,8 @@ export class StepClock {
     // Moves of folders stay in order, or two folders could contain each other at some time.
     if (tMs < this.#folderMovedMs && this.#movesFolder(steps)) tMs = notBefore(mergedMs, this.#folderMovedMs)
     // A conflict copy appears only once both versions exist.
-    for (const step of steps) step.tMs = op.type === 'content' && step.what !== 'content' ? Math.max(tMs, mergedMs) : tMs
+    for (const step of steps)
+      step.tMs = op.type === 'content' && step.what !== 'content' ? Math.max(tMs, mergedMs) : tMs
     return steps.reduce((latestMs, step) => Math.max(latestMs, step.tMs), tMs)
   }
 

@@ -80,7 +80,7 @@ test('what ordinary programs did to files is told, and comes back to the byte', 
   t.absent(existsSync(d.path('folder')))
 
   // While nothing of it is there.
-  t.alike(await events(d, '/folder/renamed'), ['deleted /folder/renamed 5', 'renamed /folder/renamed from /folder/notes 5'])
+  t.alike(await events(d, '/folder/renamed'), ['deleted /folder/renamed 5', 'renamed /folder/renamed from /folder/notes 5', 'renamed /folder/notes~ from /folder/notes 20'])
   t.alike(await events(d, '/folder/notes'), ['renamed /folder/renamed from /folder/notes 5', 'renamed /folder/notes~ from /folder/notes 20'])
   const { events: [last], retentionMs, from } = await d.json<VersionLog>('log', '/folder')
   t.alike([last!.what, last!.path, last!.deviceName, last!.isThisDevice, retentionMs], ['deleted', '/folder', 'anna', true, 30 * 86_400_000])

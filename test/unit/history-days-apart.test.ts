@@ -56,11 +56,22 @@ function apart(t: Assert, onDesk: Action, onLaptop: Action, check: (d: TestDevic
   }
 }
 
-const write = (name: string): Action => (d, fill) => d.write(d.child(name), fill)
-const save = (name: string): Action => (d, fill) => [d.write(d.make('tmp'), fill), d.rename('tmp', name)]
+const write =
+  (name: string): Action =>
+  (d, fill) =>
+    d.write(d.child(name), fill)
+const save =
+  (name: string): Action =>
+  (d, fill) => [d.write(d.make('tmp'), fill), d.rename('tmp', name)]
 const create: Action = (d, fill) => d.write(d.make('new'), fill)
-const remove = (name: string): Action => (d) => d.unlink(name)
-const move = (name: string): Action => (d) => d.rename(name, `${name} 2`)
+const remove =
+  (name: string): Action =>
+  (d) =>
+    d.unlink(name)
+const move =
+  (name: string): Action =>
+  (d) =>
+    d.rename(name, `${name} 2`)
 
 const PAIRS: Record<string, [Action, Action]> = {
   'both write a file': [write('plan'), write('plan')],
@@ -96,7 +107,10 @@ for (const [name, edit] of Object.entries({ 'in place': write('plan'), 'by renam
 test('the two sides of a conflict keep the times of their edits', (t) => {
   apart(t, write('plan'), write('plan'), (d) => {
     const sides = d.names().filter((name) => name.startsWith('plan'))
-    t.alike(sides.map((name) => d.t.tree.get(d.child(name))!.mtime * 1000), [day(3), day(6)])
+    t.alike(
+      sides.map((name) => d.t.tree.get(d.child(name))!.mtime * 1000),
+      [day(3), day(6)],
+    )
   })
 })
 

@@ -1,0 +1,134 @@
+/** Follows a document back through its renames, and through the saves that gave it a new inode (saves.ts). */
+import type { Past } from '../tree/past.js'
+import type { NameStep, Step } from '../tree/steps.js'
+import type { Tree } from '../tree/tree.js'
+import { areTogether, isBackupName, isSameDevice, isWrittenFor, SAVE_GAP_MS } from './saves.js'
+import type { StepsBefore } from './steps-before.js'
+
+/** An inode under a name. */
+export interface Holder {
+  dir: number
+  key: Buffer
+  ino: number
+  /** The step that took the name from it. Undefined if it still has the name. */
+  end: NameStep | undefined
+}
+
+/** The time that a document spent in one inode under one name. */
+export interface Stay extends Holder {
+  /** -Infinity if it began before the history. */
+  startMs: number
+  /** If a rename began it, that rename's steps for this name and for the former one. */
+  rename: { to: NameStep; from: NameStep } | undefined
+  /** If a save began it, the step that took the name from the previous version. */
+  replaced: NameStep | undefined
+}
+
+export class DocumentTrail {
+  readonly #tree: Tree
+  readonly #past: Past
+  readonly #stepsBefore: StepsBefore
+
+  constructor({ tree, past }: { tree: Tree; past: Past }, stepsBefore: StepsBefore) {
+    this.#tree = tree
+    this.#past = past
+    this.#stepsBefore = stepsBefore
+  }
+
+  /** The stays of a document, from that of `holder` backwards. Pass `arrival` if the step that began it is known. */
+  async *stays(holder: Holder, arrival?: NameStep): AsyncGenerator<Stay> {
+    for (let stay = await this.#stayOf(holder, arrival); ;) {
+      yield stay
+      const end = stay.replaced ?? stay.rename?.from
+      if (!end) return
+      stay = await this.#stayOf({ dir: end.ino, key: end.key, ino: end.was, end })
+    }
+  }
+
+  /** The inode at `atMs` of the first document that has had a name since then, and existed then. 0 if there is none. */
+  async inodeAt(dir: number, key: Buffer, atMs: number): Promise<number> {
+    const holders: Holder[] = [{ dir, key, ino: this.#tree.rows.dentry(dir, key), end: undefined }]
+    for await (const end of this.#stepsBefore(dir))
+      if (end.what === 'name' && end.tMs > atMs && end.key.equals(key)) holders.push({ dir, key, ino: end.was, end })
+    const tried = new Set<string>()
+    for (const holder of holders.filter(({ ino }) => ino !== 0).reverse()) {
+      let found = 0
+      for await (const { ino, end, startMs } of this.stays(holder)) {
+        const id = `${ino} ${end?.op}`
+        if (tried.has(id)) break
+        tried.add(id)
+        if (this.#past.ifBorn(ino, atMs) === 0) continue
+        // A new version may have existed already, but not yet have replaced the old one.
+        found = ino
+        if (startMs <= atMs) break
+      }
+      if (found !== 0) return found
+    }
+    return 0
+  }
+
+  /** Where a rename has put the file that `step` took a name from. */
+  destinationOf(step: NameStep): NameStep | undefined {
+    return step.how === 'rename' && !step.isGone ? this.#past.siblings(step).at(0) : undefined
+  }
+
+  async #stayOf(holder: Holder, arrival?: NameStep): Promise<Stay> {
+    const birth = this.#past.birthOf(holder.ino)
+    const last = arrival ?? (await this.#previous(holder, holder.end, birth))
+    const from = last && this.#sourceOf(last, holder.ino)
+    const rename = last && from && { to: last, from }
+    // Creating a file leaves no step for its name.
+    const start = rename || last?.was === 0 ? last : birth
+    const stay = { ...holder, startMs: start?.tMs ?? -Infinity, rename, replaced: undefined }
+    if (!last || !start || !birth || !isWrittenFor(birth, start) || !this.#isFile(holder.ino)) return stay
+    const replaced = last.was === 0 ? await this.#previous(holder, last, start) : last
+    if (!replaced || replaced.was === 0 || replaced.was === holder.ino || !this.#isFile(replaced.was)) return stay
+    if (replaced !== start && !(areTogether(replaced, start) && (await this.#makesRoom(replaced)))) return stay
+    // A file that has had yet another name is a document of its own.
+    const earlier = from && (await this.#previous({ dir: from.ino, key: from.key }, from, birth))
+    return earlier && this.#sourceOf(earlier, holder.ino) ? stay : { ...stay, replaced }
+  }
+
+  /** The last step of a name before `before`. Does not search much further back than `since`. */
+  async #previous(
+    { dir, key }: Pick<Holder, 'dir' | 'key'>,
+    before: NameStep | undefined,
+    since: Step | undefined,
+  ): Promise<NameStep | undefined> {
+    for await (const step of this.#stepsBefore(dir, before)) {
+      // Only the steps of one device are certain to be in the order of their times.
+      if (since && isSameDevice(step, since) && step.tMs < since.tMs - SAVE_GAP_MS) return undefined
+      if (step.what === 'name' && step.key.equals(key)) return step
+    }
+    return undefined
+  }
+
+  /** If `step` is part of a rename of `ino` to its name, the step that took the former name. */
+  #sourceOf(step: NameStep, ino: number): NameStep | undefined {
+    return step.how === 'rename' ? this.#past.siblings(step).find(({ was }) => was === ino) : undefined
+  }
+
+  /** Whether a step has removed a file, or made it a backup. */
+  async #makesRoom(step: NameStep): Promise<boolean> {
+    const to = this.destinationOf(step)
+    if (!to) return step.how === 'unlink'
+    const [tree, sealed] = [this.#tree, await this.#sealedName(to, step.was)]
+    return sealed !== undefined && isBackupName(tree.openName(step.key, step.name), tree.openName(to.key, sealed))
+  }
+
+  /** The name that a step has given to `ino`. If it was free, the step does not have its text. */
+  async #sealedName({ ino: dir, key, name }: NameStep, ino: number): Promise<Buffer | undefined> {
+    const { rows } = this.#tree
+    const grave = rows.orphan(ino)
+    const known = name.length > 0 ? name : grave?.key.equals(key) ? grave.name : rows.named(dir, key)?.name
+    if (known) return known
+    for await (const step of this.#stepsBefore(dir))
+      if (step.what === 'name' && step.name.length > 0 && step.key.equals(key)) return step.name
+    return undefined
+  }
+
+  /** An inode that the history has dropped counts, so that a restore fails instead of choosing another version. */
+  #isFile(ino: number): boolean {
+    return this.#tree.get(ino)?.isFile ?? true
+  }
+}
