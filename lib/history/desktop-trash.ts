@@ -1,6 +1,7 @@
 /**
  * Finds what file managers have moved into their own trash. By the freedesktop.org specification, such a *can* has the
  * item in `files/NAME`, and its original path in `info/NAME.trashinfo`. Once the item has left, both are in the history.
+ * The rename into the can says more reliably where an item came from, for as long as the history has it.
  */
 import { slicer, toMs } from '../clock.js'
 import { isDfsError } from '../errors.js'
@@ -13,10 +14,12 @@ import type { NameStep } from '../tree/steps.js'
 import type { Tree } from '../tree/tree.js'
 import { entriesOf } from '../tree/walk.js'
 import { readChanges, type FeedHost } from './change-feed.js'
-import { Folders } from './folders.js'
+import { Folders, type Folder } from './folders.js'
 
 const INFO_SUFFIX = '.trashinfo'
 const MAX_INFO_BYTES = 16 << 10
+/** PATH_MAX of Linux. */
+const MAX_ABSOLUTE_BYTES = 4096
 const PARALLEL_READS = 64
 
 export interface DesktopTrashHost extends FeedHost {
@@ -35,7 +38,9 @@ export interface TrashedItem {
   state: 'present' | 'emptied' | 'restored'
   /** When it was moved into the can. */
   timeMs: number
-  /** The original path. Undefined if the contents of `info` are not available, and empty if they are invalid. */
+  /** The step that took its former name. */
+  source: NameStep | undefined
+  /** The original path. Undefined if it is only in `info`, whose contents are not available, and empty if they are invalid. */
   origin?: string
 }
 
@@ -66,20 +71,44 @@ export async function trashedItems(
       }
     }
   }
+  items.sort((a, b) => b.timeMs - a.timeMs)
+  const folders = new Folders(tree, Buffer.from('/'))
+  const origins = new Map<number, string>()
+  // A folder was trashed after the items that came out of it, so it is placed first.
+  for (const item of items) {
+    item.origin = item.source && pathBefore(tree, folders, item.source, origins)
+    if (item.origin && item.state !== 'restored') origins.set(item.inode.ino, item.origin)
+    await pause()
+  }
+  const unplaced = items.filter(({ origin }) => origin === undefined)
+  const isFolder = (path: string): boolean => inodeBelow(tree, tree.get(ROOT_INO)!, path)?.isDir === true
   let mayFetch = true
   const read = async (item: TrashedItem): Promise<void> => {
     if (!mayFetch && tree.rows.firstMissing(item.info.ino, 0, item.info.size) !== undefined) return
     try {
       item.origin =
-        item.info.size > MAX_INFO_BYTES ? '' : originIn(await readText(host.reader, item.info, MAX_INFO_BYTES))
+        item.info.size > MAX_INFO_BYTES
+          ? ''
+          : originIn(await readText(host.reader, item.info, MAX_INFO_BYTES), isFolder)
     } catch (error) {
       if (!isDfsError(error, 'EIO')) throw error
       mayFetch = false
     }
   }
-  for (let at = 0; at < items.length; at += PARALLEL_READS, await pause())
-    await Promise.all(items.slice(at, at + PARALLEL_READS).map(read))
-  return items.sort((a, b) => b.timeMs - a.timeMs)
+  for (let at = 0; at < unplaced.length; at += PARALLEL_READS, await pause())
+    await Promise.all(unplaced.slice(at, at + PARALLEL_READS).map(read))
+  return items
+}
+
+/** The path of the name that a step has changed, unless that is in a can. `origins` has those of trashed folders. */
+function pathBefore(tree: Tree, folders: Folders, step: NameStep, origins: Map<number, string>): string | undefined {
+  let path = `/${tree.openName(step.key, step.name).toString('latin1')}`
+  for (let at: Folder | undefined = folders.get(step.ino); at; at = at.parent) {
+    if (origins.has(at.ino)) return origins.get(at.ino)! + path
+    if (!at.parent) return isInCan(path) ? undefined : path
+    path = `/${at.name.toString('latin1')}${path}`
+  }
+  return undefined
 }
 
 /** The present and the deleted folders with a wanted name. Some people empty the trash by deleting the can. */
@@ -109,6 +138,10 @@ async function* itemsIn(host: DesktopTrashHost, can: string, canIno: number): As
     parts.flatMap(({ name, ino }) => (name === wanted ? ino : [])),
   )
   if (files.length === 0 || infos.length === 0) return
+  /** By inode, newest first. */
+  const sources = new Map<number, NameStep[]>()
+  for await (const step of readChanges(host, { entering: files }))
+    if (step.what === 'name' && !sources.get(step.was)?.push(step)) sources.set(step.was, [step])
   const seen = new Set<number>()
   const itemOf = (
     name: string,
@@ -116,6 +149,7 @@ async function* itemsIn(host: DesktopTrashHost, can: string, canIno: number): As
     info: Inode | undefined,
     state: TrashedItem['state'],
   ): TrashedItem[] => {
+    const source = inode && sources.get(inode.ino)?.shift()
     if (!inode || !info?.isFile) return []
     // If it was trashed again later, it has been restored in between.
     const isEarlier = state !== 'present' && seen.has(inode.ino)
@@ -128,7 +162,8 @@ async function* itemsIn(host: DesktopTrashHost, can: string, canIno: number): As
         canIno,
         name,
         state: isEarlier ? 'restored' : state,
-        timeMs: Math.floor(toMs(info.mtime, info.mtimeNs)),
+        source,
+        timeMs: source?.tMs ?? Math.floor(toMs(info.mtime, info.mtimeNs)),
       },
     ]
   }
@@ -159,10 +194,20 @@ async function* itemsIn(host: DesktopTrashHost, can: string, canIno: number): As
   }
 }
 
-/** Only a path inside the drive counts. */
-export function originIn(info: string): string {
+/**
+ * Only a path inside the drive counts. An absolute path starts with the mount point on some device, which is unknown.
+ * It is taken to be the shortest start after which the path names a folder of the drive.
+ */
+export function originIn(info: string, isFolder: (path: string) => boolean = () => false): string {
   const escaped = /^Path=([^\r\n]*)/m.exec(info)?.[1] ?? ''
   const path = escaped.replace(/%([0-9a-f]{2})/gi, (_, hex: string) => String.fromCharCode(parseInt(hex, 16)))
   const isName = (name: string): boolean => !/^\.{0,2}$|\0/.test(name) && name.length <= MAX_NAME_BYTES
-  return path.split('/').every(isName) && !isInCan(`/${path}`) ? `/${path}` : ''
+  const names = path.replace(/^\//, '').split('/')
+  if (!names.every(isName)) return ''
+  if (path.startsWith('/')) {
+    if (names.length < 2 || path.length > MAX_ABSOLUTE_BYTES) return ''
+    do names.shift()
+    while (names.length > 1 && !isFolder(names.slice(0, -1).join('/')))
+  }
+  return isInCan(`/${names.join('/')}`) ? '' : `/${names.join('/')}`
 }

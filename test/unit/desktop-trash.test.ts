@@ -21,9 +21,9 @@ async function desktop(t: Assert) {
     fs.writeFile(`${path}.tmp`, text).then(() => fs.rename(`${path}.tmp`, path))
   const later = () => drive.sync().then(() => clock.advance(120_000))
   // These two take the same steps as GLib and gvfs.
-  const trash = async (path: string, name: string) => {
+  const trash = async (path: string, name: string, stated = path.slice(1)) => {
     await fs.writeFile(`${CAN}/info/${name}.trashinfo`, '')
-    await save(`${CAN}/info/${name}.trashinfo`, `[Trash Info]\nPath=${encodeURI(path.slice(1))}\n`)
+    await save(`${CAN}/info/${name}.trashinfo`, `[Trash Info]\nPath=${encodeURI(stated)}\n`)
     await fs.rename(path, `${CAN}/files/${name}`)
   }
   const empty = async (name: string) => {
@@ -68,6 +68,25 @@ test('a name in the can is used twice, and only the latest deletion is undone', 
   await drive.rm('/docs/my ü/a')
   await drive.undelete('/docs/my ü/a')
   t.alike(await driveFiles(drive, '/docs/my ü'), { a: 'another', b: 'final' })
+})
+
+test('the rename into the can gives the original path, whatever the record says', async (t) => {
+  const { drive, later, trash, empty, listed } = await desktop(t)
+  await trash('/docs/my ü/a', 'x', '/home/me/drive/docs/my ü/a').then(later)
+  await trash('/docs/my ü/b', 'y', 'elsewhere').then(() => empty('y').then(later))
+  await trash('/docs', 'z', '..')
+  t.alike(await listed(), ['/docs 0', '/docs/my ü/b 1', '/docs/my ü/a 1'])
+  await drive.undelete('/docs/my ü/a')
+  t.alike(await driveFiles(drive, '/docs/my ü'), { a: 'final' })
+})
+
+test('without that rename, an absolute path loses its mount point', async (t) => {
+  const { drive, listed } = await desktop(t)
+  for (const [name, path] of Object.entries({ x: '/home/me/drive/docs/c', y: '/mnt/d' })) {
+    await drive.fs.writeFile(`${CAN}/info/${name}.trashinfo`, `[Trash Info]\nPath=${path}\n`)
+    await drive.fs.writeFile(`${CAN}/files/${name}`, 'text')
+  }
+  t.alike((await listed()).sort(), ['/d 1', '/docs/c 1'])
 })
 
 test('an original path never leaves the drive', (t) => {
