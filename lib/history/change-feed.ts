@@ -17,8 +17,15 @@ export interface FeedHost {
   journal: { commit(): void }
 }
 
-/** A step without the details of file contents. */
-export type Change = NameStep | { what: 'birth' | 'content'; ino: number; op: number; tMs: number }
+/**
+ * A step without the details of file contents. After days apart, times are not in order (tree/moments.ts), but no change
+ * that is read after this one is later than `boundMs`.
+ */
+export type Change = (NameStep | { what: 'birth' | 'content'; ino: number; op: number; tMs: number }) & {
+  boundMs: number
+}
+
+export type NameChange = Change & { what: 'name' }
 
 /** The numbers in the columns `what` and `how`. */
 const WHAT: Step['what'][] = ['birth', 'content', 'name']
@@ -27,7 +34,7 @@ const PAGE_ROWS = knob('change-feed.PAGE_ROWS', 512)
 
 /** `key` and `name` are in hex, because allocating Buffers in SQLite's driver would dominate the time. */
 type Row = [ino: number, what: number, how: number, op: number, was: number, gone: number, key: string, name: string]
-type StoredRow = [n: number, tMs: number, ...row: Row]
+type StoredRow = [n: number, tMs: number, sinceMs: number, ...row: Row]
 
 /**
  * `departures`: only the steps that took a name from a file or folder. `leaving`: those that did so in these folders.
@@ -38,22 +45,22 @@ type Wanted = 'all' | 'departures' | { leaving: number[] } | { entering: number[
 export async function* readChanges(host: FeedHost, wanted: Wanted): AsyncGenerator<Change> {
   const { db, history } = host
   const pause = slicer()
-  const { tail, end } = await readTail(host, wanted)
-  for (const change of tail.newestFirst()) {
+  const { tail, end, finalMs } = await readTail(host, wanted)
+  for (const change of tail.newestFirst(finalMs)) {
     if (change.tMs >= history.fromMs) yield change
     await pause()
   }
   history.flush()
   const select = db.sql
     .prepare(
-      `SELECT n, t, ino, what, how, op, was, gone, hex(key), hex(name) FROM history h
+      `SELECT n, t, since, ino, what, how, op, was, gone, hex(key), hex(name) FROM history h
       WHERE n >= ? AND n < ? ${filterOf(wanted)} ORDER BY n DESC`,
     )
     .raw(true)
   const first = Math.max(firstValidRow(db), oldestRow(db))
   for (let to = end; to > first; to -= PAGE_ROWS.value) {
-    for (const [n, tMs, ...row] of select.all(Math.max(first, to - PAGE_ROWS.value), to) as StoredRow[]) {
-      if (tMs >= history.fromMs) yield toChange(row, tMs, n)
+    for (const [n, tMs, sinceMs, ...row] of select.all(Math.max(first, to - PAGE_ROWS.value), to) as StoredRow[]) {
+      if (tMs >= history.fromMs) yield toChange(row, tMs, sinceMs, n)
       await pause()
     }
     await pause()
@@ -97,7 +104,7 @@ function isWanted(step: Step, steps: Step[], wanted: Wanted): boolean {
  * Collects the steps that are not final, with the times that the history will give them. `end` is the history's next
  * row at that moment, so that a step that becomes final later is not read twice.
  */
-async function readTail(host: FeedHost, wanted: Wanted): Promise<{ tail: Tail; end: number }> {
+async function readTail(host: FeedHost, wanted: Wanted): Promise<{ tail: Tail; end: number; finalMs: number }> {
   const { engine, history, journal } = host
   const pause = slicer()
   for (;;) {
@@ -105,10 +112,11 @@ async function readTail(host: FeedHost, wanted: Wanted): Promise<{ tail: Tail; e
     const { revision } = engine
     const tail = new Tail()
     const clock = history.forkClock()
+    const finalMs = clock.latestMs
     const lastMs = new Map<number, number>()
     for (let index = 0; engine.revision === revision; index++) {
       const entry = engine.unsettled(index)
-      if (!entry) return { tail, end: history.end }
+      if (!entry) return { tail, end: history.end, finalMs }
       for (const { op, id, record } of entry.ops) {
         const steps = stepsOf(op, id, record, 0)
         if (steps.length === 0) continue
@@ -144,10 +152,12 @@ class Tail {
     return (toMs) => void this.#times.fill(toMs, from, to)
   }
 
-  /** Empties the tail. */
-  *newestFirst(): Generator<Change> {
+  /** Empties the tail. No final step is later than `finalMs`. */
+  *newestFirst(finalMs: number): Generator<Change> {
+    const bounds = this.#times.map((tMs) => (finalMs = Math.max(finalMs, tMs)))
     for (let rows = this.#rows; ;) {
-      for (let row = rows.pop(); row; row = rows.pop()) yield toChange(row, this.#times.pop()!, undefined)
+      for (let row = rows.pop(); row; row = rows.pop())
+        yield toChange(row, this.#times.pop()!, bounds.pop()!, undefined)
       const page = this.#pages.pop()
       if (!page) return
       rows = deserialize(page) as Row[]
@@ -162,15 +172,21 @@ function toRow(step: Step): Row {
   return [ino, what, HOW.indexOf(how), op, was, Number(isGone), key.toString('hex'), name.toString('hex')]
 }
 
-function toChange([ino, kind, how, op, was, gone, key, name]: Row, tMs: number, n: number | undefined): Change {
+function toChange(
+  [ino, kind, how, op, was, gone, key, name]: Row,
+  tMs: number,
+  boundMs: number,
+  n: number | undefined,
+): Change {
   const what = WHAT[kind]
-  if (what !== 'name') return { what, ino, op, tMs }
+  if (what !== 'name') return { what, ino, op, tMs, boundMs }
   const isGone = gone === 1
   return {
     what,
     ino,
     op,
     tMs,
+    boundMs,
     how: HOW[how],
     was,
     isGone,

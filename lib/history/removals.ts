@@ -6,7 +6,7 @@ import { Past } from '../tree/past.js'
 import type { NameStep, Step } from '../tree/steps.js'
 import type { Tree } from '../tree/tree.js'
 import { RecentMap } from '../util/recent-map.js'
-import { readChanges, type FeedHost } from './change-feed.js'
+import { readChanges, type FeedHost, type NameChange } from './change-feed.js'
 import type { Folder, Folders } from './folders.js'
 import { withRoles, type Departure } from './save-leftovers.js'
 import { isOwnTemporary, isTemporaryFile } from './temporary-files.js'
@@ -21,6 +21,8 @@ export interface Removal {
   bytes: number
   mtimeMs: number
   timeMs: number
+  /** No removal that is read after this one is later. */
+  boundMs: number
   op: number
   /** Its path is the scope itself. */
   isTarget: boolean
@@ -69,7 +71,7 @@ export class Removals {
     }
   }
 
-  async *#departures(check: () => void): AsyncGenerator<NameStep> {
+  async *#departures(check: () => void): AsyncGenerator<NameChange> {
     for await (const change of readChanges(this.#host, 'departures')) {
       check()
       if (change.what === 'name') yield change
@@ -124,6 +126,7 @@ export class Removals {
       mtimeMs: mtimeMsOf(inode),
       journals: inode.isFile ? this.#journalsOf(place, step.tMs) : [],
       timeMs: step.tMs,
+      boundMs: step.boundMs,
       op: step.op,
       isTarget,
       isReplaced: isReplaced || role === 'replaced',

@@ -1,8 +1,9 @@
 /** Finds the removals that were only a step of saving a document (saves.ts), whatever the names of their files. */
 import { knob } from '../knobs.js'
-import type { NameStep, Step } from '../tree/steps.js'
+import type { Step } from '../tree/steps.js'
 import type { Tree } from '../tree/tree.js'
 import { RecentMap } from '../util/recent-map.js'
+import type { NameChange } from './change-feed.js'
 import { areTogether, isWrittenFor, SAVE_GAP_MS } from './saves.js'
 
 /** The most steps between the move of a file to its backup name, and its removal. */
@@ -10,7 +11,7 @@ const LOOKAHEAD_STEPS = 64
 const REMEMBERED_NAMES = knob('save-leftovers.REMEMBERED_NAMES', 65_536, 64)
 
 export interface Departure {
-  step: NameStep
+  step: NameChange
   /** `backup`: the old version, under another name. `replaced`: the old version, whose successor has moved on. */
   role?: 'backup' | 'replaced'
 }
@@ -18,7 +19,7 @@ export interface Departure {
 /** Takes the steps that took a name from a file, newest first, and returns them in the same order. */
 export async function* withRoles(
   tree: Tree,
-  steps: AsyncIterable<NameStep>,
+  steps: AsyncIterable<NameChange>,
   birthOf: (ino: number) => Promise<Step | undefined>,
 ): AsyncGenerator<Departure> {
   const waiting: Departure[] = []

@@ -1,5 +1,5 @@
 /** Lists the trash: folds the removals inside each deleted folder into one entry, and leaves out the noise. */
-import { Deletion } from './deletion.js'
+import { Deletion, MAX_PAUSE_MS } from './deletion.js'
 import type { Folders } from './folders.js'
 import type { Removal } from './removals.js'
 
@@ -27,6 +27,7 @@ export class TrashList {
   readonly #deletions = new Map<number, Deletion>()
   /** Removals before this time cannot be part of an item that has been found. */
   #horizonMs = Infinity
+  #oldestMs = Infinity
 
   constructor(folders: Folders, options: { all: boolean; limit: number; untilMs: number }) {
     this.#folders = folders
@@ -36,8 +37,10 @@ export class TrashList {
   /** Takes the next older removal. Returns false if older ones cannot change the result. */
   add(removal: Removal): boolean {
     const isFull = this.#items.length > this.#options.limit
-    if (isFull && removal.timeMs < this.#horizonMs) return false
-    if (!this.#fold(removal) && !isFull) this.#list(removal)
+    // A device that was off for days has its removals sorted before older ones.
+    const newerMs = this.#oldestMs + MAX_PAUSE_MS
+    if (isFull && removal.timeMs < this.#horizonMs && removal.boundMs <= newerMs) return false
+    if (!this.#fold(removal) && (!isFull || removal.timeMs > newerMs)) this.#list(removal)
     return true
   }
 
@@ -73,6 +76,7 @@ export class TrashList {
     if (!all && (existsAgain || !isNoteworthy(removal) || this.#isInsideGit(removal))) return
     const item = { removal, existsAgain, startMs: removal.timeMs, files: 0, directories: 0, bytes: 0 }
     if (removal.timeMs <= untilMs) this.#items.push(item)
+    this.#oldestMs = Math.min(this.#oldestMs, removal.timeMs)
     const count = ({ isDir, bytes, timeMs }: Removal): void => {
       item[isDir ? 'directories' : 'files']++
       item.bytes += bytes

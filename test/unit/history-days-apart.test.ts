@@ -1,5 +1,8 @@
 /** After days apart, the merge sorts a device's new changes before older ones of others. The history keeps their times. */
 import test, { type Assert } from 'brittle'
+import { Folders } from '../../lib/history/folders.js'
+import { Removals } from '../../lib/history/removals.js'
+import { TrashList } from '../../lib/history/trash-list.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
 import { TestDevice } from '../helpers/device.js'
 import { namesThen, shownNow, shownThen } from '../helpers/past.js'
@@ -17,7 +20,12 @@ function deliver(from: TestDevice, to: TestDevice): void {
 }
 
 /** The desk acts on day 3, which a box hears of on day 4. The laptop acts on day 6, and all meet on day 7. */
-function apart(t: Assert, onDesk: Action, onLaptop: Action, check: (d: TestDevice, onDay3: string) => void): void {
+async function apart(
+  t: Assert,
+  onDesk: Action,
+  onLaptop: Action,
+  check: (d: TestDevice, onDay3: string) => unknown,
+): Promise<void> {
   const devices = [1, 2, 3].map((inc) => new TestDevice(inc, START_MS, false))
   const [desk, laptop, box] = devices
   const setDay = (n: number): void => devices.forEach((d) => (d.clockMs = day(n)))
@@ -51,7 +59,7 @@ function apart(t: Assert, onDesk: Action, onLaptop: Action, check: (d: TestDevic
     for (const d of devices) {
       if (isFinal) d.engine.settle([[1], [2], [3]])
       if (shownThen(d, d.past(), day(7)) !== shownNow(d)) t.fail('the present is the merged state')
-      check(d, onDay3)
+      await check(d, onDay3)
     }
   }
 }
@@ -84,15 +92,15 @@ const PAIRS: Record<string, [Action, Action]> = {
   'they rename a folder and a file': [move('x'), move('other')],
 }
 for (const [name, [onDesk, onLaptop]] of Object.entries(PAIRS)) {
-  test(`day 4 has the changes of day 3, and none of day 6: ${name}`, (t) => {
-    apart(t, onDesk, onLaptop, (d, onDay3) => t.is(shownThen(d, d.past(), day(4)), onDay3))
+  test(`day 4 has the changes of day 3, and none of day 6: ${name}`, async (t) => {
+    await apart(t, onDesk, onLaptop, (d, onDay3) => t.is(shownThen(d, d.past(), day(4)), onDay3))
   })
 }
 
 for (const [name, edit] of Object.entries({ 'in place': write('plan'), 'by rename': save('plan') })) {
-  test(`each version that was saved ${name} is found by its time`, (t) => {
+  test(`each version that was saved ${name} is found by its time`, async (t) => {
     const twice: Action = (d, fill) => [edit(d, fill), d.commit(), (d.clockMs += DAY / 2), edit(d, fill + 1)]
-    apart(t, edit, twice, (d) => {
+    await apart(t, edit, twice, (d) => {
       const past = d.past()
       const versionAt = (n: number): number => {
         const names = namesThen({ tree: d.t.tree, history: d.history, past }, ROOT_INO, day(n))
@@ -104,8 +112,8 @@ for (const [name, edit] of Object.entries({ 'in place': write('plan'), 'by renam
   })
 }
 
-test('the two sides of a conflict keep the times of their edits', (t) => {
-  apart(t, write('plan'), write('plan'), (d) => {
+test('the two sides of a conflict keep the times of their edits', async (t) => {
+  await apart(t, write('plan'), write('plan'), (d) => {
     const sides = d.names().filter((name) => name.startsWith('plan'))
     t.alike(
       sides.map((name) => d.t.tree.get(d.child(name))!.mtime * 1000),
@@ -114,8 +122,25 @@ test('the two sides of a conflict keep the times of their edits', (t) => {
   })
 })
 
-test('folders that both devices have moved never contain each other', (t) => {
+test('a short listing of the trash starts with the latest deletion', async (t) => {
+  const removeMany: Action = (d) => ['a', 'b', 'c', 'd'].map((name) => [d.make(name), d.unlink(name)])
+  await apart(t, removeMany, remove('plan'), async (d) => {
+    const folders = new Folders(d.t.tree, Buffer.from('/'))
+    const host = { db: d.t.db, tree: d.t.tree, history: d.history, engine: d.engine, journal: d }
+    const list = new TrashList(folders, { all: false, limit: 2, untilMs: Infinity })
+    for await (const removal of new Removals(host, folders).read(() => {})) if (!list.add(removal)) break
+    t.alike(
+      list
+        .finish()
+        .slice(0, 2)
+        .map(({ removal }) => removal.timeMs),
+      [day(6), day(3)],
+    )
+  })
+})
+
+test('folders that both devices have moved never contain each other', async (t) => {
   const invert: Action = (d) => [d.rename('y', 'z', d.child('x'), ROOT_INO), d.rename('x', 'x', ROOT_INO, d.child('z'))]
   const lift: Action = (d) => d.rename('y', 'y', d.child('x'), ROOT_INO)
-  apart(t, invert, lift, (d) => t.is(shownThen(d, d.past(), day(4)).match(/inner/g)?.length, 1))
+  await apart(t, invert, lift, (d) => t.is(shownThen(d, d.past(), day(4)).match(/inner/g)?.length, 1))
 })
