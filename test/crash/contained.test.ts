@@ -61,6 +61,7 @@ const PROVOKE: Record<Exclude<Task, 'receiving'>, (a: TestDevice, b: TestDevice)
   comparing: (a) => a.dfs(['fsck', '--compare']),
   'merge-bases': (a) => writeTo(a, 'disputed'),
   'superseded-copies': (a) => writeTo(a, 'disputed'),
+  'offline-work': (a, b) => Promise.all([writeTo(a), writeTo(b)]),
   'whole-folders': (a, b) => Promise.all([writeTo(a), writeTo(b)]),
   mailboxes: (_, b) => b.dfs(['mailbox', 'sync']),
   alerts: (a) => writeTo(a),
@@ -91,7 +92,7 @@ async function checkSuspension(t: Assert, task: Provoked, a: TestDevice, b: Faul
   t.is(status.pid, pid)
   t.is(
     status.faults!.restarts > 0,
-    ['history', 'previous-versions', 'gc', 'git', 'superseded-copies', 'whole-folders'].includes(task),
+    ['history', 'previous-versions', 'gc', 'git', 'superseded-copies', 'offline-work', 'whole-folders'].includes(task),
     'reopened only if necessary',
   )
   await sameTree(a, b)
