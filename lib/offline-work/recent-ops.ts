@@ -49,6 +49,8 @@ function firstUnseen({ timeline, contextAt }: Order, inc: number, seq: number): 
 export class RecentOps {
   /** By inode, the ops that have given it content or a name. */
   readonly writes = new Map<number, number[]>()
+  /** By inode, the last op that has removed one of its names. */
+  readonly removals = new Map<number, number>()
   readonly #order: Order
   readonly #tree: Tree
   /** For each log, the first entry that has not been read. */
@@ -90,6 +92,11 @@ export class RecentOps {
     return this.#changes.get(ino)?.toSorted((a, b) => this.compare(a.id, b.id)) ?? []
   }
 
+  /** Whether the op `id` has changed a name of this file or folder. */
+  isNaming(ino: number, id: number): boolean {
+    return this.#changes.get(ino)?.some((change) => change.id === id) ?? false
+  }
+
   /** Negative if the op `a` comes before `b`. */
   compare(a: number, b: number): number {
     return this.#order.timeline.compareOps(a, b)
@@ -125,6 +132,7 @@ export class RecentOps {
       if (change.gained) this.#named(change.ino, change.gained, id)
     }
     if (op.type === 'create') this.#named(op.ino, { dir: op.parent, name: op.name.toString('latin1') }, id)
+    else if (op.type === 'unlink') this.removals.set(op.ino, id)
     else if (op.type === 'content' && !op.unnamed) add(this.writes, op.ino, id)
   }
 

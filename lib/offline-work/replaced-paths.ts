@@ -32,7 +32,7 @@ export function copyToFormerPath(scene: Scene, ino: number): void {
  * The place that the author of `write` knew for a file or folder, if a concurrent op has moved it. It counts as not moved
  * if a device has given it a name since, with knowledge of the write.
  */
-function placeBefore({ ops }: Scene, { ino }: Inode, write: number): Name | undefined {
+export function placeBefore({ ops }: Scene, { ino }: Inode, write: number): Name | undefined {
   const changes = ops.changesOf(ino)
   const unseen = changes.filter(({ id }) => ops.areConcurrent(id, write))
   const last = changes.findLast(({ gained }) => gained)

@@ -4,10 +4,12 @@
  * conflict. Each rule acts only on ops that were concurrent, and its own ops have seen those, so the work comes to rest.
  */
 import type { Vector } from '../log/version-vector.js'
+import { closeDisplaced } from './displaced-versions.js'
 import { followMoves } from './moved-saves.js'
 import { Places } from './places.js'
 import { RecentOps, type Order } from './recent-ops.js'
 import { copyToFormerPath } from './replaced-paths.js'
+import { moveBackRestored } from './restored-items.js'
 import type { Scene } from './scene.js'
 import { TrashReturns } from './trash-returns.js'
 import { TreeEdits, type TreeEditsHost } from './tree-edits.js'
@@ -45,10 +47,12 @@ export class Review {
 function* stepsIn(scene: Scene): Generator<() => void, undefined> {
   const { renamed, writes } = scene.ops
   if (renamed.length === 0) return
+  for (const ino of renamed) yield () => closeDisplaced(scene, ino)
   const trash = new TrashReturns(scene)
   for (const ino of renamed) yield () => trash.note(ino)
   for (const ino of trash.isEmpty ? [] : [...writes.keys()]) yield () => trash.check(ino)
   for (const ino of trash.due) yield () => trash.bringBack(ino)
+  for (const ino of [...writes.keys()]) yield () => moveBackRestored(scene, ino)
   for (const ino of [...writes.keys()]) yield () => copyToFormerPath(scene, ino)
   for (const ino of renamed) yield () => followMoves(scene, ino)
 }

@@ -6,6 +6,7 @@ import { foldersUpFrom, inodeBelow } from '../git/directories.js'
 import { foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
 import { ROOT_INO, S_IFDIR, type Inode } from '../tree/inode.js'
 import type { Permissions } from '../tree/permissions.js'
+import type { Tree } from '../tree/tree.js'
 import { isMove, type Move, type Name, type NameChange } from './recent-ops.js'
 import type { Scene } from './scene.js'
 
@@ -70,7 +71,7 @@ export class TrashReturns {
     const [item, write, { id }] = [tree.get(ino), this.#due.get(ino)!, this.#trashings.get(ino)!.at(-1)!]
     // It may have been trashed again meanwhile.
     if (
-      !item?.nlink ||
+      !isPresent(tree, item) ||
       ops.changesOf(ino).some((one) => one.gained && this.#isSlot(one.gained) && ops.hasSeen(one.id, write))
     )
       return
@@ -83,7 +84,7 @@ export class TrashReturns {
   #itemsAround(ino: number): Inode[] {
     const { tree } = this.#scene
     const inode = tree.get(ino)
-    if (!inode?.nlink) return []
+    if (!isPresent(tree, inode)) return []
     return [inode, ...foldersUpFrom(tree, inode.parent)].filter((one) => this.#trashings.has(one.ino))
   }
 
@@ -111,8 +112,7 @@ export class TrashReturns {
   #moveHome(item: Inode, write: number): void {
     const { tree, ops, places, edits } = this.#scene
     const trashing = this.#trashings.get(item.ino)!.at(-1)!
-    const from = places.of(item)
-    const can = places.canAround(from.dir)!
+    const can = places.canAround(item.parent)!
     // A move wins against a deletion too.
     const moves = ops.changesOf(item.ino).filter((one) => this.#isPlainMove(item.ino, one))
     const origin = moves.findLast(({ id }) => ops.areConcurrent(id, trashing.id))?.gained ?? trashing.lost
@@ -121,7 +121,8 @@ export class TrashReturns {
     const place = { dir, name: origin.name }
     // A merge puts the conflict copies of a file beside it.
     const copies = [...(tree.rows.conflictsOf(item.ino) ?? [])].flatMap((ino) => tree.get(ino) ?? [])
-    if (!edits.move(item, from, places.at(place) ? edits.conflictNameAt(place, item, write) : place, left)) return
+    const to = places.at(place) ? edits.conflictNameAt(place, item, write) : place
+    if (!(item.nlink > 0 ? edits.move(item, places.of(item), to, left) : edits.link(item, to, left))) return
     for (const copy of copies.filter((one) => this.#isVersionInCan(one)))
       edits.move(copy, places.of(copy), edits.conflictNameAt(place, copy), left)
 
@@ -172,4 +173,9 @@ export class TrashReturns {
       ? { dir: grave.parent, name: tree.openName(grave.key, grave.name).toString('latin1') }
       : undefined
   }
+}
+
+/** A merge removes a file if an equal one is trashed under the same name. */
+function isPresent(tree: Tree, inode: Inode | undefined): inode is Inode {
+  return inode !== undefined && (inode.nlink > 0 || tree.isPutAway(inode))
 }

@@ -64,7 +64,7 @@ export class TreeEdits {
     const { rows } = this.#tree
     const copy = this.createLike(file, to)
     if (!copy) return
-    this.#close(copy, this.#closedAt(copy, left, to.dir))
+    this.keepPrivate(copy, left)
     for (const op of wholeContent({
       ino: copy.ino,
       base: () => copy.version,
@@ -89,6 +89,20 @@ export class TreeEdits {
     const attributes = { ino, mode, uid, gid, rdev: 0, time: this.#host.now(), ...(xattrs.length > 0 && { xattrs }) }
     this.#host.submit({ type: 'create', parent: tree.rows.resolve(dir), name: bytesOf(name), ...attributes })
     return tree.get(ino)
+  }
+
+  /** Gives a name to a file that the merge has removed because it equalled another. `left` is as for `move`. */
+  link(file: Inode, { dir, name }: Name, left: Permissions[]): boolean {
+    this.#host.reserve('change')
+    const op: Op = { type: 'link', ino: file.ino, parent: dir, name: bytesOf(name), time: this.#host.now() }
+    if (this.#host.submit(op) !== '') return false
+    this.keepPrivate(file, left)
+    return true
+  }
+
+  /** Makes a file as private as it would be below the folders `left`. */
+  keepPrivate(file: Inode, left: Permissions[]): void {
+    this.#close(file, this.#closedAt(file, left, file.parent))
   }
 
   remove(file: Inode, { dir, name }: Name): void {

@@ -1,6 +1,7 @@
 /** The merge rules of releases 1.0 and 1.1, run from their own builds beside those of this one. */
 import test from 'brittle'
 import { buildOf, type Build } from '../helpers/convergence/build.js'
+import { CHANGES, on, restingAfter, SAVES } from '../helpers/convergence/everyday.js'
 import { checkSchedules, FAMILIES } from '../helpers/convergence/exhaustive.js'
 import { RELEASED_FAULTS } from '../helpers/convergence/faults.js'
 import { failureOf, parse } from '../helpers/convergence/play.js'
@@ -40,4 +41,15 @@ test('ops under merge-3 merge as in release 1.1', async (t) => {
   const released = await buildOf(await releasedDfs(t, '02e6595a'))
   for (let seed = 1; seed <= SEEDS; seed++)
     t.ok(outcomeOf(seed, FEATURES_1_1) === outcomeOf(seed, FEATURES_1_1, released), `seed ${seed}`)
+})
+
+test('offline work is kept in its place beside a device of release 1.1', async (t) => {
+  const released = await buildOf(await releasedDfs(t, '02e6595a'))
+  for (const change of Object.values(CHANGES))
+    for (const save of IS_LONG ? Object.values(SAVES) : [SAVES['in place'], SAVES['by rename']]) {
+      const steps = [...on(1, save), ...on(2, change)]
+      const expected = restingAfter(steps)
+      t.is(restingAfter(steps, [released, undefined]), expected)
+      t.is(restingAfter(steps, [undefined, released]), expected)
+    }
 })

@@ -3,8 +3,9 @@
  * checks that, and also checks for loss and exposure, and that the reviews come to rest.
  */
 import test from 'brittle'
-import { CAN, CHANGES, everydayScript, on, restingAfter, SAVES } from '../helpers/convergence/everyday.js'
-import { failureOf, parse, type Script } from '../helpers/convergence/play.js'
+import { CAN, CHANGES, everydayScript, on, restingAfter, SAVES, START } from '../helpers/convergence/everyday.js'
+import { failureOf, parse, playing, type Script } from '../helpers/convergence/play.js'
+import { namesOf } from '../helpers/convergence/view.js'
 import { IS_LONG } from '../helpers/long.js'
 
 const THREE = [undefined, undefined, undefined]
@@ -84,6 +85,29 @@ test('a write brings an item back from the trash, whole if the trash still has i
   t.alike(resultsOf('in place', 'edit and trash'), ['d/f*=2 d/f=3', 'd/f*=3 d/f=2'])
   t.alike(resultsOf('in place', 'trash and replace'), ['d/f*=2 d/f=3'], 'it replaces nothing')
   for (const steps of bothOrders('mv d/f e/f', CHANGES.trash)) t.is(restingAfter(steps), 'e/f=1', 'a move wins too')
+})
+
+test('an edit comes back from the trash although an equal file was trashed under its name', (t) => {
+  for (const steps of bothOrders(`write d/f T, create e/f, write e/f T, mv e/f ${CAN}/f`, CHANGES.trash))
+    t.is(restingAfter(steps), 'd/f=2')
+})
+
+test('an item that was moved and then removed comes back where its writer had it', (t) => {
+  t.alike(resultsOf('in place', 'move the folder and remove it'), ['d/f=2'])
+  t.alike(resultsOf('in place', 'file and remove'), ['d/f=2'])
+})
+
+test('a conflict copy is made as private as the folder in which it was written', (t) => {
+  for (const call of ['append', 'write'])
+    for (const steps of bothOrders(`${call} d/f T`, `mv d/f p/f, ${call} p/f T, create d/f`)) {
+      const exposed = playing([{ reviews: true }, { reviews: true }], (play) => {
+        for (const step of [...parse(START), ...steps, '1 rest']) play.step(step)
+        const names = namesOf(play.devices[0]).filter(({ lines }) => lines.includes(3))
+        t.ok(names.length > 0)
+        return names.filter(({ admits, reachedBy }) => admits & reachedBy)
+      })
+      t.alike(exposed, [], steps.join(', '))
+    }
 })
 
 test('an item stays in the trash unless it has contents or names that the deletion had not seen', (t) => {
