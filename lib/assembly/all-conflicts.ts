@@ -3,6 +3,7 @@ import type { Conflict, Keep } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
 import { foldersUpFrom } from '../git/directories.js'
 import type { NotableRepositories } from '../git/notable-repositories.js'
+import { Places } from '../offline-work/places.js'
 import type { ConflictCounts } from '../status/conflict-findings.js'
 import type { Inode } from '../tree/inode.js'
 import { folderName, isPutAside, kindOf } from '../tree/whole-folders.js'
@@ -64,8 +65,16 @@ export class AllConflicts {
     const saved = folders.flatMap(({ versions, folder }) =>
       versions.flatMap(({ inode }) => (inode === folder ? [] : inode)),
     )
+    const [isSaved, places] = [this.#isBelow(saved), new Places(host.tree)]
+    const isNoConflict = (copy: Inode): boolean => places.isNamesakeInCan(copy)
     try {
-      return await resolveConflict(host.paths, host, given, keep, this.#isBelow(saved))
+      return await resolveConflict(
+        host.paths,
+        { ...host, isNoConflict },
+        given,
+        keep,
+        (copy) => isSaved(copy) || isNoConflict(copy),
+      )
     } catch (error) {
       throw (isDfsError(error, 'ENOENT') && (await this.#adviceFor(path))) || error
     }
@@ -106,7 +115,9 @@ export class AllConflicts {
     const isLeftOver = (folder: Inode): boolean =>
       isPutAside(folderName(tree, folder)) && kindOf(tree, folder) !== undefined
     const isOn = this.#host.replica.settings.keepsFoldersWhole
-    return (copy) => isBelow(copy) || (isOn && [...foldersUpFrom(tree, copy.parent)].some(isLeftOver))
+    const places = new Places(tree)
+    return (copy) =>
+      places.isNamesakeInCan(copy) || isBelow(copy) || (isOn && [...foldersUpFrom(tree, copy.parent)].some(isLeftOver))
   }
 
   #isBelow(folders: readonly Inode[]): (copy: Inode) => boolean {

@@ -3,6 +3,7 @@ import { foldersUpFrom, isInGitDirectory, nameOf } from '../git/directories.js'
 import { isInCan } from '../history/desktop-trash.js'
 import { knob } from '../knobs.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { isCopyNumber } from '../tree/merge/numbers.js'
 import { SystemFolder, TEMPORARY } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 import { entriesOf } from '../tree/walk.js'
@@ -60,6 +61,17 @@ export class Places {
     const isAtTop = dir.parent === ROOT_INO
     if (!isAtTop && dir.parent !== tree.lookup(tree.get(ROOT_INO)!, SHARED_CANS)) return false
     return isInCan(`${isAtTop ? '' : '/.Trash'}/${this.of(dir).name}`)
+  }
+
+  /** Whether a folder is one of a can's own, such as `files` and `info`. */
+  isPartOfCan(dir: number): boolean {
+    const can = this.#tree.get(this.#tree.get(dir)?.parent ?? 0)
+    return can !== undefined && this.isCan(can)
+  }
+
+  /** Whether a conflict copy is just an item that was trashed under the same name as another, or the note on it. */
+  isNamesakeInCan({ ino, parent }: Inode): boolean {
+    return !isCopyNumber(ino) && Boolean(this.#tree.rows.conflicts.get(ino)?.of) && this.isPartOfCan(parent)
   }
 
   /** The can that is or contains a folder. A removed folder counts where it was last. */

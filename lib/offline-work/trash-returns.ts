@@ -102,11 +102,8 @@ export class TrashReturns {
     return !ops.changesOf(ino).some(({ id, discarded }) => discarded && ops.hasSeen(id, change.id))
   }
 
-  /** Whether a name is directly in one of a can's own folders. */
   #isSlot({ dir }: Name): boolean {
-    const { tree, places } = this.#scene
-    const can = tree.get(tree.get(dir)?.parent ?? 0)
-    return can !== undefined && places.isCan(can)
+    return this.#scene.places.isPartOfCan(dir)
   }
 
   #moveHome(item: Inode, write: number): void {

@@ -28,6 +28,8 @@ export interface ConflictParts {
   log: Log
   device: { publicKey: Buffer }
   settings: { readonly knowsGit: boolean }
+  /** Selects the copies that cannot be resolved even by their paths. */
+  isNoConflict?: Except
 }
 
 /** Selects the copies to leave out. */
@@ -162,7 +164,7 @@ export function conflictAt(p: ConflictParts, given: Buffer): Conflict {
 
 /** The conflicts that a path stands for, grouped by the file that they compete with. Those inside a copy come before that copy. */
 function conflictsAt(p: ConflictParts, path: Buffer, except?: Except): Conflict[][] {
-  const all = listConflicts(p, { isAll: true })
+  const all = listConflicts(p, { isAll: true, except: p.isNoConflict })
   const asAside = all.filter((c) => c.aside.path.equals(path))
   const chosen = asAside.length > 0 ? asAside : all.filter((c) => c.plain?.path.equals(path))
   if (chosen.length > 0) return [chosen.map((c) => ofItsDatabase(p, c, all) ?? c)]

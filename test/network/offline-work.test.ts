@@ -32,10 +32,10 @@ async function expectFiles(t: Assert, group: Group, files: string[]): Promise<vo
   for (const drive of group.drives) t.alike(await filesOf(drive), files)
 }
 
-async function trash({ fs }: Drive, name: string): Promise<void> {
-  for (const dir of ['files', 'info']) await fs.mkdir(`/.Trash-1000/${dir}`, { recursive: true, mode: 0o700 })
+async function trash({ fs }: Drive, name: string, dir = ''): Promise<void> {
+  for (const part of ['files', 'info']) await fs.mkdir(`/.Trash-1000/${part}`, { recursive: true, mode: 0o700 })
   await fs.writeFile(`/.Trash-1000/info/${name}.trashinfo`, '[Trash Info]\nPath=elsewhere\n')
-  await fs.rename(`/${name}`, `/.Trash-1000/files/${name}`)
+  await fs.rename(`${dir}/${name}`, `/.Trash-1000/files/${name}`)
 }
 
 const saveByRename = async ({ fs }: Drive, path: string, text: string): Promise<void> => {
@@ -57,6 +57,22 @@ test('a folder comes back from the trash, and both devices say so until it is de
   await trash(group.drives[0], 'book')
   await group.settled()
   for (const drive of group.drives) t.absent(await tells(drive))
+})
+
+test('unrelated files that are trashed under one name are no conflict', async (t) => {
+  const group = await pair(t, { '/work/notes': 'old', '/home/notes': 'home' })
+  await group.write(
+    async (desk) => {
+      await desk.fs.writeFile('/work/notes', 'work')
+      await trash(desk, 'notes', '/home')
+    },
+    (laptop) => trash(laptop, 'notes', '/work'),
+  )
+  const [desk] = group.drives
+  await until('the work is back', async () => (await filesOf(desk)).includes('/work/notes=work'))
+  t.ok((await filesOf(desk)).includes('/.Trash-1000/files/notes (conflict, desk)=home'))
+  t.alike(await desk.conflicts(), [])
+  await t.exception(desk.resolveConflict('/work/notes', 'theirs'), /not part of a conflict/)
 })
 
 test('a device that closes right after a merge reviews it when it is opened again', async (t) => {
