@@ -193,6 +193,7 @@ export function openUpkeep(
     statesSoon: () => collector.isMuchRemoved,
     statesLater: () => cache.pins.open.isAwaiting,
     mayBeFinal: () => afterMerge.mayBeFinal(),
+    catchUp: () => Promise.all([supersededCopies.flush(), offlineWork.flush()]),
   })
   // If the order does not merge content, a name refers only to the decided version.
   if (engine.rules.mergesContent) posix.standIns.bind(former)

@@ -67,7 +67,9 @@ export class OfflineWork implements MergeFollower {
   }
 
   start(): void {
-    this.#unchecked = this.#order?.timeline.tail.toReversed() ?? []
+    const reviewed = new Map(JSON.parse(this.#host.replica.db.getMeta('reviewed') ?? '[]') as [number, number][])
+    const tail = this.#order?.timeline.tail ?? []
+    this.#unchecked = tail.filter(({ inc, seq, count }) => count > 0 && seq > (reviewed.get(inc) ?? 0)).reverse()
     this.#job.schedule()
   }
 
@@ -123,7 +125,7 @@ export class OfflineWork implements MergeFollower {
       widen(this.#window, this.#order!, entry.inc, entry.seq)
       if (isOver()) return
     }
-    if (!this.#hasWork) return
+    if (!this.#hasWork) return this.#noteProgress()
     const review = (this.#review ??= { pass: this.#begin(), tookMs: 0 })
     const [{ rows }, startMs] = [replica.tree, timers.nowMs()]
     const changes = (rows.changes = new ChangeSet())
@@ -137,8 +139,16 @@ export class OfflineWork implements MergeFollower {
     }
     if (changes.inodes.size > 0) posix.tellChanges(changes)
     this.returned.save()
+    if (!this.#hasWork) this.#noteProgress()
     review.tookMs += timers.nowMs() - startMs
     if (!this.#review && review.tookMs > FINAL_MS) this.#pauseFor('rest', review.tookMs * REST_TIMES)
+  }
+
+  /** While a device is away, nothing becomes final, and each start would otherwise review all entries since it left. */
+  #noteProgress(): void {
+    const { db, engine, journal } = this.#host.replica
+    db.setMeta('reviewed', JSON.stringify([...engine.has()]))
+    journal.touched('incidental')
   }
 
   #begin(): Review {

@@ -58,6 +58,7 @@ export class Places {
   /** Whether a folder is a file manager's trash can. */
   isCan(dir: Inode): boolean {
     const tree = this.#tree
+    if (dir.ino === ROOT_INO || dir.nlink === 0) return false
     const isAtTop = dir.parent === ROOT_INO
     if (!isAtTop && dir.parent !== tree.lookup(tree.get(ROOT_INO)!, SHARED_CANS)) return false
     return isInCan(`${isAtTop ? '' : '/.Trash'}/${this.of(dir).name}`)
@@ -78,7 +79,7 @@ export class Places {
   canAround(dir: number): Inode | undefined {
     const seen = new Set<Inode>()
     for (let at = this.#tree.get(dir); at && at.ino !== ROOT_INO && !seen.has(at); at = this.#tree.get(at.parent)) {
-      if (at.nlink > 0 && this.isCan(at)) return at
+      if (this.isCan(at)) return at
       seen.add(at)
     }
     return undefined

@@ -47,14 +47,13 @@ function firstUnseen({ timeline, contextAt }: Order, inc: number, seq: number): 
 }
 
 export class RecentOps {
-  /** By inode, the ops that have given it content or a name. */
-  readonly writes = new Map<number, number[]>()
   /** By inode, the last op that has removed one of its names. */
   readonly removals = new Map<number, number>()
   readonly #order: Order
   readonly #tree: Tree
   /** For each log, the first entry that has not been read. */
   readonly #nextSeqs: Vector
+  readonly #writes = new Map<number, number[]>()
   readonly #changes = new Map<number, NameChange[]>()
   /** By folder and name, the ops that have given a file that name, or the name of a conflict copy of it. */
   readonly #fillings = new Map<string, number[]>()
@@ -85,6 +84,16 @@ export class RecentOps {
   /** The files and folders whose names have changed. */
   get renamed(): number[] {
     return [...this.#changes.keys()]
+  }
+
+  /** The files and folders that have got content or a name. */
+  get written(): number[] {
+    return [...this.#writes.keys()]
+  }
+
+  /** The ops that have given a file or folder content or a name. */
+  writesTo(ino: number): readonly number[] {
+    return this.#writes.get(ino) ?? []
   }
 
   /** In the order of their ops. */
@@ -132,13 +141,13 @@ export class RecentOps {
       if (change.gained) this.#named(change.ino, change.gained, id)
     }
     if (op.type === 'create') this.#named(op.ino, { dir: op.parent, name: op.name.toString('latin1') }, id)
-    else if (op.type === 'unlink') this.removals.set(op.ino, id)
-    else if (op.type === 'content' && !op.unnamed) add(this.writes, op.ino, id)
+    else if (op.type === 'unlink') this.removals.set(this.#tree.rows.resolve(op.ino), id)
+    else if (op.type === 'content' && !op.unnamed) add(this.#writes, op.ino, id)
   }
 
   #named(ino: number, place: Name, id: number): void {
     add(this.#fillings, this.#keyOf(place), id)
-    add(this.writes, ino, id)
+    add(this.#writes, this.#tree.rows.resolve(ino), id)
   }
 
   #keyOf({ dir, name }: Name): string {

@@ -15,7 +15,7 @@ export function moveBackRestored(scene: Scene, ino: number): void {
   for (const item of [inode, ...foldersUpFrom(tree, inode.parent)]) {
     const removal = ops.removals.get(item.ino)
     if (removal === undefined || tree.rows.conflicts.has(item.ino) || (!item.isDir && item.nlink > 1)) continue
-    const write = ops.writes.get(ino)!.find((one) => ops.areConcurrent(one, removal) && !ops.isNaming(item.ino, one))
+    const write = ops.writesTo(ino).find((one) => ops.areConcurrent(one, removal) && !ops.isNaming(item.ino, one))
     const to = write && placeBefore(scene, item, write)
     if (!to || !tree.get(to.dir)?.nlink || places.at(to) || places.canAround(to.dir)) continue
     if (!isInGitDirectory(tree, to.dir)) edits.move(item, places.of(item), to, foldersFrom(tree, item.parent))

@@ -45,14 +45,15 @@ export class Review {
 }
 
 function* stepsIn(scene: Scene): Generator<() => void, undefined> {
-  const { renamed, writes } = scene.ops
+  const { ops } = scene
+  const { renamed } = ops
   if (renamed.length === 0) return
   for (const ino of renamed) yield () => closeDisplaced(scene, ino)
   const trash = new TrashReturns(scene)
   for (const ino of renamed) yield () => trash.note(ino)
-  for (const ino of trash.isEmpty ? [] : [...writes.keys()]) yield () => trash.check(ino)
+  for (const ino of trash.isEmpty ? [] : ops.written) yield () => trash.check(ino)
   for (const ino of trash.due) yield () => trash.bringBack(ino)
-  for (const ino of [...writes.keys()]) yield () => moveBackRestored(scene, ino)
-  for (const ino of [...writes.keys()]) yield () => copyToFormerPath(scene, ino)
+  for (const ino of ops.written) yield () => moveBackRestored(scene, ino)
+  for (const ino of ops.written) yield () => copyToFormerPath(scene, ino)
   for (const ino of renamed) yield () => followMoves(scene, ino)
 }

@@ -92,7 +92,7 @@ export class TrashReturns {
   #writesTo(ino: number): number[] {
     const { ops } = this.#scene
     const others = this.#trashings.has(ino) ? ops.changesOf(ino).filter((one) => !this.#isPlainMove(ino, one)) : []
-    return ops.writes.get(ino)!.filter((write) => !others.some(({ id }) => id === write))
+    return ops.writesTo(ino).filter((write) => !others.some(({ id }) => id === write))
   }
 
   /** A save moves the old version out of the way, and a file manager moves items within the can that it is emptying. */
@@ -140,7 +140,7 @@ export class TrashReturns {
     const isAfterTrashing = (ino: number, around: Inode): boolean =>
       this.#writesTo(ino).some((write) => ops.hasSeen(write, this.#trashings.get(around.ino)!.at(-1)!.id))
     this.#writtenInCans ??= new Set(
-      [...ops.writes.keys()].flatMap((ino) =>
+      ops.written.flatMap((ino) =>
         this.#itemsAround(ino).flatMap((one) => (isAfterTrashing(ino, one) ? one.ino : [])),
       ),
     )

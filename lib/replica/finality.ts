@@ -8,6 +8,8 @@ export interface Finality {
   statesLater(): boolean
   /** Asked right before entries become final, after which the versions that they replaced are no longer known. */
   mayBeFinal(): boolean
+  /** Does the background work that `mayBeFinal` would wait for, if it depends on nothing outside this device. */
+  catchUp(): Promise<unknown>
 }
 
-export const ALWAYS_FINAL: Finality = { statesSoon: () => false, statesLater: () => false, mayBeFinal: () => true }
+export const ALWAYS_FINAL: Finality = { statesSoon: () => false, statesLater: () => false, mayBeFinal: () => true, catchUp: async () => {} }

@@ -376,6 +376,7 @@ export class Replica {
     // Changes that keep arriving must not keep the caller waiting.
     const endMs = this.#p.timers.nowMs() + FINALIZE_MS
     try {
+      await this.finality.to.catchUp()
       while (this.#settling.isSet && !this.journal.stopped && !this.isEnded && !this.#isGivenUp && this.#p.timers.nowMs() < endMs && this.#finalizeSome()) await turn()
     } catch (e) {
       this.journal.stop(e as Error)

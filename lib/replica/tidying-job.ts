@@ -1,6 +1,6 @@
 /**
  * Schedules work that reads the ops that are not final, and then writes ordinary ops. Invariant: no entry becomes final
- * while such work is due. A restart therefore finds the same ops again, and nothing has to be stored.
+ * while such work is due. A restart therefore finds the same ops again.
  */
 import type { Task } from '../api/faults.js'
 import { timeSlice, type Timers } from '../clock.js'

@@ -159,6 +159,8 @@ export interface Meta {
   folder_versions: string
   /** JSON: the list of lib/offline-work/returned-items.ts. */
   returned_items: string
+  /** JSON: for each log, the last entry that lib/offline-work/ is known to have reviewed. */
+  reviewed: string
   /** After a resync, until lib/local/local-folders.ts has read it: the ids of the logs whose inode numbers may have changed their meaning. */
   forked_logs: Buffer
   /** JSON: the git directories that lib/local/tracked-folders.ts watches. */

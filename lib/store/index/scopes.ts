@@ -56,7 +56,7 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
   ),
   ...all('index', 'anew', 'another', 'formerly', 'trusts_removed', 'from_rejoin', 'snapshot_view'),
   ...all('index', 'git_tips', 'git_indexes', 'comparisons', 'repair_from', 'settling_to', 'repack_scanned_ms'),
-  ...all('index', 'git_packs', 'git_notable', 'folder_versions', 'forked_logs', 'returned_items'),
+  ...all('index', 'git_packs', 'git_notable', 'folder_versions', 'forked_logs', 'returned_items', 'reviewed'),
 }
 
 /** lib/replica/snapshot/tables.ts sends the `drive` tables, and lib/join/resync.ts carries the `device` tables. */
