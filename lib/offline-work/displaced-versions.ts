@@ -12,8 +12,7 @@ export function closeDisplaced({ tree, ops, edits }: Scene, ino: number): void {
   if (!rows.conflicts.has(ino)) return
   const changes = ops.changesOf(ino)
   for (const move of changes.filter(isMove)) {
-    const isWrittenThere = ops.writesTo(ino)
-      .some((write) => !ops.isNaming(ino, write) && ops.hasSeen(write, move.id))
+    const isWrittenThere = ops.writesTo(ino).some((write) => !ops.isNaming(ino, write) && ops.hasSeen(write, move.id))
     if (!isWrittenThere || changes.some(({ id }) => id !== move.id && ops.hasSeen(id, move.id))) continue
     for (const version of [ino, ...(rows.conflictsOf(ino) ?? [])].flatMap((one) => tree.get(one) ?? []))
       if (version.nlink > 0) edits.keepPrivate(version, foldersFrom(tree, move.gained.dir))

@@ -140,9 +140,7 @@ export class TrashReturns {
     const isAfterTrashing = (ino: number, around: Inode): boolean =>
       this.#writesTo(ino).some((write) => ops.hasSeen(write, this.#trashings.get(around.ino)!.at(-1)!.id))
     this.#writtenInCans ??= new Set(
-      ops.written.flatMap((ino) =>
-        this.#itemsAround(ino).flatMap((one) => (isAfterTrashing(ino, one) ? one.ino : [])),
-      ),
+      ops.written.flatMap((ino) => this.#itemsAround(ino).flatMap((one) => (isAfterTrashing(ino, one) ? one.ino : []))),
     )
     return this.#writtenInCans.has(item.ino)
   }

@@ -12,4 +12,9 @@ export interface Finality {
   catchUp(): Promise<unknown>
 }
 
-export const ALWAYS_FINAL: Finality = { statesSoon: () => false, statesLater: () => false, mayBeFinal: () => true, catchUp: async () => {} }
+export const ALWAYS_FINAL: Finality = {
+  statesSoon: () => false,
+  statesLater: () => false,
+  mayBeFinal: () => true,
+  catchUp: async () => {},
+}

@@ -4,6 +4,7 @@
  */
 import type { ChangeSet } from '../tree/changes.js'
 import type { Inode } from '../tree/inode.js'
+import type { UnsettledOps } from '../tree/merge-order.js'
 import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 import { kindOf } from '../tree/whole-folders.js'
@@ -29,6 +30,7 @@ interface Takeover {
 
 export class ReplacedNames {
   readonly #tree: Tree
+  readonly #opOf: UnsettledOps['opOf']
   readonly #systemFolder: SystemFolder
   /** The inode that each vacated name last referred to, keyed by `placeOf`. */
   readonly #vacated = new RecentMap<string, Remembered>(MAX_REMEMBERED)
@@ -38,8 +40,9 @@ export class ReplacedNames {
   /** All remembered entries have expired by this time. */
   #untilMs = 0
 
-  constructor(tree: Tree) {
+  constructor(tree: Tree, opOf: UnsettledOps['opOf']) {
     this.#tree = tree
+    this.#opOf = opOf
     this.#systemFolder = new SystemFolder(tree)
   }
 
@@ -60,6 +63,7 @@ export class ReplacedNames {
         else if (now !== old.ino) {
           this.#remember(this.#vacated, placeOf(parent, key), old.ino, nowMs)
           if (now !== 0) offer(now, { parent, key, before: old.ino })
+          else if (rows.chunks.lackedCount > 0) candidates.push([this.#renamedOver(old.ino), old.ino])
         }
       }
     }
@@ -94,6 +98,18 @@ export class ReplacedNames {
     this.#untilMs = 0
     this.#vacated.clear()
     this.#formerDirs.clear()
+  }
+
+  /** The file that has replaced this one by a rename, wherever it is now, or 0. A batch shows only where it has ended up. */
+  #renamedOver(ino: number): number {
+    const seen = new Set<number>()
+    while (this.#tree.get(ino)?.nlink === 0 && !seen.has(ino)) {
+      seen.add(ino)
+      const removal = this.#opOf(this.#tree.rows.orphan(ino)?.op ?? 0)
+      if (removal?.type !== 'rename' || removal.over !== ino) return 0
+      ino = removal.ino
+    }
+    return seen.size > 0 && !seen.has(ino) ? ino : 0
   }
 
   /** Descends into the directories among `candidates`, and returns the pairs of files. */

@@ -366,6 +366,21 @@ test('the beginning of a new file is not shown under the name that it got when i
   for (const path of [...fresh, '/replaced']) await reader.has(path, content)
 })
 
+test('a file that is saved and then renamed stays readable under its new name', async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const old = randomBytes(BYTES)
+  await share(writer, reader, new Map([['/dir/file', old]]))
+  await reader.disconnect()
+  writer.serves = 'none'
+  await renamedOver(writer, '/dir')
+  await writer.drive.rename('/dir/file', '/dir/final')
+  await reader.connect(writer)
+  await reader.hears(writer)
+  await reader.disconnect()
+  await reader.has('/dir/final', old)
+  t.is((await reader.drive.stat('/dir/final')).size, BYTES)
+})
+
 test('a new file does not show the contents of another that was saved through the same temporary name', async (t) => {
   const [writer, reader] = await pair(t, 'everything')
   const old = randomBytes(BYTES)
