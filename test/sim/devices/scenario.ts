@@ -378,9 +378,9 @@ async function restore(world: World, keeper: SimKeeper): Promise<void> {
     return settle(world)
   }
   if (!await world.run(world.net.nowMs + 120_000, () => missing(d, unheard) === 0)) world.violated(`${d.name} lacks ${missing(d, unheard)} chunks`)
-  // The others have not heard that it noted its features in the root, or touched a ctime to reveal an edit (hidden-edits.ts).
+  // The others have not heard that it noted its features in the root, or touched a ctime or a folder's mtime to reveal a change (hidden-edits.ts).
   const withoutFeatures = (line: string) => line.replace(/"dfs\.device\.\w+\.features=[^"]*",?/g, '').replace(/^(\["inode","0+:1".*)"ctime".*/, '$1')
-  compare(world, first, d, (line) => withoutFeatures(line).replace(/"ctime(_ns)?":\d+,/g, ''))
+  compare(world, first, d, (line) => withoutFeatures(line).replace(line.includes('"parent":""') ? /"ctime(_ns)?":\d+,/g : /"[cm]time(_ns)?":\d+,/g, ''))
   const lines = new Set(dump(first).map(withoutFeatures))
   if (!dump(d).every((line) => lines.has(withoutFeatures(line)))) world.count('excused a ctime')
   const found = findings(d)
