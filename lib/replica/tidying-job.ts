@@ -34,6 +34,8 @@ export class TidyingJob {
   readonly #task: Task
   readonly #work: TidyingWork
   readonly #alarm: Alarm
+  /** Set while the job waits for a program to finish a file. */
+  #waiting: Promise<void> | undefined
   #isClosed = false
 
   constructor(host: TidyingJobHost, task: Task, work: TidyingWork) {
@@ -57,7 +59,8 @@ export class TidyingJob {
   /** Does the outstanding work now, as far as possible. Returns false if there was none. */
   async flush(): Promise<boolean> {
     if (!this.#work.isDue()) return false
-    while (!this.mayBeFinal() && !this.#isClosed && this.#tidying === 'now') await nextTurn(this.#host.timers)
+    while (!this.mayBeFinal() && !this.#isClosed && this.#tidying === 'now')
+      await (this.#waiting ?? nextTurn(this.#host.timers))
     return true
   }
 
@@ -74,7 +77,19 @@ export class TidyingJob {
     return tidying === 'now' && replica.engine.isSettling ? 'later' : tidying
   }
 
+  /** A slice ends the open entry, which must not cut a new file off from its content. */
   #run(sliceMs = SLICE_MS): void {
+    if (this.#isClosed || this.#waiting || !this.#work.isDue()) return
+    let hasRun = false
+    const running = this.#host.replica.journal.whole(() => {
+      hasRun = true
+      this.#waiting = undefined
+      this.#runSlice(sliceMs)
+    })
+    if (!hasRun) this.#waiting = running
+  }
+
+  #runSlice(sliceMs: number): void {
     const { replica, tasks, timers } = this.#host
     if (this.#isClosed || !this.#work.isDue()) return
     const tidying = this.#tidying
