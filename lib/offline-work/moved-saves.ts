@@ -29,7 +29,7 @@ function followMove(scene: Scene, ino: number, move: Move, changes: NameChange[]
   const last = changes.findLast(({ id }) => ops.hasSeen(id, move.id))!
   const to = last.gained ?? last.lost!
   const [edit, there] = [saved.inode, places.at(to)?.inode]
-  if (!there || there === edit || edit.nlink > 1 || isInConflict(scene, edit)) return
+  if (!there?.isFile || !edit.isFile || there === edit || edit.nlink > 1 || isInConflict(scene, edit)) return
   if (!places.isOrdinary(edit, from) || !places.isOrdinary(there, to)) return
 
   const left = foldersFrom(tree, from.dir)

@@ -2,6 +2,8 @@
 import { foldersUpFrom, isInGitDirectory, nameOf } from '../git/directories.js'
 import { isInCan } from '../history/desktop-trash.js'
 import { knob } from '../knobs.js'
+import { splitSuffix } from '../tree/companions.js'
+import { plainName } from '../tree/conflict-name.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { isCopyNumber } from '../tree/merge/numbers.js'
 import { SystemFolder, TEMPORARY } from '../tree/system-folder.js'
@@ -86,15 +88,16 @@ export class Places {
   }
 
   /**
-   * Whether a file is a document in a visible place: not in a trash, a snapshot or a copy that dfs is still making, and
-   * not among files that belong together.
+   * Whether a file or folder is in a visible place: not in a trash, a snapshot or a copy that dfs is still making, and not
+   * among files that belong together. A journal that meets another version of its database corrupts it, so any name of a
+   * journal counts.
    */
-  isOrdinary(file: Inode, { dir, name }: Name): boolean {
+  isOrdinary(inode: Inode, { dir, name }: Name): boolean {
     const tree = this.#tree
-    if (!file.isFile || this.canAround(dir) || new SystemFolder(tree).contains(file)) return false
+    if (this.canAround(dir) || new SystemFolder(tree).contains(inode)) return false
     const names = [name, ...[...foldersUpFrom(tree, dir)].map((folder) => this.of(folder).name)]
     if (names.some((one) => one.startsWith(TEMPORARY))) return false
     if (isInGitDirectory(tree, dir) || new WholeFolders(tree).around(dir)) return false
-    return tree.companions.isOrdinary(file, dir, bytesOf(name)) && !tree.companions.hasJournal(dir, bytesOf(name))
+    return splitSuffix(plainName(bytesOf(name))).suffix === '' && !tree.companions.hasJournal(dir, bytesOf(name))
   }
 }

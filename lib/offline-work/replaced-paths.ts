@@ -22,7 +22,14 @@ export function copyToFormerPath(scene: Scene, ino: number): void {
   const left = foldersFrom(tree, file.parent)
   const place = pathOf(scene, file, write, left, new Set())
   const there = place && places.at(place)
-  if (!there || there.inode === file || ops.hasSeen(there.op, write) || ops.isFilledAfter(place, write)) return
+  if (
+    !place ||
+    !there?.inode.isFile ||
+    there.inode === file ||
+    ops.hasSeen(there.op, write) ||
+    ops.isFilledAfter(place, write)
+  )
+    return
   if (hasSameContent(tree, file, there.inode)) return
   if (places.isOrdinary(file, places.of(file)) && places.isOrdinary(there.inode, place))
     edits.copy(file, edits.conflictNameAt(place, file), left)

@@ -2,7 +2,7 @@
  * A write restores a removed file or folder under its last name. If the other device had moved it before removing it, as
  * programs do that delete in the background, the writer has never seen that name. The item goes back to the one it knew.
  */
-import { foldersUpFrom, isInGitDirectory } from '../git/directories.js'
+import { foldersUpFrom } from '../git/directories.js'
 import { foldersFrom } from '../tree/inode-permissions.js'
 import { placeBefore } from './replaced-paths.js'
 import type { Scene } from './scene.js'
@@ -17,7 +17,9 @@ export function moveBackRestored(scene: Scene, ino: number): void {
     if (removal === undefined || tree.rows.conflicts.has(item.ino) || (!item.isDir && item.nlink > 1)) continue
     const write = ops.writesTo(ino).find((one) => ops.areConcurrent(one, removal) && !ops.isNaming(item.ino, one))
     const to = write && placeBefore(scene, item, write)
-    if (!to || !tree.get(to.dir)?.nlink || places.at(to) || places.canAround(to.dir)) continue
-    if (!isInGitDirectory(tree, to.dir)) edits.move(item, places.of(item), to, foldersFrom(tree, item.parent))
+    if (!to || !tree.get(to.dir)?.nlink || places.at(to)) continue
+    const from = places.of(item)
+    if (places.isOrdinary(item, from) && places.isOrdinary(item, to))
+      edits.move(item, from, to, foldersFrom(tree, item.parent))
   }
 }

@@ -3,11 +3,12 @@
  * against a deletion, so the item comes back. Its path is that of the rename op: anybody can write a `.trashinfo`.
  */
 import { foldersUpFrom, inodeBelow } from '../git/directories.js'
+import { JOURNALS, splitSuffix } from '../tree/companions.js'
 import { foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
 import { ROOT_INO, S_IFDIR, type Inode } from '../tree/inode.js'
 import type { Permissions } from '../tree/permissions.js'
 import type { Tree } from '../tree/tree.js'
-import { isMove, type Move, type Name, type NameChange } from './recent-ops.js'
+import { bytesOf, isMove, type Move, type Name, type NameChange } from './recent-ops.js'
 import type { Scene } from './scene.js'
 
 /** Stands for a folder whose permissions are no longer known. */
@@ -23,6 +24,8 @@ export class TrashReturns {
   readonly #scene: Scene
   /** By item, its moves into a can. */
   readonly #trashings = new Map<number, Move[]>()
+  /** By folder and name, the item that was trashed from there. */
+  readonly #byOrigin = new Map<string, number>()
   /** By item, a write that its trashing had not seen. */
   readonly #due = new Map<number, number>()
   /** The items that were written to inside a can, and have to stay as private as that. */
@@ -41,6 +44,7 @@ export class TrashReturns {
     const moves = this.#scene.ops.changesOf(ino).filter(isMove)
     const trashings = moves.filter(({ lost, gained }) => this.#isSlot(gained) && !this.#isSlot(lost))
     if (trashings.length > 0) this.#trashings.set(ino, trashings)
+    for (const { lost } of trashings) this.#byOrigin.set(`${lost.dir}/${lost.name}`, ino)
   }
 
   /** Call it for each file and folder that was written. It may be in an item that was trashed without knowledge of that. */
@@ -54,7 +58,21 @@ export class TrashReturns {
     const write = this.#writesTo(ino).find(
       (one) => !ops.hasSeen(one, id) && !trashings.some((trashing) => ops.hasSeen(trashing.id, one)),
     )
-    if (write !== undefined) this.#due.set(item.ino, write)
+    const due = write === undefined ? undefined : this.#mainOf(item)
+    if (due !== undefined && !this.#due.has(due)) this.#due.set(due, write!)
+  }
+
+  /** A journal comes back only with its database, because it would corrupt another one. Any other item stands for itself. */
+  #mainOf(item: Inode): number | undefined {
+    const { dir, name } = this.#trashings.get(item.ino)!.at(-1)!.lost
+    const { stem, suffix } = splitSuffix(bytesOf(name))
+    const main = suffix === '' ? undefined : this.#trashedFrom({ dir, name: stem.toString('latin1') })
+    return main?.ino ?? (this.#scene.tree.companions.isOrdinary(item, dir, bytesOf(name)) ? item.ino : undefined)
+  }
+
+  #trashedFrom({ dir, name }: Name): Inode | undefined {
+    const inode = this.#scene.tree.get(this.#byOrigin.get(`${dir}/${name}`) ?? 0)
+    return inode?.isFile && inode.nlink > 0 ? inode : undefined
   }
 
   /** The items to bring back. Folders come first, from the last to be trashed, because other items may belong in them. */
@@ -122,10 +140,21 @@ export class TrashReturns {
     if (!(item.nlink > 0 ? edits.move(item, places.of(item), to, left) : edits.link(item, to, left))) return
     for (const copy of copies.filter((one) => this.#isVersionInCan(one)))
       edits.move(copy, places.of(copy), edits.conflictNameAt(place, copy), left)
+    this.#removeInfo(can, trashing)
+    for (const suffix of JOURNALS) {
+      const journal = this.#trashedFrom({ dir: trashing.lost.dir, name: trashing.lost.name + suffix })
+      const beside = { dir, name: to.name + suffix }
+      if (!journal || !places.canAround(journal.parent) || places.at(beside)) continue
+      if (edits.move(journal, places.of(journal), beside, left))
+        this.#removeInfo(can, this.#trashings.get(journal.ino)!.at(-1)!)
+    }
+  }
 
-    const name = `${trashing.gained.name}.trashinfo`
+  #removeInfo(can: Inode, { gained }: Move): void {
+    const { tree, places, edits } = this.#scene
+    const name = `${gained.name}.trashinfo`
     const info = inodeBelow(tree, can, `info/${name}`)
-    if (info?.isFile && !places.at(trashing.gained)) edits.remove(info, { dir: info.parent, name })
+    if (info?.isFile && !places.at(gained)) edits.remove(info, { dir: info.parent, name })
   }
 
   /** Another item that was trashed under the same name is no version of this one. */

@@ -18,6 +18,8 @@
  *   bert         does not know that, and has changes of its own. returned.txt is the tree after its return.
  */
 import test, { type Assert } from 'brittle'
+import { OfflineWork } from '../../lib/offline-work/offline-work.js'
+import { withoutFollowers } from '../helpers/followers.js'
 import { cpSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -80,6 +82,8 @@ function unfinishedOf(drive: Drive): { log: Buffer; seq: number }[] {
 }
 
 test(`unfinished merges of ${RELEASE} end with the tree that the release gives`, async (t) => {
+  // The ops that follow a merge are no part of it, and the release does not write these.
+  withoutFollowers(t, OfflineWork)
   const devices = await startApart(t, await unpack(t, 'merges.tar.xz'), 'anna', 'bert', 'carl')
   const drives = devices.map(({ drive }) => drive)
   t.alike(

@@ -19,6 +19,8 @@
  *   anna, bert   `bert` has collected none of that, and has conflicting changes that it has not posted
  */
 import test, { type Assert } from 'brittle'
+import { hurry } from '../helpers/repacking.js'
+import { withoutFollowers } from '../helpers/followers.js'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -26,6 +28,7 @@ import { Drive } from '../../lib/drive.js'
 import type { CausalEngine } from '../../lib/order/causal/engine.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { connect } from '../../lib/store/index/connect.js'
+import { OfflineWork } from '../../lib/offline-work/offline-work.js'
 import { SupersededCopies } from '../../lib/vfs/superseded/superseded-copies.js'
 import { restored } from '../helpers/backups.js'
 import { checkListing, FIXTURE_TIMES, fixtureOf, recordedListing, setClock, unpacked } from '../helpers/released.js'
@@ -71,10 +74,8 @@ function unfinishedOf(drive: Drive): { log: Buffer; seq: number; flags: boolean[
 }
 
 test(`unfinished merges of ${RELEASE} end with the tree that the release gives`, async (t) => {
-  // The release keeps superseded copies. They are removed by further ops, which are no part of the merge.
-  const methods = Object.getOwnPropertyDescriptors(SupersededCopies.prototype)
-  Object.assign(SupersededCopies.prototype, { start() {}, received() {} })
-  t.teardown(() => void Object.defineProperties(SupersededCopies.prototype, methods), { force: true })
+  // The ops that follow a merge are no part of it, and the release does not write these.
+  withoutFollowers(t, SupersededCopies, OfflineWork)
   const dir = await unpack(t, 'merges.tar.xz')
   const devices: Device[] = []
   for (const [name, logs] of Object.entries({ anna: 2, bert: 2, carl: 1 })) {
@@ -99,12 +100,10 @@ test(`unfinished merges of ${RELEASE} end with the tree that the release gives`,
     'the entries are applied',
     holdsForAll((drive, inc, seq) => (drive.engine.has().get(inc) ?? 0) >= seq),
   )
-  // A change acknowledges them now. An idle device would wait for a minute.
-  for (const drive of drives) await drive.utimes('/', 0, 0)
-  await until(
-    'the entries are final',
-    holdsForAll((drive, inc, seq) => !unstableOf(drive).some((entry) => entry.inc === inc && entry.seq === seq)),
+  const areFinal = holdsForAll(
+    (drive, inc, seq) => !unstableOf(drive).some((entry) => entry.inc === inc && entry.seq === seq),
   )
+  await until('the entries are final', () => hurry(drives).then(areFinal))
   for (const drive of drives) await checkListing(t, drive, recordedListing(fixtureOf(RELEASE, 'merged.txt')))
   await checkData(t, ...drives)
 })

@@ -110,6 +110,19 @@ test('a conflict copy is made as private as the folder in which it was written',
     }
 })
 
+test('a journal comes back from the trash only beside its own database', (t) => {
+  const start = '1 create d/f-wal, 1 write d/f-wal 5, 1 sync, 1 rest'
+  const trash = `2 mv d/f ${CAN}/f, 2 mv d/f-wal ${CAN}/f-wal`
+  t.is(restingAfter(parse(`${start}, ${trash}, 1 write d/f-wal 2`)), 'd/f-wal=2 d/f=1')
+  t.is(restingAfter(parse(`${start}, ${trash}, 1 write d/f 2`)), 'd/f-wal=5 d/f=2')
+  t.is(restingAfter(parse(`${start}, ${trash}, 2 forget, 2 create d/f, 1 write d/f 2`)), 'd/f*=2 d/f= d/f?-wal=5')
+})
+
+test('a journal that was moved aside and removed does not return to its database', (t) => {
+  const start = '1 create d/f-wal, 1 write d/f-wal 5, 1 sync, 1 rest'
+  t.is(restingAfter(parse(`${start}, 2 mv d/f-wal d/g-wal, 2 rm d/g-wal, 1 write d/f-wal 2`)), 'd/f=1 d/g-wal=2')
+})
+
 test('an item stays in the trash unless it has contents or names that the deletion had not seen', (t) => {
   const trash = `mv d ${CAN}/d`
   for (const other of ['chmod d/f 0o600', 'rm d/f', 'create d/lock, rm d/lock', `write d/f T, mv d ${CAN}/e`])
