@@ -3,6 +3,7 @@ import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { cpSync, rmSync } from 'node:fs'
 import type { Drive } from '../../lib/drive.js'
+import { isStoring } from '../../lib/placement/report.js'
 import { ELSEWHERE } from '../../lib/store/chunk-table.js'
 import { Group } from '../helpers/group.js'
 import { Household } from '../helpers/household.js'
@@ -101,6 +102,11 @@ test('the old chunks stay until a storage device has the new ones, and stand in 
   await a.drive.addDevice((await box.drive.status()).device, 'storage', 'box')
   const content = await wornFile(a.drive)
   await keepsAll(box, a)
+  // Its first report is from before it was enrolled, and says that it stores nothing.
+  await until('the box has reported what it stores', () => {
+    const report = a.drive.reports.of(box.drive.device.publicKey.toString('hex'))
+    return report !== undefined && isStoring(report)
+  })
   await box.stop()
   await repack(a.drive)
   await awaits(a.drive, 1)

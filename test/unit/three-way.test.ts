@@ -46,6 +46,7 @@ test('edits of adjacent lines are not merged', (t) => {
 })
 
 test('a text with very many equal lines is given up', (t) => {
-  const base = '0\n1\n'.repeat(200_000)
-  t.alike(mergeTexts(`a\n${base}`, base, `${base}b\n`), { obstacle: 'comparing the versions takes too long' })
+  // The time grows with the square of the differences, of which these texts have about 100,000.
+  const [one, base, other] = ['0\n0\n1\n1\n', '0\n1\n0\n1\n', '0\n0\n0\n1\n'].map((lines) => lines.repeat(100_000))
+  t.alike(mergeTexts(one, base, other), { obstacle: 'comparing the versions takes too long' })
 })

@@ -33,8 +33,9 @@ async function tricklingLog(t: Assert) {
     append()
     t.ok(d.files.flushLater(d.files.find(log.ino)!))
   }
-  const sent = () =>
-    seq() > before ? d.replica.log.ops(d.journal.incarnation, before + 1).map(({ type }) => type) : []
+  // The drive notes its features in an attribute, at a time of its own.
+  const types = () => d.replica.log.ops(d.journal.incarnation, before + 1).map(({ type }) => type)
+  const sent = () => (seq() > before ? types().filter((type) => type !== 'xattr') : [])
   return { d, sent, log }
 }
 
