@@ -49,10 +49,10 @@ const OTHER_TIER = new Set([
 ])
 
 /**
- * The CPU time that a tier may take, by times.json. The runner keeps two cores 85% busy, so the budget of the full tier
- * amounts to about 45 minutes.
+ * The CPU time that a tier may take, by times.json, which was recorded on an AMD EPYC. The full tier must end within 45
+ * minutes on two cores, including the install. Make room for new tests instead of raising these.
  */
-export const BUDGET_SECONDS = { core: 14 * 60, full: 78 * 60 }
+export const BUDGET_SECONDS = { core: 9 * 60, full: 45 * 60 }
 
 /** Slow tests of the browser and of NAT routers. The full tier has shorter tests of each. */
 export const LONG = new Set([...within('gateway', 'page-changes page-manage page-photos'), 'network/internet'])
