@@ -63,7 +63,8 @@ export class ReplacedNames {
         else if (now !== old.ino) {
           this.#remember(this.#vacated, placeOf(parent, key), old.ino, nowMs)
           if (now !== 0) offer(now, { parent, key, before: old.ino })
-          else if (rows.chunks.lackedCount > 0) candidates.push([this.#renamedOver(old.ino), old.ino])
+          const successor = now === 0 ? this.#renamedOver(old.ino) : 0
+          if (successor !== 0) candidates.push([successor, old.ino])
         }
       }
     }
@@ -102,14 +103,13 @@ export class ReplacedNames {
 
   /** The file that has replaced this one by a rename, wherever it is now, or 0. A batch shows only where it has ended up. */
   #renamedOver(ino: number): number {
-    const seen = new Set<number>()
-    while (this.#tree.get(ino)?.nlink === 0 && !seen.has(ino)) {
-      seen.add(ino)
-      const removal = this.#opOf(this.#tree.rows.orphan(ino)?.op ?? 0)
-      if (removal?.type !== 'rename' || removal.over !== ino) return 0
-      ino = removal.ino
+    for (let at = ino, steps = 0; steps < MAX_COMPARED; steps++) {
+      if (this.#tree.get(at)?.nlink !== 0) return at === ino ? 0 : at
+      const removal = this.#opOf(this.#tree.rows.orphan(at)?.op ?? 0)
+      if (removal?.type !== 'rename' || removal.over !== at) return 0
+      at = removal.ino
     }
-    return seen.size > 0 && !seen.has(ino) ? ino : 0
+    return 0
   }
 
   /** Descends into the directories among `candidates`, and returns the pairs of files. */
