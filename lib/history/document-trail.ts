@@ -45,7 +45,10 @@ export class DocumentTrail {
     }
   }
 
-  /** The inode at `atMs` of the first document that has had a name since then, and existed then. 0 if there is none. */
+  /**
+   * Returns the inode that a document had at `atMs`, or 0 if none matches. The document is the earliest holder of the
+   * name `key` at or after `atMs` that already existed at that time.
+   */
   async inodeAt(dir: number, key: Buffer, atMs: number): Promise<number> {
     const holders: Holder[] = [{ dir, key, ino: this.#tree.rows.dentry(dir, key), end: undefined }]
     for await (const end of this.#stepsBefore(dir))
