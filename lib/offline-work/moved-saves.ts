@@ -8,30 +8,56 @@ import { isAsDescribed, rootOf } from '../tree/seen-file.js'
 import { isMove, type Move, type Name, type NameChange } from './recent-ops.js'
 import type { Scene } from './scene.js'
 
-/** Call it for each file whose names have changed. */
-export function followMoves(scene: Scene, ino: number): void {
-  const changes = scene.ops.changesOf(ino)
-  if (changes.length < 2) return
-  for (const move of changes.filter(isMove)) followMove(scene, ino, move, changes)
+/** A save `edit` at the name `from`, whose document is `there`, at the name `to`. */
+interface Fork {
+  edit: Inode
+  from: Name
+  there: Inode
+  to: Name
+  /** What the saving device has done to the names of the old inode. */
+  bySaver: NameChange[]
 }
 
-function followMove(scene: Scene, ino: number, move: Move, changes: NameChange[]): void {
-  const { tree, ops, places, edits } = scene
+/** Call it for each file whose names have changed. */
+export function followMoves(scene: Scene, ino: number): void {
+  for (const fork of forksOf(scene, ino)) follow(scene, ino, fork)
+}
+
+/** Whether `save` is going to join the file `ino`, which it has replaced. */
+export function isAboutToFollow(scene: Scene, ino: number, save: Inode): boolean {
+  return [...forksOf(scene, ino)].some(({ edit }) => edit === save)
+}
+
+function* forksOf(scene: Scene, ino: number): Generator<Fork> {
+  const changes = scene.ops.changesOf(ino)
+  for (const move of changes.length < 2 ? [] : changes.filter(isMove)) {
+    const fork = forkOf(scene, ino, move, changes)
+    if (fork) yield fork
+  }
+}
+
+function forkOf(scene: Scene, ino: number, move: Move, changes: NameChange[]): Fork | undefined {
+  const { ops, places } = scene
   const { lost: from } = move
   const saved = places.at(from)
-  if (!saved || saved.inode.ino === ino || !ops.areConcurrent(saved.op, move.id)) return
+  if (!saved || saved.inode.ino === ino || !ops.areConcurrent(saved.op, move.id)) return undefined
   // If the moving device has put a file there too, the merge has made a conflict of the two.
-  if (ops.isFilledAfter(from, move.id)) return
+  if (ops.isFilledAfter(from, move.id)) return undefined
   const bySaver = changes.filter(({ id }) => ops.areConcurrent(id, move.id))
-  if (!bySaver.some(({ id, lost }) => ops.isSame(lost, from) && ops.hasSeen(saved.op, id))) return
+  if (!bySaver.some(({ id, lost }) => ops.isSame(lost, from) && ops.hasSeen(saved.op, id))) return undefined
 
   // The moving device may have moved the document again, or replaced it by a save of its own.
   const last = changes.findLast(({ id }) => ops.hasSeen(id, move.id))!
+  // A device that has moved it with knowledge of the save has treated them as two documents.
+  if (ops.hasSeen(last.id, saved.op)) return undefined
   const to = last.gained ?? last.lost!
   const [edit, there] = [saved.inode, places.at(to)?.inode]
-  if (!there?.isFile || !edit.isFile || there === edit || edit.nlink > 1 || isInConflict(scene, edit)) return
-  if (!places.isOrdinary(edit, from) || !places.isOrdinary(there, to)) return
+  if (!there?.isFile || !edit.isFile || there === edit || edit.nlink > 1 || isInConflict(scene, edit)) return undefined
+  return places.isOrdinary(edit, from) && places.isOrdinary(there, to) ? { edit, from, there, to, bySaver } : undefined
+}
 
+function follow(scene: Scene, ino: number, { edit, from, there, to, bySaver }: Fork): void {
+  const { tree, edits } = scene
   const left = foldersFrom(tree, from.dir)
   const isOnlyFiled = there.ino === ino && to.name === from.name && !isInConflict(scene, there)
   const fate = isOnlyFiled ? fateOf(scene, there, bySaver, from, to) : 'unclear'

@@ -57,6 +57,15 @@ export class Places {
     return { dir, name: nameOf(tree, inode) }
   }
 
+  /** The last name of a removed file or folder, if that is still known. */
+  lastOf({ ino }: Inode): Name | undefined {
+    const tree = this.#tree
+    const grave = tree.rows.orphan(ino)
+    return grave?.name.length
+      ? { dir: grave.parent, name: tree.openName(grave.key, grave.name).toString('latin1') }
+      : undefined
+  }
+
   /** Whether a folder is a file manager's trash can. */
   isCan(dir: Inode): boolean {
     const tree = this.#tree

@@ -7,7 +7,8 @@ import { foldersFrom } from '../tree/inode-permissions.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import type { Permissions } from '../tree/permissions.js'
 import { hasSameContent, rootOf } from '../tree/seen-file.js'
-import type { Name } from './recent-ops.js'
+import { isAboutToFollow } from './moved-saves.js'
+import { isMove, type Name } from './recent-ops.js'
 import type { Scene } from './scene.js'
 
 /** Call it for each file that has been written. Appended lines follow their file, as in a rotated log. */
@@ -30,7 +31,7 @@ export function copyToFormerPath(scene: Scene, ino: number): void {
     ops.isFilledAfter(place, write)
   )
     return
-  if (hasSameContent(tree, file, there.inode)) return
+  if (hasSameContent(tree, file, there.inode) || isAboutToFollow(scene, ino, there.inode)) return
   if (places.isOrdinary(file, places.of(file)) && places.isOrdinary(there.inode, place))
     edits.copy(file, edits.conflictNameAt(place, file), left)
 }
@@ -43,7 +44,9 @@ export function placeBefore({ ops }: Scene, { ino }: Inode, write: number): Name
   const changes = ops.changesOf(ino)
   const unseen = changes.filter(({ id }) => ops.areConcurrent(id, write))
   const last = changes.findLast(({ gained }) => gained)
-  return last && unseen.includes(last) ? unseen.find(({ lost }) => lost)?.lost : undefined
+  if (!last || !unseen.includes(last)) return undefined
+  const ownMove = changes.findLast((one) => isMove(one) && ops.hasSeen(write, one.id))
+  return ownMove?.gained ?? unseen.find(({ lost }) => lost)?.lost
 }
 
 /**
@@ -52,12 +55,14 @@ export function placeBefore({ ops }: Scene, { ino }: Inode, write: number): Name
  */
 function pathOf(scene: Scene, inode: Inode, write: number, left: Permissions[], below: Set<Inode>): Name | undefined {
   const { tree, ops, places } = scene
-  const { dir, name } = placeBefore(scene, inode, write) ?? places.of(inode)
+  const place = placeBefore(scene, inode, write) ?? (inode.nlink > 0 ? places.of(inode) : places.lastOf(inode))
+  if (!place) return undefined
+  const { dir, name } = place
   const folder = tree.get(dir)
   if (!folder || below.has(folder)) return undefined
   if (folder.ino === ROOT_INO) return { dir, name }
   left.push(...foldersFrom(tree, dir))
-  const above = folder.nlink > 0 ? pathOf(scene, folder, write, left, below.add(folder)) : undefined
+  const above = pathOf(scene, folder, write, left, below.add(folder))
   const successor = above && places.at(above)
   return { dir: successor?.inode.isDir && !ops.hasSeen(successor.op, write) ? successor.inode.ino : dir, name }
 }

@@ -15,7 +15,10 @@ export function moveBackRestored(scene: Scene, ino: number): void {
   for (const item of [inode, ...foldersUpFrom(tree, inode.parent)]) {
     const removal = ops.removals.get(item.ino)
     if (removal === undefined || tree.rows.conflicts.has(item.ino) || (!item.isDir && item.nlink > 1)) continue
-    const write = ops.writesTo(ino).find((one) => ops.areConcurrent(one, removal) && !ops.isNaming(item.ino, one))
+    // If a third device has moved it, the move wins against the removal, and the write has plainly followed it.
+    const naming = ops.changesOf(item.ino).findLast(({ gained }) => gained)
+    if (!naming || !ops.hasSeen(removal, naming.id)) continue
+    const write = ops.writesTo(ino).findLast((one) => ops.areConcurrent(one, removal) && !ops.isNaming(item.ino, one))
     const to = write && placeBefore(scene, item, write)
     if (!to || !tree.get(to.dir)?.nlink || places.at(to)) continue
     const from = places.of(item)

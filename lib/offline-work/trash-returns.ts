@@ -189,13 +189,9 @@ export class TrashReturns {
   }
 
   #formerPlaceOf(folder: Inode): Name | undefined {
-    const { tree, places } = this.#scene
+    const { places } = this.#scene
     const trashing = this.#trashings.get(folder.ino)?.at(-1)
-    if (trashing || folder.nlink > 0) return trashing?.lost ?? places.of(folder)
-    const grave = tree.rows.orphan(folder.ino)
-    return grave?.name.length
-      ? { dir: grave.parent, name: tree.openName(grave.key, grave.name).toString('latin1') }
-      : undefined
+    return trashing?.lost ?? (folder.nlink > 0 ? places.of(folder) : places.lastOf(folder))
   }
 }
 

@@ -68,6 +68,7 @@ test('a save that follows its document out of a private folder stays private', (
 test('an edit also appears at its path if another file has taken that', (t) => {
   t.alike(resultsOf('in place', 'replace later'), ['d/f*=2 d/f=3 e/f=2'])
   t.alike(resultsOf('in place', 'replace the folder'), ['d/f*=2 d/f=3 e/d/f=2'])
+  t.alike(resultsOf('in place', 'file and replace the folder'), ['d/f*=2 d/f=3 e/f=2'])
   t.alike(resultsOf('appending', 'replace later'), ['d/f=3 e/f=1+2'], 'appended lines follow their file')
   t.alike(resultsOf('in place', 'file'), ['e/f=2'])
 })
@@ -143,6 +144,17 @@ test('a third device that arrives late loses nothing', (t) => {
         const result = restingAfter(early, THREE)
         t.ok(result.includes('=2') && result.includes('=4'), `${change}, ${save}, ${late}: ${result}`)
       }
+})
+
+test('the rules do not work against each other if three devices act on one document', (t) => {
+  const resultOf = (...actions: string[]) =>
+    restingAfter(
+      actions.flatMap((action, i) => on(i + 1, action)),
+      THREE,
+    )
+  t.is(resultOf(SAVES['in place'], SAVES['with a passing backup'], CHANGES.file), 'e/f*=3 e/f=2')
+  t.is(resultOf(CHANGES.rename, SAVES['by removing'], SAVES.appending), 'd/g*=3 d/g=1+4')
+  t.is(resultOf(`${CHANGES['file twice']}, ${SAVES['by rename']}`, CHANGES.trash), 'd/f=2 e/f=1')
 })
 
 test('random actions on three devices keep the rule', (t) => {

@@ -50,6 +50,7 @@ export const CHANGES: Record<string, string> = {
   'trash one by one': `${trashing('d/f', 'f')}, ${trashing('d', 'd')}`,
   'move the folder': 'mv d e/d',
   'replace the folder': 'mv d e/d, mkdir d, create d/f, write d/f T',
+  'file and replace the folder': 'mv d/f e/f, rm d, mkdir d, create d/f, write d/f T',
   'move the folder and remove it': 'mv d .old, rm .old/f, rm .old',
   'remove the folder': 'rm d/f, rm d',
   'trash the folder': trashing('d', 'd'),
