@@ -50,18 +50,13 @@ test('a device that is restored from a storage device does not wait for the chun
   t.is((await run(6, { ...PLAIN, hasAutoHistory: true })).counts['restored from a keeper'], 1)
 })
 
-longTest('a restored device may reveal a hidden edit before the others hear of it', async (t) => {
-  const { counts } = await run(900099, { counters: 'drawn', isStatusWatched: true })
-  t.alike([counts['restored from a keeper'], counts['excused a ctime']], [1, 1])
-})
-
 test('a seed replays exactly', async (t) => {
   t.is((await run(3, { isCrowded: true })).digest, digests.get(3))
   for (const seed of IS_LONG ? [3, 38, 107] : []) t.is((await run(seed)).digest, (await run(seed)).digest)
 })
 
 // These seeds once found faults. What a seed does changes with the scenario, so they are only further samples.
-for (const seed of [38, 130, 149, 162, 292]) {
+for (const seed of [38, 130, 149, 162, 292, 900099]) {
   longTest(`seed ${seed} keeps all invariants`, async (t) => {
     await run(seed, PLAIN)
     t.pass()

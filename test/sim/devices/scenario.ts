@@ -368,6 +368,8 @@ async function disaster(world: World): Promise<void> {
 async function restore(world: World, keeper: SimKeeper): Promise<void> {
   if (!keeper.live!.sealed.head) world.violated(`${keeper.name} has no snapshot`)
   const [first] = world.honest as [SimDevice]
+  // A liar may yet give the others an entry that it has held back, once the keeper is out of their reach.
+  const expected = dump(first)
   const d = await joinAlone(world, keeper, 'gus')
   const unheard = unheardOf(keeper, d)
   world.count('restored from a keeper')
@@ -380,16 +382,14 @@ async function restore(world: World, keeper: SimKeeper): Promise<void> {
   if (!await world.run(world.net.nowMs + 120_000, () => missing(d, unheard) === 0)) world.violated(`${d.name} lacks ${missing(d, unheard)} chunks`)
   // The others have not heard that it noted its features in the root, or touched a ctime or a folder's mtime to reveal a change (hidden-edits.ts).
   const withoutFeatures = (line: string) => line.replace(/"dfs\.device\.\w+\.features=[^"]*",?/g, '').replace(/^(\["inode","0+:1".*)"ctime".*/, '$1')
-  compare(world, first, d, (line) => withoutFeatures(line).replace(line.includes('"parent":""') ? /"ctime(_ns)?":\d+,/g : /"[cm]time(_ns)?":\d+,/g, ''))
-  const lines = new Set(dump(first).map(withoutFeatures))
-  if (!dump(d).every((line) => lines.has(withoutFeatures(line)))) world.count('excused a ctime')
+  compare(world, first, d, (line) => withoutFeatures(line).replace(line.includes('"parent":""') ? /"ctime(_ns)?":\d+,/g : /"[cm]time(_ns)?":\d+,/g, ''), expected)
   const found = findings(d)
   if (found.length > 0) world.violated(`the tree of ${d.name} is not sound: ${found.slice(0, 3).join('; ')}`)
   if (!await world.run(world.net.nowMs + 60_000, () => heads(keeper, endedOn(d)) === heads(d, endedOn(d)))) world.violated(`${keeper.name} has not taken what ${d.name} wrote: ${heads(keeper)}, ${heads(d)}`)
 }
 
-export function compare(world: World, a: SimDevice, b: SimDevice, compared = (line: string) => line): void {
-  const [one, two] = [dump(a).map(compared), dump(b).map(compared)]
+export function compare(world: World, a: SimDevice, b: SimDevice, compared = (line: string) => line, linesOfA = dump(a)): void {
+  const [one, two] = [linesOfA.map(compared), dump(b).map(compared)]
   const [here, there] = [one.filter((l) => !two.includes(l)), two.filter((l) => !one.includes(l))]
   if (here.length + there.length > 0) world.violated(`${a.name} and ${b.name} have different trees\n  ${a.name}: ${here.slice(0, 4).join('\n        ')}\n  ${b.name}: ${there.slice(0, 4).join('\n        ')}`)
 }
