@@ -61,6 +61,8 @@ export interface Stats {
   ctimeMs: number
   /** False: there are no extended attributes. */
   hasXattrs?: boolean
+  /** Present while the times do not show an edit that a merge has made. It grows with each such edit. */
+  hiddenEdits?: number
 }
 
 export interface Dirent {

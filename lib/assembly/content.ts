@@ -106,8 +106,8 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   journal.pending.bind(new UnflushedFiles({ files, flusher, named, timers }))
   tree.companions.reader.bind(reader)
   inbox.openFiles.bind(new MergedFiles({ tree, engine, files, posix }))
-  inbox.applied.on((arrived, changes) => {
-    revealEdits(below, arrived, changes)
+  inbox.applied.on((_arrived, changes) => {
+    revealEdits(below, changes)
     posix.received(changes)
   })
   replica.reapplied.on((changes) => posix.watchers.changed(changes))

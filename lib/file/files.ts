@@ -346,6 +346,8 @@ export class Files {
     from.pins--
     to.pins++
     file.inode = to
+    // Handles go on counting. If the other inode was ever rewritten, it may have other content.
+    to.rewrites = from.rewrites + Math.min(1, to.rewrites)
     if (!from.pending) return
     from.pending = null
     this.#begin(file)

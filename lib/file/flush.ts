@@ -398,18 +398,16 @@ export class FlushEngine implements Flusher {
       // As they are now: a utimens that came after the write must not be undone by its flush.
       mtime: { sec: inode.mtime, nsec: inode.mtimeNs },
       ctime: { sec: inode.ctime, nsec: inode.ctimeNs },
+      isFlush: true,
     }
     if (isAppended) op = this.#asAppend(op, flush)
     if (flush.journaledTo) op.covers = flush.journaledTo
     const outer = this.#applying
     this.#applying = flush
-    // These writes were counted when they were made.
-    const { rewrites } = inode
     try {
       return this.#host.posix.content(op)
     } finally {
       this.#applying = outer
-      inode.rewrites = rewrites
     }
   }
 

@@ -61,10 +61,13 @@ export function contentHeaders(name: Buffer): Record<string, string> {
   }
 }
 
-/** Every change updates ctime, except for a write that a merge puts before a later rename or chmod. That changes mtime. */
-export function etagOf({ ino, size, ctimeMs, mtimeMs }: Stats): string {
+/**
+ * A new change updates the ctime. One that a merge puts before another may update only the mtime, or neither of them until
+ * a device that may write reveals it (lib/vfs/hidden-edits.ts).
+ */
+export function etagOf({ ino, size, ctimeMs, mtimeMs, hiddenEdits }: Stats): string {
   const times = [...new Set([ctimeMs, mtimeMs])].map((timeMs) => Math.round(timeMs * 1e3))
-  return `"${[ino, size, ...times].map((part) => part.toString(36)).join('-')}"`
+  return `"${[ino, size, ...times].map((part) => part.toString(36)).join('-')}${hiddenEdits ? `.${hiddenEdits}` : ''}"`
 }
 
 const FIRST_DATE_MS = Date.parse('0001-01-01T00:00:00Z')

@@ -130,6 +130,8 @@ export interface ContentOp extends Pick<SeenContent, 'beside'>, Based {
   covers?: number
   /** Not in the log, except through the basis. A program appended these bytes, but they are not lines of text. */
   isRaw?: boolean
+  /** Not in the log. Programs on this device can read these writes already. */
+  isFlush?: boolean
 }
 
 /**

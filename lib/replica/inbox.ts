@@ -21,6 +21,7 @@ import type { Op } from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
 import type { Arrived } from '../order/engine.js'
 import type { ChangeSet } from '../tree/changes.js'
+import { countEdits } from '../tree/merged-edits.js'
 import { nextTurn } from '../util/wait.js'
 import type { Replica } from './replica.js'
 import { Signal } from '../util/signal.js'
@@ -433,6 +434,7 @@ export class Inbox {
     const before = engine.redone
     const started = this.#p.timers.nowMs()
     const changes = engine.receive(slice.map((w) => w.arrived), started)
+    countEdits(this.#p.replica.tree.rows, changes)
     this.#pace(slice, engine.redone - before, this.#p.timers.nowMs() - started)
     afterMerge?.()
     this.applied.emit(slice.map((w) => w.arrived), changes)

@@ -33,6 +33,7 @@ export class OpApplier {
   apply(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, position = LAST): Outcome {
     const tree = this.#tree
     if (!isBased(op)) return tree.applyNew(op, opId, chunkNumber)
+    if (op.type === 'content' && !op.isFlush) countRewrite(tree.get(op.ino), op)
     if (this.#concernsCopy(op)) return this.merge(op, opId, chunkNumber, position)
     if (op.rules && position !== LAST) return tree.applyNew(op, opId, chunkNumber, () => this.merge(op, opId, chunkNumber, position))
     this.#state.begin(op, opId, position)
@@ -79,4 +80,11 @@ export class OpApplier {
     const isCopied = tree.rows.conflicts.has(inode.ino) || tree.rows.conflictsOf(inode.ino) !== undefined
     return isCopied || (inode.nlink === 0 && !(inode.flags & NEVER_LINKED))
   }
+}
+
+/** The writes of a flush were counted when they were made, and merges are counted as a whole (merged-edits.ts). */
+function countRewrite(inode: Inode | undefined, op: ContentOp): void {
+  if (!inode || op.appends) return
+  const { size } = inode.stored
+  if (Math.min(op.cut, op.size) < size || op.pieces.some(({ off }) => off < size)) inode.rewrites++
 }

@@ -4,10 +4,14 @@
  * way; only the difference between before and after counts.
  */
 import type { Inode } from './inode.js'
+import type { Extent } from './read-extents.js'
 import type { Named } from './undo-record.js'
 
 /** What a watcher can see of an inode. */
 interface Seen { mode: number; nlink: number; uid: number; gid: number; size: number; mtime: number; mtimeNs: number; ctime: number; ctimeNs: number; version: number; parent: number }
+
+/** A range of a chunk that a file has gained (1) or lost (-1). */
+export interface ExtentChange extends Extent { sign: 1 | -1 }
 
 export class ChangeSet {
   /** As they were when first touched; null: there was none. */
@@ -15,6 +19,10 @@ export class ChangeSet {
   readonly dentries = new Map<number, Map<string, Named | null>>()
   /** Where extents of a file were touched. */
   readonly ranges = new Map<number, { from: number; to: number }>()
+  /** Left out for new files. */
+  readonly extentChanges = new Map<number, ExtentChange[]>()
+  /** The files that were edited, and have kept their size and times (merged-edits.ts). */
+  readonly hidden = new Set<number>()
   /** The keys, in latin1, of the extended attributes that were touched. */
   readonly xattrs = new Map<number, Set<string>>()
   /** The first name of each new inode: its key in latin1, and the sealed name. */
@@ -42,6 +50,12 @@ export class ChangeSet {
 
   hasDentry(parent: number, key: Buffer): boolean {
     return this.dentries.get(parent)?.has(key.toString('latin1')) ?? false
+  }
+
+  extent(ino: number, change: ExtentChange): void {
+    this.extents(ino, change.off, change.off + change.len)
+    if (this.inodes.get(ino) === null) return
+    if (!this.extentChanges.get(ino)?.push(change)) this.extentChanges.set(ino, [change])
   }
 
   extents(ino: number, from: number, to: number): void {

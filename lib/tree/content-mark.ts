@@ -1,26 +1,23 @@
 import type { Inode } from './inode.js'
 
 /**
- * Identifies the stored content of a file, for code that must notice when it changes. The version alone does not: a
- * change that arrives late can be merged in before the last append, which still gives the file its version.
+ * Identifies the stored content of a file, for code that must notice when it changes. A new op gives the file another
+ * version, but a merge may not (merged-edits.ts).
  */
 export interface ContentMark {
   readonly inode: Inode
   readonly version: number
   readonly size: number
-  readonly looseAppends: number
+  readonly mergedEdits: number
 }
 
 export function markContent(inode: Inode): ContentMark {
-  return { inode, version: inode.version, size: inode.stored.size, looseAppends: inode.looseAppends }
+  return { inode, version: inode.version, size: inode.stored.size, mergedEdits: inode.mergedEdits }
 }
 
 /** Whether the content is still that of the mark. Pass the inode unless it has been pinned in the tree's cache. */
 export function isUnchanged(mark: ContentMark, now: Inode = mark.inode): boolean {
-  return (
-    now.ino === mark.inode.ino &&
-    now.version === mark.version &&
-    now.stored.size === mark.size &&
-    now.looseAppends === mark.looseAppends
-  )
+  // An inode that was evicted and loaded again counts from 0.
+  const edits = mark.inode.mergedEdits + (now === mark.inode ? 0 : now.mergedEdits)
+  return now.ino === mark.inode.ino && now.version === mark.version && edits === mark.mergedEdits
 }

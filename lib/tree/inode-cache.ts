@@ -6,7 +6,7 @@ import { knob } from '../knobs.js'
 import type { Database, Statement } from '../store/index/database.js'
 import { ManyRows } from '../store/index/many-rows.js'
 import { compact } from '../util/compact.js'
-import { Inode } from './inode.js'
+import { Inode, type HiddenEdits } from './inode.js'
 import type { ReapedInodes } from './reaped.js'
 
 /**
@@ -28,6 +28,8 @@ export class InodeCache {
   readonly #dirty = new Set<Inode>()
   /** Inodes that were undone while in use. An op that creates such an inode again reuses the object. */
   readonly #limbo = new Map<number, Inode>()
+  /** Kept when an inode is evicted. Such edits are rare. */
+  readonly #hiddenEdits = new Map<number, HiddenEdits>()
   readonly #reaped: ReapedInodes
   readonly #getInode: Statement
   readonly #putInodes: ManyRows
@@ -99,6 +101,7 @@ export class InodeCache {
 
   #remember(inode: Inode): void {
     this.#absent = 0
+    if (this.#hiddenEdits.size > 0) inode.hiddenEdits = this.#hiddenEdits.get(inode.ino)
     this.#young.set(inode.ino, inode)
     this.#front[inode.ino & (FRONT_INODES - 1)] = inode
     if (this.#young.size < this.#rotateAt) return
@@ -126,6 +129,11 @@ export class InodeCache {
     this.#dirty.add(inode)
     this.#remember(inode)
     return inode
+  }
+
+  setHiddenEdits(inode: Inode, edits: HiddenEdits): void {
+    inode.hiddenEdits = edits
+    this.#hiddenEdits.set(inode.ino, edits)
   }
 
   clearLimbo(): void {

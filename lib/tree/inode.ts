@@ -42,6 +42,9 @@ export interface Decided {
   xattrs: Map<string, Buffer | null>
 }
 
+/** How many merges have edited a file and kept its size and times, and these times at the last one. */
+export interface HiddenEdits extends Omit<Pending, 'size'> { count: number }
+
 export class Inode {
   readonly ino: number
   mode = 0
@@ -71,8 +74,10 @@ export class Inode {
   unflushed: { readonly bytes: number } | null = null
   /** Set while attributes wait for their place. */
   decided: Decided | null = null
-  /** Counts the appends that were applied to content which their device had not seen. See ContentMark. */
-  looseAppends = 0
+  /** Counts the merges that have changed the content (merged-edits.ts). It is not stored. */
+  mergedEdits = 0
+  /** It is not stored, but outlives this object. */
+  hiddenEdits: HiddenEdits | undefined = undefined
   /** Counts the changes, flushed or not, to bytes that the file had already. It is not stored. */
   rewrites = 0
   /** The row differs from the database. */

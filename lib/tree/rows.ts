@@ -13,7 +13,7 @@
  */
 import type { Database, Statement } from '../store/index/database.js'
 import type { ChunkTable } from '../store/chunk-table.js'
-import { HAS_XATTRS, ROOT_INO, type Inode } from './inode.js'
+import { HAS_XATTRS, ROOT_INO, type HiddenEdits, type Inode } from './inode.js'
 import { fill, InodeCache, rowOf } from './inode-cache.js'
 import { Orphans } from './orphans.js'
 import { Appended } from './appended.js'
@@ -148,6 +148,8 @@ export class Rows {
 
   /** Lets go of objects kept for ops that did not come again. */
   clearLimbo(): void { this.#inodes.clearLimbo() }
+
+  setHiddenEdits(inode: Inode, edits: HiddenEdits): void { this.#inodes.setHiddenEdits(inode, edits) }
 
   /** A new inode, to be filled in by the caller. */
   add(ino: number): Inode {
@@ -459,7 +461,7 @@ export class Rows {
 
   addExtent(inode: Inode, off: number, len: number, chunk: number, coff: number): void {
     this.recorder?.extent(inode.ino, off, null)
-    this.changes?.extents(inode.ino, off, off + len)
+    this.changes?.extent(inode.ino, { sign: 1, off, len, chunk, coff })
     this.#extentsChange(inode.ino)
     this.#putExtent.run(inode.ino, off, len, chunk, coff)
     this.chunks.ref(chunk, 1)
@@ -474,7 +476,8 @@ export class Rows {
     for (const [off, len, chunk, coff] of rows) {
       const end = off + len
       if (end <= from) continue
-      this.changes?.extents(inode.ino, Math.max(off, from), Math.min(end, to))
+      const start = Math.max(off, from)
+      this.changes?.extent(inode.ino, { sign: -1, off: start, len: Math.min(end, to) - start, chunk, coff: coff + start - off })
       this.recorder?.extent(inode.ino, off, { len, chunk, coff })
       // What an undo record names must stay.
       let refs = this.recorder ? 0 : -1
@@ -498,7 +501,8 @@ export class Rows {
   restoreExtent(ino: number, off: number, old: { len: number; chunk: number; coff: number } | null): void {
     this.#extentsChange(ino)
     const now = (this.#overlap.all(ino, ino, off, off, off + 1) as [number, number, number, number][]).find((r) => r[0] === off)
-    this.changes?.extents(ino, off, off + Math.max(now?.[1] ?? 0, old?.len ?? 0))
+    if (now) this.changes?.extent(ino, { sign: -1, off, len: now[1], chunk: now[2], coff: now[3] })
+    if (old) this.changes?.extent(ino, { sign: 1, off, len: old.len, chunk: old.chunk, coff: old.coff })
     if (now) {
       this.chunks.ref(now[2], -1)
       this.#delExtent.run(ino, off)

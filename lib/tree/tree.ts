@@ -443,7 +443,6 @@ export class Tree {
     const view = inode.pending ?? inode
     if (op.appends && view.size + op.size > MAX_FILE_BYTES) return 'EFBIG'
     this.rows.touch(inode)
-    if (!op.appends && (Math.min(op.cut, op.size) < inode.stored.size || op.pieces.some((p) => p.off < inode.stored.size))) inode.rewrites++
     if (op.appends) this.#append(inode, op, opId, chunkNumber, isLoose)
     else {
       if (op.cut < view.size) {
@@ -476,7 +475,6 @@ export class Tree {
     // Other devices get a file that had no name as if it was written in one piece.
     if (!this.shared || op.size === 0 || inode.flags & NEVER_LINKED) return
     inode.flags |= WAS_APPENDED_TO
-    if (isLoose) inode.looseAppends++
     this.rows.appended.set(inode.ino, opId, { off, len: op.size, root: (op.rules ? undefined : this.rows.appended.root(inode.ino)) ?? inode.version, isLoose })
   }
 

@@ -11,8 +11,6 @@ import { error, text } from './paths.js'
 import { statsOf } from './stats.js'
 import type { SyncWishes } from './sync-wishes.js'
 
-const TIMES = ['mtime', 'mtimeNs', 'ctime', 'ctimeNs'] as const
-
 export interface HandleHost {
   readonly posix: Pick<
     Posix,
@@ -32,7 +30,7 @@ export class Handle implements FileHandle {
   readonly #path: Path
   readonly #writes: boolean
   readonly #appends: boolean
-  readonly #opened: Pick<Inode, 'rewrites' | 'mtime' | 'mtimeNs' | 'ctime' | 'ctimeNs'>
+  readonly #rewritesAtOpen: number
   #closed = false
 
   constructor(
@@ -46,15 +44,11 @@ export class Handle implements FileHandle {
     this.#path = path
     this.#writes = write
     this.#appends = appends
-    const { rewrites, mtime, mtimeNs, ctime, ctimeNs } = file.inode
-    this.#opened = { rewrites, mtime, mtimeNs, ctime, ctimeNs }
+    this.#rewritesAtOpen = file.inode.rewrites
   }
 
   isRewritten(): boolean {
-    const differs = (field: 'rewrites' | (typeof TIMES)[number]): boolean =>
-      this.file.inode[field] !== this.#opened[field]
-    // A flush that has waited for a quorum is counted too, but leaves the times as they are.
-    return differs('rewrites') && TIMES.some(differs)
+    return this.file.inode.rewrites !== this.#rewritesAtOpen
   }
 
   async stat(): Promise<Stats> {

@@ -2,6 +2,7 @@
 import type { FileType, Stats } from '../api.js'
 import { toMs } from '../clock.js'
 import { HAS_XATTRS, S_IFMT, type Inode } from '../tree/inode.js'
+import { hiddenEditsOf } from '../tree/merged-edits.js'
 
 const TYPES: Record<number, FileType> = {
   0o100000: 'file',
@@ -18,7 +19,7 @@ export function typeOf(mode: number): FileType {
 }
 
 export function statsOf(i: Inode): Stats {
-  return {
+  const stats: Stats = {
     ino: i.ino,
     type: typeOf(i.mode),
     mode: i.mode,
@@ -32,4 +33,7 @@ export function statsOf(i: Inode): Stats {
     ctimeMs: toMs(i.ctime, i.ctimeNs),
     hasXattrs: (i.flags & HAS_XATTRS) !== 0,
   }
+  const hidden = hiddenEditsOf(i)
+  if (hidden) stats.hiddenEdits = hidden.count
+  return stats
 }

@@ -15,13 +15,13 @@ export class Group {
   readonly drives: Drive[] = []
   #port = 0
 
-  static async of(t: Assert, names: string[]): Promise<Group> {
+  static async of(t: Assert, names: string[], readOnly: string[] = []): Promise<Group> {
     const group = new Group()
     const dir = scratchDir(t)
     for (const name of names) {
       const store = join(dir, name)
       if (group.drives.length > 0) {
-        await prepareJoin(store, await group.drives[0].key('full'), {
+        await prepareJoin(store, await group.drives[0].key(readOnly.includes(name) ? 'read-only' : 'full'), {
           deviceName: name,
           peers: [`127.0.0.1:${group.#port}`],
         })

@@ -31,7 +31,8 @@ export interface Note {
   folder?: 'way' | 'object' | 'bucket'
 }
 
-type Stamp = [inode: string, contentVersion: number]
+/** `log` is that of the version. Releases up to 1.1 leave it out, and ignore it. */
+type Stamp = [inode: string, contentVersion: number, log?: string]
 
 /** A file or folder as S3 sees it. `etag` has no quotes. */
 export interface Described {
@@ -86,7 +87,8 @@ export function noteAt({ tree }: PathApi, inode: Inode): Note {
  * part of a version is local to a device.
  */
 export function stampOf({ tree }: PathApi, inode: Inode): Stamp {
-  return [tree.globalId(inode).toString('base64url'), inode.version % INO_HIGH]
+  const log = inode.version === 0 ? '' : tree.logIdOf(inode.version).toString('base64url')
+  return [tree.globalId(inode).toString('base64url'), inode.version % INO_HIGH, log]
 }
 
 /** If the file was edited after its upload, the note keeps only the headers that do not depend on the content. */
@@ -108,9 +110,9 @@ export function describe(drive: PathApi, inode: Inode, stats = statsOf(inode)): 
 
 function isCurrent(drive: PathApi, { size, mtimeMs, stamp }: Note, inode: Inode, stats: Stats): boolean {
   if (size !== stats.size || mtimeMs !== stats.mtimeMs) return false
-  const [ino, version] = stampOf(drive, inode)
+  const [ino, version, log] = stampOf(drive, inode)
   // A copy that preserved the attribute and the time (cp -a) has another inode.
-  return stamp?.[0] !== ino || (stamp[1] === version && !inode.pending)
+  return stamp?.[0] !== ino || (stamp[1] === version && (stamp[2] ?? log) === log && !inode.pending)
 }
 
 /** The headers of an upload that are stored with the object. */

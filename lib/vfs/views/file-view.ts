@@ -157,10 +157,10 @@ export class FileView {
   /** Moves programs to clones of these snapshots. If the main file is among them, the view is frozen. */
   freeze(snapshots: Members<Snapshot>): void {
     for (const [suffix, snapshot] of snapshots) {
-      const { inode, version, size, looseAppends, isOwn } = snapshot
+      const { inode, version, size, mergedEdits, isOwn } = snapshot
       const clone = this.#tree.clone(snapshot)
       this.#tree.move(inode, clone)
-      this.setClone(suffix, { inode: clone, of: { inode, version, size, looseAppends, isOwn } })
+      this.setClone(suffix, { inode: clone, of: { inode, version, size, mergedEdits, isOwn } })
     }
     this.tellNames()
   }
