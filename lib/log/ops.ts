@@ -73,7 +73,7 @@ export interface RenameOp extends SeenContent, Based {
   time: Time
 }
 
-/** With the feature `merge-3`, a change of permissions has the bits that its device saw (lib/tree/permission-changes.ts). */
+/** With the feature `merge-3`, a change of permissions has the bits that its device saw (lib/tree/merge/permission-changes.ts). */
 export interface SeenMode {
   formerMode?: number | undefined
   /** With `formerMode`: the digest of the ACL that its device saw, if there was one. */

@@ -7,7 +7,9 @@ import { HorizonState } from './horizon-state.js'
 import { NEVER_LINKED, type Inode } from './inode.js'
 import { Merge } from './merge.js'
 import { linkedCopies, listCopies } from './merge/listing.js'
-import type { Content } from './merge/state.js'
+import { mergePermissions } from './merge/permission-changes.js'
+import { replacedBy } from './merge/repacks.js'
+import type { Content, MergeState } from './merge/state.js'
 import { LAST, NO_ORDER, type Position } from './merge-order.js'
 import { applyRepack, unsettledRepacks } from './repack.js'
 import type { Outcome, Tree, TreeSealer } from './tree.js'
@@ -15,6 +17,8 @@ import type { Outcome, Tree, TreeSealer } from './tree.js'
 export class OpApplier {
   readonly #tree: Tree
   readonly #state: HorizonState
+  /** For ops without a basis, which have no horizon. */
+  readonly #plainState: MergeState
   readonly #merge: Merge
   readonly order = new Port(NO_ORDER)
   readonly notes: BasisNotes
@@ -22,6 +26,7 @@ export class OpApplier {
   constructor(tree: Tree, sealer: TreeSealer, hasBegun: HasBegun) {
     this.#tree = tree
     this.#state = new HorizonState(tree, sealer, this.order)
+    this.#plainState = new HorizonState(tree, sealer, this.order)
     this.#merge = new Merge(this.#state)
     this.notes = new BasisNotes(tree, hasBegun)
   }
@@ -32,7 +37,7 @@ export class OpApplier {
    */
   apply(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, position = LAST): Outcome {
     const tree = this.#tree
-    if (!isBased(op)) return tree.applyNew(op, opId, chunkNumber)
+    if (!isBased(op)) return this.#applyUnbased(op, opId, chunkNumber, LAST)
     if (op.type === 'content' && !op.isFlush) countRewrite(tree.get(op.ino), op)
     if (this.#concernsCopy(op)) return this.merge(op, opId, chunkNumber, position)
     if (op.rules && position !== LAST) return tree.applyNew(op, opId, chunkNumber, () => this.merge(op, opId, chunkNumber, position))
@@ -45,8 +50,7 @@ export class OpApplier {
 
   /** Applies an op that its device has accepted, and merges it with those that the device had not seen. */
   merge(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, position: Position): Outcome {
-    if (op.type === 'repack') return applyRepack(this.#tree, op, opId, chunkNumber, position)
-    if (!isBased(op)) return this.#tree.applyNew(op, opId, chunkNumber)
+    if (!isBased(op)) return this.#applyUnbased(op, opId, chunkNumber, position)
     this.#state.begin(op, opId, position)
     if (op.type === 'content' && op.rules) {
       // It would give the file a version that neither a write nor a run accounts for.
@@ -54,6 +58,19 @@ export class OpApplier {
       if (this.#staysRemoved(op)) return this.#tree.content(op, opId, chunkNumber)
     }
     return this.#merge.apply(op, opId, chunkNumber, position)
+  }
+
+  #applyUnbased(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, position: Position): Outcome {
+    const tree = this.#tree
+    if (op.type === 'repack') {
+      const old = replacedBy(this.#plainState, op, position)
+      if (typeof old === 'string') return old
+      applyRepack(tree, op, opId, chunkNumber, old)
+      return ''
+    }
+    if ((op.type === 'setattr' || op.type === 'xattr') && op.formerMode !== undefined)
+      return mergePermissions(this.#plainState, op, (plain) => tree.applyNew(plain, opId, chunkNumber))
+    return tree.applyNew(op, opId, chunkNumber)
   }
 
   /** The content of a file at an earlier version, if this device still has the undo records. */

@@ -22,11 +22,10 @@ import {
 } from '../log/ops.js'
 import type { Port } from '../util/port.js'
 import { earlierVersion, type EarlierVersion } from './earlier-version.js'
-import { permissionsOf } from './inode-permissions.js'
+import { permissionsOf, setMode } from './inode-permissions.js'
 import { NEVER_LINKED, ROOT_INO, type Inode } from './inode.js'
 import { LAST, type MergeOrder, type Position } from './merge-order.js'
 import type { Choice, Conflict, Extent, MergeState, Place, Replacement, Run, View, Wanted } from './merge/state.js'
-import { setMode } from './permission-changes.js'
 import type { Permissions } from './permissions.js'
 import { concatenated, unpacked, unsettledRepacks } from './repack.js'
 import type { Rows, Place as SealedPlace } from './rows.js'
@@ -320,6 +319,10 @@ export class HorizonState implements MergeState {
 
   extents(inode: Inode, from = 0, to = Number.MAX_SAFE_INTEGER): Extent[] {
     return extentsOf(this.#rows, inode, from, to)
+  }
+
+  digestOf(extents: readonly Extent[]): Buffer {
+    return digestOf(this.#rows, extents)
   }
 
   hasDigest(inode: Inode, extents: readonly Extent[], digest: Buffer): boolean {

@@ -2,12 +2,17 @@
 import type { Time } from '../clock.js'
 import type { SetAttrOp, XattrOp } from '../log/ops.js'
 import { ACL_ACCESS, chmodAcl } from './acl.js'
-import { ROOT_INO, type Inode } from './inode.js'
+import { ROOT_INO, S_IFMT, type Inode } from './inode.js'
 import { closing, type Permissions } from './permissions.js'
 
 export interface PermissionsTree {
   get(ino: number): Inode | undefined
   getXattr(inode: Inode, name: Buffer): Buffer | undefined
+}
+
+interface ChangedTree extends PermissionsTree {
+  readonly rows: { touch(inode: Inode): void }
+  putXattr(inode: Inode, name: Buffer, value: Buffer): void
 }
 
 export function permissionsOf(tree: PermissionsTree, inode: Inode): Permissions {
@@ -36,4 +41,13 @@ export function closingOp(
   return acl
     ? { type: 'xattr', ino, name: ACL_ACCESS, value: chmodAcl(acl, mode), mode, ctime }
     : { type: 'setattr', ino, mode, ctime }
+}
+
+/** The kernel checks the ACL instead of the mode, so both must agree. */
+export function setMode(tree: ChangedTree, inode: Inode, mode: number): void {
+  tree.rows.touch(inode)
+  inode.mode = (inode.mode & S_IFMT) | (mode & 0o7777)
+  const acl = tree.getXattr(inode, ACL_ACCESS)
+  const matching = acl && chmodAcl(acl, mode)
+  if (matching && !matching.equals(acl)) tree.putXattr(inode, ACL_ACCESS, matching)
 }

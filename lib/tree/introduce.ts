@@ -4,7 +4,7 @@ import type { LocalChunk, Op } from '../log/ops.js'
 import { wholeContent } from './clone-content.js'
 import { conflictName } from './conflict-name.js'
 import { authorOf, ROOT_INO, type Inode } from './inode.js'
-import { setMode } from './permission-changes.js'
+import { setMode } from './inode-permissions.js'
 import { ALL_READERS, closing } from './permissions.js'
 import type { Outcome, Tree } from './tree.js'
 

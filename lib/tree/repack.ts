@@ -1,15 +1,11 @@
 /** Applies the op `repack`, and looks through it (docs/internals/repacking.md). */
-import { MAX_REPACK_EXTENTS } from '../limits.js'
 import type { ChunkRef, RepackOp } from '../log/ops.js'
 import type { Inode } from './inode.js'
-import { LAST, type MergeOrder } from './merge-order.js'
-import type { View } from './merge/state.js'
+import type { MergeOrder } from './merge-order.js'
 import type { Extent, Rows } from './rows.js'
-import { digestOf } from './extent-digest.js'
 import { slice } from './merge/contents.js'
 import type { ContentStep } from './steps.js'
 import type { UndoRecord } from './undo-record.js'
-import type { DfsErrorCode } from '../errors.js'
 
 /** The hidden attribute that holds the `identity` of a file's last repack. */
 export const IDENTITY_XATTR = Buffer.from('dfs.identity')
@@ -36,22 +32,16 @@ export function mayRepack(rows: Rows, { ino, isFile, nlink }: Inode): boolean {
   return isFile && nlink > 0 && !rows.conflicts.has(ino) && ![...(rows.conflictsOf(ino) ?? [])].some(isLinked)
 }
 
-/** Refuses the op unless the file has exactly the extents that its author has copied. `view`: what the author had seen. */
+/** `old`: the extents that the op replaces (merge/repacks.ts). */
 export function applyRepack(
   tree: { readonly rows: Rows; putXattr(inode: Inode, name: Buffer, value: Buffer): void },
   op: RepackOp,
   id: number,
   chunkNumber: (ref: ChunkRef) => number,
-  view: View = LAST,
-): DfsErrorCode | '' {
+  old: readonly Extent[],
+): void {
   const { rows } = tree
-  const inode = rows.get(op.ino)
-  if (!inode?.isFile || rows.conflicts.has(inode.ino)) return 'ENOENT'
-  // After a concurrent removal, every device still has the inode. It stays removed, but a write may yet restore it.
-  if (inode.nlink === 0 && view.sees(rows.orphan(inode.ino)?.op ?? 0)) return 'ENOENT'
-  const old = rows.extentsBetween(inode.ino, op.from, op.to).filter((extent) => endOf(extent) > op.from)
-  const isExact = old.length <= MAX_REPACK_EXTENTS && old[0]?.off === op.from && endOf(old.at(-1)!) === op.to
-  if (!isExact || lengthOf(old) !== op.chunk.len || !digestOf(rows, old).equals(op.digest)) return 'EBUSY'
+  const inode = rows.get(op.ino)!
   const chunk = chunkNumber({ ...op.chunk })
   const { changes } = rows
   // Programs cannot see a difference.
@@ -62,7 +52,6 @@ export function applyRepack(
   if (op.identity.length > 0) tree.putXattr(inode, IDENTITY_XATTR, op.identity)
   rows.changes = changes
   rows.repacks.add({ op: id, ino: inode.ino, chunk }, concatenated(old))
-  return ''
 }
 
 /** Reads the undo record of a repack. Returns undefined if the op had no effect. */

@@ -14,13 +14,11 @@ import { fail } from '../errors.js'
 import { knob } from '../knobs.js'
 import { MAX_FILE_BYTES } from '../limits.js'
 import { WHATEVER } from '../log/ops.js'
-import type { AuthorOp, ChunkRef, ContentOp, CreateOp, LinkOp, Op, RenameOp, SetAttrOp, UnlinkOp, XattrOp } from '../log/ops.js'
+import type { AuthorOp, ChunkRef, ContentOp, CreateOp, LinkOp, Op, RenameOp, RepackOp, SetAttrOp, UnlinkOp, XattrOp } from '../log/ops.js'
 import type { Time } from '../clock.js'
 import { increment } from '../util/short-bytes.js'
 import { CompanionFiles } from './companion-files.js'
 import { globalIdOf, HAS_XATTRS, Inode, INO_HIGH, NEVER_LINKED, ROOT_INO, S_IFDIR, S_IFMT, WAS_APPENDED_TO } from './inode.js'
-import { mergePermissions } from './permission-changes.js'
-import { applyRepack } from './repack.js'
 import type { Rows } from './rows.js'
 import type { Grave } from './undo-record.js'
 import { Signal } from '../util/signal.js'
@@ -205,7 +203,7 @@ export class Tree {
   // --- applying -----------------------------------------------------------
 
   /** Applies a new op of this device, which has seen everything. With `merge`, it only checks the op, and `merge` changes the rows. */
-  applyNew(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, merge?: () => Outcome): Outcome {
+  applyNew(op: Exclude<Op, RepackOp>, opId: number, chunkNumber: (ref: ChunkRef) => number, merge?: () => Outcome): Outcome {
     switch (op.type) {
       case 'create': return this.#create(op, opId, merge)
       case 'link': return this.#link(op, opId, merge)
@@ -213,7 +211,6 @@ export class Tree {
       case 'rename': return this.#rename(op, opId, merge)
       case 'setattr': return this.#setattr(op)
       case 'content': return merge && this.rows.get(op.ino) ? merge() : this.content(op, opId, chunkNumber)
-      case 'repack': return applyRepack(this, op, opId, chunkNumber)
       case 'xattr': return this.#xattr(op)
       case 'author': return this.#author(op, opId)
       // Of devices, not of the tree.
@@ -418,7 +415,6 @@ export class Tree {
   #setattr(op: SetAttrOp): Outcome {
     const inode = this.rows.get(op.ino)
     if (!inode) return 'ENOENT'
-    if (op.formerMode !== undefined) return (mergePermissions(this, inode, op, (plain) => this.#setattr({ ...plain, formerMode: undefined })), '')
     this.rows.touch(inode)
     if (op.mode !== undefined) inode.mode = (inode.mode & S_IFMT) | (op.mode & 0o7777)
     if (op.uid !== undefined) inode.uid = op.uid
@@ -481,7 +477,6 @@ export class Tree {
   #xattr(op: XattrOp): Outcome {
     const inode = this.rows.get(op.ino)
     if (!inode) return 'ENOENT'
-    if (op.formerMode !== undefined) return (mergePermissions(this, inode, op, (plain) => this.#xattr({ ...plain, formerMode: undefined })), '')
     this.rows.touch(inode)
     if (op.value) this.putXattr(inode, op.name, op.value)
     else this.rows.setXattr(inode.ino, this.xattrKey(inode, op.name), null)

@@ -179,6 +179,7 @@ export interface MergeState {
 
   /** The extents within [from, to), cut to that range. */
   extents(inode: MergeInode, from?: number, to?: number): Extent[]
+  digestOf(extents: readonly Extent[]): Buffer
   /** Whether these extents of a file have the digest, or had it before the repacks that the op has not seen. */
   hasDigest(inode: MergeInode, extents: readonly Extent[], digest: Buffer): boolean
   /** Whether two files have the same extents, or two symlinks the same target. It searches from the offset `from`. */

@@ -3,22 +3,15 @@
  * a restriction that its device had not seen. It reads only the inode and its named copies, and records all of them as
  * changed, so it needs no horizon.
  */
-import type { SetAttrOp, XattrOp } from '../log/ops.js'
-import { blake3 } from '../util/blake3.js'
-import { ACL_ACCESS, aclMode, chmodAcl } from './acl.js'
-import { permissionsOf, type PermissionsTree } from './inode-permissions.js'
-import { S_IFMT, type Inode } from './inode.js'
-import { isCopyNumber } from './merge/numbers.js'
-import { ceilingOf, withCeiling } from './merge/privacy.js'
-import { ALL_READERS, closedBy, closing, readingBits } from './permissions.js'
-import type { Rows } from './rows.js'
+import type { SetAttrOp, XattrOp } from '../../log/ops.js'
+import { blake3 } from '../../util/blake3.js'
+import { ACL_ACCESS, aclMode, chmodAcl } from '../acl.js'
+import { ALL_READERS, closedBy, closing, readingBits } from '../permissions.js'
+import { isCopyNumber } from './numbers.js'
+import { ceilingOf, withCeiling } from './privacy.js'
+import type { MergeInode, MergeState, Outcome } from './state.js'
 
 const ROOT_UID = 0
-
-export interface ChangedTree extends PermissionsTree {
-  readonly rows: Rows
-  putXattr(inode: Inode, name: Buffer, value: Buffer): void
-}
 
 export function changesPermissions(op: SetAttrOp | XattrOp): boolean {
   return op.type === 'xattr' ? op.name.equals(ACL_ACCESS) : (op.mode ?? op.uid ?? op.gid) !== undefined
@@ -31,20 +24,20 @@ export function aclDigest(acl: Buffer | undefined): number {
 
 /** `apply` makes a change as it is. */
 export function mergePermissions<Op extends SetAttrOp | XattrOp>(
-  tree: ChangedTree,
-  inode: Inode,
+  state: MergeState,
   op: Op,
   apply: (op: Op) => void,
-): void {
-  const { rows } = tree
+): Outcome {
+  const inode = state.get(op.ino)
+  if (!inode) return 'ENOENT'
   const formerMode = op.formerMode!
   const wanted = op.mode ?? (op.type === 'xattr' && op.value ? aclMode(op.value)?.bits : undefined)
-  const present = permissionsOf(tree, inode)
+  const present = state.permissionsOf(inode)
   let closed = formerMode & ~inode.mode
   // An op that names an alias was made without knowledge of the files in the other folder.
   const ceiling = op.ino === inode.ino ? 0 : ceilingOf(inode)
-  if (ceiling !== 0 && changesClasses(tree, inode, op)) {
-    rows.touch(inode)
+  if (ceiling !== 0 && changesClasses(state, inode, op)) {
+    state.touch(inode)
     inode.flags = withCeiling(inode.flags, ALL_READERS)
     // The folder has the files of two owners, and no mode keeps an owner out.
     const uid = op.type === 'setattr' && (op.uid ?? inode.uid) !== inode.uid ? ROOT_UID : undefined
@@ -53,29 +46,19 @@ export function mergePermissions<Op extends SetAttrOp | XattrOp>(
   } else apply(op)
   // The op has replaced an ACL that its device had not seen, and that may have shut somebody out.
   if (op.type === 'xattr' && aclDigest(present.acl) !== (op.formerAcl ?? 0))
-    closed |= closedBy(permissionsOf(tree, inode), present)
-  setMode(tree, inode, closing(inode.mode, closed | ceiling))
+    closed |= closedBy(state.permissionsOf(inode), present)
+  state.setMode(inode, closing(inode.mode, closed | ceiling))
 
   // An earlier version may have moved into a copy before its author made the file private.
   const removed = formerMode & ~(wanted ?? formerMode) & readingBits(inode.mode)
-  for (const ino of removed !== 0 && inode.nlink > 0 ? (rows.conflictsOf(inode.ino) ?? []) : []) {
-    const copy = isCopyNumber(ino) ? rows.get(ino) : undefined
-    if (copy && copy.nlink > 0) setMode(tree, copy, closing(copy.mode, removed))
-  }
+  for (const copy of removed !== 0 && inode.nlink > 0 ? state.conflictsOf(inode.ino) : [])
+    if (isCopyNumber(copy.ino)) state.setMode(copy, closing(copy.mode, removed))
+  return ''
 }
 
 /** Whether the op changes which users the bits of the mode apply to. */
-function changesClasses(tree: ChangedTree, inode: Inode, op: SetAttrOp | XattrOp): boolean {
+function changesClasses(state: MergeState, inode: MergeInode, op: SetAttrOp | XattrOp): boolean {
   if (op.type === 'setattr') return (op.uid ?? inode.uid) !== inode.uid || (op.gid ?? inode.gid) !== inode.gid
   const entriesOf = (acl: Buffer | null | undefined): Buffer => (acl ? chmodAcl(acl, 0) : Buffer.alloc(0))
-  return !entriesOf(op.value).equals(entriesOf(tree.getXattr(inode, ACL_ACCESS)))
-}
-
-/** The kernel checks the ACL instead of the mode, so both must agree. */
-export function setMode(tree: ChangedTree, inode: Inode, mode: number): void {
-  tree.rows.touch(inode)
-  inode.mode = (inode.mode & S_IFMT) | (mode & 0o7777)
-  const acl = tree.getXattr(inode, ACL_ACCESS)
-  const matching = acl && chmodAcl(acl, mode)
-  if (matching && !matching.equals(acl)) tree.putXattr(inode, ACL_ACCESS, matching)
+  return !entriesOf(op.value).equals(entriesOf(state.permissionsOf(inode).acl))
 }
