@@ -4,6 +4,7 @@ import { fail, isDfsError } from '../errors.js'
 import { foldersUpFrom } from '../git/directories.js'
 import type { NotableRepositories } from '../git/notable-repositories.js'
 import { Places } from '../offline-work/places.js'
+import { isNamedForCan } from '../offline-work/trash-infos.js'
 import type { ConflictCounts } from '../status/conflict-findings.js'
 import type { Inode } from '../tree/inode.js'
 import { folderName, isPutAside, kindOf } from '../tree/whole-folders.js'
@@ -66,7 +67,7 @@ export class AllConflicts {
       versions.flatMap(({ inode }) => (inode === folder ? [] : inode)),
     )
     const [isSaved, places] = [this.#isBelow(saved), new Places(host.tree)]
-    const isNoConflict = (copy: Inode): boolean => places.isNamesakeInCan(copy)
+    const isNoConflict = (copy: Inode): boolean => isNamedForCan(host.tree, places, copy)
     try {
       return await resolveConflict(
         host.paths,
@@ -117,7 +118,9 @@ export class AllConflicts {
     const isOn = this.#host.replica.settings.keepsFoldersWhole
     const places = new Places(tree)
     return (copy) =>
-      places.isNamesakeInCan(copy) || isBelow(copy) || (isOn && [...foldersUpFrom(tree, copy.parent)].some(isLeftOver))
+      isNamedForCan(tree, places, copy) ||
+      isBelow(copy) ||
+      (isOn && [...foldersUpFrom(tree, copy.parent)].some(isLeftOver))
   }
 
   #isBelow(folders: readonly Inode[]): (copy: Inode) => boolean {

@@ -16,7 +16,7 @@ import { entriesOf } from '../tree/walk.js'
 import { readChanges, type FeedHost } from './change-feed.js'
 import { Folders, type Folder } from './folders.js'
 
-const INFO_SUFFIX = '.trashinfo'
+export const INFO_SUFFIX = '.trashinfo'
 const MAX_INFO_BYTES = 16 << 10
 /** PATH_MAX of Linux. */
 const MAX_ABSOLUTE_BYTES = 4096

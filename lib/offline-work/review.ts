@@ -11,6 +11,7 @@ import { RecentOps, type Order } from './recent-ops.js'
 import { copyToFormerPath } from './replaced-paths.js'
 import { moveBackRestored } from './restored-items.js'
 import type { Scene } from './scene.js'
+import { pairTrashInfos } from './trash-infos.js'
 import { TrashReturns } from './trash-returns.js'
 import { TreeEdits, type TreeEditsHost } from './tree-edits.js'
 
@@ -49,6 +50,7 @@ function* stepsIn(scene: Scene): Generator<() => void, undefined> {
   const { renamed } = ops
   if (renamed.length === 0) return
   for (const ino of renamed) yield () => closeDisplaced(scene, ino)
+  yield* pairTrashInfos(scene)
   const trash = new TrashReturns(scene)
   for (const ino of renamed) yield () => trash.note(ino)
   for (const ino of trash.isEmpty ? [] : ops.written) yield () => trash.check(ino)
