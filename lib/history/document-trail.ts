@@ -2,6 +2,7 @@
 import type { Past } from '../tree/past.js'
 import type { NameStep, Step } from '../tree/steps.js'
 import type { Tree } from '../tree/tree.js'
+import { FollowedSaves, type FollowedSave } from './followed-saves.js'
 import { areTogether, isBackupName, isSameDevice, isWrittenFor, SAVE_GAP_MS } from './saves.js'
 import type { StepsBefore } from './steps-before.js'
 
@@ -22,9 +23,12 @@ export interface Stay extends Holder {
   rename: { to: NameStep; from: NameStep } | undefined
   /** If a save began it, the step that took the name from the previous version. */
   replaced: NameStep | undefined
+  /** If the rename has only let a save follow its moved document, that save. */
+  followed?: FollowedSave
 }
 
 export class DocumentTrail {
+  readonly followedSaves: FollowedSaves
   readonly #tree: Tree
   readonly #past: Past
   readonly #stepsBefore: StepsBefore
@@ -33,14 +37,18 @@ export class DocumentTrail {
     this.#tree = tree
     this.#past = past
     this.#stepsBefore = stepsBefore
+    this.followedSaves = new FollowedSaves({ tree, past }, stepsBefore)
   }
 
   /** The stays of a document, from that of `holder` backwards. Pass `arrival` if the step that began it is known. */
   async *stays(holder: Holder, arrival?: NameStep): AsyncGenerator<Stay> {
+    /** The merge may have moved the previous version away before the save could replace it. */
+    let left: NameStep | undefined
     for (let stay = await this.#stayOf(holder, arrival); ;) {
       yield stay
-      const end = stay.replaced ?? stay.rename?.from
+      const end = stay.replaced ?? left ?? stay.rename?.from
       if (!end) return
+      left = stay.followed?.left ?? (end.was === left?.was ? undefined : left)
       stay = await this.#stayOf({ dir: end.ino, key: end.key, ino: end.was, end })
     }
   }
@@ -70,6 +78,23 @@ export class DocumentTrail {
     return 0
   }
 
+  /**
+   * `ino` is a file that had the name `key` at or after `atMs`. If another device had saved it in its former folder by
+   * then, and that save has followed it since, returns the saved version. Otherwise returns `ino`.
+   */
+  async savedVersionAt(dir: number, key: Buffer, ino: number, atMs: number): Promise<number> {
+    for await (const to of this.#stepsBefore(dir)) {
+      if (to.what !== 'name' || to.how !== 'rename' || to.tMs <= atMs || !to.key.equals(key)) continue
+      const from = this.#past.siblings(to).find(({ was }) => was !== 0)
+      if (!from || (await this.followedSaves.of(to, from))?.left.was !== ino) continue
+      for await (const stay of this.stays({ dir, key, ino: from.was, end: undefined }, to)) {
+        if (stay.ino === ino) break
+        if (stay.startMs <= atMs) return stay.ino
+      }
+    }
+    return ino
+  }
+
   /** Where a rename has put the file that `step` took a name from. */
   destinationOf(step: NameStep): NameStep | undefined {
     return step.how === 'rename' && !step.isGone ? this.#past.siblings(step).at(0) : undefined
@@ -83,6 +108,8 @@ export class DocumentTrail {
     // Creating a file leaves no step for its name.
     const start = rename || last?.was === 0 ? last : birth
     const stay = { ...holder, startMs: start?.tMs ?? -Infinity, rename, replaced: undefined }
+    const followed = rename && (await this.followedSaves.of(rename.to, rename.from))
+    if (followed) return { ...stay, followed }
     if (!last || !start || !birth || !isWrittenFor(birth, start) || !this.#isFile(holder.ino)) return stay
     const replaced = last.was === 0 ? await this.#previous(holder, last, start) : last
     if (!replaced || replaced.was === 0 || replaced.was === holder.ino || !this.#isFile(replaced.was)) return stay

@@ -1,5 +1,6 @@
 /** Marks the events of `dfs log` that together are one save (saves.ts). */
 import type { VersionEvent } from '../api.js'
+import type { FollowedSave } from './followed-saves.js'
 import { areTogether, isBackupName, isScratchName, isWrittenFor, type Act } from './saves.js'
 import { isTemporaryName } from './temporary-files.js'
 
@@ -10,13 +11,45 @@ export interface FileEvent extends Omit<VersionEvent, 'device' | 'deviceName' | 
   over?: number
 }
 
-/** `events` are the newest first, and are changed in place. */
-export function markSaves(events: readonly FileEvent[]): void {
-  const files = events.filter(({ type }) => type === 'file').reverse()
-  const saves = new Saves(files)
+/** A save that has followed its document, and the path at which it was made. */
+export type PlacedSave = FollowedSave & { path: Buffer }
+
+/** `events` are the newest first, and are changed in place. `followed` is by the inode of the new version. */
+export function markSaves(events: readonly FileEvent[], followed: ReadonlyMap<number, PlacedSave>): void {
+  const all = events.filter(({ type }) => type === 'file').reverse()
+  const steps = markDetours(all, followed)
+  const files = all.filter(({ isPartOfSave }) => !isPartOfSave)
+  const saves = new Saves(all)
   for (const event of files) saves.add(event)
+  // If the merge had moved the old version away, the steps that remain do not look like a save.
+  for (const own of steps.values()) {
+    if (own.some(({ isSave }) => isSave)) continue
+    for (const event of own.slice(0, -1)) demote(event)
+    own.at(-1)!.isSave = true
+  }
   markLeftovers(files)
   markLeftovers(files.reverse())
+}
+
+/** Marks the moves that only let saves follow their documents. Returns the other steps of each of those saves. */
+function markDetours(
+  events: readonly FileEvent[],
+  followed: ReadonlyMap<number, PlacedSave>,
+): Map<number, FileEvent[]> {
+  const ops = new Set([...followed.values()].flatMap((save) => save.ops))
+  const steps = new Map<number, FileEvent[]>()
+  const moved = new Set<number>()
+  for (const event of events) {
+    const { ino, op, from } = event
+    const save = moved.has(ino) ? undefined : followed.get(ino)
+    if (op === save?.ops[0]) moved.add(ino)
+    if (ops.has(op) && (from || !save)) demote(event)
+    if (!save || event.isPartOfSave) continue
+    if (!from) event.path = save.path
+    const isStep = areTogether(actOf(event), save.saving) || event.timeMs < save.saving.tMs
+    if (isStep && !steps.get(ino)?.push(event)) steps.set(ino, [event])
+  }
+  return steps
 }
 
 class Saves {

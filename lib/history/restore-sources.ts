@@ -107,9 +107,10 @@ export class PastState implements StateSource {
   async resolve(path: Buffer, { followsMoves = true } = {}): Promise<number[]> {
     const names = split(path)
     const way = await walk(this, ROOT_INO, names)
-    if (way.length > names.length) return way
-    const moved = followsMoves && (await this.#movedTo(ROOT_INO, names, new Set()))
-    if (moved) return moved
+    const isFound = way.length > names.length
+    if (isFound && !followsMoves) return way
+    const found = isFound ? way : followsMoves && (await this.#movedTo(ROOT_INO, names, new Set()))
+    if (found) return this.#withSavedVersion(found, names)
     const when = timeText(this.#atMs)
     throw this.inode(way.at(-1)!).isDir
       ? fail('ENOENT', `${text(path)}: no such file or folder existed at ${when}; use dfs log to see the history`)
@@ -146,15 +147,13 @@ export class PastState implements StateSource {
 
   /** The way to the first file or folder that existed at the time, and that has been at `names` below `ino` since. */
   async #movedTo(ino: number, names: Buffer[], tried: Set<string>): Promise<number[] | undefined> {
-    const { tree, past } = this.#host
+    const { tree } = this.#host
     const attempt = `${ino} ${names.length}`
     if (!tree.get(ino) || tried.has(attempt)) return undefined
     tried.add(attempt)
     const key = this.#keyOf(ino, names[0])
     if (names.length === 1) {
-      past.sync()
-      const trail = new DocumentTrail(this.#host, stepsBefore(this.#host, this.#slicer))
-      const found = await trail.inodeAt(ino, key, this.#atMs)
+      const found = await this.#trail().inodeAt(ino, key, this.#atMs)
       return found === 0 ? undefined : [ino, found]
     }
     const steps = await this.#read(stepsSince(this.#host, ino, key, this.#atMs))
@@ -163,6 +162,18 @@ export class PastState implements StateSource {
       if (way) return [ino, ...way]
     }
     return undefined
+  }
+
+  /** A moved file stands for the version that another device had saved in its former folder, as it does in `dfs log`. */
+  async #withSavedVersion(way: number[], names: Buffer[]): Promise<number[]> {
+    const [dir, ino] = way.slice(-2)
+    if (names.length === 0 || !this.#host.tree.get(ino)?.isFile) return way
+    return way.with(-1, await this.#trail().savedVersionAt(dir, this.#keyOf(dir, names.at(-1)!), ino, this.#atMs))
+  }
+
+  #trail(): DocumentTrail {
+    this.#host.past.sync()
+    return new DocumentTrail(this.#host, stepsBefore(this.#host, this.#slicer))
   }
 
   #keyOf(dir: number, name: Buffer): Buffer {

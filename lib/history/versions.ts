@@ -11,6 +11,7 @@ import { pathOf } from '../vfs/conflicts.js'
 import { fail } from '../errors.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Log } from '../log/log.js'
+import type { Database } from '../store/index/database.js'
 import { split, text, typeOf } from '../vfs/path-api.js'
 import type { History } from '../tree/history.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
@@ -22,10 +23,12 @@ import type { Tree } from '../tree/tree.js'
 import { readChanges, type Change, type FeedHost } from './change-feed.js'
 import { DocumentTrail, type Stay } from './document-trail.js'
 import { Folders } from './folders.js'
-import { markSaves, type FileEvent as Event } from './mark-saves.js'
+import { markSaves, type FileEvent as Event, type PlacedSave } from './mark-saves.js'
+import { newestSteps } from './newest-steps.js'
 import { stepsBefore, type StepsBefore } from './steps-before.js'
 
 export interface VersionParts {
+  db: Database
   tree: Tree
   log: Log
   device: { publicKey: Buffer }
@@ -63,6 +66,8 @@ class Versions {
   /** The inodes whose creation and writes have been listed. */
   readonly #known = new Set<number>()
   #events: Event[] = []
+  /** The saves that have followed their documents, by the inode of the new version. */
+  readonly #followed = new Map<number, PlacedSave>()
   readonly #breathe: () => Promise<void> | undefined
   /** Events are told once: one op may be come upon from both of its names. */
   readonly #told = new Set<string>()
@@ -99,8 +104,14 @@ class Versions {
     if (folders.target?.isDir === false) return this.list(path)
     /** What each name stood for after the step that comes next. */
     const later = new Map<string, number>()
+    /** At least `limit` events are as new as this. */
+    let oldestMs = -Infinity
     for await (const change of changes) {
-      if (this.#events.length >= this.#limit) break
+      if (this.#events.length >= (oldestMs === -Infinity ? 1 : 2) * this.#limit) {
+        this.#cut()
+        oldestMs = this.#events.at(-1)?.timeMs ?? Infinity
+      }
+      if (change.boundMs <= oldestMs) break
       await (change.what === 'name' ? this.#nameBelow(folders, change, later) : this.#fileBelow(folders, change))
     }
     // A path that was a file, or that was renamed away, has only the history of its own name.
@@ -143,7 +154,7 @@ class Versions {
   #log(): VersionLog {
     const { history } = this.#p
     this.#cut()
-    markSaves(this.#events)
+    markSaves(this.#events, this.#followed)
     return { fromMs: history.fromMs === Infinity ? null : history.fromMs, retentionMs: history.retentionMs(), events: this.#events.map((e) => this.#signed(e)) }
   }
 
@@ -230,12 +241,10 @@ class Versions {
     await stood(next, Infinity)
     const before = this.#events.length
     let steps = 0
-    for await (const s of this.#names(spot)) {
+    for await (const s of newestSteps(this.#p.db, () => this.#names(spot), () => ++steps >= this.#limit && this.#events.length - before >= this.#limit)) {
       await stood(s.was, s.tMs)
       await this.#nameEvents(spot, s, next, true)
       next = s.was
-      // What is before this is older than all that there is.
-      if (++steps >= this.#limit && this.#events.length - before >= this.#limit) return
     }
   }
 
@@ -258,11 +267,11 @@ class Versions {
   async #contentEvents(inode: Inode, endMs: number, path: Buffer): Promise<void> {
     let { size } = inode
     let told = 0
-    for await (const s of this.#back(inode.ino)) {
+    for await (const s of newestSteps(this.#p.db, () => this.#back(inode.ino), () => told >= this.#limit)) {
       if (s.what !== 'content') continue
       if (s.tMs <= endMs) {
         this.#tell({ timeMs: s.tMs, what: 'written', path, from: null, type: 'file', size, op: s.op, ino: inode.ino })
-        if (++told >= this.#limit) return
+        told++
       }
       ;({ size } = s as ContentStep)
     }
@@ -275,6 +284,8 @@ class Versions {
     // Whence it came, and where that went which was here.
     const came = others.find((o) => o.was !== 0 && o.was !== s.was && (s.was === 0 || s.isGone || next === o.was))
     const went = s.was !== 0 && !s.isGone ? others.find((o) => o !== came && (o.was === 0 || o.isGone)) ?? (came && next === came.was && !came.isGone ? came : undefined) : undefined
+    if (came && s.how === 'rename') await this.#noteFollowed(spot, s, came)
+    else if (went && s.how === 'rename') await this.#noteFollowed(spot, went, s)
     // Of all names in a directory a move within it is told of where it ended.
     if (went && (follows || went.ino !== spot.dir)) await this.#event(s, s.was, 'renamed', await this.#pathAt(spot, went), spot.path)
     else if (went) { /* it is */ }
@@ -284,6 +295,15 @@ class Versions {
       if (follows) await this.#formerStays(spot, s, came.was)
     } else if (s.was === 0 && next !== 0 && s.how === 'link') await this.#event(s, next, 'linked', spot.path, null)
     else if (s.was === 0 && next !== 0 && s.how === 'other') await this.#event(s, next, 'aside', spot.path, null)
+  }
+
+  /** If a rename has only let a save follow its document, the document's own move is listed in its place. */
+  async #noteFollowed(spot: Spot, to: NameStep, from: NameStep): Promise<void> {
+    const save = await this.#trail.followedSaves.of(to, from)
+    if (!save) return
+    const path = await this.#pathAt(spot, from)
+    this.#followed.set(save.ino, { ...save, path })
+    await this.#event(save.filing, save.left.was, 'renamed', await this.#pathAt(spot, to), path)
   }
 
   async #event(s: NameStep, ino: number, what: VersionEvent['what'], path: Buffer, from: Buffer | null, over = 0): Promise<void> {
@@ -307,6 +327,7 @@ class Versions {
   async #stayEvents(spot: Spot, { ino, rename, replaced }: Stay, end: NameStep): Promise<void> {
     const path = await this.#pathAt(spot, end)
     await this.#fileEvents(ino, end.tMs, path)
+    if (rename) await this.#noteFollowed(spot, rename.to, rename.from)
     if (rename) await this.#event(rename.to, ino, 'renamed', path, await this.#pathAt(spot, rename.from), rename.to.was)
     if (!replaced || replaced === rename?.to) return
     const backup = this.#trail.destinationOf(replaced)
@@ -358,15 +379,14 @@ class Versions {
     /** Of each name: what it stood for after the step that comes next here, and whether that was made under it, as far as is known. */
     const later = new Map<string, { ino: number; key: Buffer; name: Buffer }>()
     const before = this.#events.length
-    for await (const s of this.#back(dir)) {
+    for await (const s of newestSteps(this.#p.db, () => this.#back(dir), () => this.#events.length - before >= this.#limit)) {
       if (s.what !== 'name') continue
       const k = s.key.toString('latin1')
       const next = later.get(k)?.ino ?? tree.rows.dentry(dir, s.key)
       const spot = { dir, key: s.key, path: inside(await this.#nameOf(s)) }
       await this.#nameEvents(spot, s, next, false)
-      if (next !== 0 && !hasCome(s) && !this.#p.past.siblings(s).some(({ was }) => was === next)) await made(next, spot.path.subarray(path.length + 1))
+      if (next !== 0 && (!hasCome(s) || (s.how === 'create' && this.#p.past.birthOf(next)?.op === s.op)) && !this.#p.past.siblings(s).some(({ was }) => was === next)) await made(next, spot.path.subarray(path.length + 1))
       later.set(k, { ino: s.was, key: s.key, name: spot.path.subarray(path.length + 1) })
-      if (this.#events.length - before >= this.#limit) break
     }
     // What had not come by any of these was made here, or came earlier than all that is told.
     for (const { ino, name } of later.values()) {

@@ -3,6 +3,7 @@ import test, { type Assert } from 'brittle'
 import { Folders } from '../../lib/history/folders.js'
 import { Removals } from '../../lib/history/removals.js'
 import { TrashList } from '../../lib/history/trash-list.js'
+import { listVersions, listVersionsBelow, type VersionParts } from '../../lib/history/versions.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
 import { TestDevice } from '../helpers/device.js'
 import { namesThen, shownNow, shownThen } from '../helpers/past.js'
@@ -138,6 +139,36 @@ test('a short listing of the trash starts with the latest deletion', async (t) =
     )
   })
 })
+
+const often =
+  (edit: Action): Action =>
+  (d, fill) => {
+    for (let i = 0; i < 4; i++) {
+      edit(d, 10 * fill + i)
+      d.commit()
+      d.clockMs += DAY / 24
+    }
+  }
+
+for (const name of ['both write a file', 'both save a file by rename', 'they save different files']) {
+  test(`a short log is the start of the whole log: ${name}`, async (t) => {
+    await apart(t, often(PAIRS[name][0]), often(PAIRS[name][1]), async (d) => {
+      const host = { db: d.t.db, tree: d.t.tree, history: d.history, engine: d.engine, journal: d, past: d.past() }
+      const log = { deviceOf: () => undefined } as unknown as VersionParts['log']
+      const parts = { ...host, log, device: { publicKey: Buffer.alloc(32) }, timers: { nowMs: () => 0 } }
+      for (const [list, path] of [
+        [listVersions, '/plan'],
+        [listVersions, '/'],
+        [listVersionsBelow, '/'],
+      ] as const) {
+        const times = async (limit: number): Promise<number[]> =>
+          (await list(parts, Buffer.from(path), limit)).events.map(({ timeMs }) => timeMs)
+        const whole = await times(1000)
+        for (const limit of [3, 6]) t.alike(await times(limit), whole.slice(0, limit), `${list.name} ${path}`)
+      }
+    })
+  })
+}
 
 test('folders that both devices have moved never contain each other', async (t) => {
   const invert: Action = (d) => [d.rename('y', 'z', d.child('x'), ROOT_INO), d.rename('x', 'x', ROOT_INO, d.child('z'))]
