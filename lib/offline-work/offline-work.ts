@@ -4,14 +4,13 @@ import type { Clock } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { Vector } from '../log/version-vector.js'
-import { CausalEngine } from '../order/causal/engine.js'
 import type { Arrived } from '../order/engine.js'
 import type { MergeFollower } from '../replica/after-merge.js'
+import { orderOf, widen, type Order } from '../replica/concurrency.js'
 import { TidyingJob, type TidyingJobHost } from '../replica/tidying-job.js'
 import type { Space } from '../store/space.js'
 import { ChangeSet } from '../tree/changes.js'
 import { Alarm } from '../util/alarm.js'
-import { widen, type Order } from './recent-ops.js'
 import { ReturnedItems } from './returned-items.js'
 import { Review } from './review.js'
 
@@ -48,11 +47,8 @@ export class OfflineWork implements MergeFollower {
   #pause: 'rest' | 'full disk' | undefined
 
   constructor(host: OfflineWorkHost) {
-    const { engine, applier } = (this.#host = host).replica
-    if (engine instanceof CausalEngine) {
-      const { unsettled } = applier.order.to
-      this.#order = { timeline: engine.timeline, unsettled, contextAt: (inc, seq) => engine.contextAt(inc, seq) }
-    }
+    this.#host = host
+    this.#order = orderOf(host.replica)
     this.returned = new ReturnedItems(host)
     this.#wait = new Alarm(host.timers)
     this.#job = new TidyingJob(host, TASK, {

@@ -1,8 +1,7 @@
 /** An index of the ops around a merge. It tells which ops were concurrent, and what each did as its own device saw it. */
 import { INO_HIGH, type Op } from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
-import type { Timeline } from '../order/causal/timeline.js'
-import type { UnsettledOps } from '../tree/merge-order.js'
+import { hasSeen, type Order } from '../replica/concurrency.js'
 import { plainName } from '../tree/conflict-name.js'
 import type { Tree } from '../tree/tree.js'
 import { nameChangesOf, type Name, type NameChange } from '../vfs/superseded/name-changes.js'
@@ -11,40 +10,6 @@ export type { Name, NameChange }
 
 /** A change that has taken one name from a file or folder, and given it another. */
 export type Move = NameChange & { lost: Name; gained: Name }
-
-export interface Order {
-  readonly timeline: Timeline
-  readonly unsettled: UnsettledOps
-  contextAt(inc: number, seq: number): Vector
-}
-
-/**
- * Extends `window`, which has the first entry to read in each log, by the entry `seq` of the log `inc`, if that has ops
- * and is concurrent with other ops. The entries that it had not seen belong to the window too, and so do the entries that
- * those had not seen, because a merge can arrive in parts.
- */
-export function widen(window: Vector, order: Order, inc: number, seq: number): void {
-  if (!order.timeline.find(inc, seq)?.count) return
-  for (const unseen of firstUnseen(order, inc, seq)) {
-    if ((order.contextAt(...unseen).get(inc) ?? 0) >= seq) continue
-    for (const [log, from] of [[inc, seq], unseen, ...firstUnseen(order, ...unseen)])
-      window.set(log, Math.min(from, window.get(log) ?? Infinity))
-  }
-}
-
-/** In each other log, the first entry with ops that an entry had not seen. */
-function firstUnseen({ timeline, contextAt }: Order, inc: number, seq: number): [inc: number, seq: number][] {
-  const found: [number, number][] = []
-  let context: Vector | undefined
-  for (const log of timeline.incarnations()) {
-    if (log === inc) continue
-    context ??= contextAt(inc, seq)
-    let entry = timeline.find(log, Math.max((context.get(log) ?? 0) + 1, timeline.first(log)!.seq))
-    while (entry?.count === 0) entry = timeline.find(log, entry.seq + 1)
-    if (entry) found.push([log, entry.seq])
-  }
-  return found
-}
 
 export class RecentOps {
   /** By inode, the last op that has removed one of its names. */
@@ -113,12 +78,7 @@ export class RecentOps {
 
   /** Whether the op `id` was made with knowledge of the op `other`. */
   hasSeen(id: number, other: number): boolean {
-    const { timeline, unsettled } = this.#order
-    if (timeline.isFinal(other)) return true
-    if (id === 0 || timeline.isFinal(id)) return false
-    if (logOf(id) === logOf(other)) return other <= id
-    // An op that is in no entry yet is this device's own.
-    return unsettled.viewOf(id)?.sees(other) ?? true
+    return hasSeen(this.#order, id, other)
   }
 
   areConcurrent(a: number, b: number): boolean {
@@ -162,10 +122,6 @@ export function isMove(change: NameChange): change is Move {
 
 export function bytesOf(name: string): Buffer {
   return Buffer.from(name, 'latin1')
-}
-
-export function logOf(id: number): number {
-  return Math.floor(id / INO_HIGH)
 }
 
 function add<K, T>(map: Map<K, T[]>, key: K, item: T): void {

@@ -4,10 +4,11 @@
  * conflict. Each rule acts only on ops that were concurrent, and its own ops have seen those, so the work comes to rest.
  */
 import type { Vector } from '../log/version-vector.js'
+import type { Order } from '../replica/concurrency.js'
 import { closeDisplaced } from './displaced-versions.js'
 import { followMoves } from './moved-saves.js'
 import { Places } from './places.js'
-import { RecentOps, type Order } from './recent-ops.js'
+import { RecentOps } from './recent-ops.js'
 import { copyToFormerPath } from './replaced-paths.js'
 import { moveBackRestored } from './restored-items.js'
 import type { Scene } from './scene.js'
@@ -17,7 +18,7 @@ import { TreeEdits, type TreeEditsHost } from './tree-edits.js'
 
 export type ReviewHost = TreeEditsHost & Pick<Scene, 'isBeingWritten' | 'returned'> & { readonly order: Order }
 
-/** One pass over the ops of a window (recent-ops.ts). */
+/** One pass over the ops of a window (lib/replica/concurrency.ts). */
 export class Review {
   readonly #scene: Scene
   readonly #steps: Iterator<() => void, undefined>

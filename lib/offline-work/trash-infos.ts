@@ -6,11 +6,12 @@
 import { inodeBelow } from '../git/directories.js'
 import { INFO_SUFFIX } from '../history/desktop-trash.js'
 import { MAX_NAME_BYTES } from '../limits.js'
+import { logOf } from '../replica/concurrency.js'
 import { plainName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import { isCopyNumber } from '../tree/merge/numbers.js'
 import type { Tree } from '../tree/tree.js'
-import { bytesOf, isMove, logOf, type Move, type Name } from './recent-ops.js'
+import { bytesOf, isMove, type Move, type Name } from './recent-ops.js'
 import type { Places } from './places.js'
 import type { Scene } from './scene.js'
 

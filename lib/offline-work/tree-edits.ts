@@ -1,6 +1,7 @@
 /** The ordinary ops with which offline work is put in its place. None replaces a file unasked, or opens it to more users. */
 import type { Time } from '../clock.js'
 import type { LocalChunk, Op } from '../log/ops.js'
+import { logOf } from '../replica/concurrency.js'
 import { ACL_ACCESS, ACL_DEFAULT } from '../tree/acl.js'
 import { wholeContent } from '../tree/clone-content.js'
 import { conflictName } from '../tree/conflict-name.js'
@@ -8,7 +9,7 @@ import { closingOp, foldersFrom, permissionsOf } from '../tree/inode-permissions
 import type { Inode } from '../tree/inode.js'
 import { closedBy, closedByFolders, type Permissions } from '../tree/permissions.js'
 import type { Outcome, Tree } from '../tree/tree.js'
-import { bytesOf, logOf, type Name } from './recent-ops.js'
+import { bytesOf, type Name } from './recent-ops.js'
 
 export interface TreeEditsHost {
   readonly tree: Tree

@@ -1,10 +1,10 @@
 /** A tree and its order engine. Devices exchange encoded entries, and each has its own numbers for the logs. */
 import { INO_HIGH, type ChunkRef, type InodeCodec, type Op } from '../../../lib/log/ops.js'
 import type { Vector } from '../../../lib/log/version-vector.js'
-import { widen, type Order } from '../../../lib/offline-work/recent-ops.js'
 import { Review } from '../../../lib/offline-work/review.js'
 import type { CausalEngine } from '../../../lib/order/causal/engine.js'
 import { stable, type StabilityParts } from '../../../lib/order/causal/stability.js'
+import { widen, type Order } from '../../../lib/replica/concurrency.js'
 import type { OpApplier } from '../../../lib/tree/apply.js'
 import type { Tree } from '../../../lib/tree/tree.js'
 import { Reader, Writer } from '../../../lib/util/codec.js'

@@ -1,0 +1,61 @@
+/** Tells the work after a merge (after-merge.ts) which ops were concurrent. That is known until they are final. */
+import { INO_HIGH } from '../log/ops.js'
+import type { Vector } from '../log/version-vector.js'
+import { CausalEngine } from '../order/causal/engine.js'
+import type { Timeline } from '../order/causal/timeline.js'
+import type { UnsettledOps } from '../tree/merge-order.js'
+import type { Replica } from './replica.js'
+
+export interface Order {
+  readonly timeline: Timeline
+  readonly unsettled: UnsettledOps
+  contextAt(inc: number, seq: number): Vector
+}
+
+/** Undefined if the drive's order has no concurrent ops. */
+export function orderOf({ engine, applier }: Pick<Replica, 'engine' | 'applier'>): Order | undefined {
+  if (!(engine instanceof CausalEngine)) return undefined
+  const { unsettled } = applier.order.to
+  return { timeline: engine.timeline, unsettled, contextAt: (inc, seq) => engine.contextAt(inc, seq) }
+}
+
+export function logOf(id: number): number {
+  return Math.floor(id / INO_HIGH)
+}
+
+/** Whether the op `id` was made with knowledge of the op `other`. */
+export function hasSeen({ timeline, unsettled }: Order, id: number, other: number): boolean {
+  if (timeline.isFinal(other)) return true
+  if (id === 0 || timeline.isFinal(id)) return false
+  if (logOf(id) === logOf(other)) return other <= id
+  // An op that is in no entry yet is this device's own.
+  return unsettled.viewOf(id)?.sees(other) ?? true
+}
+
+/**
+ * Extends `window`, which has the first entry to read in each log, by the entry `seq` of the log `inc`, if that has ops
+ * and is concurrent with other ops. The entries that it had not seen belong to the window too, and so do the entries that
+ * those had not seen, because a merge can arrive in parts.
+ */
+export function widen(window: Vector, order: Order, inc: number, seq: number): void {
+  if (!order.timeline.find(inc, seq)?.count) return
+  for (const unseen of firstUnseen(order, inc, seq)) {
+    if ((order.contextAt(...unseen).get(inc) ?? 0) >= seq) continue
+    for (const [log, from] of [[inc, seq], unseen, ...firstUnseen(order, ...unseen)])
+      window.set(log, Math.min(from, window.get(log) ?? Infinity))
+  }
+}
+
+/** In each other log, the first entry with ops that an entry had not seen. */
+function firstUnseen({ timeline, contextAt }: Order, inc: number, seq: number): [inc: number, seq: number][] {
+  const found: [number, number][] = []
+  let context: Vector | undefined
+  for (const log of timeline.incarnations()) {
+    if (log === inc) continue
+    context ??= contextAt(inc, seq)
+    let entry = timeline.find(log, Math.max((context.get(log) ?? 0) + 1, timeline.first(log)!.seq))
+    while (entry?.count === 0) entry = timeline.find(log, entry.seq + 1)
+    if (entry) found.push([log, entry.seq])
+  }
+  return found
+}
