@@ -3,7 +3,7 @@
  * resolves its path downwards from there, follows no symlink and no `..`, and does not wait between that and the change.
  * Paths are in Latin-1, and start at the directory that has the branches, also for a linked work tree.
  */
-import type { Clock } from '../clock.js'
+import type { Clock, Time } from '../clock.js'
 import { fail } from '../errors.js'
 import type { ReadEngine } from '../file/read.js'
 import { knob } from '../knobs.js'
@@ -102,32 +102,40 @@ export class GitFiles {
    * for two weeks even if nothing refers to it yet.
    */
   async bringBack(file: Inode, path: string): Promise<void> {
-    const { tree, posix, clock } = this.#host
     if (this.at(path)) return
     await this.#makeFolders(path)
-    if (tree.get(file.ino)?.nlink !== 0) return
+    if (this.#host.tree.get(file.ino)?.nlink === 0) await this.copy(file, path, this.#host.clock.now())
+  }
+
+  /** Creates a copy that shares the chunks of `file`, which may be a version that git has replaced. */
+  async copy(file: Inode, path: string, mtime: Time = { sec: file.mtime, nsec: file.mtimeNs }): Promise<Inode> {
+    const { tree, posix, clock } = this.#host
+    if (file.nlink > 0 && !this.#found.has(file)) this.pathOf(file)
     const [dir, name] = this.#placeOf(path)
     const access = accessFor(tree, [file], dir)
     const copy = posix.makeUnlinked(dir.ino, access.mode, 0, access, access)
-    if (typeof copy === 'string') return check(copy)
+    if (typeof copy === 'string') return this.#created(dir, name, copy)
     try {
       const chunk = (num: number): LocalChunk => ({ ...tree.rows.chunks.identity(num)!, num, seg: 0, off: 0 })
-      const content = {
-        size: file.size,
-        extents: tree.rows.allExtents(file.ino),
-        mtime: clock.now(),
-        ctime: clock.now(),
-      }
+      const content = { size: file.size, extents: tree.rows.allExtents(file.ino), mtime, ctime: clock.now() }
       for (const op of wholeContent({ ...content, ino: copy.ino, base: () => copy.version, chunk }))
         check(posix.content(op) as Outcome)
-      this.#created(dir, name, await posix.link(copy.ino, dir.ino, name))
+      return this.#created(dir, name, await posix.link(copy.ino, dir.ino, name))
     } finally {
       if (copy.nlink === 0) posix.forget(copy.ino)
     }
   }
 
-  /** A file that leaves a private folder becomes private itself. Throws EPERM if that would affect its other names. */
-  async rename(file: Inode, from: string, to: string, { replaces = false } = {}): Promise<void> {
+  /**
+   * A file that leaves a private folder becomes private itself. Throws EPERM if that would affect its other names.
+   * `guard` is as for `write`.
+   */
+  async rename(
+    file: Inode,
+    from: string,
+    to: string,
+    { replaces = false, guard = (): void => {} } = {},
+  ): Promise<void> {
     const { tree, posix } = this.#host
     await this.#makeFolders(to)
     const mode = modeAfterMove(tree, file, this.#placeOf(from, file)[0], this.#placeOf(to)[0])
@@ -136,6 +144,7 @@ export class GitFiles {
       const changed = await posix.setattr(file.ino, { mode: mode & 0o7777 })
       if (typeof changed === 'string') check(changed)
     }
+    guard()
     const [[oldDir, oldName], [dir, name]] = [this.#placeOf(from, file), this.#placeOf(to)]
     check(await posix.rename(oldDir.ino, oldName, dir.ino, name, replaces ? 0 : RENAME_NOREPLACE))
     posix.watchers.tell(null, (watcher) => watcher.entryChanged(oldDir.ino, oldName))

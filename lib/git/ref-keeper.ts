@@ -1,6 +1,6 @@
 /**
  * Notices when a merge has displaced a tip in a git directory, and has `Repository` give it a ref again
- * (docs/internals/merging.md, "Git").
+ * (docs/internals/merging.md, "Git"). After that, `Checkouts` can tell which commit each checkout is at.
  *
  * Most displaced tips are in conflict copies. The others leave no trace in the tree, so they are noted in the index, in
  * the transaction that applies the change:
@@ -13,6 +13,7 @@ import { slicer } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { Tasks } from '../faults/tasks.js'
 import type { PeerStatus } from '../api.js'
+import type { Arrived } from '../order/engine.js'
 import { tidyingOf, type MergeFollower, type TidyingHost } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
 import type { Database } from '../store/index/database.js'
@@ -21,14 +22,13 @@ import { isConflictName } from '../tree/conflict-name.js'
 import { INO_HIGH, type Inode } from '../tree/inode.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
-import { GitFolders, inodeBelow, type GitFolder } from './directories.js'
+import { Checkouts } from './checkouts.js'
+import { commonDirOf, GitFolders, inodeBelow, type GitFolder } from './directories.js'
 import { formerPlace, isObject, PrunedObjects } from './pruned-objects.js'
-import { INDEX, IndexLineage, preferChangedIndex } from './refreshed-index.js'
 import {
   hasConflictName,
   holdsTips,
   isTransientFolder,
-  LASTING_ERRORS,
   PACKED_REFS,
   pathOfCopy,
   Repository,
@@ -60,6 +60,7 @@ export class RefKeeper implements MergeFollower {
   readonly #due = new Set<number | Note>()
   /** The files that a resync has just created. They count as concurrent with all others. */
   readonly #reapplied = new Set<number>()
+  readonly #checkouts: Checkouts
   readonly #alarm: Alarm
   readonly #backoff = new Backoff(GATHER_MS, LONGEST_RETRY_MS)
   #running: Promise<void> | undefined
@@ -69,6 +70,7 @@ export class RefKeeper implements MergeFollower {
 
   constructor(host: RefKeeperHost) {
     this.#host = host
+    this.#checkouts = new Checkouts(host)
     this.#alarm = new Alarm(host.timers)
     for (const note of loadNotes(host.db)) this.#due.add(note)
     host.tree.accepted.on((op) => {
@@ -92,8 +94,12 @@ export class RefKeeper implements MergeFollower {
     replica.settings.changed.on(switched)
   }
 
-  received(changes: ChangeSet): void {
-    if (this.#isOn) this.#host.tasks.run('git', () => this.#notice(changes))
+  received(changes: ChangeSet, arrived: readonly Arrived[]): void {
+    if (!this.#isOn) return
+    this.#host.tasks.run('git', () => {
+      this.#notice(changes)
+      if (this.#checkouts.received(arrived)) this.#soon()
+    })
   }
 
   resynced(): void {
@@ -107,15 +113,10 @@ export class RefKeeper implements MergeFollower {
     return true
   }
 
-  /** The common version of two indexes, and a noted version that git has replaced, are only known until they are final. */
+  /** The state that each device had in a checkout, and a noted version that git has replaced, are only known until they are final. */
   mayBeFinal(): boolean {
-    const { tree, timers } = this.#host
-    if (!this.#mayWork || timers.nowMs() >= this.#holdsUntilMs) return true
-    if ([...this.#due].some((due) => typeof due !== 'number')) return false
-    const copies = [...this.#due].flatMap(
-      (due) => (typeof due === 'number' && tree.rows.conflicts.has(due) && tree.get(due)) || [],
-    )
-    return !copies.some((copy) => pathOfCopy(tree, '', copy) === INDEX)
+    if (!this.#mayWork || this.#host.timers.nowMs() >= this.#holdsUntilMs) return true
+    return !this.#checkouts.hasWork && [...this.#due].every((due) => typeof due === 'number')
   }
 
   async close(): Promise<void> {
@@ -125,7 +126,7 @@ export class RefKeeper implements MergeFollower {
   }
 
   get #hasWork(): boolean {
-    return this.#due.size > 0
+    return this.#due.size > 0 || this.#checkouts.hasWork
   }
 
   get #isOn(): boolean {
@@ -175,6 +176,10 @@ export class RefKeeper implements MergeFollower {
       if (place) this.#arrived(folders.of(file.parent)!, place.parent, place.key, place.name, file)
       else if (hasConflictName(tree, file)) this.#due.add(ino)
     }
+    this.#checkouts.resynced(
+      [...this.#reapplied].flatMap((ino) => tree.get(ino) ?? []),
+      folders,
+    )
     this.#reapplied.clear()
     this.#saveNotes()
     this.#soon()
@@ -269,34 +274,20 @@ export class RefKeeper implements MergeFollower {
   }
 
   async #tidy(repositories: ReadonlyMap<Inode, Due[]>): Promise<void> {
-    await this.#tidyIndexes(repositories)
-    for (const [gitDir, all] of repositories) {
-      const versions = all.filter(({ path }) => path !== INDEX)
+    const untidy = new Set<number | undefined>()
+    for (const [gitDir, versions] of repositories) {
       if (!this.#mayWork) return
       try {
         await new Repository(this.#host, gitDir, versions).tidy()
         for (const { due } of versions) this.#due.delete(due)
       } catch (error) {
         if (!isDfsError(error)) throw error
+        untidy.add(commonDirOf(this.#host.tree, gitDir)?.ino)
       }
     }
-    if (this.#mayWork) this.#saveNotes()
-  }
-
-  async #tidyIndexes(repositories: ReadonlyMap<Inode, Due[]>): Promise<void> {
-    let lineage: IndexLineage | undefined
-    for (const [gitDir, versions] of repositories) {
-      for (const { file, due } of versions.filter(({ path }) => path === INDEX)) {
-        if (!this.#mayWork) return
-        try {
-          await preferChangedIndex(this.#host, gitDir, file, (lineage ??= new IndexLineage(this.#host.replica)))
-        } catch (error) {
-          if (!isDfsError(error)) throw error
-          if (!LASTING_ERRORS.some((code) => isDfsError(error, code))) continue
-        }
-        this.#due.delete(due)
-      }
-    }
+    if (!this.#mayWork) return
+    this.#saveNotes()
+    await this.#checkouts.settle((repository) => this.#mayWork && !untidy.has(repository))
   }
 
   /** Pins the inodes of its result, and adds them to `pinned`. */
@@ -334,9 +325,7 @@ export class RefKeeper implements MergeFollower {
     if (typeof due === 'number') {
       if (file.nlink === 0) return isObject(folderPath) ? { file, path: folderPath, isCopy: false } : undefined
       const path = hasConflictName(tree, file) ? pathOfCopy(tree, folderPath, file) : ''
-      return (file.isDir ? isTransientFolder(path) : holdsTips(path) || path === INDEX)
-        ? { file, path, isCopy: true }
-        : undefined
+      return (file.isDir ? isTransientFolder(path) : holdsTips(path)) ? { file, path, isCopy: true } : undefined
     }
     const path = folderPath + nameIn(tree, due).toString('latin1')
     if (!due.isPacked || path === PACKED_REFS) return { file, path, isCopy: false }

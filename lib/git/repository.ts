@@ -60,6 +60,12 @@ export function isTransientFolder(path: string): boolean {
   return /^(objects\/[0-9a-f]{2}$|(logs\/)?refs\/)/.test(path)
 }
 
+/** The name under which `source` keeps a tip that it had for the ref `path`. */
+export function conflictRef(tree: Pick<Tree, 'rows'>, path: string, source: Inode, mark: string): string {
+  const device = tree.rows.author(authorOf(source)).replace(/\W+/g, '-').slice(0, MAX_DEVICE_BYTES)
+  return `${path.slice(0, path.lastIndexOf('/') + 1 + MAX_STEM_BYTES)}-conflict-${device || 'unknown'}-${mark}`
+}
+
 export class Repository {
   readonly #host: Pick<RepositoryHost, 'clock'> & { readonly tree: Pick<Tree, 'globalId' | 'rows'> }
   readonly #files: GitFiles
@@ -205,7 +211,7 @@ export class Repository {
     const tip = loose?.isFile && (await this.#clashes(ref)) && (await this.#tipIn(loose))
     if (!tip) return
     this.#refuseLocked(ref)
-    const name = this.#marked(flattened(ref), loose, tip.slice(0, 7))
+    const name = conflictRef(this.#host.tree, flattened(ref), loose, tip.slice(0, 7))
     if (this.#at(name)) return
     await this.#moveLog(ref, name)
     await this.#files.rename(loose, this.#placeOf(ref), this.#placeOf(name))
@@ -222,7 +228,7 @@ export class Repository {
     }
     const id = this.#host.tree.globalId(file)
     const mark = `${id.toString('hex', 0, 2)}${id.readUIntLE(16, 6).toString(16)}`
-    const to = this.#files.own + this.#marked(path, file, mark)
+    const to = this.#files.own + conflictRef(this.#host.tree, path, file, mark)
     if (!this.#files.at(to)) await this.#files.rename(file, this.#pathOfCopy(file), to)
   }
 
@@ -257,15 +263,10 @@ export class Repository {
     // The stash and a detached HEAD become branches.
     const home = ref.split('/').length > 2 ? ref : `refs/heads/${ref.replace('refs/', '')}`
     const clashes = await this.#clashes(home)
-    const marked = this.#marked(clashes ? flattened(home) : home, source, tip.slice(0, 7))
+    const marked = conflictRef(this.#host.tree, clashes ? flattened(home) : home, source, tip.slice(0, 7))
     if (this.#at(marked) || (await this.#packedTip(marked))) return undefined
     const isFree = home === ref && !loose && !clashes
     return isFree && (current === undefined || log.hasLeft(current)) ? ref : marked
-  }
-
-  #marked(path: string, source: Inode, mark: string): string {
-    const device = this.#authorOf(source).replace(/\W+/g, '-').slice(0, MAX_DEVICE_BYTES)
-    return `${path.slice(0, path.lastIndexOf('/') + 1 + MAX_STEM_BYTES)}-conflict-${device || 'unknown'}-${mark}`
   }
 
   #authorOf(file: Inode): string {

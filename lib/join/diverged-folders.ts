@@ -1,9 +1,4 @@
-/**
- * Finds the folders in which a resync must not mix this device's changes with those of the others (rebase.ts): whole
- * folders, and git directories in which the others have only refreshed the index.
- */
-import { inodeBelow, isGitDirectory } from '../git/directories.js'
-import { INDEX } from '../git/refreshed-index.js'
+/** Finds the whole folders in which a resync must not mix this device's changes with those of the others (rebase.ts). */
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { entriesOf } from '../tree/walk.js'
@@ -99,19 +94,6 @@ export function hasUnseenChanges(
   for (const { inode, op } of namesBelow(now, folder))
     if (inode.ino !== except?.ino && !(wasSeen(op) && wasSeen(inode.version))) return true
   return false
-}
-
-/** The present indexes that should give way to this device's, because nothing else has changed in their git directories. */
-export function refreshedIndexes(host: DivergedFoldersHost): Inode[] {
-  const { old, now, changes } = host
-  const parents = new Set([...changes.touched.keys()].flatMap((ino) => old.tree.get(ino)?.parent ?? []))
-  return [...parents].flatMap((ino) => {
-    const was = old.tree.get(ino)
-    const ours = was?.isDir && isGitDirectory(old.tree, was) && inodeBelow(old.tree, was, INDEX)
-    const gitDir = ours && changes.isChangedHere(ours) && host.directoryNow(ino)
-    const theirs = gitDir && inodeBelow(now, gitDir, INDEX)
-    return theirs && !host.wasSeen(theirs.version) && !hasUnseenChanges(host, gitDir, theirs) ? theirs : []
-  })
 }
 
 /** Each folder comes before its entries. `op` has placed the name. */

@@ -42,10 +42,11 @@ import { UnsharedChanges } from './unshared-changes.js'
 import { undoRejected } from './rejected-ops.js'
 import { UnsharedHistory } from './unshared-history.js'
 import { CommonVersions } from './common-versions.js'
-import { INDEX } from '../git/refreshed-index.js'
+import { INDEX } from '../git/checkout.js'
 import { replacedVersions } from '../git/tip-notes.js'
 import { folderName, versionNoteOp } from '../tree/whole-folders.js'
-import { namesBelow, refreshedIndexes, takeDivergedFolders } from './diverged-folders.js'
+import { namesBelow, takeDivergedFolders } from './diverged-folders.js'
+import { outdatedIndexes } from './git-indexes.js'
 
 /** Added to an inode number, it notes the copy that a repair has made. */
 const REPAIR_COPY = 2 ** 52
@@ -117,7 +118,7 @@ class Rebase {
     const sides = { old: this.#old, now: this.#m.tree, changes: this.#changes, directoryNow: (ino: number) => this.#existingDir(ino), wasSeen: (op: number) => this.#wasSeen(op), isCopied: (was: Inode) => this.#made.has(was.ino + FOLDER_COPY) }
     const folders = this.#m.settings.keepsFoldersWhole ? takeDivergedFolders(sides) : []
     if (this.#m.settings.knowsGit) keepGitObjects(sides)
-    for (const { ino, parent } of this.#m.settings.knowsGit ? refreshedIndexes(sides) : []) this.#places.putAside(ino, { parent, name: Buffer.from(INDEX), op: 0 })
+    for (const { ino, parent } of this.#m.settings.knowsGit ? outdatedIndexes(sides) : []) this.#places.putAside(ino, { parent, name: Buffer.from(INDEX), op: 0 })
     const inos = new Set(this.#changes.touched.keys())
     this.#names = namesOf(this.#old.tree, this.#old.db, inos)
     const now = new Map<number, number>()

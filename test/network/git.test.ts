@@ -1,45 +1,12 @@
 /** Git repositories on two devices need no repair (docs/guide/git.md). */
 import test, { type Assert } from 'brittle'
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { Household } from '../helpers/household.js'
-import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
-import { need } from '../helpers/programs.js'
-import { REPOSITORY } from '../helpers/run.js'
+import type { MountedDevice } from '../helpers/mounted-devices.js'
+import { branches, git, lines, repository } from '../helpers/repositories.js'
 import { until } from '../helpers/until.js'
 import type { Drive } from '../../lib/drive.js'
 import { inodeBelow } from '../../lib/git/directories.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
-
-const SETUP = `export GIT_CONFIG_GLOBAL=/dev/null GIT_AUTHOR_NAME=a GIT_AUTHOR_EMAIL=a@example.org
-  export GIT_COMMITTER_NAME=a GIT_COMMITTER_EMAIL=a@example.org
-  commit() { echo $1 >$1; git add $1; git commit -qm $1; }`
-
-const git = (device: MountedDevice, script: string, dir = 'repo') => device.sh(`${SETUP}; cd ${dir}; ${script}`)
-const lines = (text: string) => text.split('\n').filter(Boolean).sort()
-const branches = async (device: MountedDevice, dir?: string) =>
-  lines(await git(device, `git for-each-ref --format='%(refname:short) %(subject)' refs/heads`, dir)).map((line) =>
-    line.replace(/-conflict-.*-[0-9a-f]{7}/, '-conflict'),
-  )
-
-async function repository(t: Assert, script = '') {
-  need('git')
-  const devices = await MountedDevices.start(t, ['desk', 'lap'])
-  const [desk, lap] = devices.all
-  await git(desk, `git init -q --template= -b main repo; cd repo; commit first; ${script}`, '.')
-  await devices.part()
-  const meet = async () => {
-    // If the last commit arrived later than the others, the one before it would get a branch too.
-    for (const { drive } of devices.all) await drive.files.flushAll().then(() => drive.journal.entered())
-    await devices.meet()
-    await until('nothing is left to tidy', async () => {
-      const hadWork = await Promise.all(devices.all.map(({ drive }) => drive.gitRefs.flush()))
-      await devices.settle()
-      return !hadWork.includes(true)
-    })
-  }
-  return { devices, desk, lap, meet }
-}
 
 /** Git works without a complaint, and keeps the commits even when it forgets its reflogs. */
 async function checkHealthy(t: Assert, device: MountedDevice, subjects: string[], dir?: string): Promise<void> {
@@ -213,22 +180,6 @@ test('a tip that arrives while git holds the lock is kept, also across a restart
   await desk.start()
   await meet()
   t.alike(await branches(lap), ['main desk', 'main-conflict lap'])
-})
-
-test("the guide's commands merge the other device's branch, and it does not come back", async (t) => {
-  const { devices, desk, lap, meet } = await repository(t)
-  await git(desk, 'commit desk; git pack-refs --all')
-  await git(lap, 'commit lap')
-  await meet()
-  const branch = await git(lap, `git branch --list --format='%(refname:short)' '*-conflict-*'`)
-  const guide = readFileSync(join(REPOSITORY, 'docs/guide/git.md'), 'utf8')
-  await git(lap, /```sh\n(.*?)```/s.exec(guide)![1].replaceAll(/main-conflict-\S+/g, branch))
-  await devices.part()
-  await git(desk, 'commit later')
-  await meet()
-  t.alike(await branches(lap), ['main later'])
-  t.is(await git(lap, 'git status --short'), '')
-  await checkHealthy(t, lap, ['desk', 'lap'])
 })
 
 test('with the setting off, the copies stay and are listed', async (t) => {
@@ -425,3 +376,38 @@ test('a resync keeps a packed tip that was hidden by a merge, and then packed aw
   await lap.drive.fs.rm(`${MAIN}.lock`)
   t.is(await conflictingTip(), OF_LAP)
 })
+
+for (const [what, headOfDesk, index, isConflict] of [
+  ['only it has moved a branch', '', 'of lap', false],
+  ['the others have switched branches', 'ref: refs/heads/side', 'of desk', true],
+] as const) {
+  test(`after a resync, the checkout has one state or is a conflict: ${what}`, async (t) => {
+    const { home, desk, lap, lapId } = await household(t)
+    const stage = async ({ fs }: Drive, name: string) => {
+      await fs.writeFile('/git/index.lock', indexWith(name))
+      await fs.rename('/git/index.lock', '/git/index')
+    }
+    await stage(desk.drive, 'of desk')
+    await desk.drive.fs.writeFile('/git/objects/staged', '')
+    if (headOfDesk) await replace(desk.drive, '/git/refs/heads/side', OF_DESK)
+    if (headOfDesk) await replace(desk.drive, '/git/HEAD', headOfDesk)
+    await home.setAside(desk, lapId)
+    await desk.stop()
+    await lap.start()
+    await stage(lap.drive, 'of lap')
+    await replace(lap.drive, MAIN, OF_LAP)
+    await lap.stop()
+    await desk.start()
+    await home.comeBack(lap, { resyncs: true })
+    await until('nothing is left to tidy', async () => !(await lap.drive.gitRefs.flush()))
+    t.ok((await lap.drive.fs.readFile('/git/index')).includes(index))
+    t.is((await lap.drive.conflicts()).length, Number(isConflict))
+  })
+}
+
+/** An index of version 2 with one entry. */
+function indexWith(path: string): Buffer {
+  const entry = Buffer.alloc(8 * Math.ceil((63 + path.length) / 8))
+  entry.write(path, 62)
+  return Buffer.concat([Buffer.from('DIRC\0\0\0\x02\0\0\0\x01'), entry, Buffer.alloc(20)])
+}

@@ -152,6 +152,8 @@ export interface Meta {
   nearest_times: number
   /** JSON: the tips that lib/git/ref-keeper.ts still has to look at. */
   git_tips: string
+  /** JSON: the checkouts that lib/git/checkouts.ts has to examine. */
+  git_checkouts: string
   /** JSON: the state of lib/git/arriving-packs.ts. */
   git_packs: string
   /** JSON: two lists of lib/vfs/folder-list.ts. */

@@ -55,7 +55,16 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
     'checked_anew_at',
   ),
   ...all('index', 'anew', 'another', 'formerly', 'trusts_removed', 'from_rejoin', 'snapshot_view'),
-  ...all('index', 'git_tips', 'git_indexes', 'comparisons', 'repair_from', 'settling_to', 'repack_scanned_ms'),
+  ...all(
+    'index',
+    'git_tips',
+    'git_checkouts',
+    'git_indexes',
+    'comparisons',
+    'repair_from',
+    'settling_to',
+    'repack_scanned_ms',
+  ),
   ...all('index', 'git_packs', 'git_notable', 'folder_versions', 'forked_logs', 'returned_items', 'reviewed'),
 }
 
