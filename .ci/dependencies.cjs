@@ -79,6 +79,10 @@ const STATELESS =
 const TYPES = '^lib/(clock|errors)\\.ts$'
 const INODE = '^lib/tree/inode\\.ts$'
 
+/** These run only in commands, in the installer, or in the process that renders thumbnails. */
+const NOT_IN_DAEMON =
+  '^(lib/(keys/passphrase|service/launch|service/systemd/units|transfer/sync-file-system|gateway/thumbnails/render)\\.ts|mount/native/install\\.mjs)$'
+
 module.exports = {
   forbidden: [
     { name: 'no-circle', severity: 'error', from: {}, to: { circular: true } },
@@ -90,6 +94,12 @@ module.exports = {
       severity: 'error',
       from: { path: '^lib/', pathNot: FLOORS.map(filesOf) },
       to: {},
+    },
+    {
+      name: 'daemon-starts-programs-in-one-place',
+      severity: 'error',
+      from: { path: '^(lib|mount)/', pathNot: ['^lib/util/start-program\\.ts$', NOT_IN_DAEMON] },
+      to: { path: '^(node:)?child_process$', dependencyTypesNot: ['type-only'] },
     },
     {
       name: 'merge-rules-know-no-local-state',

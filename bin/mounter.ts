@@ -19,6 +19,8 @@ import { requireMountSupport } from './mount-checks.js'
 import { canRemount } from '../mount/kernel/remount.js'
 import { isBug } from '../lib/faults/causes.js'
 import { CoveredFolder } from '../mount/covered-folder.js'
+import { addOwnMount } from '../lib/util/own-mounts.js'
+import { refuseNeededPaths } from './daemon-paths.js'
 
 export const DRIVERS = ['kernel', 'fuse-native'] as const
 
@@ -32,6 +34,7 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
       const options = parseMountOptions(request.options)
       if (!request.via) await refuseStore(request.dir, drive.dir)
       await refuseItself(request.dir, devices)
+      refuseNeededPaths(request.dir, drive.dir)
       await drive.tiering.admitMount(request.dir, { isAutomount: Boolean(request.via) })
       const filesystem = operationsOf(drive, options)
       let folder: Dir | undefined
@@ -41,12 +44,15 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
         covered.open(path)
       }
       const report = (error: unknown, changesDrive = false) => (isBug(error) ? drive.tasks.failRequest(error, { changesDrive }) : process.emitWarning(error as Error))
+      const own = addOwnMount(request.dir)
       const mounted = await mountWith(request, below, filesystem, options, report)
         .catch(async (error: unknown) => {
+          own.ended()
           await covered.mountFailed()
           await folder?.close()
           throw error
         })
+      own.mounted()
       const hidden = (!folder && request.hidden) || await filesIn(folder)
       await covered.mounted(hidden, options)
       // The drive's own status names its mounts too.
@@ -57,6 +63,7 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
       const forget = () => {
         drive.mountpoints.splice(drive.mountpoints.indexOf(place), 1)
         devices.delete(device)
+        own.ended()
         void covered.close()
       }
       void mounted.closed.then(forget, forget)

@@ -42,6 +42,7 @@ import type { TracedFault } from '../lib/faults/fault-log.js'
 import { ownSupervision, type Supervision } from '../lib/client/supervisor.js'
 import { driveDefaults } from './drive-defaults.js'
 import { keepBusyNote } from '../lib/faults/busy-note.js'
+import { ignoreModulesInHome } from './daemon-paths.js'
 
 export interface Starter {
   /** It serves. */
@@ -65,6 +66,7 @@ const STATUS_MS = 60_000
 /** Until it ends, and the store is free: true if all went well. Throws what kept the store from being opened; the starter is told the rest. */
 export async function serve(order: Order, starter: Starter): Promise<boolean> {
   limitHeapsOfThreads()
+  ignoreModulesInHome()
   preload()
   // A core dump would write keys and decrypted data to the disk.
   writeNote('/proc/self/coredump_filter', '0')

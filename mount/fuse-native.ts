@@ -7,10 +7,8 @@
  * The package does not offer `big_writes`, `max_write` and `use_ino`, so the options are put together here. Its default
  * timeout of 15 s would turn slow reads into ETIMEDOUT.
  */
-import { execFile } from 'node:child_process'
 import { promises as fs } from 'node:fs'
 import { resolve } from 'node:path'
-import { promisify } from 'node:util'
 
 import { fail } from '../lib/errors.js'
 import { Handlers } from './fuse-native/handlers.js'
@@ -24,6 +22,7 @@ import { canUnmount } from './place.js'
 import { mountAt } from './table.js'
 import { raiseReadahead } from './kernel/mount.js'
 import { abortConnection, connectionOf } from './kernel/connection.js'
+import { outputOf } from '../lib/util/start-program.js'
 
 /** Character device 10:229 (Linux, Documentation/admin-guide/devices.txt). */
 const FUSE_DEVICE = (10 << 8) | 229
@@ -152,7 +151,7 @@ async function unmount(path: string, lazy: boolean): Promise<void> {
   if (process.platform === 'linux' && process.geteuid!() !== 0) return unmountAsUser(path, lazy)
   const flags = lazy ? [process.platform === 'linux' ? '-l' : '-f'] : []
   try {
-    await promisify(execFile)('umount', [...flags, path], { env: { ...process.env, LC_ALL: 'C' } })
+    await outputOf('umount', [...flags, path], { env: { ...process.env, LC_ALL: 'C' } })
   } catch (error) {
     const said = String((error as { stderr?: string }).stderr).trim()
     if (/busy/.test(said)) throw fail('MOUNTPOINT_BUSY', `${path} is in use; close the programs that use it, or unmount with --lazy`, error)
@@ -178,7 +177,7 @@ async function ended(path: string, fd: string | undefined): Promise<void> {
     ? () => isFuseDescriptor(fd)
     : async () => {
         if (process.platform === 'linux') return (await mountAt(path)) !== undefined
-        const { stdout } = await promisify(execFile)('mount')
+        const stdout = await outputOf('mount', [])
         return stdout.includes(` on ${path} (`)
       }
   do await new Promise(resolve => setTimeout(resolve, WATCH_MS))

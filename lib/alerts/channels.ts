@@ -2,7 +2,6 @@
  * Where a device sends its alerts. The settings are a file in the store, and no API call changes them, because they name a
  * program to run. They need no passphrase, so that a daemon that cannot start can still be reported.
  */
-import { spawn } from 'node:child_process'
 import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
@@ -11,6 +10,7 @@ import { leadsIntoDrive } from '../util/in-drive.js'
 import { readNote, writeNote } from '../util/note-file.js'
 import { orElse } from '../util/processes.js'
 import type { Alert, Channel } from './alert.js'
+import { startProgram } from '../util/start-program.js'
 
 const SETTINGS = 'alerts.json'
 const TIMEOUT_MS = 30_000
@@ -76,11 +76,13 @@ export async function alertOfFailure(store: string): Promise<void> {
 }
 
 function run(command: string[], input: string, env = process.env): Promise<string | null> {
+  // Its folder may have been moved into a drive since the command was set.
+  if (command[0]?.startsWith('/') && leadsIntoDrive(command[0]))
+    return Promise.resolve(`${command[0]} is in a drive, where other devices could change it`)
   return new Promise<string | null>((resolve, reject) => {
-    // spawn waits until the program has been loaded, which would never happen if it lies on our own mount.
-    const child = spawn('/bin/sh', ['-c', 'exec "$@"', 'dfs', ...command], {
+    // The shell loads a script's interpreter, which may be anywhere.
+    const child = startProgram('/bin/sh', ['-c', 'exec "$@"', 'dfs', ...command], {
       env,
-      cwd: '/',
       detached: true,
       stdio: ['pipe', 'ignore', 'ignore'],
     })
@@ -93,6 +95,6 @@ function run(command: string[], input: string, env = process.env): Promise<strin
       const how = code === 127 ? 'was not found' : `ended with ${signal ?? `exit code ${code}`}`
       resolve(code === 0 ? null : `${command[0]} ${how}`)
     })
-    child.stdin.on('error', () => {}).end(input)
+    child.stdin!.on('error', () => {}).end(input)
   }).catch((error: unknown) => `cannot run ${command[0]} (${codeOf(error)})`)
 }

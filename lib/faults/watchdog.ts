@@ -3,23 +3,21 @@
  * the network's thread, because a thread of its own would cost several MB.
  *
  * It does not measure wall-clock time, which also passes on a slow disk, on a busy machine and during a suspend. It adds
- * up the processor time that the main thread uses without progress, and the time for which it waits for a lock while no
- * thread waits for a disk. Source: proc_pid_stat(5).
+ * up the processor time that the main thread uses without progress, and the time for which it is deadlocked
+ * (thread-waits.ts).
  */
-import { readdirSync } from 'node:fs'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
 import { systemTimers } from '../clock.js'
 import { Backoff } from '../util/backoff.js'
-import { readNote } from '../util/note-file.js'
+import { orElse } from '../util/processes.js'
 import { within } from '../util/wait.js'
 import { activity, Activity } from './activity.js'
 import { shortStack } from './causes.js'
 import { FaultLog } from './fault-log.js'
+import { isDeadlocked, stuckChildren, threadState } from './thread-waits.js'
 
 const SETUP = 'dfs-watchdog'
 const LOOK_MS = 5000
-/** USER_HZ is 100 on all supported architectures. */
-const MS_PER_TICK = 10
 const STACK_WAIT_MS = 3000
 const MAX_LIMIT_TIMES = 16
 
@@ -53,27 +51,12 @@ export function watchdog(): () => void {
     const { beats } = main
     const cpuMs = threadState(process.pid)?.cpuMs
     if (beats === undefined || beats !== last?.beats || cpuMs === undefined || last.cpuMs === undefined) frozenMs = 0
-    else frozenMs += isDeadlocked() ? lookMs : cpuMs - last.cpuMs
+    else frozenMs += isDeadlocked(setup.store) ? lookMs : cpuMs - last.cpuMs
     last = { beats, cpuMs }
     if (frozenMs < setup.limitMs) return
     nextMs = Infinity
     void endProcess(setup, main)
   }
-}
-
-/** `cpuMs` leaves out the time in the kernel, which grows without progress on a machine that is short of memory. */
-function threadState(id: number | string): { name: string; state: string; cpuMs: number } | undefined {
-  const [, name, rest] = /^\d+ \((.*)\) (.*)/s.exec(readNote(`/proc/self/task/${id}/stat`)) ?? []
-  if (!rest) return undefined
-  const fields = rest.split(' ')
-  return { name, state: fields[0], cpuMs: Number(fields[11]) * MS_PER_TICK }
-}
-
-function isDeadlocked(): boolean {
-  if (!readNote(`/proc/self/task/${process.pid}/wchan`).includes('futex')) return false
-  // The threads that notify the kernel wait for programs, which in turn wait for the main thread.
-  const threads = readdirSync('/proc/self/task').map(threadState)
-  return !threads.some((thread) => thread?.state === 'D' && !thread.name.startsWith('fuse-'))
 }
 
 async function endProcess({ store, limitMs }: Setup, main: Activity): Promise<void> {
@@ -84,6 +67,7 @@ async function endProcess({ store, limitMs }: Setup, main: Activity): Promise<vo
       mainStack().catch(() => undefined),
     )) ?? []
   new FaultLog(store).add({ cause: 'freeze', detail: `${limitMs / 1000} s`, tasks, isFatal: true, stack })
+  for (const pid of stuckChildren()) orElse(false, () => process.kill(pid, 'SIGKILL'))
   process.kill(process.pid, 'SIGKILL')
 }
 

@@ -1,6 +1,6 @@
 /** The TLS certificate of a server: one that dfs generates for this store, or files that the user names. */
 import { KeyObject, randomBytes, webcrypto, X509Certificate } from 'node:crypto'
-import { readFileSync, statSync, writeFileSync } from 'node:fs'
+import { statSync, writeFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
@@ -10,6 +10,7 @@ import { fail } from '../errors.js'
 import { ownAddresses } from '../swarm/net/address.js'
 import type { AccessFile } from './access-file.js'
 import { decodeText } from '../util/text.js'
+import { outsideOwnMounts, readLocalFile } from '../util/own-mounts.js'
 
 /** Written to the store, for clients such as `curl --cacert`. */
 export const CERTIFICATE_FILE = 'tls-cert.pem'
@@ -101,7 +102,7 @@ function stampOf({ cert, key }: Pem): string {
   return [cert, key]
     .map((path) => {
       try {
-        const { ctimeMs, ino, size } = statSync(path)
+        const { ctimeMs, ino, size } = statSync(outsideOwnMounts(path))
         return `${ctimeMs} ${ino} ${size}`
       } catch {
         return ''
@@ -112,7 +113,7 @@ function stampOf({ cert, key }: Pem): string {
 
 function readPem(files: Pem): Pem {
   try {
-    const pem = { cert: decodeText(readFileSync(files.cert)), key: decodeText(readFileSync(files.key)) }
+    const pem = { cert: decodeText(readLocalFile(files.cert)), key: decodeText(readLocalFile(files.key)) }
     createSecureContext(pem)
     // An empty file passes the check above.
     new X509Certificate(pem.cert)

@@ -1,6 +1,6 @@
 /** The daemon's V8 flags. Most are not part of Node's interface, and Node refuses to start with an unknown flag. */
-import { spawnSync } from 'node:child_process'
 import { setFlagsFromString } from 'node:v8'
+import { runProgramNow } from '../util/start-program.js'
 
 /** Node documents this flag, so it is safe in a systemd unit, which outlives upgrades of Node. */
 export const STABLE_HEAP_FLAG = '--max-semi-space-size=16'
@@ -27,7 +27,7 @@ export const HEAP_FLAGS: readonly string[] = [
 /** Returns the flags that this version of Node accepts. */
 export function knownFlags(flags: readonly string[]): readonly string[] {
   const starts = (some: readonly string[]) =>
-    spawnSync(process.execPath, [...some, '--version'], { stdio: 'ignore' }).status === 0
+    runProgramNow(process.execPath, [...some, '--version'], { stdio: 'ignore' }).status === 0
   return starts(flags) ? flags : flags.filter((flag) => starts([flag]))
 }
 

@@ -23,6 +23,7 @@ import type { MountRequest } from '../client/mounting.js'
 import type { MountAnswer } from '../client/mounting.js'
 import { supervised } from '../client/supervisor.js'
 import { programFolder } from '../util/program-folder.js'
+import { localEnvironment } from '../util/start-program.js'
 
 export interface Order {
   store: string
@@ -135,7 +136,7 @@ async function launch(options: LaunchOptions): Promise<{ pid: number; created: b
     detached: true,
     cwd: programFolder(),
     stdio: ['pipe', foreground ? 'inherit' : log, log, 'pipe'],
-    env: { ...process.env, ...env, UV_THREADPOOL_SIZE: process.env.UV_THREADPOOL_SIZE ?? POOL_THREADS },
+    env: { ...localEnvironment(process.env, options.mount?.dir), ...env, UV_THREADPOOL_SIZE: process.env.UV_THREADPOOL_SIZE ?? POOL_THREADS },
   })
   if (typeof log === 'number') closeSync(log)
   const abort = () => child.kill('SIGTERM')

@@ -6,6 +6,7 @@
  */
 import { closeSync, copyFileSync, fstatSync, ftruncateSync, openSync, writeSync } from 'node:fs'
 import { isDfsError } from '../errors.js'
+import { leadsIntoOwnMount } from '../util/own-mounts.js'
 
 /** Weeks of a daemon's life; a fault that repeats must not fill the disk. */
 const MAX_LOG_BYTES = 1024 * 1024
@@ -27,7 +28,8 @@ export class DaemonLog {
     try {
       // Emptied in place, for standard error of the process is open on the same file, in append mode.
       if (fstatSync(this.#fd).size > MAX_LOG_BYTES) {
-        copyFileSync(this.#path, `${this.#path}.1`)
+        const older = `${this.#path}.1`
+        if (![this.#path, older].some(leadsIntoOwnMount)) copyFileSync(this.#path, older)
         ftruncateSync(this.#fd, 0)
       }
       writeSync(this.#fd, `${new Date().toISOString()} [${process.pid}] ${text}\n`)

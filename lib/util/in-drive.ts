@@ -36,9 +36,26 @@ export function mountsAlong(table: readonly Mount[], path: string | Buffer): (Mo
   return mounts
 }
 
-/** Whether any step of `path` is in a drive or in a bind mount of one, even if a symlink there leads out again. */
-export function leadsIntoDrive(path: string): boolean {
-  const table = orElse([], () => parseMountTable(readFileSync('/proc/self/mountinfo', 'latin1')))
+export function currentMounts(): Mount[] {
+  return orElse([], () => parseMountTable(readFileSync('/proc/self/mountinfo', 'latin1')))
+}
+
+/** Whether any step of `path` would be in a drive that is mounted on `dir`, which is absolute and has no symlinks. */
+export function leadsThrough(path: string, dir: string): boolean {
+  const table = currentMounts()
+  const at = Buffer.from(dir).toString('latin1')
+  const parent = mountOf(table, at)?.id ?? 0
+  const planned: Mount = { id: -1, parent, device: 0, root: '/', path: at, type: DFS_TYPE }
+  return mountsAlong([planned, ...table], path).includes(planned)
+}
+
+/**
+ * Whether any step of `path` is in a drive or in a bind mount of one, even if a symlink there leads out again. A drive is
+ * about to be mounted on `mountDir`.
+ */
+export function leadsIntoDrive(path: string, mountDir?: string): boolean {
+  if (mountDir !== undefined && leadsThrough(path, mountDir)) return true
+  const table = currentMounts()
   const mounts = mountsAlong(table, path)
   if (mounts.some((mount) => mount?.type === DFS_TYPE)) return true
   // A mount that was detached is no longer in the table, but a current folder or a link in /proc still reaches it.

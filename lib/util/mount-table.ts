@@ -83,6 +83,10 @@ export function deviceNumber(major: number, minor: number): number {
   return (minor & 0xff) + (major & 0xfff) * 0x100 + (minor - (minor & 0xff)) * 0x1000
 }
 
+export function minorOf(device: number): number {
+  return (device % 0x100) + Math.floor(device / 0x100000) * 0x100
+}
+
 /** Decodes the octal escapes that the table uses for spaces and similar characters. */
 export function unescape(text: string): string {
   return text.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)))

@@ -7,12 +7,12 @@
  * /dev/fuse open, so the kernel does not end the connection, and programs on the mount hang and cannot be killed.
  * Aborting the connection releases all of them.
  */
-import { spawn } from 'node:child_process'
 import { closeSync, constants, openSync, promises as fs, writeSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
 import { native } from '../native/index.js'
+import { localTempFolder } from '../../lib/util/own-mounts.js'
+import { startProgram } from '../../lib/util/start-program.js'
 
 const CONTROL = '/sys/fs/fuse/connections'
 const MNT_DETACH = 2
@@ -38,8 +38,7 @@ export async function guard(connection: number): Promise<() => void> {
   // per mount and belongs to the mounting user, so it also works for ordinary users.
   const fd = await openAbort(connection)
   if (fd === undefined) return () => {}
-  const child = spawn('/bin/sh', ['-c', 'trap "" HUP INT TERM; read -r _; echo 1 >&3'], {
-    cwd: '/',
+  const child = startProgram('/bin/sh', ['-c', 'trap "" HUP INT TERM; read -r _; echo 1 >&3'], {
     detached: true,
     stdio: ['pipe', 'ignore', 'ignore', fd],
   })
@@ -139,7 +138,7 @@ async function openAbort(connection: number): Promise<number | undefined> {
   if (found !== undefined || process.geteuid!() !== 0) return found
   let dir: string | undefined
   // In a container, any of these may be read-only.
-  for (const parent of [tmpdir(), '/run', '/dev/shm'])
+  for (const parent of [localTempFolder(), '/run', '/dev/shm'])
     dir ??= await fs.mkdtemp(join(parent, 'dfs-control-')).catch(() => undefined)
   if (dir === undefined) return undefined
   try {

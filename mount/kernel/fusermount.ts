@@ -1,5 +1,4 @@
 /** Mounting for those who are not root, by fusermount3 (package fuse3), which is setuid. */
-import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 
 import { fail } from '../../lib/errors.js'
@@ -7,6 +6,7 @@ import { native } from '../native/index.js'
 import type { MountOptions } from '../options.js'
 import { MAX_WRITE } from './protocol.js'
 import { errnoText } from '../errno.js'
+import { startProgram } from '../../lib/util/start-program.js'
 
 /** The helper passes the descriptor of the mount over a socket whose number it finds in _FUSE_COMMFD. `ready` is called right before. Throws as mountKernel. */
 export async function mountAsUser(path: string, options: MountOptions, ready: () => Promise<void>): Promise<number> {
@@ -41,7 +41,7 @@ const missing = (cause?: unknown) => fail('FUSE_MISSING', 'fusermount3 not found
 async function run(args: string[], path: string, socket?: number, ready?: () => Promise<void>): Promise<void> {
   const isCued = ready !== undefined && existsSync('/bin/sh')
   if (!isCued) await ready?.()
-  const child = spawn(isCued ? '/bin/sh' : 'fusermount3', isCued ? [...ON_CUE, ...args] : args, {
+  const child = startProgram(isCued ? '/bin/sh' : 'fusermount3', isCued ? [...ON_CUE, ...args] : args, {
     stdio: [isCued ? 'pipe' : 'ignore', 'ignore', 'pipe', ...(socket === undefined ? [] : [socket])],
     env: { ...process.env, LC_ALL: 'C', ...(socket === undefined ? {} : { _FUSE_COMMFD: '3' }) },
   })

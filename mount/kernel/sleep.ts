@@ -14,9 +14,10 @@
  *   watching   subscribed to logind, and holding an inhibitor
  *   sleeping   logind has announced a suspend: current and new waits fail until it reports that the machine is awake
  */
-import { spawn, type ChildProcess } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import type { Socket } from 'node:net'
 import { hasBus, watchBus } from '../../lib/util/bus-signal.js'
+import { startProgram } from '../../lib/util/start-program.js'
 
 const SIGNAL = {
   path: '/org/freedesktop/login1',
@@ -132,13 +133,13 @@ export class SleepWatch {
    */
   #inhibit(): void {
     if (!hasBus()) return
-    const inhibitor = spawn(
+    const inhibitor = startProgram(
       'systemd-inhibit',
       ['--what=sleep', '--mode=delay', '--who=dfs', '--why=programs are waiting for data from other devices', 'cat'],
       { stdio: ['pipe', 'ignore', 'ignore'] },
     )
     inhibitor.on('error', () => {})
-    inhibitor.stdin.on('error', () => {})
+    inhibitor.stdin!.on('error', () => {})
     inhibitor.unref()
     ;(inhibitor.stdin as Socket).unref()
     this.#inhibitor = inhibitor

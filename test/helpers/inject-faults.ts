@@ -2,7 +2,7 @@
  * Loaded into a daemon with --import (see faulty.ts). While the folder $TEST_FAULTS has a file with the name of a place,
  * the code there fails in the way that the file says. SIGUSR2 is the place 'signal'.
  */
-import { spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
@@ -62,6 +62,9 @@ function failAt(place: string): void {
   if (how === 'loop') spin(Infinity)
   if (how === 'work') spin(6000)
   if (how === 'deadlock') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
+  if (how === 'call on its mount') fs.existsSync(join(process.env.TEST_FAULTS!, 'mnt/missing'))
+  if (how === 'search on its mount') spawn('missing', { env: { PATH: join(process.env.TEST_FAULTS!, 'mnt') } })
+  if (how === 'call on its store') fs.existsSync(join(process.argv[2], 'missing'))
   if (how === 'wait') spawnSync('sleep', ['6'])
   if (how === 'long-merge') activity.during('receiving', () => progressSlowly(13_000))
 }

@@ -2,7 +2,7 @@
  * Controls one process that renders thumbnails. It starts at the first job and ends when it is idle. A picture that
  * crashes it or exceeds a limit gets no thumbnail, and the next job starts a new process.
  */
-import { spawn, type ChildProcess } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -11,6 +11,7 @@ import { fail } from '../../errors.js'
 import { Alarm } from '../../util/alarm.js'
 import { isProgramReplaced } from '../../util/program.js'
 import type { Job, Outcome } from './job.js'
+import { startProgram } from '../../util/start-program.js'
 
 const SCRIPT = new URL('./render-process.js', import.meta.url)
 const JOB_LIMIT_MS = 30_000
@@ -54,8 +55,7 @@ export class Renderer {
     if (this.#isClosed) throw fail('EBUSY', 'the server is stopping')
     if (isProgramReplaced()) throw fail('EBUSY', 'dfs was upgraded; restart the daemon to get new thumbnails')
     const scratch = `/dev/shm/dfs-thumbnail-${randomBytes(16).toString('hex')}`
-    const child = spawn('/bin/sh', ['-c', LIMITS, 'sh', process.execPath, fileURLToPath(SCRIPT), scratch], {
-      cwd: '/',
+    const child = startProgram('/bin/sh', ['-c', LIMITS, 'sh', process.execPath, fileURLToPath(SCRIPT), scratch], {
       env: { ...ENVIRONMENT, PATH: process.env.PATH },
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
       serialization: 'advanced',

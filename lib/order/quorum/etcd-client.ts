@@ -2,13 +2,13 @@
  * A connection to one member of an etcd cluster, by @grpc/grpc-js. That package and @grpc/proto-loader are optional,
  * and loaded only for drives whose order a quorum decides.
  */
-import { readFileSync } from 'node:fs'
 import type { ChannelCredentials, Client, Metadata, ServiceError } from '@grpc/grpc-js'
 import type { MethodDefinition } from '@grpc/proto-loader'
 import { fail } from '../../errors.js'
 import type { EtcdAddress } from './address.js'
 import { ETCD_API } from './etcd-api.js'
 import { decodeText } from '../../util/text.js'
+import { readLocalFile } from '../../util/own-mounts.js'
 
 /** gRPC's status codes. */
 export const CANCELLED = 1,
@@ -91,7 +91,7 @@ export class EtcdClient {
 
   private constructor(loaded: Loaded, target: string, access: EtcdAccess) {
     const { Client, credentials } = loaded.grpc
-    const [ca, key, cert] = [access.cacert, access.key, access.cert].map((path) => (path ? readFileSync(path) : null))
+    const [ca, key, cert] = [access.cacert, access.key, access.cert].map((path) => (path ? readLocalFile(path) : null))
     const security = ca || cert ? credentials.createSsl(ca, key, cert) : credentials.createInsecure()
     this.#ownSockets(security)
     this.#loaded = loaded
@@ -166,7 +166,7 @@ export class EtcdClient {
 
   #authenticated(answerMs: number): Promise<string | undefined> {
     return (this.#token ??= (async () => {
-      const user = { name: this.#access.user, password: decodeText(readFileSync(this.#access.password!)).trimEnd() }
+      const user = { name: this.#access.user, password: decodeText(readLocalFile(this.#access.password!)).trimEnd() }
       return (await this.#call<{ token: string }>('Auth/Authenticate', user, answerMs)).token
     })().catch((e: unknown) => {
       if (e instanceof GrpcError && e.details.includes(AUTH_IS_OFF)) return undefined

@@ -6,7 +6,7 @@
  * would save these short processes, but needs a second way to build it. Two more minutes cover a single sync of a slow
  * disk, during which the kernel counts no work.
  */
-import { spawn } from 'node:child_process'
+import { startProgram } from '../../util/start-program.js'
 
 export interface Notifier {
   /** It serves from now on; the manager is told regularly that it is alive. */
@@ -95,7 +95,7 @@ class ProgramNotifier implements Notifier {
   #say(...lines: string[]): void {
     const assignments = lines.map((line) => line.replaceAll('\n', ' '))
     this.#last = this.#last.then(() => new Promise((resolve) => {
-      const child = spawn('systemd-notify', assignments, { env: this.#env, stdio: 'ignore' })
+      const child = startProgram('systemd-notify', assignments, { env: this.#env, stdio: 'ignore' })
       child.once('error', (error) => {
         this.#onFault(error)
         resolve()

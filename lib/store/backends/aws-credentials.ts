@@ -4,15 +4,14 @@
  * The daemon's environment differs from that of the command that chose the back end. So the credentials that the store
  * seals include the relevant variables, and renewal uses these to look for keys again.
  */
-import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { promisify } from 'node:util'
 import { fail } from '../../errors.js'
 import { settingPath } from '../../util/in-drive.js'
 import { programFolder } from '../../util/program-folder.js'
 import { readProfile, type AwsProfile } from './aws-profile.js'
 import { BackendError, type Credentials } from './backend.js'
 import { routeOf } from './http-route.js'
+import { outputOf, type ProgramFailure } from '../../util/start-program.js'
 
 /** `expires`: an ISO date. */
 export interface AwsKeys {
@@ -71,8 +70,8 @@ async function askProviders(environment: NodeJS.ProcessEnv, profile: AwsProfile)
     AWS_PROFILE: profile.name,
   }
   const program = fileURLToPath(new URL('./aws-providers-main.js', import.meta.url))
-  const asked = promisify(execFile)(process.execPath, [program], { env, cwd: programFolder(), timeout: PROVIDER_MS })
-  const { stdout } = await asked.catch((e: Error & { stderr?: string; killed?: boolean }) => {
+  const asked = outputOf(process.execPath, [program], { env, cwd: programFolder() ?? '.', timeout: PROVIDER_MS })
+  const stdout = await asked.catch((e: ProgramFailure) => {
     const why = e.killed ? `no response within ${PROVIDER_MS / 1000} s` : e.stderr?.trim().slice(-500) || e.message
     throw fail(
       'USAGE',

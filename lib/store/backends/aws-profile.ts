@@ -7,6 +7,7 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { fail } from '../../errors.js'
 import { decodeText } from '../../util/text.js'
+import { outsideOwnMounts } from '../../util/own-mounts.js'
 
 /** A nested setting has the key `parent.child`. */
 type Section = Record<string, string | undefined>
@@ -52,7 +53,7 @@ export async function readProfile(environment: NodeJS.ProcessEnv): Promise<AwsPr
 /** The sections of an INI file as the AWS programs write it; none if the file does not exist. */
 async function sections(path: string): Promise<Map<string, Section>> {
   const found = new Map<string, Section>()
-  const text = await readFile(path).then(decodeText, (e: NodeJS.ErrnoException) => {
+  const text = await readFile(outsideOwnMounts(path)).then(decodeText, (e: NodeJS.ErrnoException) => {
     if (e.code === 'ENOENT') return ''
     throw fail('USAGE', `cannot read ${path} (${e.code ?? e.message})`, e)
   })

@@ -7,7 +7,7 @@
  * - A folder has at most one helper. A killed helper counts until it has exited, so stuck ones do not pile up.
  * - No operation starts while one that was given up is still running, so a late remove or rename cannot overtake it.
  */
-import { spawn, type ChildProcess } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { setMaxListeners } from 'node:events'
 import * as fs from 'node:fs'
 import type { Socket } from 'node:net'
@@ -20,6 +20,7 @@ import { within } from '../../util/wait.js'
 import { BackendError } from './backend.js'
 import { confinedFolder, MARKER, type FolderCalls } from './confined-folder.js'
 import { HEADER_BYTES, helperProgram, type Answer, type Request } from './folder-calls.js'
+import { startProgram } from '../../util/start-program.js'
 
 /**
  * Only tests change these. The timeout leaves time for sleeping disks to spin up, and a listing has room for the packs of
@@ -92,8 +93,7 @@ class FolderProcess {
   constructor(folder: string, onExit: () => void) {
     this.#folder = folder
     const node = fs.existsSync(OWN_EXECUTABLE) ? OWN_EXECUTABLE : process.execPath
-    const child = (this.#child = spawn(node, ['-e', helperProgram(), folder], {
-      cwd: '/',
+    const child = (this.#child = startProgram(node, ['-e', helperProgram(), folder], {
       env: { LD_LIBRARY_PATH: process.env.LD_LIBRARY_PATH },
       stdio: ['pipe', 'pipe', 'ignore', 'ipc'],
       // Ctrl-C must not end the helper before it has removed an unfinished file.

@@ -1,11 +1,12 @@
 /** How a provider is reached: through which proxy, and with which certificate authorities. */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
 import { resolve } from 'node:path'
 import { createSecureContext, rootCertificates, type SecureContext } from 'node:tls'
 import { HttpsProxyAgent } from 'https-proxy-agent'
 import { BackendError } from './backend.js'
+import { leadsIntoOwnMount, readLocalFile } from '../../util/own-mounts.js'
 
 export interface Route {
   /** A file of certificate authorities that replace Node's. */
@@ -75,10 +76,13 @@ function proxyFor({ protocol, hostname, host }: URL, { httpProxy, httpsProxy, no
 
 function authoritiesOf({ caBundle, extraCas }: Route): SecureContext | undefined {
   // Node, too, ignores a NODE_EXTRA_CA_CERTS that does not exist.
-  const extra = extraCas !== undefined && existsSync(extraCas) ? [extraCas] : []
+  const extra = extraCas !== undefined && !leadsIntoOwnMount(extraCas) && existsSync(extraCas) ? [extraCas] : []
   if (!caBundle && extra.length === 0) return undefined
   try {
-    const ca = [...(caBundle ? [readFileSync(caBundle)] : rootCertificates), ...extra.map((path) => readFileSync(path))]
+    const ca = [
+      ...(caBundle ? [readLocalFile(caBundle)] : rootCertificates),
+      ...extra.map((path) => readLocalFile(path)),
+    ]
     return createSecureContext({ ca })
   } catch (e) {
     throw new BackendError('refused', `cannot read the CA certificates: ${(e as Error).message}`, {

@@ -1,7 +1,6 @@
 /** Tests a back end by storing, reading and removing a small object, so that a misconfiguration shows at once. */
 import { randomBytes } from 'node:crypto'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fail } from '../../errors.js'
 import type { SegmentObject } from '../object-table.js'
@@ -9,6 +8,7 @@ import { faultOf, type Credentials } from './backend.js'
 import { loadModule, parseAddress } from './load.js'
 import { namesAt } from './missing-objects.js'
 import { retrying } from './retry.js'
+import { localTempFolder } from '../../util/own-mounts.js'
 
 /** How long to retry if the provider is busy. */
 const TRY_MS = 10_000
@@ -28,7 +28,7 @@ export async function tryBackend(
 ): Promise<Probed> {
   const url = parseAddress(address)
   const backend = await (await loadModule(url)).open(url, credentials)
-  const dir = await mkdtemp(join(tmpdir(), 'dfs-probe-'))
+  const dir = await mkdtemp(join(localTempFolder(), 'dfs-probe-'))
   const bytes = randomBytes(64)
   const name = `${randomBytes(8).toString('hex')}/${randomBytes(16).toString('hex')}`
   const persist = <T>(work: () => Promise<T>) => retrying(work, TRY_MS, signal)

@@ -3,9 +3,9 @@
  * `cp --reflink`) needs free space to overwrite a file, so blocks reserved for a full disk (docs/reference/storage.md) are
  * useless there. On btrfs, copy-on-write can be turned off.
  */
-import { execFileSync } from 'node:child_process'
 import { existsSync, statfsSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
+import { runProgramNow } from '../../util/start-program.js'
 
 // Magic numbers of statfs(2).
 const EXT = 0xef53
@@ -25,9 +25,5 @@ export function overwritesInPlace(dir: string): boolean {
 export function overwriteInPlace(dir: string): void {
   if (statfsSync(dir).type !== BTRFS) return
   const dirs = [dir, join(dir, 'segments')].filter((d) => existsSync(d))
-  try {
-    execFileSync('chattr', ['+C', ...dirs], { stdio: 'ignore' })
-  } catch {
-    /* not installed, or not allowed */
-  }
+  runProgramNow('chattr', ['+C', ...dirs.map((one) => resolve(one))], { stdio: 'ignore' })
 }

@@ -2,7 +2,7 @@
  * The process of an etcd member. It never outlives this process: a watchdog shell reads from a socket pair whose other
  * end is held here, and kills the member if that end closes without sending a line, as after kill -9.
  */
-import { spawn, type ChildProcess } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { copyFileSync, fstatSync, ftruncateSync, openSync, closeSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Writable } from 'node:stream'
@@ -10,6 +10,7 @@ import type { Timers } from '../../../clock.js'
 import { Alarm } from '../../../util/alarm.js'
 import { Backoff } from '../../../util/backoff.js'
 import { SETTINGS_FILE } from './folder.js'
+import { startProgram } from '../../../util/start-program.js'
 
 /** Pause before restarting a member that exited unexpectedly. It doubles each time. */
 const PAUSE_MS = 500
@@ -118,7 +119,7 @@ export class MemberProcess {
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('ETCD')))
     // etcd refuses to start on architectures that its developers do not test, unless this is set.
     if (process.arch === 'arm64') env.ETCD_UNSUPPORTED_ARCH = 'arm64'
-    const child = spawn('/bin/sh', ['-c', WATCHED, program, '--config-file', SETTINGS_FILE], {
+    const child = startProgram('/bin/sh', ['-c', WATCHED, program, '--config-file', SETTINGS_FILE], {
       cwd: this.#p.dir,
       env,
       stdio: ['ignore', log, log, 'pipe'],
