@@ -400,7 +400,8 @@ export interface Conflict {
 }
 /** `mtimeMs` is when it was saved. It is complete if this device or a connected one has all its contents. */
 export interface FolderVersion extends ConflictSide { isComplete: boolean }
-export type Keep = 'mine' | 'theirs' | 'both'
+/** 'current' is only for a whole folder, and keeps it as it is now. */
+export type Keep = 'mine' | 'theirs' | 'both' | 'current'
 
 /** Why a device is not connected. Newer versions may add codes. */
 export interface ConnectionProblem {
@@ -722,7 +723,7 @@ export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, Invitation
   /**
    * Chooses between the two sides, of which `path` is one (a folder: in all conflicts below it), and gives the paths that are left. 'mine': what this device wrote, or
    * where that does not tell them apart what has the plain name. 'both': what was put aside gets a name like any other.
-   * ENOENT, EEXIST (several stand aside: name one), EISDIR, EROFS.
+   * ENOENT, EEXIST (several stand aside: name one), EISDIR, EROFS, EINVAL ('current' for anything but a whole folder).
    */
   resolveConflict(path: Path, keep: Keep): Promise<Buffer[]>
   /**

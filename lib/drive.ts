@@ -248,7 +248,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   async conflicts(): Promise<Conflict[]> { return this.allConflicts.list() }
 
-  resolveConflict(path: Path, keep: Keep): Promise<Buffer[]> { return this.allConflicts.resolve(Buffer.from(path), keep) }
+  resolveConflict(path: Path, keep: Keep): Promise<Buffer[]> { return this.allConflicts.resolve(Buffer.from(path), keep).finally(() => this.local.reattach()) }
 
   previewMerge(path: Path): Promise<MergePreview> { return previewMerge(this, path) }
 

@@ -27,9 +27,11 @@ last common version, and the other version. Save the result in the middle one.
 
 A folder that makes sense only as a whole, such as a Mercurial repository or a browser profile, is
 listed as one conflict. Specify that folder as PATH to get the version of one device, or both.
+\`--keep current\` keeps the folder as it is now. Otherwise, if the folder has changed since the
+versions were saved, it stays beside your choice as \`name (mixed)\`.
 
 In a git repository, conflict branches are listed. Merge or delete them with git.`)
-    .addOption(new Option('--keep <side>', 'with resolve: the version to keep').choices(['mine', 'theirs', 'both']))
+    .addOption(new Option('--keep <side>', 'with resolve: the version to keep').choices(['mine', 'theirs', 'both', 'current']))
     .option('--merge', 'with resolve: show the merged text, and save it')
     .option('--tool <command>', 'with resolve: merge by hand with a program such as meld or vimdiff')
     .option('-y, --yes', 'with --merge: do not ask for confirmation')
@@ -63,7 +65,7 @@ Examples:
         return (await merging()).showDifference(context, await context.path(path), options.json)
       }
       if (action !== 'resolve') throw usage(`unknown action '${action}'; use dfs conflicts, dfs conflicts diff PATH, or dfs conflicts resolve PATH --keep SIDE`)
-      if (path === undefined || ways.length !== 1 || options.tool === '') throw usage('dfs conflicts resolve requires a path and --keep mine|theirs|both, --merge or --tool COMMAND')
+      if (path === undefined || ways.length !== 1 || options.tool === '') throw usage('dfs conflicts resolve requires a path and --keep mine|theirs|both|current, --merge or --tool COMMAND')
       const drive = await context.drive()
       const meant = await context.path(path)
       const left = options.keep ? await drive.resolveConflict(meant, options.keep)

@@ -11,10 +11,12 @@ import { folderName, isPutAside, kindOf } from '../tree/whole-folders.js'
 import { countConflicts, listConflicts, normal, resolveConflict, sideOf } from '../vfs/conflicts.js'
 import { text } from '../vfs/path-api.js'
 import { checkContents, described, folderConflicts, type FolderConflict } from '../whole-folders/folder-conflicts.js'
+import type { MinorCopies } from '../whole-folders/minor-copies.js'
 import { resolveFolder, type ResolveFolderHost } from '../whole-folders/resolve-folder.js'
 
 export interface AllConflictsHost extends ResolveFolderHost {
   readonly repositories: NotableRepositories
+  readonly minorCopies: MinorCopies
 }
 
 export class AllConflicts {
@@ -30,6 +32,7 @@ export class AllConflicts {
       this.#host.tree.rows.conflicts.size,
       folderConflicts(this.#host).length,
       this.#host.repositories.changes,
+      this.#host.minorCopies.pending,
     ].join()
   }
 
@@ -62,11 +65,14 @@ export class AllConflicts {
       await checkContents(host, named)
       return resolveFolder(host, named, path, keep)
     }
+    if (keep === 'current')
+      throw fail('EINVAL', `${text(path)} is not a folder that is in conflict as a whole; keep mine, theirs or both`)
     // A saved version stays exactly as its device had it.
     const saved = folders.flatMap(({ versions, folder }) =>
       versions.flatMap(({ inode }) => (inode === folder ? [] : inode)),
     )
     const [isSaved, places] = [this.#isBelow(saved), new Places(host.tree)]
+    const isHarmless = host.minorCopies.harmless()
     const isNoConflict = (copy: Inode): boolean => isNamedForCan(host.tree, places, copy)
     try {
       return await resolveConflict(
@@ -74,7 +80,7 @@ export class AllConflicts {
         { ...host, isNoConflict },
         given,
         keep,
-        (copy) => isSaved(copy) || isNoConflict(copy),
+        (copy) => isSaved(copy) || isNoConflict(copy) || isHarmless(copy),
       )
     } catch (error) {
       throw (isDfsError(error, 'ENOENT') && (await this.#adviceFor(path))) || error
@@ -116,8 +122,9 @@ export class AllConflicts {
     const isLeftOver = (folder: Inode): boolean =>
       isPutAside(folderName(tree, folder)) && kindOf(tree, folder) !== undefined
     const isOn = this.#host.replica.settings.keepsFoldersWhole
-    const places = new Places(tree)
+    const [places, isHarmless] = [new Places(tree), this.#host.minorCopies.harmless()]
     return (copy) =>
+      isHarmless(copy) ||
       isNamedForCan(tree, places, copy) ||
       isBelow(copy) ||
       (isOn && [...foldersUpFrom(tree, copy.parent)].some(isLeftOver))

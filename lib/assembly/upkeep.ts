@@ -30,6 +30,8 @@ import { PathApi } from '../vfs/path-api.js'
 import { SupersededCopies } from '../vfs/superseded/superseded-copies.js'
 import { SyncWishes } from '../vfs/sync-wishes.js'
 import { savedVersions } from '../whole-folders/folder-conflicts.js'
+import { MinorCopies, stateLimitOf } from '../whole-folders/minor-copies.js'
+import { Transactions } from '../whole-folders/transactions.js'
 import { VersionSaver } from '../whole-folders/version-saver.js'
 import { AllConflicts } from './all-conflicts.js'
 import type { Content } from './content.js'
@@ -162,11 +164,17 @@ export function openUpkeep(
   const arrivingPacks = life.own('intake', new ArrivingPacks({ ...below, cache }))
   const repositories = new NotableRepositories(below)
   const versions = savedVersions(replica)
-  const versionSaver = life.own('intake', new VersionSaver({ ...below, paths, versions }))
+  const transactions = new Transactions(below)
+  const versionSaver = life.own(
+    'intake',
+    new VersionSaver({ ...below, paths, versions, transactions, delegations: below.order.delegations }),
+  )
   below.inbox.gate.bind(versionSaver)
-  const allConflicts = new AllConflicts({ ...below, paths, versions, repositories })
-  const conflictBases = life.own('intake', new ConflictBases(below))
+  const binaryLimitOf = (copy: number): number | undefined => stateLimitOf(below.tree, copy)
+  const conflictBases = life.own('intake', new ConflictBases({ ...below, binaryLimitOf }))
   const supersededCopies = life.own('intake', new SupersededCopies(below))
+  const minorCopies = life.own('intake', new MinorCopies({ ...below, transactions, conflictBases, supersededCopies }))
+  const allConflicts = new AllConflicts({ ...below, paths, versions, repositories, minorCopies })
   const offlineWork = life.own('intake', new OfflineWork(below))
   const afterMerge = new AfterMerge(below, [
     conflictBases,
@@ -178,6 +186,7 @@ export function openUpkeep(
     arrivingPacks,
     repositories,
     versionSaver,
+    minorCopies,
   ])
 
   space.roomMaker.bind({

@@ -191,9 +191,9 @@ export const DRIVE_CALLS = {
   resolveConflict: {
     access: 'write-drive',
     changesTree: true,
-    params: [path, arg('keep', oneOf('mine', 'theirs', 'both'))],
+    params: [path, arg('keep', oneOf('mine', 'theirs', 'both', 'current'))],
     result: results.names,
-    rest: { summary: 'Resolve a conflict by keeping one or both versions' },
+    rest: { summary: 'Resolve a conflict by keeping one or both versions, or a whole folder as it is now' },
   },
 
   // Content on this device

@@ -16,6 +16,7 @@ import type { Log } from '../log/log.js'
 import { ACL_DEFAULT } from '../tree/acl.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { INO_HIGH, ROOT_INO, S_IFDIR, S_ISGID, type Inode } from '../tree/inode.js'
+import { beforePutAside, isPutAside, versionNoteOf } from '../tree/whole-folders.js'
 import { error, split } from '../vfs/paths.js'
 import { announce, inodeAt, move, must, removeFolder, type Place, type Side } from './side.js'
 
@@ -198,8 +199,9 @@ export class Anchors {
   /** Records the current paths of the directories, for orphans and for `reattach`. */
   async savePaths(): Promise<void> {
     const { tree, posix } = this.#local
-    for await (const { ino, path } of this.#withPaths()) {
+    for await (const { ino, path: now } of this.#withPaths()) {
       const holder = tree.get(ino)
+      const path = this.#isPutAside(ino, now) ? beforePutAside(now) : now
       if (holder && !tree.getXattr(holder, PATH_XATTR)?.equals(path))
         await posix.setXattr(ino, PATH_XATTR, path, 0, false)
     }
@@ -226,20 +228,43 @@ export class Anchors {
 
   /**
    * Puts orphans back where a new directory has the path of their parent, as after a checkout, a restore or a resync.
-   * An orphan stays one if its name is taken.
+   * An orphan stays one if its name is taken. Likewise, the local folders in a whole folder pass to the version that a
+   * resolution has put in its place.
    */
   async reattach(): Promise<void> {
     const pause = slicer()
+    const known = new Map<number, Buffer>()
     for (const holder of [...this.#holders.values()].reverse()) {
       await pause()
-      if (!this.#holders.has(holder.ino) || this.dirOf(holder.ino) || !GLOBAL_ID.test(holder.name.toString())) continue
-      let dir = this.#shared.tree.get(ROOT_INO)
-      for (const name of split(this.#pathOf(holder.ino))) dir &&= inodeAt(this.#shared, { dir: dir.ino, name })
+      if (!this.#holders.has(holder.ino) || !GLOBAL_ID.test(holder.name.toString())) continue
+      const path = this.#pathOf(holder.ino, known)
+      const dir = this.dirOf(holder.ino) ? this.#successorOf(holder.ino, path) : this.#inodeAt(split(path))
       for (const { name } of dir?.isDir ? [...entriesOf(this.#local.tree, holder.ino)] : []) {
         const to = { dir: dir!.ino, name }
         if (!this.at(to) && !inodeAt(this.#shared, to)) await this.attach({ dir: holder.ino, name }, to)
       }
     }
+  }
+
+  /** Whether the directory of a holder, which is at `path` now, has been put aside since the holder got it. */
+  #isPutAside(holderIno: number, path: Buffer): boolean {
+    const { tree } = this.#local
+    const holder = isPutAside(path) ? tree.get(holderIno) : undefined
+    return holder !== undefined && !isPutAside(tree.getXattr(holder, PATH_XATTR) ?? path)
+  }
+
+  /** For a holder in a whole folder that has been put aside, the same directory in the chosen version. */
+  #successorOf(holderIno: number, path: Buffer): Inode | undefined {
+    if (!this.#isPutAside(holderIno, path)) return undefined
+    const names = split(beforePutAside(path))
+    const chosen = this.#inodeAt(names.slice(0, split(path).findIndex(isPutAside) + 1))
+    return chosen && versionNoteOf(this.#shared.tree, chosen) && this.#inodeAt(names)
+  }
+
+  #inodeAt(names: readonly Buffer[]): Inode | undefined {
+    let at = this.#shared.tree.get(ROOT_INO)
+    for (const name of names) at &&= inodeAt(this.#shared, { dir: at.ino, name })
+    return at
   }
 
   #anchor(ino: number, place: Place, dirPath: Buffer): Anchor {

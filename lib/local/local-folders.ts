@@ -70,6 +70,8 @@ export class LocalFolders<D extends LocalDrive> {
   readonly #saving: Alarm
   readonly #reattaching: Alarm
   #reattachMs = REATTACH_MS
+  /** The last run of `Anchors.reattach`. The next one waits for it. */
+  #reattached: Promise<void> = Promise.resolve()
   readonly #closing = new AbortController()
   /** The work that `close` must wait for. */
   readonly #jobs = new Set<Promise<unknown>>()
@@ -121,6 +123,12 @@ export class LocalFolders<D extends LocalDrive> {
 
   async sync(): Promise<void> {
     await this.opened?.local.posix.sync()
+  }
+
+  /** Attaches local folders to the directories that have replaced theirs, without the usual delay. Never throws. */
+  async reattach(): Promise<void> {
+    if (this.opened) this.#reattach(this.opened.anchors)
+    await this.#reattached
   }
 
   /** Undefined if there are no local folders. */
@@ -327,7 +335,9 @@ export class LocalFolders<D extends LocalDrive> {
     const rest = (): void => {
       this.#reattachMs = Math.min(SAVE_PATHS_MS, REATTACH_MS + (timers.nowMs() - startMs) * REATTACH_REST_TIMES)
     }
-    this.#inBackground(anchors.reattach().finally(rest))
+    const run = this.#reattached.then(() => anchors.reattach()).finally(rest)
+    this.#reattached = run.catch(() => {})
+    this.#inBackground(run)
   }
 
   /** The place of `path` in the shared tree, for a change. */

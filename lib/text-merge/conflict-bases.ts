@@ -34,6 +34,8 @@ export interface BasesHost {
   readonly replica: Replica
   readonly reader: ReadEngine
   readonly files: { readonly dirtyBytes: number }
+  /** For a copy whose base is needed although it is no text, the size limit. */
+  binaryLimitOf(copy: number): number | undefined
 }
 
 export class ConflictBases implements MergeFollower {
@@ -85,7 +87,7 @@ export class ConflictBases implements MergeFollower {
     if (!copy || !dir) return
     const name = plainName(Buffer.from(nameOf(tree, copy), 'latin1'))
     const file = tree.get(tree.lookup(dir, name))
-    if (!file?.isFile || Math.max(file.size, copy.size) > MAX_TEXT_BYTES || isInGitDirectory(tree, dir.ino)) return
+    if (!file?.isFile || Math.max(file.size, copy.size) > this.#limitOf(ino) || isInGitDirectory(tree, dir.ino)) return
     if (rivals && !rivals.has(file.ino)) return
     const key = Buffer.from(tree.keyOf(dir.ino, name)!)
     const fork: Fork = {
@@ -99,6 +101,10 @@ export class ConflictBases implements MergeFollower {
     this.#remove(ino)
     this.#due.set(ino, fork)
     this.#alarm.after(GATHER_MS, () => this.capture())
+  }
+
+  #limitOf(ino: number): number {
+    return this.#host.binaryLimitOf(ino) ?? MAX_TEXT_BYTES
   }
 
   mayBeFinal(): boolean {
@@ -118,7 +124,7 @@ export class ConflictBases implements MergeFollower {
     const bases = due.flatMap(([ino, fork]) => {
       const content = found?.get(fork)
       const isHere = content?.extents.every(({ chunk }) => (chunks.placeOf(chunk)?.seg ?? ELSEWHERE) !== ELSEWHERE)
-      return content && isHere && content.size <= MAX_TEXT_BYTES ? { ino, fork, content } : []
+      return content && isHere && content.size <= this.#limitOf(ino) ? { ino, fork, content } : []
     })
     if (bases.length === 0) return
     for (const { ino, fork } of bases) this.#reading.set(ino, fork)
@@ -140,7 +146,8 @@ export class ConflictBases implements MergeFollower {
       const bytes = Buffer.concat(await reader.readThen(content, 0, content.size))
       if (this.#reading.get(ino) !== fork) continue
       this.#reading.delete(ino)
-      if (isText(bytes) && usedBytes + bytes.length <= MAX_TABLE_BYTES) {
+      const isWanted = isText(bytes) || this.#host.binaryLimitOf(ino) !== undefined
+      if (isWanted && usedBytes + bytes.length <= MAX_TABLE_BYTES) {
         replica.journal.check()
         space.take(2 * bytes.length, files.dirtyBytes)
         const sealed = new ValueSealer(keys).sealValue('merge-base', Buffer.from(String(ino)), bytes)

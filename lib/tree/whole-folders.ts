@@ -11,6 +11,7 @@ const VERSION_XATTR = Buffer.from('dfs.version')
 /** A resolution puts the folder aside under a name with one of these marks. */
 export const MIXED_MARK = 'mixed'
 export const REPLACED_MARK = 'replaced'
+const ASIDE_MARK = new RegExp(` \\((${MIXED_MARK}|${REPLACED_MARK})( \\d+)?\\)`)
 
 export interface VersionNote {
   savedMs: number
@@ -58,7 +59,12 @@ export function folderName(tree: Tree, folder: Inode): Buffer {
 }
 
 export function isPutAside(name: Buffer): boolean {
-  return new RegExp(` \\((${MIXED_MARK}|${REPLACED_MARK})( \\d+)?\\)`).test(name.toString('latin1'))
+  return ASIDE_MARK.test(name.toString('latin1'))
+}
+
+/** The name or path that a folder had before a resolution put it aside. */
+export function beforePutAside(path: Buffer): Buffer {
+  return Buffer.from(path.toString('latin1').replace(ASIDE_MARK, ''), 'latin1')
 }
 
 /** A saved version, such as `.hg (desk)`, is of the same kind as its folder. */

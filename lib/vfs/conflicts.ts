@@ -132,7 +132,7 @@ const MAX_DEPTH = 2 * 8192
  * ENOENT: no conflict is there, or its other side is gone; EEXIST: several versions stand aside, and one has to be named;
  * EISDIR: a directory would have to go. Nothing has changed then.
  */
-export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buffer, keep: Keep, except?: Except): Promise<Buffer[]> {
+export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buffer, keep: Exclude<Keep, 'current'>, except?: Except): Promise<Buffer[]> {
   const groups = await withoutJournals(api, conflictsAt(p, normal(path), except))
   if (groups.length === 0) throw fail('ENOENT', `${text(path)} is not part of a conflict, and contains none; list the conflicts with dfs conflicts`)
   if (keep !== 'both') for (const group of groups) checkChoice(group, keep)

@@ -7,6 +7,7 @@ import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { folderName, isPutAside, kindOf, type WholeFolders } from '../tree/whole-folders.js'
 import { REFTABLES } from '../tree/whole-folder-kinds.js'
+import { MinorFiles } from './minor-files.js'
 
 /** The inodes in or at which an op changes what programs read. dfs tidies up conflict copies by itself. */
 function placesOf(tree: Tree, op: Op): number[] {
@@ -18,20 +19,31 @@ function placesOf(tree: Tree, op: Op): number[] {
   return 'parent' in op && !isConflictName(op.name) ? [op.parent] : []
 }
 
+/** Whether an op concerns only minor files. `here` gives the folder of this tree that a parent stands for. */
+function isMinor(tree: Tree, minor: MinorFiles, op: Op, here = (ino: number): number => ino): boolean {
+  if (op.type === 'content') return minor.roleOf(tree.get(op.ino)) !== undefined
+  if (op.type === 'rename' && !minor.roleAt(here(op.newParent), op.newName)) return false
+  return 'parent' in op && minor.roleAt(here(op.parent), op.name) !== undefined
+}
+
 /** Use it only while the tree does not change. */
 export class ArrivingChanges {
   /** The folders here with which a merge will unite those that the arriving ops create. */
   readonly #namesakes = new Map<number, number>()
+  readonly #minor: MinorFiles
 
   constructor(
     private readonly tree: Tree,
     private readonly folders: WholeFolders,
-  ) {}
+  ) {
+    this.#minor = new MinorFiles(tree)
+  }
 
   /** Call it for the ops in their order. */
   foldersOf(op: Op): Inode[] {
     const { tree } = this
-    const places = placesOf(tree, op).map((ino) => this.#namesakes.get(ino) ?? ino)
+    const here = (ino: number): number => this.#namesakes.get(ino) ?? ino
+    const places = placesOf(tree, op).map(here)
     if (op.type === 'create' && (op.mode & S_IFMT) === S_IFDIR) {
       const parent = tree.get(places[0] ?? 0)
       const namesake = parent?.isDir && tree.lookup(parent, op.name)
@@ -42,7 +54,10 @@ export class ArrivingChanges {
       const moved = tree.get(op.ino)
       if (moved?.isDir && !folderName(tree, moved).equals(op.newName)) places.push(op.ino)
     }
-    return places.flatMap((ino) => this.folders.around(ino) ?? this.folders.around(this.#successorOf(ino)) ?? [])
+    const folders = places.flatMap(
+      (ino) => this.folders.around(ino) ?? this.folders.around(this.#successorOf(ino)) ?? [],
+    )
+    return folders.length > 0 && isMinor(tree, this.#minor, op, here) ? [] : folders
   }
 
   /** For an inode in a removed folder, the folder that has taken its place. A merge would unite the two. */
@@ -76,14 +91,16 @@ export class OwnChanges {
       this.#last.clear()
       this.#from = this.#to = from
     }
-    const order = this.replica.applier.order.to
+    const { tree, applier } = this.replica
+    const [order, minor] = [applier.order.to, new MinorFiles(tree)]
     for (; ; this.#to++) {
       const id = this.inc * INO_HIGH + this.#to
       const op = order.unsettled.opOf(id) ?? order.openOp(id)
       if (!op) break
       // Choosing a version counts as a change, so that the opposite choice on another device cannot delete it.
-      const places = op.type === 'rename' && isConflictName(op.name) ? [op.ino] : placesOf(this.replica.tree, op)
-      for (const changed of places.flatMap((ino) => folders.around(ino) ?? [])) this.#last.set(changed.ino, this.#to)
+      const places = op.type === 'rename' && isConflictName(op.name) ? [op.ino] : placesOf(tree, op)
+      const changed = places.flatMap((ino) => folders.around(ino) ?? [])
+      if (changed.length > 0 && !isMinor(tree, minor, op)) for (const { ino } of changed) this.#last.set(ino, this.#to)
     }
     return (this.#last.get(folder.ino) ?? -1) >= from
   }

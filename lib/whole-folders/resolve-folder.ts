@@ -12,6 +12,7 @@ import { REFTABLES } from '../tree/whole-folder-kinds.js'
 import { MIXED_MARK, REPLACED_MARK, versionNoteOp } from '../tree/whole-folders.js'
 import { beside, text, type PathApi } from '../vfs/path-api.js'
 import type { FolderConflict, FolderConflictsHost, Version } from './folder-conflicts.js'
+import { hasLaterWork } from './later-work.js'
 
 export interface ResolveFolderHost extends FolderConflictsHost {
   readonly paths: PathApi
@@ -29,7 +30,8 @@ export async function resolveFolder(
   named: Buffer,
   keep: Keep,
 ): Promise<Buffer[]> {
-  const { paths, replica } = host
+  if (keep === 'current') return keepCurrent(host, conflict)
+  const { paths, tree } = host
   const { path, folder, versions, kind } = conflict
   const chosen = keep === 'both' ? firstOfAll(conflict) : choose(conflict, named, keep)
   for (const { side } of keep === 'both' ? versions : [chosen])
@@ -45,13 +47,46 @@ export async function resolveFolder(
     throw fail('EBUSY', `${text(path)} is that version already. ${FETCH_BRANCHES}`)
   const aside = new Aside(host, conflict)
   const [left, unwanted] = [[path], [] as Buffer[]]
-  if (conflict.isMixed)
-    (keep === 'both' && conflict.hasUnsaved ? left : unwanted).push(await aside.put(path, MIXED_MARK))
+  if (conflict.isMixed) {
+    // Once it is out of the way, no program can add to it by its path.
+    const mixture = await aside.put(path, MIXED_MARK)
+    const isChanged = await hasLaterWork(
+      tree,
+      folder!,
+      versions.map(({ inode }) => inode),
+    )
+    if (isChanged && staysListed) left.push(await aside.list(mixture, folder!))
+    else (isChanged || (keep === 'both' && conflict.hasUnsaved) ? left : unwanted).push(mixture)
+  }
   for (const { inode, side } of versions.filter((version) => version !== chosen)) {
-    if (staysListed) left.push(side.path.equals(path) ? await aside.list(inode) : side.path)
+    if (staysListed) left.push(side.path.equals(path) ? await aside.list(path, inode) : side.path)
     else (keep === 'both' ? left : unwanted).push(await aside.put(side.path, side.deviceName || REPLACED_MARK))
   }
   if (!chosen.side.path.equals(path)) await paths.rename(chosen.side.path, path)
+  return [...left, ...(await discard(host, unwanted))]
+}
+
+/** Leaves the folder as it is, so its program may keep running, and discards the saved versions. */
+async function keepCurrent(host: ResolveFolderHost, conflict: FolderConflict): Promise<Buffer[]> {
+  const { path, folder, kind } = conflict
+  if (!folder) throw fail('ENOENT', `${text(path)} no longer exists; keep one of its saved versions instead`)
+  const versions = conflict.versions.filter(({ inode }) => inode.ino !== folder.ino)
+  if (kind === REFTABLES) {
+    if (!conflict.isMixed) throw fail('EBUSY', `${text(path)} is that version already. ${FETCH_BRANCHES}`)
+    // The folder no longer counts as mixed, and the versions stay listed until their branches have been fetched.
+    for (const { inode } of versions) await host.replica.engine.submit(versionNoteOp(inode.ino, host.replica.clock))
+    return [path, ...versions.map(({ side }) => side.path)]
+  }
+  refuseInUse(host, { ...conflict, folder: undefined, versions })
+  const aside = new Aside(host, conflict)
+  const unwanted: Buffer[] = []
+  for (const { side } of versions) unwanted.push(await aside.put(side.path, side.deviceName || REPLACED_MARK))
+  return [path, ...(await discard(host, unwanted))]
+}
+
+/** Moves folders to the trash, if there is one. Returns those that stay. */
+async function discard({ paths, replica }: ResolveFolderHost, unwanted: Buffer[]): Promise<Buffer[]> {
+  const left: Buffer[] = []
   for (const one of unwanted) if (replica.settings.retentionMs === 0 || !(await remove(paths, one))) left.push(one)
   return left
 }
@@ -116,12 +151,9 @@ class Aside {
   }
 
   /** Turns the folder itself into a saved version. */
-  async list({ ino }: Inode): Promise<Buffer> {
+  async list(from: Buffer, { ino }: Inode): Promise<Buffer> {
     const { clock, engine } = this.host.replica
-    const to = await this.#move(
-      this.conflict.path,
-      conflictName(this.#name, REPLACED_MARK, clock.now().sec, this.#isTaken),
-    )
+    const to = await this.#move(from, conflictName(this.#name, REPLACED_MARK, clock.now().sec, this.#isTaken))
     await engine.submit(versionNoteOp(ino, clock))
     return to
   }
@@ -138,7 +170,7 @@ class Aside {
   }
 }
 
-/** Returns false if the folder stays, because something is being added to it or it contains a local folder. */
+/** Returns false if the folder stays, because something is being added to it. */
 async function remove(paths: PathApi, path: Buffer): Promise<boolean> {
   try {
     await paths.rm(path, { recursive: true, force: true })

@@ -7,7 +7,6 @@ import type { Timers } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'
 import type { Tasks } from '../faults/tasks.js'
 import { submit } from '../history/snapshots/batches.js'
-import { Instant } from '../history/snapshots/instant.js'
 import type { NamedSnapshotsHost } from '../history/snapshots/named-snapshots.js'
 import { removeTree } from '../history/snapshots/remove-tree.js'
 import { TreeClone } from '../history/snapshots/tree-clone.js'
@@ -38,11 +37,17 @@ import { Backoff } from '../util/backoff.js'
 import type { Warnings } from '../util/warnings.js'
 import type { FolderList } from '../vfs/folder-list.js'
 import { ArrivingChanges, OwnChanges } from './folder-changes.js'
+import { MinorFiles } from './minor-files.js'
+import { OwnInstant } from './own-instant.js'
+import type { Transactions } from './transactions.js'
 
 const TASK = 'whole-folders'
 /** A program that runs on two devices at once would otherwise cause a copy every second. */
 const MAX_OWN_VERSIONS = 3
 const RETRY_MS = { first: 2000, longest: 300_000 }
+/** The other device's changes wait too, so after this time a version is saved in the middle of a transaction. */
+const MAX_TRANSACTION_WAIT_MS = 60_000
+const TRANSACTION_POLL_MS = 100
 
 export interface VersionSaverHost extends NamedSnapshotsHost {
   readonly replica: Replica
@@ -52,18 +57,22 @@ export interface VersionSaverHost extends NamedSnapshotsHost {
   readonly warnings: Warnings
   readonly inbox: { kick(): void }
   readonly versions: FolderList
+  readonly transactions: Transactions
+  readonly delegations: { readonly awaitsChanges: boolean } | undefined
 }
 
 export class VersionSaver implements MergeGate, MergeFollower {
   readonly #host: VersionSaverHost
   readonly #own = new Map<number, OwnChanges>()
-  /** The folders to save, each with the device whose change is waiting. */
-  readonly #due = new Map<number, Buffer>()
+  /** The folders to save, each with the device whose change is waiting, or only to wait for. */
+  readonly #due = new Map<number, Buffer | undefined>()
   /** The folders that could not be saved for another reason than space. Their changes are merged anyway. */
   readonly #failed = new Set<number>()
   readonly #retry: Alarm
   readonly #backoff = new Backoff(RETRY_MS.first, RETRY_MS.longest)
   #saving: Promise<void> | undefined
+  /** When the entries that are held back first waited for a transaction. All folders share the time limit. */
+  #waitingSinceMs: number | undefined
   #isClosed = false
 
   constructor(host: VersionSaverHost) {
@@ -87,12 +96,14 @@ export class VersionSaver implements MergeGate, MergeFollower {
       ])
       contexts.set(entry.inc, context)
       const due = tasks.run(TASK, () => this.#endangeredBy(entry, context, arriving, folders)) ?? []
-      for (const { ino } of due) this.#due.set(ino, replica.log.deviceOf(entry.inc))
+      for (const { ino, isChanged } of due)
+        this.#due.set(ino, isChanged ? replica.log.deviceOf(entry.inc) : this.#due.get(ino))
       return due.length === 0
     }
   }
 
   prepare(): Promise<void> | undefined {
+    if (this.#due.size === 0) this.#waitingSinceMs = undefined
     if (this.#due.size === 0 || this.#isClosed || this.#retry.isSet) return undefined
     const { tasks, replica } = this.#host
     const saving = (this.#saving ??= tasks
@@ -142,22 +153,34 @@ export class VersionSaver implements MergeGate, MergeFollower {
     return mayWrite && replica.settings.keepsFoldersWhole && !tasks.isSuspended(TASK)
   }
 
-  /** The folders that both the entry and unseen changes of this device concern, and that have no copy with those. */
-  #endangeredBy(entry: Arrived, context: Vector, arriving: ArrivingChanges, folders: WholeFolders): Inode[] {
+  /**
+   * The folders that both the entry and unseen changes of this device concern, and that have no copy with those. A
+   * transaction that has only taken its lock so far holds the entry back too.
+   */
+  #endangeredBy(
+    entry: Arrived,
+    context: Vector,
+    arriving: ArrivingChanges,
+    folders: WholeFolders,
+  ): { ino: number; isChanged: boolean }[] {
     const { files, tree } = this.#host
     if (entry.ops.length === 0 || this.#isOwn(entry.inc)) return []
     const unseen = this.#firstUnseenOps(context)
     if (unseen.size === 0 && files.dirtyBytes === 0) return []
-    return [...new Set(entry.ops.flatMap((op) => arriving.foldersOf(op)))].filter((folder) => {
+    return [...new Set(entry.ops.flatMap((op) => arriving.foldersOf(op)))].flatMap((folder) => {
       const name = folderName(tree, folder)
-      if (this.#failed.has(folder.ino) || isPutAside(name) || name.includes(TEMPORARY)) return false
+      if (this.#failed.has(folder.ino) || isPutAside(name) || name.includes(TEMPORARY)) return []
+      const minor = new MinorFiles(tree)
+      const isWork = (file: Inode): boolean =>
+        file.nlink > 0 && folders.around(file.ino)?.ino === folder.ino && !minor.roleOf(file)
       const isChanged =
         [...unseen].some(([inc, from]) => this.#changesOf(inc).hasChanged(folder, from, folders)) ||
-        [...files.dirtyFiles()].some(({ inode }) => inode.nlink > 0 && folders.around(inode.ino)?.ino === folder.ino)
-      const savedBy = isChanged ? this.#savingOps(folder) : []
+        [...files.dirtyFiles()].some(({ inode }) => isWork(inode))
+      if (!isChanged && !this.#mustWaitFor(folder)) return []
+      const savedBy = this.#savingOps(folder)
       // After a copy, the rest of the other device's changes follows. Programs here can only have changed a mixture.
       const isUnseen = (op: number): boolean => op % INO_HIGH >= (unseen.get(Math.floor(op / INO_HIGH)) ?? Infinity)
-      return isChanged && savedBy.length < MAX_OWN_VERSIONS && !savedBy.some(isUnseen)
+      return savedBy.length < MAX_OWN_VERSIONS && !savedBy.some(isUnseen) ? { ino: folder.ino, isChanged } : []
     })
   }
 
@@ -200,12 +223,14 @@ export class VersionSaver implements MergeGate, MergeFollower {
     })
   }
 
-  async #saveAll(due: [ino: number, rival: Buffer][]): Promise<void> {
+  async #saveAll(due: [ino: number, rival: Buffer | undefined][]): Promise<void> {
     const { tree, warnings, inbox } = this.#host
     for (const [ino, rival] of due) {
       const folder = tree.get(ino)
       try {
-        if (folder?.nlink) await this.#save(folder, rival)
+        if (folder?.nlink && this.#mustWaitFor(folder))
+          return void this.#retry.after(TRANSACTION_POLL_MS, () => inbox.kick())
+        if (folder?.nlink && rival) await this.#save(folder, rival)
       } catch (error) {
         if (!isDfsError(error)) throw error
         if (this.#isClosed) return
@@ -224,13 +249,28 @@ export class VersionSaver implements MergeGate, MergeFollower {
     warnings.clear(TASK)
   }
 
+  #mustWaitFor(folder: Inode): boolean {
+    const { timers, transactions, delegations } = this.#host
+    // A program that needs the waiting changes to get a file lock could never end its transaction.
+    if (delegations?.awaitsChanges || !transactions.isRunningIn(folder)) return false
+    this.#waitingSinceMs ??= timers.nowMs()
+    return timers.nowMs() - this.#waitingSinceMs < MAX_TRANSACTION_WAIT_MS
+  }
+
+  #isOwnRecent({ ino, version }: Inode): boolean {
+    const { tree, replica } = this.#host
+    const op = tree.rows.conflicts.get(ino)?.op
+    const isRecent = op !== undefined && !replica.applier.order.to.unsettled.isFinal(op)
+    return isRecent && this.#isOwn(Math.floor((version || ino) / INO_HIGH))
+  }
+
   async #save(folder: Inode, rival: Buffer): Promise<void> {
     const host = this.#host
     const { tree, clock, keys, unfinished, posix, replica, space } = host
     const [parent, name] = [tree.get(folder.parent)!, folderName(tree, folder)]
     space.takeMeta()
     const temporary = unfinished.begin(parent.ino)
-    const instant = new Instant(host, treeSealer(keys))
+    const instant = new OwnInstant(host, treeSealer(keys), (copy) => this.#isOwnRecent(copy))
     const announce = (entry: Buffer): void =>
       posix.watchers.tell(null, (watcher) => watcher.entryChanged(parent.ino, entry))
     try {

@@ -52,6 +52,7 @@ const PACKAGES = {
   sqlite3: 'sqlite3',
   ss: 'iproute2',
   strace: 'strace',
+  svn: 'subversion',
   systemctl: 'systemd',
   'systemd-analyze': 'systemd',
   'systemd-notify': 'systemd',

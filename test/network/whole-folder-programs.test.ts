@@ -7,7 +7,7 @@ import type { Keep } from '../../lib/api.js'
 import { FLAGS } from '../helpers/browser.js'
 import { longTest } from '../helpers/long-test.js'
 import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
-import { need } from '../helpers/programs.js'
+import { hasProgram, need } from '../helpers/programs.js'
 import { must, REPOSITORY } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { Skipped } from '../helpers/skipped.js'
@@ -37,6 +37,75 @@ async function resolved(t: Assert, path: string, keep: Keep, work: Work): Promis
   await devices.settle()
   return lap
 }
+
+const hasJujutsu = (): void => {
+  if (!hasProgram('jj')) throw new Skipped('jj is missing: micromamba install -c conda-forge jujutsu')
+}
+
+/** `look` touches a file first, so that the program has something to refresh. */
+const CHECKOUTS = {
+  Mercurial: {
+    check: () => need('hg'),
+    create: 'hg init repo',
+    commit: (mark: string) => `echo ${mark} >${mark}; hg commit -qAu a -m ${mark}`,
+    look: 'touch -d yesterday first; hg status; hg log >/dev/null',
+    state: `hg verify -q; hg status; hg log -r ::. -T '{desc} '`,
+    expected: 'first second third',
+  },
+  Jujutsu: {
+    check: hasJujutsu,
+    create: 'jj git init --quiet --config git.colocate=false repo',
+    commit: (mark: string) => `echo ${mark} >${mark}; jj commit --quiet -m ${mark}`,
+    look: 'touch -d yesterday first; jj st; jj log',
+    state: `jj log --no-graph --reversed -T 'description.first_line() ++ " "'`,
+    expected: 'first second third',
+  },
+  Subversion: {
+    check: () => need('svn'),
+    create: 'svnadmin create "$HOME/server"; svn checkout -q "file://$HOME/server" repo',
+    commit: (mark: string) => `echo ${mark} >${mark}; svn add -q ${mark}; svn commit -qm message`,
+    look: 'touch -d yesterday first; svn status; svn diff; svn info',
+    state: 'svn status; svn status -v | wc -l',
+    expected: '4',
+  },
+}
+
+for (const [program, { check, create, commit, look, state, expected }] of Object.entries(CHECKOUTS)) {
+  const declare = program === 'Mercurial' ? test : longTest
+  declare(`${program}: looking on a second device is no conflict`, async (t) => {
+    check()
+    const devices = await MountedDevices.start(t, ['desk', 'lap'], { wholeFolders: 'on', locks: 'connected' })
+    const [desk, lap] = devices.all
+    const home = `export HOME="${scratchDir(t)}" JJ_USER=a JJ_EMAIL=a@example.org`
+    const run = (device: MountedDevice, script: string) => device.sh(`${home}; cd repo; ${script}`)
+    await desk.sh(`${home}; ${create}; cd repo; ${commit('first')}`)
+    for (const mark of ['second', 'third']) {
+      await devices.part()
+      if (mark === 'second') await run(lap, look)
+      await run(desk, commit(mark))
+      if (mark === 'third') await run(lap, look)
+      await devices.meet()
+      await until(
+        'no copy is left',
+        async () => (await devices.settle(), await lap.sh('find . -name "*(conflict*"')) === '',
+      )
+      t.alike(await lap.drive.conflicts(), [])
+    }
+    t.is(await run(lap, state), expected)
+  })
+}
+
+test('a program that waits for a file lock does not hold back the changes that come with it', async (t) => {
+  const devices = await MountedDevices.start(t, ['desk', 'lap'], { wholeFolders: 'on', locks: 'connected' })
+  const [desk, lap] = devices.all
+  await desk.sh('mkdir -p .hg/store; touch .hg/requires shared')
+  await devices.part()
+  await lap.sh('ln -s host:1 .hg/store/lock')
+  await desk.sh('flock shared touch .hg/store/data')
+  await lap.connect([await desk.connect([])])
+  await until('they are connected', () => lap.drive.order.delegations!.isAlone === false)
+  t.is(await lap.sh('flock -n shared ls .hg/store'), 'data\nlock')
+})
 
 const GIT = `export PATH="${REPOSITORY}/.ci/recent-git/bin:$PATH" GIT_CONFIG_GLOBAL=/dev/null EMAIL=a@example.org GIT_AUTHOR_NAME=a GIT_COMMITTER_NAME=a`
 

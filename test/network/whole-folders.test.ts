@@ -5,6 +5,9 @@ import { conditionsOf } from '../../lib/alerts/conditions.js'
 import type { Drive } from '../../lib/drive.js'
 import { Group, names } from '../helpers/group.js'
 import { Household } from '../helpers/household.js'
+import { localPaths } from '../helpers/local-folders.js'
+import { IS_LONG } from '../helpers/long.js'
+import { longTest } from '../helpers/long-test.js'
 import { turns, withMailbox } from '../helpers/mailbox.js'
 import { driveFiles } from '../helpers/moving.js'
 import { errnoOf } from '../helpers/refused.js'
@@ -72,6 +75,77 @@ test('without a history, nothing is deleted', async (t) => {
   t.alike([await names(a), await a.conflicts()], [['db', 'db (bert)', 'db (mixed)'], []])
   t.alike([await driveFiles(a, '/db'), await driveFiles(a, '/db (bert)')], [version('a'), version('b')])
 })
+
+test('a mixture stays only if it has later work', async (t) => {
+  const later: Record<string, (drive: Drive) => Promise<unknown>> = {
+    nothing: async () => {},
+    'a new file': ({ fs }) => fs.writeFile('/db/tables/new', 'later'),
+    'a write': ({ fs }) => fs.writeFile('/db/tables/a', 'A'),
+    'a rename': ({ fs }) => fs.rename('/db/tables/a', '/db/tables/c'),
+  }
+  for (const [what, change] of Object.entries(later).slice(0, IS_LONG ? undefined : 2)) {
+    const { group, a, b } = await inConflict(t)
+    await change(b)
+    await group.settled()
+    const mixture = await driveFiles(a, '/db')
+    const left = (await a.resolveConflict('/db', 'mine')).map(String)
+    t.alike(left, what === 'nothing' ? ['/db'] : ['/db', '/db (mixed)'], what)
+    if (what !== 'nothing') t.alike(await driveFiles(a, '/db (mixed)'), mixture)
+    t.alike([await driveFiles(a, '/db'), await a.conflicts()], [version('a'), []])
+  }
+})
+
+test('the folder can be kept as it is now, while its program runs', async (t) => {
+  const { group, a, b } = await inConflict(t)
+  await a.fs.writeFile('/db/tables/new', 'later')
+  const [mixture, file] = [await driveFiles(a, '/db'), await a.open('/db/LOCK', 'r+')]
+  t.is(await errnoOf(a.resolveConflict('/', 'current')), 'EINVAL')
+  t.alike((await a.resolveConflict('/db', 'current')).map(String), ['/db'])
+  await file.close()
+  await group.settled()
+  t.alike([await driveFiles(b, '/db'), await names(b)], [mixture, ['db']])
+  t.absent((await b.conflicts()).some(({ folder }) => folder))
+  await a.undelete('/db (bert)')
+  t.alike(await driveFiles(a, '/db (bert)'), version('b'))
+})
+
+for (const keep of ['mine', 'current'] as const) {
+  longTest(`no reftables with branches leave the list: ${keep}`, async (t) => {
+    const group = await Group.of(t, ['anna', 'bert'])
+    const [a] = group.drives
+    const put = (name: string) => (drive: Drive) => drive.fs.writeFile(`/reftable/${name}`, name)
+    await prepare(a)
+    await a.fs.mkdir('/reftable').then(() => put('tables.list')(a))
+    await group.write(put('a'), put('b'))
+    await hasVersions(group.drives)
+    await put('later')(a)
+    await a.resolveConflict('/reftable', keep)
+    const [{ folder }] = await a.conflicts()
+    const listed = await Promise.all(folder!.versions.map(async ({ path }) => (await a.fs.readdir(path)).length))
+    t.alike([folder!.isMixed, listed.sort()], [false, [2, 2, 4]])
+    t.is((await a.fs.readdir('/reftable')).includes('later'), keep === 'current')
+  })
+}
+
+for (const retention of IS_LONG ? ['auto', '0'] : ['0']) {
+  test(`local folders pass to the chosen version on every device, with the retention ${retention}`, async (t) => {
+    const { group, a, b } = await inConflict(t, { retention })
+    const makeLocal = async (drive: Drive, path: string) => {
+      await drive.fs.mkdir(path)
+      await drive.local.make(path)
+      await group.settled()
+    }
+    await makeLocal(a, '/db/tables/of-a')
+    await makeLocal(b, '/db/of-b')
+    await a.resolveConflict('/db', 'theirs')
+    t.alike(await localPaths(a), ['/db/tables/of-a'])
+    await until('it has moved', async () => (await group.settled(), await localPaths(b)).join() === '/db/of-b')
+    if (retention !== '0') return
+    await makeLocal(a, '/db (mixed)/later')
+    await a.local.reattach()
+    t.alike(await localPaths(a), ['/db (mixed)/later', '/db/tables/of-a'])
+  })
+}
 
 test('opposite choices on two devices lose neither version', async (t) => {
   const { group, a } = await inConflict(t)

@@ -31,15 +31,22 @@ export function FolderChoice({ conflict: { aside, plain, folder }, session, onCh
   const { kind, isMixed, versions, missing } = folder!
   const place = placeOfPath(plain ?? aside)
   const name = nameOf(place)
-  const settle = async (side: Side, keep: 'both' | 'mine' | 'theirs', said: string): Promise<void> => {
+  const settle = async (side: Side, keep: 'both' | 'mine' | 'theirs' | 'current', said: string): Promise<void> => {
     await call('resolveConflict', { ...pathArg(placeOfPath(side)), keep })
     onChanged()
     notify(said)
   }
   const keepOnly = async (side: Side): Promise<void> => {
-    const text = 'First close the programs that use it, on all devices. The rest goes to the trash, or stays beside it.'
+    const text =
+      'First close the programs that use it, on all devices. Later work stays beside it, and the rest may go to the trash.'
     if (await choose(`Keep this version of “${name}”?`, text, ['Keep']))
       await settle(side, side.isThisDevice ? 'mine' : 'theirs', `Kept one version of “${name}”.`)
+  }
+  const keepCurrent = async (): Promise<void> => {
+    const text =
+      'It mixes the changes of several devices, so check that its program works. The saved versions go to the trash, or stay beside it.'
+    if (await choose(`Keep “${name}” as it is now?`, text, ['Keep']))
+      await settle(aside, 'current', `Kept “${name}” as it is.`)
   }
   const titleOf = (side: Side): string =>
     side.path === plain?.path ? 'The version in use' : authorOf({ ...side, isThisDevice: false })
@@ -80,6 +87,11 @@ export function FolderChoice({ conflict: { aside, plain, folder }, session, onCh
           >
             {versions.length + missing.length > 2 ? 'Keep all' : 'Keep both'}
           </button>
+          {isMixed && (
+            <button type="button" onClick={() => attempt(keepCurrent)}>
+              Keep it as it is now
+            </button>
+          )}
         </p>
       )}
     </article>

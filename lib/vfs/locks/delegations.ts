@@ -199,6 +199,13 @@ export class Delegations {
       : this.#until(() => !before.some((other) => this.#requests.has(other)), Infinity)
   }
 
+  /** Whether a program has been granted a lock, and gets it only once the other device's changes have been applied. */
+  get awaitsChanges(): boolean {
+    return [...this.#attempts].some(({ questions }) =>
+      questions.some((q) => q.state === 'granted' && !this.#host.hasApplied(q.logs)),
+    )
+  }
+
   /**
    * Requests the missing permits, and waits for the changes of the devices that grant them. After '', the caller must
    * check `has` again. EAGAIN: a program on another device holds a lock. ENOLCK: a device answered, but its changes did

@@ -4,18 +4,16 @@
  */
 import type { Clock } from '../../clock.js'
 import type { Files } from '../../file/files.js'
-import type { UnlinkOp } from '../../log/ops.js'
 import { CausalEngine } from '../../order/causal/engine.js'
 import type { Arrived } from '../../order/engine.js'
 import type { MergeFollower } from '../../replica/after-merge.js'
 import { TidyingJob, type TidyingJobHost } from '../../replica/tidying-job.js'
 import type { ChangeSet } from '../../tree/changes.js'
-import type { Inode } from '../../tree/inode.js'
-import { describe } from '../../tree/seen-file.js'
 import { Alarm } from '../../util/alarm.js'
 import type { Watchers } from '../watchers.js'
 import { NameChanges, nameChangesOf } from './name-changes.js'
-import { supersededName, type CopyName } from './superseded-name.js'
+import { removeCopy } from './remove-copy.js'
+import { supersededName } from './superseded-name.js'
 
 /** The index serves all slices of a merge, and is then freed. */
 const INDEX_LIFE_MS = 600_000
@@ -94,29 +92,9 @@ export class SupersededCopies implements MergeFollower {
       const copy = this.#isRecentCopy(ino) ? replica.tree.get(ino) : undefined
       const isIdle = copy?.isFile && copy.nlink > 0 && !copy.pending && !files.find(ino)?.writers
       const place = isIdle && supersededName(replica, index, copy)
-      if (place) this.#remove(copy, place)
+      // A copy with hard links may have another conflict name.
+      if (place && removeCopy(this.#host, copy, place) && copy.nlink > 0) this.#due.add(ino)
       if (isOver()) return
     }
-  }
-
-  /**
-   * The removal is a resolution that keeps nothing. It brings no file back, and it loses against a user's concurrent
-   * choice of the copy. `submit` would state that the user has chosen the other version.
-   */
-  #remove(copy: Inode, { parent, name }: CopyName): void {
-    const { clock, posix, replica } = this.#host
-    const { applier, engine, tree } = replica
-    const op: UnlinkOp = { type: 'unlink', parent, name, ino: copy.ino, dir: false, time: clock.now() }
-    op.basis = { file: describe(tree.rows, copy, 0), keeps: [] }
-    if (copy.nlink > 1) op.basis.isLinked = true
-    if (applier.notes.hasBegun('merge-2')) op.basis.isRevised = true
-    if (engine.ownLog!.submitMerged(op) !== '') return
-    // A copy with hard links may have another conflict name.
-    if (copy.nlink > 0) this.#due.add(copy.ino)
-    posix.watchers.tell(null, (w) => {
-      w.entryChanged(parent, name)
-      w.inodeChanged(copy.ino, -1, 0)
-    })
-    posix.watchers.events.removed(parent, name, copy.ino, false)
   }
 }

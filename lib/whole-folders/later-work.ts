@@ -1,0 +1,47 @@
+/** Finds out whether programs have gone on working in a mixture. */
+import { slicer } from '../clock.js'
+import { plainName } from '../tree/conflict-name.js'
+import { INO_HIGH, type Inode } from '../tree/inode.js'
+import type { Tree } from '../tree/tree.js'
+import { entriesOf } from '../tree/walk.js'
+import { MinorFiles } from './minor-files.js'
+
+const logOf = (id: number): number => Math.floor(id / INO_HIGH)
+
+/**
+ * Whether the mixture has a name or contents that the saved versions do not account for. A version accounts for what it
+ * has at the same path, and for all that its log did before the copying began. Caches and locks do not count.
+ */
+export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonly Inode[]): Promise<boolean> {
+  const nameOp = (dir: number, name: Buffer): number => Math.abs(tree.rows.named(dir, tree.keyOf(dir, name)!)?.op ?? 0)
+  const starts = versions.flatMap(({ ino }) => {
+    const ops = [...entriesOf(tree, ino)].map(({ name }) => nameOp(ino, name)).filter((op) => logOf(op) === logOf(ino))
+    return ops.length > 0 ? ops.reduce((a, b) => Math.min(a, b)) : []
+  })
+  const isSaved = (op: number): boolean => starts.some((start) => logOf(op) === logOf(start) && op < start)
+  const [minor, pause] = [new MinorFiles(tree), slicer()]
+  const folders = [{ dir: mixture.ino, copies: versions.map(({ ino }) => ino) }]
+  for (const { dir, copies } of folders) {
+    for (const { name, ino } of entriesOf(tree, dir)) {
+      await pause()
+      const [inode, role] = [tree.get(ino), minor.roleAt(dir, name)]
+      if (!inode || role === 'cache' || role === 'lock') continue
+      const namesakes = copies
+        .flatMap((copy) => tree.get(copy) ?? [])
+        .flatMap((copy) => tree.get(tree.lookup(copy, name) || tree.lookup(copy, plainName(name))) ?? [])
+        .filter((one) => one.isDir === inode.isDir)
+      if (inode.isDir) folders.push({ dir: ino, copies: namesakes.map((one) => one.ino) })
+      if (inode.pending) return true
+      if (namesakes.some((one) => hasSameContents(tree, one, inode))) continue
+      const isWritten = inode.isFile && inode.version !== 0
+      if (isWritten && !isSaved(inode.version)) return true
+      if (!(isWritten && namesakes.length > 0) && !isSaved(nameOp(dir, name))) return true
+    }
+  }
+  return false
+}
+
+function hasSameContents(tree: Tree, a: Inode, b: Inode): boolean {
+  if (a.isLink || b.isLink) return a.isLink && b.isLink && tree.readlink(a).equals(tree.readlink(b))
+  return a.isDir || (a.size === b.size && tree.rows.hasSameExtents(a, b, 0))
+}
