@@ -7,7 +7,8 @@ import { Places } from '../offline-work/places.js'
 import { isNamedForCan } from '../offline-work/trash-infos.js'
 import type { ConflictCounts } from '../status/conflict-findings.js'
 import type { Inode } from '../tree/inode.js'
-import { folderName, isPutAside, kindOf } from '../tree/whole-folders.js'
+import { folderName } from '../tree/tree-units.js'
+import { isPutAside, kindOf } from '../tree/whole-folders.js'
 import { countConflicts, listConflicts, normal, resolveConflict, sideOf } from '../vfs/conflicts.js'
 import { text } from '../vfs/path-api.js'
 import { checkContents, described, folderConflicts, type FolderConflict } from '../whole-folders/folder-conflicts.js'
@@ -121,13 +122,12 @@ export class AllConflicts {
     // Without a history, a mixed folder stays beside the chosen version, with its conflict copies.
     const isLeftOver = (folder: Inode): boolean =>
       isPutAside(folderName(tree, folder)) && kindOf(tree, folder) !== undefined
-    const isOn = this.#host.replica.settings.keepsFoldersWhole
     const [places, isHarmless] = [new Places(tree), this.#host.minorCopies.harmless()]
     return (copy) =>
       isHarmless(copy) ||
       isNamedForCan(tree, places, copy) ||
       isBelow(copy) ||
-      (isOn && [...foldersUpFrom(tree, copy.parent)].some(isLeftOver))
+      [...foldersUpFrom(tree, copy.parent)].some(isLeftOver)
   }
 
   #isBelow(folders: readonly Inode[]): (copy: Inode) => boolean {

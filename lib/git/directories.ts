@@ -1,6 +1,8 @@
 /** Recognizes git directories in the tree (gitrepository-layout(5)). Names and paths are in Latin-1. */
 import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { folderName, listingOf } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
+import { isRepository } from '../tree/units.js'
 
 /** A folder in a git directory. `path` is empty for the git directory itself, and otherwise ends with a slash. */
 export interface GitFolder {
@@ -20,8 +22,7 @@ export function inodeBelow(tree: Tree, dir: Inode, path: string): Inode | undefi
 }
 
 export function nameOf(tree: Tree, inode: Inode): string {
-  const place = tree.rows.findName(inode.parent, inode.ino)
-  return place ? tree.openName(place.key, place.name).toString('latin1') : ''
+  return folderName(tree, inode).toString('latin1')
 }
 
 /** A folder and the folders above it, without the root. Nothing for a folder that has been removed. */
@@ -40,20 +41,11 @@ export function isGitDirectory(tree: Tree, dir: Inode): boolean {
  */
 export function commonDirOf(tree: Tree, dir: Inode): Inode | undefined {
   if (!inodeBelow(tree, dir, 'HEAD')) return undefined
-  if (isRepository(tree, dir)) return dir
+  if (isRepository(listingOf(tree, dir.ino))) return dir
   const above = inodeBelow(tree, dir, 'commondir') && inodeBelow(tree, dir, '../..')
-  return above && inodeBelow(tree, above, 'worktrees')?.ino === dir.parent && isRepository(tree, above)
+  return above && inodeBelow(tree, above, 'worktrees')?.ino === dir.parent && isRepository(listingOf(tree, above.ino))
     ? above
     : undefined
-}
-
-function isRepository(tree: Tree, dir: Inode): boolean {
-  return inodeBelow(tree, dir, 'HEAD') !== undefined && hasFolder(tree, dir, 'objects') && hasFolder(tree, dir, 'refs')
-}
-
-/** A symlink counts, as it does for git. A file does not, so the visitor of an upload link cannot make a repository. */
-function hasFolder(tree: Tree, dir: Inode, name: string): boolean {
-  return inodeBelow(tree, dir, name)?.isFile === false
 }
 
 /** A work tree holds the user's own files, even if it lies inside a bare repository. */
@@ -106,7 +98,8 @@ export function isInGitDirectory(tree: Tree, ino: number): boolean {
   for (const dir of foldersUpFrom(tree, ino)) {
     const has = (name: string): boolean => inodeBelow(tree, dir, name) !== undefined
     const name = nameOf(tree, dir)
-    if ((name.endsWith('.git') && !has('.git')) || (has('HEAD') && hasFolder(tree, dir, 'refs'))) return true
+    if ((name.endsWith('.git') && !has('.git')) || (has('HEAD') && inodeBelow(tree, dir, 'refs')?.isFile === false))
+      return true
     if (isWorkTree(tree, dir)) return false
     if (name === 'refs' && dir.ino === ino) return true
   }

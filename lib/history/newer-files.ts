@@ -1,4 +1,4 @@
-/** Moves the files that were added to a whole folder out of it, so that a restore gives exactly the former version. */
+/** Moves the files that were added to a git directory or whole folder out of it, so that a restore gives exactly the former version. */
 import type { RestoreReport } from '../api.js'
 import { markedName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'

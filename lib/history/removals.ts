@@ -4,6 +4,7 @@ import { JOURNALS, splitSuffix, type Suffix } from '../tree/companions.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { Past } from '../tree/past.js'
 import type { NameStep, Step } from '../tree/steps.js'
+import { fileUnit } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
 import { RecentMap } from '../util/recent-map.js'
 import { readChanges, type FeedHost, type NameChange } from './change-feed.js'
@@ -151,7 +152,7 @@ export class Removals {
     return isTemporaryFile(name, {
       folderNames: () => this.#folders.namesTo(folder).map((above) => above.toString('latin1')),
       isNamesake: () =>
-        splitSuffix(bytes).suffix !== '' && this.#host.tree.companions.isOrdinary(inode, folder.ino, bytes),
+        splitSuffix(bytes).suffix !== '' && fileUnit(this.#host.tree, folder.ino, bytes, inode).main === name,
       hasSibling: (sibling) => {
         const other = Buffer.from(sibling, 'latin1')
         const key = this.#host.tree.keyOf(folder.ino, other)?.toString('latin1') ?? ''

@@ -4,7 +4,7 @@
  */
 import type { OnProgress, RestoreOptions, RestoreReport } from '../api.js'
 import { fail } from '../errors.js'
-import { JOURNALS, withSuffix } from '../tree/companions.js'
+import { withSuffix, type Suffix } from '../tree/companions.js'
 import { ROOT_INO, S_IFMT, type Inode } from '../tree/inode.js'
 import type { ContentThen } from '../tree/past.js'
 import { split, text, type PathApi } from '../vfs/path-api.js'
@@ -12,7 +12,7 @@ import { ContentCheck } from './content-check.js'
 import type { FormerAvailability } from './former-availability.js'
 import { PastState, snapshotState, type PastHost, type Place, type StateSource } from './restore-sources.js'
 import { sibling, type Goal } from './restore-writer.js'
-import { below, isJournal, Restorer, type Named, type RestorerHost } from './restorer.js'
+import { below, liveJournals, Restorer, type Named, type RestorerHost } from './restorer.js'
 
 export interface RestoreParts extends RestorerHost, PastHost {
   content: Pick<FormerAvailability, 'unavailable'>
@@ -100,12 +100,16 @@ class Restore {
   async #checkJournals({ dir, name: stem }: Place, database: Goal): Promise<Named[]> {
     const source = this.#source
     const journals: Named[] = []
-    for (const suffix of JOURNALS) {
-      const name = withSuffix(stem, suffix)
-      const ino = await source.lookup(dir, name)
-      if (ino === 0 || !source.inode(ino).isFile) continue
+    const inoOf = (suffix: Suffix): Promise<number> => source.lookup(dir, withSuffix(stem, suffix))
+    const live = await liveJournals(this.#host, async (suffix) => {
+      const ino = await inoOf(suffix)
+      return (
+        ino !== 0 && source.inode(ino).isFile && source.content(source.inode(ino), withSuffix(database.path, suffix))
+      )
+    })
+    for (const suffix of live) {
+      const [name, ino] = [withSuffix(stem, suffix), await inoOf(suffix)]
       const goal = sibling(database, withSuffix(database.name, suffix))
-      if (!(await isJournal(this.#host, suffix, source.content(source.inode(ino), goal.path)))) continue
       if (this.#options.to !== undefined) this.#restorer.checkDestination(goal.path, false)
       await this.#check(dir, { name, ino }, goal)
       journals.push({ name: goal.name, ino })

@@ -1,6 +1,6 @@
 /**
- * Brings files and folders from the history back into the tree. Files that were added to a folder are kept. An
- * interruption takes effect between two files, but not between a database and its journal.
+ * Brings files and folders from the history back into the tree. Files that were added to a folder are kept, unless
+ * it is a unit. An interruption takes effect between two files, but not between a database and its journal.
  *
  * A file is written in place only if it is the very inode that is restored, and has no name outside the restore. Any
  * other file is replaced, so that its hard links and its permissions have no effect on the result.
@@ -11,23 +11,15 @@ import type { OnProgress, RestoreReport } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
-import {
-  companionKind,
-  HEADER_BYTES,
-  isLiveJournal,
-  JOURNALS,
-  splitSuffix,
-  withSuffix,
-  type Suffix,
-} from '../tree/companions.js'
+import { HEADER_BYTES, splitSuffix, withSuffix, type Suffix } from '../tree/companions.js'
 import { markedName } from '../tree/conflict-name.js'
 import { foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
 import { ROOT_INO, S_IFMT, type Inode } from '../tree/inode.js'
 import type { ContentThen } from '../tree/past.js'
 import { closedByFolders, type Permissions } from '../tree/permissions.js'
+import { folderUnit } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
-import { wholeFolderKind } from '../tree/whole-folder-kinds.js'
-import { kindOf } from '../tree/whole-folders.js'
+import { readUnit, unitOf, type Listing } from '../tree/units.js'
 import { split, text, type PathApi } from '../vfs/path-api.js'
 import { NewerFiles } from './newer-files.js'
 import { RestoreWriter, sibling, type Goal, type WriterHost } from './restore-writer.js'
@@ -35,7 +27,6 @@ import { haveSameBytes } from './same-bytes.js'
 
 export interface RestorerHost extends WriterHost {
   files: Files
-  replica: { readonly settings: { readonly keepsFoldersWhole: boolean } }
   reader: Pick<ReadEngine, 'readThen'>
 }
 
@@ -52,6 +43,8 @@ export interface Source {
   /** Throws ENOENT if the inode has expired from the history. */
   inode(ino: number): Inode
   list(dir: number): Iterable<Named> | Promise<Iterable<Named>>
+  /** It lists only the deleted entries of a folder. */
+  readonly isPartial?: boolean
   /** Exact until other work runs. */
   content(inode: Inode, path: Buffer): ContentThen
   /** Lets other work run now and then. */
@@ -100,8 +93,8 @@ export class Restorer {
   #formerFolders: Permissions[] = []
   /** The permissions that the folders above the current file had before this restore reset them. */
   readonly #resetFolders: Permissions[] = []
-  /** The outermost whole folder that is being restored over another version. */
-  #whole: NewerFiles | undefined
+  /** The current folder in the source. `newer` takes away what was added to it, if it is in a unit that has another version. */
+  #folder: { listing?: Listing; newer?: NewerFiles | undefined } = {}
 
   constructor(api: PathApi, host: RestorerHost, source: Source, options: RestorerOptions) {
     this.#api = api
@@ -233,18 +226,29 @@ export class Restorer {
     } else if (there) this.report.unchanged++
     const own = permissionsOf(tree, model)
     const children = [...(await this.#source.list(ino))]
-    const outer = this.#whole
-    if (there && !outer && this.#isWhole(goal, children)) {
-      const { onSkipped, dryRun } = this.#options
-      if (onSkipped && kindOf(tree, there) && this.#hasOtherFiles(there, children)) return onSkipped(goal.path)
-      if (!onSkipped) this.#whole = new NewerFiles(this.#api, goal, this.report, dryRun)
+    const byName = new Map(children.map((child) => [child.name.toString('latin1'), child.ino]))
+    const outer = this.#folder
+    const listing: Listing = {
+      get: (name) => (byName.has(name) ? this.#source.inode(byName.get(name)!) : undefined),
+      name: goal.name.equals(DOT) ? undefined : () => goal.name.toString('latin1'),
+      parent: outer.listing,
     }
+    const { kind, top } = unitOf(listing)
+    // Newer objects override nothing, and other devices or clones may have commits that need them.
+    const isObjects = kind === 'git' && top === outer.listing && listing.name!() === 'objects'
+    let newer = top && !isObjects ? outer.newer : undefined
+    if (there && top === listing) {
+      const { onSkipped, dryRun } = this.#options
+      const isOther = !this.#source.isPartial || (folderUnit(tree, there).top && this.#hasOtherFiles(there, children))
+      if (isOther && onSkipped) return onSkipped(goal.path)
+      if (isOther) newer ??= new NewerFiles(this.#api, goal, this.report, dryRun)
+    }
+    this.#folder = { listing, newer }
     if (there) await this.#closeAdded(there.ino, children, goal.path)
-    if (there) await this.#whole?.moveOut(there, goal.path, children)
+    if (there) await newer?.moveOut(there, goal.path, children)
     const parent = there?.ino ?? (await this.#make(goal, ino))
     this.#formerFolders.push(own)
     const journals = journalsAmong(children)
-    const byName = new Map(journals.size > 0 ? children.map((child) => [child.name.toString('latin1'), child.ino]) : [])
     for (const { name, ino: child } of journals.size > 0 ? byDatabase(children) : children) {
       const at = { parent, name, path: below(goal.path, name) }
       const { onSkipped } = this.#options
@@ -253,7 +257,7 @@ export class Restorer {
     }
     this.#formerFolders.pop()
     this.#resetFolders.length = resets
-    this.#whole = outer
+    this.#folder = outer
   }
 
   /** Whether a folder has more than an interrupted restore of `children` would have left. */
@@ -263,17 +267,6 @@ export class Restorer {
       const [now, former] = [tree.get(tree.lookup(folder, name)), this.#source.inode(ino)]
       return now?.isFile && (now.mtime !== former.mtime || now.mtimeNs !== former.mtimeNs)
     })
-  }
-
-  #isWhole({ name }: Goal, children: Named[]): boolean {
-    if (!this.#host.replica.settings.keepsFoldersWhole || name.equals(DOT)) return false
-    const names = new Set(children.map((child) => child.name.toString('latin1')))
-    return (
-      wholeFolderKind(
-        () => name.toString('latin1'),
-        (entry) => names.has(entry),
-      ) !== undefined
-    )
   }
 
   /** The files that were added to a private folder must stay private when it gets a more open mode back. */
@@ -305,7 +298,9 @@ export class Restorer {
     const newer = database !== undefined && this.there(sibling(goal, stem))
     if (!newer || !newer.isFile) return false
     const contentOf = (file: number): ContentThen => this.#source.content(this.#source.inode(file), goal.path)
-    return !(await this.#hasBytes(newer, contentOf(database))) && isJournal(this.#host, suffix, contentOf(ino))
+    if (await this.#hasBytes(newer, contentOf(database))) return false
+    const files = new Map([['', database] as const, [suffix, ino] as const])
+    return (await liveJournals(this.#host, async (one) => files.has(one) && contentOf(files.get(one)!))).length > 0
   }
 
   async #file(ino: number, goal: Goal, there: number | undefined, journals: Journals): Promise<void> {
@@ -323,7 +318,7 @@ export class Restorer {
     const isInPlace = file !== undefined && file === there
     if (occupant && !isInPlace && this.#losesWrites(occupant))
       throw fail('EBUSY', `a program is writing to ${goal.path.toString()}; close it, and repeat the restore`)
-    if (!keepsLoneJournals || (occupant && !isInPlace)) await this.#renameJournals(goal, journals)
+    if (!keepsLoneJournals || (occupant && !isInPlace)) await this.#renameJournals(ino, goal, journals)
     if (isInPlace && isCurrent) {
       this.#restored.set(ino, file)
       this.report.unchanged++
@@ -331,7 +326,7 @@ export class Restorer {
     }
     const create = async (at: Goal): Promise<number> => {
       const made = file ?? (await this.#create(at, this.#source.inode(ino)))
-      if (journals.size > 0 && !onSkipped) await this.#emptyJournals(goal, journals)
+      if (journals.size > 0 && !onSkipped) await this.#emptyJournals(ino, goal, journals)
       if (!isCurrent) await this.#writer.write(made, content(), goal.path)
       return file === undefined || isInPlace ? made : this.#writer.link(file, at)
     }
@@ -375,13 +370,21 @@ export class Restorer {
     return haveSameBytes(this.#host.reader, currentContent(this.#host.tree, file), content)
   }
 
-  /** A newer journal would be applied to the restored database, and corrupt it. */
-  async #renameJournals(database: Goal, restored: Journals): Promise<void> {
-    for (const suffix of JOURNALS) {
-      const journal = sibling(database, withSuffix(database.name, suffix))
-      const inode = this.there(journal)
-      if (!inode?.isFile || restored.has(journal.name.toString('latin1'))) continue
-      if (!(await isJournal(this.#host, suffix, currentContent(this.#host.tree, inode)))) continue
+  /** The present journals that a program would apply to the file `ino` once it is restored at `database`. */
+  async #journalsFor(ino: number, database: Goal): Promise<Goal[]> {
+    const at = (suffix: Suffix): Goal => sibling(database, withSuffix(database.name, suffix))
+    const suffixes = await liveJournals(this.#host, async (suffix) => {
+      if (suffix === '') return this.#source.content(this.#source.inode(ino), database.path)
+      const journal = this.there(at(suffix))
+      return journal?.isFile && currentContent(this.#host.tree, journal)
+    })
+    return suffixes.map(at)
+  }
+
+  /** A newer journal would corrupt the restored database. */
+  async #renameJournals(ino: number, database: Goal, restored: Journals): Promise<void> {
+    for (const journal of await this.#journalsFor(ino, database)) {
+      if (restored.has(journal.name.toString('latin1'))) continue
       const isTaken = (name: Buffer): boolean => this.there(sibling(journal, name)) !== undefined
       const { path } = sibling(journal, markedName(journal.name, 'before restore', isTaken))
       if (!this.#options.dryRun) await this.#api.rename(journal.path, path, { noReplace: true })
@@ -391,13 +394,11 @@ export class Restorer {
   }
 
   /** Empties the journals that are about to be overwritten, in case a full disk or a crash comes first. */
-  async #emptyJournals(database: Goal, restored: Journals): Promise<void> {
-    for (const suffix of JOURNALS) {
-      const journal = sibling(database, withSuffix(database.name, suffix))
+  async #emptyJournals(ino: number, database: Goal, restored: Journals): Promise<void> {
+    for (const journal of await this.#journalsFor(ino, database)) {
       const [inode, former] = [this.there(journal), restored.get(journal.name.toString('latin1'))]
       if (!inode?.isFile || inode.nlink > 1 || former === undefined || !this.#source.inode(former).isFile) continue
       const content = currentContent(this.#host.tree, inode)
-      if (!(await isJournal(this.#host, suffix, content))) continue
       if (await this.#hasBytes(inode, this.#source.content(this.#source.inode(former), journal.path))) continue
       await this.#writer.write(inode.ino, { ...content, size: 0, extents: [] }, journal.path)
     }
@@ -432,21 +433,22 @@ function byDatabase(files: Named[]): Named[] {
     .map(({ file }) => file)
 }
 
-/** Whether a file that is named like a journal is one that a database would apply. If it cannot be read, it may be. */
-export async function isJournal(
+/** The suffixes of the journals that a program would apply to a file. `contentOf` gives the file and those beside it. */
+export async function liveJournals(
   { reader }: Pick<RestorerHost, 'reader'>,
-  suffix: Suffix,
-  content: ContentThen,
-): Promise<boolean> {
-  if (content.size === 0) return false
-  try {
-    const header = Buffer.concat(await reader.readThen(content, 0, HEADER_BYTES))
-    // SQLite finishes a rollback journal by erasing its header.
-    return suffix === '-journal' ? isLiveJournal(header) : companionKind(suffix, header, () => undefined) !== 'ordinary'
-  } catch (error) {
-    if (isDfsError(error, 'EIO')) return true
-    throw error
-  }
+  contentOf: (suffix: Suffix) => Promise<ContentThen | false | undefined>,
+): Promise<Suffix[]> {
+  const { journals } = await readUnit('main', async (name) => {
+    const content = await contentOf(splitSuffix(Buffer.from(name)).suffix)
+    if (!content) return undefined
+    try {
+      return { size: content.size, header: Buffer.concat(await reader.readThen(content, 0, HEADER_BYTES)) }
+    } catch (error) {
+      if (isDfsError(error, 'EIO')) return { size: content.size, header: undefined }
+      throw error
+    }
+  })
+  return journals.flatMap(({ suffix, isLive }) => (isLive ? suffix : []))
 }
 
 /** The content that the tree has for a file. For a deleted file, that is its last content. */

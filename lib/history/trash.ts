@@ -11,7 +11,7 @@ import { encodeZ32 } from '../keys/zbase32.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
-import { withSuffix } from '../tree/companions.js'
+import { withSuffix, type Suffix } from '../tree/companions.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import { split, text, typeOf, type PathApi } from '../vfs/path-api.js'
 import type { Posix } from '../vfs/posix.js'
@@ -21,7 +21,8 @@ import { BURST_GAP_MS } from './deletion.js'
 import type { FormerAvailability } from './former-availability.js'
 import { Folders } from './folders.js'
 import { Removals, type Removal } from './removals.js'
-import { below, currentContent, isJournal, Restorer, type Named, type RestorerHost, type Source } from './restorer.js'
+import { below, currentContent, liveJournals, Restorer } from './restorer.js'
+import type { Named, RestorerHost, Source } from './restorer.js'
 import type { Goal } from './restore-writer.js'
 import { TrashList, type Item } from './trash-list.js'
 import { planUndelete, UndeletePlan } from './undelete-plan.js'
@@ -153,13 +154,23 @@ export class Trash implements TrashApi {
     const mayBeIncomplete =
       isDir && (plan.hasEvicted || (startMs - replica.history.fromMs <= BURST_GAP_MS && hasExpiredChanges(db)))
     restorer.total = plan.size
-    const journals: Named[] = []
-    for (const { suffix, ino } of plan.journals) {
-      const content = source.content(source.inode(ino), goal.path)
-      if (await isJournal(this.#host, suffix, content)) journals.push({ name: withSuffix(goal.name, suffix), ino })
-    }
+    const files = [{ suffix: '', ino: plan.top }, ...plan.journals]
+    const journals = await this.#journals(goal.name, (suffix) => files.find((file) => file.suffix === suffix))
     await restorer.restore(plan.top, names, { inos: plan.path, isSame: to === undefined }, journals)
     return { ...restorer.report, startMs, skipped, skippedPaths, hasOlder, mayBeIncomplete }
+  }
+
+  /** The journals that come back with a file as `name`. `deleted` gives that file and those that were deleted beside it. */
+  async #journals<T extends { ino: number }>(
+    name: Buffer,
+    deleted: (suffix: Suffix) => T | undefined,
+  ): Promise<(T & Named)[]> {
+    const { tree } = this.#host.replica
+    const live = await liveJournals(this.#host, async (suffix) => {
+      const file = tree.get(deleted(suffix)?.ino ?? 0)
+      return file?.isFile && currentContent(tree, file)
+    })
+    return live.map((suffix) => ({ ...deleted(suffix)!, name: withSuffix(name, suffix) }))
   }
 
   /** The items are copied, because another device may be emptying the can. `skipped` counts the paths that were left alone. */
@@ -188,9 +199,13 @@ export class Trash implements TrashApi {
       // Anywhere but in its own folder, the item stays as private as the can.
       const can = to === undefined && restorer.goal(names).parent !== 0 ? ROOT_INO : item.canIno
       const skippedBefore = skipped()
-      await restorer.restore(top, names, { inos: [can, ...way], isSame: false })
+      // The items inside a restored folder have steps of their own.
+      const beside = (suffix: Suffix) => trashed.beside(item, path + suffix)
+      const journals = item.origin.length > path.length ? [] : await this.#journals(names.at(-1)!, beside)
+      await restorer.restore(top, names, { inos: [can, ...way], isSame: false }, journals)
       const isBack = way.length === 1 && to === undefined && !dryRun && skipped() === skippedBefore
-      if (isBack && item.state === 'present') await this.#removeFromCan(item)
+      for (const one of isBack ? [item, ...journals.map((journal) => journal.item)] : [])
+        if (one.state === 'present') await this.#removeFromCan(one)
     }
   }
 
@@ -317,7 +332,8 @@ export class Trash implements TrashApi {
         'a deleted file has just expired from the history; run the command again to restore the rest',
       )
     }
-    return { inode, list: (dir) => plan.list(dir), content: (file) => currentContent(tree, file), pause: slicer() }
+    const content: Source['content'] = (file) => currentContent(tree, file)
+    return { inode, isPartial: true, list: (dir) => plan.list(dir), content, pause: slicer() }
   }
 
   #entry(folders: Folders, { removal, ...totals }: Item): TrashEntry {

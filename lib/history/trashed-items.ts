@@ -93,6 +93,15 @@ export class TrashedItems {
     return way
   }
 
+  /** The file that had `path`, if it was trashed in `item` or at the same time. */
+  beside(item: PlacedItem, path: string): { item: PlacedItem; ino: number } | undefined {
+    const isAlong = ({ origin, state, timeMs }: PlacedItem): boolean =>
+      origin === path && state !== 'restored' && Math.abs(timeMs - item.timeMs) <= BURST_GAP_MS
+    const found = isAtOrBelow(path, item.origin) ? item : this.#placed.find(isAlong)
+    const ino = found && this.wayTo(found, path).at(-1)
+    return ino ? { item: found, ino } : undefined
+  }
+
   async totals(
     top: Inode,
     pause: () => Promise<void> | undefined,

@@ -1,11 +1,13 @@
 /**
  * Finds the databases that both a returning device and the others have changed. A database and its journals are valid
- * only together (tree/companions.ts), so they are not compared file by file: the others' set stays as it is, and this
+ * only together (tree/units.ts), so they are not compared file by file: the others' set stays as it is, and this
  * device's set becomes a conflict copy as a whole.
  */
-import { COMPANIONS, SHARED_MEMORY, splitSuffix, withSuffix, type Suffix } from '../tree/companions.js'
+import { SHARED_MEMORY, splitSuffix, withSuffix, type Suffix } from '../tree/companions.js'
 import type { Inode } from '../tree/inode.js'
+import { listingByNames } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
+import { unitOf } from '../tree/units.js'
 
 export type Members = Map<Suffix, Inode>
 
@@ -66,9 +68,11 @@ export function withData(members: Members): [Suffix, Inode][] {
 
 function membersOf(tree: Tree, dir: Inode | undefined, stem: Buffer): Members {
   const members: Members = new Map()
-  for (const suffix of dir?.isDir ? (['', ...COMPANIONS] as const) : []) {
-    const ino = tree.lookup(dir!, withSuffix(stem, suffix))
-    const inode = ino === 0 ? undefined : tree.get(ino)
+  if (!dir?.isDir) return members
+  // The former tree has no headers, and both trees must agree on what a journal is.
+  const { journals } = unitOf(listingByNames(tree, dir.ino), stem.toString('latin1'))
+  for (const suffix of ['', ...journals.map((journal) => journal.suffix), SHARED_MEMORY] as const) {
+    const inode = tree.get(tree.lookup(dir, withSuffix(stem, suffix)))
     if (inode?.isFile) members.set(suffix, inode)
   }
   return members

@@ -44,7 +44,8 @@ import { UnsharedHistory } from './unshared-history.js'
 import { CommonVersions } from './common-versions.js'
 import { INDEX } from '../git/checkout.js'
 import { replacedVersions } from '../git/tip-notes.js'
-import { folderName, versionNoteOp } from '../tree/whole-folders.js'
+import { folderName } from '../tree/tree-units.js'
+import { versionNoteOp } from '../tree/whole-folders.js'
 import { namesBelow, takeDivergedFolders } from './diverged-folders.js'
 import { outdatedIndexes } from './git-indexes.js'
 
@@ -116,7 +117,7 @@ class Rebase {
     this.#common.dropReapplied()
     this.#places.notePending()
     const sides = { old: this.#old, now: this.#m.tree, changes: this.#changes, directoryNow: (ino: number) => this.#existingDir(ino), wasSeen: (op: number) => this.#wasSeen(op), isCopied: (was: Inode) => this.#made.has(was.ino + FOLDER_COPY) }
-    const folders = this.#m.settings.keepsFoldersWhole ? takeDivergedFolders(sides) : []
+    const folders = takeDivergedFolders(sides)
     if (this.#m.settings.knowsGit) keepGitObjects(sides)
     for (const { ino, parent } of this.#m.settings.knowsGit ? outdatedIndexes(sides) : []) this.#places.putAside(ino, { parent, name: Buffer.from(INDEX), op: 0 })
     const inos = new Set(this.#changes.touched.keys())

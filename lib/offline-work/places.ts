@@ -1,15 +1,13 @@
 /** Finds names in the tree, and tells the places apart in which offline work must not end up or be touched. */
-import { foldersUpFrom, isInGitDirectory, nameOf } from '../git/directories.js'
+import { foldersUpFrom, nameOf } from '../git/directories.js'
 import { isInCan } from '../history/desktop-trash.js'
 import { knob } from '../knobs.js'
-import { splitSuffix } from '../tree/companions.js'
-import { plainName } from '../tree/conflict-name.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { isCopyNumber } from '../tree/merge/numbers.js'
 import { SystemFolder, TEMPORARY } from '../tree/system-folder.js'
+import { TreeUnits } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
 import { entriesOf } from '../tree/walk.js'
-import { WholeFolders } from '../tree/whole-folders.js'
 import { bytesOf, type Name } from './recent-ops.js'
 
 const SHARED_CANS = Buffer.from('.Trash')
@@ -98,15 +96,16 @@ export class Places {
 
   /**
    * Whether a file or folder is in a visible place: not in a trash, a snapshot or a copy that dfs is still making, and not
-   * among files that belong together. A journal that meets another version of its database corrupts it, so any name of a
-   * journal counts.
+   * among files that belong together.
    */
   isOrdinary(inode: Inode, { dir, name }: Name): boolean {
     const tree = this.#tree
     if (this.canAround(dir) || new SystemFolder(tree).contains(inode)) return false
-    const names = [name, ...[...foldersUpFrom(tree, dir)].map((folder) => this.of(folder).name)]
-    if (names.some((one) => one.startsWith(TEMPORARY))) return false
-    if (isInGitDirectory(tree, dir) || new WholeFolders(tree).around(dir)) return false
-    return splitSuffix(plainName(bytesOf(name))).suffix === '' && !tree.companions.hasJournal(dir, bytesOf(name))
+    const folders = [...foldersUpFrom(tree, dir)].map((folder) => ({ dir: folder.ino, name: this.of(folder).name }))
+    if ([name, ...folders.map((folder) => folder.name)].some((one) => one.startsWith(TEMPORARY))) return false
+    // A repository that git is still creating has only its name.
+    const isUnfinished = (dir: number): boolean => !this.at({ dir, name: 'HEAD' }) && !this.at({ dir, name: '.git' })
+    if (folders.some((folder) => folder.name.endsWith('.git') && isUnfinished(folder.dir))) return false
+    return new TreeUnits(tree).of(dir, name).kind === 'file'
   }
 }

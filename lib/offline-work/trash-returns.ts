@@ -3,12 +3,13 @@
  * against a deletion, so the item comes back. Its path is that of the rename op: anybody can write a `.trashinfo`.
  */
 import { foldersUpFrom, inodeBelow } from '../git/directories.js'
-import { JOURNALS, splitSuffix } from '../tree/companions.js'
 import { foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
 import { ROOT_INO, S_IFDIR, type Inode } from '../tree/inode.js'
 import type { Permissions } from '../tree/permissions.js'
+import { listingOf } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
-import { bytesOf, isMove, type Move, type Name, type NameChange } from './recent-ops.js'
+import { unitOf, type Unit } from '../tree/units.js'
+import { isMove, type Move, type Name, type NameChange } from './recent-ops.js'
 import type { Scene } from './scene.js'
 
 /** Stands for a folder whose permissions are no longer known. */
@@ -65,9 +66,15 @@ export class TrashReturns {
   /** A journal comes back only with its database, because it would corrupt another one. Any other item stands for itself. */
   #mainOf(item: Inode): number | undefined {
     const { dir, name } = this.#trashings.get(item.ino)!.at(-1)!.lost
-    const { stem, suffix } = splitSuffix(bytesOf(name))
-    const main = suffix === '' ? undefined : this.#trashedFrom({ dir, name: stem.toString('latin1') })
-    return main?.ino ?? (this.#scene.tree.companions.isOrdinary(item, dir, bytesOf(name)) ? item.ino : undefined)
+    const { main } = this.#unitOf(item)
+    return main === name ? item.ino : this.#trashedFrom({ dir, name: main })?.ino
+  }
+
+  /** The unit that an item was part of before it was trashed. */
+  #unitOf(item: Inode): Unit {
+    const { dir, name } = this.#trashings.get(item.ino)!.at(-1)!.lost
+    const trashed = (one: string): Inode | undefined => (one === name ? item : this.#trashedFrom({ dir, name: one }))
+    return unitOf(listingOf(this.#scene.tree, dir, trashed), name)
   }
 
   #trashedFrom({ dir, name }: Name): Inode | undefined {
@@ -141,7 +148,7 @@ export class TrashReturns {
     for (const copy of copies.filter((one) => this.#isVersionInCan(one)))
       edits.move(copy, places.of(copy), edits.conflictNameAt(place, copy), left)
     this.#removeInfo(can, trashing)
-    for (const suffix of JOURNALS) {
+    for (const { suffix } of this.#unitOf(item).journals) {
       const journal = this.#trashedFrom({ dir: trashing.lost.dir, name: trashing.lost.name + suffix })
       const beside = { dir, name: to.name + suffix }
       if (!journal || !places.canAround(journal.parent) || places.at(beside)) continue

@@ -22,13 +22,12 @@ import type { Bits } from '../util/bits.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { authorOf, S_IFMT, S_IFREG, type Inode } from '../tree/inode.js'
-import { WholeFolders } from '../tree/whole-folders.js'
 import { Ticker } from '../util/ticker.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { headerIn } from '../log/entry.js'
 import { finishedJournals } from './finished-journals.js'
 import { renamedIn, ReplacedNames } from './replaced-names.js'
-import { fixed, isJournaled, isTooFragmented, type Source } from './stand-in.js'
+import { dependsOnOthers, fixed, isTooFragmented, type Source } from './stand-in.js'
 import { StandInRoom } from './stand-in-room.js'
 import { StandInTable, type FormerContentHost } from './stand-in-table.js'
 import { StandInWrites } from './stand-in-writes.js'
@@ -383,15 +382,8 @@ export class FormerContent {
     this.#table.show(
       inode,
       t,
-      !mayCome && !this.#isBeingWritten(inode) && (this.#table.shown.has(ino) || !this.#dependsOnOthers(inode)),
+      !mayCome && !this.#isBeingWritten(inode) && (this.#table.shown.has(ino) || !dependsOnOthers(tree, inode)),
     )
-  }
-
-  /** Whether a program would do harm with the former version of a file beside the new versions of others. */
-  #dependsOnOthers(file: Inode): boolean {
-    const { tree, settings } = this.#p.replica
-    if (isJournaled(tree, file)) return true
-    return settings.keepsFoldersWhole && new WholeFolders(tree).around(file.ino) !== undefined
   }
 
   /** Whether the device that has emptied a file may have more of that save: its log goes on, and shows nothing much later. */

@@ -6,8 +6,8 @@ import type { ChangeSet } from '../tree/changes.js'
 import type { Inode } from '../tree/inode.js'
 import type { UnsettledOps } from '../tree/merge-order.js'
 import { SystemFolder } from '../tree/system-folder.js'
+import { folderUnit } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
-import { kindOf } from '../tree/whole-folders.js'
 import { RecentMap } from '../util/recent-map.js'
 
 const REMEMBER_MS = 60_000
@@ -124,8 +124,8 @@ export class ReplacedNames {
       // A snapshot is not a new version of an earlier one that had the same name.
       if (!now || !before || now === before || this.#systemFolder.contains(now)) continue
       if (now.isFile && before.isFile) files.set(now.ino, before.ino)
-      // The files of one version of a whole folder cannot stand in for those of another.
-      if (!now.isDir || !before.isDir || kindOf(tree, now) || kindOf(tree, before)) continue
+      // The files of one version of a git directory or whole folder cannot stand in for those of another.
+      if (!now.isDir || !before.isDir || folderUnit(tree, now).top || folderUnit(tree, before).top) continue
       this.#remember(this.#formerDirs, now.ino, before.ino, nowMs)
       tree.list(now, 0, (name, ino) => {
         if (++compared > MAX_COMPARED) return false

@@ -3,12 +3,12 @@ import type { Time } from '../clock.js'
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import { cloneUnlinked } from '../tree/clone.js'
-import { JOURNALS, splitSuffix, withSuffix } from '../tree/companions.js'
 import { lastFinalVersion } from '../tree/earlier-version.js'
 import type { Inode } from '../tree/inode.js'
 import type { Extent } from '../tree/rows.js'
 import { slice } from '../tree/seen-file.js'
 import { TEMPORARY } from '../tree/system-folder.js'
+import { listingByNames, TreeUnits } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
 
 /** The most extents that a stand-in may have, because it is created in one step. */
@@ -61,7 +61,7 @@ export function createStandIn(replica: Replica, inode: Inode, source: Source): I
 
 function contentOf({ applier, tree }: Replica, source: Source): Content | undefined {
   const inode = tree.get(source.ino)
-  if (!inode || (source.kind === 'inode' && isJournaled(tree, inode))) return undefined
+  if (!inode || (source.kind === 'inode' && dependsOnOthers(tree, inode))) return undefined
   if (source.kind === 'version' || source.kind === 'final prefix') {
     const then = applier.versionOf(inode, source.version)
     if (!then) return undefined
@@ -79,18 +79,16 @@ export function isTemporary(tree: Tree, file: Inode): boolean {
 }
 
 /**
- * Whether the file is a database's journal, or has one that is not empty. A journal that is replayed on another
- * version of its database corrupts it, whereas a read that fails does no harm.
+ * Whether a program would do harm with the former version of a file beside the new versions of others. A read that
+ * fails does none. Git works with older refs and packs (lib/git/), but with an older index it reverts the last commit.
  */
-export function isJournaled(tree: Tree, file: Inode): boolean {
-  return namesOf(tree, file).some(({ parent, name }) =>
-    JOURNALS.some((suffix) => {
-      if (splitSuffix(name).suffix === suffix) return true
-      const dir = tree.get(parent)
-      const journal = dir && tree.lookup(dir, withSuffix(name, suffix))
-      return journal ? (tree.get(journal)?.size ?? 0) > 0 : false
-    }),
-  )
+export function dependsOnOthers(tree: Tree, file: Inode): boolean {
+  // The header of the new version is usually missing.
+  const units = new TreeUnits(tree, listingByNames)
+  return namesOf(tree, file).some(({ parent, name }) => {
+    const { kind, main } = units.of(parent, name.toString('latin1'))
+    return kind === 'git' ? main === 'index' : kind !== 'file'
+  })
 }
 
 /** Whether this device has any content of `file` that the former version does not have at the same offset. */

@@ -3,9 +3,10 @@ import { posix } from 'node:path'
 import type { Path } from '../api.js'
 import { isDfsError } from '../errors.js'
 import { JOURNALS, splitSuffix } from '../tree/companions.js'
+import { unitAt } from '../vfs/path-units.js'
 import type { Files } from './host.js'
 import type { Listing, Pair } from './pairs.js'
-import { below, databasesIn, reviewUnits, type UnitRules } from './units.js'
+import { below, reviewUnits, type UnitRules } from './units.js'
 
 const textOf = (path: Path): string => Buffer.from(path).toString('latin1')
 const baseOf = (path: Path): string => posix.basename(textOf(path))
@@ -31,7 +32,7 @@ export async function reviewNamed(rules: UnitRules, group: readonly Pair[], isMo
   const children = new Map(group.map((pair) => [baseOf(pair.source), pair]))
   const parts = await partsBeside(rules.from, source)
   const missing = [...parts].find(([name, { size }]) => size > 0 && !children.has(name))
-  if (isMove && missing && (await databasesIn(rules.from, folderOf(source), parts)).length > 0) {
+  if (isMove && missing && (await unitAt(rules.from, source)).kind === 'database') {
     const text = `it belongs with ${below(folderOf(source), missing[0]).toString()}; name both files, or move their folder`
     for (const pair of group) pair.skip = { reason: 'needed', text }
   } else if (baseOf(source) === baseOf(to)) {

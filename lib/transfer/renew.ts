@@ -3,8 +3,8 @@ import type { DriveApi, Path } from '../api.js'
 import { slicer } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { OrderServices } from '../order-services/order-services.js'
-import { companionKind, JOURNALS, splitSuffix } from '../tree/companions.js'
-import { headerOf } from '../vfs/file-header.js'
+import { isDatabase } from '../tree/companions.js'
+import { startOf, unitAt } from '../vfs/path-units.js'
 
 /** A database is left alone, because the merge could put one version of it beside the journal of another. */
 export type Renewal = 'renewed' | 'database' | { error: string }
@@ -47,9 +47,5 @@ async function renew(drive: Writable, path: Path): Promise<Renewal> {
 }
 
 async function isOfDatabase(drive: Writable, path: Path): Promise<boolean> {
-  const own = await headerOf(drive, path)
-  if (JOURNALS.some((journal) => companionKind(journal, undefined, () => own) === 'companion')) return true
-  const { stem, suffix } = splitSuffix(Buffer.from(path))
-  const main = suffix === '' ? undefined : await headerOf(drive, stem)
-  return companionKind(suffix, own, () => main) !== 'ordinary'
+  return isDatabase((await startOf(drive, path))?.header) || (await unitAt(drive, path)).kind !== 'file'
 }

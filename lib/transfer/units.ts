@@ -5,10 +5,11 @@
 import { basename } from 'node:path'
 import type { Path, Stats } from '../api.js'
 import { ifThere } from '../errors.js'
-import { companionKind, JOURNALS, splitSuffix } from '../tree/companions.js'
+import { JOURNALS } from '../tree/companions.js'
 import { TEMPORARY } from '../tree/system-folder.js'
-import { wholeFolderKind, type WholeFolderKind } from '../tree/whole-folder-kinds.js'
-import { headerOf } from '../vfs/file-header.js'
+import { unitOf, type Unit as Recognized } from '../tree/units.js'
+import type { WholeFolderKind } from '../tree/whole-folder-kinds.js'
+import { unitAt } from '../vfs/path-units.js'
 import { HostFiles, join, type Files } from './host.js'
 import { COPY_IN_USE, OpenFiles } from './open-files.js'
 import { hasFailed, hasSameTime, list, skipFor, type Listing, type Pair, type Skip, type Unit } from './pairs.js'
@@ -65,29 +66,21 @@ export async function reviewUnits(
     for (const pair of unit.members) pair.unit = unit
     return unit
   }
-  const kind = wholeFolderKind(
-    () => basename(folder.source.toString()),
-    (name) => sources.has(name),
-  )
-  if (kind) {
-    const unit = unite(kind.entries[0], [...children.keys()])
+  const ours = folderUnit(folder.source, sources)
+  if (ours.kind === 'whole') {
+    const unit = unite(ours.what.entries[0], [...children.keys()])
     folder.isIndivisible = true
     if (folder.there)
-      folder.skip = await settle(rules, folder, await wholeFolderIn(rules, folder, kind, sources, copies), unit)
+      folder.skip = await settle(rules, folder, await wholeFolderIn(rules, folder, ours.what, sources, copies), unit)
     return
   }
   // Only the destination may have the marker. A move must not take a part of the other version away.
-  const kindThere =
-    !rules.replaces &&
-    wholeFolderKind(
-      () => basename(folder.to.toString()),
-      (name) => copies.has(name),
-    )
-  if (kindThere && [...sources.keys()].some((name) => copies.has(name))) {
-    folder.skip = await settle(rules, folder, await wholeFolderIn(rules, folder, kindThere, sources, copies))
+  const theirs = folderUnit(folder.to, copies)
+  if (!rules.replaces && theirs.kind === 'whole' && [...sources.keys()].some((name) => copies.has(name))) {
+    folder.skip = await settle(rules, folder, await wholeFolderIn(rules, folder, theirs.what, sources, copies))
     if (folder.skip) return
   }
-  if (['HEAD', 'refs', 'objects'].every((name) => sources.has(name))) {
+  if (ours.kind === 'git') {
     const unit = unite('HEAD', GIT_STATE)
     if (folder.there) {
       const versions = { ...(await repositoryIn(rules, folder, sources, copies)), index: children.get('index') }
@@ -113,16 +106,22 @@ export async function reviewUnits(
   }
 }
 
+function folderUnit(path: Path, listing: Listing): Recognized {
+  return unitOf({
+    name: () => basename(path.toString()),
+    get: (name) => (listing.has(name) ? { isFile: listing.get(name)!.type === 'file', size: 0 } : undefined),
+  })
+}
+
 const hasData = (stats: Stats | undefined): boolean => stats?.type === 'file' && stats.size > 0
 
 /** The names of the databases that have a journal in this folder. */
-export async function databasesIn(files: Files, folder: Path, listing: Listing): Promise<string[]> {
+async function databasesIn(files: Files, folder: Path, listing: Listing): Promise<string[]> {
   const found: string[] = []
   for (const [name, stats] of listing) {
     if (!hasData(stats) || !JOURNALS.some((suffix) => name.endsWith(suffix))) continue
-    const { stem, suffix } = splitSuffix(Buffer.from(name, 'latin1'))
-    const [own, main] = await Promise.all([headerOf(files, below(folder, name)), headerOf(files, join(folder, stem))])
-    if (companionKind(suffix, own, () => main) !== 'ordinary') found.push(stem.toString('latin1'))
+    const { kind, main } = await unitAt(files, below(folder, name))
+    if (kind === 'database') found.push(basename(main))
   }
   return found
 }

@@ -1,14 +1,6 @@
-/** Tells a database's companions from ordinary files with such names, for callers that cannot wait for a read. */
+/** Tells a database's companions from ordinary files with such names, for the merge and for views. Others ask `unitOf`. */
 import { Port } from '../util/port.js'
-import {
-  companionKind,
-  HEADER_BYTES,
-  JOURNALS,
-  splitSuffix,
-  withSuffix,
-  type CompanionKind,
-  type Header,
-} from './companions.js'
+import { companionKind, HEADER_BYTES, splitSuffix, type CompanionKind, type Header } from './companions.js'
 import { plainName } from './conflict-name.js'
 import type { Inode } from './inode.js'
 
@@ -27,7 +19,7 @@ export class CompanionFiles {
   }
 
   /** The kind of `inode`, which has or had this name in the directory `parent`. It may be a conflict name. */
-  kindOf(inode: Inode, parent: number, name: Buffer): CompanionKind {
+  #kindOf(inode: Inode, parent: number, name: Buffer): CompanionKind {
     const own = splitSuffix(name)
     const { stem, suffix } = own.suffix === '' ? splitSuffix(plainName(name)) : own
     if (suffix === '' || !inode.isFile) return 'ordinary'
@@ -40,21 +32,6 @@ export class CompanionFiles {
   }
 
   isOrdinary(inode: Inode, parent: number, name: Buffer): boolean {
-    return this.kindOf(inode, parent, name) === 'ordinary'
-  }
-
-  /** Whether the file of this name has a non-empty journal beside it. If so, the file is not the whole database. */
-  hasJournal(parent: number, name: Buffer): boolean {
-    return this.journalOf(parent, name, ['companion', 'unknown']) !== undefined
-  }
-
-  /** By default, only one that is certainly a journal. */
-  journalOf(parent: number, name: Buffer, kinds: CompanionKind[] = ['companion']): Inode | undefined {
-    const dir = this.#names.get(parent)
-    for (const journalName of JOURNALS.map((suffix) => withSuffix(name, suffix))) {
-      const journal = dir && this.#names.get(this.#names.lookup(dir, journalName))
-      if (journal && journal.size > 0 && kinds.includes(this.kindOf(journal, parent, journalName))) return journal
-    }
-    return undefined
+    return this.#kindOf(inode, parent, name) === 'ordinary'
   }
 }

@@ -39,6 +39,10 @@ export function isWalDatabase(header: Buffer): boolean {
   return SQLITE_HEADER.test(header.toString('latin1')) && header[18] === 2
 }
 
+export function isDatabase(header: Header): boolean {
+  return [SQLITE_HEADER, DUCKDB_HEADER].some((magic) => magic.test(header?.toString('latin1') ?? ''))
+}
+
 /** Whether a file that begins with `header` is a journal or write-ahead log that SQLite would apply. */
 export function isLiveJournal(header: Buffer): boolean {
   return JOURNAL_MAGIC.test(header.toString('hex'))

@@ -1,6 +1,6 @@
 /**
- * The folders whose files make sense only together (docs/reference/whole-folders.md). Merges, resyncs, moves, updates
- * and restores all recognize them by this table.
+ * The folders whose files make sense only together (docs/reference/whole-folders.md). `unitOf` recognizes them by
+ * this table.
  */
 export interface WholeFolderKind {
   /** For people, as in "a different version of this Mercurial repository". */

@@ -1,10 +1,11 @@
 /** Finds whole folders in the tree, and describes the saved versions of them (docs/internals/merging.md). */
 import type { Clock } from '../clock.js'
 import type { XattrOp } from '../log/ops.js'
-import { INO_HIGH, ROOT_INO, type Inode } from './inode.js'
+import { INO_HIGH, type Inode } from './inode.js'
 import { SystemFolder } from './system-folder.js'
+import { folderUnit, TreeUnits } from './tree-units.js'
 import type { Tree } from './tree.js'
-import { wholeFolderKind, type WholeFolderKind } from './whole-folder-kinds.js'
+import type { WholeFolderKind } from './whole-folder-kinds.js'
 
 /** Holds a `VersionNote` as JSON, on a complete copy of one device's version. */
 const VERSION_XATTR = Buffer.from('dfs.version')
@@ -52,12 +53,6 @@ export function folderWithId(tree: Tree, log: { find(id: Buffer): number }, id: 
   return logId ? tree.get(log.find(Buffer.from(logId, 'hex')) * INO_HIGH + Number(counter)) : undefined
 }
 
-/** Empty for a folder that has been removed. */
-export function folderName(tree: Tree, folder: Inode): Buffer {
-  const place = tree.rows.findName(folder.parent, folder.ino)
-  return place ? tree.openName(place.key, place.name) : Buffer.alloc(0)
-}
-
 export function isPutAside(name: Buffer): boolean {
   return ASIDE_MARK.test(name.toString('latin1'))
 }
@@ -67,38 +62,18 @@ export function beforePutAside(path: Buffer): Buffer {
   return Buffer.from(path.toString('latin1').replace(ASIDE_MARK, ''), 'latin1')
 }
 
-/** A saved version, such as `.hg (desk)`, is of the same kind as its folder. */
 export function kindOf(tree: Tree, folder: Inode): WholeFolderKind | undefined {
-  const name = (): string =>
-    folderName(tree, folder)
-      .toString('latin1')
-      .replace(/ \([^()]*\)$/, '')
-  return wholeFolderKind(name, (entry) => tree.lookup(folder, Buffer.from(entry)) !== 0)
+  const unit = folderUnit(tree, folder)
+  return unit.kind === 'whole' ? unit.what : undefined
 }
 
-/** Use it only while the tree does not change. */
-export class WholeFolders {
-  readonly #tree: Tree
-  readonly #systemFolder: SystemFolder
-  readonly #known = new Map<number, Inode | undefined>([[ROOT_INO, undefined]])
+export class WholeFolders extends TreeUnits {
+  readonly #systemFolder = new SystemFolder(this.tree)
 
-  constructor(tree: Tree) {
-    this.#tree = tree
-    this.#systemFolder = new SystemFolder(tree)
-  }
-
-  /** The outermost whole folder that is or contains an inode. A removed inode counts where it was last. */
+  /** The whole folder that is or contains an inode, unless it is in a snapshot. */
   around(ino: number): Inode | undefined {
-    const tree = this.#tree
-    const inode = tree.get(ino)
-    const below = new Set<Inode>()
-    let at = inode?.isDir ? inode : inode && tree.get(inode.parent)
-    for (; at && !this.#known.has(at.ino) && !below.has(at); at = tree.get(at.parent)) below.add(at)
-    let found = at && this.#known.get(at.ino)
-    for (const folder of [...below].reverse()) {
-      if (!found && kindOf(tree, folder) && !this.#systemFolder.contains(folder)) found = folder
-      this.#known.set(folder.ino, found)
-    }
-    return found
+    const inode = this.tree.get(ino)
+    const unit = inode && this.of(inode.isDir ? inode.ino : inode.parent)
+    return unit?.kind === 'whole' && !this.#systemFolder.contains(unit.top.inode) ? unit.top.inode : undefined
   }
 }

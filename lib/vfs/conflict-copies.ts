@@ -12,6 +12,7 @@ import type { Clock } from '../clock.js'
 import type { Files } from '../file/files.js'
 import type { Journal } from '../log/journal.js'
 import type { OrderEngine } from '../order/engine.js'
+import { fileUnit } from '../tree/tree-units.js'
 import { hasSameContent } from '../tree/seen-file.js'
 
 export interface OpenCopiesHost {
@@ -67,7 +68,7 @@ export class OpenCopies {
     const place = tree.rows.findName(inode.parent, inode.ino)
     if (!place) return
     const name = tree.openName(place.key, place.name)
-    if (tree.companions.hasJournal(place.parent, name)) return
+    if (fileUnit(tree, place.parent, name).journals.some(({ size }) => size > 0)) return
     void engine.submit({ type: 'unlink', parent: place.parent, name, ino: inode.ino, dir: false, time: clock.now() })
     this.#entryChanged(place.parent, name)
   }

@@ -1,34 +1,22 @@
 /** Moves and removes one side of a conflict together with its journals. A file that may be something else is kept. */
-import { companionKind, JOURNALS, withSuffix, type CompanionKind, type Suffix } from '../tree/companions.js'
+import { withSuffix } from '../tree/companions.js'
 import { markedName } from '../tree/conflict-name.js'
-import { headerOf } from './file-header.js'
+import type { Journal } from '../tree/units.js'
 import { beside, type PathApi } from './path-api.js'
+import { unitAt } from './path-units.js'
 
-interface Neighbor {
-  suffix: Suffix
-  path: Buffer
-  kind: CompanionKind
-  /** It is certainly a journal, or possibly one and empty. */
-  isRemovable: boolean
+export async function journalsAt(api: PathApi, main: Buffer): Promise<(Journal & { path: Buffer })[]> {
+  const unit = await unitAt(api, main)
+  if (unit.main !== main.toString('latin1')) return []
+  return unit.journals.map((journal) => ({ ...journal, path: withSuffix(main, journal.suffix) }))
 }
 
-/** The files that are named like journals of the file at `main`. */
-export async function namedLikeJournals(api: PathApi, main: Buffer): Promise<Neighbor[]> {
-  const found: Neighbor[] = []
-  for (const suffix of JOURNALS) {
-    const path = withSuffix(main, suffix)
-    if ((await typeAt(api, path)) !== 'file') continue
-    const [own, ofMain] = await Promise.all([headerOf(api, path), headerOf(api, main)])
-    const kind = companionKind(suffix, own, () => ofMain)
-    found.push({ suffix, path, kind, isRemovable: kind === 'companion' || (kind === 'unknown' && own?.length === 0) })
-  }
-  return found
-}
+const isRemovable = ({ isCertain, size }: Journal): boolean => isCertain || size === 0
 
 export async function removeWithJournals(api: PathApi, path: Buffer): Promise<void> {
-  const journals = await namedLikeJournals(api, path)
+  const journals = await journalsAt(api, path)
   await api.rm(path)
-  for (const journal of journals) if (journal.isRemovable) await api.rm(journal.path)
+  for (const journal of journals.filter(isRemovable)) await api.rm(journal.path)
 }
 
 /**
@@ -41,13 +29,16 @@ export async function moveWithJournals(
   to: Buffer,
   contested?: ReadonlySet<string | undefined>,
 ): Promise<void> {
-  const moving = (await namedLikeJournals(api, from)).filter(({ kind }) => kind !== 'ordinary')
-  for (const { suffix, path, kind, isRemovable } of await namedLikeJournals(api, to)) {
-    const isInTheWay = moving.some((journal) => journal.suffix === suffix)
-    if (!isInTheWay && (kind === 'ordinary' || contested?.has(path.toString('latin1')))) continue
-    await (isRemovable ? api.rm(path) : setAside(api, path))
+  const moving = await journalsAt(api, from)
+  for (const journal of await journalsAt(api, to)) {
+    if (contested?.has(journal.path.toString('latin1')) && !moving.some(({ suffix }) => suffix === journal.suffix))
+      continue
+    await (isRemovable(journal) ? api.rm(journal.path) : setAside(api, journal.path))
   }
-  for (const { suffix, path } of moving) await api.rename(path, withSuffix(to, suffix))
+  for (const { suffix, path } of moving) {
+    if (await typeAt(api, withSuffix(to, suffix))) await setAside(api, withSuffix(to, suffix))
+    await api.rename(path, withSuffix(to, suffix))
+  }
   await api.rename(from, to)
 }
 
@@ -61,6 +52,6 @@ async function setAside(api: PathApi, path: Buffer): Promise<void> {
   }
 }
 
-async function typeAt(api: PathApi, path: Buffer): Promise<string | undefined> {
+export async function typeAt(api: PathApi, path: Buffer): Promise<string | undefined> {
   return (await api.lstat(path).catch(() => undefined))?.type
 }

@@ -9,13 +9,14 @@ import { fail } from '../errors.js'
 import { GitFolders, inodeBelow } from '../git/directories.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Log } from '../log/log.js'
-import { moveWithJournals, namedLikeJournals, removeWithJournals } from './conflict-journals.js'
+import { journalsAt, moveWithJournals, removeWithJournals, typeAt } from './conflict-journals.js'
 import type { PathApi } from './path-api.js'
 import { beside, text, typeOf } from './path-api.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import { JOURNALS, splitSuffix, withSuffix } from '../tree/companions.js'
 import { SystemFolder } from '../tree/system-folder.js'
+import { fileUnit } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
 
 /** What `dfs conflicts` shows at once; whoever has more resolves some. */
@@ -101,7 +102,9 @@ export function sideOf(p: ConflictParts, inode: Inode, known?: Buffer): Conflict
   const path = known ?? (inode.nlink > 0 ? pathOf(p.tree, inode) : undefined)
   if (!path) return undefined
   // The latest commits of a database are in its write-ahead log, and any device may have copied the main file.
-  const latest = (inode.isFile && p.tree.companions.journalOf(inode.parent, path.subarray(path.lastIndexOf(47) + 1))) || inode
+  const name = path.subarray(path.lastIndexOf(47) + 1)
+  const journal = inode.isFile && fileUnit(p.tree, inode.parent, name).journals.find(({ isCertain, size }) => isCertain && size > 0)
+  const latest = (journal && rows.get(p.tree.lookup(rows.get(inode.parent)!, withSuffix(name, journal.suffix)))) || inode
   const inc = Math.floor((latest.version || latest.ino) / INO_HIGH)
   const device = inc > 0 ? p.log.deviceOf(inc) : undefined
   return {
@@ -183,7 +186,8 @@ function ofItsDatabase({ tree }: ConflictParts, { aside }: Conflict, all: readon
   const { stem, suffix } = splitSuffix(aside.path)
   const database = suffix === '' ? undefined : all.find((c) => c.aside.path.equals(stem))
   const journal = database && inodeBelow(tree, tree.get(ROOT_INO)!, aside.path.toString('latin1'))
-  return journal && tree.companions.kindOf(journal, journal.parent, aside.path.subarray(aside.path.lastIndexOf(47) + 1)) === 'companion' ? database : undefined
+  const journals = journal ? fileUnit(tree, journal.parent, stem.subarray(stem.lastIndexOf(47) + 1)).journals : []
+  return journals.some((one) => one.suffix === suffix && one.isCertain) ? database : undefined
 }
 
 function checkChoice(group: readonly Conflict[], keep: 'mine' | 'theirs'): void {
@@ -208,7 +212,7 @@ async function withoutJournals(api: PathApi, groups: Conflict[][]): Promise<Conf
   const copies = new Set(groups.flat().map(({ aside }) => key(aside.path)))
   for (const { aside } of groups.flat()) {
     if (aside.type !== 'file' || !JOURNALS.some((suffix) => copies.has(key(withSuffix(aside.path, suffix))))) continue
-    for (const { path, kind } of await namedLikeJournals(api, aside.path)) if (kind !== 'ordinary') copies.delete(key(path))
+    for (const { path } of await journalsAt(api, aside.path)) copies.delete(key(path))
   }
   return groups.map((group) => group.filter(({ aside }) => copies.has(key(aside.path)))).filter((group) => group.length > 0)
 }
@@ -227,7 +231,7 @@ async function keepBoth(api: PathApi, { aside }: Conflict): Promise<Buffer> {
   for (let n = 1; ; n++) {
     const name = Buffer.from(n === 1 ? plain : `${stem} (${n})${ext}`, 'latin1')
     const to = beside(aside.path, name)
-    if (await api.lstat(to).then(() => true, () => false) || (await namedLikeJournals(api, to)).length > 0) continue
+    if ((await Promise.all((['', ...JOURNALS] as const).map((suffix) => typeAt(api, withSuffix(to, suffix))))).some(Boolean)) continue
     await move(api, aside, to)
     return to
   }

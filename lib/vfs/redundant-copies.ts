@@ -18,6 +18,7 @@ import { isUnchanged, markContent } from '../tree/content-mark.js'
 import { authorOf, INO_HIGH, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { isCopyNumber } from '../tree/merge/numbers.js'
 import { rootOf, sizeOf, slice } from '../tree/seen-file.js'
+import { fileUnit } from '../tree/tree-units.js'
 import type { Watchers } from './watchers.js'
 
 const COMPARED_BYTES = 1 << 20
@@ -221,7 +222,7 @@ export class RedundantCopies {
     const place = tree.rows.findName(copy.parent, copy.ino)!
     const name = tree.openName(place.key, place.name)
     // A database and its journals form one version, so they cannot be compared separately.
-    if (tree.companions.hasJournal(place.parent, name) || !tree.companions.isOrdinary(copy, place.parent, name)) return
+    if (fileUnit(tree, place.parent, name).kind !== 'file') return
     engine.ownLog!.submitNow({
       type: 'unlink',
       parent: place.parent,

@@ -3,7 +3,8 @@ import { isConflictName, plainName } from '../tree/conflict-name.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import type { MinorFile, MinorRole } from '../tree/whole-folder-kinds.js'
-import { folderName, kindOf } from '../tree/whole-folders.js'
+import { folderName } from '../tree/tree-units.js'
+import { kindOf } from '../tree/whole-folders.js'
 
 /** A folder that is or leads to one with minor files. `path` is relative to their whole folder, as `MinorFile.dir`. */
 interface Place {

@@ -23,9 +23,9 @@ import { conflictName, isConflictName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import { treeSealer } from '../tree/sealer.js'
 import { TEMPORARY } from '../tree/system-folder.js'
+import { folderName } from '../tree/tree-units.js'
 import {
   folderId,
-  folderName,
   folderWithId,
   isPutAside,
   versionNoteOf,

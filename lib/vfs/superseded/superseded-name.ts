@@ -1,5 +1,4 @@
 /** Decides whether a conflict copy holds a version that its author has replaced. In any doubt, it does not. */
-import { isInGitDirectory } from '../../git/directories.js'
 import type { Replica } from '../../replica/replica.js'
 import { isConflictName, plainName } from '../../tree/conflict-name.js'
 import { authorOf, INO_HIGH, type Inode } from '../../tree/inode.js'
@@ -7,6 +6,7 @@ import { isCopyNumber, spareOf } from '../../tree/merge/numbers.js'
 import type { UnsettledOps } from '../../tree/merge-order.js'
 import type { Rows } from '../../tree/rows.js'
 import { isAsDescribed, rootOf } from '../../tree/seen-file.js'
+import { TreeUnits } from '../../tree/tree-units.js'
 import type { Tree } from '../../tree/tree.js'
 import type { Name, NameChange, NameChanges } from './name-changes.js'
 
@@ -87,11 +87,11 @@ function hasBackup(rows: Rows, copy: Inode, plain: string, changes: NameChange[]
   return backup.size === copy.size && rows.hasSameExtents(backup, copy, 0)
 }
 
-/** A database and its journals form one version, and lib/git turns the copies in a repository into branches. */
+/** Files that belong together form one version, and lib/git turns the copies in a repository into branches. */
 function removableNames(tree: Tree, copy: Inode): CopyName[] {
+  const units = new TreeUnits(tree)
   return tree.rows
     .namesOf(copy)
     .map(({ parent, key, name }) => ({ parent, name: tree.openName(key, name) }))
-    .filter(({ parent, name }) => isConflictName(name) && tree.companions.isOrdinary(copy, parent, name))
-    .filter(({ parent, name }) => !tree.companions.hasJournal(parent, name) && !isInGitDirectory(tree, parent))
+    .filter(({ parent, name }) => isConflictName(name) && units.of(parent, name.toString('latin1')).kind === 'file')
 }
