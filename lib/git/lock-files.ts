@@ -1,4 +1,5 @@
 /** Git locks a file by creating `NAME.lock` beside it. These functions let a mount make that exclude other devices. */
+import { fail } from '../errors.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
@@ -47,9 +48,16 @@ export function prepareLock(
   parent: number,
   lockName: Buffer,
 ): Promise<unknown> | undefined {
+  if (hasOutdatedIndex(host, parent, lockName)) return Promise.reject(fail('EIO', 'the new index has not arrived'))
   const adopting = adoptPackedRefs(host, repository, lockName)
   const fetch = (): Promise<unknown> | undefined => fetchList(host, parent, lockName)
   return adopting?.then(fetch) ?? fetch()
+}
+
+/** A commit from the stand-in of an index would undo the commit that is still arriving. `git status` needs no lock. */
+function hasOutdatedIndex({ tree, posix }: LockingHost, parent: number, lockName: Buffer): boolean {
+  const index = lockName.toString() === 'index.lock' ? inodeBelow(tree, tree.get(parent)!, 'index') : undefined
+  return index !== undefined && posix.standIns.to.shownFor(index.ino) !== index.ino
 }
 
 /**

@@ -80,15 +80,13 @@ export function isTemporary(tree: Tree, file: Inode): boolean {
 
 /**
  * Whether a program would do harm with the former version of a file beside the new versions of others. A read that
- * fails does none. Git works with older refs and packs (lib/git/), but with an older index it reverts the last commit.
+ * fails does none. Git is the exception: it maps its files and dies of a failed read, so lib/git/lock-files.ts guards it instead.
  */
 export function dependsOnOthers(tree: Tree, file: Inode): boolean {
   // The header of the new version is usually missing.
   const units = new TreeUnits(tree, listingByNames)
-  return namesOf(tree, file).some(({ parent, name }) => {
-    const { kind, main } = units.of(parent, name.toString('latin1'))
-    return kind === 'git' ? main === 'index' : kind !== 'file'
-  })
+  const kinds = namesOf(tree, file).map(({ parent, name }) => units.of(parent, name.toString('latin1')).kind)
+  return kinds.some((kind) => kind === 'database' || kind === 'whole')
 }
 
 /** Whether this device has any content of `file` that the former version does not have at the same offset. */

@@ -292,6 +292,28 @@ test('a repository stays readable while a new pack does not arrive', async (t) =
   await checkHealthy(t, lap, ['second', 'third', 'lap'])
 })
 
+test('git reads an older index while the new one does not arrive, but cannot commit from it', async (t) => {
+  const { desk, lap, meet } = await repository(t)
+  const entries = `seq -f "100644 $(git rev-parse main:first) 0\t%0200g" 1000 | git update-index --index-info`
+  await git(desk, `${entries}; git commit -qm many; sync .`)
+  await desk.drive.journal.entered()
+  const { tree, posix, arrivals } = lap.drive
+  const keep = arrivals.keep.bind(arrivals)
+  arrivals.keep = () => Promise.resolve(false)
+  await lap.connect([await desk.connect([])])
+  const index = () => inodeBelow(tree, tree.get(ROOT_INO)!, 'repo/.git/index')!
+  await until('the index has arrived without its contents', () => index().size > 200_000)
+  await desk.disconnect()
+  await until('it has a stand-in', () => posix.standIns.to.shownFor(index().ino) !== index().ino)
+  await posix.watchers.told()
+  t.is(await git(lap, 'git ls-files'), 'first')
+  t.ok(/index.lock.*Input.output error/.test(await git(lap, 'git commit -qm lap 2>&1 || true')))
+  arrivals.keep = keep
+  await meet()
+  await until('git can commit', () => git(lap, 'commit lap; echo done'))
+  t.is(await git(lap, 'git diff --name-only HEAD^ HEAD'), 'lap')
+})
+
 test('git cannot empty a list of stashes that it fails to read', async (t) => {
   const { desk, lap, meet } = await repository(t)
   await git(desk, 'echo 1 >first; git stash push -qm desk; sync .')

@@ -166,7 +166,7 @@ const FEATURES: Record<string, (t: Assert, kind: Kind) => Promise<void>> = {
     t.alike(await driveFiles(a, '/p'), { ...version(kind, 'a'), ...change })
   },
 
-  async 'no stand-in is shown for a part of'(t, kind) {
+  async 'no harmful stand-in is shown for a part of'(t, kind) {
     const writer = await LinkedDrive.create(t)
     const reader = await writer.join(t)
     await write(writer.drive, { ...version(kind, 'a'), notes: 'text' })
@@ -178,7 +178,10 @@ const FEATURES: Record<string, (t: Assert, kind: Kind) => Promise<void>> = {
     await reader.hears(writer)
     await reader.disconnect()
     await reader.has('/p/notes', Buffer.from('text'))
-    t.is(await codeOf(() => reader.read(`/p/${kind.part}`)), 'EIO')
+    // Git may read an older index, and network/git shows that it cannot commit from it.
+    if (kind.part.endsWith('.git/index'))
+      await reader.has(`/p/${kind.part}`, Buffer.from(version(kind, 'a')[kind.part]))
+    else t.is(await codeOf(() => reader.read(`/p/${kind.part}`)), 'EIO')
   },
 
   async 'resolving does not mix two versions of'(t, kind) {
