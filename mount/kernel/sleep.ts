@@ -8,7 +8,8 @@
  * for processes that hold a "delay" inhibitor.
  *
  * Waiting requests fail with EIO, as on a timeout. EINTR would not work: programs that retry immediately would be in
- * their next request by the time the kernel freezes them.
+ * their next request by the time the kernel freezes them. For the same reason, the delay is of no use against a program
+ * that is simply busy on the mount. Only stopping it would help, and its shell would then take it for a suspended job.
  *
  *   calm       no request has waited for long, and no change has been replayed
  *   watching   subscribed to logind, and holding an inhibitor
