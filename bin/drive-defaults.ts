@@ -6,6 +6,6 @@ export async function driveDefaults(order = 'causal'): Promise<CreateOptions> {
   return {
     previews: 'local',
     ...(process.getuid?.() === 0 && { owners: 'keep' }),
-    ...(isMerged(order) && { locks: 'connected', lateFiles: 'keep', wholeFolders: 'on' }),
+    ...(isMerged(order) && { locks: 'connected', lateFiles: 'keep', wholeFolders: 'on', setAside: 'auto' }),
   }
 }

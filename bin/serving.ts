@@ -256,5 +256,5 @@ function evictAfter(text: string | undefined): Pick<OpenOptions, 'graceMs'> {
 /** For tests: a device is silent for long enough after so many milliseconds. */
 function setAsideAfter(text: string | undefined): Pick<OpenOptions, 'aside'> {
   const ms = Number(text)
-  return text && ms > 0 ? { aside: { afterMs: ms, upMs: Math.min(ms, ASIDE_UP_MS) } } : {}
+  return text && ms > 0 ? { aside: { afterMs: ms, longestMs: ms, upMs: Math.min(ms, ASIDE_UP_MS) } } : {}
 }

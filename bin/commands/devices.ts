@@ -24,7 +24,8 @@ devices according to their capacity. It puts the copies in different zones whene
 enough zones.
 
 Deleted data takes up space until every device has seen the deletion. A device that has not
-connected for 60 days is therefore set aside: the others stop waiting for it. Its key still works.
+connected for months is therefore set aside (see the setting set-aside): the others stop waiting
+for it. Its key still works.
 When it returns, it catches up with the others and reapplies its own changes.
 
 drain and aside refuse, and list the files, if the device may have the last copy of a file.

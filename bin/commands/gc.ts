@@ -6,6 +6,7 @@ import { run, type GlobalOptions } from '../context.js'
 import { formerText } from '../former.js'
 import { retentionLossText } from '../history-loss.js'
 import { historyText } from '../history-text.js'
+import { absentDevices, purgedText } from '../purge-text.js'
 import { formatBytes, progressLine, writeJson } from '../output.js'
 
 type Options = GlobalOptions & { json?: boolean; keepHistory?: boolean; history?: boolean; yes?: boolean }
@@ -37,9 +38,10 @@ Examples:
       } finally {
         progress.end()
       }
-      if (options.json) return writeJson(report)
+      const purgeWaitsFor = wishes.purgeHistory ? await absentDevices(drive) : undefined
+      if (options.json) return writeJson({ ...report, purgeWaitsFor })
       context.say(`Freed ${formatBytes(report.bytesFreed)}: removed ${report.chunksDropped} chunks and ${report.segmentsDropped} segments, and rewrote ${report.segmentsRewritten} segments.`)
-      if (wishes.purgeHistory) context.say('The history is purged. Other devices purge theirs when they receive this change.')
+      if (wishes.purgeHistory) context.say(purgedText(purgeWaitsFor!))
       const status = await drive.status()
       if (status.history?.isAuto && !wishes.keepHistory && !wishes.purgeHistory) context.say('The trash and the previous versions on this device were emptied. Use --keep-history to keep them.')
       const kept = formerText(status)

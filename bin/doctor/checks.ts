@@ -10,11 +10,11 @@ import { checkStore } from './disk.js'
 import { checkFuse, fuseFacts } from './fuse.js'
 import { checkIndexers } from './indexers.js'
 import { checkDevices, checkDht, checkListening, checkRemoved, probeDevices, probeDht, probePort } from './network.js'
+import { checkSettings } from './settings.js'
 import { readStored, type Stored } from './stored.js'
 import { FaultLog } from '../../lib/faults/fault-log.js'
 import { faultWarnings, suspensionFindings } from '../../lib/status/fault-text.js'
 import { StateFile } from '../../lib/client/daemon-state.js'
-import { isMerged } from '../../lib/order/engines.js'
 
 export type CheckName =
   'fuse' | 'store' | 'daemon' | 'clock' | 'port' | 'dht' | 'devices' | 'versions' | 'faults' | 'indexers' | 'settings'
@@ -114,16 +114,6 @@ function checkRunning({ verdict, warnings = [] }: DriveStatus): Outcome {
   if (warnings.length === 0) return ok('The daemon is running.')
   const count = warnings.length === 1 ? 'a warning' : `${warnings.length} warnings`
   return warning(`The daemon is running, and reports ${count}.`, 'Run `dfs status` for the details.')
-}
-
-/** A setting that the user has turned off is not suggested again. */
-function checkSettings({ order = 'causal' }: DriveStatus, settings: SettingStatus[]): Outcome {
-  if (!isMerged(order) || !settings.some(({ name, value }) => name === 'whole-folders' && value === null))
-    return ok('There are no settings to suggest.')
-  return warning(
-    'Repositories, browser profiles and databases of many files can be damaged if two devices change them at once.',
-    'Run `dfs config set whole-folders on` to keep the version of each device, or set it to `off` to hide this warning.',
-  )
 }
 
 function checkFaults(store: string, nowMs: number): Outcome {

@@ -41,6 +41,8 @@ export interface CreateOptions extends Pick<AssemblyOptions, 'sequencer' | 'asid
   lateFiles?: string
   /** The setting `whole-folders`. By default it is not set, which means 'off'. */
   wholeFolders?: string
+  /** The setting `set-aside`. By default it is not set, which means '60d'. */
+  setAside?: string
   /** The setting `previews`. By default it is not set, which means 'all'. */
   previews?: string
   /** The setting `owners`. By default it is not set, which means 'swap'. */
@@ -55,6 +57,7 @@ const FIRST_SETTINGS = [
   ['retention', 'retention'],
   ['lateFiles', 'late-files'],
   ['wholeFolders', 'whole-folders'],
+  ['setAside', 'set-aside'],
   ['previews', 'previews'],
   ['owners', 'owners'],
 ] as const

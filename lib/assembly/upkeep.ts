@@ -17,6 +17,7 @@ import type { Owed } from '../maintenance/missing-chunks.js'
 import { PendingRepacks } from '../maintenance/repack/pending-repacks.js'
 import { Repacker } from '../maintenance/repack/repacker.js'
 import { Repair } from '../maintenance/repair.js'
+import { WaitingCost } from '../maintenance/waiting-cost.js'
 import { OfflineWork } from '../offline-work/offline-work.js'
 import type { OrderServices } from '../order-services/order-services.js'
 import { DrivePlacement } from '../placement/drive-placement.js'
@@ -72,6 +73,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly supersededCopies: SupersededCopies
   readonly offlineWork: OfflineWork
   readonly afterMerge: AfterMerge
+  readonly waitingCost: WaitingCost
   /** Which chunks should be on this device. */
   owed(): Owed
   /** Removes the temporary files that a killed session has left. */
@@ -198,7 +200,11 @@ export function openUpkeep(
     droppableBytes: () => tiering.droppableBytes,
     mayKeep: (chunk, bytes) => cache.mayKeep(chunk, bytes),
   })
+  const isAnyFull = (): boolean => fleet.devices().some(({ key }) => reports.of(key.toString('hex'))?.isFull)
+  const waitingCost = new WaitingCost({ ...below, isAnyFull })
+  life.defer('intake', () => waitingCost.idle())
   replica.finality.bind({
+    isWaitCostly: () => waitingCost.isHigh(),
     statesSoon: () => collector.isMuchRemoved,
     statesLater: () => cache.pins.open.isAwaiting,
     mayBeFinal: () => afterMerge.mayBeFinal(),
@@ -246,6 +252,7 @@ export function openUpkeep(
     supersededCopies,
     offlineWork,
     afterMerge,
+    waitingCost,
     owed,
     clearLeftovers,
   }

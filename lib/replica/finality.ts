@@ -8,6 +8,8 @@ export interface Finality {
   statesLater(): boolean
   /** Asked right before entries become final, after which the versions that they replaced are no longer known. */
   mayBeFinal(): boolean
+  /** Whether the changes that wait to become final take so much room that an absent device should be set aside. */
+  isWaitCostly(): boolean
   /** Does the background work that `mayBeFinal` would wait for, if it depends on nothing outside this device. */
   catchUp(): Promise<unknown>
 }
@@ -16,5 +18,6 @@ export const ALWAYS_FINAL: Finality = {
   statesSoon: () => false,
   statesLater: () => false,
   mayBeFinal: () => true,
+  isWaitCostly: () => false,
   catchUp: async () => {},
 }

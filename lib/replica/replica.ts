@@ -91,7 +91,7 @@ export interface ReplicaParts {
   store: { holds(segment: number, offset: number, length: number): boolean }
   space: CommitRoom
   /** When a silent device is set aside; default ASIDE_AFTER_MS, ASIDE_UP_MS. */
-  aside?: { afterMs: number; upMs: number }
+  aside?: { afterMs: number; upMs: number; longestMs?: number }
   /** How often it is looked what has become final, and how long a device that writes nothing keeps to itself what it has; default SETTLE_MS, STATE_AFTER_MS. */
   stating?: { settleMs: number; afterMs: number }
   /** Sealed bytes of each log that are kept when nobody needs them any more; default KEEP_LOG_BYTES. */
@@ -209,7 +209,8 @@ export class Replica {
       isGivenUp: () => this.#isGivenUp, givenName: () => settings.ofDevice(device.publicKey, 'name'),
     })
     const { log, engine, members, fencing, liveness, admission, localLog } = this
-    this.roster = new Roster({ ...p, log, journal, engine, members, fencing, liveness, admission, localLog })
+    const mayWaitLonger = (): boolean => settings.get('set-aside') === 'auto' && !this.finality.to.isWaitCostly()
+    this.roster = new Roster({ ...p, log, journal, engine, members, fencing, liveness, admission, localLog, mayWaitLonger })
   }
 
   /** Whose the shared log is, and all that is numbered in it. */

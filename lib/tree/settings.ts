@@ -157,6 +157,14 @@ export const SETTINGS = {
       return text
     },
   },
+  'set-aside': {
+    about: 'when the others stop waiting for an absent device: after "60d", or with "auto" once it also holds back much data, and after a year at the latest',
+    default: '60d',
+    normal: (text) => {
+      if (text !== '60d' && text !== 'auto') throw fail('USAGE', `set-aside expects "auto" or "60d", not "${text}"`)
+      return text
+    },
+  },
   'pause-allowance': {
     about: 'how much content of small files a device still fetches in an hour while it or their writer is paused, such as 10M, or 0 for none',
     default: '10M',

@@ -5,6 +5,8 @@
  *   --days N    in all (1825)
  *   --pace N    the files are used on every Nth day (2); the backup runs daily
  *   --every N   days between comparisons (365)
+ *   --set-aside auto|60d   the setting (auto)
+ *   --absence N  the longer of the attic's absences, in days (130)
  *   --idle N    seconds for which the traffic after one appended line is counted (70)
  */
 import test, { type Assert } from 'brittle'
@@ -20,12 +22,14 @@ const { values } = parseArgs({
     days: { type: 'string', default: '1825' },
     pace: { type: 'string', default: '2' },
     every: { type: 'string', default: '365' },
+    'set-aside': { type: 'string', default: 'auto' },
+    absence: { type: 'string', default: '130' },
     idle: { type: 'string', default: '70' },
   },
 })
 const [days, pace, every, idleSeconds] = [values.days, values.pace, values.every, values.idle].map(Number)
-/** The attic comes back after each of these in turn. The second is long enough for it to be set aside. */
-const ABSENCES = [53, 130]
+/** The attic comes back after each of these in turn. In the second, it may be set aside. */
+const ABSENCES = [53, Number(values.absence)]
 const RESTART_DAYS = 90
 const LIMIT = { timeout: 6 * 3_600_000 }
 
@@ -81,6 +85,7 @@ async function liveThrough(t: Assert, family: Family): Promise<void> {
     await timed('night', () => family.passNight())
     if (day % RESTART_DAYS === 0) await family.restart((day / RESTART_DAYS) % 2 ? family.laptop : family.desk)
     if (day === visitDay) {
+      t.comment(`day ${day}, before the attic returns: ${await family.waitingCosts()}`)
       await timed('attic', () => family.visitAttic())
       visitDay += ABSENCES[++visits % ABSENCES.length]
     }
@@ -92,6 +97,7 @@ async function liveThrough(t: Assert, family: Family): Promise<void> {
 
 test('a drive that is used for years keeps its files', LIMIT, async (t) => {
   const family = await Family.start(t)
+  await family.desk.drive.setConfig('set-aside', values['set-aside'])
   await setUp(family.desk)
   await family.settle()
   await liveThrough(t, family).catch((error: unknown) => {

@@ -12,7 +12,7 @@ import type { Membership } from '../../membership/membership.js'
 import { type Admission } from './admission.js'
 import { type Liveness } from './liveness.js'
 import type { Vector } from '../../log/version-vector.js'
-import { ASIDE_AFTER_MS, ASIDE_UP_MS } from '../../limits.js'
+import { ASIDE_AFTER_MS, ASIDE_LONGEST_MS, ASIDE_UP_MS } from '../../limits.js'
 import type { Database } from '../../store/index/database.js'
 import type { DriveEngine } from '../../order/engine.js'
 import { QUORUM_LOG } from '../../order/quorum/identity.js'
@@ -40,8 +40,10 @@ export interface RosterParts {
   liveness: Liveness
   admission: Admission
   localLog: { readonly isHeld: boolean; readonly lineage: readonly number[] }
-  /** When a silent device is set aside. The default is ASIDE_AFTER_MS and ASIDE_UP_MS. */
-  aside?: { afterMs: number; upMs: number }
+  /** When a silent device is set aside. The defaults are ASIDE_AFTER_MS, ASIDE_UP_MS and ASIDE_LONGEST_MS. */
+  aside?: { afterMs: number; upMs: number; longestMs?: number }
+  /** Whether a silent device is awaited beyond `afterMs`, because that costs little so far. */
+  mayWaitLonger(): boolean
 }
 
 export class Roster {
@@ -133,16 +135,24 @@ export class Roster {
     }
   }
 
-  /** Sets aside the devices that have been silent for `afterMs`, if entries have waited as long to become final. */
+  /**
+   * Sets aside the devices that have been silent for `afterMs`, if entries have waited as long to become final. While
+   * waiting costs little, `longestMs` takes its place.
+   */
   #setAside(): void {
-    const { afterMs, upMs } = this.#p.aside ?? { afterMs: ASIDE_AFTER_MS, upMs: ASIDE_UP_MS }
+    const { afterMs = ASIDE_AFTER_MS, upMs = ASIDE_UP_MS, longestMs = ASIDE_LONGEST_MS } = this.#p.aside ?? {}
     const { fencing, liveness } = this.#p
     const others = this.#p.members
       .writers()
       .filter((c) => !c.device.equals(this.#p.device.publicKey) && !fencing.isAway(c.device))
     const now = this.#p.clock.nowMs()
-    const silent = others.filter((c) => now - liveness.heardMs(c.device) >= afterMs)
-    if (silent.length === 0 || !liveness.isSure(upMs) || this.#waitedMs(now) < afterMs) return
+    const silentFor = (ms: number): typeof others => {
+      const found = others.filter((c) => now - liveness.heardMs(c.device) >= ms)
+      return found.length > 0 && liveness.isSure(upMs) && this.#waitedMs(now) >= ms ? found : []
+    }
+    const overdue = silentFor(afterMs)
+    const silent = overdue.length > 0 && this.#p.mayWaitLonger() ? silentFor(longestMs) : overdue
+    if (silent.length === 0) return
     for (const { device } of silent)
       this.#end(
         device,

@@ -42,7 +42,7 @@ export interface Needs {
  */
 type Drawn = Exclude<
   SettingName,
-  'git' | 'pause-allowance' | 'late-files' | 'whole-folders' | 'previews' | 'owners' | 'batch-writes'
+  'git' | 'pause-allowance' | 'late-files' | 'whole-folders' | 'previews' | 'owners' | 'batch-writes' | 'set-aside'
 >
 
 const VALUES: Record<Drawn, string[]> = {

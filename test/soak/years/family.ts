@@ -73,12 +73,26 @@ export class Family {
 
   /** Does what the devices do by themselves in an idle hour. Their timers follow the steady clock, which does not move. */
   async #rest(...others: Device[]): Promise<void> {
+    for (const { drive } of [this.desk, this.laptop]) {
+      drive.replica.roster.review()
+      await drive.waitingCost.idle()
+      drive.replica.roster.review()
+    }
     await hurry(this.#drives(others))
     for (const { drive } of [this.desk, this.laptop]) await (drive.repacker.look() ?? drive.repacker.look())
   }
 
   #drives(others: Device[]): Drive[] {
     return [this.desk, this.laptop, this.cache, ...others].map(({ drive }) => drive)
+  }
+
+  /** What the desk keeps while the attic is away. */
+  async waitingCosts(): Promise<string> {
+    const { drive } = this.desk
+    await drive.collector.run()
+    const [{ disk }, devices] = [await drive.status(), await drive.devices()]
+    const sizes = [disk.segments, disk.index].map((bytes) => (bytes / (1 << 20)).toFixed(1))
+    return `${devices.some(({ isAway }) => isAway) ? 'set aside' : 'awaited'}, contents ${sizes[0]} MiB, index ${sizes[1]} MiB`
   }
 
   /** Lets the attic catch up, with a resync if it has been set aside. */
