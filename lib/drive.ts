@@ -6,7 +6,7 @@
  */
 import { join } from 'node:path'
 import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FsckReport, TreeDifference,
-  GcOptions, GcReport, HandOverOptions, Keep, KeyCheck, NamedFiles, MoveOrderOptions, OnlyHere, OnProgress, Path, RecordAnswer, RecordRequest, SettingStatus, VersionLog } from './api.js'
+  GcOptions, GcResult, HandOverOptions, Keep, KeyCheck, NamedFiles, MoveOrderOptions, OnlyHere, OnProgress, Path, RecordAnswer, RecordRequest, SettingStatus, VersionLog } from './api.js'
 import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
 import type { Conversion, ConvertOptions, LocalFolder, LocalPatterns } from './api/local.js'
 import type { FsckOptions, SyncOptions } from './api.js'
@@ -48,6 +48,7 @@ import { rejoinDevices } from './backup/rejoin.js'
 import { recoverFiles } from './join/recover-files.js'
 import { planRemoval, removeDevice } from './removal/removals.js'
 import type { MemberName, RecoveredFiles, RemovalPlan, RemoveOptions } from './api/members.js'
+import { isHistoryNoRemedy } from './status/room-shortage.js'
 import type { MountedOn } from './status/stray-files.js'
 
 export type { CreateOptions }
@@ -282,7 +283,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     return this.tiering.move(onProgress)
   }
 
-  async gc(onProgress?: OnProgress, { keepHistory, purgeHistory }: GcOptions = {}): Promise<GcReport> {
+  async gc(onProgress?: OnProgress, { keepHistory, purgeHistory }: GcOptions = {}): Promise<GcResult> {
     if (keepHistory && purgeHistory) throw fail('USAGE', 'the history cannot be both kept and purged')
     await this.clearLeftovers()
     // Files that were deleted a moment ago may still have unflushed writes.
@@ -291,8 +292,10 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     await this.replica.finalize()
     this.conflictBases.sweep({ isAll: purgeHistory })
     await this.retention.sweep()
-    if (!keepHistory) await this.historyBudget.free()
-    return this.local.gc(await this.repacker.run(() => this.collector.run(onProgress), onProgress), onProgress)
+    const isHistoryKept = keepHistory === undefined && !purgeHistory && this.replica.history.isAuto && await isHistoryNoRemedy(this)
+    if (!keepHistory && !isHistoryKept) await this.historyBudget.free()
+    const report = await this.local.gc(await this.repacker.run(() => this.collector.run(onProgress), onProgress), onProgress)
+    return isHistoryKept ? { ...report, isHistoryKept } : report
   }
 
   checkKey(text: string): Promise<KeyCheck> { return checkKey(text, keyIdentifier(this), this) }

@@ -41,6 +41,9 @@ import type { FileChunksHost } from './placement/file-chunks.js'
 import { copiesOfFile } from './status/file-copies.js'
 import { backupWarnings } from './status/backup-warnings.js'
 import { formatSpan } from './status/wording.js'
+import { shortageOf, shortageWithRemedy } from './status/room-shortage.js'
+import type { FreeableHost } from './history/freeable-bytes.js'
+import type { Room } from './store/room.js'
 import { verdictOf } from './status/verdict.js'
 import type { Inode } from './tree/inode.js'
 import { reftablesText, returnedText, type ConflictCounts } from './status/conflict-findings.js'
@@ -128,6 +131,7 @@ interface StatusHost extends DeviceList {
   readonly network: DriveNetwork | null
   readonly store: SegmentStore
   readonly space: Space
+  readonly room: Room
   readonly files: { readonly dirtyBytes: number }
   readonly repair: Pick<Repair, 'status' | 'repairProgress'>
   readonly warnings: Warnings
@@ -136,7 +140,7 @@ interface StatusHost extends DeviceList {
   readonly connection: PausesHost['connection']
 }
 
-export interface DriveStatusHost extends StatusHost {
+export interface DriveStatusHost extends StatusHost, Pick<FreeableHost, 'chunks' | 'collector'> {
   /** Absent where a device has no mounts. */
   readonly local?: { status(): Promise<DriveStatus['local']>; readonly tracked: { warnings(): Promise<string[]> } }
   /** Absent in the simulator. */
@@ -147,7 +151,7 @@ export interface DriveStatusHost extends StatusHost {
   readonly order: Pick<OrderServices, 'name' | 'voter'>
   readonly settings: KeyRecordHost['settings'] & { readonly retentionMs: number; get(name: 'locks' | 'retention'): string | undefined }
   readonly timers: Timers
-  readonly files: Pick<Files, 'dirtyBytes' | 'dirtyFiles'>
+  readonly files: Pick<Files, 'dirtyBytes' | 'dirtyFiles' | 'unlinked'>
   readonly replica: Replica
   readonly inbox: { builtOnRemoved(): Buffer[] }
   readonly mountpoints: readonly MountedOn[]
@@ -288,6 +292,7 @@ async function count(d: DriveStatusHost, mayRepeat = true): Promise<Counts & { d
 export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const [strays, local, split = [], conflicts] = await Promise.all([strayFindings(d.dir, d.mountpoints, d.clock.nowMs()), d.local?.status(), d.local?.tracked.warnings(), d.allConflicts.counts()])
   const reftables = await d.repositories.withReftables()
+  const shortage = await shortageWithRemedy(d)
   const applied = appliedEntries(d)
   const { snapshotBytes, ...counts } = await count(d)
   const head = d.log.head(d.replica.writtenLog)
@@ -326,6 +331,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     status, devices: placedDevices(d, listDevices(d, status.peers)), nowMs: d.clock.nowMs(), daemon: d.network ? 'running' : 'stopped',
     keepers: keepersOf(d.placement.copies),
     strays,
+    shortage,
     conflictCounts: conflicts,
     lacksPinned: status.cache.pins > 0 && pauseReason(d) !== undefined && d.repair.repairProgress.missing().chunks > 0,
     resync: d.network?.resync ?? (d.replica.isEnded ? 'waiting' : undefined),
@@ -399,7 +405,7 @@ export async function storagePeerStatus(d: StatusHost & { readonly voter: Voter 
   }
   const verdict = verdictOf({
     status, devices: listDevices(d, status.peers), nowMs: d.clock.nowMs(), daemon: d.network ? 'running' : 'stopped',
-    isShortOfRoom: d.journal.isShortOfRoom, hasProblem: common.warnings.length > 0, missing: owed === 0 ? undefined : d.repair.repairProgress.missing(), isReceiving: isBehind(d),
+    shortage: shortageOf(d), isShortOfRoom: d.journal.isShortOfRoom, hasProblem: common.warnings.length > 0, missing: owed === 0 ? undefined : d.repair.repairProgress.missing(), isReceiving: isBehind(d),
   })
   return { verdict, ...status }
 }

@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander'
-import type { DriveApi, GcOptions, GcReport } from '../../lib/api.js'
+import type { DriveApi, GcOptions, GcResult } from '../../lib/api.js'
 import { askYesOrNo } from '../ask.js'
 import { confirmLoss, shouldAsk } from '../confirm-loss.js'
 import { run, type GlobalOptions } from '../context.js'
@@ -32,7 +32,7 @@ Examples:
       const drive = await context.drive()
       const wishes = await wishesFor(drive, options)
       const progress = progressLine(context.quiet)
-      let report: GcReport
+      let report: GcResult
       try {
         report = await drive.gc(progress.update, wishes)
       } finally {
@@ -43,7 +43,8 @@ Examples:
       context.say(`Freed ${formatBytes(report.bytesFreed)}: removed ${report.chunksDropped} chunks and ${report.segmentsDropped} segments, and rewrote ${report.segmentsRewritten} segments.`)
       if (wishes.purgeHistory) context.say(purgedText(purgeWaitsFor!))
       const status = await drive.status()
-      if (status.history?.isAuto && !wishes.keepHistory && !wishes.purgeHistory) context.say('The trash and the previous versions on this device were emptied. Use --keep-history to keep them.')
+      if (report.isHistoryKept) context.say('The history was kept, because freeing it would not solve the lack of room on the disk. See dfs status.')
+      else if (status.history?.isAuto && !wishes.keepHistory && !wishes.purgeHistory) context.say('The trash and the previous versions on this device were emptied. Use --keep-history to keep them.')
       const kept = formerText(status)
       if (kept !== undefined) context.say(kept)
     }))

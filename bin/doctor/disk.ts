@@ -52,7 +52,7 @@ export function checkDisk(disk: { type: number; bsize: number; blocks: number; b
   const [name, kind] = FILE_SYSTEMS.get(disk.type) ?? [`file system type 0x${disk.type.toString(16)}`, 'local']
   const freeBytes = disk.bavail * disk.bsize
   const free = `${formatBytes(freeBytes)} free on ${name}`
-  const makeRoom = 'Free some space on it. `dfs gc` releases the space of deleted files.'
+  const makeRoom = 'Free some space on it. `dfs status` says whether dfs can free any.'
   if (disk.blocks > 0 && freeBytes < Math.min(FULL_BYTES, disk.blocks * disk.bsize * FULL_SHARE))
     return failed(`The disk is full: ${free}.`, makeRoom)
   if (kind === 'memory') return warning(`The store is in memory (${name}), so a restart erases it.`, CHOOSE)

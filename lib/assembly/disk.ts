@@ -3,6 +3,7 @@ import type { Clock, Timers } from '../clock.js'
 import type { Journal } from '../log/journal.js'
 import { Membership } from '../membership/membership.js'
 import { ChunkTable } from '../store/chunk-table.js'
+import { Room } from '../store/room.js'
 import type { StoreDirectory } from '../store/segments/directory.js'
 import type { Space } from '../store/space.js'
 import type { DriveNetwork } from '../swarm/host.js'
@@ -21,6 +22,7 @@ export interface Disk extends OpenStore {
   readonly clock: Clock
   readonly timers: Timers
   readonly space: Space
+  readonly room: Room
   readonly chunks: ChunkTable
   readonly membership: Membership
   readonly tasks: Tasks
@@ -62,6 +64,7 @@ export function openDisk(platform: Platform, opened: OpenStore, life: Lifetime, 
     clock,
     timers,
     space,
+    room: life.own('intake', new Room({ space, timers })),
     chunks,
     membership: new Membership({ db, keys, device, clock }),
     tasks: new Tasks(platform.makeFaultLog()),

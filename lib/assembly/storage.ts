@@ -2,7 +2,7 @@
 import type { GcReport, OnProgress } from '../api.js'
 import { SourceSlot } from '../file/fetch.js'
 import { deviceNameIn } from '../keys/device-name.js'
-import { FULL_MS, GRACE_MS, HISTORY_FREE_SHARE } from '../limits.js'
+import { GRACE_MS, HISTORY_FREE_SHARE } from '../limits.js'
 import type { Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
 import { Repair } from '../maintenance/repair.js'
@@ -19,6 +19,7 @@ import { SealedShare } from '../storage-peer/sealed-share.js'
 import { Surplus } from '../storage-peer/surplus.js'
 import { InUse } from '../storage-peer/write-guard.js'
 import { Tiering } from '../store/backends/tiering.js'
+import { storageFloorBytes } from '../store/room.js'
 import { NO_ROOM_MAKER } from '../store/room-maker.js'
 import type { StorageHost } from '../swarm/host.js'
 import { ownJournal, type Disk } from './disk.js'
@@ -50,7 +51,7 @@ export function assembleStorage(
   disk: Disk,
   { graceMs, keepLogBytes, renewBytes, random, freshMs, meshShape }: StorageOptions,
 ): StorageParts {
-  const { platform, life, keys, db, store, space, chunks, timers, replaced, notices, connection } = disk
+  const { platform, life, keys, db, store, space, room, chunks, timers, replaced, notices, connection } = disk
   const kept = new SealedReplica({ ...disk, driveId: keys.driveId, keepLogBytes, renewBytes })
   const { log, journal, members, inbox, forks, removedLogs } = kept
   const below = {
@@ -68,11 +69,11 @@ export function assembleStorage(
 
   const writing = new InUse(store)
   const arrivals = life.own('upkeep', new SealedArrivals({ ...below, flusher: { guard: () => writing.begin() } }, kept))
-  let fullUntilMs = 0
-  arrivals.diskFull.on(() => {
-    fullUntilMs = timers.nowMs() + FULL_MS
+  room.policy.bind({
+    floorBytes: (diskBytes) => storageFloorBytes(diskBytes, kept.head?.totalBytes ?? 0),
+    dirtyBytes: () => 0,
   })
-  const isFull = (): boolean => timers.nowMs() < fullUntilMs
+  const isFull = (): boolean => room.isHeld('background')
   const tiering = new Tiering(below)
   space.roomMaker.bind({ ...NO_ROOM_MAKER, droppableBytes: () => tiering.droppableBytes })
   tiering.start(replaced !== undefined)

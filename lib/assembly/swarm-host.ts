@@ -4,6 +4,7 @@ import { mayBeginResync } from '../join/resync.js'
 import { filesOfChunks } from '../maintenance/affected-paths.js'
 import { FreedChunks } from '../maintenance/freed-chunks.js'
 import { deadChunks } from '../maintenance/unreferenced-chunks.js'
+import { smallSlice } from '../swarm/chunks/small-files.js'
 import type { ReaderHost } from '../swarm/host.js'
 import { within } from '../util/wait.js'
 import type { Parts } from './assemble.js'
@@ -26,6 +27,7 @@ type Above = Omit<
   | 'deviceName'
   | 'settings'
   | 'isInFile'
+  | 'smallSlice'
   | 'isInGitDirectory'
   | 'mayBeginResync'
   | 'share'
@@ -45,6 +47,7 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
     chunks,
     store,
     space,
+    room: below.room,
     replica,
     log,
     journal,
@@ -62,6 +65,7 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
       return mayBeginResync(db, clock.nowMs())
     },
     isInFile: async (num) => (await filesOfChunks(below, new Set([num]), 0)).files > 0,
+    smallSlice: (afterIno) => smallSlice(below, afterIno),
     isInGitDirectory: (ino) =>
       replica.settings.knowsGit && new GitFolders(replica.tree).of(replica.tree.get(ino)?.parent ?? 0) !== undefined,
     share: () => replica.share(),

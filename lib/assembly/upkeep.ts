@@ -25,6 +25,7 @@ import { HandOver } from '../placement/hand-over.js'
 import { SoleCopies } from '../placement/sole-copies.js'
 import { AfterMerge } from '../replica/after-merge.js'
 import { Tiering } from '../store/backends/tiering.js'
+import { autoFloorBytes } from '../store/room.js'
 import { firstToMakeRoom } from '../store/room-maker.js'
 import { ConflictBases } from '../text-merge/conflict-bases.js'
 import { PathApi } from '../vfs/path-api.js'
@@ -89,6 +90,7 @@ export function openUpkeep(
     life,
     keys,
     space,
+    room,
     notices,
     connection,
     replica,
@@ -96,11 +98,14 @@ export function openUpkeep(
     engine,
     files,
     reader,
-    arrivals,
     posix,
     order,
   } = below
   const onNotice = (text: string): void => notices.emit(text)
+  room.policy.bind({
+    floorBytes: (diskBytes) => replica.settings.keepFreeBytes ?? autoFloorBytes(diskBytes),
+    dirtyBytes: () => files.dirtyBytes,
+  })
   const tiering = life.own('upkeep', new Tiering(below))
   const collector = new Collector({ ...below, tiering })
   life.defer('upkeep', () => collector.stop())
@@ -118,7 +123,7 @@ export function openUpkeep(
         return repair
       },
       get diskBytes() {
-        return cache.usedBytes + space.freeBytes(files.dirtyBytes)
+        return Math.max(0, cache.usedBytes + space.freeBytes(files.dirtyBytes) - room.floorBytes)
       },
     }),
   )
@@ -214,12 +219,11 @@ export function openUpkeep(
   if (engine.rules.mergesContent) posix.standIns.bind(former)
   reader.prefetcher.policy.bind({
     isOn: () => replica.settings.get('prefetch') !== 'off',
-    isPaused: () => below.trafficRules.holdsDownloads,
-    roomBytes: () => cache.roomBytes,
+    isPaused: () => below.trafficRules.holdsDownloads || room.spareBytes <= 0,
+    roomBytes: () => Math.max(0, Math.min(cache.roomBytes, room.spareBytes)),
   })
   reader.chunkUsed.on((chunk) => cache.used(chunk))
-  arrivals.diskFull.on(() => cache.full())
-  arrivals.diskFull.on(() => historyBudget.look())
+  room.changed.on(() => room.isHeld('background') && historyBudget.look())
   return {
     tiering,
     collector,

@@ -28,6 +28,7 @@ import type { Database } from '../store/index/database.js'
 import { RECORD_BYTES } from '../store/segments/record.js'
 import { ChunkUse } from './chunk-use.js'
 import type { SegmentStore } from '../store/segments/segments.js'
+import type { Room } from '../store/room.js'
 import type { Space } from '../store/space.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
@@ -97,6 +98,7 @@ export interface CacheHost {
   readonly reader: ReadEngine
   readonly collector: Shrinker
   readonly space: Space
+  readonly room: Pick<Room, 'isHeld' | 'excessBytes'>
   readonly timers: Timers
   readonly clock: Pick<Clock, 'nowMs'>
   /** Other devices take part: they may drop what a file without a name needs. */
@@ -169,9 +171,9 @@ export class Cache {
   get givenBytes(): number | null { return this.#own }
 
   /** There was no room for what is to be held, a moment ago. */
-  get isFull(): boolean { return this.#timers.nowMs() < this.#fullUntilMs }
+  get isFull(): boolean { return this.#timers.nowMs() < this.#fullUntilMs || this.#p.room.isHeld('background') }
 
-  /** A full disk: as if the size had been reached. */
+  /** The size has been reached. */
   full(): void { this.#fullUntilMs = this.#timers.nowMs() + FULL_MS }
 
   get #graceMs(): number { return this.#p.graceMs ?? GRACE_MS }
@@ -318,12 +320,14 @@ export class Cache {
   }
 
   #tick(): void {
-    const { journal, space } = this.#p
+    const { journal, space, room } = this.#p
     if (this.#isClosed || journal.stopped) return
     this.chunkUse.flush()
     this.pins.tick()
     if (this.#limit === null) return
     if (space.isTight) this.#pressure = Math.max(this.#pressure, PRESSURE_BYTES)
+    const { excessBytes } = room
+    if (excessBytes > 0) this.#pressure = Math.max(this.#pressure, excessBytes - space.roomMaker.to.droppableBytes())
     if (this.#pressure > 0 || this.#excessBytes(this.#limit) > 0) this.#work()
   }
 

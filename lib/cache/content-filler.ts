@@ -14,7 +14,7 @@ export interface FillerHost {
   readonly tree: Tree
   readonly chunks: ChunkTable
   readonly sealer: ChunkSealer
-  readonly arrivals: { keep(num: number, sealed: Buffer): Promise<boolean> }
+  readonly arrivals: { keep(num: number, sealed: Buffer, use: 'user'): Promise<boolean> }
 }
 
 export class ContentFiller {
@@ -44,7 +44,7 @@ export class ContentFiller {
         }
         const sealed = Buffer.allocUnsafe(sealedLength(plain.length))
         sealer.seal(plain, h, sealed)
-        if (chunkId(sealed).equals(id)) storing.push(arrivals.keep(num, sealed))
+        if (chunkId(sealed).equals(id)) storing.push(arrivals.keep(num, sealed, 'user'))
       }
     }
     await Promise.all(storing)

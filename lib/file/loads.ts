@@ -29,7 +29,7 @@ export interface LoadHost {
   /** How long a reader waits, milliseconds. */
   readonly readDeadlineMs: number
   /** `keep`: a chunk that was fetched, verified: to be kept here if there is room. */
-  readonly arrivals: { keep(chunk: number, sealed: Buffer): Promise<boolean> }
+  readonly arrivals: { keep(chunk: number, sealed: Buffer, use: 'user'): Promise<boolean> }
 }
 
 export class Load {
@@ -225,7 +225,7 @@ export class Loads {
       plain.release()
       throw error
     }
-    if (!source.isKept) void this.#host.arrivals.keep(chunk, sealed)
+    if (!source.isKept) void this.#host.arrivals.keep(chunk, sealed, 'user')
     return plain
   }
 }

@@ -161,7 +161,7 @@ export class LocalFolders<D extends LocalDrive> {
 
   /** Adds a garbage collection of the local store to the report of the shared drive. */
   async gc(report: GcReport, onProgress?: OnProgress): Promise<GcReport> {
-    return this.opened ? sum(report, await this.opened.local.gc(onProgress)) : report
+    return this.opened ? sum<keyof GcReport, GcReport>(report, await this.opened.local.gc(onProgress)) : report
   }
 
   // --- single folders -------------------------------------------------------

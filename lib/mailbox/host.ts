@@ -16,6 +16,7 @@ import type { Features } from '../replica/members/features.js'
 import type { Replica } from '../replica/replica.js'
 import type { Backend } from '../store/backends/backend.js'
 import type { Database } from '../store/index/database.js'
+import type { Room } from '../store/room.js'
 import type { Arrivals } from '../swarm/chunks/received-chunks.js'
 import type { DriveNetwork } from '../swarm/host.js'
 import type { TrafficRules } from '../traffic/traffic-rules.js'
@@ -36,6 +37,7 @@ export type MailboxHost = ChunkReaderHost & {
   readonly features: Features
   readonly inbox: Inbox
   readonly arrivals: Arrivals
+  readonly room: Room
   readonly cache: Cache
   readonly former: { refresh(): Promise<void> }
   readonly reports: Reports

@@ -237,7 +237,7 @@ export class Mailbox {
       if (!key) throw fail('ENOENT', `the mailbox ${this.plan.name} has no changes that this store has lost`)
       const device = Buffer.from(key, 'hex')
       const copied = await new LostFiles(host, contents, target, device).copy(onProgress)
-      if (!(await this.#receiver.takeChunks(target, onProgress)))
+      if (!(await this.#receiver.takeChunks(target, onProgress, 'user')))
         throw fail('ENOSPC', 'this device has no room for the recovered files; free some space, and try again')
       await host.journal.durable()
       await host.journal.settle()

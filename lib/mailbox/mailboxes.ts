@@ -268,12 +268,14 @@ export class Mailboxes {
     }
   }
 
-  /** Changes when there may be something to post or to remove, other than new entries. */
+  /** Changes when there may be something to post, collect or remove, other than new entries. */
   #signsOf({ unlinked }: Mailbox): string {
-    const { membership, chunks, cache } = this.#host
+    const { membership, chunks, cache, room } = this.#host
     return [
       membership.digest?.toString('hex'),
       cache.pins.count,
+      room.isHeld('background'),
+      room.isHeld('small'),
       ...unlinked,
       unlinked.length > 0 && chunks.lackedCount,
     ].join()

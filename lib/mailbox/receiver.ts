@@ -9,6 +9,8 @@ import { countMissing, listMissing } from '../maintenance/missing-chunks.js'
 import { chunkId } from '../seal/chunk.js'
 import { formatSize } from '../status/wording.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
+import type { RoomUse } from '../store/room.js'
+import { smallSlice } from '../swarm/chunks/small-files.js'
 import { deliverBundle } from './bundles.js'
 import type { Contents } from './contents.js'
 import { readRuns, type Letter } from './formats.js'
@@ -93,8 +95,8 @@ export class Receiver {
   }
 
   /** Stores the chunks of all packs that this device lacks. Returns false if its disk has no room for them. */
-  async takeChunks(target: Target, onProgress?: OnProgress): Promise<boolean> {
-    const { chunks, trafficRules } = this.#host
+  async takeChunks(target: Target, onProgress?: OnProgress, use: RoomUse = 'background'): Promise<boolean> {
+    const { chunks, trafficRules, room } = this.#host
     chunks.flush()
     // A removed device cannot post again what only the history refers to.
     const mayNeedSome = chunks.lacking(1).length > 0 || this.#contents.orphanedPacks.length > 0
@@ -115,14 +117,33 @@ export class Receiver {
       total: sizeOf(due.flatMap(([, needed]) => needed)),
       unit: 'bytes' as const,
     }
+    const isShort = use === 'background' && (room.isHeld(use) || !room.fits(use, progress.total))
+    const small = isShort && due.length > 0 ? await this.#smallChunks() : undefined
+    const useOf = (num: number): RoomUse => (small?.has(num) ? 'small' : use)
+    let hasRoom = true
     for await (const [[name, needed], refused] of prefetch(due, PACKS_AT_ONCE, (one) =>
-      this.#takePack(target, ...one),
+      this.#takePack(target, ...one, useOf),
     )) {
-      if (refused.some((num) => wanted.has(num))) return false
-      if (this.#host.owed() !== 'everything') this.#offered.add(this.#contents.packs.get(name)!)
+      if (refused.some((num) => wanted.has(num))) hasRoom = false
+      // Later packs may have small files.
+      if (!hasRoom && !room.isHeld(use)) return false
+      if (hasRoom && this.#host.owed() !== 'everything') this.#offered.add(this.#contents.packs.get(name)!)
       onProgress?.({ ...progress, done: (progress.done += sizeOf(needed)) })
     }
-    return true
+    return hasRoom
+  }
+
+  /** The missing chunks of small files, and the damaged ones. */
+  async #smallChunks(): Promise<Set<number>> {
+    const { db, journal, replica, chunks } = this.#host
+    const [found, pause] = [new Set(chunks.damaged()), slicer()]
+    for (let afterIno: number | undefined = 0; afterIno !== undefined; await pause()) {
+      journal.check()
+      const slice = smallSlice({ db, journal, tree: replica.tree }, afterIno)
+      for (const { num } of slice.chunks) found.add(num)
+      afterIno = slice.lastIno
+    }
+    return found
   }
 
   /** Describes the data that is still missing after a successful round. */
@@ -153,18 +174,21 @@ export class Receiver {
   }
 
   /** Returns the chunks that the store has refused. */
-  async #takePack(target: Target, name: string, needed: Needed[]): Promise<number[]> {
+  async #takePack(target: Target, name: string, all: Needed[], useOf: (num: number) => RoomUse): Promise<number[]> {
+    const isHeld = ({ num }: Needed): boolean => this.#host.room.isHeld(useOf(num))
+    const [needed, held] = [all.filter((one) => !isHeld(one)), all.filter(isHeld).map(({ num }) => num)]
+    if (needed.length === 0) return held
     const [{ offset: start }, last, pause] = [needed[0], needed.at(-1)!, slicer()]
     const bytes = await target.read({ name, bytes: last.offset + last.length }, start)
     const storing: Promise<number[]>[] = []
     for (const { num, id, offset, length } of needed) {
       const sealed = bytes?.subarray(offset - start, offset - start + length)
       if (!sealed || chunkId(sealed).toString('latin1') !== id) this.#contents.damaged.add(name)
-      else storing.push(this.#host.arrivals.keep(num, sealed).then((isKept) => (isKept ? [] : [num])))
+      else storing.push(this.#host.arrivals.keep(num, sealed, useOf(num)).then((isKept) => (isKept ? [] : [num])))
       await pause()
     }
     const refused = (await Promise.all(storing)).flat()
     target.release(bytes)
-    return refused
+    return [...held, ...refused]
   }
 }

@@ -13,6 +13,7 @@ import type { Members } from '../replica/members/members.js'
 import type { Owed } from './missing-chunks.js'
 import type { Tree } from '../tree/tree.js'
 import { fail } from '../errors.js'
+import type { Room } from '../store/room.js'
 import { pauseReason, type PausesHost } from '../traffic/paused-devices.js'
 import { filesOfChunks, pathsOfChunks } from './affected-paths.js'
 
@@ -23,6 +24,7 @@ const MAX_NAMED_FILES = 200
 
 /** Of a device that reads the drive, or of one that cannot. */
 export interface RepairHost extends Pick<ScrubParts, 'db' | 'chunks' | 'store' | 'journal' | 'timers' | 'clock' | 'verifier' | 'tasks'>, PausesHost {
+  readonly room: Pick<Room, 'isHeld'>
   readonly chunks: ChunkTable
   readonly device: Pick<Device, 'publicKey'>
   readonly members: Pick<Members, 'all'>
@@ -101,8 +103,9 @@ export class Repair {
     return { damaged: bad.size, missing, mended: [...bad].filter((num) => !stillBad.has(num)).length, fetched: Math.max(0, missing - left.missing), left }
   }
 
-  /** Data that a pause holds back must not be reported as data that no device has. */
+  /** Data that a pause or a full disk holds back must not be reported as data that no device has. */
   #checkPauses(): void {
+    if (this.#p.room.isHeld(this.repairProgress.damaged().length > 0 ? 'small' : 'background')) throw fail('ENOSPC', 'some data on this device is damaged or missing, and its disk has too little room to fetch it; see dfs status')
     const reason = pauseReason(this.#p)
     if (reason) throw fail('EBUSY', `some data on this device is damaged or missing, and cannot be fetched because ${reason}`)
   }

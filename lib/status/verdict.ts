@@ -11,6 +11,8 @@ import { mailboxFindings } from './mailbox-text.js'
 import { pauseText } from './pause-text.js'
 import { formatSize, formatSpan, lastSeenText, listOf, plural } from './wording.js'
 import { resyncFindings, type ResyncFacts } from './resync-findings.js'
+import type { RoomShortage } from './room-shortage.js'
+import { waitingForRoom, withRemedy } from './room-text.js'
 import { suspensionFindings } from './fault-text.js'
 import { conflictsText, type ConflictCounts } from './conflict-findings.js'
 
@@ -26,6 +28,7 @@ export interface VerdictFacts extends ResyncFacts {
   conflictCounts?: ConflictCounts
   /** Changes from other devices are waiting for disk space. */
   isShortOfRoom?: boolean
+  shortage?: RoomShortage | undefined
   /** The drive has strong order, and no majority answers. */
   lacksQuorum?: boolean
   /** The drive has strong order, and another device has a different history. */
@@ -186,7 +189,7 @@ function* faults(situation: Situation): Generator<Finding> {
       'disk-full',
       'Disk full',
       'The disk of the store is full, so new data cannot be saved or received.',
-      'Free some space on it. `dfs gc` releases the space of deleted files.',
+      withRemedy('Free some space on it.', situation.shortage),
     )
   const stalled = status.peers.find(({ role, stalledMs = 0 }) => role !== 'guest' && stalledMs >= STALLED_MS)
   if (stalled && !situation.resync && !status.faults?.suspended.length)
@@ -297,6 +300,14 @@ function redundancy(situation: Situation): Finding {
   const behind = lagging(situation)
   if (behind.length > 0 && (status.traffic?.pausedBy || pausedAmong(situation, behind).length === behind.length))
     return pausedFinding(situation, `${held}, but not on ${namesOf(behind)}`, behind)
+  if (behind.length > 0 && behind.every((d) => d.placement?.isFull && d.placement.lacksChunks !== 0))
+    return finding(
+      'warning',
+      'incomplete',
+      'Incomplete',
+      `${held}, but not on ${namesOf(behind)}, for lack of room.`,
+      'Run `dfs status` there.',
+    )
   if (behind.length > 0) return finding('busy', 'syncing', 'Syncing', `${held}; still sending to ${namesOf(behind)}.`)
   const absent = (situation.connected.length > 0 ? holders : others).filter((d) => !d.isConnected)
   return finding(
@@ -411,6 +422,8 @@ function arrival(situation: Situation): Finding | undefined {
   const { status, others, connected } = situation
   const { chunks, cache, placement, network, lost, peers } = status
   if (others.length === 0 || lost) return undefined
+  const waiting = waitingForRoom(status, situation.shortage)
+  if (waiting) return waiting
   if (!placement && cache.limitBytes === null && chunks.owed > 0)
     return receiving(situation, `${formatSize(chunks.owedBytes)} of data`)
   if (placement?.lacking) return receiving(situation, 'Some data')
@@ -484,6 +497,8 @@ function storing(situation: Situation): Finding[] {
         `On a device with the full key run ${enrollCommand(device, 'storage')}.`,
       ),
     ]
+  const waiting = waitingForRoom(status, situation.shortage)
+  if (waiting) return [waiting]
   if (missing.chunks > 0)
     return [receiving(situation, missing.bytes > 0 ? `At least ${formatSize(missing.bytes)} of data` : 'Some data')]
   if (!snapshot || isReceiving || peers.some((p) => p.role !== 'guest' && p.owedFromPeer > 0))

@@ -1,3 +1,4 @@
+import type { RoomUse } from '../store/room.js'
 import { Arrivals, type ArrivalsHost } from '../swarm/chunks/received-chunks.js'
 import type { SealedReplica } from './sealed-replica.js'
 
@@ -10,7 +11,7 @@ export class SealedArrivals extends Arrivals {
     this.#replica = replica
   }
 
-  override keep(num: number, sealed: Buffer): Promise<boolean> {
-    return this.#replica.learn(num, sealed.length) ? super.keep(num, sealed) : Promise.resolve(false)
+  override keep(num: number, sealed: Buffer, use?: RoomUse): Promise<boolean> {
+    return this.#replica.learn(num, sealed.length) ? super.keep(num, sealed, use) : Promise.resolve(false)
   }
 }

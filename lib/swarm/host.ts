@@ -21,6 +21,8 @@ import type { FreedCursor, FreedPage } from '../maintenance/freed-chunks.js'
 import type { DeadChunks } from '../maintenance/unreferenced-chunks.js'
 import type { Features } from '../replica/members/features.js'
 import type { SnapshotGift } from '../replica/snapshot/snapshot.js'
+import type { Room } from '../store/room.js'
+import type { SmallSlice } from './chunks/small-files.js'
 import type { Arrivals } from './chunks/received-chunks.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { FactorTable } from '../placement/factor-table.js'
@@ -111,6 +113,9 @@ interface CommonHost extends ChunkTrafficHost {
   readonly source: { provider: ChunkSource | null }
   readonly files: { readonly dirtyBytes: number; isLive: boolean }
   readonly space: { freeBytes(dirtyBytes: number): number }
+  readonly room: Pick<Room, 'isHeld' | 'changed'>
+  /** Absent on a device that cannot read the tree. */
+  smallSlice?(afterIno: number): SmallSlice
   /** Of a device that may take part in a quorum that devices of the drive make up. */
   readonly voter?: StreamHost
   /** Others take part from now on. */

@@ -10,7 +10,7 @@ import type { Replica } from '../replica/replica.js'
 import { ValueSealer } from '../seal/value.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
-import type { Space } from '../store/space.js'
+import type { Room } from '../store/room.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { plainName } from '../tree/conflict-name.js'
 import type { Content } from '../tree/merge/state.js'
@@ -29,11 +29,10 @@ export interface BasesHost {
   readonly keys: DriveKeys
   readonly timers: Timers
   readonly tasks: Tasks
-  readonly space: Space
+  readonly room: Pick<Room, 'require'>
   readonly chunks: ChunkTable
   readonly replica: Replica
   readonly reader: ReadEngine
-  readonly files: { readonly dirtyBytes: number }
   /** For a copy whose base is needed although it is no text, the size limit. */
   binaryLimitOf(copy: number): number | undefined
 }
@@ -135,7 +134,7 @@ export class ConflictBases implements MergeFollower {
   }
 
   async #store(bases: { ino: number; fork: Fork; content: Content }[]): Promise<void> {
-    const { db, keys, reader, replica, space, files, timers } = this.#host
+    const { db, keys, reader, replica, room, timers } = this.#host
     replica.journal.check()
     db.sql.exec(
       'CREATE TABLE IF NOT EXISTS conflict_base(ino INTEGER PRIMARY KEY, op INTEGER NOT NULL, sealed BLOB NOT NULL)',
@@ -149,7 +148,7 @@ export class ConflictBases implements MergeFollower {
       const isWanted = isText(bytes) || this.#host.binaryLimitOf(ino) !== undefined
       if (isWanted && usedBytes + bytes.length <= MAX_TABLE_BYTES) {
         replica.journal.check()
-        space.take(2 * bytes.length, files.dirtyBytes)
+        room.require('small', 2 * bytes.length)
         const sealed = new ValueSealer(keys).sealValue('merge-base', Buffer.from(String(ino)), bytes)
         db.sql.prepare('INSERT OR REPLACE INTO conflict_base VALUES (?,?,?)').run(ino, fork.op, sealed)
         replica.journal.touched('derived')

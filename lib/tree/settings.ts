@@ -173,6 +173,14 @@ export const SETTINGS = {
       return text
     },
   },
+  'keep-free': {
+    about: 'how much disk space background downloads leave free on each device for your own work: "auto" for 5% of the disk but at most 4G, a size such as 20G, or 0',
+    default: 'auto',
+    normal: (text) => {
+      if (text !== 'auto' && parseBytes(text) === undefined) throw fail('USAGE', `keep-free expects "auto", a size such as 20G, or 0, not "${text}"`)
+      return text
+    },
+  },
 } satisfies Record<string, SettingRule>
 
 export type SettingName = keyof typeof SETTINGS
@@ -364,6 +372,9 @@ export class Settings {
   get knowsGit(): boolean { return this.#all().get('git') !== 'off' }
 
   get keepsFoldersWhole(): boolean { return this.#all().get('whole-folders') === 'on' }
+
+  /** Undefined: it depends on the size of the disk. */
+  get keepFreeBytes(): number | undefined { return parseBytes(this.get('keep-free') ?? 'auto') }
 
   get pauseAllowanceBytes(): number { return parseBytes(this.get('pause-allowance') ?? SETTINGS['pause-allowance'].default)! }
 

@@ -24,7 +24,7 @@ function device(sealed: Buffer[], read: (segment: number, offset: number) => Buf
     device: { publicKey: Buffer.alloc(32) }, keys: { driveId: Buffer.alloc(32) }, membership: {},
     clock: { nowMs: Date.now }, timers: { ...systemTimers, after: (_: number, run: () => void) => systemTimers.after(0, run) }, members: { all: () => [], get: () => ({}) }, source: { provider: null },
     chunks: { bad: new Set<number>(), spare: { revived: new Signal() }, findById: (id: Buffer) => ids.findIndex((i) => i.equals(id)) + 1, get: (num: number) => rows[num - 1] && { ...rows[num - 1] }, placeOf: (num: number) => rows[num - 1] && { ...rows[num - 1] }, identity: (num: number) => rows[num - 1], elsewhere: () => [], needed: () => [] },
-    arrivals: { keep: async () => true, kept: new Signal() }, space: { freeBytes: () => 0 }, files: { dirtyBytes: 0 },
+    arrivals: { keep: async () => true, kept: new Signal() }, space: { freeBytes: () => 0 }, room: { isHeld: () => false, changed: new Signal() }, files: { dirtyBytes: 0 },
     journal: { stopped: null, incarnation: 1, end: () => {}, settle: () => Promise.resolve() }, log: { heads: () => new Map([[1, 3], [2, 5]]), incarnationId: (inc: number) => Buffer.from([inc]), deviceOf: () => Buffer.alloc(32) }, replica: {},
     store: { isHere: () => true, pathOf: (n: number) => `segment ${n}`, read: async (segment: number, offset: number) => read(segment, offset), usage: () => new Map() },
   } as unknown as SwarmHost

@@ -33,7 +33,7 @@ export interface PendingRepacksHost extends ChunkBuilderHost, RestoreSourcesHost
   readonly clock: Clock
   readonly replica: Replica
   readonly warnings: Warnings
-  readonly arrivals: { keep(num: number, sealed: Buffer): Promise<boolean> }
+  readonly arrivals: { keep(num: number, sealed: Buffer, use?: 'user'): Promise<boolean> }
   readonly copies: Pick<KnownCopies, 'awaitedHolders' | 'isOwed' | 'isThisKeeper'>
   readonly pins: Pick<Pins, 'changed' | 'settle' | 'hasChunk'>
   readonly collector: { rouse(): void }
@@ -94,7 +94,7 @@ export class PendingRepacks {
       wanted.throwIfAborted()
       const sealed = await this.#build(repack)
       if (!sealed) throw fail('EIO', 'a repacked chunk does not match its sources')
-      if (this.#states.has(repack)) void this.#host.arrivals.keep(repack.chunk, sealed)
+      if (this.#states.has(repack)) void this.#host.arrivals.keep(repack.chunk, sealed, 'user')
       return sealed
     }
     if (this.#table.sourcesOf(repack).every(this.#builder.isHere)) return build().catch(() => download(signal))

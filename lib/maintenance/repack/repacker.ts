@@ -5,6 +5,7 @@ import { turn, type Clock } from '../../clock.js'
 import type { Tasks } from '../../faults/tasks.js'
 import { knob } from '../../knobs.js'
 import type { Features } from '../../replica/members/features.js'
+import type { Room } from '../../store/room.js'
 import type { Space } from '../../store/space.js'
 import { lengthOf, mayRepack } from '../../tree/repack.js'
 import type { ReadExtent } from '../../tree/rows.js'
@@ -43,8 +44,8 @@ export interface RepackerHost extends ChunkBuilderHost, RepackFileHost {
   readonly keys: { readonly canWrite: boolean }
   readonly membership: { readonly isRemoved: boolean }
   readonly features: Pick<Features, 'lackedBy' | 'require'>
-  readonly space: Pick<Space, 'freeBytes' | 'isLow'>
-  readonly files: { readonly dirtyBytes: number }
+  readonly space: Pick<Space, 'isLow'>
+  readonly room: Pick<Room, 'fits'>
   readonly flusher: RepackFileHost['flusher'] & { readonly edited: Set<number> }
   readonly ownShare: { readonly plan: object | null }
   readonly receipts: { readonly peers: readonly string[] }
@@ -238,9 +239,9 @@ export class Repacker {
 
   /** Whether these extents may be copied now. The feature begins only here, so most drives refuse no device for it. */
   async #prepare(extents: readonly ReadExtent[]): Promise<boolean> {
-    const { replica, features, space, files } = this.#host
+    const { replica, features, room } = this.#host
     if (!this.#mayWrite || this.#isMuchPending || this.#outdatedDevices.length > 0) return false
-    if (space.freeBytes(files.dirtyBytes) < 2 * lengthOf(extents)) return false
+    if (!room.fits('background', 2 * lengthOf(extents))) return false
     features.require('repack')
     await replica.engine.settled()
     return replica.settings.hasBegun('repack')

@@ -187,10 +187,10 @@ export class SegmentMover {
   }
 
   async #bringBack(segment: number): Promise<void> {
-    const { store, space } = this.#p
+    const { store, room } = this.#p
     const object = this.#objects.stored.get(segment)
     if (!object) throw fail('EIO', `segment ${segment} is not in the back end either`)
-    space.take(object.bytes, 0)
+    room.require('background', object.bytes)
     const from = await this.#intactCopy(object)
     const path = store.pathOf(segment)
     await rename(from, path)

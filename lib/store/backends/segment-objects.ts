@@ -8,6 +8,7 @@ import type { Lifetime } from '../../util/lifetime.js'
 import type { ChunkTable } from '../chunk-table.js'
 import type { Database } from '../index/database.js'
 import type { ObjectTable, SegmentObject } from '../object-table.js'
+import type { Room } from '../room.js'
 import type { SegmentStore } from '../segments/segments.js'
 import type { RemoteSegments } from './remote-segments.js'
 import { repairCopy } from './repair-copy.js'
@@ -24,7 +25,8 @@ export interface TieringHost {
   readonly journal: { touched(): void; durable(): Promise<void>; readonly stopped: Error | null }
   readonly timers: Timers
   readonly life: Pick<Lifetime, 'closing'>
-  readonly space: { readonly isLow: boolean; take(bytes: number, dirtyBytes: number): void }
+  readonly space: { readonly isLow: boolean }
+  readonly room: Pick<Room, 'require' | 'excessBytes'>
   readonly warnings: { set(key: string, text: string): void; clear(key: string): void }
   readonly trafficRules: TrafficRules
   /** `forget` is called when the file at `path` is removed. */

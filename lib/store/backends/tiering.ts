@@ -381,7 +381,8 @@ export class Tiering {
     while (this.#objects.remote.blocks.bytes > this.#cacheBytes / 2) this.#objects.remote.blocks.dropOldest()
     const over = this.droppableBytes - this.#cacheBytes
     if (over > 0) this.#dropCopies(over)
-    if (this.#p.space.isLow) this.#dropCopies(TIGHT_BYTES)
+    const neededBytes = Math.max(this.#p.room.excessBytes, this.#p.space.isLow ? TIGHT_BYTES : 0)
+    if (neededBytes > 0) this.#dropCopies(neededBytes)
   }
 
   // --- upkeep ---------------------------------------------------------------

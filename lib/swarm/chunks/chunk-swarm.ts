@@ -32,6 +32,8 @@ import { keyOf, SENT_IDS, type Chunk, type ChunkMessage, type CustodyMessage, ty
 import { Missing } from './missing.js'
 import { RequestBatches } from './request-batches.js'
 import { SmallContent } from './small-content.js'
+import { SmallFiles } from './small-files.js'
+import type { RoomUse } from '../../store/room.js'
 import { SmallFirst } from './small-first.js'
 import { ELSEWHERE } from '../../store/chunk-table.js'
 import { Solitude } from './solitude.js'
@@ -56,7 +58,7 @@ export interface ChunkLinks extends GivingLinks, TrafficLinks {
   haveAll(heads: readonly LogHead[]): Peer[]
 }
 
-interface Waiter { resolve: (sealed: Buffer) => void; reject: (e: Error) => void }
+interface Waiter { resolve: (sealed: Buffer) => void; reject: (e: Error) => void; isBackground: boolean }
 
 export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   readonly isVerified = true
@@ -80,6 +82,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   readonly #known = new KnownHolders()
   readonly #small: SmallFirst
   readonly #passing: SmallContent
+  readonly #smallFiles: SmallFiles
+  readonly #stopWatchingRoom: () => void
   #reviewAtMs = 0
   readonly #crowd: CrowdChunks
   /** Chunks that have arrived and are being stored, by `keyOf`. */
@@ -106,7 +110,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#exchange = new ChunkExchange({
       traffic: this.#traffic,
       nextMissing: (limit) => this.#nextMissing(limit),
-      nextAvailable: (limit) => this.#crowd.spreading.next(limit),
+      nextAvailable: (limit) => this.#crowd.spreading.next(limit).filter(({ id }) => this.#hasRoom(id)),
       prefersHolders: () => links.mesh.isCrowd,
       missed: (id, urgency) => this.search.missed(id, urgency !== 'background'),
       likelyHolders: (id) => this.search.likely(id).filter((peer) => this.#peers.has(peer)),
@@ -116,8 +120,14 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
       isLacking: (id) => this.#isLacking(id), isWanted: (id) => this.#exchange.isWanted(id), announce: () => void this.#announce(),
       available: ({ id, len, fileBytes }) => { if (len > 0) this.#small.named(id, len, fileBytes) },
     })
-    this.#missing = new Missing(drive)
-    this.#small = new SmallFirst((id) => this.#isLacking(id))
+    this.#smallFiles = new SmallFiles({
+      timers: drive.timers, room: drive.room, isLacking: (id) => this.#isLacking(id), more: () => this.moreMissing(),
+      slice: (afterIno) => (drive.journal.stopped ? undefined : drive.smallSlice?.(afterIno)),
+    })
+    this.#missing = new Missing(drive, this.#smallFiles)
+    this.#small = new SmallFirst((id) => this.#hasRoom(id) && this.#isLacking(id))
+    // The signal may come in the middle of a step of the exchange.
+    this.#stopWatchingRoom = drive.room.changed.on(() => drive.timers.soon(() => this.#roomChanged()))
     this.#passing = new SmallContent(drive, (id) => this.#isMissing(id))
     this.#giving = new Giving(drive, links, this.#traffic, () => this.moreMissing())
     this.#confirmer = new Confirmer({
@@ -158,7 +168,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     return new Promise<Buffer>((resolve, reject) => {
       let waiters = this.#waiters.get(key)
       if (!waiters) this.#waiters.set(key, (waiters = []))
-      const waiter: Waiter = { resolve, reject }
+      const waiter: Waiter = { resolve, reject, isBackground: how.isBackground ?? false }
       waiters.push(waiter)
       how.signal.addEventListener('abort', () => {
         const list = this.#waiters.get(key)
@@ -207,8 +217,28 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     return ownShare?.plan ? ownShare.plan.isMine(id) : cache?.keepsEverything ?? true
   }
 
-  /** It is damaged, or it is lacking and a file still needs it. */
+  /** For a chunk that no program waits for. */
+  #useOf(id: Buffer): RoomUse {
+    const { chunks } = this.#drive
+    return this.#smallFiles.has(id) || (chunks.bad.size > 0 && chunks.bad.has(chunks.findById(id))) ? 'small' : 'background'
+  }
+
+  #hasRoom(id: Buffer): boolean {
+    const { room } = this.#drive
+    return !room.isHeld('background') || !room.isHeld(this.#useOf(id))
+  }
+
+  /** Cancels the requests that have no room any more, and makes those that have. */
+  #roomChanged(): void {
+    if (this.#isClosed || this.#drive.journal.stopped) return
+    this.#smallFiles.rescan()
+    this.#do(this.#exchange.review(this.#now(), (id) => this.#isMissing(id)))
+    this.moreMissing()
+  }
+
+  /** There is room for it, and it is damaged, or it is lacking and a file still needs it. */
   #isMissing(id: Buffer): boolean {
+    if (!this.#hasRoom(id)) return false
     const { chunks, cache } = this.#drive
     const num = chunks.findById(id)
     return chunks.bad.has(num) || (this.#isLacking(id) && (chunks.identity(num)!.isNeeded || cache?.pins?.hasChunk(num) === true))
@@ -231,6 +261,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#links.send(peer, this.#status(peer), 'now')
     this.#giving.peerUp(peer)
     if (!this.#isScanning) this.#scanForSmall(0)
+    this.#smallFiles.rescan()
     this.#do(this.#exchange.peerUp(this.#now(), peer, false))
     this.#drive.cache?.pins?.peerUp()
     const held = this.#crowd.peerUp()
@@ -289,6 +320,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   changed(arrived: Arrived[]): void {
     const { log } = this.#drive
     const named = new Map<Peer, NewChunk[]>()
+    let hasSmall = false
     for (const a of arrived) {
       const call = a.ops[0]
       const author = (call?.type === 'call' ? call.device : log.deviceOf(a.inc)).toString('hex')
@@ -298,12 +330,13 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
         if (op.chunks.length > 0 && !named.has(author)) named.set(author, [])
         const fileBytes = op.appends ? Infinity : this.#passing.isSmallForGit(op) ? 0 : op.size
         for (const { id, len } of op.chunks) named.get(author)!.push({ id, len, fileBytes })
+        for (const { id, len } of op.chunks) hasSmall = this.#smallFiles.named({ id, len }, Math.min(fileBytes, op.size)) || hasSmall
         if (this.#traffic.isPausedWith(author)) this.#passing.arrived(op)
       }
     }
     const isAnyMissing = [...named].map(([author, chunks]) => this.#crowd.named(author, chunks)).includes(true)
     this.#drive.cache?.pins?.changed()
-    if (named.size > 0) this.#fetchNew(isAnyMissing)
+    if (named.size > 0) this.#fetchNew(isAnyMissing || hasSmall)
   }
 
   #fetchNew(isAnyMissing: boolean): void {
@@ -317,6 +350,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
       const known = this.#drive.chunks.identity(num)
       if (!known) continue
       this.#small.named(known.id, known.len, fileBytes)
+      this.#smallFiles.named(known, fileBytes)
       this.#passing.wanted(known.id, known.len)
     }
     this.#hurrySmall()
@@ -391,6 +425,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#giving.close()
     this.#traffic.close()
     this.#crowd.close()
+    this.#smallFiles.close()
+    this.#stopWatchingRoom()
     this.#stopHearing()
     this.#stopFetching?.()
     this.#stopReviving()
@@ -427,6 +463,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   /** There is another plan, it has been laid over all chunks, or this device has begun to keep everything. */
   planChanged(): void {
+    this.#smallFiles.rescan()
     this.statusChanged()
     this.moreMissing()
   }
@@ -571,7 +608,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     const lent = this.#lent?.sealed === sealed ? this.#lent : undefined
     if (lent) this.#lent = undefined
     const num = this.#drive.chunks.findById(id)
-    const ownShare = num === 0 ? Promise.resolve(false) : this.#drive.arrivals.keep(num, sealed)
+    const ownShare = num === 0 ? Promise.resolve(false) : this.#drive.arrivals.keep(num, sealed, waiters?.some((w) => !w.isBackground) ? 'user' : this.#useOf(id))
     this.#storing.add(key)
     const stored = () => { this.#storing.delete(key) }
     ownShare.then(stored, stored)

@@ -4,18 +4,21 @@
  */
 import { sealedLength } from '../../seal/chunk.js'
 import type { WantedChunk } from './chunk-exchange.js'
+import type { SmallFiles } from './small-files.js'
 import type { SwarmHost } from '../host.js'
 
 export class Missing {
-  readonly #drive: Pick<SwarmHost, 'chunks' | 'cache' | 'ownShare'>
+  readonly #drive: Pick<SwarmHost, 'chunks' | 'cache' | 'ownShare' | 'room'>
+  readonly #smallFiles: SmallFiles
   /** Damaged ones that are to be named next. */
   #damaged: number[] = []
   /** Of what is named: damaged, pinned, the rest from `#cursor` on. */
   #stage = 0
   #cursor = 0
 
-  constructor(drive: Pick<SwarmHost, 'chunks' | 'cache' | 'ownShare'>) {
+  constructor(drive: Pick<SwarmHost, 'chunks' | 'cache' | 'ownShare' | 'room'>, smallFiles: SmallFiles) {
     this.#drive = drive
+    this.#smallFiles = smallFiles
   }
 
   /** A chunk that is here was found damaged. */
@@ -23,6 +26,7 @@ export class Missing {
 
   /** [] at the end of all. */
   next(limit: number): WantedChunk[] {
+    if (this.#drive.room.isHeld('small')) return []
     const damaged = this.#nextDamaged(limit)
     if (damaged.length > 0) return damaged
     for (; this.#stage < 3; this.#stage++) {
@@ -53,6 +57,7 @@ export class Missing {
       const damaged = this.#nextDamaged(limit)
       if (damaged.length > 0) return damaged
     }
+    if (this.#drive.room.isHeld('background')) return this.#stage === 1 ? this.#smallFiles.next(limit).map(wanted) : []
     if (this.#stage === 1) return (cache?.pins?.missing(limit) ?? []).map((c) => ({ ...wanted(c), isPinned: true }))
     if (ownShare?.plan) return cache?.isFull ? [] : ownShare.next(limit).map(wanted)
     if (cache && !cache.keepsEverything) return []

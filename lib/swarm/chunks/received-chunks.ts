@@ -6,6 +6,7 @@ import type { Journal } from '../../log/journal.js'
 import { ELSEWHERE, type ChunkTable } from '../../store/chunk-table.js'
 import type { SegmentStore } from '../../store/segments/segments.js'
 import { Signal } from '../../util/signal.js'
+import type { Room, RoomUse } from '../../store/room.js'
 import type { Space } from '../../store/space.js'
 import { delay } from '../../util/wait.js'
 
@@ -29,6 +30,7 @@ export interface ArrivalsHost {
   readonly flusher: { guard(): () => void }
   /** `take` throws ENOSPC. */
   readonly space: Pick<Space, 'take' | 'roomMaker'>
+  readonly room: Pick<Room, 'admits' | 'refused'>
   readonly files: { readonly dirtyBytes: number }
 }
 
@@ -42,8 +44,6 @@ export class Arrivals {
   #floodUntilMs = 0
   #working: Promise<void> | null = null
   #isClosed = false
-  /** There was no room. */
-  readonly diskFull = new Signal()
   /** Told of chunks that are here now, durably but for the index. */
   readonly kept = new Signal<[nums: number[]]>()
 
@@ -52,8 +52,9 @@ export class Arrivals {
   }
 
   /** `sealed` is what the chunk's id names. Resolves when its bytes are no longer needed; false: not kept, and nothing is lost but the work. */
-  keep(num: number, sealed: Buffer): Promise<boolean> {
+  keep(num: number, sealed: Buffer, use: RoomUse = 'background'): Promise<boolean> {
     if (this.#isClosed || this.#p.journal.stopped || this.#bytes + sealed.length > MAX_WAITING_BYTES || !this.#p.space.roomMaker.to.mayKeep(num, this.#bytes + sealed.length)) return Promise.resolve(false)
+    if (!this.#p.room.admits(use, sealed.length, this.#bytes)) return Promise.resolve(false)
     this.#bytes += sealed.length
     this.#waitingBytes += sealed.length
     return new Promise<boolean>((done) => {
@@ -90,7 +91,7 @@ export class Arrivals {
       await this.#store(batch, bytes)
       kept = true
     } catch (e) {
-      if (isDfsError(e, 'ENOSPC')) this.diskFull.emit()
+      if (isDfsError(e, 'ENOSPC')) this.#p.room.refused(batch[0]!.sealed.length, bytes)
       // A full disk is no fault, and a store that has stopped says so itself.
       if (!isDfsError(e, 'ENOSPC') && !isDfsError(e, 'STORE_STOPPED')) process.emitWarning(`cannot store received chunks: ${(e as Error).message}`)
     }

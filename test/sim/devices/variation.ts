@@ -37,12 +37,20 @@ export interface Needs {
 }
 
 /**
- * Simulated devices have no repositories or mounts, and never pause. The removal scenario draws `late-files` itself, and
- * a knob varies the batching of writes.
+ * Simulated devices have no repositories, mounts or full disks, and never pause. The removal scenario draws `late-files`
+ * itself, and a knob varies the batching of writes.
  */
 type Drawn = Exclude<
   SettingName,
-  'git' | 'pause-allowance' | 'late-files' | 'whole-folders' | 'previews' | 'owners' | 'batch-writes' | 'set-aside'
+  | 'git'
+  | 'pause-allowance'
+  | 'late-files'
+  | 'whole-folders'
+  | 'previews'
+  | 'owners'
+  | 'batch-writes'
+  | 'set-aside'
+  | 'keep-free'
 >
 
 const VALUES: Record<Drawn, string[]> = {

@@ -1,0 +1,46 @@
+/** Measures what a device lacks room for, and whether garbage collection would end that. */
+import { slicer } from '../clock.js'
+import { freeableBytes, type FreeableHost } from '../history/freeable-bytes.js'
+import type { Room } from '../store/room.js'
+
+export interface RoomShortage {
+  /** Content that should be on this device, and waits for room. A storage device may not know its size. */
+  waiting?: { bytes: number }
+  /** How much has to be freed for that content, or else for a write. */
+  lackingBytes: number
+  /** What garbage collection has to free to make that much room. Absent if it cannot. */
+  remedy?: 'garbage' | 'history'
+}
+
+export interface ShortageHost {
+  readonly room: Room
+  readonly repair: { readonly repairProgress: { missing(): { chunks: number; bytes: number } } }
+}
+
+/** Undefined if the disk has room for writes, and no download waits for it. */
+export function shortageOf({ room, repair }: ShortageHost): RoomShortage | undefined {
+  if (!room.isHeld('background') && room.fits('background', 0)) return undefined
+  const { chunks, bytes } = repair.repairProgress.missing()
+  if (chunks > 0) return { waiting: { bytes }, lackingBytes: room.lackingBytes('background', bytes) }
+  const lackingBytes = room.lackingBytes('user', 0)
+  return lackingBytes > 0 ? { lackingBytes } : undefined
+}
+
+/** As `shortageOf`, with the remedy. Room that downloads would fill again without coming to an end is none. */
+export async function shortageWithRemedy(host: ShortageHost & FreeableHost): Promise<RoomShortage | undefined> {
+  const shortage = shortageOf(host)
+  if (!shortage || shortage.lackingBytes === 0) return shortage
+  const maker = host.space.roomMaker.to
+  const garbageBytes = maker.reclaimableBytes()
+  // Downloads leave the floor alone, so any room that ends a refusal of writes is a gain.
+  const neededBytes = host.room.lackingBytes('user', 0) || shortage.lackingBytes
+  const mayHelp = garbageBytes + maker.historyBytes() >= neededBytes
+  if (!mayHelp || (await freeableBytes(host, new Set(), slicer())) < neededBytes) return shortage
+  return { ...shortage, remedy: garbageBytes >= neededBytes ? 'garbage' : 'history' }
+}
+
+/** Whether the disk is short of room, and giving up the automatic history would not change that. */
+export async function isHistoryNoRemedy(host: ShortageHost & FreeableHost): Promise<boolean> {
+  const shortage = await shortageWithRemedy(host)
+  return shortage !== undefined && shortage.remedy !== 'history'
+}
