@@ -26,7 +26,7 @@ const FULL_DISK_RETRY_MS = 10_000
 
 export interface OfflineWorkHost extends TidyingJobHost {
   readonly clock: Clock
-  readonly space: Pick<Space, 'takeMeta' | 'takeChange'>
+  readonly space: Pick<Space, 'takeChange'>
   readonly files: Pick<Files, 'find'>
   readonly posix: { tellChanges(changes: ChangeSet): void }
   readonly connection: { readonly network: { peers(): PeerStatus[] } | null }
@@ -157,7 +157,8 @@ export class OfflineWork implements MergeFollower {
         order: this.#order!,
         now: () => clock.now(),
         newIno: () => replica.journal.newIno(),
-        reserve: (what) => (what === 'file' ? space.takeMeta() : space.takeChange()),
+        // Also for new names: a review that waits while merges go on would outlast its entries, and find nothing to do.
+        reserve: () => space.takeChange(),
         submit: (op) => replica.engine.ownLog!.submitNow(op),
         isBeingWritten: (ino) => Boolean(files.find(ino)?.writers || files.find(ino)?.isDirty),
         returned: (ino, trashing) => this.returned.add(ino, trashing),

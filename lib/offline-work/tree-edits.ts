@@ -15,8 +15,8 @@ export interface TreeEditsHost {
   readonly tree: Tree
   now(): Time
   newIno(): number
-  /** Throws ENOSPC if the disk has no room for another file, or for the change of a name. */
-  reserve(what: 'file' | 'change'): void
+  /** Throws ENOSPC if the disk has no room for another change. */
+  reserve(): void
   /** Applies an op of this device at once. */
   submit(op: Op): Outcome
 }
@@ -43,7 +43,7 @@ export class TreeEdits {
    * and stay as private as they were there. Returns false if the move is refused.
    */
   move(inode: Inode, from: Name, to: Name, left: Permissions[], over?: Inode): boolean {
-    this.#host.reserve('change')
+    this.#host.reserve()
     const tree = this.#tree
     const closedLikeOver = over ? closedBy(permissionsOf(tree, inode), permissionsOf(tree, over)) : 0
     this.#close(inode, closedLikeOver | this.#closedAt(inode, left, to.dir))
@@ -80,7 +80,7 @@ export class TreeEdits {
 
   /** Creates an empty file or folder with the owner and the permissions of `like`. Throws ENOSPC. */
   createLike(like: Inode, { dir, name }: Name): Inode | undefined {
-    this.#host.reserve('file')
+    this.#host.reserve()
     const [tree, ino] = [this.#tree, this.#host.newIno()]
     const xattrs = [ACL_ACCESS, ACL_DEFAULT].flatMap((acl): [Buffer, Buffer][] => {
       const value = tree.getXattr(like, acl)
@@ -94,7 +94,7 @@ export class TreeEdits {
 
   /** Gives a name to a file that the merge has removed because it equalled another. `left` is as for `move`. */
   link(file: Inode, { dir, name }: Name, left: Permissions[]): boolean {
-    this.#host.reserve('change')
+    this.#host.reserve()
     const op: Op = { type: 'link', ino: file.ino, parent: dir, name: bytesOf(name), time: this.#host.now() }
     if (this.#host.submit(op) !== '') return false
     this.keepPrivate(file, left)

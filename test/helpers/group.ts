@@ -15,11 +15,17 @@ export class Group {
   readonly drives: Drive[] = []
   #port = 0
 
-  static async of(t: Assert, names: string[], readOnly: string[] = []): Promise<Group> {
+  /** `parents` has the folders for the stores that are not in a scratch folder, by device name. */
+  static async of(
+    t: Assert,
+    names: string[],
+    readOnly: string[] = [],
+    parents: Record<string, string> = {},
+  ): Promise<Group> {
     const group = new Group()
     const dir = scratchDir(t)
     for (const name of names) {
-      const store = join(dir, name)
+      const store = join(parents[name] ?? dir, name)
       if (group.drives.length > 0) {
         await prepareJoin(store, await group.drives[0].key(readOnly.includes(name) ? 'read-only' : 'full'), {
           deviceName: name,
