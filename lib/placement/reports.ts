@@ -120,6 +120,7 @@ export class Reports {
       throw e
     }
     const isOwn = report.device.equals(this.#p.device.publicKey)
+    if (isOwn && report.clockMs >= this.#lastMs && !this.#known.get(this.#self)?.bytes.equals(bytes)) this.#supersede(report)
     if (isOwn && report.clockMs >= this.#stageFromMs && (report.stage ?? 'staying') === this.#stage) this.#acknowledged.add(from)
     // Its certificate may be on its way; what was ours comes back after this device was put back.
     if (!this.#p.isMember(report.device) || isOwn) return true
@@ -131,6 +132,15 @@ export class Reports {
     if (isDeparture) void this.#acknowledge(Buffer.from(bytes))
     else this.received.emit(bytes, from)
     return true
+  }
+
+  /**
+   * Continues above a report of ours that the store has lost in a crash or a restore. If the clock was ahead then, the
+   * other devices would take all later reports for replays.
+   */
+  #supersede(lost: Report): void {
+    this.#lastMs = lost.clockMs + 1
+    this.setStage(this.#stage)
   }
 
   /**
@@ -190,7 +200,7 @@ export class Reports {
     this.#pauseAfter(nowMs)
     this.#p.settle().then(() => {
       this.#making = false
-      this.#state = state
+      this.#state = made.clockMs === this.#lastMs ? state : ''
       this.#logs = logs
       this.#madeAtMs = nowMs
       this.#publish(made)
