@@ -14,6 +14,7 @@ import { CommitSize, type CommitRoom } from './commit-size.js'
 import { InMaking } from './in-making.js'
 import type { JournaledWrite, JournaledWrites } from './journaled-writes.js'
 import type { Log } from './log.js'
+import { firstInoCounter } from './first-ino-counter.js'
 import { INO_HIGH, type Op } from './ops.js'
 import { noteRecovered } from './recovered.js'
 import { RedoTail } from './redo-tail.js'
@@ -195,7 +196,7 @@ export class Journal {
   get nextOpCounter(): number {
     return this.#nextOp
   }
-  /** Inodes that this incarnation has numbered so far. */
+  /** The inode counters that this incarnation has used or skipped so far. */
   get inodesMade(): number {
     return this.#nextIno - 1
   }
@@ -214,6 +215,7 @@ export class Journal {
   /** A new inode number of our own. */
   newIno(): number {
     if (this.#held || (this.#isFirstBatch && this.#mayBeBehind())) return this.spareIno()
+    this.#nextIno = Math.max(this.#nextIno, firstInoCounter(this.#log.incarnationId(this.incarnation), this.rolloverAt))
     return this.#idOf(this.#nextIno++)
   }
 

@@ -40,8 +40,8 @@ export function encodeStatFs(s: StatFs): Uint32Array {
 }
 
 /**
- * st_ino is handed over in 32 bits. The low word counts up from 0; the high one is a small number too, so its bits
- * go in from the other end: unique until 16 million files of 256 devices.
+ * st_ino is handed over in 32 bits. The low word counts up from below 2^28; the high one is a small number, so its bits
+ * go in from the other end: unique until 18 million files of 15 logs, and rarely equal beyond that.
  */
 export function ino32(ino: number): number {
   let high = Math.floor(ino / WORD)

@@ -3,11 +3,13 @@ import test from 'brittle'
 import { join } from 'node:path'
 import type { Drive } from '../../lib/drive.js'
 import { ROLLOVER_AT } from '../../lib/limits.js'
+import { firstInoCounter } from '../../lib/log/first-ino-counter.js'
 import { INO_HIGH } from '../../lib/log/ops.js'
 import { Bits } from '../../lib/util/bits.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
 import { HeldInodes } from '../../mount/lookup-counts.js'
 import { append, contentOf, drive, make } from '../helpers/cut-store.js'
+import { Group } from '../helpers/group.js'
 import { orderedDrives, TestQuorum } from '../helpers/quorum.js'
 import { until } from '../helpers/until.js'
 
@@ -26,7 +28,7 @@ for (const counter of ['next_op', 'next_ino'] as const) {
     const d = await openAt(await drive(t), counter, 2 ** 31 + 5)
     const file = make(d, 'file')
     await append(d, file, Buffer.from('text'))
-    t.ok(file.ino % INO_HIGH < 10 && file.version % INO_HIGH < 10)
+    t.ok(file.ino % INO_HIGH < ROLLOVER_AT / 4 + 10 && file.version % INO_HIGH < 10)
     t.is(d.tree.rows.author(d.journal.incarnation), d.replica.deviceName)
     t.alike((await d.fsck({ data: true })).problems, [])
   })
@@ -91,6 +93,7 @@ test('with strong order, a session ends between locks, or with them if its numbe
   const change = async (count: number): Promise<void> => {
     for (let i = 0; i < count; i++) await d.rename(`/${made}`, `/${++made}`)
   }
+  d.journal.rolloverAt = 10
   await d.mkdir('/0')
   await d.fs.writeFile('/file', 'text')
   const locks = d.order.strictLocks!
@@ -103,7 +106,6 @@ test('with strong order, a session ends between locks, or with them if its numbe
     pid: 1,
   }
   const first = d.journal.incarnation
-  d.journal.rolloverAt = 10
   t.is(await locks.lock(lock, 'write', false), '')
   await change(15)
   t.is(d.journal.incarnation, first, 'a lock delays it')
@@ -133,4 +135,32 @@ test('a set of chunk numbers holds numbers of any size', (t) => {
   const found: number[] = []
   for (let n = bits.next(0); n >= 0; n = bits.next(n + 1)) found.push(n)
   t.alike([found, bits.size], [members, members.length])
+})
+
+test('the files of different devices differ in the lower 32 bits of their inode numbers', async (t) => {
+  const { drives } = await Group.of(t, ['desk', 'laptop'])
+  const paths = ['/']
+  for (const [i, one] of drives.entries()) {
+    for (const path of [`/${i}a`, `/${i}b`, `/${i}c`]) {
+      await one.mkdir(path)
+      paths.push(path)
+    }
+  }
+  await until('the desk has all names', () => drives[0].stat(paths.at(-1)!).then(Boolean, () => false))
+  const stats = await Promise.all(paths.map((path) => drives[0].stat(path)))
+  t.is(new Set(stats.map(({ ino }) => ino % INO_HIGH)).size, paths.length)
+})
+
+test('a log that has counted from 1 skips ahead, and its files keep their numbers', async (t) => {
+  const stores = await drive(t)
+  const before = await stores.open()
+  before.journal.newIno = (): number => before.journal.incarnation * INO_HIGH + 1
+  await before.mkdir('/old')
+  await before.close()
+  const d = await openAt(stores, 'next_ino', 2)
+  await d.mkdir('/new')
+  const log = d.journal.incarnation
+  t.is((await d.stat('/old')).ino, log * INO_HIGH + 1)
+  t.is((await d.stat('/new')).ino, log * INO_HIGH + firstInoCounter(d.log.incarnationId(log), ROLLOVER_AT))
+  await d.close()
 })
