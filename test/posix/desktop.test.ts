@@ -63,12 +63,27 @@ test('a cache refuses previews, fails promptly once it is alone, and tells of it
   await a.mount()
   for (const name of ['seen', 'unseen'])
     await fs.mkdir(a.path(name)).then(() => fs.writeFile(a.path(`${name}/photo`), randomBytes(1 << 20)))
+  await fs.writeFile(a.path('seen/other'), randomBytes(1 << 20))
   await a.ok('sync')
   await joinDrive(a, b)
   await b.mount('--cache', '64M', '-o', 'timeout=5')
   const thumbnailer = join(b.scratch, 'a-thumbnailer')
   await fs.copyFile('/usr/bin/cksum', thumbnailer)
   t.ok((await run(thumbnailer, [b.path('seen/photo')])).stderr.includes('Permission denied'))
+  const nemo = join(b.scratch, 'nemo')
+  await fs.copyFile('/bin/sh', nemo)
+  const fallback = await run(nemo, [
+    '-c',
+    '"$0" "$1"; true < "$1" || echo refused; true < "$2" && echo other; (true < "$1") && echo copy',
+    thumbnailer,
+    b.path('seen/photo'),
+    b.path('seen/other'),
+  ])
+  t.is(
+    fallback.stdout,
+    'refused\nother\ncopy\n',
+    'Nemo cannot read the file in place of its thumbnailer, and nothing else is refused',
+  )
   await until('another program can read it', () => fs.readFile(b.path('seen/photo')))
   await until('the thumbnailer can read it too', () => must(thumbnailer, [b.path('seen/photo')]))
   await b.ok('token', 'create', '--folder', b.path('seen'))
