@@ -129,3 +129,18 @@ test('a list goes on without a continuation token, and ends if the provider repe
     page('aa/01', '<IsTruncated>true</IsTruncated><NextContinuationToken>same</NextContinuationToken>')
   t.is(await outcomeOf(names()), 'refused')
 })
+
+test('a full quota is not taken for denied access', async (t) => {
+  const { provider, put } = await setUp(t)
+  const faults = {
+    'Forbidden: Bucket size quota is reached, maximum total size of objects for this bucket: 10000.': 'full',
+    'Forbidden: Object quota is reached, maximum objects for this bucket: 10': 'full',
+    'Cannot upload files, storage cap exceeded.': 'full',
+    'Forbidden: Operation is not allowed for this key.': 'denied',
+  }
+  for (const [message, fault] of Object.entries(faults)) {
+    const body = `<Error><Code>AccessDenied</Code><Message>${message}</Message></Error>`
+    provider.behaviour = () => ({ status: 403, body })
+    t.is(await put('aa/01'), fault, message)
+  }
+})

@@ -37,6 +37,8 @@ const FAULTS_BY_CODE: [Fault, string[]][] = [
     ],
   ],
 ]
+/** Garage and Backblaze B2 report a full bucket as AccessDenied, so only the message tells the two apart. */
+const FULL_MESSAGE = /quota is reached|storage cap exceeded/i
 /** Errors are short, so only this much of a body is searched for one. */
 const ERROR_BYTES = 4096
 
@@ -46,7 +48,7 @@ export function faultIn(answer: Answer): Fault {
   const code = errorIn(answer, 'Code') ?? ''
   const known = FAULTS_BY_CODE.find(([, codes]) => codes.includes(code))
   if (known) return known[0]
-  if (status === 507) return 'full'
+  if (status === 507 || (status === 403 && FULL_MESSAGE.test(errorIn(answer, 'Message') ?? ''))) return 'full'
   if (status === 401 || status === 403) return 'denied'
   return status < 300 || status >= 500 || [404, 408, 409, 416, 429].includes(status) ? 'temporary' : 'refused'
 }
