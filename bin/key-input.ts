@@ -1,6 +1,7 @@
 /** Reads a key, or the words of an invitation, from standard input: from a file, from a pipe, or pasted into the terminal. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fail, isDfsError } from '../lib/errors.js'
+import { standardInput } from '../lib/util/standard-input.js'
 import { decodeText } from '../lib/util/text.js'
 import { usage, type Context } from './context.js'
 
@@ -16,7 +17,7 @@ const REST_MS = 1000
 export async function keyFromInput(context: Context): Promise<string> {
   if (context.config.passphraseFile === '-')
     throw usage('cannot read both the key and the passphrase from standard input; put the passphrase in a file')
-  const { stdin } = process
+  const stdin = standardInput()
   const { parseKey } = await import('../lib/keys/capability.js')
   const { looksLikeWords } = await import('../lib/invite/words.js')
   if (stdin.isTTY) process.stderr.write('Drive key or invitation words: ')

@@ -11,6 +11,7 @@ import { run, usage, type GlobalOptions } from '../context.js'
 import { hostXattrs, putsXattr } from '../xattrs.js'
 import { progressLine, writeJson } from '../output.js'
 import { shellWord } from '../../lib/util/shell-word.js'
+import { standardInput } from '../../lib/util/standard-input.js'
 import type { UpdateWishes } from '../update.js'
 
 type Options = GlobalOptions & UpdateWishes & { recursive?: boolean }
@@ -71,7 +72,7 @@ Examples:
       const onProgress = progress.isShown && sources[0] !== '-' ? ofWhole(measure(host, sources.map(pathOf), context.signal), copier.report, progress.update) : progress.update
       try {
         const report = sources[0] === '-'
-          ? await copier.fromStream(addAbortSignal(context.signal, process.stdin), target)
+          ? await copier.fromStream(addAbortSignal(context.signal, standardInput()), target)
           : await copier.copy(sources.map(pathOf), target)
         await drive.sync()
         progress.end()

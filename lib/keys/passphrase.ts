@@ -9,6 +9,7 @@ import { open } from 'node:fs/promises'
 import { isatty, ReadStream } from 'node:tty'
 import { codeOf, fail } from '../errors.js'
 import { MAX_PASSPHRASE_BYTES } from '../limits.js'
+import { standardInput } from '../util/standard-input.js'
 import { decodeText } from '../util/text.js'
 import { normalPassphrase } from './passphrase-forms.js'
 
@@ -30,7 +31,7 @@ export async function readPassphrase(source: PassphraseSource): Promise<Buffer> 
   switch (source.from) {
     case 'file': return check(await fromFile(source.path))
     case 'command': return check(await fromCommand(source.command))
-    case 'stdin': return check(await firstLine(process.stdin))
+    case 'stdin': return check(await firstLine(standardInput()))
     case 'prompt': {
       const first = check(await ask(source.prompt ?? 'Passphrase: ', { option: source.option }))
       if (!source.confirm) return first
