@@ -8,6 +8,9 @@ const NOT_BUILT = /Could not locate the bindings file|NODE_MODULE_VERSION|ERR_DL
 const MISSING = /ERR_MODULE_NOT_FOUND|MODULE_NOT_FOUND|Cannot find (?:module|package|native binding)/
 /** How far the chain of an error's causes is followed. */
 const MAX_DEPTH = 5
+/** The prebuilt sodium-native needs this version with any Node. */
+const MIN_GLIBC = '2.33'
+const UPGRADE = 'upgrade the system, or run dfs in a container'
 
 /** Returns a message that names the missing parts and the command to fix them, or undefined for any other error. */
 export function installationProblem(error: unknown, root = packageRoot()): string | undefined {
@@ -18,18 +21,30 @@ export function installationProblem(error: unknown, root = packageRoot()): strin
   return problemIn(text, root)
 }
 
-export function problemIn(text: string, root = packageRoot()): string | undefined {
+export function problemIn(text: string, root = packageRoot(), glibc = glibcVersion): string | undefined {
   if (!NOT_BUILT.test(text) && !MISSING.test(text)) return undefined
   if (isProgramReplaced())
     return 'dfs was upgraded while the daemon was running; restart it with dfs stop and dfs mount, or with dfs service restart'
-  const oldSystem = /version `(GLIBC\w*_[\d.]+)' not found \(required by (.*better-sqlite3-13)\/prebuilds/.exec(text)
-  if (oldSystem && dirname(process.execPath) !== root)
-    return `the prebuilt SQLite needs ${oldSystem[1]}, which this system lacks; use Node 20, or compile it: npm run build-release --prefix ${oldSystem[2]}`
+  const [, needed, file = ''] = /version `(GLIBC\w*_[\d.]+)' not found(?: \(required by (.*)\))?/.exec(text) ?? []
+  if (needed) {
+    const present = glibc()
+    if (present && present.localeCompare(MIN_GLIBC, 'en', { numeric: true }) < 0)
+      return `dfs needs glibc ${MIN_GLIBC} or later with any version of Node, but this system has ${present}; ${UPGRADE}`
+    if (dirname(process.execPath) === root)
+      return `this package of dfs needs ${needed}, which this system lacks; ${UPGRADE}`
+    const sqlite = /^(.*better-sqlite3-13)\/prebuilds/.exec(file)?.[1]
+    if (sqlite)
+      return `the prebuilt SQLite needs ${needed}, which this system lacks; use Node 20, or compile it: npm run build-release --prefix ${sqlite}`
+  }
   // The .deb and the tarball bring their own Node, and no npm.
   if (dirname(process.execPath) === root) return 'parts of dfs are missing or damaged; install the package again'
   if (NOT_BUILT.test(text))
     return `parts of dfs were not built for this version of Node (${process.version}); run ${command('rebuild', root)}`
   return `parts of dfs are missing, possibly because the installation was interrupted or Node has changed; run ${command('install', root)}`
+}
+
+function glibcVersion(): string | undefined {
+  return (process.report.getReport() as { header: { glibcVersionRuntime?: string } }).header.glibcVersionRuntime
 }
 
 /** Returns the npm command for the folder in which dfs was installed. */
@@ -55,4 +70,10 @@ export function packageRoot(): string {
   let dir = dirname(fileURLToPath(import.meta.url))
   while (!existsSync(join(dir, 'package.json')) && dirname(dir) !== dir) dir = dirname(dir)
   return dir
+}
+
+/** The script `bin/dfs` of the .deb or the tarball, which runs the bundled Node. Undefined in other installations. */
+export function packagedLauncher(root = packageRoot(), node = process.execPath): string | undefined {
+  const launcher = join(root, '../../bin/dfs')
+  return dirname(node) === root && existsSync(launcher) ? launcher : undefined
 }

@@ -4,7 +4,7 @@ import { existsSync, openSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { errorLine } from '../../bin/context.js'
 import { fail } from '../../lib/errors.js'
-import { installationProblem } from '../../lib/util/installation.js'
+import { installationProblem, problemIn } from '../../lib/util/installation.js'
 import { explained, explainedText } from '../../lib/util/system-errors.js'
 
 const refused = (code: string): Error => Object.assign(new Error(`${code}: refused, open '/disk/a/lock.pid'`), { code })
@@ -70,6 +70,18 @@ test('an installation that lacks something names the command that repairs it', (
   )
   t.ok(installationProblem(oldSystem, '/home/u/dfs')?.endsWith(`npm run build-release --prefix ${sqlite}`))
   t.is(installationProblem(new Error('another')), undefined)
+})
+
+test('a system whose glibc is too old for any Node is not advised to change Node or to rebuild', (t) => {
+  for (const module of ['sodium-native', 'better-sqlite3-13']) {
+    const file = `/home/u/dfs/node_modules/${module}/prebuilds/linux-x64.node`
+    const text = `ERR_DLOPEN_FAILED /lib/libc.so.6: version \`GLIBC_2.33' not found (required by ${file})`
+    for (const root of ['/home/u/dfs', dirname(process.execPath)])
+      t.ok(/needs glibc 2.33 .* has 2.31; upgrade the system/.test(problemIn(text, root, () => '2.31')!), module)
+  }
+  const text = "ERR_DLOPEN_FAILED version `GLIBC_2.34' not found (required by /a/better-sqlite3-13/prebuilds/x.node)"
+  t.ok(problemIn(text, '/home/u/dfs', () => '2.33')!.includes('use Node 20'))
+  t.ok(problemIn(text, dirname(process.execPath), () => '2.33')!.includes('this package of dfs needs GLIBC_2.34'))
 })
 
 test('why a process has ended is found in what it said', (t) => {
