@@ -5,10 +5,10 @@ import { Client } from '../../client/client.js'
 import { DISCOVERIES, type Config } from '../../config.js'
 import { fail } from '../../errors.js'
 import { isKeyFileSealed, openKeyFile } from '../../keys/keyfile.js'
-import { STABLE_HEAP_FLAG } from '../heap-flags.js'
 import { POOL_THREADS, storeMissing } from '../launch.js'
 import { nameOfUser, removeUnit, Systemd, unitsIn, writeUnit, type Unit, type UnitState } from './units.js'
 import { canonicalDir } from '../mountpoint.js'
+import { programWords } from './program-words.js'
 import { STOP_MS, unitName, unitText, type Limits, type Passphrase, type Scope } from './unit-file.js'
 
 export interface InstallOptions {
@@ -63,10 +63,11 @@ export async function planInstall(options: InstallOptions): Promise<Plan> {
   if (scope === 'user' && owner !== process.geteuid!()) throw fail('EACCES', `the store ${store} belongs to a different user; install the service as ${await nameOfUser(owner)}`)
   const user = scope === 'system' && owner !== 0 ? await nameOfUser(owner) : undefined
   const mount = options.mount && (await canonicalDir(options.mount.dir))
+  const program = programWords(options.script)
   const text = unitText({
     scope, store, kind, limits,
-    command: [process.execPath, STABLE_HEAP_FLAG, options.script, `--store=${store}`, 'serve', '--no-fork', ...serveArguments(options, mount, kind), ...options.servers ?? []],
-    afterStop: [process.execPath, options.script, `--store=${store}`, 'alerts', 'service-ended'],
+    command: [...program.daemon, `--store=${store}`, 'serve', '--no-fork', ...serveArguments(options, mount, kind), ...options.servers ?? []],
+    afterStop: [...program.command, `--store=${store}`, 'alerts', 'service-ended'],
     environment: {
       UV_THREADPOOL_SIZE: POOL_THREADS,
       ...(scope === 'user' && passphrase && { DFS_PASSPHRASE_FILE: passphrase.file }),
