@@ -1,5 +1,4 @@
 /** The daemon at work: a process of its own (daemon-process.ts), or that of the command (`dfs serve --no-fork`). */
-import { rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { socketAddress } from '../lib/util/socket-address.js'
@@ -43,6 +42,7 @@ import { ownSupervision, type Supervision } from '../lib/client/supervisor.js'
 import { driveDefaults } from './drive-defaults.js'
 import { keepBusyNote } from '../lib/faults/busy-note.js'
 import { ignoreModulesInHome } from './daemon-paths.js'
+import { rmSync } from '../lib/util/store-fs.js'
 
 export interface Starter {
   /** It serves. */

@@ -2,7 +2,8 @@
  * Where a device sends its alerts. The settings are a file in the store, and no API call changes them, because they name a
  * program to run. They need no passphrase, so that a daemon that cannot start can still be reported.
  */
-import { existsSync, renameSync, writeFileSync } from 'node:fs'
+import type { SpawnOptions } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { codeOf } from '../errors.js'
@@ -11,6 +12,7 @@ import { readNote, writeNote } from '../util/note-file.js'
 import { orElse } from '../util/processes.js'
 import type { Alert, Channel } from './alert.js'
 import { startProgram } from '../util/start-program.js'
+import { asOwnerOf, renameSync, writeFileSync } from '../util/store-fs.js'
 
 const SETTINGS = 'alerts.json'
 const TIMEOUT_MS = 30_000
@@ -46,7 +48,9 @@ export function deliver(
   if (channel === 'command' && leadsIntoDrive(join(origin.store, SETTINGS)))
     return Promise.resolve('the store is in a drive, where other devices could change the command')
   if (channel === 'command')
-    return run(readSettings(origin.store).command ?? [], `${JSON.stringify({ ...alert, ...origin })}\n`)
+    return run(readSettings(origin.store).command ?? [], `${JSON.stringify({ ...alert, ...origin })}\n`, () =>
+      asOwnerOf(origin.store),
+    )
   // notify-send expands backslashes in the body, and notification daemons interpret markup.
   const escapes: Record<string, string> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '\\': '\\\\' }
   const body = `${alert.text}\n${alert.advice ?? ''}`.trim().replace(/[&<>\\]/g, (one) => escapes[one])
@@ -54,7 +58,9 @@ export function deliver(
   // A daemon that was started at boot has no session in its environment.
   const runtime = `/run/user/${process.geteuid?.()}`
   const env = { ...(existsSync(runtime) && { XDG_RUNTIME_DIR: runtime }), ...process.env, LC_ALL: 'C.UTF-8' }
-  return run(['notify-send', '--app-name=dfs', `--urgency=${urgency}`, '--', `dfs: ${alert.title}`, body], '', env)
+  return run(['notify-send', '--app-name=dfs', `--urgency=${urgency}`, '--', `dfs: ${alert.title}`, body], '', () => ({
+    env,
+  }))
 }
 
 /** Reports that the daemon has failed, at most once a day. */
@@ -75,14 +81,14 @@ export async function alertOfFailure(store: string): Promise<void> {
   await Promise.all(channels.map((channel) => deliver(alert, channel, { store, device: hostname() })))
 }
 
-function run(command: string[], input: string, env = process.env): Promise<string | null> {
+function run(command: string[], input: string, options: () => SpawnOptions | undefined): Promise<string | null> {
   // Its folder may have been moved into a drive since the command was set.
   if (command[0]?.startsWith('/') && leadsIntoDrive(command[0]))
     return Promise.resolve(`${command[0]} is in a drive, where other devices could change it`)
   return new Promise<string | null>((resolve, reject) => {
     // The shell loads a script's interpreter, which may be anywhere.
     const child = startProgram('/bin/sh', ['-c', 'exec "$@"', 'dfs', ...command], {
-      env,
+      ...options(),
       detached: true,
       stdio: ['pipe', 'ignore', 'ignore'],
     })

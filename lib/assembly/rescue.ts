@@ -2,8 +2,7 @@
  * Reads a store whose key file is lost, damaged, or has a forgotten passphrase. The drive's key decrypts the data, but the
  * device's identity is gone. The result is therefore a read-only copy, like that of a backup, and the source is not changed.
  */
-import { constants, existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
-import { copyFile } from 'node:fs/promises'
+import { constants, existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { OnProgress } from '../api/basics.js'
 import { SystemClock } from '../clock.js'
@@ -23,6 +22,7 @@ import { openContent, recover } from './content.js'
 import { openDisk, type OpenStore } from './disk.js'
 import { openMetadata } from './metadata.js'
 import { systemPlatform } from './platform.js'
+import { copyFile, mkdirSync as mkdirInStore, rmSync } from '../util/store-fs.js'
 
 /** The files of a store that a copy cannot use, and what they hold. */
 const OMITTED = { 'local-folders': 'local folders', 'before.db': 'changes that a resync has not reapplied yet' }
@@ -86,7 +86,7 @@ async function fill(copy: { dir: string; keys: DriveKeys; device: Device }, opti
     if (membership.isAwaited) throw fail('KEY_INVALID', `this key is newer than ${source}; use an older key`)
     if (membership.isRemoved) throw fail('KEY_INVALID', 'this key has been removed from the drive; use a newer key')
 
-    mkdirSync(join(dir, 'segments'), 0o700)
+    mkdirInStore(join(dir, 'segments'), { mode: 0o700 })
     const segments = readdirSync(join(source, 'segments')).map((name) => join('segments', name))
     await copyFiles(segments, dir, options)
     fsyncPath(join(dir, 'segments'))

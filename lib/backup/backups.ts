@@ -1,5 +1,4 @@
 /** The backups of one device: their plans, their schedule, and the calls of the API. */
-import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import type {
   AddBackupOptions,
@@ -33,6 +32,7 @@ import { listBackup, type WriterRecord } from './writer.js'
 import { originalKeys } from '../membership/identities.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Tasks } from '../faults/tasks.js'
+import { rm } from '../util/store-fs.js'
 
 /** The schedule compares wall-clock times at this interval, because timers stand still while a machine sleeps. */
 const TICK_MS = 30_000

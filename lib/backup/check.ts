@@ -1,6 +1,5 @@
 /** Checks the sets in a target, and names the files that damage affects. It changes nothing in the target. */
 import { randomBytes } from 'node:crypto'
-import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { BackupCheck } from '../api/backups.js'
 import type { OnProgress } from '../api/basics.js'
@@ -21,6 +20,7 @@ import { readMetadata, readSetHead, type VerifiedSet } from './set.js'
 import type { Target } from './target.js'
 import { listBackup } from './writer.js'
 import { recordsIn } from './members.js'
+import { mkdirSync, rm } from '../util/store-fs.js'
 
 const PARALLEL_PACKS = 2
 /** Naming files takes a temporary index for each set, so it is done for only a few. */
@@ -173,7 +173,7 @@ export class BackupChecker {
     const head = await this.#headOf(set)
     if (!head) return []
     const dir = join(scratchDir, randomBytes(8).toString('hex'))
-    await mkdir(dir, { recursive: true, mode: 0o700 })
+    mkdirSync(dir, { recursive: true, mode: 0o700 })
     let db: Database | undefined
     try {
       db = Database.create(join(dir, 'index.db'))

@@ -1,6 +1,5 @@
 /** The objects of one drive in a back end. Retries requests, and turns their failures into errors for the user. */
 import { randomBytes } from 'node:crypto'
-import { mkdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import sodium from 'sodium-native'
 import { fail, isDfsError, type DfsError } from '../errors.js'
@@ -20,6 +19,7 @@ import { retrying } from '../store/backends/retry.js'
 import { Throttle, type Limits } from '../store/backends/throttle.js'
 import { freeNow } from '../util/free-now.js'
 import { Inventory } from './layout.js'
+import { mkdirSync, rm, writeFile } from '../util/store-fs.js'
 
 /** A wrong address should be reported soon, but a short outage should not end a long transfer. */
 const FIRST_RETRY_MS = 5000
@@ -130,7 +130,7 @@ export class Target {
     const { scratchDir } = this.#options
     const path = join(scratchDir, randomBytes(8).toString('hex'))
     try {
-      await mkdir(scratchDir, { recursive: true, mode: 0o700 })
+      mkdirSync(scratchDir, { recursive: true, mode: 0o700 })
       await writeFile(path, bytes, { mode: 0o600 })
       await this.#upload(bytes.length, (backend, pace) =>
         backend.put(this.prefix + name, path, bytes.length, this.signal, pace),

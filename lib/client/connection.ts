@@ -7,6 +7,7 @@ import { OtherProtocol } from './other-version.js'
 import { FrameReader, PROTOCOL_VERSION } from './protocol.js'
 import { socketAddress } from '../util/socket-address.js'
 import { watchBusyNote } from '../faults/busy-note.js'
+import { isRootsSocket, refuseRootsDaemon } from './roots-daemon.js'
 
 /** A daemon that is busy with a large commit answers late; one that is stopped (SIGSTOP) never. */
 const GREETING_TIMEOUT_MS = 10_000
@@ -57,6 +58,7 @@ async function connectOnce(path: string): Promise<Connection | undefined> {
     // Nobody listens on what a killed daemon left behind: ECONNREFUSED.
     if (code === 'ENOENT' || code === 'ECONNREFUSED' || code === 'ENOTDIR') return undefined
     if (error instanceof DfsError) throw error
+    if (code === 'EACCES' && isRootsSocket(path)) return refuseRootsDaemon(dirname(path), error)
     const why = code === 'EACCES' || code === 'EPERM' ? 'it belongs to another user' : (code ?? String(error))
     throw fail('DAEMON_UNREACHABLE', `cannot reach the daemon at ${path}: ${why}`, error)
   } finally {

@@ -2,13 +2,15 @@
  * What a daemon needs to take the place of one that has died: its mounts, its servers, and the tasks that it was
  * running. Only daemons that will be restarted keep this file, and they remove it when they are asked to stop.
  */
-import { rmSync, statSync } from 'node:fs'
+import { createHmac } from 'node:crypto'
+import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Task } from '../api/faults.js'
 import type { HttpRequest } from './http-request.js'
 import type { MountRequest } from './mounting.js'
 import { readNote, writeNote } from '../util/note-file.js'
-import { STATE_FILE, supervisedStore } from './supervisor.js'
+import { rootsSecret, STATE_FILE, supervisedStore } from './supervisor.js'
+import { ownerForRoot, rmSync } from '../util/store-fs.js'
 
 const RESERVED_BYTES = 4096
 
@@ -41,9 +43,15 @@ export class StateFile {
   /** Undefined if there is no valid state, or if its supervisor is gone. */
   read(): DaemonState | undefined {
     try {
-      const { origin, ...state } = JSON.parse(readNote(this.#path).split('\n')[1]) as DaemonState & { origin: string }
+      const { origin, proof, ...state } = JSON.parse(readNote(this.#path).split('\n')[1]) as DaemonState & {
+        origin: string
+        proof?: string
+      }
       const kept = state.keeper === 'systemd' ? this.#store : supervisedStore(state.keeper)
-      return kept && origin === originOf(kept) && origin === originOf(this.#store) ? state : undefined
+      if (!kept || origin !== originOf(kept) || origin !== originOf(this.#store)) return undefined
+      // The owner of the store can write to this file, and must not choose what root mounts or serves.
+      const isTrusted = !ownerForRoot(this.#store) || (proof !== undefined && proof === proofOf(state))
+      return isTrusted ? state : { ...state, mounts: [], servers: [] }
     } catch {
       return undefined
     }
@@ -53,7 +61,11 @@ export class StateFile {
   write(state: DaemonState): void {
     const reservedBytes = this.#origin ? 0 : RESERVED_BYTES
     this.#origin ??= originOf(this.#store)
-    writeNote(this.#path, `${state.keeper}\n${JSON.stringify({ ...state, origin: this.#origin })}\n`, reservedBytes)
+    writeNote(
+      this.#path,
+      `${state.keeper}\n${JSON.stringify({ ...state, origin: this.#origin, proof: proofOf(state) })}\n`,
+      reservedBytes,
+    )
   }
 
   remove(): void {
@@ -63,6 +75,16 @@ export class StateFile {
       // On a disk that has become read-only, the next daemon fails to start.
     }
   }
+}
+
+function proofOf({ keeper, mounts, servers }: DaemonState): string | undefined {
+  const secret = typeof keeper === 'number' ? rootsSecret(keeper) : undefined
+  return (
+    secret &&
+    createHmac('sha256', secret)
+      .update(JSON.stringify([mounts, servers]))
+      .digest('hex')
+  )
 }
 
 function originOf(store: string): string {

@@ -5,11 +5,13 @@
  * first line of the store's state file (daemon-state.ts) is its own process id. So it ends when the daemon has removed
  * that file, or when another daemon has taken over.
  */
+import { randomUUID } from 'node:crypto'
 import { readNote } from '../util/note-file.js'
 
 export const STATE_FILE = 'daemon.state'
 const NAME = 'dfs-supervisor'
 const VARIABLE = 'DFS_SUPERVISED_BY'
+const SECRET = 'DFS_SUPERVISOR_SECRET'
 
 /** Descriptor 3 is for the answer of the first daemon. The status 143 is that of a daemon that got SIGTERM early. */
 const SCRIPT = `
@@ -46,7 +48,10 @@ export function supervised(store: string, daemon: string[]): { command: string[]
   // In the environment, the script does not clutter the list of processes.
   const command = ['/bin/sh', '-c', 'eval "$DFS_SUPERVISOR_SCRIPT"', NAME, store, ...daemon]
   // bash takes its options from SHELLOPTS, where xtrace would print the order, and allexport would export it.
-  return { command, env: { DFS_SUPERVISOR_SCRIPT: SCRIPT, SHELLOPTS: undefined, BASHOPTS: undefined } }
+  return {
+    command,
+    env: { DFS_SUPERVISOR_SCRIPT: SCRIPT, [SECRET]: randomUUID(), SHELLOPTS: undefined, BASHOPTS: undefined },
+  }
 }
 
 /** The supervisor of this process, if it has one. Call it only once. */
@@ -56,6 +61,14 @@ export function ownSupervision(): Supervision | undefined {
   delete process.env[VARIABLE]
   if (!pid) return undefined
   return { pid: Number(pid), ...(status && { lastStatus: Number(status) }) }
+}
+
+/** A secret that only root knows, if the process `pid` is a supervisor that root has started. */
+export function rootsSecret(pid: number): string | undefined {
+  if (!/^Uid:\s+0\s/m.test(readNote(`/proc/${pid}/status`))) return undefined
+  return readNote(`/proc/${pid}/environ`)
+    .split('\0')
+    .find((variable) => variable.startsWith(`${SECRET}=`))
 }
 
 /** The store for which the process `pid` is the supervisor, if it is one. */

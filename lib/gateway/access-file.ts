@@ -3,13 +3,14 @@
  * or without a daemon, and a daemon sees each change at its next request.
  */
 import { createHmac } from 'node:crypto'
-import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fail, isDfsError } from '../errors.js'
 import { openRandom, sealRandom } from '../seal/random-nonce.js'
 import { withFileLockSync } from '../util/file-lock.js'
 import { fsyncPath } from '../util/fsync-path.js'
 import type { AccessRecords, Share, TokenRecord } from './access-records.js'
+import { renameSync, rmSync, writeFileSync } from '../util/store-fs.js'
 
 const FILE = 'access'
 const VERSION = 1

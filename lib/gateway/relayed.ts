@@ -3,10 +3,10 @@
  * Each begins with a PROXY line that identifies the client. The socket then reports the client's addresses, which
  * guard.ts uses to decide on access.
  */
-import { chmodSync, rmSync } from 'node:fs'
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
+import { protectSocket, rmSync } from '../util/store-fs.js'
 
 const HEADER = /^PROXY TCP[46] (\S+) (\S+) (\d+) (\d+)\r\n/
 /** The maximum length of a PROXY line. */
@@ -32,7 +32,7 @@ export async function listenRelayed(app: FastifyInstance, path: string): Promise
   })
   rmSync(path, { force: true })
   await app.listen({ path })
-  chmodSync(path, 0o600)
+  protectSocket(path)
 }
 
 /** Sets the socket's addresses from the PROXY line. Returns false if the line is missing. */

@@ -1,6 +1,6 @@
 /** The TLS certificate of a server: one that dfs generates for this store, or files that the user names. */
 import { KeyObject, randomBytes, webcrypto, X509Certificate } from 'node:crypto'
-import { statSync, writeFileSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
@@ -11,6 +11,7 @@ import { ownAddresses } from '../swarm/net/address.js'
 import type { AccessFile } from './access-file.js'
 import { decodeText } from '../util/text.js'
 import { outsideOwnMounts, readLocalFile } from '../util/own-mounts.js'
+import { writeFileSync } from '../util/store-fs.js'
 
 /** Written to the store, for clients such as `curl --cacert`. */
 export const CERTIFICATE_FILE = 'tls-cert.pem'

@@ -1,5 +1,5 @@
 /** Finds out whether a store can be created, before an invitation is used up for it. */
-import { existsSync, mkdirSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { InvitedRole } from '../api/invitations.js'
 import { fail } from '../errors.js'
@@ -7,6 +7,7 @@ import { prepareJoin, type JoinOptions } from '../join/join.js'
 import { DriveKeys } from '../keys/derive.js'
 import { StoreLock } from '../store/lock.js'
 import { clearUnfinished } from '../store/segments/directory.js'
+import { mkdirSync as mkdirInStore, rmSync } from '../util/store-fs.js'
 
 const FOLDER = 'join-check'
 
@@ -27,6 +28,7 @@ export async function rehearseJoin(
   try {
     if (!isReplacing) checkUnused(dir)
     rmSync(trial, { recursive: true, force: true })
+    mkdirInStore(trial, { mode: 0o700 })
     await prepareJoin(trial, DriveKeys.create().capability(role), options)
   } finally {
     rmSync(trial, { recursive: true, force: true })

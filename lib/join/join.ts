@@ -12,7 +12,7 @@
  * `prepareJoin` needs no network; `finishJoin` asks until somebody answers. One
  * that was interrupted begins anew.
  */
-import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { OnProgress, SetBackendOptions } from '../api.js'
 import { SystemClock, systemTimers } from '../clock.js'
@@ -40,6 +40,7 @@ import { Membership } from '../membership/membership.js'
 import { ticketKeyPair } from '../membership/identities.js'
 import { circleOf } from '../swarm/circle.js'
 import { searchProblem } from '../status/connection-problems.js'
+import { rmSync } from '../util/store-fs.js'
 
 /** Without a device that gives the metadata for so long, who waits is told; again after so long each time. */
 const WAITING_MS = [2000, 60_000] as const

@@ -11,7 +11,7 @@
  * once. Until then nothing was changed; from then on before.db stays until what
  * it had is elsewhere.
  */
-import { copyFileSync, existsSync, linkSync, renameSync, rmSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock, Timers } from '../clock.js'
 import { fail } from '../errors.js'
@@ -42,6 +42,7 @@ import { loadRecords, saveRecords } from '../membership/record-table.js'
 import { activity } from '../faults/activity.js'
 import { loadRivals, saveRivals } from '../membership/rival-table.js'
 import type { Membership } from '../membership/membership.js'
+import { copyFileSync, linkSync, renameSync, rmSync } from '../util/store-fs.js'
 
 const TAKEN = 'anew.db'
 const BEFORE = 'before.db'

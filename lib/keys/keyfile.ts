@@ -7,19 +7,20 @@
  * leaves the old or the new one. Commands and the daemon change it under one lock.
  */
 import { constants } from 'node:fs'
-import { mkdir, open, rename, rm, type FileHandle } from 'node:fs/promises'
+import { mkdir, type FileHandle } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import sodium from 'sodium-native'
 import { fail, isDfsError } from '../errors.js'
 import {
   ARGON2_MEMORY_BYTES, ARGON2_PASSES, MAX_ARGON2_MEMORY_BYTES, MAX_ARGON2_PASSES, MAX_KEY_FILE_BYTES
 } from '../limits.js'
-import { giveToFolderOwner, withFileLock } from '../util/file-lock.js'
+import { withFileLock } from '../util/file-lock.js'
 import { DriveKeys } from './derive.js'
 import { anotherDevice, deviceFromSeed, deviceSeed, type Device } from './device.js'
 import { rescueAdvice } from './lost-key.js'
 import { normalPassphrase, passphraseForms } from './passphrase-forms.js'
 import { openSalt, saltKeys, sealSalt, type SaltKeys } from './sealed-salts.js'
+import { open, rename, rm } from '../util/store-fs.js'
 
 /** Version 2 has the layout of version 1. It marks a key of a later epoch, so that an older dfs asks for an upgrade. Version 3 has `sealedAnother`. */
 const MAX_VERSION = 3
@@ -307,7 +308,6 @@ async function writeKeyFile(path: string, file: KeyFile): Promise<void> {
   try {
     const handle = await open(temporary, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL, 0o600)
     try {
-      giveToFolderOwner(temporary)
       await handle.writeFile(JSON.stringify(file, null, 2) + '\n')
       await handle.sync()
     } finally {

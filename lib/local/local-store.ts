@@ -3,7 +3,6 @@
  * history. It exists only while it has folders, so other drives pay nothing for it.
  */
 import { existsSync, lstatSync } from 'node:fs'
-import { rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { DriveApi } from '../api.js'
 import { deviceSeed, type Device } from '../keys/device.js'
@@ -16,6 +15,7 @@ import { isStore } from '../store/segments/directory.js'
 import { ROOT_INO } from '../tree/inode.js'
 import { LOCAL_STORE, REMOVED_LOCAL_STORE } from './store-names.js'
 import type { Side } from './side.js'
+import { mkdirSync, rename, rm } from '../util/store-fs.js'
 
 /** The passphrase is a random key, so stretching it would gain nothing. */
 const NO_STRETCHING: PassphraseCost = { passes: 1, memoryBytes: 8192 }
@@ -44,6 +44,8 @@ export async function openLocalStore<D extends LocalDrive>(
 ): Promise<D> {
   const dir = join(storeDir, LOCAL_STORE)
   const passphrase = passphraseOf(device)
+  // Otherwise root would create a store of its own there.
+  mkdirSync(dir, { recursive: true, mode: 0o700 })
   const drive = isStore(dir)
     ? await opener.open(dir, { passphrase: () => Promise.resolve(passphrase) })
     : await opener.create(dir, { retention: '0', passphrase, passphraseCost: NO_STRETCHING })

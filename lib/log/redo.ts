@@ -15,7 +15,7 @@
  *
  * Owns its descriptor. Format: docs/internals/formats.md, "Redo file".
  */
-import { closeSync, constants, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, openSync, readFileSync, statfsSync, write, writeSync } from 'node:fs'
+import { closeSync, constants, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, readFileSync, statfsSync, write, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fail } from '../errors.js'
 import { FORMER_REDO_HALF_BYTES, MAX_REDO_RECORD_BYTES, REDO_HALF_BYTES } from '../limits.js'
@@ -26,6 +26,7 @@ import { hashOf } from './entry.js'
 import type { Covered, JournaledWrite } from './journaled-writes.js'
 import type { EntrySealer } from './log.js'
 import { decodeOp, type InodeCodec, type Op, type PlacedChunk } from './ops.js'
+import { openSync } from '../util/store-fs.js'
 
 const MAGIC = 0x52534644 // 'DFSR'
 const VERSION = 2

@@ -3,12 +3,13 @@
  * past the page cache where the file system has that. What that shows to be bad is
  * read once more by itself.
  */
-import { closeSync, constants, openSync, readSync } from 'node:fs'
+import { closeSync, constants, readSync } from 'node:fs'
 import { MAX_CHUNK_BYTES } from '../limits.js'
 import { BlockPool, PAGE_BYTES, pageEnd } from '../util/block-pool.js'
 import { chunkId, sealedLength } from '../seal/chunk.js'
 import { codeOf } from '../errors.js'
 import { isDiskDamage } from '../util/damage.js'
+import { openSync } from '../util/store-fs.js'
 
 /** `places`: offset, length pairs; `ids`: 32 bytes each. Answered by the index of a verdict for each, or `error`. */
 export interface VerifyJob { token: number; path: string; places: Float64Array; ids: Uint8Array }

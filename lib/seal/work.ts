@@ -5,7 +5,7 @@
  *
  * Owns: its descriptors of segment files, until `end`.
  */
-import { closeSync, constants, openSync, readSync } from 'node:fs'
+import { closeSync, constants, readSync } from 'node:fs'
 import { codeOf, isDfsError } from '../errors.js'
 import type { WorkerKeys } from '../keys/derive.js'
 import { DIRECT_READ_BYTES, MAX_CHUNK_BYTES, OPEN_SEGMENTS, READ_RUN_BYTES } from '../limits.js'
@@ -15,6 +15,7 @@ import { ChunkSealer, PIECE, chunkId, pieceRange, sealedLength, type PieceRange 
 import { Chunker, chunkSizes } from './chunker.js'
 import type { Answer, Job, WorkerSetup } from './jobs.js'
 import { damageError, isDamage, readFailure } from '../util/damage.js'
+import { openSync } from '../util/store-fs.js'
 
 /** Key prefix in `#descriptors` for descriptors that use direct I/O. */
 const DIRECT = 'direct:'

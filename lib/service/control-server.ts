@@ -2,11 +2,11 @@
  * The server of the control socket. Who may connect is the file system's
  * decision: the socket is 0600 in the store's 0700 directory.
  */
-import { chmodSync, rmSync } from 'node:fs'
 import { createServer, type Server } from 'node:net'
 import { socketAddress, type SocketAddress } from '../util/socket-address.js'
 import type { ServiceApi } from './calls.js'
 import { Connections, type OnFault } from './connections.js'
+import { protectSocket, rmSync } from '../util/store-fs.js'
 
 /** Command lines and scripts of one user; more is a loop gone wrong. */
 const MAX_CONNECTIONS = 64
@@ -39,7 +39,7 @@ export class ControlServer {
           resolve()
         })
       })
-      chmodSync(address.path, 0o600)
+      protectSocket(address.path)
     } catch (error) {
       await control.close()
       throw error

@@ -7,7 +7,7 @@
  * comes back through descriptor 3, once: it runs (and is mounted), or why not.
  */
 import { spawn, type ChildProcess } from 'node:child_process'
-import { closeSync, existsSync, fstatSync, mkdirSync, openSync, readFileSync, writeSync } from 'node:fs'
+import { closeSync, existsSync, fstatSync, mkdirSync, readFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { lostKeyHint } from '../keys/lost-key.js'
 import type { Readable } from 'node:stream'
@@ -24,6 +24,7 @@ import type { MountAnswer } from '../client/mounting.js'
 import { supervised } from '../client/supervisor.js'
 import { programFolder } from '../util/program-folder.js'
 import { localEnvironment } from '../util/start-program.js'
+import { openSync } from '../util/store-fs.js'
 
 export interface Order {
   store: string

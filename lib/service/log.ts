@@ -4,9 +4,10 @@
  * data, so it never says what is in the drive: of an error, the code and where
  * in the program, not the message, which may name a file.
  */
-import { closeSync, copyFileSync, fstatSync, ftruncateSync, openSync, writeSync } from 'node:fs'
+import { closeSync, fstatSync, ftruncateSync, writeSync } from 'node:fs'
 import { isDfsError } from '../errors.js'
 import { leadsIntoOwnMount } from '../util/own-mounts.js'
+import { copyFileSync, openSync } from '../util/store-fs.js'
 
 /** Weeks of a daemon's life; a fault that repeats must not fill the disk. */
 const MAX_LOG_BYTES = 1024 * 1024

@@ -1,6 +1,8 @@
-import { mkdir, realpath } from 'node:fs/promises'
+import { realpath } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { within } from '../util/wait.js'
+import { mkdirSync } from '../util/store-fs.js'
+import { orElse } from '../util/processes.js'
 
 /** A mount whose daemon hangs answers nothing, for ever. */
 const ANSWER_MS = 2000
@@ -26,5 +28,6 @@ export function answered<T>(call: Promise<T>): Promise<T | undefined> {
  * the mount will say.
  */
 export async function makeMountpoint(dir: string): Promise<boolean> {
-  return mkdir(dir, { mode: 0o755 }).then(() => true, () => false)
+  // In a user's folder, one of root's would keep that user from mounting there later.
+  return orElse(false, () => mkdirSync(dir, { mode: 0o755 }) !== undefined)
 }

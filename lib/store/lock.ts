@@ -10,10 +10,12 @@
  * lock.db must never be opened but by SQLite: closing any other descriptor on
  * it would drop the lock of this process (fcntl(2)).
  */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fail } from '../errors.js'
-import { Sqlite } from '../util/sqlite.js'
+import type { Sqlite } from '../util/sqlite.js'
+import { rmSync, writeFileSync } from '../util/store-fs.js'
+import { openSqlite } from '../util/store-sqlite.js'
 
 const LOCK = 'lock.db'
 /** Who holds it; a hint for messages, true only while the lock is held. */
@@ -35,7 +37,12 @@ export class StoreLock {
       const pid = readHolder(dir)
       throw fail('STORE_LOCKED', `the store ${dir} is in use by ${pid ? `process ${pid}` : 'another process'}`)
     }
-    writeFileSync(join(dir, HOLDER), `${process.pid}\n`, { mode: 0o600 })
+    try {
+      writeFileSync(join(dir, HOLDER), `${process.pid}\n`, { mode: 0o600 })
+    } catch (e) {
+      unlock(db)
+      throw e
+    }
     return new StoreLock(dir, db)
   }
 
@@ -59,7 +66,7 @@ export class StoreLock {
 function tryLock(dir: string): Sqlite | undefined {
   let db: Sqlite
   try {
-    db = new Sqlite(join(dir, LOCK), { timeout: 0 })
+    db = openSqlite(join(dir, LOCK), { timeout: 0 })
   } catch (e) {
     if (!existsSync(dir)) throw fail('STORE_MISSING', `there is no store at ${dir}`, e)
     throw fail('EIO', `cannot open the store ${dir}: ${(e as Error).message.split('\n', 1)[0]}`, e)

@@ -6,8 +6,9 @@
  * must reach the journal before the blocks can be used. fallocate(2) on the current segment would need the addon below
  * lib/, and the space would have to move with each segment.
  */
-import { closeSync, constants, fstatSync, fsync, fsyncSync, ftruncateSync, openSync, renameSync, write } from 'node:fs'
+import { closeSync, constants, fstatSync, fsync, fsyncSync, ftruncateSync, write } from 'node:fs'
 import { promisify } from 'node:util'
+import { openSync, renameSync } from '../util/store-fs.js'
 
 const ZEROS = Buffer.alloc(1 << 20)
 const writeAsync = promisify(write)

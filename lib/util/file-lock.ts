@@ -2,11 +2,10 @@
  * A short exclusive lock between processes, for files that are read, changed and replaced. It is SQLite's lock on an
  * empty file, which the system releases when the process ends. Nothing but SQLite may open that file (store/lock.ts).
  */
-import { lchownSync, statSync } from 'node:fs'
-import { dirname } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { codeOf, fail } from '../errors.js'
-import { Sqlite } from './sqlite.js'
+import type { Sqlite } from './sqlite.js'
+import { openSqlite } from './store-sqlite.js'
 
 const WAIT_MS = 5000
 const POLL_MS = 10
@@ -40,8 +39,7 @@ export async function withFileLock<T>(path: string, work: () => Promise<T>): Pro
 function tryLock(path: string, timeout: number): Sqlite | undefined {
   let lock: Sqlite | undefined
   try {
-    lock = new Sqlite(path, { timeout })
-    giveToFolderOwner(path)
+    lock = openSqlite(path, { timeout })
     lock.pragma('journal_mode = memory')
     lock.exec('BEGIN EXCLUSIVE')
     return lock
@@ -49,18 +47,6 @@ function tryLock(path: string, timeout: number): Sqlite | undefined {
     lock?.close()
     if (codeOf(error).startsWith('SQLITE_BUSY')) return undefined
     throw fail('EIO', `cannot lock ${path} (${codeOf(error)})`, error)
-  }
-}
-
-/** A file that root creates in another user's store must remain usable by that user's daemon. */
-export function giveToFolderOwner(path: string): void {
-  if (process.geteuid?.() !== 0) return
-  const { uid, gid } = statSync(dirname(path))
-  try {
-    if (uid !== 0) lchownSync(path, uid, gid)
-  } catch (error) {
-    // Some file systems have one fixed owner for all files.
-    if (codeOf(error) !== 'EPERM' && codeOf(error) !== 'EINVAL') throw error
   }
 }
 

@@ -18,6 +18,8 @@ export interface Mount {
   path: string
   /** For example, "fuse.dfs". */
   type: string
+  /** The options of the file system, such as "user_id=0". */
+  options?: string[]
 }
 
 /** Undefined where the system has no such table (macOS). */
@@ -43,6 +45,7 @@ export function parseMountTable(text: string): Mount[] {
         root: unescape(fields[3]),
         path: unescape(fields[4]),
         type: fields[fields.indexOf('-', 6) + 1],
+        options: fields[fields.indexOf('-', 6) + 3]?.split(','),
       }
     })
 }

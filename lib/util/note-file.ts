@@ -2,7 +2,8 @@
  * Small files that a failing daemon leaves for its successor. They are padded and overwritten in place, so that
  * updating them works on a full disk. They are not synced, and readers have to cope with any content.
  */
-import { closeSync, constants, fstatSync, openSync, readFileSync, writeSync } from 'node:fs'
+import { closeSync, constants, fstatSync, readFileSync, writeSync } from 'node:fs'
+import { openSync } from './store-fs.js'
 
 /** Returns '' if the file cannot be read. */
 export function readNote(path: string): string {

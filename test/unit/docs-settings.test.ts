@@ -15,8 +15,9 @@ const UNDOCUMENTED = new Set([
   'DFS_EVICT_AFTER_MS',
   // Tests make batches and caches small.
   'DFS_KNOBS',
-  // The supervisor passes this to its daemon.
+  // The supervisor passes these to its daemon.
   'DFS_SUPERVISED_BY',
+  'DFS_SUPERVISOR_SECRET',
   // A command passes this to the daemon that it starts.
   'DFS_STARTED_WITH_FILES',
   // dfs only warns that it ignores this one.

@@ -4,9 +4,10 @@
  * The cache is optional: a file that cannot be read or written only has to be rendered again.
  */
 import { createHmac } from 'node:crypto'
-import { mkdir, readdir, readFile, rm, stat, statfs, utimes, writeFile } from 'node:fs/promises'
+import { readdir, readFile, stat, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { openRandom, sealRandom } from '../../seal/random-nonce.js'
+import { mkdirSync, rm, utimes, writeFile } from '../../util/store-fs.js'
 
 const LIMIT_BYTES = 256 << 20
 /** Nothing is added while the disk has less free space than this. */
@@ -64,7 +65,7 @@ export class ThumbnailCache {
         await rm(join(this.#dir, oldest), { force: true })
       }
       if (!sizes.has(name)) return
-      await mkdir(this.#dir, { recursive: true, mode: 0o700 })
+      mkdirSync(this.#dir, { recursive: true, mode: 0o700 })
       // A partly written file fails authentication, so it needs no temporary name.
       await writeFile(join(this.#dir, name), sealed, { mode: 0o600 })
     } catch {

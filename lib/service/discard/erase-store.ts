@@ -6,12 +6,13 @@
  * later run to finish the job.
  */
 import { existsSync } from 'node:fs'
-import { lstat, readdir, rename, rm, rmdir, writeFile } from 'node:fs/promises'
+import { lstat, readdir, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { codeOf, fail } from '../../errors.js'
 import { LOCAL_STORE, REMOVED_LOCAL_STORE } from '../../local/store-names.js'
 import { StoreLock } from '../../store/lock.js'
 import { fsyncPath } from '../../util/fsync-path.js'
+import { rename, rm, writeFile } from '../../util/store-fs.js'
 
 const MARKER = 'discarded'
 const withJournals = (name: string): string[] => ['-wal', '-shm', '-journal', ''].map((suffix) => name + suffix)

@@ -3,9 +3,10 @@
  * or the disk has damaged is fetched again.
  */
 import blakeHash from '@napi-rs/blake-hash'
-import { mkdirSync, readdirSync, rmSync } from 'node:fs'
-import { readFile, rm, writeFile } from 'node:fs/promises'
+import { readdirSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { mkdirSync, rm, rmSync, writeFile } from '../../util/store-fs.js'
 
 /** On a fast line a request takes as long as half a MiB of data, and a small file's neighbours are often read next. */
 export const BLOCK_BYTES = 512 << 10

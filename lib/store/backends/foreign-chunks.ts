@@ -2,10 +2,10 @@
  * Checks a downloaded segment against the index. Reads from the local disk check only a chunk's encryption, which anybody
  * with the read-only key can produce, so a chunk with the wrong id must not become part of the store.
  */
-import { open } from 'node:fs/promises'
 import { chunkId, sealedLength } from '../../seal/chunk.js'
 import type { Database } from '../index/database.js'
 import { writeAll } from '../segments/write.js'
+import { open } from '../../util/store-fs.js'
 
 /** Overwrites the chunks that do not match their ids with zeros, and returns their numbers. */
 export async function eraseForeignChunks(db: Database, segment: number, path: string): Promise<number[]> {

@@ -1,6 +1,4 @@
 /** Reads segments that are not on this disk: ranges through a cache, and whole segments as temporary files. */
-import { mkdirSync, rmSync } from 'node:fs'
-import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { SegmentObject } from '../object-table.js'
 import type { Lent } from '../segments/stored-segments.js'
@@ -12,6 +10,7 @@ import { RangeReader } from './range-reader.js'
 import { retrying } from './retry.js'
 import { Unreachable } from './unreachable.js'
 import { damageError } from '../../util/damage.js'
+import { mkdirSync, open, rm, rmSync } from '../../util/store-fs.js'
 
 /**
  * A program may be waiting for a read, so it is retried only for READ_MS before other devices are asked for the chunk.

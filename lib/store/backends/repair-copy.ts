@@ -1,9 +1,9 @@
 /** Verifies a local copy of a segment that is about to replace the segment's object, and repairs it from that object. */
-import { open } from 'node:fs/promises'
 import { chunkId, sealedLength } from '../../seal/chunk.js'
 import type { Database } from '../index/database.js'
 import { writeAll } from '../segments/write.js'
 import { isUnreachable } from './unreachable.js'
+import { open } from '../../util/store-fs.js'
 
 /**
  * Returns the chunks that were repaired. Chunks that the object has lost too stay as they are. Throws if the object is

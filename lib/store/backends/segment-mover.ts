@@ -1,5 +1,4 @@
 /** Uploads, downloads and removes objects in the background, until every segment is at the target (tiering.ts). */
-import { open, rename, rm } from 'node:fs/promises'
 import { fail, isDfsError } from '../../errors.js'
 import type { SegmentObject } from '../object-table.js'
 import { eraseForeignChunks } from './foreign-chunks.js'
@@ -10,6 +9,7 @@ import type { Providers } from './providers.js'
 import { backoffMs } from './retry.js'
 import type { SegmentObjects, TieringHost } from './segment-objects.js'
 import { Signal } from '../../util/signal.js'
+import { open, rename, rm } from '../../util/store-fs.js'
 
 /** Number of concurrent transfers. */
 const LANES = 3

@@ -14,7 +14,6 @@
  * - A folder inside the drive's own mount neither receives nor confirms an object.
  * - Every step is idempotent: a crash at any point repeats at most one upload per lane.
  */
-import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { BackendStatus, OnProgress, SetBackendOptions } from '../../api.js'
 import { fail } from '../../errors.js'
@@ -29,6 +28,7 @@ import { Providers, sealCredentials } from './providers.js'
 import { RemoteSegments } from './remote-segments.js'
 import { SegmentMover } from './segment-mover.js'
 import { SegmentObjects, type TieringHost } from './segment-objects.js'
+import { rm } from '../../util/store-fs.js'
 
 /** Default size limit of the local copies. */
 export const CACHE_BYTES = 10 * 2 ** 30

@@ -10,11 +10,16 @@ import { readSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { overwritesInPlace } from './in-place.js'
 import { Sqlite, type SqliteOptions } from '../../util/sqlite.js'
+import { openSqlite } from '../../util/store-sqlite.js'
 
 let takesUri: boolean | undefined
 
 export function connect(path: string, options: SqliteOptions = {}): Sqlite {
-  return new Sqlite(overwritesInPlace(dirname(path)) || !(takesUri ??= canTakeUri()) ? path : uriOf(path), options)
+  return openSqlite(
+    path,
+    options,
+    overwritesInPlace(dirname(path)) || !(takesUri ??= canTakeUri()) ? path : uriOf(path),
+  )
 }
 
 /** Whether the WAL-index is in a file. */

@@ -9,7 +9,7 @@
  *
  * Nothing in it is readable without the keys but sizes, modes, owners and times.
  */
-import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, openSync, readSync, statfsSync, statSync, writeSync } from 'node:fs'
+import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, readSync, statfsSync, statSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fail, isDfsError } from '../../errors.js'
 import { Signal } from '../../util/signal.js'
@@ -20,6 +20,7 @@ import { watchAutocommit } from './autocommit.js'
 import { overwriteInPlace } from './in-place.js'
 import { connect, countFrames, FRAME_BYTES, mapsWalIndex, PAGE_BYTES } from './connect.js'
 import type { MetaKey, MetaValue } from './meta.js'
+import { openSync } from '../../util/store-fs.js'
 
 export { FRAME_BYTES } from './connect.js'
 

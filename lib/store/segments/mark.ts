@@ -3,8 +3,9 @@
  * after a sync. A segment that still has that size needs no check at open. The
  * mark is a hint: if it is lost or stale, opening takes longer and no more.
  */
-import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { renameSync, writeFileSync } from '../../util/store-fs.js'
 
 const NAME = 'clean.json'
 /** Only the last segments are ever checked. */

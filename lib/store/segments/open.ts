@@ -2,10 +2,11 @@
  * Opens the segments of a store: finds them, their ends, and those that can be appended to. Writes that a crash has
  * torn are truncated.
  */
-import { closeSync, ftruncateSync, openSync, readdirSync, statSync, unlinkSync } from 'node:fs'
+import { closeSync, ftruncateSync, readdirSync, statSync } from 'node:fs'
 import { readMark } from './mark.js'
 import { checkHeader, trueEnd } from './scan.js'
 import { segmentOf, type Segment } from './segment.js'
+import { openSync, unlinkSync } from '../../util/store-fs.js'
 
 /** A torn write that was cut off the end of a segment. */
 export interface CutTail {

@@ -2,7 +2,7 @@
  * Reading segment files. Owns up to OPEN_SEGMENTS descriptors, least recently
  * used first to go.
  */
-import { closeSync, openSync, read, readSync } from 'node:fs'
+import { closeSync, read, readSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { isDfsError } from '../../errors.js'
 import { OPEN_SEGMENTS } from '../../limits.js'
@@ -10,6 +10,7 @@ import { BoundedMap } from '../../util/bounded-map.js'
 import { addon } from '../../util/addon.js'
 import { RecentMap } from '../../util/recent-map.js'
 import { damageError, readFailure } from '../../util/damage.js'
+import { openSync } from '../../util/store-fs.js'
 
 const readAsync = promisify(read)
 

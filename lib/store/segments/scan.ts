@@ -3,10 +3,11 @@
  * the end of a segment after a crash.
  */
 import blakeHash from '@napi-rs/blake-hash'
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
+import { closeSync, fstatSync, readSync } from 'node:fs'
 import { fail } from '../../errors.js'
 import { PAGE_BYTES, pageEnd } from '../../util/block-pool.js'
 import { HEADER_BYTES, RECORD_BYTES, judgeSegmentHeader, parseRecordHeader, segmentVersion, SEGMENT_VERSION } from './record.js'
+import { openSync } from '../../util/store-fs.js'
 
 export interface ScannedRecord {
   /** Of the sealed bytes in the file (for ok = false without id: of the bytes that could not be understood). */

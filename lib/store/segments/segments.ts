@@ -22,7 +22,7 @@
  * - After a failed sync nothing is written any more: the kernel may have dropped
  *   the dirty pages, and a second fdatasync would report success (fsyncgate).
  */
-import { closeSync, constants, existsSync, fdatasync, fstatSync, fsync, ftruncateSync, mkdirSync, openSync, unlinkSync } from 'node:fs'
+import { closeSync, constants, existsSync, fdatasync, fstatSync, fsync, ftruncateSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { codeOf, DfsError, fail, isDfsError } from '../../errors.js'
@@ -37,6 +37,7 @@ import { segmentOf, type Segment } from './segment.js'
 import { StoredSegments } from './stored-segments.js'
 import { asFull, writeAll, writeAllSync } from './write.js'
 import { Signal } from '../../util/signal.js'
+import { mkdirSync, openSync, unlinkSync } from '../../util/store-fs.js'
 
 const HEADS = ['small', 'bulk', 'kept'] as const
 const fdatasyncAsync = promisify(fdatasync)

@@ -8,10 +8,11 @@
  *
  * Owns: the descriptors, and the blocks that are read into.
  */
-import { close, constants, open, read } from 'node:fs'
+import { close, constants, read } from 'node:fs'
 import { promisify } from 'node:util'
 import { fail } from '../../errors.js'
 import { BlockPool, PAGE_BYTES, pageEnd } from '../../util/block-pool.js'
+import { openDescriptor } from '../../util/store-fs.js'
 
 const MAX_OPEN = 16
 const KEPT_MS = 2000
@@ -22,7 +23,6 @@ const BLOCK_BYTES = 1280 * 1024
 /** Of all connections; who finds none takes memory of its own. */
 const BLOCKS = 16
 
-const openFile = promisify(open)
 const closeFile = promisify(close)
 const readFile = promisify(read)
 
@@ -85,7 +85,7 @@ export class FileRanges {
     const key = isDirect ? `direct ${path}` : path
     let kept = this.#kept.get(key)
     if (!kept) {
-      kept = { fd: openFile(path, isDirect ? constants.O_RDONLY | constants.O_DIRECT : constants.O_RDONLY), users: 0, usedMs: 0 }
+      kept = { fd: openDescriptor(path, isDirect ? constants.O_RDONLY | constants.O_DIRECT : constants.O_RDONLY), users: 0, usedMs: 0 }
       kept.fd.catch(() => this.#kept.delete(key))
       this.#kept.set(key, kept)
     }

@@ -10,18 +10,9 @@
  *   etcd.json     the member's settings, written at each start
  *   etcd.log      the member's log
  */
-import {
-  closeSync,
-  constants,
-  existsSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { closeSync, constants, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { mkdirSync, openSync, renameSync, rmSync, writeFileSync } from '../../../util/store-fs.js'
 
 const MAX_SOCKET_BYTES = 107
 

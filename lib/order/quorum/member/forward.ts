@@ -1,7 +1,7 @@
 /** Connects the sockets in the quorum folder to streams that lead to other devices. */
-import { rmSync } from 'node:fs'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { protectSocket, rmSync } from '../../../util/store-fs.js'
 
 /** Pipes two streams into each other. When one closes, so does the other. */
 export function joinStreams(a: Duplex, b: Duplex): void {
@@ -49,7 +49,14 @@ export class Forwarders {
     })
     // Clients then fail to connect, and report that themselves.
     server.on('error', () => this.end(path))
-    server.listen(path)
+    server.listen(path, () => {
+      try {
+        // The member runs as the owner of the store.
+        protectSocket(path, { isForOwner: true })
+      } catch {
+        this.end(path)
+      }
+    })
     this.#servers.set(path, { server, open: sockets })
   }
 

@@ -1,5 +1,5 @@
 /** The etcd member of this device: its settings, its process, and its view of the cluster. */
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
+import { closeSync, fstatSync, readSync } from 'node:fs'
 import type { Timers } from '../../../clock.js'
 import { fail } from '../../../errors.js'
 import type { Warnings } from '../../../util/warnings.js'
@@ -9,6 +9,7 @@ import { CLIENT_URL, idOf, peerUrl, type QuorumFolder, type QuorumView } from '.
 import { paceFor, type Pace } from './pace.js'
 import { MemberProcess } from './process.js'
 import { findEtcd } from './program.js'
+import { openSync } from '../../../util/store-fs.js'
 
 /** Long enough for a member to start on a busy machine. */
 const READY_MS = 60_000

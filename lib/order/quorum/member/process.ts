@@ -3,7 +3,7 @@
  * end is held here, and kills the member if that end closes without sending a line, as after kill -9.
  */
 import type { ChildProcess } from 'node:child_process'
-import { copyFileSync, fstatSync, ftruncateSync, openSync, closeSync } from 'node:fs'
+import { fstatSync, ftruncateSync, closeSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Writable } from 'node:stream'
 import type { Timers } from '../../../clock.js'
@@ -11,6 +11,7 @@ import { Alarm } from '../../../util/alarm.js'
 import { Backoff } from '../../../util/backoff.js'
 import { SETTINGS_FILE } from './folder.js'
 import { startProgram } from '../../../util/start-program.js'
+import { asOwnerOf, copyFileSync, openSync } from '../../../util/store-fs.js'
 
 /** Pause before restarting a member that exited unexpectedly. It doubles each time. */
 const PAUSE_MS = 500
@@ -115,11 +116,15 @@ export class MemberProcess {
   async #once(): Promise<string> {
     const program = await this.#p.prepare()
     if (this.#isClosed) return ''
+    const owner = asOwnerOf(this.#p.dir)
     const log = openSync(this.logPath, 'a', 0o600)
-    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('ETCD')))
+    const env = Object.fromEntries(
+      Object.entries(owner?.env ?? process.env).filter(([name]) => !name.startsWith('ETCD')),
+    )
     // etcd refuses to start on architectures that its developers do not test, unless this is set.
     if (process.arch === 'arm64') env.ETCD_UNSUPPORTED_ARCH = 'arm64'
     const child = startProgram('/bin/sh', ['-c', WATCHED, program, '--config-file', SETTINGS_FILE], {
+      ...owner,
       cwd: this.#p.dir,
       env,
       stdio: ['ignore', log, log, 'pipe'],
