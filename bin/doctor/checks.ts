@@ -15,9 +15,22 @@ import { readStored, type Stored } from './stored.js'
 import { FaultLog } from '../../lib/faults/fault-log.js'
 import { faultWarnings, suspensionFindings } from '../../lib/status/fault-text.js'
 import { StateFile } from '../../lib/client/daemon-state.js'
+import { checkCopies } from './copies.js'
+import { checkOwnership } from './ownership.js'
 
 export type CheckName =
-  'fuse' | 'store' | 'daemon' | 'clock' | 'port' | 'dht' | 'devices' | 'versions' | 'faults' | 'indexers' | 'settings'
+  | 'fuse'
+  | 'store'
+  | 'daemon'
+  | 'clock'
+  | 'port'
+  | 'dht'
+  | 'devices'
+  | 'versions'
+  | 'faults'
+  | 'indexers'
+  | 'copies'
+  | 'settings'
 export type Check = Outcome & { name: CheckName }
 
 type Daemon =
@@ -33,7 +46,12 @@ export async function runChecks({
   store,
   network: config,
 }: Config): Promise<{ checks: Check[]; checklist: ChecklistItem[] }> {
-  const [facts, disk, daemon] = await Promise.all([fuseFacts(), within(WAIT_MS, checkStore(store)), askDaemon(store)])
+  const [facts, disk, ownership, daemon] = await Promise.all([
+    fuseFacts(),
+    within(WAIT_MS, checkStore(store)),
+    within(WAIT_MS, checkOwnership(store)),
+    askDaemon(store),
+  ])
   // A disk that hangs would block the synchronous reads.
   const found = disk && daemon.state === 'stopped' ? readStored(store) : 'none'
   const stored = typeof found === 'string' ? undefined : found
@@ -53,7 +71,10 @@ export async function runChecks({
   const outcomes: Record<CheckName, Outcome> = {
     fuse:
       running?.status.keyKind === 'storage' ? skipped('A storage device does not mount the drive.') : checkFuse(facts),
-    store: disk ?? failed('The disk of the store does not respond.', 'Check the disk, and the kernel log (`dmesg`).'),
+    store:
+      ownership ??
+      disk ??
+      failed('The disk of the store does not respond.', 'Check the disk, and the kernel log (`dmesg`).'),
     daemon:
       daemon.state === 'broken'
         ? daemon.outcome
@@ -71,6 +92,7 @@ export async function runChecks({
     indexers: running?.settings.some(({ name, value }) => name === 'previews' && value === 'local')
       ? ok('Desktop searches cannot download large files, except on a mount with the option previews.')
       : await checkIndexers(running?.status),
+    copies: await checkCopies(store, (disk && running?.status.mountpoints.map(({ dir }) => dir)) ?? []),
     settings: running
       ? checkSettings(running.status, running.settings)
       : skipped('This check requires a running daemon.'),
@@ -103,7 +125,10 @@ async function askDaemon(store: string): Promise<Daemon> {
   } catch (error) {
     if (error instanceof OtherProtocol) return broken('The daemon runs an incompatible version of dfs.', RESTART)
     return ['EACCES', 'EPERM'].includes(codeOf((error as Error).cause))
-      ? broken('You have no permission to contact the daemon.', 'Run dfs as the user who owns the store.')
+      ? broken(
+          'You have no permission to contact the daemon.',
+          'Run dfs as the user who has started it, with sudo if that is root.',
+        )
       : broken(`The daemon cannot be queried (${codeOf(error)}).`, seeLog)
   }
 }

@@ -77,7 +77,7 @@ async function checkKeyFile(store: string): Promise<Outcome | undefined> {
   if (!keys) return undefined
   if (keys.mode & 0o077)
     return failed('Other users have access to the key file, so dfs refuses it.', 'In the store, run `chmod 600 keys`.')
-  if (keys.uid !== process.geteuid?.())
+  if (![0, keys.uid].includes(process.geteuid?.() ?? 0))
     return warning(
       'The store belongs to another user, who could not open the files that you add to it.',
       'Run dfs as the user who owns the store.',

@@ -16,7 +16,7 @@ interface Indexer {
   /** Matches /proc/PID/comm, which has at most 15 characters. */
   process: RegExp
   fix: string
-  reads(mountpoint: string): Promise<boolean>
+  reads(mountpoint: string, what: 'names' | 'contents'): Promise<boolean>
 }
 
 const configFile = (name: string): string =>
@@ -51,9 +51,10 @@ const INDEXERS: Indexer[] = [
     name: "KDE's search (Baloo)",
     process: /^baloo_file/,
     fix: 'Run `balooctl6 config add excludeFolders MOUNTPOINT` (in Plasma 5, `balooctl`).',
-    async reads(dir) {
+    async reads(dir, what) {
       const value = (key: string): string | undefined => valueIn(configFile('baloofilerc'), key)
-      if (value('Indexing-Enabled') === 'false' || value('only basic indexing') === 'true') return false
+      if (value('Indexing-Enabled') === 'false') return false
+      if (what === 'contents' && value('only basic indexing') === 'true') return false
       return covers(dir, (value('folders') ?? '~').split(','), value('exclude folders')?.split(',') ?? [])
     },
   },
@@ -78,15 +79,24 @@ const INDEXERS: Indexer[] = [
 export async function checkIndexers(status: Pick<DriveStatus, 'cache' | 'mountpoints'> | undefined): Promise<Outcome> {
   if (!status?.mountpoints.length) return skipped('The drive is not mounted.')
   if (status.cache.limitBytes === null) return ok('This device keeps all files, so a desktop search downloads nothing.')
-  const running = processFolders().map((folder) => readNote(`${folder}/comm`))
-  const found: Indexer[] = []
-  for (const indexer of INDEXERS.filter(({ process }) => running.some((name) => process.test(name))))
-    if ((await Promise.all(status.mountpoints.map(({ dir }) => indexer.reads(dir)))).includes(true)) found.push(indexer)
+  const found = await runningIndexers(
+    status.mountpoints.map(({ dir }) => dir),
+    'contents',
+  )
   if (found.length === 0) return ok('No running desktop search reads the mount.')
   return warning(
     `${found.map(({ name }) => name).join(' and ')} may download the whole drive in order to index it.`,
     found.map(({ fix }) => fix).join(' '),
   )
+}
+
+/** The desktop searches that are running, and read the names or the contents of the files in one of `mountpoints`. */
+export async function runningIndexers(mountpoints: readonly string[], what: 'names' | 'contents'): Promise<Indexer[]> {
+  const running = processFolders().map((folder) => readNote(`${folder}/comm`))
+  const found: Indexer[] = []
+  for (const indexer of INDEXERS.filter(({ process }) => running.some((name) => process.test(name))))
+    if ((await Promise.all(mountpoints.map((dir) => indexer.reads(dir, what)))).includes(true)) found.push(indexer)
+  return found
 }
 
 /** The rule for the deepest folder decides. */
