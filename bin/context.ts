@@ -22,6 +22,7 @@ import { isOutputAwaited, progressLine, visible } from './output.js'
 import { pathError } from './path-errors.js'
 import { whyUnseen } from './local-text.js'
 import { daemonIsBusy } from '../lib/faults/busy-note.js'
+import { rootsFilesNotices, rootsMountNotices } from './sudo.js'
 
 /** For what is still in the pipe when a command has to end. */
 const LAST_WORDS_MS = 500
@@ -281,6 +282,8 @@ export async function run(command: Command, work: (context: Context) => Promise<
     code = (await (onInterrupt === 'end' ? Promise.race([working, interrupted]) : working)) ?? context.exitCode
   } catch (error) {
     code = report(error, context)
+    for (const text of await rootsMountNotices(error, command.args)) context?.notice(text)
+    if (context && !context.config.node) for (const text of await rootsFilesNotices(error, context.config.store)) context.notice(text)
   }
   try {
     // Through a direct drive, this is what makes everything durable: its failure is the command's.

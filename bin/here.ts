@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import { refuseStoreInDrive, type Config } from '../lib/config.js'
 import { fail } from '../lib/errors.js'
 import { checkStorePath } from './path-errors.js'
+import { makeUsersStore } from './sudo.js'
 
 const HERE = new Set([
   'create',
@@ -53,6 +54,7 @@ export function checkStore(command: Command, config: Pick<Config, 'node' | 'stor
   if (config.node || WITHOUT_DRIVE.has(name)) return
   refuseStoreInDrive(config)
   if (!WITH_ANY_STORE.has(name)) checkStorePath(config.store, CREATING.has(name) ? 'ENOTDIR' : 'STORE_MISSING')
+  if (CREATING.has(name)) makeUsersStore(config)
 }
 
 /** The names of all commands that work on a store. `command` is any command of the program. */

@@ -66,7 +66,10 @@ export async function checkFirstMount({ dir, driver, options }: MountRequest): P
   await mountpointOf(dir)
   const isRoot = process.geteuid!() === 0
   if (!isRoot && (await accessError(dir, constants.W_OK)) === 'EACCES' && !isProtectedFolder(dir))
-    throw fail('MOUNT_DENIED', `cannot mount on ${dir}: you have no write permission for it; ${USE_OWN_FOLDER}`)
+    throw fail(
+      'MOUNT_DENIED',
+      `cannot mount on ${dir}: you have no write permission for it; ${USE_OWN_FOLDER}, or take this one over with sudo chown ${process.geteuid!()} ${shellWord(Buffer.from(dir))}`,
+    )
   if (!isRoot && driver === 'kernel' && !isOnPath('fusermount3'))
     throw fail('FUSE_MISSING', 'fusermount3 not found; install the package fuse3, or mount as root')
   await checkFuseDevice()

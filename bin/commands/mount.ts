@@ -24,6 +24,7 @@ import { shellWord } from '../../lib/util/shell-word.js'
 import { isSupervisionOn } from '../supervision.js'
 import { pathPastAutofs } from '../../mount/kernel/automount.js'
 import { refuseVanishedStore, rememberStore } from '../known-stores.js'
+import { sudoNotice } from '../sudo.js'
 
 interface Options extends GlobalOptions { foreground?: boolean; supervise: boolean; options: string[]; driver: string; passphrase?: boolean; cache?: string; json?: boolean; fstab?: 'check' | 'create' }
 
@@ -96,6 +97,8 @@ async function mount(command: Command, context: Context, path: string, options: 
   if (created) await rememberStore(context.config.store)
   if (created && options.fstab) context.notice(`created a new, empty drive in ${context.config.store}; run dfs key and keep a copy of the key, or unmount it and check the path if you expected an existing drive`)
   await tell(context, request, answer, { created, json: options.json ?? false })
+  const sudo = options.fstab ? undefined : sudoNotice(context.config, request.dir, created)
+  if (sudo) context.notice(sudo)
   if (answer.already && !options.json && (options.cache !== undefined || options.peer?.length)) context.say('The new settings have been applied.')
   if (!foreground) return reached.state === 'running' ? reached.client.close() : undefined
   if (reached.state === 'started') return waitForForeground(context, reached.child)
