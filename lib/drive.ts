@@ -45,6 +45,7 @@ import { ROOT_INO } from './tree/inode.js'
 import { text } from './vfs/path-api.js'
 import { issueKey, keyIdentifier } from './membership/member-keys.js'
 import { rejoinDevices } from './backup/rejoin.js'
+import { collectLastChanges } from './assembly/collect-last-changes.js'
 import { recoverFiles } from './join/recover-files.js'
 import { planRemoval, removeDevice } from './removal/removals.js'
 import type { MemberName, RecoveredFiles, RemovalPlan, RemoveOptions } from './api/members.js'
@@ -183,7 +184,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   cancelInvitations(id?: string): Promise<number> { return this.#invitations.cancelInvitations(id) }
 
-  setDevice(device: string, change: DeviceChange): Promise<void> { return this.placement.setDevice(device, change) }
+  setDevice(device: string, change: DeviceChange): Promise<void> { return this.placement.setDevice(device, change, () => collectLastChanges(this, change.isForced === true)) }
 
   async chunksOf(path: Path, options: FileChunksOptions = {}, onProgress?: OnProgress): Promise<FileChunks> { return chunksOfFile(this, this.fileAt(path), options, onProgress) }
 

@@ -161,7 +161,7 @@ export interface DriveStatusHost extends StatusHost, Pick<FreeableHost, 'chunks'
   readonly soles: Pick<SoleCopies, 'status'>
   readonly features: Pick<Features, 'begun'>
   readonly backupJobs: { list(): NonNullable<DriveStatus['backups']>; readonly copyOfMs: number | undefined }
-  readonly mailboxJobs: { list(): NonNullable<DriveStatus['mailboxes']> }
+  readonly mailboxJobs: { list(): NonNullable<DriveStatus['mailboxes']>; unrecovered(): { device: string; name: string; mailbox: string }[] }
   readonly historyBudget: { status(): DriveStatus['history'] }
   readonly allConflicts: { counts(): Promise<ConflictCounts> }
   readonly repositories: { withReftables(): Promise<Inode[]> }
@@ -336,7 +336,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     lacksPinned: status.cache.pins > 0 && pauseReason(d) !== undefined && d.repair.repairProgress.missing().chunks > 0,
     resync: d.network?.resync ?? (d.replica.isEnded ? 'waiting' : undefined),
     awaitsAcceptance: awaitsAcceptance(d),
-    unrecovered: d.network?.late?.list().filter(({ hasFiles, isRecovered }) => hasFiles && !isRecovered).map(({ device, name }) => ({ device: encodeZ32(device), name })) ?? [],
+    unrecovered: [...d.network?.late?.list().filter(({ hasFiles, isRecovered }) => hasFiles && !isRecovered).map(({ device, name, isAside }) => ({ device: encodeZ32(device), name, isAside })) ?? [], ...d.mailboxJobs.unrecovered()],
     builtOnRemoved: d.inbox.builtOnRemoved().map(encodeZ32),
     isReceiving: appliedEntries(d) !== applied || isBehind(d),
     refused: d.replica.members.writers().filter(({ device }) => d.replica.roster.hasEnded(device)).map(({ device }) => encodeZ32(device)),

@@ -57,7 +57,7 @@ Actions:
   drain DEVICE         move its data to other devices before you retire it
   aside DEVICE         stop waiting for a device that is gone, or will be away for a long time
   remove DEVICE        lock out a lost or stolen device, or a key, for good
-  recover DEVICE       copy the last files of a removed device from a storage device into a folder
+  recover DEVICE       copy the last files of a lost device from a storage device into a folder
   follow ID            take the side of that device, after devices have removed each other
   rejoin               on a restored device: save it in a snapshot, and sync with the earlier devices
 
@@ -170,7 +170,7 @@ async function changeMembers(context: Context, action: 'remove' | 'follow', devi
 
 async function recover(context: Context, device: string | undefined, options: Options): Promise<void> {
   refuse(options, [])
-  if (device === undefined) throw usage('dfs devices recover requires the name or id of a removed device')
+  if (device === undefined) throw usage('dfs devices recover requires the name or id of a device that was removed or set aside')
   return (await import('../recover-files.js')).recoverFiles(context, device, options)
 }
 

@@ -25,8 +25,8 @@ disk. The mailbox holds only encrypted changes that another device has not colle
 each device. The devices must have connected to each other once.
 
 The daemon uses its mailboxes by itself. \`dfs mailbox sync\` does so now, and returns when you can
-eject the disk. After you have restored a store, \`dfs mailbox recover NAME\` copies the files that only
-the mailbox has into a new folder. See docs/reference/mailboxes.md for the details.`,
+eject the disk. After you have restored a store or set a device aside, \`dfs mailbox recover NAME\`
+copies the files that only the mailbox has into a new folder. See docs/reference/mailboxes.md for the details.`,
     )
     .option('--limit <size>', 'with add: how much this device may store in the mailbox, at least 64M (default: 4G)')
     .option('--json', 'with list or sync: print one JSON object')
@@ -87,7 +87,7 @@ async function remove(context: Context, name: string): Promise<void> {
 
 async function recover(context: Context, name: string): Promise<void> {
   const drive = await context.drive()
-  const { folder, files, incomplete, hasGap, isCleared } = await context.working((onProgress) =>
+  const { folder, files, incomplete, hasGap, isCleared, isAside } = await context.working((onProgress) =>
     drive.recoverMailbox(name, onProgress, context.signal),
   )
   context.say(folder === null ? 'No files were copied.' : `Copied ${plural(files, 'file')} to ${visible(folder)}.`)
@@ -95,6 +95,8 @@ async function recover(context: Context, name: string): Promise<void> {
     context.notice(`skipped ${listFiles(incomplete)}, because some content or the version that was edited is missing`)
   if (hasGap) context.notice('some changes are missing or damaged, so files may be missing, unfinished or out of date')
   if (isCleared) return context.say(`Removed the recovered changes from the mailbox ${visible(name)}.`)
+  if (isAside && !hasGap && incomplete.files === 0) return
+  if (isAside) return context.warn('the changes stay in the mailbox, and arrive completely if their device returns')
   context.warn(
     'the changes stay in the mailbox; try again if it was incomplete, or give up the rest by deleting the folder that dfs mailbox names',
   )

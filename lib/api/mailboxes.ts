@@ -56,6 +56,8 @@ export interface MailboxRecovery extends Pick<RecoveredFiles, 'folder' | 'files'
   hasGap: boolean
   /** All files were copied, so the changes have been removed from the mailbox. */
   isCleared: boolean
+  /** The changes are those of a device that is set aside. They stay in the mailbox. */
+  isAside?: true
 }
 
 export interface MailboxesApi {
@@ -67,8 +69,8 @@ export interface MailboxesApi {
   /** Collects and posts changes. Throws ENOENT, EBUSY during a pause, and the errors of the target. */
   syncMailbox(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<MailboxReport>
   /**
-   * Copies the files that this store has posted, and has lost in a restore, into a new folder. Throws ENOENT if the mailbox
-   * has no such changes, EBUSY if the device has to resync first, ENOSPC, and like `syncMailbox`.
+   * Copies the files that this store has posted, and has lost in a restore, into a new folder, or else the last files of
+   * a device that is set aside. Throws ENOENT if the mailbox has no such changes, EBUSY if the device has to resync first, ENOSPC, and like `syncMailbox`.
    */
   recoverMailbox(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<MailboxRecovery>
 }

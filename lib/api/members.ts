@@ -65,6 +65,8 @@ export interface RecoveredFiles {
   mixed: { files: number; paths: string[] }
   /** Some of the changes are missing on the storage device, or are invalid. */
   hasGap: boolean
+  /** The device is set aside, and not removed. */
+  isAside?: true
 }
 
 /** Present in the status from the first removal on. */
@@ -87,8 +89,8 @@ export interface MembersApi {
    */
   removeDevice(id: string, options?: RemoveOptions): Promise<MemberName[]>
   /**
-   * Copies the files that a removed device has sent to a storage device, and that its removal has dropped, into a new
-   * folder. `device` is its name, or the beginning of its id. Throws ENOENT if no connected storage device has any of its
+   * Copies the files that a device has sent to a storage device, and that were dropped when it was removed or set aside,
+   * into a new folder. `device` is its name, or the beginning of its id. Throws ENOENT if no connected storage device has any of its
    * changes, and KEY_KIND without the full key.
    */
   recoverFiles(device: string, onProgress?: OnProgress): Promise<RecoveredFiles>

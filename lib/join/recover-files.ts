@@ -1,4 +1,4 @@
-/** `dfs devices recover`: copies the files that a removed device has left on a storage device into a new folder. */
+/** `dfs devices recover`: copies the files that a device has left on a storage device, after it was removed or set aside, into a new folder. */
 import type { NamedFiles, OnProgress } from '../api.js'
 import type { RecoveredFiles } from '../api/members.js'
 import { slicer, type Clock } from '../clock.js'
@@ -6,6 +6,7 @@ import { fail } from '../errors.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { MAX_FILE_BYTES } from '../limits.js'
 import type { ChunkRef } from '../log/ops.js'
+import { noteRecovered } from '../replica/members/late-logs.js'
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { DriveNetwork } from '../swarm/host.js'
@@ -59,10 +60,11 @@ export async function recoverFiles(
     return found
   }
   const copied = await copyLateFiles(host, files, { deviceName: changes.name, held, onProgress })
-  replica.settings.setOfDevice(changes.device, 'recovered', String(changes.position))
+  if (changes.isAside) noteRecovered(replica, changes.device, changes.position)
+  else replica.settings.setOfDevice(changes.device, 'recovered', String(changes.position))
   await replica.journal.durable()
   late.fetchMissing()
-  return { ...copied, hasGap: changes.hasGap() }
+  return { ...copied, hasGap: changes.hasGap(), ...(changes.isAside && { isAside: true }) }
 }
 
 interface CopyOptions extends Pick<LateSource, 'held'> {
@@ -111,7 +113,7 @@ function changesOf(late: LateSource, given: string): LateChanges {
   if (found.length > 1)
     throw fail('EINVAL', `${given} matches several devices: ${found.map(({ device }) => encodeZ32(device)).join(', ')}`)
   if (found.length === 0)
-    throw fail('ENOENT', `no connected storage device has changes that were dropped with the removal of ${given}`)
+    throw fail('ENOENT', `no connected storage device has changes of ${given} that were dropped when it was removed or set aside`)
   return found[0]
 }
 

@@ -1,6 +1,6 @@
 /**
- * `dfs mailbox recover`: copies the files that a restored store has posted and lost (restored.ts) into a new folder. The
- * entries never enter the log, which may have others in their place.
+ * `dfs mailbox recover`: copies the files that a restored store has posted and lost (restored.ts) into a new folder, or
+ * those of a device that is set aside (late-posts.ts). The entries never enter the log, which may have others in their place.
  */
 import type { OnProgress } from '../api.js'
 import type { MailboxRecovery } from '../api/mailboxes.js'
@@ -12,6 +12,7 @@ import { copyLateFiles } from '../join/recover-files.js'
 import { entryHash, headerOf, type EntryHeader } from '../log/entry.js'
 import { INO_HIGH, type Op } from '../log/ops.js'
 import { chunkId } from '../seal/chunk.js'
+import { writesFile } from '../swarm/log-sync/late-changes.js'
 import { FIRST_UNKNOWN_LOG } from '../swarm/log-sync/late-entries.js'
 import { keyOf, type SignedEntry } from '../swarm/messages.js'
 import { isSound, Past, takeBack } from '../tree/past.js'
@@ -51,7 +52,7 @@ export class LostFiles {
       files: count,
       incomplete,
     } = await copyLateFiles(this.#host, files, {
-      deviceName: replica.deviceName,
+      deviceName: replica.members.get(this.#device)?.name ?? replica.deviceName,
       held: (ids) => this.#held(ids),
       skipsMixed: true,
       onProgress: (progress) => {
@@ -60,6 +61,15 @@ export class LostFiles {
       },
     })
     return { folder, files: count, incomplete, hasGap: !isWhole }
+  }
+
+  async hasFiles(): Promise<boolean> {
+    const pause = slicer()
+    for (const entry of await this.#lostEntries()) {
+      if (this.#open(entry)?.some(writesFile)) return true
+      await pause()
+    }
+    return false
   }
 
   /** Returns false if entries are missing or invalid. Only the letter shows where they end. */

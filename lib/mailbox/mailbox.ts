@@ -6,11 +6,13 @@ import { Target } from '../backup/target.js'
 import { slicer } from '../clock.js'
 import { fail } from '../errors.js'
 import { encodeZ32 } from '../keys/zbase32.js'
+import { noteRecovered } from '../replica/members/late-logs.js'
 import { chunkId } from '../seal/chunk.js'
 import { openCredentials } from '../store/backends/providers.js'
 import { Bits } from '../util/bits.js'
 import { Contents } from './contents.js'
 import { linkedDevices, type MailboxHost } from './host.js'
+import { isUnrecovered, LatePosts, type LatePost } from './late-posts.js'
 import { LostFiles } from './lost-files.js'
 import { isAheadOfStore, obstacleIn, ownObstacle, type Obstacle } from './obstacles.js'
 import { sizeOf } from './pack-poster.js'
@@ -44,6 +46,8 @@ export interface MailboxPlan extends Omit<MailboxStatus, 'hasUnposted'>, SenderS
   /** The keys, in hex, of the devices whose changes that round could not collect. */
   uncollected?: string[]
   former?: FormerPoster
+  /** As the last round that collected has found them. */
+  latePosts?: LatePost[]
 }
 
 export interface RoundOptions {
@@ -62,6 +66,7 @@ export class Mailbox {
   readonly #contents: Contents
   readonly #receiver: Receiver
   readonly #sender: Sender
+  readonly #latePosts: LatePosts
   #rereadAtMs = 0
   /** Set while a round finds out which chunks the mailbox has. */
   #surveying: Promise<unknown> | undefined
@@ -74,6 +79,7 @@ export class Mailbox {
     this.#recipients = recipients
     this.#contents = new Contents(host)
     this.#receiver = new Receiver(host, this.#contents)
+    this.#latePosts = new LatePosts(host, this.#contents)
     this.#sender = new Sender(host, this.#contents, plan, persist)
     const key = host.device.publicKey.toString('hex')
     plan.poster ??= { key, letterMs: plan.lastSyncMs ?? 0 }
@@ -95,6 +101,11 @@ export class Mailbox {
       .list(this.#contents.letters)
       .map(({ device }) => device)
       .filter((device) => !linked.includes(device))
+  }
+
+  /** The devices that are set aside, and whose last files nobody has copied from this mailbox. */
+  get unrecovered(): LatePost[] {
+    return (this.plan.latePosts ?? []).filter((post) => post.key !== this.plan.former?.key && isUnrecovered(this.#host, post))
   }
 
   get status(): MailboxStatus {
@@ -158,6 +169,7 @@ export class Mailbox {
     const obstacles = await this.#readLetters(target, collects)
     if (collects && !(await this.#receiver.takeChunks(target, onProgress)))
       obstacles.push({ kind: 'delay', text: 'this device has no room for the files in the mailbox' })
+    if (collects) this.plan.latePosts = await this.#latePosts.find(target)
     await host.former.refresh()
     obstacles.unshift(...this.#ownObstacles(target))
     const halt = obstacles.find(({ kind }) => kind === 'halt')
@@ -233,15 +245,20 @@ export class Mailbox {
       host.membership.refuseIfRemoved('use a mailbox')
       const obstacle = ownObstacle(host)
       if (obstacle) throw fail('EBUSY', `${obstacle}; first run dfs here and on another full device at the same time`)
-      const key = this.#lostKey
-      if (!key) throw fail('ENOENT', `the mailbox ${this.plan.name} has no changes that this store has lost`)
+      this.plan.latePosts = await this.#latePosts.find(target)
+      const late = this.#lostKey ? undefined : (this.unrecovered.at(0) ?? this.plan.latePosts.at(0))
+      const key = this.#lostKey ?? late?.key
+      if (!key) throw fail('ENOENT', `the mailbox ${this.plan.name} has no changes that this store has lost, or that a device has left before it was set aside`)
       const device = Buffer.from(key, 'hex')
       const copied = await new LostFiles(host, contents, target, device).copy(onProgress)
       if (!(await this.#receiver.takeChunks(target, onProgress, 'user')))
         throw fail('ENOSPC', 'this device has no room for the recovered files; free some space, and try again')
+      // The device may come back, so its objects stay.
+      if (late) noteRecovered(host.replica, device, late.position)
       await host.journal.durable()
       await host.journal.settle()
       signal.throwIfAborted()
+      if (late) return { ...copied, isCleared: false, isAside: true }
       const isCleared = !copied.hasGap && copied.incomplete.files === 0
       // The packs are left to pack-guard.ts. The letter goes first, so that no device waits for its bundles.
       for (const kind of isCleared ? (['letter', 'entries'] as const) : [])

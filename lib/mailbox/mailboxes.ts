@@ -82,6 +82,16 @@ export class Mailboxes {
     return [...this.#slots.values()].map(({ mailbox }) => mailbox.status)
   }
 
+  /** The devices that are set aside, and have files that only a mailbox has. */
+  unrecovered(): { device: string; name: string; isAside: true; mailbox: string }[] {
+    return [...this.#slots.values()].flatMap(({ mailbox }) =>
+      mailbox.unrecovered.map(({ key }) => {
+        const { device, name } = this.#host.replica.members.get(Buffer.from(key, 'hex'))!
+        return { device: encodeZ32(device), name, isAside: true, mailbox: mailbox.plan.name }
+      }),
+    )
+  }
+
   /** See MailboxesApi.addMailbox. Tests lower `minLimitBytes`. */
   async add(name: string, options: AddMailboxOptions, minLimitBytes = MIN_LIMIT_BYTES): Promise<{ notices: string[] }> {
     const { keys, order, dir, device, replica, journal, membership } = this.#host

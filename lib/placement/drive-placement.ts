@@ -203,16 +203,18 @@ export class DrivePlacement {
     await this.#p.sync()
   }
 
-  /** As DriveApi.setDevice. */
-  async setDevice(device: string, { name, capacity, zone, isDrained, isTrusted, isAside, isForced }: DeviceChange): Promise<void> {
+  /** As DriveApi.setDevice. `collect` runs before a device is set aside. */
+  async setDevice(device: string, { name, capacity, zone, isDrained, isTrusted, isAside, isForced }: DeviceChange, collect?: () => Promise<void>): Promise<void> {
     const key = deviceKey(device)
     if (!key.equals(this.#p.device.publicKey) && !this.#p.replica.members.get(key)) throw fail('ENOENT', `no device of the drive has the id ${device}; list the devices with dfs devices, or enroll this one with dfs devices add`)
     this.#check()
-    if (!isForced && (isAside || isDrained)) await this.#checkLeaving(key, isAside === true)
+    const heardMs = isAside && this.#p.replica.liveness.heardMs(key)
+    if (isAside && this.#p.replica.roster.maySetAside(key)) await collect?.()
+    if (!isForced && (isAside || isDrained)) await this.#checkLeaving(key, isAside === true, heardMs)
     if (name !== undefined) this.settings.setOfDevice(key, 'name', name)
     if (capacity !== undefined) this.settings.setOfDevice(key, 'capacity', capacity)
     if (zone !== undefined) this.#setZone(key, zone)
-    if (isAside) this.#p.replica.roster.setAside(key)
+    if (isAside) this.#p.replica.roster.setAside(key, heardMs)
     if (isTrusted) this.settings.setOfDevice(key, 'doubted', null)
     if (isDrained !== undefined) this.settings.setOfDevice(key, 'drained', isDrained ? 'yes' : null)
     this.#changed()
@@ -225,9 +227,9 @@ export class DrivePlacement {
   }
 
   /** Throws LAST_COPY, or what setting aside would throw in any case. */
-  async #checkLeaving(key: Buffer, isAside: boolean): Promise<void> {
+  async #checkLeaving(key: Buffer, isAside: boolean, heardMs: number | undefined): Promise<void> {
     const { replica } = this.#p
-    if (isAside && !replica.roster.maySetAside(key)) return
+    if (isAside && !replica.roster.maySetAside(key, heardMs)) return
     await this.#p.sync()
     replica.journal.end()
     await (isAside ? checkAside : checkDrain)(this.copies, key, this.#nameOf(key.toString('hex')))

@@ -44,7 +44,7 @@ export interface VerdictFacts extends ResyncFacts {
   /** About files below the mounts. */
   strays?: readonly Finding[]
   /** The removed devices that have left files on a storage device. */
-  unrecovered?: readonly { device: string; name: string }[]
+  unrecovered?: readonly { device: string; name: string; isAside?: boolean; mailbox?: string }[]
 }
 
 /** The facts, and the other enrolled devices that the drive still counts on. */
@@ -537,14 +537,16 @@ function* chores({ status, daemon, others, unrecovered = [], conflictCounts }: S
       `The ${kind ? 'storage device' : 'device'} ${name} has joined but is not enrolled, so its copies do not count.`,
       `${keyKind === 'full' ? 'If it is yours, run' : 'On a device with the full key run'} ${enrollCommand(device, kind ?? 'storage|read-only')}.`,
     )
-  for (const { name, device } of unrecovered)
+  for (const { name, device, isAside, mailbox } of unrecovered) {
+    const command = mailbox ? `dfs mailbox recover ${mailbox}` : `dfs devices recover ${device.slice(0, ID_CHARS)}`
     yield finding(
       'warning',
       'late-files',
-      'Files of a removed device',
-      `A storage device has files from ${name} that are not on the drive, because they had not arrived when ${name} was removed.`,
-      `Run \`dfs devices recover ${device.slice(0, ID_CHARS)}\` to copy them into a folder.`,
+      `Files of ${isAside ? 'an absent' : 'a removed'} device`,
+      `${mailbox ? `The mailbox ${mailbox}` : 'A storage device'} has files from ${name} that are not on the drive, because they had not arrived when ${name} was ${isAside ? 'set aside' : 'removed'}.`,
+      `${isAside ? `They come back when ${name} connects. If it is gone, run` : 'Run'} \`${command}\` to copy them into a folder.`,
     )
+  }
   if (conflicts)
     yield finding(
       'warning',

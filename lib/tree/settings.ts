@@ -217,6 +217,8 @@ export const DEVICE_FIELDS = {
   'copy-of': (text: string) => text,
   /** Of a removed device: how much of its late changes `dfs devices recover` has copied (LateChanges.position). */
   recovered: (text: string) => text,
+  /** The same for a device that is set aside (lib/replica/members/late-logs.ts). */
+  'recovered-aside': (text: string) => text,
   /** The kind of key that it has, if that is stronger than its role. */
   'key-kind': (text: string) => text,
   /** It was silent for too long: nobody counts on it. */

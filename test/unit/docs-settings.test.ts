@@ -22,6 +22,8 @@ const UNDOCUMENTED = new Set([
   'DFS_STARTED_WITH_FILES',
   // dfs only warns that it ignores this one.
   'DFS_PASSPHRASE',
+  // The daemon only removes the folders of drives from it.
+  'NODE_PATH',
   // A setting of Node, which backends.md describes.
   'NODE_EXTRA_CA_CERTS',
 ])

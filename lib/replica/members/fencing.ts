@@ -102,6 +102,13 @@ export class Fencing {
 
   isEnded(inc: number): boolean { return this.#named.has(inc) }
 
+  /** Whether it had ended before its device was last set aside. The device has resynced in between. */
+  isReplaced(inc: number): boolean {
+    const id = this.#log.incarnationId(inc)
+    const { away } = this.#rounds(this.#log.deviceOf(inc))
+    return this.#all.some(({ op }) => op.round < away && op.logs.some((log) => log.id.equals(id)))
+  }
+
   /** No entry of the incarnation behind this one is taken. */
   cap(inc: number): number {
     const end = this.#removed.endAt(inc)

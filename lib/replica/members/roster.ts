@@ -192,16 +192,16 @@ export class Roster {
   /**
    * Sets a device aside at the user's request, because it is gone or away for a long time. No device waits for it any
    * more, and it resyncs if it returns. Throws EINVAL if no device waits for it anyway, EBUSY if it was heard from a
-   * moment ago, and EROFS if this device may not write.
+   * moment ago, and EROFS if this device may not write. `heardMs` can leave out a letter that was collected just now.
    */
-  setAside(device: Buffer): void {
-    if (!this.maySetAside(device)) return
+  setAside(device: Buffer, heardMs?: number): void {
+    if (!this.maySetAside(device, heardMs)) return
     this.#end(device, false, [device])
     this.#p.journal.commit()
   }
 
   /** Returns false if the device is already set aside. Throws like `setAside`. */
-  maySetAside(device: Buffer): boolean {
+  maySetAside(device: Buffer, heardMs?: number): boolean {
     if (!this.#p.engine.ownLog)
       throw fail(
         'EINVAL',
@@ -216,7 +216,7 @@ export class Roster {
         'the drive never waits for read-only or storage devices, so there is no need to set one aside',
       )
     if (this.#p.fencing.isAway(device)) return false
-    if (this.#p.clock.nowMs() - this.#p.liveness.heardMs(device) < PRESENT_MS)
+    if (this.#p.clock.nowMs() - (heardMs ?? this.#p.liveness.heardMs(device)) < PRESENT_MS)
       throw fail(
         'EBUSY',
         'that device may have been running a moment ago; make sure that it is stopped, wait five seconds, and try again',

@@ -1,10 +1,12 @@
-/** What the network offers for recovering the files of a removed device (late-entries.ts). */
+/** What the network offers for recovering the files of a device that was removed or set aside (late-entries.ts). */
 import type { Op } from '../../log/ops.js'
 
-/** What the connected storage devices have of one removed device. */
+/** What the connected storage devices have of one such device. */
 export interface LateChanges {
   device: Buffer
   name: string
+  /** Otherwise it was removed. */
+  isAside?: boolean
   /** Grows with every further entry. */
   position: number
   /** Whether a device has copied their files up to this position. */
@@ -23,4 +25,8 @@ export interface LateSource {
   held(ids: readonly Buffer[]): Promise<Set<string>>
   /** Starts the download of the chunks that recovered files refer to. */
   fetchMissing(): void
+}
+
+export function writesFile(op: Op): boolean {
+  return op.type === 'content' ? op.size > 0 : op.type === 'create' && op.target !== undefined
 }

@@ -1,18 +1,20 @@
 /**
- * Reads the entries that a storage device has received from a removed device after the end of its log. They never enter
- * the log or the tree. The user can have their files copied into a folder (lib/join/recover-files.ts).
+ * Reads the entries that a storage device has received from a device after the end of its log, because that was removed or
+ * set aside. They never enter the log or the tree. The user can have their files copied into a folder
+ * (lib/join/recover-files.ts).
  */
 import { fail, isDfsError } from '../../errors.js'
 import { encodeZ32 } from '../../keys/zbase32.js'
 import { headerOf } from '../../log/entry.js'
 import type { LogName } from '../../log/log.js'
 import { INO_HIGH, type Op } from '../../log/ops.js'
+import { asideEndOf, isRecovered, type LateLogsHost } from '../../replica/members/late-logs.js'
 import { within } from '../../util/wait.js'
 import type { ChunkSwarm } from '../chunks/chunk-swarm.js'
 import type { ReaderHost } from '../host.js'
 import { keyOf, logKey, MAX_ENTRY_BYTES, MAX_ENTRIES_BYTES, SENT_IDS } from '../messages.js'
 import type { Entries, EntryPart, NoEntries, Peer, SignedEntry, WantEntries } from '../messages.js'
-import type { LateChanges, LateSource } from './late-changes.js'
+import { writesFile, type LateChanges, type LateSource } from './late-changes.js'
 
 const ANSWER_MS = 60_000
 /** The log sync numbers its requests from 1, and never gets this far. */
@@ -61,20 +63,22 @@ export class LateEntries implements LateSource {
   }
 
   list(): LateChanges[] {
-    const { members, settings, replica } = this.#host.drive
+    const { members, settings } = this.#host.drive
     const offers = this.#offers()
     const devices = new Map(offers.map(({ log }) => [keyOf(log.device), log.device]))
     return [...devices.values()].map((device) => {
       const own = offers.filter(({ log }) => log.device.equals(device))
       const position = own.reduce((sum, { to }) => sum + to, 0)
+      const isAside = members.get(device) !== undefined
       return {
         device,
+        isAside,
         name: members.author(device)?.name ?? encodeZ32(device).slice(0, 8),
         position,
-        isRecovered: position <= Number(settings.ofDevice(device, 'recovered') ?? 0),
+        isRecovered: isAside ? isRecovered(this.#logs, device, position) : position <= Number(settings.ofDevice(device, 'recovered') ?? 0),
         hasFiles: own.some(({ log }) => this.#searches.get(logKey(log))?.hasFiles),
         hasGap: () =>
-          own.some(({ log, from }) => from > replica.removedLogs.endOf(log) + 1 || this.#invalid.has(logKey(log))),
+          own.some(({ log, from }) => from > this.#endOf(log) + 1 || this.#invalid.has(logKey(log))),
         ops: () => this.#opsOf(own),
       }
     })
@@ -135,21 +139,31 @@ export class LateEntries implements LateSource {
   #offers(): Offer[] {
     const { replica, members, membership, keys, follower } = this.#host.drive
     const { removedLogs } = replica
-    if (!membership.digest || !keys.canWrite || follower || membership.isRemoved || removedLogs.hasRejected) return []
+    if ((!membership.digest && replica.fencing.isEmpty) || !keys.canWrite || follower || membership.isRemoved || removedLogs.hasRejected) return []
     const longest = new Map<string, Offer>()
     for (const offer of this.#host.storageOffers()) {
       if (members.author(offer.log.device)?.role !== 'full') continue
-      const from = Math.max(offer.from, removedLogs.endOf(offer.log) + 1)
+      const from = Math.max(offer.from, this.#endOf(offer.log) + 1)
       if (offer.to >= from && offer.to > (longest.get(logKey(offer.log))?.to ?? 0))
         longest.set(logKey(offer.log), { ...offer, from })
     }
     return [...longest.values()].sort((a, b) => b.from - a.from)
   }
 
+  #endOf(log: LogName): number {
+    const end = this.#host.drive.replica.removedLogs.endOf(log)
+    return end < Infinity ? end : asideEndOf(this.#logs, log)
+  }
+
+  get #logs(): LateLogsHost {
+    const { log, settings, replica } = this.#host.drive
+    return { log, settings, fencing: replica.fencing }
+  }
+
   async #search(offer: Offer): Promise<void> {
     let hasFiles = false
     for await (const op of this.#opsOf([offer])) {
-      hasFiles = op.type === 'content' ? op.size > 0 : op.type === 'create' && op.target !== undefined
+      hasFiles = writesFile(op)
       if (hasFiles) break
     }
     this.#searches.set(logKey(offer.log), { to: offer.to, hasFiles })
@@ -208,7 +222,7 @@ export class LateEntries implements LateSource {
     this.#requests.delete(request)
     if (Array.isArray(answer)) return answer
     if (answer?.needBytes && limitBytes < MAX_ENTRY_BYTES) return this.#entries(offer, MAX_ENTRY_BYTES)
-    throw fail('EIO', 'the storage device has not sent the changes of the removed device; try again')
+    throw fail('EIO', 'the storage device has not sent the changes of that device; try again')
   }
 
   async #ask(peer: Peer, ids: Buffer[], held: Set<string>): Promise<void> {
