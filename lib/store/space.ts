@@ -14,12 +14,13 @@
  * are held for it (`fitsCommit`), and changes are refused in this order as the disk fills up: content (`take`), new
  * names (`takeMeta`), other changes (`takeChange`, `hasRoomFor`), and last of all deletions (`takeRemoval`).
  */
-import { existsSync, statfsSync, truncateSync } from 'node:fs'
+import { closeSync, existsSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { fail } from '../errors.js'
 import { Reserve } from './reserve.js'
 import { Port } from '../util/port.js'
+import { openSync } from '../util/store-fs.js'
 import { NO_ROOM_MAKER } from './room-maker.js'
 
 /** Free bytes are asked for again after this much was taken or this long. */
@@ -103,7 +104,7 @@ export class Space {
     for (const name of ['reserve', CONTENT]) {
       const path = join(dir, name)
       const fs = statfsSync(dir)
-      if (fs.bavail * fs.bsize < NOTHING_BYTES && existsSync(path)) truncateSync(path, 0)
+      if (fs.bavail * fs.bsize < NOTHING_BYTES && existsSync(path)) closeSync(openSync(path, 'w'))
     }
   }
 

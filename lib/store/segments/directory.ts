@@ -13,7 +13,7 @@ import { storedSegments } from '../object-table.js'
 import { Space } from '../space.js'
 import { fsyncPath } from '../../util/fsync-path.js'
 import { SegmentStore } from './segments.js'
-import { refuseLink, rmSync } from '../../util/store-fs.js'
+import { rmSync } from '../../util/store-fs.js'
 
 const MIN_SEGMENT_BYTES = 4 << 20
 /** A segment takes at most this part of the disk. */
@@ -43,7 +43,6 @@ export function isStore(dir: string): boolean { return existsSync(join(dir, 'key
 export async function openDirectory(storeDir: string, { passphrase, unlocked }: OpenDirectoryOptions = {}): Promise<StoreDirectory> {
   const dir = resolve(storeDir)
   if (!isStore(dir)) throw fail('STORE_MISSING', `there is no drive in ${dir}; create one with dfs create or dfs mount DIR${lostKeyHint(dir)}`)
-  for (const name of ['reserve', 'reserve.content']) refuseLink(join(dir, name))
   Space.rescue(dir)
   const lock = StoreLock.acquire(dir)
   let db: Database | undefined
