@@ -89,7 +89,9 @@ test('files on a storage device are reported and kept until their device has res
     await keepsAll(box, laptop)
     await Promise.all([laptop.stop(), box.stop()])
     await meet(desk)
-    home.skip(desk.drive.replica.liveness.heardMs(decodeZ32(device)) - desk.drive.clock.nowMs() + 60_000)
+    // Asking starts the silence of a device that has not been heard. A second resync needs an hour's distance.
+    desk.drive.replica.liveness.heardMs(decodeZ32(device))
+    home.skip(3_600_000)
     await desk.drive.setDevice(device, { isAside: true, isForced: true })
     await meet(box, desk.address)
     await until('the files are reported', () => late().length > 0)
