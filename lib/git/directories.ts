@@ -83,13 +83,14 @@ export class GitFolders {
 
   /**
    * Whether a conflict copy is one of git's own files, and git works without it. Copies of refs matter until they have
-   * become branches, and so do those of a reftable, which dfs cannot read.
+   * become branches, and so do those of a reftable, which dfs cannot read. A copy of `gitdir` means that two work trees
+   * share one state.
    */
   isHarmless(copy: Inode): boolean {
     const folder = copy.isDir ? undefined : this.of(copy.parent)
     if (!folder) return false
     const path = folder.path + nameOf(this.#tree, copy)
-    return /\.(lock|new)$/.test(path) || !/^(refs\/|reftable\/|packed-refs )/.test(path)
+    return /\.(lock|new)$/.test(path) || !/^(refs\/|reftable\/|(packed-refs|gitdir) )/.test(path)
   }
 }
 

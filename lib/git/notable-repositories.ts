@@ -19,7 +19,7 @@ import { PACKED_REFS } from './repository.js'
 const MARK = Buffer.from('-conflict-')
 const TABLES = Buffer.from('tables.list')
 /** As `Repository` names them. A copy of a remote's branch needs no attention. */
-const CONFLICT_REF = /^refs\/(heads|tags)\/.*-conflict-[\w-]{1,40}-[0-9a-f]{7}$/
+const CONFLICT_REF = /^refs\/(heads|tags|notes)\/.*-conflict-[\w-]{1,40}-[0-9a-f]{7}$/
 
 export interface ConflictBranch {
   gitDir: Inode
@@ -96,7 +96,10 @@ export class NotableRepositories implements MergeFollower {
   async #loose(gitDir: Inode): Promise<Map<string, Inode>> {
     const { tree } = this.#host.replica
     const [found, pause] = [new Map<string, Inode>(), slicer()]
-    const entries = ['refs/heads', 'refs/tags'].map((path) => ({ path, inode: inodeBelow(tree, gitDir, path) }))
+    const entries = ['refs/heads', 'refs/tags', 'refs/notes'].map((path) => ({
+      path,
+      inode: inodeBelow(tree, gitDir, path),
+    }))
     for (let next; (next = entries.pop()); await pause()) {
       const { path, inode } = next
       if (inode?.isFile && CONFLICT_REF.test(path)) found.set(path, inode)

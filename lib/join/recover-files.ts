@@ -113,7 +113,10 @@ function changesOf(late: LateSource, given: string): LateChanges {
   if (found.length > 1)
     throw fail('EINVAL', `${given} matches several devices: ${found.map(({ device }) => encodeZ32(device)).join(', ')}`)
   if (found.length === 0)
-    throw fail('ENOENT', `no connected storage device has changes of ${given} that were dropped when it was removed or set aside`)
+    throw fail(
+      'ENOENT',
+      `no connected storage device has changes of ${given} that were dropped when it was removed or set aside`,
+    )
   return found[0]
 }
 

@@ -45,5 +45,7 @@ export class LatePosts {
 /** Whether the device is still set aside, and nobody has copied the files. */
 export function isUnrecovered({ replica }: MailboxHost, { key, position }: LatePost): boolean {
   const device = Buffer.from(key, 'hex')
-  return Boolean(replica.members.get(device)) && replica.fencing.isAway(device) && !isRecovered(replica, device, position)
+  return (
+    Boolean(replica.members.get(device)) && replica.fencing.isAway(device) && !isRecovered(replica, device, position)
+  )
 }

@@ -105,7 +105,9 @@ export class Mailbox {
 
   /** The devices that are set aside, and whose last files nobody has copied from this mailbox. */
   get unrecovered(): LatePost[] {
-    return (this.plan.latePosts ?? []).filter((post) => post.key !== this.plan.former?.key && isUnrecovered(this.#host, post))
+    return (this.plan.latePosts ?? []).filter(
+      (post) => post.key !== this.plan.former?.key && isUnrecovered(this.#host, post),
+    )
   }
 
   get status(): MailboxStatus {
@@ -248,7 +250,11 @@ export class Mailbox {
       this.plan.latePosts = await this.#latePosts.find(target)
       const late = this.#lostKey ? undefined : (this.unrecovered.at(0) ?? this.plan.latePosts.at(0))
       const key = this.#lostKey ?? late?.key
-      if (!key) throw fail('ENOENT', `the mailbox ${this.plan.name} has no changes that this store has lost, or that a device has left before it was set aside`)
+      if (!key)
+        throw fail(
+          'ENOENT',
+          `the mailbox ${this.plan.name} has no changes that this store has lost, or that a device has left before it was set aside`,
+        )
       const device = Buffer.from(key, 'hex')
       const copied = await new LostFiles(host, contents, target, device).copy(onProgress)
       if (!(await this.#receiver.takeChunks(target, onProgress, 'user')))

@@ -6,6 +6,7 @@ import { IS_LONG } from '../helpers/long.js'
 import type { MountedDevice } from '../helpers/mounted-devices.js'
 import { git, lines, repository } from '../helpers/repositories.js'
 import { REPOSITORY } from '../helpers/run.js'
+import { scratchDir } from '../helpers/scratch.js'
 import { seeded } from '../sim/network.js'
 
 /** `side` merges cleanly with `main`, and `clash` does not. */
@@ -129,6 +130,8 @@ test('a linked work tree has one state too', async (t) => {
 
 const guide = readFileSync(join(REPOSITORY, 'docs/guide/git.md'), 'utf8')
 const RECIPE = /```sh\n(.*?)```/s.exec(guide)![1]
+/** As in a terminal, a command that fails does not end the shell. */
+const inBash = (script: string) => `bash -c '${script}' 2>&1`
 const remedyFor = (situation: string) => new RegExp(`^\\|[^|]*${situation}[^|]*\\| \`([^\`]*)\``, 'm').exec(guide)![1]
 
 test("the guide's commands keep all work in each situation that yields a conflict branch", async (t) => {
@@ -137,6 +140,7 @@ test("the guide's commands keep all work in each situation that yields a conflic
   const situations: [...Pair, remedy?: string][] = [
     ['commit and gc', 'commit'],
     ['commit $ME; echo 1 >>$ME; echo 2 >untracked', 'commit $ME; echo 3 >>second; git add second'],
+    ['commit cfg; echo 4 >>cfg', 'echo cfg >.gitignore; git add .gitignore; git commit -qm ignore'],
     ['commit elsewhere', 'commit elsewhere'],
     ['commit elsewhere', 'switch'],
     ['begin a merge', 'commit', 'cherry-pick'],
@@ -151,14 +155,15 @@ test("the guide's commands keep all work in each situation that yields a conflic
     situations.map(([first, second]) => [first, second]),
     'git clone -q --template= --bare . bare.git; mkdir .git/info; echo bare.git >.git/info/exclude',
   )
+  const temp = scratchDir(t)
   for (const [n, [first, second, remedy]] of situations.entries()) {
     const [title, dir] = [`${first} | ${second}`, remedy === 'bare' ? `${n}/bare.git` : `${n}`]
     const found = await conflictBranches(lap, n)
     t.is(found.length, 1, title)
     const name = found[0].replace('tags/', '')
     const tip = await git(lap, `git rev-parse ${name}`, dir)
-    const run = (script: string) => git(lap, `other=${name}; ${script}`, dir)
-    const recipe = `(${RECIPE.replace(/main-conflict-\S+/, name)}) 2>&1`
+    const run = (script: string) => git(lap, `export TMPDIR=${temp}; other=${name}; ${script}`, dir)
+    const recipe = inBash(RECIPE.replace(/main-conflict-\S+/, name))
     if (remedy) {
       await t.exception(run(recipe), /fatal|error/, 'the recipe does not apply, and stops')
       await run(remedyFor(remedy))
@@ -169,14 +174,44 @@ test("the guide's commands keep all work in each situation that yields a conflic
       t.is(await run(lacking.join('; ')), '', 'the branch has the files of both devices')
     }
     t.alike(await conflictBranches(lap, n), [], title)
+    if (remedy === 'stash') {
+      t.is(await run('git stash pop -q; cat first second | grep -cx -e desk -e lap'), '2')
+      continue
+    }
     t.is(await run(`git rev-list ${tip} --not --branches --tags $(git log -g --format=%H stash 2>/dev/null)`), '')
     t.is(await unreachableOf(lap, n, tips[n]), '', title)
   }
   t.is(await git(lap, 'git status -s', '0'), '')
   t.is(await git(lap, 'git status -s', '1'), 'M desk\n M second\n?? untracked')
-  t.is(await git(lap, 'grep -hx [123] desk untracked second', '1'), '1\n2\n3', 'uncommitted changes stay')
+  t.is(
+    await git(lap, 'cat desk untracked second ../2/cfg | xargs', '1'),
+    'desk 1 2 second 3 cfg 4',
+    'uncommitted changes stay',
+  )
+  t.is(await git(lap, 'git status -s -uno', '3'), '', 'files that only the merge brings are checked out')
   await devices.part()
   await git(desk, 'commit later', '0')
   await meet()
   t.alike(await desk.drive.conflicts().then((all) => all.filter(({ branch }) => branch)), [], 'no branch comes back')
+})
+
+test("the guide's commands continue after a conflict, and stage no untracked file", async (t) => {
+  const edit = 'echo $ME >second; git commit -qam $ME'
+  const { lap } = await play(t, [[edit, `${edit}; echo secret >.env`]])
+  const [name] = await conflictBranches(lap, 0)
+  const recipe = RECIPE.replace(/main-conflict-\S+/, name)
+    .trim()
+    .split('\n')
+  const finish = 'echo both | tee second >"$temp/second"; git -C "$temp" commit -qa --no-edit'
+  const script = ['rm second\\ *', ...recipe, finish, ...recipe.slice(-3)].join('\n')
+  await git(lap, `TMPDIR=${scratchDir(t)} ${inBash(script)}`, '0')
+  t.is(await git(lap, 'git status -s; git show main:second', '0'), '?? .env\nboth')
+  t.alike(await lap.drive.conflicts(), [])
+})
+
+test('work trees that two devices have added under one name are a conflict', async (t) => {
+  const add = 'git worktree add -q ../of-$ME/tree -b $ME'
+  const { lap } = await play(t, [[add, add]])
+  const paths = (await lap.drive.conflicts()).map(({ plain }) => String(plain?.path))
+  t.ok(paths.includes('/0/.git/worktrees/tree/gitdir'), paths.join())
 })

@@ -143,6 +143,7 @@ for (const keep of ['mine', 'theirs', 'both'] as const) {
       await git('git gc -q --prune=now; git fsck --no-dangling; git log --all --format=%s | sort'),
       'desk\nfirst\nlap',
     )
+    t.is(await git('git diff --cached --name-only'), '', 'the next commit undoes nothing')
     t.alike(await lap.drive.conflicts(), [])
   })
 

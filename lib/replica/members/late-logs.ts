@@ -25,6 +25,10 @@ export function isRecovered({ fencing, settings }: LateLogsHost, device: Buffer,
 }
 
 /** The round tells this absence from earlier ones. */
-export function noteRecovered({ fencing, settings }: LateLogsHost & { settings: Settings }, device: Buffer, position: number): void {
+export function noteRecovered(
+  { fencing, settings }: LateLogsHost & { settings: Settings },
+  device: Buffer,
+  position: number,
+): void {
   settings.setOfDevice(device, 'recovered-aside', `${fencing.nextRound(device, false)} ${position}`)
 }

@@ -75,10 +75,11 @@ export class LateEntries implements LateSource {
         isAside,
         name: members.author(device)?.name ?? encodeZ32(device).slice(0, 8),
         position,
-        isRecovered: isAside ? isRecovered(this.#logs, device, position) : position <= Number(settings.ofDevice(device, 'recovered') ?? 0),
+        isRecovered: isAside
+          ? isRecovered(this.#logs, device, position)
+          : position <= Number(settings.ofDevice(device, 'recovered') ?? 0),
         hasFiles: own.some(({ log }) => this.#searches.get(logKey(log))?.hasFiles),
-        hasGap: () =>
-          own.some(({ log, from }) => from > this.#endOf(log) + 1 || this.#invalid.has(logKey(log))),
+        hasGap: () => own.some(({ log, from }) => from > this.#endOf(log) + 1 || this.#invalid.has(logKey(log))),
         ops: () => this.#opsOf(own),
       }
     })
@@ -139,7 +140,14 @@ export class LateEntries implements LateSource {
   #offers(): Offer[] {
     const { replica, members, membership, keys, follower } = this.#host.drive
     const { removedLogs } = replica
-    if ((!membership.digest && replica.fencing.isEmpty) || !keys.canWrite || follower || membership.isRemoved || removedLogs.hasRejected) return []
+    if (
+      (!membership.digest && replica.fencing.isEmpty) ||
+      !keys.canWrite ||
+      follower ||
+      membership.isRemoved ||
+      removedLogs.hasRejected
+    )
+      return []
     const longest = new Map<string, Offer>()
     for (const offer of this.#host.storageOffers()) {
       if (members.author(offer.log.device)?.role !== 'full') continue
