@@ -79,6 +79,7 @@ async function undelete(context: Context, path: string, options: Options): Promi
   else context.say(`Nothing to restore: nothing is missing from the deletion of ${where} at ${formatTime(startMs)}`)
   for (const kept of skippedPaths) context.notice(`skipped ${visible(kept)}, because a newer file has that name`)
   if (skipped > 0) context.notice(`skipped ${count(skipped, 'path')} in total; use --to to restore to a different path, or --force to replace the newer files`)
+  for (const unit of report.leftAlone ?? []) context.notice(`skipped what was deleted at ${visible(unit)}, because its own program has probably removed it; if you deleted it, restore that path with --force`)
   if (report.mayBeIncomplete) context.notice('some files of this deletion may have expired from the history')
   if (report.hasOlder) context.notice(`files that were deleted earlier are still in the trash; to list them, run dfs trash ${visible(from)}`)
 }

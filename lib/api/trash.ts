@@ -75,6 +75,11 @@ export interface UndeleteReport extends RestoreDetails {
   /** The number of paths that were left alone because something else is there now, and the first 20 of them. */
   skipped: number
   skippedPaths: Buffer[]
+  /**
+   * Up to 20 git directories, whole folders and journals whose removals were not undone, because their own program has
+   * probably made them. Undeleting such a path with `force` undoes them. Absent if there are none.
+   */
+  leftAlone?: string[]
   /** The trash has older deletions below the folder, which were not undone. */
   hasOlder: boolean
   /** Some files of the deletion may have expired, or may have been dropped for lack of space. */

@@ -173,6 +173,6 @@ export class Removals {
   }
 }
 
-function mtimeMsOf({ mtime, mtimeNs }: Inode): number {
+export function mtimeMsOf({ mtime, mtimeNs }: Inode): number {
   return mtime * 1000 + Math.floor(mtimeNs / 1e6)
 }

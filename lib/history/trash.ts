@@ -24,6 +24,7 @@ import { Removals, type Removal } from './removals.js'
 import { below, currentContent, liveJournals, Restorer } from './restorer.js'
 import type { Named, RestorerHost, Source } from './restorer.js'
 import type { Goal } from './restore-writer.js'
+import { RoutineRemovals } from './routine-removals.js'
 import { TrashList, type Item } from './trash-list.js'
 import { planUndelete, UndeletePlan } from './undelete-plan.js'
 import { inodeBelow } from '../git/directories.js'
@@ -150,14 +151,15 @@ export class Trash implements TrashApi {
     const { isDir } = source.inode(plan.top)
     if (to !== undefined) restorer.checkDestination(Buffer.from(to), isDir)
     if (!force) await this.#checkContents(restorer, source, plan.top, goal)
-    const { startMs, hasOlder } = plan
+    const { startMs, hasOlder, leftAlone } = plan
     const mayBeIncomplete =
       isDir && (plan.hasEvicted || (startMs - replica.history.fromMs <= BURST_GAP_MS && hasExpiredChanges(db)))
     restorer.total = plan.size
     const files = [{ suffix: '', ino: plan.top }, ...plan.journals]
     const journals = await this.#journals(goal.name, (suffix) => files.find((file) => file.suffix === suffix))
     await restorer.restore(plan.top, names, { inos: plan.path, isSame: to === undefined }, journals)
-    return { ...restorer.report, startMs, skipped, skippedPaths, hasOlder, mayBeIncomplete }
+    const details = { ...restorer.report, ...(leftAlone.length > 0 && { leftAlone }) }
+    return { ...details, startMs, skipped, skippedPaths, hasOlder, mayBeIncomplete }
   }
 
   /** The journals that come back with a file as `name`. `deleted` gives that file and those that were deleted beside it. */
@@ -221,7 +223,7 @@ export class Trash implements TrashApi {
     }
   }
 
-  async #plan(path: Buffer, { signal, force }: UndeleteOptions): Promise<UndeletePlan | UntrashPlan> {
+  async #plan(path: Buffer, { signal, force = false, to }: UndeleteOptions): Promise<UndeletePlan | UntrashPlan> {
     const { replica, keys, posix } = this.#host
     const { tree, history } = replica
     if (!keys.canWrite) {
@@ -239,11 +241,14 @@ export class Trash implements TrashApi {
     const scope = pathText(folders.names)
     const trashed = await this.#trashed(scope, pausing(signal, NOTHING_CHANGED))
     const removals = this.#removals(folders)
+    const check = checking(signal, NOTHING_CHANGED)
+    const routine = to === undefined ? new RoutineRemovals(tree, folders, force, check) : undefined
     async function* ordinary(): AsyncGenerator<Removal> {
-      for await (const removal of removals.read(checking(signal, NOTHING_CHANGED)))
-        if (!trashed.explains(removal)) yield removal
+      for await (const removal of removals.read(check))
+        if (!trashed.explains(removal) && !(await routine?.excludes(removal))) yield removal
     }
     const plan = await planUndelete(tree, folders, ordinary())
+    const leftAlone = routine?.finish(plan) ?? []
     const sinceMs = Math.floor(plan?.startMs ?? 0)
     if (!force && !target && trashed.mayHave(scope, sinceMs))
       throw fail(
@@ -262,7 +267,13 @@ export class Trash implements TrashApi {
       if (trashed.wayTo(items[0], scope).length > 0)
         return { path: scope, trashed, items, hasEvicted, hasOlder, list: (dir) => trashed.list(dir) }
     }
-    if (plan) return Object.assign(plan, { hasEvicted: removals.evictedMs >= plan.startMs - BURST_GAP_MS })
+    if (plan) return Object.assign(plan, { leftAlone, hasEvicted: removals.evictedMs >= plan.startMs - BURST_GAP_MS })
+    if (leftAlone.length > 0) {
+      throw fail(
+        'ENOENT',
+        `the files that are missing from ${leftAlone[0]} were probably removed by its own program; to restore them anyway, specify one of them, or that folder with --force`,
+      )
+    }
     if (!target) {
       throw fail(
         'ENOENT',

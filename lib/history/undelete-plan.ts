@@ -18,6 +18,8 @@ export class UndeletePlan {
   hasOlder = false
   /** The history has evicted files that were deleted there at that time or later. */
   hasEvicted = false
+  /** See `UndeleteReport`. */
+  leftAlone: string[] = []
   /** If a single file is restored, its journals. */
   journals: Removal['journals'] = []
   /** By folder, and then by name in Latin-1. */
@@ -46,6 +48,14 @@ export class UndeletePlan {
     if (!this.#children.get(dir)?.has(name.toString('latin1')))
       for (const journal of journals) this.#put(dir, withSuffix(name, journal.suffix), journal.ino, false)
     this.#put(dir, name, ino, isDir)
+  }
+
+  /** Returns false if the plan does not have this file under that name. */
+  remove(folder: Folder, name: Buffer, ino: number): boolean {
+    const [children, text] = [this.#children.get(this.#merged.get(folder.ino) ?? 0), name.toString('latin1')]
+    if (children?.get(text) !== ino) return false
+    this.size--
+    return children.delete(text)
   }
 
   has(folder: Folder, name: Buffer): boolean {

@@ -8,7 +8,7 @@ import type { Tree } from '../tree/tree.js'
 import { folderName } from '../tree/tree-units.js'
 import { isPutAside, kindOf, type WholeFolders } from '../tree/whole-folders.js'
 import { REFTABLES } from '../tree/whole-folder-kinds.js'
-import { MinorFiles } from './minor-files.js'
+import { MinorFiles } from '../tree/minor-files.js'
 
 /** The inodes in or at which an op changes what programs read. dfs tidies up conflict copies by itself. */
 function placesOf(tree: Tree, op: Op): number[] {

@@ -4,7 +4,7 @@ import { plainName } from '../tree/conflict-name.js'
 import { INO_HIGH, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { entriesOf } from '../tree/walk.js'
-import { MinorFiles } from './minor-files.js'
+import { MinorFiles } from '../tree/minor-files.js'
 
 const logOf = (id: number): number => Math.floor(id / INO_HIGH)
 

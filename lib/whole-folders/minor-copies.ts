@@ -18,7 +18,7 @@ import { Backoff } from '../util/backoff.js'
 import type { Posix } from '../vfs/posix.js'
 import { removeCopy, type RemoveCopyHost } from '../vfs/superseded/remove-copy.js'
 import { stateDigest } from './checkout-state.js'
-import { MinorFiles } from './minor-files.js'
+import { MinorFiles } from '../tree/minor-files.js'
 import type { Transactions } from './transactions.js'
 
 const TASK = 'whole-folders'

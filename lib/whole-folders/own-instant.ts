@@ -6,7 +6,7 @@ import { Instant, type InstantHost, type Named } from '../history/snapshots/inst
 import { isConflictName, plainName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree, TreeSealer } from '../tree/tree.js'
-import { MinorFiles } from './minor-files.js'
+import { MinorFiles } from '../tree/minor-files.js'
 
 export class OwnInstant extends Instant {
   readonly #tree: Tree

@@ -3,7 +3,7 @@ import type { Files } from '../file/files.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { kindOf } from '../tree/whole-folders.js'
-import { MinorFiles } from './minor-files.js'
+import { MinorFiles } from '../tree/minor-files.js'
 
 /** Part of the name of every lock in the table. */
 const LOCK = Buffer.from('lock')

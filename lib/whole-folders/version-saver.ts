@@ -37,7 +37,7 @@ import { Backoff } from '../util/backoff.js'
 import type { Warnings } from '../util/warnings.js'
 import type { FolderList } from '../vfs/folder-list.js'
 import { ArrivingChanges, OwnChanges } from './folder-changes.js'
-import { MinorFiles } from './minor-files.js'
+import { MinorFiles } from '../tree/minor-files.js'
 import { OwnInstant } from './own-instant.js'
 import type { Transactions } from './transactions.js'
 

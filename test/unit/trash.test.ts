@@ -231,6 +231,62 @@ test('a lock that git released between two deletions does not come back', async 
   t.alike(await filesIn(drive, ''), ['/repo/.git/HEAD', '/repo/file'])
 })
 
+const GIT = ['/p/.git/HEAD', '/p/.git/objects/ab/c', '/p/.git/refs/heads/main']
+/** The files that stay, of which the program writes the last, and those that it removes. */
+const UNITS: Record<string, { top: string; stay: string[]; removed: string[] }> = {
+  git: { top: '/p/.git', stay: GIT, removed: ['/p/.git/MERGE_HEAD', '/p/.git/MERGE_MSG'] },
+  Mercurial: { top: '/p/.hg', stay: ['/p/.hg/requires', '/p/.hg/store/data'], removed: ['/p/.hg/store/journal'] },
+  LevelDB: { top: '/p/db', stay: ['/p/db/CURRENT', '/p/db/LOCK', '/p/db/MANIFEST'], removed: ['/p/db/3.log'] },
+  SQLite: { top: '/p/x.db-wal', stay: ['/p/x.db'], removed: ['/p/x.db-wal'] },
+}
+
+for (const [program, { top, stay, removed }] of Object.entries(UNITS)) {
+  test(`files that ${program} has removed come back only on request`, async (t) => {
+    const { drive, wait } = await openDrive(t, [...stay, '/p/notes'])
+    for (const path of removed) await drive.fs.writeFile(path, Buffer.alloc(8))
+    wait(HOUR)
+    await drive.fs.writeFile(stay.at(-1)!, 'SQLite format 3\0')
+    for (const path of removed) await drive.rm(path)
+    wait(20 * SECOND)
+    await drive.rm('/p/notes')
+    for (const force of [false, true]) {
+      t.alike((await drive.undelete('/p', { force })).leftAlone, [top])
+      t.alike(await filesIn(drive, ''), [...stay, '/p/notes'].sort())
+    }
+    await drive.undelete(top, { force: true })
+    t.alike(await filesIn(drive, ''), [...stay, ...removed, '/p/notes'].sort())
+  })
+
+  test(`an interrupted deletion of the files of ${program} is undone`, async (t) => {
+    const lost = removed.slice(-1)
+    const { drive } = await openDrive(t, [...stay, ...lost, '/p/notes'])
+    for (const path of [...lost, '/p/notes']) await drive.rm(path)
+    t.absent((await drive.undelete('/p')).leftAlone)
+    t.alike(await filesIn(drive, ''), [...stay, ...lost, '/p/notes'].sort())
+  })
+}
+
+test('the end of a rebase is not the latest deletion, even if git wrote nothing', async (t) => {
+  const { drive, wait } = await openDrive(t, [...GIT, '/p/notes', '/p/.git/rebase-merge/onto'])
+  await drive.rm('/p/notes')
+  wait(HOUR)
+  await removeTree(drive, '/p/.git/rebase-merge')
+  await drive.undelete('/p')
+  await t.exception(drive.undelete('/p/.git'), /--force/)
+  t.alike(await filesIn(drive, ''), [...GIT, '/p/notes'])
+  t.is((await drive.undelete('/p/.git/rebase-merge')).files, 1)
+})
+
+test('a deleted repository comes back without a rebase that had ended before a commit', async (t) => {
+  const { drive, wait } = await openDrive(t, [...GIT, ...numbered('/p/.git/rebase-merge', 12)])
+  await removeTree(drive, '/p/.git/rebase-merge')
+  wait(10 * SECOND)
+  await create(drive, ['/p/.git/index'])
+  await removeTree(drive, '/p')
+  await drive.undelete('/p')
+  t.alike(await filesIn(drive, ''), [...GIT, '/p/.git/index'].sort())
+})
+
 test('names that are long or not UTF-8 stay as they are', async (t) => {
   const { drive } = await openDrive(t)
   const dir = Buffer.from(`/\xff\n${'x'.repeat(253)}`, 'latin1')

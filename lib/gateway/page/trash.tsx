@@ -112,13 +112,15 @@ export function Trash({ session }: { session: Session }): JSX.Element {
 }
 
 async function undelete(place: string): Promise<void> {
-  const { skipped, mayBeIncomplete } = await work<{ skipped: number; mayBeIncomplete: boolean }>(
-    'undelete',
-    pathArg(place),
-  )
+  const { skipped, leftAlone, mayBeIncomplete } = await work<{
+    skipped: number
+    leftAlone?: string[]
+    mayBeIncomplete: boolean
+  }>('undelete', pathArg(place))
   const remarks = [
     `Restored “${nameOf(place)}” to ${folderTextOf(place)}.`,
     skipped > 0 && `Skipped ${plural(skipped, 'item')} whose place is taken.`,
+    leftAlone && `Skipped files that a program has removed at ${leftAlone.join(', ')}.`,
     mayBeIncomplete && 'Some of its files may have expired from the history.',
   ]
   notify(remarks.filter(Boolean).join(' '))

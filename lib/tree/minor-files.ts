@@ -1,10 +1,10 @@
 /** Recognizes the files that a program writes even when it only looks, by the table in whole-folder-kinds.ts. */
-import { isConflictName, plainName } from '../tree/conflict-name.js'
-import { ROOT_INO, type Inode } from '../tree/inode.js'
-import type { Tree } from '../tree/tree.js'
-import type { MinorFile, MinorRole } from '../tree/whole-folder-kinds.js'
-import { folderName } from '../tree/tree-units.js'
-import { kindOf } from '../tree/whole-folders.js'
+import { isConflictName, plainName } from './conflict-name.js'
+import { ROOT_INO, type Inode } from './inode.js'
+import type { Tree } from './tree.js'
+import type { MinorFile, MinorRole } from './whole-folder-kinds.js'
+import { folderName } from './tree-units.js'
+import { kindOf } from './whole-folders.js'
 
 /** A folder that is or leads to one with minor files. `path` is relative to their whole folder, as `MinorFile.dir`. */
 interface Place {
