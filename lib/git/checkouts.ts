@@ -7,6 +7,7 @@ import { orderOf, widen, type Order } from '../replica/concurrency.js'
 import type { Replica } from '../replica/replica.js'
 import type { Inode } from '../tree/inode.js'
 import { entriesOf } from '../tree/walk.js'
+import { isInSavedVersion } from '../tree/whole-folders.js'
 import { Fork, placingsSince, StateChanges } from './checkout-history.js'
 import { Checkout, INDEX, OPERATIONS } from './checkout.js'
 import { commonDirOf, inodeBelow, nameOf, type GitFolders } from './directories.js'
@@ -109,7 +110,7 @@ export class Checkouts {
     const { tree } = this.#host
     const gitDir = tree.get(ino)
     const repository = gitDir?.isDir && gitDir.nlink > 0 && commonDirOf(tree, gitDir)
-    if (!repository) return true
+    if (!repository || isInSavedVersion(tree, repository)) return true
     if (!isReady(repository.ino)) return false
     try {
       await work(new Checkout(this.#host, gitDir))

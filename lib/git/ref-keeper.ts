@@ -20,6 +20,7 @@ import type { Database } from '../store/index/database.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { isConflictName } from '../tree/conflict-name.js'
 import { INO_HIGH, type Inode } from '../tree/inode.js'
+import { isInSavedVersion } from '../tree/whole-folders.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
 import { Checkouts } from './checkouts.js'
@@ -278,7 +279,7 @@ export class RefKeeper implements MergeFollower {
     for (const [gitDir, versions] of repositories) {
       if (!this.#mayWork) return
       try {
-        await new Repository(this.#host, gitDir, versions).tidy()
+        if (!isInSavedVersion(this.#host.tree, gitDir)) await new Repository(this.#host, gitDir, versions).tidy()
         for (const { due } of versions) this.#due.delete(due)
       } catch (error) {
         if (!isDfsError(error)) throw error

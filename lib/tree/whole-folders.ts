@@ -1,9 +1,10 @@
 /** Finds whole folders in the tree, and describes the saved versions of them (docs/internals/merging.md). */
 import type { Clock } from '../clock.js'
 import type { XattrOp } from '../log/ops.js'
-import { INO_HIGH, type Inode } from './inode.js'
-import { SystemFolder } from './system-folder.js'
-import { folderUnit, TreeUnits } from './tree-units.js'
+import { isConflictName } from './conflict-name.js'
+import { INO_HIGH, ROOT_INO, type Inode } from './inode.js'
+import { SystemFolder, TEMPORARY } from './system-folder.js'
+import { folderName, folderUnit, TreeUnits } from './tree-units.js'
 import type { Tree } from './tree.js'
 import type { WholeFolderKind } from './whole-folder-kinds.js'
 
@@ -41,6 +42,15 @@ export function versionNoteOf(tree: Tree, folder: Inode): VersionNote | undefine
   } catch {
     return undefined
   }
+}
+
+/** Whether a folder is or lies in an unresolved version, or in a copy that dfs is still making. Tidying leaves it alone. */
+export function isInSavedVersion(tree: Tree, folder: Inode): boolean {
+  for (let at: Inode | undefined = folder; at?.nlink && at.ino !== ROOT_INO; at = tree.get(at.parent)) {
+    const name = folderName(tree, at)
+    if (name.includes(TEMPORARY) || (isConflictName(name) && versionNoteOf(tree, at))) return true
+  }
+  return false
 }
 
 /** Means the same folder on every device. */

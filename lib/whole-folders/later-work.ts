@@ -1,16 +1,19 @@
 /** Finds out whether programs have gone on working in a mixture. */
 import { slicer } from '../clock.js'
+import { GitFolders } from '../git/directories.js'
 import { plainName } from '../tree/conflict-name.js'
 import { INO_HIGH, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { entriesOf } from '../tree/walk.js'
 import { MinorFiles } from '../tree/minor-files.js'
+import { isTidyingName } from './tidying-ops.js'
 
 const logOf = (id: number): number => Math.floor(id / INO_HIGH)
 
 /**
  * Whether the mixture has a name or contents that the saved versions do not account for. A version accounts for what it
- * has at the same path, and for all that its log did before the copying began. Caches and locks do not count.
+ * has at the same path, and for all that its log did before the copying began. Caches and locks do not count, and
+ * neither do the branches and copies that dfs has made in a git directory.
  */
 export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonly Inode[]): Promise<boolean> {
   const nameOp = (dir: number, name: Buffer): number => Math.abs(tree.rows.named(dir, tree.keyOf(dir, name)!)?.op ?? 0)
@@ -26,6 +29,7 @@ export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonl
       await pause()
       const [inode, role] = [tree.get(ino), minor.roleAt(dir, name)]
       if (!inode || role === 'cache' || role === 'lock') continue
+      if (inode.isFile && isTidyingName(name) && new GitFolders(tree).of(dir)) continue
       const namesakes = copies
         .flatMap((copy) => tree.get(copy) ?? [])
         .flatMap((copy) => tree.get(tree.lookup(copy, name) || tree.lookup(copy, plainName(name))) ?? [])
