@@ -7,10 +7,11 @@ import { Places } from '../offline-work/places.js'
 import { isNamedForCan } from '../offline-work/trash-infos.js'
 import type { ConflictCounts } from '../status/conflict-findings.js'
 import type { Inode } from '../tree/inode.js'
-import { folderName } from '../tree/tree-units.js'
+import { folderName, isSharedMemory } from '../tree/tree-units.js'
 import { isPutAside, kindOf } from '../tree/whole-folders.js'
 import { countConflicts, listConflicts, normal, resolveConflict, sideOf } from '../vfs/conflicts.js'
 import { text } from '../vfs/path-api.js'
+import { maySidesBeSwapped } from '../vfs/swapped-sides.js'
 import { checkContents, described, folderConflicts, type FolderConflict } from '../whole-folders/folder-conflicts.js'
 import type { MinorCopies } from '../whole-folders/minor-copies.js'
 import { resolveFolder, type ResolveFolderHost } from '../whole-folders/resolve-folder.js'
@@ -39,7 +40,8 @@ export class AllConflicts {
 
   async list(): Promise<Conflict[]> {
     const host = this.#host
-    const [branches, folders] = [await this.#branches(), await this.#folders()]
+    const folders = await this.#folders()
+    const branches = await this.#branches(folders)
     for (const folder of folders) await checkContents(host, folder)
     const files = listConflicts(host, { except: this.#isInside(folders) })
     const all = [...folders.map((folder) => described(host, folder)), ...branches, ...files]
@@ -47,7 +49,8 @@ export class AllConflicts {
   }
 
   async counts(): Promise<ConflictCounts> {
-    const [branches, folders] = [await this.#branches(), await this.#folders()]
+    const folders = await this.#folders()
+    const branches = await this.#branches(folders)
     return {
       files: await countConflicts(this.#host, this.#isInside(folders)),
       branches: branches.length,
@@ -73,12 +76,12 @@ export class AllConflicts {
       versions.flatMap(({ inode }) => (inode === folder ? [] : inode)),
     )
     const [isSaved, places] = [this.#isBelow(saved), new Places(host.tree)]
-    const isHarmless = host.minorCopies.harmless()
+    const isHarmless = this.#harmless()
     const isNoConflict = (copy: Inode): boolean => isNamedForCan(host.tree, places, copy)
     try {
       return await resolveConflict(
         host.paths,
-        { ...host, isNoConflict },
+        { ...host, isNoConflict, isAmbiguous: (conflict) => maySidesBeSwapped(host, conflict) },
         given,
         keep,
         (copy) => isSaved(copy) || isNoConflict(copy) || isHarmless(copy),
@@ -105,8 +108,10 @@ export class AllConflicts {
     return folderConflicts(this.#host)
   }
 
-  async #branches(): Promise<Conflict[]> {
-    return (await this.#host.repositories.conflictBranches()).flatMap(({ gitDir, ref, file }) => {
+  async #branches(folders: readonly FolderConflict[]): Promise<Conflict[]> {
+    const [branches, isInside] = [await this.#host.repositories.conflictBranches(), this.#isInside(folders)]
+    return branches.flatMap(({ gitDir, ref, file }) => {
+      if (isInside(gitDir)) return []
       const plain = sideOf(this.#host, gitDir)
       const aside = plain && sideOf(this.#host, file, Buffer.concat([plain.path, Buffer.from(`/${ref}`, 'latin1')]))
       const name = Buffer.from(ref.replace(/^refs\/(heads\/)?/, ''), 'latin1').toString()
@@ -122,12 +127,18 @@ export class AllConflicts {
     // Without a history, a mixed folder stays beside the chosen version, with its conflict copies.
     const isLeftOver = (folder: Inode): boolean =>
       isPutAside(folderName(tree, folder)) && kindOf(tree, folder) !== undefined
-    const [places, isHarmless] = [new Places(tree), this.#host.minorCopies.harmless()]
+    const [places, isHarmless] = [new Places(tree), this.#harmless()]
     return (copy) =>
       isHarmless(copy) ||
       isNamedForCan(tree, places, copy) ||
       isBelow(copy) ||
       [...foldersUpFrom(tree, copy.parent)].some(isLeftOver)
+  }
+
+  /** Returns a test for the copies that hold nobody's work. */
+  #harmless(): (copy: Inode) => boolean {
+    const isMinor = this.#host.minorCopies.harmless()
+    return (copy) => isMinor(copy) || isSharedMemory(this.#host.tree, copy)
   }
 
   #isBelow(folders: readonly Inode[]): (copy: Inode) => boolean {

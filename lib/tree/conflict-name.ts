@@ -9,9 +9,17 @@ const MAX_SEC = 253_402_300_799
 
 /** The first that is not taken. A copy's copy is called after the file. `sec`: since 1970. */
 export function conflictName(name: Buffer, device: string, sec: number, isTaken: (name: Buffer) => boolean): Buffer {
-  const author = Buffer.from((device || 'unknown').replace(/[/\0()]/g, '-')).toString('latin1')
   const date = new Date(Math.min(Math.max(sec, 0), MAX_SEC) * 1000).toISOString().slice(0, 10)
-  return markedName(name, `conflict, ${author}, ${date}`, isTaken)
+  return markedName(name, `conflict, ${authorMark(device)}, ${date}`, isTaken)
+}
+
+/** Whether a conflict copy has this device in its name. */
+export function isNamedAfter(name: Buffer, device: string): boolean {
+  return name.includes(` (conflict, ${authorMark(device)}, `, 0, 'latin1')
+}
+
+function authorMark(device: string): string {
+  return Buffer.from((device || 'unknown').replace(/[/\0()]/g, '-')).toString('latin1')
 }
 
 /** The first of `name (MARK).ext`, `name (MARK 2).ext` and so on that is not taken. `mark` is in latin1. */

@@ -1,5 +1,6 @@
 /** Presents the folders of the tree as listings for `unitOf`. */
-import { HEADER_BYTES } from './companions.js'
+import { HEADER_BYTES, SHARED_MEMORY, splitSuffix } from './companions.js'
+import { plainName } from './conflict-name.js'
 import { ROOT_INO, type Inode } from './inode.js'
 import type { Tree } from './tree.js'
 import { unitOf, type Listing, type Unit } from './units.js'
@@ -38,6 +39,15 @@ export function fileUnit(tree: Tree, dir: number, name: Buffer, file?: Inode): U
   const text = name.toString('latin1')
   const listing = listingOf(tree, dir, (one) => (one === text ? file : undefined))
   return unitOf(listing, text)
+}
+
+/** Whether a file is SQLite's shared memory, or a conflict copy of it. */
+export function isSharedMemory(tree: Tree, file: Inode): boolean {
+  // Finding a name scans its folder, so the size is checked first. SQLite begins with 3 bytes, and adds blocks of 32 KiB.
+  if (file.size > 3 && file.size % 32_768 !== 0) return false
+  const name = plainName(folderName(tree, file))
+  if (splitSuffix(name).suffix !== SHARED_MEMORY) return false
+  return fileUnit(tree, file.parent, name, file).main !== name.toString('latin1')
 }
 
 /** The unit of a folder by its own name and entries alone. */

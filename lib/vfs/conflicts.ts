@@ -31,6 +31,8 @@ export interface ConflictParts {
   settings: { readonly knowsGit: boolean }
   /** Selects the copies that cannot be resolved even by their paths. */
   isNoConflict?: Except
+  /** Selects the conflicts in which 'mine' and 'theirs' are ambiguous. */
+  isAmbiguous?: (conflict: Conflict) => boolean
 }
 
 /** Selects the copies to leave out. */
@@ -132,13 +134,13 @@ const MAX_DEPTH = 2 * 8192
 /**
  * `path` is either side, or a folder, which stands for all conflicts below it. 'mine' is the version that this device wrote; where that
  * does not tell them apart (both or neither are its own), the one at the plain name. Gives the paths that are left.
- * ENOENT: no conflict is there, or its other side is gone; EEXIST: several versions stand aside, and one has to be named;
+ * ENOENT: no conflict is there, or its other side is gone; EEXIST: several versions stand aside, and one has to be named, or `isAmbiguous`;
  * EISDIR: a directory would have to go. Nothing has changed then.
  */
 export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buffer, keep: Exclude<Keep, 'current'>, except?: Except): Promise<Buffer[]> {
   const groups = await withoutJournals(api, conflictsAt(p, normal(path), except))
   if (groups.length === 0) throw fail('ENOENT', `${text(path)} is not part of a conflict, and contains none; list the conflicts with dfs conflicts`)
-  if (keep !== 'both') for (const group of groups) checkChoice(group, keep)
+  if (keep !== 'both') for (const group of groups) checkChoice(p, group, keep)
   const left: Buffer[] = []
   const contested = new Set(groups.map(([first]) => first!.plain?.path.toString('latin1')))
   const pause = slicer()
@@ -190,9 +192,10 @@ function ofItsDatabase({ tree }: ConflictParts, { aside }: Conflict, all: readon
   return journals.some((one) => one.suffix === suffix && one.isCertain) ? database : undefined
 }
 
-function checkChoice(group: readonly Conflict[], keep: 'mine' | 'theirs'): void {
+function checkChoice(p: ConflictParts, group: readonly Conflict[], keep: 'mine' | 'theirs'): void {
   for (const c of group) {
     if (!c.plain) throw fail('ENOENT', `the file that ${text(c.aside.path)} conflicted with no longer exists; keep the conflict copy with --keep both, or remove it`)
+    if (p.isAmbiguous?.(c)) throw fail('EEXIST', `cannot tell which version of ${text(c.plain.path)} is yours, because a device has since written to the other's version; delete ${text(c.aside.path)} if you do not need it, or use --keep both`)
     if (!keepsAside(c, keep)) {
       if (c.aside.type === 'directory') throw fail('EISDIR', `${text(c.aside.path)} is a folder, and resolving a conflict never removes a folder; use --keep both, then move or remove its contents`)
       continue
