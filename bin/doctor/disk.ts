@@ -2,12 +2,11 @@
 import { constants, type Stats } from 'node:fs'
 import { access, stat, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { marginBytes } from '../../lib/store/space.js'
 import { formatBytes } from '../output.js'
 import { codeOf, failed, ok, warning, type Outcome } from './check.js'
 
-/** dfs refuses writes below about this much free space: its margin and its reserve (lib/store/space.ts). */
-const FULL_BYTES = 64 << 20
-const FULL_SHARE = 0.14
+const FULL_BYTES = 1 << 20
 const LOW_BYTES = 1 << 30
 const CHOOSE = 'Choose a folder on a local disk with --store or DFS_STORE.'
 
@@ -36,7 +35,7 @@ export async function checkStore(store: string): Promise<Outcome> {
     if (!stats.isDirectory())
       return failed(`The path of the store ${dir === store ? 'names' : 'leads through'} a file, not a folder.`, CHOOSE)
     await access(dir, constants.R_OK | constants.W_OK | constants.X_OK)
-    return (dir === store ? await checkKeyFile(store) : undefined) ?? checkDisk(await statfs(dir))
+    return (dir === store ? await checkKeyFile(store) : undefined) ?? checkDisk(await statfs(dir), dir === store)
   } catch (error) {
     const code = codeOf(error)
     return code === 'EACCES'
@@ -48,13 +47,17 @@ export async function checkStore(store: string): Promise<Outcome> {
   }
 }
 
-export function checkDisk(disk: { type: number; bsize: number; blocks: number; bavail: number }): Outcome {
+export function checkDisk(
+  disk: { type: number; bsize: number; blocks: number; bavail: number },
+  hasStore = true,
+): Outcome {
   const [name, kind] = FILE_SYSTEMS.get(disk.type) ?? [`file system type 0x${disk.type.toString(16)}`, 'local']
-  const freeBytes = disk.bavail * disk.bsize
+  // As in the status, the margin is not free. A new store takes about as much again for its reserve.
+  const keptBytes = marginBytes(disk.blocks * disk.bsize) * (hasStore ? 1 : 2)
+  const freeBytes = Math.max(0, disk.bavail * disk.bsize - keptBytes)
   const free = `${formatBytes(freeBytes)} free on ${name}`
   const makeRoom = 'Free some space on it. `dfs status` says whether dfs can free any.'
-  if (disk.blocks > 0 && freeBytes < Math.min(FULL_BYTES, disk.blocks * disk.bsize * FULL_SHARE))
-    return failed(`The disk is full: ${free}.`, makeRoom)
+  if (disk.blocks > 0 && freeBytes < FULL_BYTES) return failed(`The disk is full: ${free}.`, makeRoom)
   if (kind === 'memory') return warning(`The store is in memory (${name}), so a restart erases it.`, CHOOSE)
   if (kind === 'unsuitable')
     return warning(`The store is on ${name}, where locks, permissions or fsync may not be reliable.`, CHOOSE)

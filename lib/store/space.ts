@@ -55,6 +55,11 @@ const NOTHING_BYTES = 4 << 20
 /** Name of the file that holds blocks for content. */
 const CONTENT = 'reserve.content'
 
+/** The free space below which a disk of this size accepts no content. */
+export function marginBytes(diskBytes: number): number {
+  return Math.min(MARGIN_BYTES, Math.max(MIN_MARGIN_BYTES, Math.floor(diskBytes * SMALL_SHARE)))
+}
+
 export interface SpaceParts {
   /** The index (database.ts). */
   index: { readonly isOpen: boolean; logRoom(): number; growthBytes(): number; reusableBytes(): number }
@@ -90,7 +95,7 @@ export class Space {
     this.#segments = segments
     const fs = statfsSync(dir)
     const total = fs.blocks * fs.bsize
-    this.#margin = Math.min(MARGIN_BYTES, Math.max(MIN_MARGIN_BYTES, Math.floor(total * SMALL_SHARE)))
+    this.#margin = marginBytes(total)
     const reserve = Math.min(RESERVE_BYTES, Math.floor(total * SMALL_SHARE))
     this.#commitRoom = Math.floor(this.#margin * COMMIT_SHARE)
     const content = isWritten ? Math.floor(reserve * CONTENT_SHARE) : 0

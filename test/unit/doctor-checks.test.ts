@@ -42,6 +42,9 @@ test('a full disk fails, and a small or unsuitable one is a warning', (t) => {
   const [ext4, tmpfs, nfs, unknown] = [0xef53, 0x01021994, 0x6969, 0x1234]
   t.alike([disk(ext4, 5000), disk(unknown, 5000), disk(ext4, 500), disk(ext4, 5)], ['ok', 'ok', 'warning', 'failed'])
   t.alike([disk(tmpfs, 5000), disk(nfs, 5000)], ['warning', 'warning'])
+  const atFloor = { type: ext4, bsize: 1 << 20, blocks: 300, bavail: 39 }
+  t.ok(JSON.stringify(checkDisk(atFloor)).includes('nearly full: 15 MiB free'), 'the margin is not free')
+  t.is(checkDisk(atFloor, false).result, 'failed', 'a new store needs its reserve too')
 })
 
 test('the clock is compared with the calendar, the store and the other devices', (t) => {
