@@ -3,10 +3,10 @@
  *
  * The history may take a tenth of the disk, or the largest size that the drive had on this device within its period if
  * that is more, so that deleting everything can be undone. It shrinks when less than a tenth of the disk is free, and
- * when a write needs the room. Content of little value goes first (eviction-order.ts), then the oldest changes. Low free
- * space alone does not cost the deletions of the last week, until the disk is almost full. Once the disk refuses
- * writes, the history gives way only if that makes it accept them again. A lack of space never costs the previous version of
- * a small file whose save is unfinished (unfinished-saves.ts).
+ * when a write or a download (download-room.ts) needs the room. Content of little value goes first (eviction-order.ts),
+ * then the oldest changes. Low free space alone does not cost the deletions of the last week, until the disk is almost
+ * full. Once the disk refuses writes, the history gives way only if that makes it accept them again. A lack of space
+ * never costs the previous version of a small file whose save is unfinished (unfinished-saves.ts).
  */
 import type { HistoryStatus } from '../api.js'
 import type { Cache } from '../cache/cache.js'
@@ -158,6 +158,19 @@ export class HistoryBudget {
   makeRoom(bytes: number): Promise<boolean> | undefined {
     if (this.#host.tasks.isSuspended('history')) return undefined
     return this.#isActive && this.#bytes() > 0 ? this.#makeRoom(bytes) : undefined
+  }
+
+  /**
+   * Drops `bytes` of the history, provided that all of it could free the `leastBytes` without which the cut is useless.
+   * With `keepsSome`, the latest changes stay. Resolves to whether anything was dropped.
+   */
+  async giveWay(bytes: number, leastBytes: number, keepsSome: boolean): Promise<boolean> {
+    if (!this.#isActive || this.#host.tasks.isSuspended('history')) return false
+    const before = this.#bytes()
+    const keptBytes = keepsSome ? this.#smallBytes : 0
+    const isUseful = async (): Promise<boolean> => (await this.#freeableBytes()) - keptBytes >= leastBytes
+    await this.#cut({ targetBytes: Math.max(keptBytes, before - bytes), reason: 'space', isUseful })
+    return this.#isActive && this.#bytes() < before
   }
 
   /** May be called twice. */

@@ -230,6 +230,12 @@ export class Collector {
     }))
   }
 
+  /** Collects the garbage now if that may free `bytes`. Unlike `makeRoom`, it neither flushes files nor waits for other devices. */
+  async reclaim(bytes: number): Promise<void> {
+    if (this.#stopped || this.#p.journal.stopped || this.#p.tasks.isSuspended('gc')) return
+    if (!this.#garbage.isMeasured || (this.#isMore && this.reclaimableBytes() >= bytes)) await this.#reclaim()
+  }
+
   get #isMore(): boolean { return this.reclaimableBytes() > this.#futileBytes }
 
   /** Much was removed that goes as soon as all devices have said that they know. */

@@ -2,10 +2,16 @@
 import { slicer } from '../clock.js'
 import { freeableBytes, type FreeableHost } from '../history/freeable-bytes.js'
 import type { Room } from '../store/room.js'
+import type { Space } from '../store/space.js'
 
 export interface RoomShortage {
   /** Content that should be on this device, and waits for room. A storage device may not know its size. */
-  waiting?: { bytes: number }
+  waiting?: {
+    bytes: number
+    floorBytes: number
+    /** The part of the reported free space that only becomes free when it is needed. */
+    occupiedBytes: number
+  }
   /** How much has to be freed for that content, or else for a write. */
   lackingBytes: number
   /** What garbage collection has to free to make that much room. Absent if it cannot. */
@@ -14,14 +20,20 @@ export interface RoomShortage {
 
 export interface ShortageHost {
   readonly room: Room
+  readonly space: Pick<Space, 'roomMaker'>
   readonly repair: { readonly repairProgress: { missing(): { chunks: number; bytes: number } } }
 }
 
 /** Undefined if the disk has room for writes, and no download waits for it. */
-export function shortageOf({ room, repair }: ShortageHost): RoomShortage | undefined {
+export function shortageOf({ room, repair, space }: ShortageHost): RoomShortage | undefined {
   if (!room.isHeld('background') && room.fits('background', 0)) return undefined
   const { chunks, bytes } = repair.repairProgress.missing()
-  if (chunks > 0) return { waiting: { bytes }, lackingBytes: room.lackingBytes('background', bytes) }
+  if (chunks > 0) {
+    const maker = space.roomMaker.to
+    const occupiedBytes = maker.reclaimableBytes() + maker.historyBytes() + maker.droppableBytes()
+    const waiting = { bytes, floorBytes: room.floorBytes, occupiedBytes }
+    return { waiting, lackingBytes: room.lackingBytes('background', bytes) }
+  }
   const lackingBytes = room.lackingBytes('user', 0)
   return lackingBytes > 0 ? { lackingBytes } : undefined
 }

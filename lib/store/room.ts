@@ -117,6 +117,11 @@ export class Room {
     return this.#held.has(use) || (use === 'background' && this.#held.has('small'))
   }
 
+  /** The bytes that have to fit before held downloads resume, or 0 if none are held. */
+  get heldBytes(): number {
+    return Math.max(0, ...[...this.#held.values()].map(({ bytes }) => bytes))
+  }
+
   /** May be called twice. */
   close(): void {
     this.#poll.close()

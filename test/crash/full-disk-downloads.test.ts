@@ -109,24 +109,50 @@ test('small files that are known only from the tree arrive, and keep-free 0 give
   await t.exception(desk.setConfig('keep-free', 'much'), /keep-free expects/)
 })
 
-test('gc is advised, and frees the history, only if that makes enough room', async (t) => {
-  const { group, desk, laptop } = await pair(t)
+/** The laptop has three deleted files of 4 MiB in its history, and about 12 MiB of room for downloads. */
+async function withHistory(t: Assert) {
+  t.timeout(120_000)
+  const devices = await pair(t)
+  const { group, desk, laptop } = devices
   await desk.setConfig('keep-free', '10M')
   await desk.setConfig('retention', 'auto')
-  await save(desk, '/old', 12 * MIB)
+  for (const n of [1, 2, 3]) await save(desk, `/old${n}`, 4 * MIB)
   await group.settled()
-  await desk.rm('/old')
-  await until('it is history', async () => (await laptop.status()).history!.bytes! >= 12 * MIB)
-  await save(desk, '/video', 14 * MIB)
-  await save(desk, '/film', 20 * MIB)
-  await stopped(laptop)
-  t.ok((await laptop.gc()).isHistoryKept)
-  t.ok((await laptop.status()).history!.bytes! >= 12 * MIB)
-  t.absent((await shortage(laptop))!.advice!.includes('dfs gc'))
+  for (const n of [1, 2, 3]) await desk.rm(`/old${n}`)
+  const historyBytes = async (): Promise<number> => (await laptop.status()).history!.bytes!
+  await until('it is history', async () => (await historyBytes()) >= 12 * MIB)
+  return { ...devices, historyBytes }
+}
 
-  await desk.rm('/film')
+test('history gives way to downloads, no more than they need', async (t) => {
+  const { desk, laptop, historyBytes } = await withHistory(t)
+  await save(desk, '/video', laptop.room.spareBytes + 2 * MIB)
+  await until('the video arrives', () => isHere(laptop, '/video'))
+  t.is(Math.round((await historyBytes()) / MIB), 8)
+
+  await save(desk, '/film', 20 * MIB)
+  await until('it gives way to a part of a file too', async () => (await historyBytes()) < MIB)
+  await until('the room is used', () => laptop.cache.usedBytes > 20 * MIB && laptop.room.spareBytes < SLACK)
+  await desk.rm('/video')
+  await until('a deletion lets the rest in', () => isHere(laptop, '/film'))
+})
+
+test('history stays if giving it up would let nothing in', async (t) => {
+  const { desk, laptop, historyBytes } = await withHistory(t)
+  await desk.setConfig('keep-free', '39M')
+  await save(desk, '/video', 4 * MIB)
+  const { text, advice } = await stopped(laptop)
+  t.ok(/leave 39 MiB free.* shown as free include 12 MiB that history/.test(text), text)
+  t.absent(advice!.includes('dfs gc'))
+  t.ok((await laptop.gc()).isHistoryKept)
+  await sleep(1500)
+  t.ok((await historyBytes()) >= 12 * MIB)
+
+  await laptop.pause()
+  await laptop.setConfig('keep-free', '26M')
   await until('gc is advised', async () => (await shortage(laptop))?.advice!.includes('`dfs gc` makes room'))
   t.absent((await laptop.gc()).isHistoryKept)
+  await laptop.resume()
   await until('the video arrives', () => isHere(laptop, '/video'))
 })
 
