@@ -46,6 +46,7 @@ import type { FreeableHost } from './history/freeable-bytes.js'
 import type { Room } from './store/room.js'
 import { verdictOf } from './status/verdict.js'
 import type { Inode } from './tree/inode.js'
+import { unappliedText } from './status/unapplied-changes.js'
 import { reftablesText, returnedText, type ConflictCounts } from './status/conflict-findings.js'
 import { pathOf } from './vfs/conflicts.js'
 import type { Membership } from './membership/membership.js'
@@ -307,7 +308,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const treeDifferences = d.treeChecks?.differences() ?? []
   const status: DriveStatus = {
     ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0),
-    warnings: [...(copyNote ? [copyNote] : []), ...problems, ...faultWarnings(common.faults, d.clock.nowMs()), ...historyWarnings(history, d.clock.nowMs()), ...returnedText(d.offlineWork.returned)],
+    warnings: [...(copyNote ? [copyNote] : []), ...problems, ...faultWarnings(common.faults, d.clock.nowMs()), ...historyWarnings(history, d.clock.nowMs()), ...returnedText(d.offlineWork.returned), ...unappliedText(d.replica)],
     history,
     backups,
     ...(mailboxes.length > 0 && { mailboxes }),

@@ -190,6 +190,6 @@ export function namesOf(tree: Tree, db: Pick<Database, 'sql'>, inos: ReadonlySet
   return names
 }
 
-function isSame(a: Place, b: Place): boolean {
+export function isSame(a: Place, b: Place): boolean {
   return a.parent === b.parent && a.name.equals(b.name)
 }

@@ -18,7 +18,7 @@ import type { Time } from '../clock.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { divergedDatabases, withData, type DivergedDatabase } from './diverged-databases.js'
 import { reapplyAppends, type Append } from './reapply-appends.js'
-import { namesOf, ReappliedNames, type Name, type Place } from './reapply-names.js'
+import { isSame, namesOf, ReappliedNames, type Name, type Place } from './reapply-names.js'
 import { MAX_NAME_BYTES } from '../limits.js'
 import { INO_HIGH, type Op, type SetAttrOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
@@ -46,7 +46,10 @@ import { INDEX } from '../git/checkout.js'
 import { replacedVersions } from '../git/tip-notes.js'
 import { folderName } from '../tree/tree-units.js'
 import { versionNoteOp } from '../tree/whole-folders.js'
-import { namesBelow, takeDivergedFolders } from './diverged-folders.js'
+import { namesBelow, takeDivergedFolders, type DivergedFoldersHost } from './diverged-folders.js'
+import { isMoveContested, isReplacedThere, leaveTrashedAlone, standsAlone } from './contested-changes.js'
+import { noteUnapplied } from '../status/unapplied-changes.js'
+import { isAsDescribed, rootOf } from '../tree/seen-file.js'
 import { outdatedIndexes } from './git-indexes.js'
 
 /** Added to an inode number, it notes the copy that a repair has made. */
@@ -84,6 +87,7 @@ class Rebase {
   readonly #noteMade
   /** The files that have got contents which not everybody could read. */
   readonly #guarded = new Set<number>()
+  readonly #sides: DivergedFoldersHost
   readonly #mayAppend: boolean
   readonly #keys: DriveKeys
   #ops = 0
@@ -98,6 +102,7 @@ class Rebase {
     this.#history = new UnsharedHistory({ old: this.#old, replica, submit: (op) => this.#submit(op) })
     this.#common = new CommonVersions({ old: this.#old, replica, changes: this.#changes, history: this.#history })
     this.#places = new ReappliedNames({ old: this.#old, replica, changes: this.#changes, wasSeen: (op) => this.#wasSeen(op), submit: (op) => this.#submit(op) })
+    this.#sides = { old: this.#old, now: this.#m.tree, changes: this.#changes, directoryNow: (ino: number) => this.#existingDir(ino), wasSeen: (op: number) => this.#wasSeen(op), isCopied: (was: Inode) => this.#made.has(was.ino + FOLDER_COPY) }
     const { sql } = replica.db
     sql.exec('CREATE TABLE IF NOT EXISTS rescued(was INTEGER PRIMARY KEY, ino INTEGER NOT NULL, whole INTEGER NOT NULL)')
     for (const [was, ino, whole] of sql.prepare('SELECT was, ino, whole FROM rescued').raw(true).all() as [number, number, number][]) this.#made.set(was, { ino, isWhole: whole === 1 })
@@ -115,8 +120,9 @@ class Rebase {
     undoRejected(this.#old)
     this.#changes.gather()
     this.#common.dropReapplied()
+    const sides = this.#sides
+    leaveTrashedAlone(sides)
     this.#places.notePending()
-    const sides = { old: this.#old, now: this.#m.tree, changes: this.#changes, directoryNow: (ino: number) => this.#existingDir(ino), wasSeen: (op: number) => this.#wasSeen(op), isCopied: (was: Inode) => this.#made.has(was.ino + FOLDER_COPY) }
     const folders = takeDivergedFolders(sides)
     if (this.#m.settings.knowsGit) keepGitObjects(sides)
     for (const { ino, parent } of this.#m.settings.knowsGit ? outdatedIndexes(sides) : []) this.#places.putAside(ino, { parent, name: Buffer.from(INDEX), op: 0 })
@@ -143,13 +149,25 @@ class Rebase {
       if (!now.has(ino)) { if (isLinked) missing.push(ino) } else if (isLinked) kept.push(ino)
       else if (this.#changes.isRemovedHere(ino)) removed.push(now.get(ino)!)
     }
+    const pairOf = (ino: number): [Inode, Inode] => [this.#old.tree.get(ino)!, this.#m.tree.get(now.get(ino)!)!]
+    const named = kept.filter((ino) => this.#changes.touched.get(ino)!.isNamed)
+    const contested = new Set(named.filter((ino) => isMoveContested(sides, pairOf(ino), this.#places.of(now.get(ino)!), this.#placesOf(ino))))
+    for (const ino of contested) this.#places.stays(now.get(ino)!)
     this.#places.remove(removed)
     for (const ino of inos) if (this.#changes.touched.get(ino)!.isCreated && this.#old.tree.get(ino)?.isDir && this.#old.tree.get(ino)!.nlink > 0) this.#dir(ino)
-    this.#places.move(kept.filter((ino) => this.#changes.touched.get(ino)!.isNamed).map((ino) => [now.get(ino)!, this.#placesOf(ino)]))
+    const movedThere = named.filter((ino) => this.#places.of(now.get(ino)!).some(({ op }) => !this.#wasSeen(op)))
+    this.#places.move(named.filter((ino) => !contested.has(ino)).map((ino) => [now.get(ino)!, this.#placesOf(ino)]))
     // A directory that was removed here may stand for a new one of the same name.
     const used = new Set(this.#dirs.values())
     this.#places.remove(removed.filter((ino) => !used.has(ino)))
+    const unmoved = [...new Set([...contested, ...movedThere])].filter((ino) => this.#placesOf(ino).some((place) => !this.#places.of(now.get(ino)!).some((name) => isSame(name, place))))
+    const unapplied = [...unmoved.map((ino) => now.get(ino)!), ...removed.filter((ino) => !used.has(ino) && this.#m.tree.get(ino)?.nlink)]
+    noteUnapplied(this.#m, unapplied.filter((ino) => standsAlone(this.#m.tree, this.#places.of(ino))))
+    // The permissions of the folders come first, because they decide whether a file has to be closed.
+    kept.sort((a, b) => Number(pairOf(b)[0].isDir) - Number(pairOf(a)[0].isDir))
     for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!, this.#places.of(now.get(ino)!)[0])
+    // The move may have been into a private folder.
+    for (const ino of unmoved) if (pairOf(ino)[1].nlink > 0) this.#keepPrivate(...pairOf(ino))
     // A copy is listed as one only if the file beside it is there first.
     const { conflicts } = this.#old.tree.rows
     missing.sort((a, b) => Number(conflicts.has(a)) - Number(conflicts.has(b)))
@@ -249,21 +267,21 @@ class Rebase {
   /** What others have too: attributes and content as they were here. */
   #change(ino: number, now: Inode, place: Name | undefined): void {
     const was = this.#old.tree.get(ino)!
-    const { fields, xattrs, base, appended, isAppended } = this.#changes.touched.get(ino)!
+    const { fields, xattrs, base, seen, appended, isAppended } = this.#changes.touched.get(ino)!
     // Contents that this device has not seen must not be opened by its older idea of the permissions.
     const isUnseen = () => (now.isDir ? !this.#old.now(ino) : !this.#wasSeen(now.version))
     const theirs = fields.size + xattrs.size > 0 && isUnseen() ? permissionsOf(this.#m.tree, now) : undefined
     if (was.isFile && now.isFile && this.#changes.isChangedHere(was) && !this.#old.isEqual(was, now)) {
       // The version of a file does not tell all that was appended to it.
-      const extends_ = base !== undefined && this.#old.isThere(base) && this.#old.number(base) === now.version && this.#old.wasSeen(now.version) && !(now.flags & WAS_APPENDED_TO)
+      const { rows } = this.#m.tree
+      const hasNoOtherLines = !(now.flags & WAS_APPENDED_TO) || (seen !== undefined && isAsDescribed(rows, now, { ...seen, root: rootOf(rows, now) }))
+      const taken = this.#placesOf(ino).find((own) => isReplacedThere(this.#sides, now, own) && !this.#changes.touched.get(ino)!.isNamed)
+      const extends_ = base !== undefined && this.#old.isThere(base) && this.#old.number(base) === now.version && this.#old.wasSeen(now.version) && hasNoOtherLines
       const isOnlyAppended = this.#mayAppend && isAppended && appended.length > 0 && !this.#changes.others.has(ino)
-      if (isOnlyAppended && this.#append(appended, was, now)) { /* the lines are in the file of the others */ } else if (extends_ && !this.#changes.others.has(ino)) this.#write(was, now.ino, new ReadableContent(this.#old, this.#m).over(was, now, this.#changes.clonedChunks))
+      if (isOnlyAppended && this.#append(appended, was, now)) { /* the lines are in the file of the others */ } else if (taken) this.#copyBeside(was, now, taken)
+      else if (extends_ && !this.#changes.others.has(ino)) this.#write(was, now.ino, new ReadableContent(this.#old, this.#m).over(was, now, this.#changes.clonedChunks))
       else if (extends_ || this.#common.mayReplace(was, now) || Math.floor(now.version / INO_HIGH) === this.#m.journal.incarnation) this.#write(was, now.ino)
-      else {
-        const copy = this.#m.tree.get(this.#make(was, place?.parent ?? ROOT_INO, place?.name ?? Buffer.from('recovered')) ?? 0)
-        // The others may have made the file private.
-        if (copy && !fields.has('mode')) this.#close(copy, closedBy(permissionsOf(this.#m.tree, copy), permissionsOf(this.#m.tree, now)))
-      }
+      else this.#copyBeside(was, now, place ?? { parent: ROOT_INO, name: Buffer.from('recovered') })
     }
     if (fields.size > 0) {
       const op: SetAttrOp = { type: 'setattr', ino: now.ino, ctime: this.#m.clock.now() }
@@ -277,6 +295,17 @@ class Rebase {
     for (const name of xattrs.values()) this.#xattr(was, now, name)
     if (theirs) this.#close(now, closedBy(permissionsOf(this.#m.tree, now), theirs))
     if (fields.size + xattrs.size > 0 && this.#guarded.has(now.ino)) this.#keepPrivate(was, now)
+  }
+
+  /** Makes this device's version of the file `now` under a free name. */
+  #copyBeside(was: Inode, now: Inode, { parent, name }: Place): void {
+    const { tree } = this.#m
+    const copy = tree.get(this.#make(was, parent, name) ?? 0)
+    if (!copy) return
+    // The others may have made the file private, or moved it into a private folder.
+    const subject = permissionsOf(tree, copy)
+    const closed = this.#changes.touched.get(was.ino)!.fields.has('mode') ? 0 : closedBy(subject, permissionsOf(tree, now))
+    this.#close(copy, closed | closedByFolders(subject, foldersFrom(tree, now.parent), foldersFrom(tree, copy.parent)))
   }
 
   /** Reapplies the attributes of an inode that has no known counterpart to the folder, or the equal file, at its path. */

@@ -1,4 +1,5 @@
 /** Finds the changes that only the former index has (see rebase.ts), by the inodes that they touched. */
+import type { SeenFile } from '../log/basis.js'
 import { headerIn } from '../log/entry.js'
 import { INO_HIGH, type Op } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
@@ -22,6 +23,8 @@ interface Touched {
   xattrs: Map<string, Buffer>
   /** The version on which the first content op was based. */
   base: number | undefined
+  /** The content that this op was based on, if it says so. */
+  seen?: SeenFile | undefined
   /** This device's appends to it. */
   appended: Append[]
   /** These appends are all that this device has done to its content. */
@@ -263,6 +266,7 @@ export class UnsharedChanges {
       case 'content': {
         const t = this.#touch(op.appends ? this.#holderOf(op.ino, id) : op.ino)
         if (t.base === undefined && this.#isOnlyInTree(op.base)) t.isAppended = false
+        if (t.base === undefined) t.seen = op.basis?.file
         t.base ??= op.base
         for (const num of op.chunks.map(({ h }) => this.#old.chunks.findByHash(h)))
           if (this.#old.chunks.placeOf(num)?.seg === ELSEWHERE) this.clonedChunks.add(num)

@@ -65,7 +65,16 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
     'settling_to',
     'repack_scanned_ms',
   ),
-  ...all('index', 'git_packs', 'git_notable', 'folder_versions', 'forked_logs', 'returned_items', 'reviewed'),
+  ...all(
+    'index',
+    'git_packs',
+    'git_notable',
+    'folder_versions',
+    'forked_logs',
+    'returned_items',
+    'unapplied',
+    'reviewed',
+  ),
 }
 
 /** lib/replica/snapshot/tables.ts sends the `drive` tables, and lib/join/resync.ts carries the `device` tables. */

@@ -29,7 +29,7 @@ import {
 import type { MergeSteps } from './steps.js'
 
 /** The suffix that logrotate and similar tools add to the name of a log: `.1`, `-20250131`, `.2025-01-31`. */
-const ROTATION_SUFFIX = /^[.\-_]\d[\d.\-_T]*$/
+export const ROTATION_SUFFIX = /^[.\-_]\d[\d.\-_T]*$/
 
 /** The replacement that the op `id` makes, if any. */
 export function replacementBy(op: Op, id: number, state: Pick<MergeState, 'opOf'>): Replacement | undefined {

@@ -1,0 +1,116 @@
+/** A resync reproduces what only the returning device has changed, and hides nothing that both sides have touched. */
+import test from 'brittle'
+import { namesBelow } from '../../lib/join/diverged-folders.js'
+import type { ContentOp } from '../../lib/log/ops.js'
+import { unappliedText } from '../../lib/status/unapplied-changes.js'
+import { ROOT_INO, S_IFDIR, S_IFREG } from '../../lib/tree/inode.js'
+import { CAN } from '../helpers/convergence/everyday.js'
+import { parse } from '../helpers/convergence/play.js'
+import type { SimDevice } from './devices/device.js'
+import { FINAL_MS } from './devices/scripted.js'
+import { World } from './devices/world.js'
+
+const START = 'mkdir d, mkdir p 700, create d/f, write d/f old'
+const EMACS = (text: string) => `mv d/f d/f~, create d/f, write d/f ${text}`
+
+/** What both did before, what the others and the returning device did, and the result. `*` marks a conflict copy. */
+const CASES: [before: string, theirs: string, ours: string, result: string][] = [
+  ['append d/f line', '', 'write d/f ours', 'd/f=ours'],
+  ['append d/f line', '', 'write d/f ours, append d/f more', 'd/f=ours+more'],
+  ['append d/f line', 'append d/f theirs', 'write d/f ours', 'd/f*=ours d/f=old+line+theirs'],
+  ['', '', 'write d/f ours, chmod d 700', 'd/f=ours'],
+  ['', 'write d/f theirs', EMACS('ours'), 'd/f*=ours d/f=theirs'],
+  ['', EMACS('theirs'), 'write d/f ours', 'd/f*=ours d/f=theirs d/f~=old'],
+  ['', 'write d/f theirs', 'mv d/f p/f', 'd/f=theirs:600'],
+  ['', 'mv d/f p/f, create d/f, write d/f theirs', 'write d/f ours', 'd/f*=ours:600 d/f=theirs p/f=old'],
+  ['', 'append d/f theirs', 'mv d/f d/f.1', 'd/f.1=old+theirs'],
+  ['', `mv d/f /${CAN}/f`, 'write d/f ours', 'd/f=ours'],
+  ['', `mv d /${CAN}/d`, 'create d/n, write d/n ours', 'd/n=ours'],
+  ['', 'write d/f theirs', `mv d/f /${CAN}/g`, 'd/f=theirs'],
+  ['', 'write d/f theirs', 'rm d/f', 'd/f=theirs'],
+]
+
+const texts = new Map<string, string>()
+
+function play(d: SimDevice, folder: string, script: string): void {
+  const find = (path: string) => {
+    const names = (path.startsWith('/') ? path.slice(1) : `${folder}/${path}`).split('/').filter(Boolean)
+    const parent = names.slice(0, -1).reduce((dir, name) => d.lookup(dir, name), ROOT_INO)
+    return { parent, name: Buffer.from(names.at(-1)!), ino: d.lookup(parent, names.at(-1)!) }
+  }
+  for (const [call, path, argument] of script ? parse(script).map((step) => step.split(' ')) : []) {
+    const [at, time] = [find(path), d.clock.now()]
+    const make = (mode: number) =>
+      d.submit({ type: 'create', ...at, ino: d.newIno(), mode, uid: 1, gid: 1, rdev: 0, time })
+    const write = (fields: Partial<ContentOp>) => {
+      const chunk = d.chunk(`${argument} in ${folder}`)
+      texts.set(chunk.h.toString('hex'), argument)
+      const parts = { size: 100, chunks: [chunk], pieces: [{ off: 0, len: 100, chunk: 0, coff: 0 }] }
+      const base = d.s.replica.tree.get(at.ino)!.version
+      return d.submit({ type: 'content', ino: at.ino, base, cut: 0, ...parts, mtime: time, ctime: time, ...fields })
+    }
+    const move = ({ parent: newParent, name: newName, ino: over }: typeof at) =>
+      d.submit({ type: 'rename', ...at, newParent, newName, over, exchange: false, time })
+    const calls: Record<string, () => unknown> = {
+      create: () => make(S_IFREG | 0o644),
+      mkdir: () => make(S_IFDIR | parseInt(argument ?? '755', 8)),
+      write: () => write({}),
+      append: () => write({ cut: Infinity, appends: true }),
+      chmod: () => d.submit({ type: 'setattr', ino: at.ino, mode: parseInt(argument, 8), ctime: time }),
+      rm: () => d.submit({ type: 'unlink', ...at, dir: false, time }),
+      mv: () => move(find(argument)),
+    }
+    calls[call]()
+  }
+}
+
+function listing(d: SimDevice, folder: string): string {
+  const { tree } = d.s.replica
+  const paths = new Map<number, string>()
+  const files = [...namesBelow(tree, tree.get(d.lookup(ROOT_INO, folder))!)].flatMap(({ parent, name, inode }) => {
+    const mark = tree.rows.conflicts.has(inode.ino) ? '*' : '?'
+    const path = (paths.get(parent) ?? '') + String(name).replace(/ \(conflict.*?\)/, mark)
+    paths.set(inode.ino, `${path}/`)
+    const lines = tree.rows
+      .allExtents(inode.ino)
+      .map((e) => texts.get(tree.rows.chunks.identity(e.chunk)!.h.toString('hex')))
+    const mode = inode.mode & 0o777
+    return inode.isDir ? [] : `${path}=${lines.join('+')}${mode === 0o644 ? '' : `:${mode.toString(8)}`}`
+  })
+  return files.sort().join(' ')
+}
+
+test('theirs stays as it is, and ours goes beside it', async (t) => {
+  const world = new World(1)
+  t.teardown(() => world.close())
+  const { net } = world
+  const wait = (ms: number) => world.run(net.nowMs + ms)
+  const [ada, bob] = [world.add('ada'), world.add('bob')]
+  ada.create()
+  bob.boot()
+  net.every(500, () => net.connectAll())
+  await wait(20_000)
+  const { settings, roster } = ada.s.replica
+  for (const feature of ['append', 'saves', 'merge-2', 'merge-3', 'hashes'] as const)
+    if (!settings.hasBegun(feature)) settings.begin(feature)
+  play(ada, '', `mkdir .Trash-0, mkdir ${CAN}`)
+  for (const [n, [before]] of CASES.entries())
+    for (const script of [`mkdir /${n}`, START, before]) play(ada, `${n}`, script)
+  await wait(FINAL_MS)
+  net.partition([['ada'], ['bob']])
+  await wait(30_000)
+  roster.setAside(bob.publicKey)
+  for (const [n, [, theirs, ours]] of CASES.entries()) {
+    play(ada, `${n}`, theirs)
+    play(bob, `${n}`, ours)
+  }
+  await wait(5000)
+  net.heal()
+  await wait(30_000)
+  t.is(world.counts['begun anew'], 1)
+  for (const [n, [, theirs, ours, result]] of CASES.entries()) t.is(listing(ada, `${n}`), result, `${theirs} | ${ours}`)
+  const { inos } = JSON.parse(bob.s.replica.db.getMeta('unapplied')!) as { inos: number[] }
+  const unapplied = [4, 6, 11, 12].map((n) => bob.lookup(bob.lookup(bob.lookup(ROOT_INO, `${n}`), 'd'), 'f'))
+  t.alike(inos.sort(), unapplied.sort())
+  t.ok(unappliedText(bob.s.replica)[0].includes('/4/d/f'))
+})
