@@ -286,5 +286,7 @@ export function httpSocketPath(store: string): string {
 
 /** The daemon's log. Holds no names of files in the drive: it lies beside sealed data. */
 export function logPath(store: string): string {
-  return join(store, 'daemon.log')
+  const path = join(store, 'daemon.log')
+  // A link into a dead mount would keep the daemon from replacing that mount.
+  return leadsIntoDrive(path) && !leadsIntoDrive(store) ? `${path}.local` : path
 }

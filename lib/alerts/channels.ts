@@ -11,7 +11,7 @@ import { leadsIntoDrive } from '../util/in-drive.js'
 import { readNote, writeNote } from '../util/note-file.js'
 import { orElse } from '../util/processes.js'
 import type { Alert, Channel } from './alert.js'
-import { startProgram } from '../util/start-program.js'
+import { findProgram, interpreterOf, startProgram } from '../util/start-program.js'
 import { asOwnerOf, renameSync, writeFileSync } from '../util/store-fs.js'
 
 const SETTINGS = 'alerts.json'
@@ -82,12 +82,15 @@ export async function alertOfFailure(store: string): Promise<void> {
 }
 
 function run(command: string[], input: string, options: () => SpawnOptions | undefined): Promise<string | null> {
+  const [name = '', ...args] = command
+  const program = name.includes('/') ? name : findProgram(name)
+  if (program === undefined) return Promise.resolve(`${name} was not found`)
   // Its folder may have been moved into a drive since the command was set.
-  if (command[0]?.startsWith('/') && leadsIntoDrive(command[0]))
-    return Promise.resolve(`${command[0]} is in a drive, where other devices could change it`)
+  const inDrive = leadsIntoDrive(program) ? program : interpreterOf(program).find((path) => leadsIntoDrive(path))
+  if (inDrive) return Promise.resolve(`${inDrive} is in a drive, where other devices could change it`)
   return new Promise<string | null>((resolve, reject) => {
-    // The shell loads a script's interpreter, which may be anywhere.
-    const child = startProgram('/bin/sh', ['-c', 'exec "$@"', 'dfs', ...command], {
+    // A shell also runs a script that names no interpreter.
+    const child = startProgram('/bin/sh', ['-c', 'exec "$@"', 'dfs', program, ...args], {
       ...options(),
       detached: true,
       stdio: ['pipe', 'ignore', 'ignore'],

@@ -15,6 +15,8 @@ import {
   type StoredObject,
 } from '../store/backends/backend.js'
 import { loadModule, parseAddress, shownAddress } from '../store/backends/load.js'
+import { refuseOwnDrive } from '../store/backends/folder-place.js'
+import { ownMountDirs } from '../util/own-mounts.js'
 import { retrying } from '../store/backends/retry.js'
 import { Throttle, type Limits } from '../store/backends/throttle.js'
 import { freeNow } from '../util/free-now.js'
@@ -76,6 +78,14 @@ export class Target {
   /** Calls `work` with the opened target, and closes it. Throws USAGE for an invalid address. */
   static async use<T>(options: TargetOptions, work: (target: Target) => Promise<T>): Promise<T> {
     const address = parseAddress(options.address)
+    // Its folder may have been moved into the drive, and replaced by a link.
+    await refuseOwnDrive(options.address, ownMountDirs(), options.signal, 'move it to another disk').catch(
+      (error: unknown) => {
+        throw error instanceof BackendError
+          ? unavailable(shownAddress(options.address), error, options.mailbox && 'mailbox')
+          : error
+      },
+    )
     const backend = options.mailbox?.backend ?? (await (await loadModule(address)).open(address, options.credentials))
     try {
       return await work(new Target(backend, options))

@@ -24,6 +24,10 @@ export function addOwnMount(dir: string): { mounted(): void; ended(): void } {
   }
 }
 
+export function ownMountDirs(): Set<string> {
+  return new Set([...ownMounts].map(({ dir }) => Buffer.from(dir, 'latin1').toString()))
+}
+
 function deviceOf({ dir, device }: OwnMount): number | undefined {
   return device ?? currentMounts().findLast(({ path, type }) => path === dir && type === DFS_TYPE)?.device
 }

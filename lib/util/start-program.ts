@@ -3,7 +3,7 @@
  * daemon's own mount would never end. No drive is searched, because other devices can put programs there too.
  */
 import { spawn, spawnSync, type ChildProcess, type SpawnOptions, type SpawnSyncReturns } from 'node:child_process'
-import { accessSync, constants, statSync } from 'node:fs'
+import { accessSync, closeSync, constants, openSync, readSync, statSync } from 'node:fs'
 import { delimiter, isAbsolute, join } from 'node:path'
 import { fail } from '../errors.js'
 import { leadsIntoDrive } from './in-drive.js'
@@ -12,6 +12,10 @@ import { orElse } from './processes.js'
 
 const SEARCH_PATHS = ['PATH', 'LD_LIBRARY_PATH', 'NODE_PATH']
 const TEMP_FOLDERS = ['TMPDIR', 'TMP', 'TEMP']
+/** Node does not start if one of these is on a dead mount, as it is after a crash. */
+const READ_AT_START = ['OPENSSL_CONF', 'OPENSSL_MODULES', 'SSL_CERT_FILE', 'SSL_CERT_DIR', 'LOCPATH', 'TZDIR']
+/** The kernel reads no more of a script. */
+const SHEBANG_BYTES = 256
 /** What execvp(3) searches without PATH. */
 const DEFAULT_PATH = '/usr/bin:/bin'
 /** Nothing can be below it, so the start fails as it does for any missing program. */
@@ -30,6 +34,7 @@ export function localEnvironment(env: NodeJS.ProcessEnv, mountDir?: string): Nod
     if (kept.length > 0) local[name] = kept.join(delimiter)
     else delete local[name]
   }
+  for (const name of READ_AT_START) if (env[name] && leadsIntoDrive(env[name], mountDir)) delete local[name]
   return local
 }
 
@@ -43,6 +48,18 @@ export function findProgram(name: string, env: NodeJS.ProcessEnv = process.env):
 export function isProgram(path: string): boolean {
   outsideOwnMounts(path)
   return orElse(false, () => (accessSync(path, constants.X_OK), statSync(path).isFile()))
+}
+
+/** The interpreter that a script names in its first line, if any. */
+export function interpreterOf(path: string): string[] {
+  return orElse([], () => {
+    const [fd, start] = [openSync(path, constants.O_RDONLY | constants.O_NONBLOCK), Buffer.alloc(SHEBANG_BYTES)]
+    try {
+      return /^#![ \t]*(\S+)/.exec(start.toString('utf8', 0, readSync(fd, start)))?.slice(1) ?? []
+    } finally {
+      closeSync(fd)
+    }
+  })
 }
 
 /** As `spawn`, but the default for `cwd` is the root. Throws EDEADLK if it or `program` is in a mount of this process. */

@@ -6,7 +6,7 @@ import { native } from '../native/index.js'
 import type { MountOptions } from '../options.js'
 import { MAX_WRITE } from './protocol.js'
 import { errnoText } from '../errno.js'
-import { startProgram } from '../../lib/util/start-program.js'
+import { findProgram, startProgram } from '../../lib/util/start-program.js'
 
 /** The helper passes the descriptor of the mount over a socket whose number it finds in _FUSE_COMMFD. `ready` is called right before. Throws as mountKernel. */
 export async function mountAsUser(path: string, options: MountOptions, ready: () => Promise<void>): Promise<number> {
@@ -34,14 +34,16 @@ export async function unmountAsUser(path: string, lazy: boolean): Promise<void> 
 }
 
 /** Forking the daemon takes longer than mounting. So a shell is started before the folder is uncovered, and waits for a line. */
-const ON_CUE = ['-c', 'read -r cue && exec fusermount3 "$@"', 'sh']
+const ON_CUE = ['-c', 'read -r cue && exec "$@"', 'sh']
 const NOT_FOUND = 127
 const missing = (cause?: unknown) => fail('FUSE_MISSING', 'fusermount3 not found; install the package fuse3, or mount as root', cause)
 
 async function run(args: string[], path: string, socket?: number, ready?: () => Promise<void>): Promise<void> {
+  const program = findProgram('fusermount3')
+  if (program === undefined) throw missing()
   const isCued = ready !== undefined && existsSync('/bin/sh')
   if (!isCued) await ready?.()
-  const child = startProgram(isCued ? '/bin/sh' : 'fusermount3', isCued ? [...ON_CUE, ...args] : args, {
+  const child = startProgram(isCued ? '/bin/sh' : program, isCued ? [...ON_CUE, program, ...args] : args, {
     stdio: [isCued ? 'pipe' : 'ignore', 'ignore', 'pipe', ...(socket === undefined ? [] : [socket])],
     env: { ...process.env, LC_ALL: 'C', ...(socket === undefined ? {} : { _FUSE_COMMFD: '3' }) },
   })

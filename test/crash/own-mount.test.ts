@@ -18,7 +18,7 @@ test('the environment and the files that users name may lead into the drive', as
     NODE_PATH: link,
     TMPDIR: link,
   }
-  t.is((await a.dfs(['mount', a.dir], { env: { ...env, HOME: a.dir } })).code, 0)
+  t.is((await a.dfs(['mount', a.dir], { env: { ...env, HOME: a.dir, OPENSSL_CONF: `${link}/ssl` } })).code, 0)
   const { pid } = await a.status()
   const variables = (await fs.readFile(`/proc/${pid}/environ`, 'utf8')).split('\0')
   t.alike(
@@ -41,14 +41,26 @@ test('the environment and the files that users name may lead into the drive', as
   const alert = await a.dfs(['alerts', 'test'])
   t.ok(/is in a drive/.test(alert.stdout + alert.stderr), alert.stdout + alert.stderr)
   await t.exception(fs.stat(ran), /ENOENT/)
+
+  const backups = join(a.scratch, 'backups')
+  mkdirSync(backups)
+  await a.ok('backup', 'add', 'disk', join(backups, 'dfs'))
+  await a.dfs(['backup', 'run'])
+  await run('sh', ['-ec', 'mv "$1" "$2"; ln -s "$2/backups" "$1"', 'sh', backups, a.dir])
+  t.ok((await a.dfs(['backup', 'run'])).stderr.includes('inside the drive itself'))
   t.is((await a.status()).pid, pid)
+
+  await fs.rename(join(a.store, 'daemon.log'), join(a.scratch, 'log'))
+  symlinkSync(a.path('log'), join(a.store, 'daemon.log'))
+  process.kill(pid, 'SIGKILL')
+  await restarted(a, pid)
 })
 
 test('a running daemon does not mount over its libraries, and its programs skip a later mount', async (t) => {
   const a = new TestDevice(t, 'anna')
   const libraries = join(a.scratch, 'libraries')
   mkdirSync(libraries)
-  const env = { LD_LIBRARY_PATH: `${libraries}/lib`, PATH: `${a.dir}/bin:${process.env.PATH}` }
+  const env = { LD_LIBRARY_PATH: `${libraries}/lib`, PATH: `${a.dir}/bin:${libraries}:${process.env.PATH}` }
   const first = join(a.scratch, 'first')
   mkdirSync(first)
   t.is((await a.dfs(['mount', first], { env })).code, 0)
@@ -56,6 +68,7 @@ test('a running daemon does not mount over its libraries, and its programs skip 
   await a.ok('mount', a.dir)
   await fs.mkdir(a.path('bin'))
   await fs.writeFile(a.path('bin/notify-send'), `#!/bin/sh\ntouch ${a.scratch}/ran\n`, { mode: 0o755 })
+  symlinkSync(a.path('bin/notify-send'), join(libraries, 'notify-send'))
   await a.dfs(['alerts', 'desktop', 'on'])
   await a.dfs(['alerts', 'test'])
   await t.exception(fs.stat(join(a.scratch, 'ran')), /ENOENT/)

@@ -4,6 +4,7 @@
  * - Only the marker and names of dfs's own form are created, opened, listed, renamed or removed.
  * - No symbolic link below the root is followed. The root itself is the user's choice, and may be a link.
  * - Only regular files are opened, and only newly created ones are written, so a hard link leads nowhere.
+ * - What root creates in a user's folder belongs to that user, who may have lent root their store for one mount.
  *
  * Node has no openat(2), so each step goes through /proc/self/fd/N of the open parent folder (proc(5)). Without /proc,
  * each step is checked with lstat(2), which misses a folder that is replaced by a link during a call.
@@ -107,6 +108,32 @@ export function confinedFolder(nodeFs: typeof NodeFs, root: string, marker: stri
       throw error
     }
 
+  /** Gives something that root has just created to the owner of its folder. Some file systems have one fixed owner. */
+  async function passOn(made: NodeFs.promises.FileHandle, folder: string): Promise<NodeFs.promises.FileHandle> {
+    const owner = process.geteuid?.() === 0 ? await fs.stat(folder).catch(() => undefined) : undefined
+    if (owner?.uid) await made.chown(owner.uid, owner.gid).catch(() => {})
+    return made
+  }
+
+  async function passOnFolder(path: string, parent: string): Promise<void> {
+    if (!hasProc || process.geteuid?.() !== 0) return
+    const made = await fs.open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
+    try {
+      // The owner may have put another folder in its place.
+      if ((await fs.readdir(`/proc/self/fd/${made.fd}`)).length === 0) await passOn(made, parent)
+    } finally {
+      await made.close()
+    }
+  }
+
+  /** Requests run side by side, and none may create something in a new folder before that has its owner. */
+  let making: Promise<unknown> = Promise.resolve()
+  function makeFolder(path: string, parent: string): Promise<void> {
+    const made = making.then(() => fs.mkdir(path, 0o700).then(() => passOnFolder(path, parent), unless('EEXIST')))
+    making = made.catch(() => {})
+    return made
+  }
+
   async function openFolder(folder: string, creates = false): Promise<OpenFolder> {
     if (!FOLDER.test(folder)) throw foreign(folder)
     const held: NodeFs.promises.FileHandle[] = []
@@ -123,14 +150,15 @@ export function confinedFolder(nodeFs: typeof NodeFs, root: string, marker: stri
     let [passed, isNew] = ['', false]
     try {
       for (const name of folder.split('/').slice(0, -1)) {
-        const path: string = via + name
+        const [parent, path]: string[] = [via, via + name]
         via = await enter(path).catch(async (error: NodeJS.ErrnoException) => {
           if (!creates || error.code !== 'ENOENT') throw error
-          await fs.mkdir(path, 0o700).catch(unless('EEXIST'))
+          await makeFolder(path, parent)
           isNew = true
           return enter(path)
         })
         if (!via) throw failure('refused', `${root}/${passed}${name} must be a folder, not a symbolic link or a file`)
+        if (creates) await making
         passed += `${name}/`
       }
       return { via, isNew, close }
@@ -197,9 +225,10 @@ export function confinedFolder(nodeFs: typeof NodeFs, root: string, marker: stri
 
   return {
     async mark(text) {
-      await fs.mkdir(root, { recursive: true, mode: 0o700 })
+      if ((await fs.mkdir(root, { recursive: true, mode: 0o700 })) === root) await passOnFolder(root, `${root}/..`)
       // O_EXCL follows no link.
-      await fs.writeFile(`${root}/${marker}`, text, { flag: 'wx' }).catch(unless('EEXIST'))
+      const file = await fs.open(`${root}/${marker}`, 'wx').catch(unless('EEXIST'))
+      if (file) await (await passOn(file, root)).writeFile(text).finally(() => file.close())
       if (!(await isMarked())) throw failure('refused', `${root}/${marker} is not a regular file; delete it`)
     },
     isMarked,
@@ -207,7 +236,10 @@ export function confinedFolder(nodeFs: typeof NodeFs, root: string, marker: stri
       atFile(
         name,
         ['unfinished'],
-        async (path, { isNew }) => ({ handle: keep(await fs.open(path, 'wx', 0o600)), isInNewFolder: isNew }),
+        async (path, { isNew, via }) => {
+          const file = await passOn(await fs.open(path, 'wx', 0o600), via)
+          return { handle: keep(file), isInNewFolder: isNew }
+        },
         true,
       ),
     async append(handle, bytes) {

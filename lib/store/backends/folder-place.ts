@@ -51,6 +51,7 @@ export async function refuseOwnDrive(
   address: string,
   mountDirs: ReadonlySet<string>,
   signal: AbortSignal,
+  advice = 'choose another folder with dfs backend set',
 ): Promise<void> {
   const folder = folderOf(address)
   if (folder === undefined || mountDirs.size === 0) return
@@ -61,10 +62,7 @@ export async function refuseOwnDrive(
     mount?.type === 'fuse.dfs' &&
     [...mountDirs].some((dir) => mountOf(table, latin1Of(dir))?.device === mount.device)
   )
-    throw new BackendError(
-      'refused',
-      `${folder} is inside the drive itself; choose another folder with dfs backend set`,
-    )
+    throw new BackendError('refused', `${folder} is inside the drive itself; ${advice}`)
 }
 
 function folderOf(address: string): string | undefined {
