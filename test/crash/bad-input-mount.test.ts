@@ -71,7 +71,7 @@ test('an ordinary user: without fusermount3, and where the folder is not his', a
   await chown(scratch, 65534, 65534)
   const nobody = await asNobody(t)
   const mount = (path: string) => run(nobody[0]!, [...nobody.slice(1), 'env', `PATH=${path}`, `HOME=${scratch}`, process.execPath, DFS, '--store', store, 'mount', dir], { cwd: scratch })
-  t.alike(refused(await mount(process.env.PATH!)), [1, `cannot mount on ${dir}: you have no write permission for it; choose a folder of your own, such as ~/drive`])
+  t.alike(refused(await mount(process.env.PATH!)), [1, `cannot mount on ${dir}: you have no write permission for it; choose a folder of your own, such as ~/drive, or take this one over with sudo chown 65534 ${dir}`])
   await must(nobody[0]!, [...nobody.slice(1), process.execPath, DFS, '--store', store, 'create'])
   const lacking = refused(await mount('/nonexistent'))
   t.alike(lacking, [1, 'fusermount3 not found; install the package fuse3, or mount as root'])
@@ -88,7 +88,8 @@ test('a store of another user', async (t) => {
   await chown(dir, 65534, 65534)
   const nobody = await asNobody(t)
   for (const args of [['ls'], ['mount', join(scratch, 'mnt')], ['create']]) {
-    const [code, message] = refused(await run(nobody[0]!, [...nobody.slice(1), process.execPath, DFS, '--store', store, ...args], { cwd: scratch }))
+    const ran = await run(nobody[0]!, [...nobody.slice(1), process.execPath, DFS, '--store', store, ...args], { cwd: scratch })
+    const [code, message] = refused({ ...ran, stderr: ran.stderr.replace(/^dfs: root owns files in this store.*\n/m, '') })
     t.not(code, 0)
     t.ok(message.includes(store), message)
   }
