@@ -102,6 +102,8 @@ export class World {
   /** Writes to files that had no name on their device. Another device may have renamed such a file meanwhile. */
   readonly #unnamed: Pick<Written, 'h' | 'device'>[] = []
   readonly #excused = new Set<string>()
+  readonly #resynced = new Set<SimDevice>()
+  readonly #appended = new Set<string>()
   #choseAutoHistory = false
   readonly #removed = new Set<SimDevice>()
   /** When devices dropped chunks that nothing there needed, by the chunks' ids. */
@@ -304,9 +306,24 @@ export class World {
     const takesName = op.type === 'unlink' || (op.type === 'rename' && !op.exchange)
     const gone = takesName ? this.#contentOf(d, op.type === 'unlink' ? op.ino : op.over) : []
     for (const h of [...before.filter((h) => !after.has(h)), ...gone]) this.#dismissed.push({ h, device: d, op: id })
+    if (op.type === 'content') this.#excuseCopiedGaps(d, op)
     if (op.type === 'content' && !op.unnamed) for (const c of op.chunks) this.#written.push({ h: c.h.toString('hex'), device: d, op: id, isSynced: false })
     if (op.type === 'content' && op.unnamed) for (const c of op.chunks) this.#unnamed.push({ h: c.h.toString('hex'), device: d })
     return outcome
+  }
+
+  /** A resync copies an edited file with the parts that its device never had, even if others have deleted them. It omits such lines. */
+  #excuseCopiedGaps(d: SimDevice, op: Extract<Op, { type: 'content' }>): void {
+    const hashes = op.chunks.map(({ h }) => h.toString('hex'))
+    if (op.appends) for (const h of hashes) this.#appended.add(h)
+    if (op.base !== 0 || !this.#resynced.has(d)) return
+    const deleted = hashes.filter((h) => !this.#appended.has(h) && this.#dismissed.some((x) => x.h === h && x.device !== d))
+    if (deleted.length === 0 || deleted.length === hashes.length) return
+    const there = this.#onDisks([...this.devices, ...this.keepers])
+    for (const h of deleted.filter((one) => !there.has(one))) {
+      this.#excused.add(h)
+      this.count('excused a deleted part of a file that a resync has copied')
+    }
   }
 
   #contentOf(d: SimDevice, ino: number): string[] {
@@ -331,6 +348,7 @@ export class World {
   /** It has another index, whose numbers mean something else: what it wrote must be found by its content. */
   begunAnew(d: SimDevice): void {
     this.count('begun anew')
+    this.#resynced.add(d)
     for (const x of [...this.#written, ...this.#dismissed]) if (x.device === d) x.op = -1
   }
 
