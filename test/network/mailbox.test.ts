@@ -179,6 +179,8 @@ test('a mailbox shows a removal by a device that counts as removed, and the user
   } = await withMailbox(t, { devices: ['anna', 'bert', 'thief'] })
   await turns(a, b, thief, a, b, thief, a, b, thief, a, b)
   const [anna, stolen] = [(await a.status()).device, (await thief.status()).device]
+  // The next review would end anna's log. She would then have to resync, which takes a link.
+  b.replica.roster.review = () => {}
   await thief.removeDevice(anna, { isForced: true })
   await turns(thief, b)
   await a.removeDevice(stolen, { isForced: true })
