@@ -30,6 +30,8 @@ const HEADROOM_SHARE = 0.25
 const POLL_MS = 1000
 /** Interval between measurements of the disk for estimates. */
 const MEASURE_MS = 100
+/** This close to the floor, the disk is measured for each chunk. An older figure may miss a few MiB of them. */
+const NEAR_BYTES = 64 << 20
 
 export interface RoomPolicy {
   floorBytes(diskBytes: number): number
@@ -101,6 +103,7 @@ export class Room {
 
   /** Whether a chunk of `bytes` may be stored after the `queuedBytes` that wait for the disk. If not, the use is held. */
   admits(use: RoomUse, bytes: number, queuedBytes: number): boolean {
+    if (this.spareBytes < NEAR_BYTES) this.#host.space.freeBytes(0)
     if (this.fits(use, queuedBytes + bytes)) return true
     this.#hold(use, bytes, 0)
     return false

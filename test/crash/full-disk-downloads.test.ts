@@ -50,7 +50,11 @@ async function shortage(drive: Pick<DriveApi, 'status'>): Promise<Finding | unde
 
 /** Waits until the downloads have stopped with less than a chunk to spare. */
 async function stopped(drive: Drive | StoragePeer): Promise<Finding> {
-  await until('downloads stop', () => drive.room.isHeld('background') && drive.room.spareBytes < SLACK)
+  const { room, store } = drive
+  await until(
+    'downloads stop',
+    () => room.isHeld('background') && room.spareBytes < SLACK && store.appendingBytes === 0,
+  )
   return until('the status tells', () => shortage(drive))
 }
 
@@ -72,9 +76,14 @@ test('downloads stop at the floor, leave it to the user and to small files, and 
   t.is(arrivals, 0, 'nothing is downloaded in vain')
 
   for (let n = 0; n < 12; n++) await save(desk, `/photo${n}`, 200 * KIB)
-  await until('small files stop too', () => laptop.room.isHeld('small'))
+  // A batch counts twice for the moment in which it is written, which can hold small files early.
+  await until('small files stop too', () => laptop.room.isHeld('small') && !laptop.room.fits('small', 200 * KIB))
   t.ok(freeOf(laptop) < FLOOR && freeOf(laptop) > FLOOR / 2 - 200 * KIB, 'they take half')
-  t.absent(laptop.reader.prefetcher.mayGuess, 'nothing is prefetched')
+  await until('nothing is prefetched', () => !laptop.reader.prefetcher.mayGuess)
+  await until(
+    'the last name arrives',
+    async () => (await laptop.fs.stat('/photo11').catch(() => {}))?.size === 200 * KIB,
+  )
   await save(laptop, '/thesis', 300 * KIB)
   await laptop.fs.readFile('/photo11')
   await until('a file that was read stays', () => isHere(laptop, '/photo11'))
@@ -126,7 +135,7 @@ async function withHistory(t: Assert) {
 
 test('history gives way to downloads, no more than they need', async (t) => {
   const { desk, laptop, historyBytes } = await withHistory(t)
-  await save(desk, '/video', laptop.room.spareBytes + 2 * MIB)
+  await save(desk, '/video', freeOf(laptop) - laptop.room.floorBytes + 2 * MIB)
   await until('the video arrives', () => isHere(laptop, '/video'))
   t.is(Math.round((await historyBytes()) / MIB), 8)
 

@@ -54,7 +54,7 @@ export class Arrivals {
   /** `sealed` is what the chunk's id names. Resolves when its bytes are no longer needed; false: not kept, and nothing is lost but the work. */
   keep(num: number, sealed: Buffer, use: RoomUse = 'background'): Promise<boolean> {
     if (this.#isClosed || this.#p.journal.stopped || this.#bytes + sealed.length > MAX_WAITING_BYTES || !this.#p.space.roomMaker.to.mayKeep(num, this.#bytes + sealed.length)) return Promise.resolve(false)
-    if (!this.#p.room.admits(use, sealed.length, this.#bytes)) return Promise.resolve(false)
+    if (!this.#p.room.admits(use, sealed.length, this.#waitingBytes)) return Promise.resolve(false)
     this.#bytes += sealed.length
     this.#waitingBytes += sealed.length
     return new Promise<boolean>((done) => {
