@@ -93,8 +93,11 @@ export class DownloadRoom {
     await collector.reclaim(lacking(0))
     if (!this.#isWanted || lacking(0) === 0) return true
 
+    // Garbage that would be enough, and is still there, is spread too thinly to be collected.
+    const stuckBytes = collector.reclaimableBytes() >= lacking(0) ? collector.reclaimableBytes() : 0
+    const usefulGarbageBytes = (): number => Math.max(0, collector.reclaimableBytes() - stuckBytes)
     const historyBytes = historyBudget.spareBytes
-    if (historyBytes === 0 || historyBytes + collector.reclaimableBytes() < lacking(0)) return false
+    if (historyBytes === 0 || historyBytes + usefulGarbageBytes() < lacking(0)) return false
     const missingBytes = repair.repairProgress.missing().bytes
     if (missingBytes === 0 || tiering.droppableBytes >= lacking(0)) return false
     if (await cache.makeRoom(lacking(0))) return true
@@ -103,7 +106,7 @@ export class DownloadRoom {
     let isCut = false
     // A cut may leave too little garbage in each segment to be collected. Doubling keeps the number of cuts small.
     for (let times = 1; this.#isWanted; times *= 2) {
-      const garbageBytes = collector.reclaimableBytes()
+      const garbageBytes = usefulGarbageBytes()
       if (garbageBytes >= lacking(0)) break
       const fitsAll = historyBudget.spareBytes + garbageBytes >= lacking(missingBytes)
       if (!(await historyBudget.giveWay((lacking(stepBytes) - garbageBytes) * times, lacking(0), !fitsAll))) break

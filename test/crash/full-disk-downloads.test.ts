@@ -41,7 +41,9 @@ async function save(drive: Drive, path: string, bytes: number): Promise<Buffer> 
 
 const freeOf = ({ space }: Pick<Drive, 'space'>): number => space.freeBytes(0)
 const grow = (disk: string): Promise<unknown> => must('mount', ['-o', 'remount,size=100m', disk])
-const isHere = async (drive: Drive, path: string): Promise<boolean> => (await drive.locality(path)).bytesElsewhere === 0
+/** A name can arrive before its content, as an empty file. */
+const isHere = async (drive: Drive, path: string): Promise<boolean> =>
+  (await drive.fs.stat(path)).size > 0 && (await drive.locality(path)).bytesElsewhere === 0
 
 async function shortage(drive: Pick<DriveApi, 'status'>): Promise<Finding | undefined> {
   const { verdict } = await drive.status()
