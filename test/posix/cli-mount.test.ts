@@ -30,7 +30,8 @@ function setUp(t: Assert): Cli & { mnt: string; isMounted(dir?: string): boolean
 
 /** Runs until it is killed; its exit code comes from `ended`. */
 function start(cli: Cli, args: string[]): { child: ChildProcess; ended: Promise<number | null> } {
-  const child = spawn(process.execPath, [DFS, ...args], { env: { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: cli.store }, stdio: 'ignore' })
+  const child = spawn(process.execPath, [DFS, ...args], { env: { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: cli.store }, stdio: ['ignore', 'pipe', 'ignore'] })
+  child.stdout.resume()
   return { child, ended: new Promise((resolve) => child.once('exit', resolve)) }
 }
 
@@ -102,7 +103,8 @@ test('in the foreground with a daemon that runs: ctrl-C takes this mount alone',
   t.absent(cli.isMounted())
   t.ok(cli.isMounted(other))
   const again = start(cli, ['mount', '-f', cli.mnt])
-  await until('it is mounted', () => cli.isMounted())
+  // The command fails if the mount is gone before it has seen it.
+  await new Promise((resolve) => again.child.stdout!.once('data', resolve))
   await cli.ok('unmount', cli.mnt)
   t.is(await again.ended, 0, 'an unmount by another command ends it')
   await cli.ok('unmount', other)
