@@ -96,7 +96,7 @@ const OUTSIDE = [
 const CREATES_STORE =
   /^lib\/(assembly\/(create|rescue)|invite\/rehearse-join|join\/join|keys\/keyfile|service\/launch)\.ts$/
 const OPENS_TO_READ =
-  /^lib\/(config\/env-file|keys\/passphrase|service\/onlooker|util\/(fsync-path|held-path|socket-address))\.ts$/
+  /^lib\/(config\/env-file|keys\/passphrase|service\/onlooker|util\/(fsync-path|held-path|socket-address|start-program))\.ts$/
 
 test('the library creates, opens and removes files only through store-fs', (t) => {
   const changing =
