@@ -90,8 +90,8 @@ export interface MembersApi {
   removeDevice(id: string, options?: RemoveOptions): Promise<MemberName[]>
   /**
    * Copies the files that a device has sent to a storage device, and that were dropped when it was removed or set aside,
-   * into a new folder. `device` is its name, or the beginning of its id. Throws ENOENT if no connected storage device has any of its
-   * changes, and KEY_KIND without the full key.
+   * into a new folder. `device` is its name, or the beginning of its id. Throws ENOENT if no connected storage
+   * device has any of its changes, and KEY_KIND without the full key.
    */
   recoverFiles(device: string, onProgress?: OnProgress): Promise<RecoveredFiles>
   /** Changes nothing. Throws ENOENT if the device is not on another side, and EINVAL if that side has removed this device. */

@@ -14,7 +14,8 @@ const MAX_SEEDS = 8 * SEEDS
 
 test(`seeds 1 to ${SEEDS}: devices that join from what a storage device keeps, while others go on or are gone, have one tree with them in the end`, async (t) => {
   let anew = 0, synced = 0, again = 0
-  for (let seed = 1; seed <= SEEDS || (seed <= MAX_SEEDS && (synced <= 30 * SEEDS || anew < SEEDS / 4 || again <= SEEDS)); seed++) {
+  const needsMore = (): boolean => synced <= 30 * SEEDS || anew < SEEDS / 4 || again <= SEEDS
+  for (let seed = 1; seed <= SEEDS || (seed <= MAX_SEEDS && needsMore()); seed++) {
     const { counts, synced: n } = await runNewcomers(seed)
     anew += counts['begun anew'] ?? 0
     again += counts['done again'] ?? 0
