@@ -237,6 +237,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
     for (const [ino, rival] of due) {
       const folder = tree.get(ino)
       try {
+        if (folder?.nlink && rival) await this.#flushFilesIn(folder)
         if (folder?.nlink && this.#mustWaitFor(folder))
           return void this.#retry.after(TRANSACTION_POLL_MS, () => inbox.kick())
         if (folder?.nlink && rival) await this.#save(folder, rival)
@@ -256,6 +257,14 @@ export class VersionSaver implements MergeGate, MergeFollower {
     }
     this.#backoff.reset()
     warnings.clear(TASK)
+  }
+
+  /** A write that got its op only after the copying began would count as later work in the mixture (later-work.ts). */
+  async #flushFilesIn(folder: Inode): Promise<void> {
+    const { files, tree } = this.#host
+    const folders = new WholeFolders(tree)
+    const dirty = [...files.dirtyFiles()].filter(({ inode }) => folders.around(inode.ino)?.ino === folder.ino)
+    await Promise.all(dirty.map((file) => files.flush(file)))
   }
 
   #mustWaitFor(folder: Inode): boolean {

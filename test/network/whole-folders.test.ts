@@ -95,6 +95,28 @@ test('a mixture stays only if it has later work', async (t) => {
   }
 })
 
+test('a write that was not flushed when the version was saved is no later work', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  const [a, b] = group.drives
+  await prepare(a)
+  await a.fs.writeFile('/db/log', '0\n')
+  await group.apart()
+  await a.fs.appendFile('/db/log', 'a\n')
+  await group.endEntry(a)
+  // The background flush would race with the connection.
+  b.files.flushLater = () => true
+  const log = await b.open('/db/log', 'a')
+  await log.write(0, Buffer.from('b\n'))
+  t.is((await b.status()).dirtyBytes, 2)
+  await group.connect(a)
+  await group.connect(b)
+  await until('Bert has saved his version', async () => (await names(b)).some((name) => name.includes('bert')))
+  await log.close()
+  await hasVersions(group.drives)
+  t.alike((await b.resolveConflict('/db', 'mine')).map(String), ['/db'])
+  t.is(await b.fs.readFile('/db/log', 'utf8'), '0\nb\n')
+})
+
 test('the folder can be kept as it is now, while its program runs', async (t) => {
   const { group, a, b } = await inConflict(t)
   await a.fs.writeFile('/db/tables/new', 'later')
