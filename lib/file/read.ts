@@ -127,7 +127,7 @@ export class ReadEngine {
     }
     if (ahead) this.#readAhead(inode, end, base)
     if (file && deadline === undefined) this.#fetchAhead(file, inode, off, end, base)
-    const read = this.#begun(jobs, deadline ?? performance.now() + waitMs)
+    const read = this.#begun(jobs, deadline ?? this.#host.timers.nowMs() + waitMs)
     const id = countsSolitude && this.#remoteChunk !== 0 && this.#host.chunks.identity(this.#remoteChunk)?.id
     if (id && read instanceof Reading) read.failIf(() => (this.#host.source?.aloneForMs?.(id) ?? 0) >= waitMs)
     return read
@@ -184,7 +184,7 @@ export class ReadEngine {
     }
     const loads = this.#joined
     this.#joined = []
-    return new Reading(jobs, loads, holding!, deadline)
+    return new Reading(jobs, loads, holding!, deadline, this.#host.timers)
   }
 
   /**
@@ -241,7 +241,7 @@ export class ReadEngine {
       this.#held()?.end()
       throw error
     }
-    return this.#begun(jobs, performance.now() + waitMs)
+    return this.#begun(jobs, this.#host.timers.nowMs() + waitMs)
   }
 
   /** Forgets plaintext (the chunk was found damaged, or dropped). */

@@ -1,3 +1,4 @@
+import type { Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import type { Load } from './loads.js'
 import type { Holding } from './plain.js'
@@ -9,16 +10,18 @@ const LOOK_MS = 500
 export class Reading {
   /** The bytes are good until the event loop turns (plain.ts). */
   readonly done: Promise<Buffer[]>
-  /** When it fails with EIO if the bytes have not come, on the clock of performance.now(). */
+  /** When it fails with EIO if the bytes have not come, on the clock of its timers. */
   readonly deadline: number
   #loads: Load[]
   #holding: Holding
-  #timer: NodeJS.Timeout
-  #looking: NodeJS.Timeout | undefined
+  readonly #timers: Timers
+  readonly #stopTimer: () => void
+  #stopLooking: (() => void) | undefined
   #reject!: (error: Error) => void
 
   /** `loads`: what it has joined. `holding`: what it keeps while it waits. */
-  constructor(parts: (Buffer | Promise<Buffer>)[], loads: Load[], holding: Holding, deadline: number) {
+  constructor(parts: (Buffer | Promise<Buffer>)[], loads: Load[], holding: Holding, deadline: number, timers: Timers) {
+    this.#timers = timers
     this.#loads = loads
     this.#holding = holding
     this.deadline = deadline
@@ -32,15 +35,15 @@ export class Reading {
         reject(error)
       })
     })
-    this.#timer = setTimeout(() => this.#end(fail('EIO', 'timed out waiting for the file contents')), Math.max(0, deadline - performance.now()))
+    this.#stopTimer = timers.after(Math.max(0, deadline - timers.nowMs()), () => this.#end(fail('EIO', 'timed out waiting for the file contents')))
   }
 
   /** Fails before the deadline, as soon as `isHopeless` says so. */
   failIf(isHopeless: () => boolean, afterMs = FIRST_LOOK_MS): void {
-    this.#looking = setTimeout(() => {
+    this.#stopLooking = this.#timers.after(afterMs, () => {
       if (isHopeless()) this.#end(fail('EIO', 'the file contents are on other devices, and none is connected'))
       else this.failIf(isHopeless, Math.min(2 * afterMs, LOOK_MS))
-    }, afterMs)
+    })
   }
 
   /** Nobody waits for it any more. `done` rejects with EINTR if it has not settled. */
@@ -55,8 +58,8 @@ export class Reading {
   }
 
   #over(): void {
-    clearTimeout(this.#timer)
-    clearTimeout(this.#looking)
+    this.#stopTimer()
+    this.#stopLooking?.()
     this.#holding.end()
     for (const load of this.#loads.splice(0)) load.leave()
   }
