@@ -4,6 +4,7 @@ import { driveStatus } from '../../../lib/status.js'
 import { listConflicts, resolveConflict } from '../../../lib/vfs/conflicts.js'
 import { attempt } from './calls.js'
 import type { SimDevice } from './device.js'
+import { UNITS } from './units/units.js'
 import type { SimDrive } from './whole.js'
 
 /** Programs and other devices change the files meanwhile, history may be off, and content may be out of reach. */
@@ -24,7 +25,7 @@ const CHORES: Record<string, Chore> = {
     if ((await drive.createSnapshot('one', { path })).missingFiles) device.world.warned(device)
   },
   resolve: async (drive, { world }) => {
-    const conflicts = listConflicts(drive)
+    const conflicts = listConflicts(drive).filter(({ aside }) => !aside.path.toString().startsWith(`/${UNITS}/`))
     if (conflicts.length === 0) return
     await resolveConflict(drive, drive, world.pick(conflicts).aside.path, world.pick(['mine', 'theirs', 'both']))
   },
@@ -39,6 +40,8 @@ function unlessOutOfReach(error: Error): void {
 export function doChore(device: SimDevice, path: string): void {
   const { world } = device
   const [name, chore] = world.pick(Object.entries(CHORES))
+  // The checks of the units do not allow for a return to an earlier state.
+  if (world.units && path === '/' && ['restore', 'undelete'].includes(name)) return
   world.trace(`${device.name} runs ${name} ${path}`)
   attempt(device, (drive) => chore(drive, device, path).then(() => world.count(`ran ${name}`)), USUAL)
 }

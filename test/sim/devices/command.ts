@@ -1,5 +1,5 @@
 /**
- * npm run sim -- [--seeds N] [--seed S] [--crowded] [--away] [--newcomers] [--placed] [--race] [--copies] [--lines] [--removal] [--shifts [--mailbox]] [--many N] [--sparse] [--unhashed] [--unwatched] [--slow] [--retention SECONDS] [--auto] [--knobs real|NAME=VALUE,...] [--layers all|lower] [--settings fixed] [--counters low|high|short] [--all] [--verbose]
+ * npm run sim -- [--seeds N] [--seed S] [--crowded] [--away] [--newcomers] [--placed] [--race] [--copies] [--lines] [--removal] [--shifts [--mailbox]] [--many N] [--sparse] [--unhashed] [--unwatched] [--slow] [--retention SECONDS] [--auto] [--knobs real|NAME=VALUE,...] [--layers all|lower] [--settings fixed] [--counters low|high|short] [--units none|KIND,...] [--all] [--verbose]
  *
  * Runs N seeds from S on (default: 200 from 1); the first that fails ends it and is named.
  * With --away some devices are away for months, or for ever (runAway in scenario.ts).
@@ -18,7 +18,7 @@
  * With --placed --slow whatever devices do every so often comes up to ten times late.
  * With --retention what was is kept for so long, and looked at.
  * With --auto the drive of any scenario starts with `retention auto`.
- * Each seed also draws the knobs, the layers, the settings and the counters (variation.ts), unless --knobs, --layers, --settings or --counters fixes them.
+ * Each seed also draws the knobs, the layers, the settings, the counters and the units (variation.ts), unless --knobs, --layers, --settings, --counters or --units fixes them.
  * With --crowded programs get in each other's way as much as they can; with --all it goes on after a failure;
  * with --verbose everything that happens is printed. After SIGINT the seed that runs is the last.
  */
@@ -36,7 +36,7 @@ import { runShifts } from './shifts.js'
 import { variationOf } from './variation.js'
 import { withoutHashes } from './without-hashes.js'
 
-const { values } = parseArgs({ options: { seeds: { type: 'string' }, seed: { type: 'string' }, verbose: { type: 'boolean' }, all: { type: 'boolean' }, crowded: { type: 'boolean' }, retention: { type: 'string' }, auto: { type: 'boolean' }, away: { type: 'boolean' }, newcomers: { type: 'boolean' }, copies: { type: 'boolean' }, lines: { type: 'boolean' }, removal: { type: 'boolean' }, shifts: { type: 'boolean' }, mailbox: { type: 'boolean' }, placed: { type: 'boolean' }, race: { type: 'boolean' }, slow: { type: 'boolean' }, unhashed: { type: 'boolean' }, unwatched: { type: 'boolean' }, sparse: { type: 'boolean' }, many: { type: 'string' }, knobs: { type: 'string' }, layers: { type: 'string' }, settings: { type: 'string' }, counters: { type: 'string' } } })
+const { values } = parseArgs({ options: { seeds: { type: 'string' }, seed: { type: 'string' }, verbose: { type: 'boolean' }, all: { type: 'boolean' }, crowded: { type: 'boolean' }, retention: { type: 'string' }, auto: { type: 'boolean' }, away: { type: 'boolean' }, newcomers: { type: 'boolean' }, copies: { type: 'boolean' }, lines: { type: 'boolean' }, removal: { type: 'boolean' }, shifts: { type: 'boolean' }, mailbox: { type: 'boolean' }, placed: { type: 'boolean' }, race: { type: 'boolean' }, slow: { type: 'boolean' }, unhashed: { type: 'boolean' }, unwatched: { type: 'boolean' }, sparse: { type: 'boolean' }, many: { type: 'string' }, knobs: { type: 'string' }, layers: { type: 'string' }, settings: { type: 'string' }, counters: { type: 'string' }, units: { type: 'string' } } })
 const variation = { ...variationOf(values), isStatusWatched: !values.unwatched }
 const first = Number(values.seed ?? 1)
 const seeds = Number(values.seeds ?? (values.seed === undefined && !values.many ? 200 : 1))

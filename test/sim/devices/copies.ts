@@ -48,7 +48,7 @@ export class Copies {
 }
 
 export async function runCopies(seed: number, options: Options = {}): Promise<Result> {
-  const world = worldOf(seed, options, { mayPlace: true })
+  const world = worldOf(seed, options, { mayPlace: true, mayHaveUnits: true })
   world.isCrowded = options.isCrowded ?? false
   // Logs are long compared with what is done in so short a time.
   world.keepLogBytes = 1 << 20

@@ -155,6 +155,7 @@ export class SimDevice {
     replica.tree.rows.setAuthor(1, this.name)
     if (this.world.hasChain) replica.share()
     for (const [name, value] of Object.entries(this.world.firstSettings)) replica.settings.set(name as SettingName, value)
+    this.world.units?.create(this)
     replica.journal.touched()
     replica.journal.commit()
     replica.journal.durable(true).catch(() => {})
@@ -233,6 +234,7 @@ export class SimDevice {
       if (placed.length > 0 && placed.at(-1)!.seq !== seq) world.broken(this, new Error(`its log has entry ${seq} of incarnation ${inc}, and ${placed.at(-1)!.seq} are applied`))
     }
     world.rebooted(this, journal.newOpId())
+    world.units?.booted(this)
     world.onBoot(this)
     if (drive && world.isPlaced) watchPlacing(this)
     if (drive) return start(drive)
@@ -305,6 +307,7 @@ export class SimDevice {
     if (this.live !== at) return
     taken.syncWalNow()
     taken.close()
+    world.units?.resyncs(this)
     if (journal.isHeld) at.replica.localLog.renew()
     this.leave()
     const timers = world.timers()
@@ -341,6 +344,7 @@ export class SimDevice {
     this.disk.before = backup.before
     this.disk.chunks = backup.chunks
     this.isRestored = this.wasRestored = true
+    this.world.units?.wentBack(this)
     this.world.count('restored')
     this.world.trace(`${this.name} is restored from a backup`)
   }
@@ -351,6 +355,7 @@ export class SimDevice {
     this.disk.before = backup.before
     this.disk.chunks = new Map(backup.chunks)
     this.wasRestored = true
+    this.world.units?.wentBack(this)
     this.world.count('put back')
     this.world.trace(`${this.name} is put back to an older state`)
     this.world.lostSome(this)

@@ -13,7 +13,7 @@ const NAMES = ['ada', 'bob', 'cyd']
 const NEW = ['fay', 'gus', 'hal']
 
 export async function runNewcomers(seed: number, options: Options = {}): Promise<Result> {
-  const world = worldOf(seed, options)
+  const world = worldOf(seed, options, { mayHaveUnits: true })
   world.onBoot = options.sabotage ?? (() => {})
   try {
     return await newcomers(world)

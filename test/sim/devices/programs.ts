@@ -26,12 +26,15 @@ export class Programs {
   /** One step of one program on `d`. */
   step(d: SimDevice): void {
     this.#world.stepped.emit(d)
+    if (this.#world.units?.step(d)) return
     const { tree } = d.s.replica
     tree.rows.flush()
     d.s.replica.journal.touched('derived')
     const all = d.s.db.sql.prepare('SELECT ino, mode & 0xf000 AS type FROM inode WHERE nlink > 0').all() as { ino: number; type: number }[]
+    const units = this.#world.units?.inodesOn(d)
+    const namesIn = (dir: number) => d.names(dir).filter((name) => !units?.has(d.lookup(dir, name)))
     // Local numbers differ between devices, and so between runs in which they meet in another order.
-    const known = all.filter(({ ino }) => !d.s.drive?.posix.systemFolder.contains(tree.get(ino)!)).map((i) => ({ ...i, id: d.globalId(i.ino) })).sort((a, b) => (a.id < b.id ? -1 : 1))
+    const known = all.filter(({ ino }) => !units?.has(ino) && !d.s.drive?.posix.systemFolder.contains(tree.get(ino)!)).map((i) => ({ ...i, id: d.globalId(i.ino) })).sort((a, b) => (a.id < b.id ? -1 : 1))
     const dirs = known.filter((i) => i.type === S_IFDIR).map((i) => i.ino)
     const files = known.filter((i) => i.type === S_IFREG).map((i) => i.ino)
     if (d.s.drive && this.#world.chance(0.04)) return doChore(d, `/${this.#pick(['', ...NAMES])}`)
@@ -54,13 +57,13 @@ export class Programs {
       })
       if (outcome === '' && (mode & 0xf000) === S_IFREG && this.#world.chance(0.7)) this.write(d, d.lookup(parent, name))
     } else if (kind < 0.38) {
-      const names = d.names(parent)
+      const names = namesIn(parent)
       if (names.length === 0) return
       const gone = this.#pick(names)
       const ino = d.lookup(parent, gone)
       submit(d, { type: 'unlink', parent, name: Buffer.from(gone), ino, dir: tree.get(ino)?.isDir ?? false, time })
     } else if (kind < 0.55) {
-      const names = d.names(parent)
+      const names = namesIn(parent)
       if (names.length === 0) return
       const from = this.#pick(names)
       const newParent = this.#pick(dirs)

@@ -27,7 +27,7 @@ interface RemovalOptions extends Options {
 }
 
 export async function runRemoval(seed: number, options: RemovalOptions = {}): Promise<Result> {
-  const world = worldOf(seed, options)
+  const world = worldOf(seed, options, { mayHaveUnits: true })
   world.isCrowded = options.isCrowded ?? false
   world.onBoot = (d) => {
     options.sabotage?.(d)

@@ -43,7 +43,7 @@ const HEAL_MS = 400_000
 const STATE_MS = 95_000
 
 export async function run(seed: number, options: Options = {}): Promise<Result> {
-  const world = worldOf(seed, options, { mayPlace: !hasKeeperIn(seed) })
+  const world = worldOf(seed, options, { mayPlace: !hasKeeperIn(seed), mayHaveUnits: true })
   world.isCrowded = options.isCrowded ?? false
   world.onBoot = options.sabotage ?? (() => {})
   world.onKeeperBoot = options.sabotageKeeper ?? (() => {})
@@ -59,7 +59,7 @@ export async function run(seed: number, options: Options = {}): Promise<Result> 
  * sides. Then they come back with what they have written, or never.
  */
 export async function runAway(seed: number, options: Options = {}): Promise<Result> {
-  const world = worldOf(seed, options)
+  const world = worldOf(seed, options, { mayHaveUnits: true })
   world.onBoot = options.sabotage ?? (() => {})
   try {
     return await away(world)
@@ -228,6 +228,7 @@ async function runIn(world: World): Promise<Result> {
 
 /** Healed, they become equal; and what must be true is. `isOpen`: somebody is missing, so that nothing becomes final. */
 export async function settle(world: World, isOpen = false): Promise<void> {
+  await world.units?.finish()
   let nextLookMs = 0
   const isEqual = () => {
     if (world.net.nowMs < nextLookMs) return false
@@ -238,6 +239,8 @@ export async function settle(world: World, isOpen = false): Promise<void> {
   await world.run(world.net.nowMs + STATE_MS * (world.isSlow ? 10 : 1))
   if (!await world.run(world.net.nowMs + HEAL_MS, isEqual)) world.violated(`after the statements: ${unsettled(world)}`)
   check(world, isOpen)
+  const faults = await world.units?.faults(world.honest[0]!)
+  if (faults?.length) world.violated(faults.slice(0, 5).join('; '))
   if (world.graces) await checkAnswers(world.honest[0]!, momentsOf(world))
 }
 

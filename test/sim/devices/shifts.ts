@@ -16,7 +16,7 @@ type Variant = (typeof VARIANTS)[number]
 const SHIFT_MS = 40_000
 
 export async function runShifts(seed: number, options: Options = {}): Promise<Result> {
-  const world = worldOf(seed, options)
+  const world = worldOf(seed, options, { mayHaveUnits: true })
   world.onBoot = options.sabotage ?? (() => {})
   try {
     await new Shifts(world).run(VARIANTS[seed % VARIANTS.length])

@@ -12,6 +12,7 @@ import { COUNTER_MODES, countersOf, type CounterMode } from './counters.js'
 import type { SimDevice } from './device.js'
 import type { Options } from './scenario.js'
 import { watchStatus } from './status-watch.js'
+import { drawnUnits, UNIT_KINDS, Units, type UnitKind } from './units/units.js'
 import { World } from './world.js'
 
 /** Options for a run that draws none of this. Its devices have the fewest layers that the scenario allows. */
@@ -24,6 +25,8 @@ export interface Variation {
   settings?: 'drawn' | 'fixed'
   /** See counters.ts. The default is 'low', and 'drawn' for `npm run sim`. */
   counters?: 'drawn' | CounterMode
+  /** See units/units.ts. They need all layers. The default is none, and 'drawn' for `npm run sim`. */
+  units?: 'drawn' | readonly UnitKind[]
   /** See status-watch.ts. Asking for the status commits, so it changes the course of a seed. */
   isStatusWatched?: boolean
 }
@@ -34,11 +37,13 @@ export interface Needs {
   mayPlace?: boolean
   /** Its programs need all layers. */
   isWhole?: boolean
+  /** Whether it may have databases, git directories and whole folders. */
+  mayHaveUnits?: boolean
 }
 
 /**
- * Simulated devices have no repositories, mounts or full disks, and never pause. The removal scenario draws `late-files`
- * itself, and a knob varies the batching of writes.
+ * Simulated devices have no kernel or full disks, and never pause. The checks of the units need `git` and `whole-folders`.
+ * The removal scenario draws `late-files` itself, and a knob varies the batching of writes.
  */
 type Drawn = Exclude<
   SettingName,
@@ -74,7 +79,8 @@ export function variationOf({
   layers,
   settings,
   counters,
-}: Partial<Record<'knobs' | 'layers' | 'settings' | 'counters', string>>): Variation {
+  units = 'drawn',
+}: Partial<Record<'knobs' | 'layers' | 'settings' | 'counters' | 'units', string>>): Variation {
   const oneOf = <T extends string>(value: string | undefined, ...known: T[]): T | undefined => {
     if (value !== undefined && !known.includes(value as T)) throw new Error(`expected ${known.join(' or ')}: ${value}`)
     return value as T | undefined
@@ -87,6 +93,8 @@ export function variationOf({
     layers: oneOf(layers, 'drawn', 'all', 'lower'),
     settings: oneOf(settings, 'drawn', 'fixed'),
     counters: oneOf(counters, 'drawn', ...COUNTER_MODES) ?? 'drawn',
+    units:
+      units === 'drawn' ? units : units === 'none' ? [] : units.split(',').map((kind) => oneOf(kind, ...UNIT_KINDS)!),
   }
 }
 
@@ -112,8 +120,12 @@ export function worldOf(seed: number, options: Options, needs: Needs = {}): Worl
   const isWhole = needs.isWhole || (!world.hasChain && (layers === 'drawn' ? drawsAllLayers : layers === 'all'))
   if (isWhole) world.graces = { jobMs }
   if (options.isStatusWatched) watchStatus(world)
+  const units =
+    !isWhole || !needs.mayHaveUnits ? [] : options.units === 'drawn' ? drawnUnits(seed) : (options.units ?? [])
+  if (units.length > 0) world.units = new Units(world, units)
 
   const fixed: typeof world.firstSettings = {
+    ...(world.units && { 'whole-folders': 'on' }),
     ...(options.hasAutoHistory && { retention: 'auto' }),
     ...(options.retentionMs && { retention: `${options.retentionMs / 1000}s` }),
   }
@@ -133,7 +145,10 @@ export function worldOf(seed: number, options: Options, needs: Needs = {}): Worl
   }
   world.firstSettings = { ...world.firstSettings, ...fixed }
   world.count(isWhole ? 'with all layers' : 'with the lower layers')
-  if (world.isVerbose) console.log(`settings ${JSON.stringify(world.firstSettings)}\n--knobs ${turnedKnobs()}`)
+  if (world.isVerbose)
+    console.log(
+      `settings ${JSON.stringify(world.firstSettings)}\n--units ${units.join() || 'none'} --knobs ${turnedKnobs()}`,
+    )
   return world
 }
 

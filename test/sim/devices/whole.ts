@@ -31,6 +31,7 @@ export class SimDrive extends UpkeepApi {
 
   readonly mountpoints = []
   get deviceName(): string { return this.replica.deviceName }
+  get isShared(): boolean { return this.replica.isShared }
   get network(): DriveNetwork | null { return this.connection.network }
 
   /** As the daemon does once its network runs. */

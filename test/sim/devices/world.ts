@@ -24,6 +24,7 @@ import type { Image, SimDisk } from './disk.js'
 import type { SimKeeper } from './keeper.js'
 import type { Liar } from './liar.js'
 import type { SimProvider } from './provider.js'
+import type { Units } from './units/units.js'
 import type { Graces } from './whole.js'
 
 const DAY_MS = 86_400_000
@@ -80,6 +81,8 @@ export class World {
   counters: Counters | undefined
   /** Set: devices are whole drives (whole.ts), for which this is short. */
   graces: Graces | undefined
+  /** The databases, git directories and whole folders, if the seed has any. */
+  units: Units | undefined
   /** Called when a device is up and holds the drive. */
   onBoot: (d: SimDevice) => void = () => {}
   onKeeperBoot: (k: SimKeeper) => void = () => {}
