@@ -461,11 +461,11 @@ export class Replica {
     if (this.#predatesSharing) return 'this store was restored to a state from before other devices joined'
     if (this.fencing.isEmpty) return undefined
     if (this.isEnded) return "the other devices have continued without this device's changes, because it was offline for too long or joined while they were unreachable"
-    for (const inc of this.fencing.ended()) {
-      if (this.engine.applied(inc) > (this.fencing.limit(inc) ?? Infinity)) return 'this device has changes from a device that the others set aside before receiving those changes'
-    }
-    return undefined
+    return this.isPastEnd ? 'this device has changes from a device that the others set aside before receiving those changes' : undefined
   }
+
+  /** Whether it has applied entries beyond the agreed end of a log. */
+  get isPastEnd(): boolean { return [...this.fencing.ended()].some((inc) => this.engine.applied(inc) > (this.fencing.limit(inc) ?? Infinity)) }
 
   /** Whether it may take the metadata of a device with another history now: one that writes such histories all the time must not keep others busy. */
   get mayGiveWay(): boolean {

@@ -84,7 +84,7 @@ type Absent<Parts> = { readonly [Name in keyof Parts]?: undefined }
 
 type ReaderInbox = 'abandon' | 'wantedBytes'
 type CommonReplica = 'forks' | 'removedLogs'
-type ReaderReplica = 'localLog' | 'admission' | 'lostTail' | 'giveUp' | 'roster' | 'heard' | 'fencing' | 'mustBeginAnew' | 'mayGiveWay' | 'isAnother' | 'clock' | 'confirm'
+type ReaderReplica = 'localLog' | 'admission' | 'lostTail' | 'giveUp' | 'roster' | 'heard' | 'fencing' | 'mustBeginAnew' | 'isPastEnd' | 'mayGiveWay' | 'isAnother' | 'clock' | 'confirm'
 
 interface CommonHost extends ChunkTrafficHost {
   readonly tasks: Tasks

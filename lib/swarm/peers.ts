@@ -347,8 +347,9 @@ export class Peers {
   #mayGive(peer: Peer): void {
     const { certificate, hello, link } = this.#peers.get(peer)!
     const side = hello.view && this.#drive.kept?.side
-    if (certificate?.role === 'full' && !hello.standing?.hasRejected && !side?.leavesBehind(link.peer, hello.view!)) this.#keeper?.up(peer, 'full', side?.lags(hello.view!) ? side.abandonedFor(link.peer, hello.view!) : undefined)
-    else if (hello.kind === 'storage') this.#keeper?.up(peer, 'storage', certificate && side?.lags(hello.view!) ? [] : undefined)
+    const keeper = this.#keeper && this.#anew.accepts(peer) ? this.#keeper : undefined
+    if (certificate?.role === 'full') keeper?.up(peer, 'full', side?.lags(hello.view!) ? side.abandonedFor(link.peer, hello.view!) : undefined)
+    else keeper?.up(peer, 'storage', certificate && side?.lags(hello.view!) ? [] : undefined)
     this.#anew.up(peer)
     this.#garbageCollector.up(peer)
     if (certificate?.role === 'full' && this.#drive.keys.canWrite && hello.features?.includes('locks')) {
@@ -443,6 +444,7 @@ export class Peers {
       case 'wantChunks': case 'hurryChunks': case 'chunk': case 'noChunks': case 'cancelChunks': case 'haveChunks': case 'askChunks': case 'challenge': case 'proof': case 'status': case 'smallChunks':
         return this.chunks.message(peer, m)
       case 'snapshotBegin': case 'snapshotPiece': case 'snapshotEnd': case 'snapshotRefused':
+        if (m.type === 'snapshotPiece') this.#anew.receiving(peer)
         if (this.#anew.taking) return this.#anew.taking.message(link, bytes)
         // Elsewhere nobody asked for it.
         this.#keeper?.message(peer, m)

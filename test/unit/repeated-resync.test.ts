@@ -79,6 +79,7 @@ test('a device that gave way to a peer resyncs from it although their logs can n
     keys: { canWrite: true },
     device: { publicKey: Buffer.alloc(32, 1) },
     timers: { nowMs: () => 0 },
+    membership: { isolation: {} },
     log: { find: (id: Buffer) => (id.equals(own) ? 1 : -1) },
     replica: {
       localLog: { lineage: [1] },

@@ -55,6 +55,7 @@ export const FEATURES = {
   compare: 'comparing trees',
   freed: 'telling a storage device which chunks have been freed',
   rivals: 'hearing of contradicting removals through a storage device',
+  turns: 'sending a snapshot to a device that would otherwise wait for this one',
   /** Each release adds such a name, by which others recognize it. */
   'release-1-0': 'release 1.0',
   'release-1-1': 'release 1.1',
@@ -79,6 +80,7 @@ const ON_DEMAND: readonly Feature[] = [
   'compare',
   'freed',
   'rivals',
+  'turns',
   'release-1-0',
   'release-1-1',
 ]

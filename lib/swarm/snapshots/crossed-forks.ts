@@ -1,12 +1,12 @@
 /**
  * Two devices can differ in two logs, so that each has to yield for one of them. Both then begin a resync, and would wait
- * for each other's snapshot (docs/internals/membership.md, "Two histories of one log").
+ * for each other's snapshot (docs/internals/membership.md, "Who serves a snapshot").
  */
 import type { LogName } from '../../log/log.js'
 import { logKey, type Peer } from '../messages.js'
 
 /** Time enough to compare the logs of a peer that has reconnected. */
-const COMPARED_MS = 10_000
+export const COMPARED_MS = 10_000
 
 export class CrossedForks {
   /** For each connected peer and each log in which it differs, whether this device yields. */

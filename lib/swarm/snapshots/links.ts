@@ -14,8 +14,10 @@ export class SnapshotLinks {
     for (const link of this.links) onLink(link)
   }
 
+  has(link: Link): boolean { return this.links.some((l) => l.under === link) }
+
   up(link: Link): void {
-    if (this.links.some((l) => l.under === link)) return
+    if (this.has(link)) return
     const seen = new SeenLink(link)
     this.links.push(seen)
     this.#onLink(seen)

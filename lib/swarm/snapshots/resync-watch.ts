@@ -4,14 +4,14 @@
  * lacks is nowhere any more, or it gives way to a device that has another history.
  */
 import type { Certificate } from '../../keys/certificate.js'
-import { isOfMore } from '../../replica/members/fencing.js'
 import type { Hello } from '../hello.js'
 import type { SwarmHost } from '../host.js'
 import { logKey, type Peer } from '../messages.js'
 import type { LogName } from '../../log/log.js'
 import type { Link } from '../net/link.js'
-import { CrossedForks } from './crossed-forks.js'
+import { COMPARED_MS, CrossedForks } from './crossed-forks.js'
 import { SnapshotLinks } from './links.js'
+import { isWriter, reasonFor, whoServes, type Gap, type OwnFacts, type PeerFacts, type Reason, type Verdict } from './who-serves.js'
 
 /** Nobody gives what comes next of a log for so long: it is nowhere. Two sides are seen for so long: neither is about to hear what the other knows. */
 const STUCK_MS = 10_000
@@ -36,24 +36,8 @@ export interface AnewWatchParts {
   notice(text: string): void
 }
 
-/**
- * The reason for a resync, which decides whose metadata is accepted. Several may hold at once; the first in this order counts.
- *
- *   rejected   this device has entries of a removed device that do not count: a writer without any
- *   clone      its store was copied, and nobody counts on what it has said: any writer, or a storage device
- *   repair     the user has told it to take the tree of a device: that one, or any writer once it is gone
- *   forked     it gives way to another history of a log: a writer with that history
- *   ended      others have ended its log: one of those
- *   lacking    no peer has the entry after `seq`: a writer that is past it
- *   other      any writer
- *
- * An enrolled storage device whose snapshot ends this device's log will do for every reason. Its word alone gives the
- * reason 'other', so that a lie does not keep this device from the writers.
- */
-type Reason = { kind: 'rejected' | 'clone' | 'repair' | 'forked' | 'other' } | { kind: 'ended'; by: Peer } | { kind: 'lacking'; log: LogName; seq: number }
-
 /** A resync is due. `lacking` is set if a missing entry is the cause that the text names. */
-interface Need { text: string; lacking?: { log: LogName; seq: number } | undefined }
+interface Need { text: string; lacking?: Gap | undefined }
 
 export class AnewWatch {
   readonly #p: AnewWatchParts
@@ -68,7 +52,11 @@ export class AnewWatch {
   readonly #crossed = new CrossedForks()
   /** The peers whose history cannot be compared with ours, and since when. */
   #incomparable = new Map<Peer, number>()
-  #reason: Reason = { kind: 'other' }
+  #reason: Reason | undefined
+  /** The peers that ask for a snapshot during this resync, and since when they have waited. */
+  readonly #asking = new Map<Peer, number>()
+  /** The peers that were accepted or served during this resync: the link of that time, and since when there is another. */
+  readonly #partners = new Map<Peer, { link: Link; backSinceMs?: number | undefined }>()
   /** While a snapshot is taken. */
   #taking: SnapshotLinks | null = null
   #sinceMs = 0
@@ -90,29 +78,76 @@ export class AnewWatch {
 
   get hasWriter(): boolean { return [...this.#p.peers.keys()].some((peer) => this.isWriter(peer)) }
 
-  /** Whether this device's log, or one that it continues, is among these. */
-  #isAmong(ended: readonly Buffer[]): boolean {
-    const { log, replica } = this.#p.drive
+  /** As PeerFacts.hasEndedUs. It is cheap and rarely true, so frequent callers ask it before they gather all facts. */
+  #hasEndedUs(peer: Peer): boolean {
+    const { log, replica, keys } = this.#p.drive
+    const { view } = this.#p.peers.get(peer)!.hello
+    if (!view) return false
+    if (!keys.canWrite) return replica.roster?.isApartFrom(view) === true
     const own = this.#endedAs ?? replica.localLog?.lineage ?? []
-    return ended.some((id) => own.includes(log.find(id)))
+    return view.ended.some((id) => own.includes(log.find(id)))
   }
 
-  /** As `#goesOnWithoutUs`, for the maker of a storage device's snapshot. */
-  #keepsWithoutUs(peer: Peer): boolean {
-    const { replica, keys } = this.#p.drive
-    const { certificate, hello: { view } } = this.#p.peers.get(peer)!
-    if (certificate?.role !== 'storage' || !keys.canWrite || !view || !this.#isAmong(view.ended)) return false
-    const own = replica.roster?.view
-    return !own || !replica.fencing?.isAway(view.first) || replica.roster.isEnded || isOfMore(own, view) !== true
+  #ownFacts(): OwnFacts {
+    const { replica, membership, device, keys, role, treeChecks } = this.#p.drive
+    const isClone = replica.isAnother === true
+    const isEnded = replica.roster?.isEnded === true
+    return {
+      id: device.publicKey.toString('hex'),
+      role: role === 'storage' ? role : keys.canWrite ? 'full' : 'read-only',
+      side: replica.roster?.view,
+      reason: this.#reason,
+      repairSource: this.#repairSource,
+      isClone,
+      isRejoining: membership.isolation.isRejoining,
+      hasRejected: replica.removedLogs.hasRejected,
+      isEnded,
+      isUnfit: treeChecks?.repairSource !== undefined || (isClone ? isEnded || replica.isPastEnd === true : replica.mustBeginAnew !== undefined),
+    }
   }
+
+  #factsOf(peer: Peer): PeerFacts {
+    const { replica, kept, timers } = this.#p.drive
+    const { link, certificate, hello: { kind, view, standing, features } } = this.#p.peers.get(peer)!
+    const [reason, nowMs] = [this.#reason, timers.nowMs()]
+    return {
+      id: peer,
+      role: certificate?.role,
+      isKeeper: kind === 'storage',
+      side: view,
+      hasRejected: standing?.hasRejected === true,
+      takesTurns: features?.includes('turns') === true,
+      hasEndedUs: this.#hasEndedUs(peer),
+      isAway: replica.fencing?.isAway(certificate?.role === 'storage' && view ? view.first : link.peer) === true,
+      isEnded: replica.roster?.hasEnded(link.peer) === true,
+      winsFork: this.#others.has(peer),
+      losesFirstFork: this.#crossed.goesFirst(peer),
+      isPastGap: reason?.kind === 'lacking' && this.#p.holds(peer, reason.log, reason.seq + 1),
+      needsKept: view !== undefined && kept?.side.leavesBehind(link.peer, view) === true,
+      isBack: nowMs - (this.#partners.get(peer)?.backSinceMs ?? nowMs) >= COMPARED_MS,
+      waitedMs: nowMs - (this.#asking.get(peer) ?? nowMs),
+    }
+  }
+
+  #allFacts(): PeerFacts[] { return [...this.#p.peers.keys()].map((peer) => this.#factsOf(peer)) }
+
+  #verdict(peer: Peer): Verdict {
+    const facts = this.#factsOf(peer)
+    return whoServes(this.#ownFacts(), facts, facts.isBack ? this.#allFacts() : [])
+  }
+
+  /** Whether this device accepts the snapshot of a peer. */
+  accepts(peer: Peer): boolean { return this.#verdict(peer).accepts }
+
+  #goesOnWithoutUs(peer: Peer): boolean { return this.#hasEndedUs(peer) && this.#verdict(peer).goesOnWithoutUs }
 
   /** A writer knows better. */
   #keeperWithoutUs(): Peer | undefined {
-    return this.hasWriter ? undefined : [...this.#p.peers.keys()].find((peer) => this.#keepsWithoutUs(peer))
+    return this.hasWriter ? undefined : [...this.#p.peers.keys()].find((peer) => this.#hasEndedUs(peer) && this.#verdict(peer).keepsWithoutUs)
   }
 
   /** Whether a connected peer can give the metadata that replaces ours. */
-  get isServed(): boolean { return this.#taking !== null && [...this.#p.peers.keys()].some((peer) => this.#mayGive(peer)) }
+  get isServed(): boolean { return this.#taking !== null && [...this.#p.peers.keys()].some((peer) => this.accepts(peer)) }
 
   /**
    * Whether this device is about to take the metadata of a connected peer that has ended its log. Then it takes no
@@ -123,47 +158,51 @@ export class AnewWatch {
     if (!keys.canWrite || replica.isAnother) return false
     if (this.#mustDropRejected() || (this.#keeperWithoutUs() && (this.#taking || mayBeginResync))) return true
     return [...this.#p.peers.keys()].some((peer) => {
-      return this.#goesOnWithoutUs(peer) && (this.#taking ? this.#mayGive(peer) : mayBeginResync === true)
+      return this.#goesOnWithoutUs(peer) && (this.#taking ? this.accepts(peer) : mayBeginResync === true)
     })
   }
 
-  /**
-   * Whether a peer is a full device whose word counts. One that has rejected entries may be repeating what the removed
-   * device has told it, so only devices like itself believe it.
-   */
   isWriter(peer: Peer): boolean {
     const { certificate, hello } = this.#p.peers.get(peer) ?? {}
-    return certificate?.role === 'full' && (!hello!.standing?.hasRejected || this.#p.drive.replica.removedLogs.hasRejected)
+    const hasRejected = hello?.standing?.hasRejected === true
+    return isWriter(this.#p.drive.replica.removedLogs, { role: certificate?.role, hasRejected })
   }
 
-  /**
-   * Whether a peer that asks gets this device's metadata. A device that resyncs refuses, unless it is a clone for which
-   * the peer would wait forever: the peer has been set aside here, or is also a clone and has the greater key. Of two
-   * devices that yield to each other, one also gives its metadata (crossed-forks.ts).
-   */
+  /** Call it when a peer asks for this device's snapshot. Returns whether it gets it. */
   mayGiveOwn(peer: Peer): boolean {
-    const { replica, membership, device } = this.#p.drive
-    if (membership.isolation.isRejoining) return false
-    if (!replica.isAnother) return !this.#taking || (this.#reason.kind === 'forked' && this.#crossed.goesFirst(peer))
-    const { link, hello } = this.#p.peers.get(peer)!
-    // It would replace a snapshot from which this device can resync by one from which it cannot.
-    if (hello.kind === 'storage' && hello.view) return false
-    if (!this.#taking || this.#isLeftBehind(peer)) return true
-    return !this.#goesOnWithoutUs(peer) && Buffer.compare(device.publicKey, link.peer) < 0
+    const { serves } = this.#verdict(peer)
+    if (!this.#taking) return serves
+    if (!this.#asking.has(peer)) this.#asking.set(peer, this.#p.drive.timers.nowMs())
+    if (serves) this.#partners.set(peer, { link: this.#p.peers.get(peer)!.link })
+    return serves
   }
+
+  /** A piece of a snapshot has arrived. That of a writer ends the resync, so the peers that ask can wait for that. */
+  receiving(peer: Peer): void { if (this.isWriter(peer)) this.#asking.clear() }
 
   #hasNoRejected(peer: Peer): boolean { return this.isWriter(peer) && !this.#p.peers.get(peer)!.hello.standing?.hasRejected }
 
   #mustDropRejected(): boolean { return this.#p.drive.replica.removedLogs.hasRejected && [...this.#p.peers.keys()].some((peer) => this.#hasNoRejected(peer)) }
 
   up(peer: Peer): void {
-    const isEarly = this.#p.drive.timers.nowMs() - this.#sinceMs < LAGS_MS
-    if (this.#taking && this.#mayGive(peer) && !(isEarly && this.#p.lags(peer))) this.#taking.up(this.#p.peers.get(peer)!.link)
+    if (!this.#taking) return
+    const { link } = this.#p.peers.get(peer)!
+    const nowMs = this.#p.drive.timers.nowMs()
+    const partner = this.#partners.get(peer)
+    if (partner && partner.link !== link) partner.backSinceMs ??= nowMs
+    if (this.#taking.has(link) || !this.accepts(peer) || (nowMs - this.#sinceMs < LAGS_MS && this.#p.lags(peer))) return
+    if (!partner) this.#partners.set(peer, { link })
+    // Two devices that ask each other must count their turns from the same moment.
+    this.#asking.delete(peer)
+    this.#taking.up(link)
   }
 
   down(link: Link, reason: string): void {
-    this.#others.delete(link.peer.toString('hex'))
-    this.#crossed.down(link.peer.toString('hex'))
+    const peer = link.peer.toString('hex')
+    this.#others.delete(peer)
+    this.#crossed.down(peer)
+    this.#asking.delete(peer)
+    if (this.#partners.has(peer)) this.#partners.set(peer, { link })
     this.#taking?.down(link, reason)
   }
 
@@ -200,13 +239,7 @@ export class AnewWatch {
   }
 
   #reasonFor({ lacking }: Need): Reason {
-    if (this.#mustDropRejected()) return { kind: 'rejected' }
-    if (this.#p.drive.replica.isAnother) return { kind: 'clone' }
-    if (this.#repairSource !== undefined) return { kind: 'repair' }
-    if (this.#apartFrom()) return { kind: 'forked' }
-    const by = [...this.#p.peers.keys()].find((peer) => this.#goesOnWithoutUs(peer))
-    if (by !== undefined) return { kind: 'ended', by }
-    return lacking ? { kind: 'lacking', ...lacking } : { kind: 'other' }
+    return reasonFor(this.#ownFacts(), this.#allFacts(), lacking)
   }
 
   /**
@@ -215,13 +248,13 @@ export class AnewWatch {
    */
   #reconsider(): void {
     // The peer that ended this device's log may have lost that change in a resync or a restore.
-    const by = this.#reason.kind === 'ended' ? this.#reason.by : undefined
+    const by = this.#reason?.kind === 'ended' ? this.#reason.by : undefined
     if (by !== undefined && this.isWriter(by) && !this.isServed) this.#reason = { kind: 'other' }
-    const need = this.#reason.kind === 'forked' && !this.#apartFrom() ? this.#need() : undefined
+    const need = this.#reason?.kind === 'forked' && !this.#apartFrom() ? this.#need() : undefined
     const reason = need && this.#reasonFor(need)
     if (reason && reason.kind !== 'other') this.#reason = reason
     const isBack = (peer: Peer) => this.isWriter(peer) && !this.#apartFrom()
-    if (this.#reason.kind === 'forked' && this.#crossed.isSettled(isBack, this.#p.drive.timers.nowMs())) this.#reason = { kind: 'other' }
+    if (this.#reason?.kind === 'forked' && this.#crossed.isSettled(isBack, this.#p.drive.timers.nowMs())) this.#reason = { kind: 'other' }
   }
 
   /** Nothing proves such a peer's history, so this device first waits for one that has the entries. */
@@ -236,36 +269,6 @@ export class AnewWatch {
     }
   }
 
-  /** Whose metadata is taken in place of ours. What was kept from before does not say that this device begins anew. */
-  #mayGive(peer: Peer): boolean {
-    const reason = this.#reason
-    if (this.#keepsWithoutUs(peer)) return true
-    switch (reason.kind) {
-      case 'rejected': return this.#hasNoRejected(peer)
-      case 'clone': return this.isWriter(peer) || this.#p.peers.get(peer)!.hello.kind === 'storage'
-      case 'repair': return this.isWriter(peer) && (this.#repairSource ?? peer) === peer
-      case 'forked': return this.isWriter(peer) && this.#others.has(peer)
-      case 'ended': return this.#goesOnWithoutUs(peer)
-      case 'lacking': return this.isWriter(peer) && this.#p.holds(peer, reason.log, reason.seq + 1)
-      case 'other': return this.isWriter(peer)
-    }
-  }
-
-  /**
-   * Whether a device that may write has ended the log of this one, and is not to begin anew itself: of two sides that have set each other aside, the one of
-   * fewer does. A device without a log is of the side whose entries it has.
-   */
-  #goesOnWithoutUs(peer: Peer): boolean {
-    const { replica, keys, device } = this.#p.drive
-    const { link, hello: { view } } = this.#p.peers.get(peer)!
-    if (!this.isWriter(peer) || !view) return false
-    if (keys.canWrite ? !this.#isAmong(view.ended) : !replica.roster?.isApartFrom(view)) return false
-    const own = replica.roster?.view
-    if (!keys.canWrite) return !own || isOfMore(view, own) === true
-    if (!own || !replica.roster?.hasEnded(link.peer)) return true
-    return isOfMore(view, own) ?? Buffer.compare(link.peer, device.publicKey) < 0
-  }
-
   /** The connected device whose tree is to replace ours. */
   get #repairSource(): Peer | undefined {
     const source = this.#p.drive.treeChecks?.repairSource
@@ -274,12 +277,7 @@ export class AnewWatch {
 
   /** Somebody with the other history who can give it. */
   #apartFrom(): [Peer, LogName] | undefined {
-    return [...this.#others].find(([peer]) => this.isWriter(peer) && !this.#isLeftBehind(peer))
-  }
-
-  /** Whether a peer must resync because this device has set it aside. Yielding to it would make each wait for the other. */
-  #isLeftBehind(peer: Peer): boolean {
-    return this.#p.drive.replica.fencing?.isAway(this.#p.peers.get(peer)!.link.peer) === true && !this.#goesOnWithoutUs(peer)
+    return [...this.#others].find(([peer]) => this.#p.peers.has(peer) && this.#verdict(peer).prevails)
   }
 
   #need(): Need | undefined {
