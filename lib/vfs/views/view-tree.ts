@@ -14,7 +14,7 @@ import { authorOf, S_IFREG, type Inode } from '../../tree/inode.js'
 import { closingOp, foldersFrom, permissionsOf } from '../../tree/inode-permissions.js'
 import { closedBy, closedByFolders } from '../../tree/permissions.js'
 import type { Extent } from '../../tree/rows.js'
-import { sizeOf, slice } from '../../tree/seen-file.js'
+import { describe, sizeOf, slice } from '../../tree/seen-file.js'
 import type { Outcome } from '../../tree/tree.js'
 import type { Posix } from '../posix.js'
 import { NodeNumbers } from './node-numbers.js'
@@ -276,7 +276,8 @@ export class ViewTree {
       dir: false,
       time: clock.now(),
     }
-    if (replica.applier.notes.hasBegun('saves')) op.basis = {}
+    // If a concurrent write turns this version into a conflict copy, the basis shows that the copy is superseded.
+    if (replica.applier.notes.hasBegun('saves')) op.basis = { file: describe(replica.tree.rows, inode, 0) }
     // A block may still reorder entries and put another version into the file.
     this.#merge(replica.applier.order.to.isReordered ? { ...op, version: inode.version } : op)
     this.#changed(place)
