@@ -44,8 +44,12 @@ export function versionNoteOf(tree: Tree, folder: Inode): VersionNote | undefine
   }
 }
 
-/** Whether a folder is or lies in an unresolved version, or in a copy that dfs is still making. Tidying leaves it alone. */
+/**
+ * Whether a folder is or lies in a snapshot, in an unresolved version, or in a copy that dfs is still making. Tidying
+ * leaves it alone.
+ */
 export function isInSavedVersion(tree: Tree, folder: Inode): boolean {
+  if (new SystemFolder(tree).contains(folder)) return true
   for (let at: Inode | undefined = folder; at?.nlink && at.ino !== ROOT_INO; at = tree.get(at.parent)) {
     const name = folderName(tree, at)
     if (name.includes(TEMPORARY) || (isConflictName(name) && versionNoteOf(tree, at))) return true

@@ -294,3 +294,19 @@ test('a copy of a folder of refs takes its name from a branch, which gets a conf
     ])
   }
 })
+
+test('tidying leaves a repository in a snapshot alone', async (t) => {
+  const { drive, put, init, tidy, walk } = await open(t)
+  drive.replica.settings.set('git', 'off')
+  await init('/bare')
+  await put('/bare/refs/heads/main', tip(1))
+  await put(`/bare/refs/heads/main${COPY}`, tip(2))
+  await drive.createSnapshot('one')
+  const before = await walk('/.dfs/snapshots/one')
+  drive.replica.settings.set('git', 'on')
+  // A resync recreates the snapshots that only this device had.
+  drive.gitRefs.resynced()
+  await tidy()
+  t.alike(await walk('/.dfs/snapshots/one'), before)
+  t.absent((await walk('/bare')).some((line) => line.includes(COPY)))
+})
