@@ -31,6 +31,7 @@ import { firstToMakeRoom } from '../store/room-maker.js'
 import { ConflictBases } from '../text-merge/conflict-bases.js'
 import { PathApi } from '../vfs/path-api.js'
 import { SupersededCopies } from '../vfs/superseded/superseded-copies.js'
+import { StrandedJournals } from '../vfs/views/stranded-journals.js'
 import { SyncWishes } from '../vfs/sync-wishes.js'
 import { savedVersions } from '../whole-folders/folder-conflicts.js'
 import { MinorCopies, stateLimitOf } from '../whole-folders/minor-copies.js'
@@ -188,6 +189,7 @@ export function openUpkeep(
   const afterMerge = new AfterMerge(below, [
     conflictBases,
     supersededCopies,
+    life.own('intake', new StrandedJournals(below)),
     offlineWork,
     // Stand-ins learn of a merge through Posix, because they have to be in place before the mounts are told.
     { mayBeFinal: () => former.mayBeFinal() },

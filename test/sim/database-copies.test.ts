@@ -1,6 +1,7 @@
 /** The conflict copies of databases, after merges that happen in several steps. */
 import test from 'brittle'
 import type { SimDevice } from './devices/device.js'
+import { FINAL_MS, type Test } from './devices/scripted.js'
 import { Process } from './devices/units/process.js'
 import { PLAIN, worldOf } from './devices/variation.js'
 
@@ -13,31 +14,49 @@ async function write(device: SimDevice, suffix: '' | '-wal'): Promise<void> {
   await process.lock(await process.open(`${FOLDER}/app.db`, 'update'), [2 ** 30 + 2, 510], 'read')
   const file = await process.open(`${FOLDER}/app.db${suffix}`, 'create')
   if (suffix) await process.write(file, 0, WAL_MAGIC)
-  await process.write(file, 100, device.name)
+  await process.write(file, 100, `${device.name} ${device.world.net.nowMs}`)
   await process.fsync(file)
   await process.exit()
 }
 
-test('a database that has moved with its log leaves no copy without the log', async (t) => {
+/** Connected devices that have a database. */
+async function devicesWithDatabase(t: Test, names: string[]) {
   const world = worldOf(1, { ...PLAIN, layers: 'all', units: ['wal'] }, { mayHaveUnits: true })
   t.teardown(() => world.close())
   const { net } = world
   const wait = (ms: number) => world.run(net.nowMs + ms)
-  const [ada, bob, cyd, dan, eve] = ['ada', 'bob', 'cyd', 'dan', 'eve'].map((name) => world.add(name))
+  const devices = names.map((name) => world.add(name))
   const meet = async (...group: SimDevice[]) => {
-    const alone = world.devices.filter((device) => !group.includes(device)).map((device) => [device])
-    net.partition([group, ...alone].map((devices) => devices.map(({ name }) => name)))
+    const alone = devices.filter((device) => !group.includes(device)).map((device) => [device])
+    net.partition([group, ...alone].map((part) => part.map(({ name }) => name)))
     await wait(10_000)
   }
   const writeAlone = async (device: SimDevice, suffix: '' | '-wal') => {
     await meet(device)
     await Promise.all([write(device, suffix), wait(1000)])
   }
-  ada.create()
-  for (const device of [bob, cyd, dan, eve]) device.boot()
+  devices[0].create()
+  for (const device of devices.slice(1)) device.boot()
   net.every(500, () => net.connectAll())
   await wait(20_000)
+  return { devices, wait, meet, writeAlone }
+}
 
+/** For each version of the database, who has written to it and to the log beside it. */
+async function versionsOn(device: SimDevice): Promise<string[]> {
+  const process = new Process(device, 1)
+  const writerOf = async (path: string) =>
+    (await process.readFile(path))?.toString('latin1', 100, 103).replaceAll('\0', '') || 'nobody'
+  const versions: string[] = []
+  for (const path of await process.filesBelow(FOLDER))
+    if (path.endsWith('.db')) versions.push(`${await writerOf(path)} with ${await writerOf(`${path}-wal`)}`)
+  await process.exit()
+  return versions.sort()
+}
+
+test('a database that has moved with its log leaves no copy without the log', async (t) => {
+  const { devices, wait, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd', 'dan', 'eve'])
+  const [ada, bob, cyd, dan, eve] = devices
   await writeAlone(ada, '-wal')
   await writeAlone(ada, '')
   await writeAlone(cyd, '-wal')
@@ -48,14 +67,30 @@ test('a database that has moved with its log leaves no copy without the log', as
   // This write to the former inode turns Ada's former version into a conflict copy.
   await writeAlone(bob, '')
   await meet(ada, dan)
-  await meet(...world.devices)
+  await meet(...devices)
   await wait(10_000)
 
-  const process = new Process(cyd, 1)
-  const writerOf = async (path: string) =>
-    (await process.readFile(path))?.toString('latin1', 100, 103).replaceAll('\0', '') || 'nobody'
-  const versions: string[] = []
-  for (const path of await process.filesBelow(FOLDER))
-    if (path.endsWith('.db')) versions.push(`${await writerOf(path)} with ${await writerOf(`${path}-wal`)}`)
-  t.alike(versions.sort(), ['ada with ada', 'bob with nobody', 'nobody with cyd'])
+  t.alike(await versionsOn(cyd), ['ada with ada', 'bob with nobody', 'nobody with cyd'])
+})
+
+test('the log of a device that is set aside goes to its own version of the database', async (t) => {
+  const { devices, wait, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
+  const [ada, bob, cyd] = devices
+  // The first conflict takes the name that the log of the second one will get.
+  await writeAlone(bob, '')
+  await writeAlone(ada, '')
+  await meet(...devices)
+  for (const device of [bob, ada]) for (const suffix of ['-wal', ''] as const) await writeAlone(device, suffix)
+  await meet(bob, cyd)
+  await meet(ada, cyd)
+  const [first, second] = [
+    `${FOLDER}/app (conflict, bob, 2024-01-01).db`,
+    `${FOLDER}/app (conflict, bob, 2024-01-01 2).db`,
+  ]
+  const hasLogs = () => Promise.all([first, second].map((path) => new Process(ada, 2).exists(`${path}-wal`)))
+  t.alike(await hasLogs(), [true, false])
+  ada.s.replica.roster.setAside(bob.publicKey)
+  await wait(2 * FINAL_MS)
+  t.alike(await hasLogs(), [false, true])
+  t.alike(await versionsOn(cyd), ['ada with ada', 'bob with bob', 'bob with nobody'])
 })

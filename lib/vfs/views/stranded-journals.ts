@@ -1,0 +1,93 @@
+/**
+ * A merge names a database and its journal independently, and the journal's writer then brings them together again. If
+ * that device has been set aside or removed, the others do it, before finality erases the evidence of the pairing
+ * (docs/internals/mount.md, "Journals").
+ */
+import { CausalEngine } from '../../order/causal/engine.js'
+import type { MergeFollower } from '../../replica/after-merge.js'
+import { TidyingJob, type TidyingJobHost } from '../../replica/tidying-job.js'
+import { JOURNALS, splitSuffix } from '../../tree/companions.js'
+import { plainName } from '../../tree/conflict-name.js'
+import type { Inode } from '../../tree/inode.js'
+import { beside } from './file-view.js'
+import { ViewTree, type Place, type ViewTreeHost } from './view-tree.js'
+
+export type StrandedJournalsHost = TidyingJobHost & ViewTreeHost
+
+export class StrandedJournals implements MergeFollower {
+  readonly #host: StrandedJournalsHost
+  /** Undefined if the order has no conflicts. */
+  readonly #tree: ViewTree | undefined
+  /** The conflict copies that have been examined since the last merge. */
+  readonly #examined = new Set<number>()
+  readonly #job: TidyingJob
+
+  constructor(host: StrandedJournalsHost) {
+    const { engine } = host.replica
+    this.#host = host
+    if (engine instanceof CausalEngine) this.#tree = new ViewTree(host, engine)
+    this.#job = new TidyingJob(host, 'offline-work', {
+      isDue: () => !this.#due().next().done,
+      slice: (isOver) => {
+        for (const copy of this.#due()) {
+          this.#examined.add(copy.ino)
+          this.#reunite(this.#tree!, copy)
+          if (isOver()) return
+        }
+      },
+      abandon: () => {
+        for (const { ino } of this.#due()) this.#examined.add(ino)
+      },
+    })
+  }
+
+  received(): void {
+    this.#examined.clear()
+  }
+
+  mayBeFinal(): boolean {
+    return this.#job.mayBeFinal()
+  }
+
+  close(): void {
+    this.#job.close()
+  }
+
+  /** The recent conflict copies whose writer is absent. */
+  *#due(): Generator<Inode> {
+    const { tree, members, fencing } = this.#host.replica
+    const views = this.#tree
+    if (!views || tree.rows.conflicts.size === 0) return
+    const present = members.writers().filter(({ device }) => !fencing.isAway(device))
+    for (const [ino, { op }] of tree.rows.conflicts) {
+      const copy = this.#examined.has(ino) || views.isFinal(op) ? undefined : tree.get(ino)
+      if (!copy?.isFile || copy.nlink !== 1 || copy.size === 0 || views.isOwn(copy)) continue
+      if (!present.some(({ device }) => device.equals(views.authorOf(copy)))) yield copy
+    }
+  }
+
+  #reunite(views: ViewTree, journal: Inode): void {
+    const { tree } = this.#host.replica
+    const from = views.placeOf(journal)
+    const { stem, suffix } = splitSuffix(plainName(from?.name ?? Buffer.alloc(0)))
+    if (!from || !JOURNALS.some((one) => one === suffix)) return
+    const [home, ...others] = this.#databasesOf(views, journal, { dir: from.dir, name: stem })
+    if (!home || others.length > 0 || tree.companions.isOrdinary(journal, from.dir, beside(home, suffix).name)) return
+    if (!views.fileAt(home, suffix)) views.displace(journal, from, beside(home, suffix))
+  }
+
+  /** The places of the versions that the writer of `journal` had under the name `plain`, together with that journal. */
+  #databasesOf(views: ViewTree, journal: Inode, plain: Place): Place[] {
+    const { rows } = this.#host.replica.tree
+    const parted = rows.conflicts.get(journal.ino)!.op
+    const files = [views.fileAt(plain), ...[...rows.conflicts.keys()].map((ino) => rows.get(ino))]
+    return files.flatMap((file) => {
+      if (!file?.isFile || file.parent !== plain.dir || !views.authorOf(file).equals(views.authorOf(journal))) return []
+      const [place, conflict] = [views.placeOf(file), rows.conflicts.get(file.ino)]
+      // A version was not in use with the journal if either was written after the other had lost its name.
+      const isPaired =
+        !views.hadSeen(file.version, parted) && !(conflict && views.hadSeen(journal.version, conflict.op))
+      return place && isPaired && plainName(place.name).equals(plain.name) ? place : []
+    })
+  }
+}
