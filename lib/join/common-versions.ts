@@ -54,7 +54,6 @@ export class CommonVersions {
   /** Whether `now` has a version that the former index had too, and has replaced by `was`. */
   mayReplace(was: Inode, now: Inode): boolean {
     const { old, replica, changes, history } = this.#p
-    if (changes.chosen.has(was.ino)) return false
     if (!isPlain(was) || !isPlain(now) || (old.now(was.ino)?.ino !== now.ino && !areAlike(was, now))) return false
     if (old.tree.rows.allExtents(was.ino).some(({ chunk }) => old.chunks.get(chunk)!.seg === ELSEWHERE)) return false
     if (now.version === 0 || Math.floor(now.version / INO_HIGH) === replica.journal.incarnation) return false

@@ -219,6 +219,19 @@ export class FormerIndex {
     return inode && inode.nlink > 0 && !this.untouchable.has(inode.ino) ? inode : undefined
   }
 
+  /** The opposite of `now`. */
+  former(ino: number): Inode | undefined {
+    const inc = ino < INO_HIGH ? 0 : this.log.find(this.#replica.log.incarnationId(Math.floor(ino / INO_HIGH)))
+    const was = inc < 0 ? undefined : this.tree.get(inc * INO_HIGH + (ino % INO_HIGH))
+    return was && this.now(was.ino)?.ino === ino ? was : undefined
+  }
+
+  /** Whether an op was final in the former index. */
+  isFinal(op: number): boolean {
+    const bound = this.db.sql.prepare('SELECT final_op FROM seen WHERE inc = ?').pluck()
+    return op % INO_HIGH < ((bound.get(Math.floor(op / INO_HIGH)) as number | undefined) ?? 0)
+  }
+
   /** Whether the other devices have an op of the former index. */
   isThere(op: number): boolean {
     const n = this.number(op)

@@ -37,14 +37,10 @@ export interface ReapplyParts {
   submit(op: ContentOp): void
 }
 
-/**
- * Appends to `now` the data that was appended to `was`. Returns false, and changes nothing, if the former index has
- * since moved those bytes to other chunks.
- */
-export function reapplyAppends(p: ReapplyParts, unshared: readonly Append[], was: Inode, now: Inode): boolean {
+/** Appends to `now` the data that was appended to `was`. The former index must still have its chunks. */
+export function reapplyAppends(p: ReapplyParts, unshared: readonly Append[], was: Inode, now: Inode): void {
   const appends = withoutRepeats(p, unshared)
   const numbers = appends.map(({ op }) => op.chunks.map((c) => p.old.rows.chunks.findByHash(c.h)))
-  if (numbers.some((nums) => nums.includes(0))) return false
   const isDoubted = (id: number) => p.mayHaveCopies || p.isRecovered(id)
   const present = appends.some(({ id }) => isDoubted(id))
     ? countPresent(p, appends, was, now)
@@ -65,7 +61,6 @@ export function reapplyAppends(p: ReapplyParts, unshared: readonly Append[], was
       chunks: numbers[i].map((num) => p.chunk(num)),
     })
   })
-  return true
 }
 
 /**

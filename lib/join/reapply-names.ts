@@ -1,11 +1,9 @@
 /** Reapplies the removals, moves and links of a device that has resynced (rebase.ts), to inodes that both sides have. */
 import type { Op } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
-import type { Database } from '../store/index/database.js'
 import { conflictName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import type { Outcome, Tree } from '../tree/tree.js'
-import { hasUnseenChanges } from './diverged-folders.js'
 import type { FormerIndex } from './former-index.js'
 import type { UnsharedChanges } from './unshared-changes.js'
 
@@ -29,15 +27,14 @@ export interface ReappliedNamesHost {
   readonly old: FormerIndex
   readonly replica: Replica
   readonly changes: UnsharedChanges
-  readonly wasSeen: (op: number) => boolean
   readonly submit: (op: Op) => Outcome
 }
 
 /** Inodes have their numbers in the new index, unless a comment says otherwise. */
 export class ReappliedNames {
   readonly #host: ReappliedNamesHost
-  /** The names of the touched inodes. Renames keep them current. */
-  #names = new Map<number, Name[]>()
+  /** The names that were asked for. Renames keep them current. */
+  readonly #names = new Map<number, Name[]>()
   /** The inodes that are yet to be renamed or removed, each with its former number. */
   readonly #pending = new Map<number, number>()
 
@@ -54,14 +51,10 @@ export class ReappliedNames {
     }
   }
 
-  /** Reads the names of the inodes that may be moved or removed. */
-  load(inos: ReadonlySet<number>): void {
-    const { tree, db } = this.#host.replica
-    this.#names = namesOf(tree, db, inos)
-  }
-
   of(ino: number): Name[] {
-    return this.#names.get(ino) ?? []
+    const { tree } = this.#host.replica
+    if (!this.#names.has(ino)) this.#names.set(ino, namesOf(tree, tree.get(ino)))
+    return this.#names.get(ino)!
   }
 
   /** The inode keeps its names after all. */
@@ -85,7 +78,7 @@ export class ReappliedNames {
     return conflictName(name, deviceName, clock.nowMs() / 1000, (free) => this.lookup(parent, free) !== undefined)
   }
 
-  /** Removes the files and the empty directories among these, unless others have changed them since. */
+  /** Removes the files and the empty directories among these. */
   remove(inos: readonly number[]): void {
     const { tree } = this.#host.replica
     const dirs = inos.filter((ino) => tree.get(ino)?.isDir)
@@ -95,27 +88,24 @@ export class ReappliedNames {
   }
 
   #remove(ino: number): boolean {
-    const { replica, wasSeen, submit } = this.#host
+    const { replica, submit } = this.#host
     const { tree, clock } = replica
     const inode = tree.get(ino)
-    if (!inode?.nlink || !wasSeen(inode.version)) return false
-    // A finished journal goes wherever others have moved it: it would undo later changes of its database.
-    if (this.of(ino).some(({ parent, name, op }) => !wasSeen(op) && tree.companions.isOrdinary(inode, parent, name)))
-      return false
+    if (!inode?.nlink) return false
     return this.of(ino)
       .map(({ parent, name }) => submit({ type: 'unlink', parent, name, ino, dir: inode.isDir, time: clock.now() }))
       .includes('')
   }
 
-  /** Gives each inode the wanted names, unless others have moved it. */
+  /** Gives each inode the wanted names. */
   move(wanted: Iterable<[ino: number, places: Place[]]>): void {
-    const { replica, wasSeen, submit } = this.#host
+    const { replica, submit } = this.#host
     const { tree, clock } = replica
     const moves: Move[] = []
     const links: (Place & { ino: number })[] = []
     for (const [ino, places] of wanted) {
       const names = this.of(ino)
-      if (places.length === 0 || !names.every(({ op }) => wasSeen(op))) {
+      if (places.length === 0) {
         this.stays(ino)
         continue
       }
@@ -159,13 +149,11 @@ export class ReappliedNames {
 
   /** Whether a name that something else needs is about to become free, as in `mv a b; mkdir a`. */
   isLeaving({ parent, name }: Place): boolean {
-    const { old, replica, changes, wasSeen } = this.#host
-    const { tree } = replica
+    const { old, changes } = this.#host
     const was = this.#pending.get(this.lookup(parent, name)?.ino ?? 0) ?? 0
     const now = changes.touched.has(was) && old.now(was)
-    if (!now || !wasSeen(Math.abs(tree.rows.named(parent, tree.keyOf(parent, name)!)!.op))) return false
-    if (old.tree.get(was)?.nlink) return true
-    return now.isDir && changes.isRemovedHere(was) && !hasUnseenChanges({ now: tree, wasSeen }, now)
+    if (!now) return false
+    return Boolean(old.tree.get(was)?.nlink) || (now.isDir && changes.isRemovedHere(was))
   }
 
   /** Frees such a name ahead of time. */
@@ -177,17 +165,12 @@ export class ReappliedNames {
   }
 }
 
-/** All names of some inodes, in one pass. */
-export function namesOf(tree: Tree, db: Pick<Database, 'sql'>, inos: ReadonlySet<number>): Map<number, Name[]> {
-  const names = new Map<number, Name[]>()
-  tree.rows.flush()
-  const rows = db.sql.prepare('SELECT parent, key, name, ino, op FROM dentry').raw(true).iterate()
-  for (const [parent, key, name, ino, op] of rows as Iterable<[number, Buffer, Buffer, number, number]>) {
-    if (!inos.has(ino)) continue
-    if (!names.has(ino)) names.set(ino, [])
-    names.get(ino)!.push({ parent, name: tree.openName(key, name), op: Math.abs(op) })
-  }
-  return names
+export function namesOf(tree: Tree, inode: Inode | undefined): Name[] {
+  return (inode ? tree.rows.namesOf(inode) : []).map(({ parent, key, name, op }) => ({
+    parent,
+    name: tree.openName(key, name),
+    op: Math.abs(op),
+  }))
 }
 
 export function isSame(a: Place, b: Place): boolean {

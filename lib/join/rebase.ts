@@ -16,16 +16,15 @@
  */
 import type { Time } from '../clock.js'
 import type { DriveKeys } from '../keys/derive.js'
-import { divergedDatabases, withData, type DivergedDatabase } from './diverged-databases.js'
 import { reapplyAppends, type Append } from './reapply-appends.js'
-import { isSame, namesOf, ReappliedNames, type Name, type Place } from './reapply-names.js'
+import { isSame, namesOf, ReappliedNames, type Place } from './reapply-names.js'
 import { MAX_NAME_BYTES } from '../limits.js'
 import { INO_HIGH, type Op, type SetAttrOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import type { Database } from '../store/index/database.js'
 import { COMPANIONS, withSuffix } from '../tree/companions.js'
-import { closingOp, foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
-import { closedBy, closedByFolders } from '../tree/permissions.js'
+import { closedLike, closingOp, permissionsOf } from '../tree/inode-permissions.js'
+import { closedBy, letsOwnerIn, readingBits } from '../tree/permissions.js'
 import { closingOpsFor } from '../tree/close-version.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
@@ -44,12 +43,11 @@ import { UnsharedHistory } from './unshared-history.js'
 import { CommonVersions } from './common-versions.js'
 import { INDEX } from '../git/checkout.js'
 import { replacedVersions } from '../git/tip-notes.js'
-import { folderName } from '../tree/tree-units.js'
+import { folderName, listingByNames, TreeUnits } from '../tree/tree-units.js'
 import { versionNoteOp } from '../tree/whole-folders.js'
 import { namesBelow, takeDivergedFolders, type DivergedFoldersHost } from './diverged-folders.js'
-import { isMoveContested, isReplacedThere, leaveTrashedAlone, standsAlone } from './contested-changes.js'
+import { Contests, leaveTrashedAlone, standsAlone, type Copy } from './contests.js'
 import { noteUnapplied } from '../status/unapplied-changes.js'
-import { isAsDescribed, rootOf } from '../tree/seen-file.js'
 import { outdatedIndexes } from './git-indexes.js'
 
 /** Added to an inode number, it notes the copy that a repair has made. */
@@ -75,8 +73,6 @@ class Rebase {
   readonly #common: CommonVersions
   readonly #m: Replica
   readonly #device: Buffer
-  /** Names before, by inode. */
-  #names = new Map<number, Name[]>()
   readonly #places: ReappliedNames
   /** Directories before, and where they are now. */
   readonly #dirs = new Map<number, number>()
@@ -88,6 +84,7 @@ class Rebase {
   /** The files that have got contents which not everybody could read. */
   readonly #guarded = new Set<number>()
   readonly #sides: DivergedFoldersHost
+  readonly #contests: Contests
   readonly #mayAppend: boolean
   readonly #keys: DriveKeys
   #ops = 0
@@ -101,8 +98,9 @@ class Rebase {
     this.#changes = new UnsharedChanges(this.#old, replica)
     this.#history = new UnsharedHistory({ old: this.#old, replica, submit: (op) => this.#submit(op) })
     this.#common = new CommonVersions({ old: this.#old, replica, changes: this.#changes, history: this.#history })
-    this.#places = new ReappliedNames({ old: this.#old, replica, changes: this.#changes, wasSeen: (op) => this.#wasSeen(op), submit: (op) => this.#submit(op) })
+    this.#places = new ReappliedNames({ old: this.#old, replica, changes: this.#changes, submit: (op) => this.#submit(op) })
     this.#sides = { old: this.#old, now: this.#m.tree, changes: this.#changes, directoryNow: (ino: number) => this.#existingDir(ino), wasSeen: (op: number) => this.#wasSeen(op), isCopied: (was: Inode) => this.#made.has(was.ino + FOLDER_COPY) }
+    this.#contests = new Contests({ ...this.#sides, places: this.#places, continues: (was, now) => this.#continues(was, now), isOnlyAppendedTo: (was) => this.#isOnlyAppendedTo(was) })
     const { sql } = replica.db
     sql.exec('CREATE TABLE IF NOT EXISTS rescued(was INTEGER PRIMARY KEY, ino INTEGER NOT NULL, whole INTEGER NOT NULL)')
     for (const [was, ino, whole] of sql.prepare('SELECT was, ino, whole FROM rescued').raw(true).all() as [number, number, number][]) this.#made.set(was, { ino, isWhole: whole === 1 })
@@ -123,49 +121,42 @@ class Rebase {
     const sides = this.#sides
     leaveTrashedAlone(sides)
     this.#places.notePending()
+    const contests = this.#contests
+    contests.findFolders()
     const folders = takeDivergedFolders(sides)
     if (this.#m.settings.knowsGit) keepGitObjects(sides)
     for (const { ino, parent } of this.#m.settings.knowsGit ? outdatedIndexes(sides) : []) this.#places.putAside(ino, { parent, name: Buffer.from(INDEX), op: 0 })
     const inos = new Set(this.#changes.touched.keys())
-    this.#names = namesOf(this.#old.tree, this.#old.db, inos)
     const now = new Map<number, number>()
     for (const ino of inos) {
       const inode = this.#old.now(ino)
       if (inode) now.set(ino, inode.ino)
     }
-    this.#places.load(new Set(now.values()))
     const removed: number[] = []
     const kept: number[] = []
     const missing: number[] = []
-    const databases = this.#divergedDatabases()
-    const ours = new Set(databases.flatMap(({ was }) => [...was.values()].map(({ ino }) => ino)))
-    const theirs = new Set(databases.flatMap((database) => [...database.now.values()].map(({ ino }) => ino)))
+    contests.findFiles()
     for (const ino of inos) {
-      if (ours.has(ino) || theirs.has(now.get(ino) ?? 0)) {
-        this.#places.stays(now.get(ino) ?? 0)
-        continue
-      }
       const isLinked = (this.#old.tree.get(ino)?.nlink ?? 0) > 0
-      if (!now.has(ino)) { if (isLinked) missing.push(ino) } else if (isLinked) kept.push(ino)
+      if (!now.has(ino)) { if (isLinked && !contests.ours.has(ino)) missing.push(ino) } else if (isLinked) kept.push(ino)
       else if (this.#changes.isRemovedHere(ino)) removed.push(now.get(ino)!)
     }
     const pairOf = (ino: number): [Inode, Inode] => [this.#old.tree.get(ino)!, this.#m.tree.get(now.get(ino)!)!]
     const named = kept.filter((ino) => this.#changes.touched.get(ino)!.isNamed)
-    const contested = new Set(named.filter((ino) => isMoveContested(sides, pairOf(ino), this.#places.of(now.get(ino)!), this.#placesOf(ino))))
-    for (const ino of contested) this.#places.stays(now.get(ino)!)
-    this.#places.remove(removed)
+    const isFree = (ino: number) => !contests.theirs.has(ino)
+    this.#places.remove(removed.filter(isFree))
     for (const ino of inos) if (this.#changes.touched.get(ino)!.isCreated && this.#old.tree.get(ino)?.isDir && this.#old.tree.get(ino)!.nlink > 0) this.#dir(ino)
-    const movedThere = named.filter((ino) => this.#places.of(now.get(ino)!).some(({ op }) => !this.#wasSeen(op)))
-    this.#places.move(named.filter((ino) => !contested.has(ino)).map((ino) => [now.get(ino)!, this.#placesOf(ino)]))
+    this.#places.move(named.filter((ino) => isFree(now.get(ino)!)).map((ino) => [now.get(ino)!, this.#placesOf(ino)]))
     // A directory that was removed here may stand for a new one of the same name.
     const used = new Set(this.#dirs.values())
-    this.#places.remove(removed.filter((ino) => !used.has(ino)))
-    const unmoved = [...new Set([...contested, ...movedThere])].filter((ino) => this.#placesOf(ino).some((place) => !this.#places.of(now.get(ino)!).some((name) => isSame(name, place))))
+    this.#places.remove(removed.filter((ino) => isFree(ino) && !used.has(ino)))
+    const unmoved = named.filter((ino) => !this.#hasItsNames(...pairOf(ino)))
     const unapplied = [...unmoved.map((ino) => now.get(ino)!), ...removed.filter((ino) => !used.has(ino) && this.#m.tree.get(ino)?.nlink)]
-    noteUnapplied(this.#m, unapplied.filter((ino) => standsAlone(this.#m.tree, this.#places.of(ino))))
+    const units = new TreeUnits(this.#m.tree, listingByNames)
+    noteUnapplied(this.#m, unapplied.filter((ino) => standsAlone(units, this.#places.of(ino))))
     // The permissions of the folders come first, because they decide whether a file has to be closed.
     kept.sort((a, b) => Number(pairOf(b)[0].isDir) - Number(pairOf(a)[0].isDir))
-    for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!, this.#places.of(now.get(ino)!)[0])
+    for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!)
     // The move may have been into a private folder.
     for (const ino of unmoved) if (pairOf(ino)[1].nlink > 0) this.#keepPrivate(...pairOf(ino))
     // A copy is listed as one only if the file beside it is there first.
@@ -173,7 +164,7 @@ class Rebase {
     missing.sort((a, b) => Number(conflicts.has(a)) - Number(conflicts.has(b)))
     for (const ino of missing) this.#bringBack(ino)
     for (const ino of missing) this.#changeByPath(ino)
-    for (const database of databases) this.#copyDatabase(database)
+    for (const copy of contests.copies) this.#copy(copy)
     for (const folder of folders) this.#copyFolder(folder)
     for (const { file, parent, name } of this.#m.settings.knowsGit ? replacedVersions(this.#old.db, this.#old.tree) : []) {
       const dir = this.#dir(parent)
@@ -217,10 +208,17 @@ class Rebase {
 
   /** The names of a former inode, in the directories that exist now. */
   #placesOf(ino: number): Place[] {
-    return (this.#names.get(ino) ?? []).flatMap(({ parent, name }) => {
+    return namesOf(this.#old.tree, this.#old.tree.get(ino)).flatMap(({ parent, name }) => {
       const dir = this.#old.now(parent)?.ino ?? this.#dirs.get(parent)
       return dir === undefined ? [] : [{ parent: dir, name }]
     })
+  }
+
+  /** Whether `now` has the names of `was`, and besides only names that the others have added. */
+  #hasItsNames(was: Inode, now: Inode): boolean {
+    const wanted = this.#placesOf(was.ino)
+    const names = namesOf(this.#m.tree, now).filter((name) => this.#wasSeen(name.op) || wanted.some((place) => isSame(place, name)))
+    return names.length === wanted.length && wanted.length === namesOf(this.#old.tree, was).length && wanted.every((place) => names.some((name) => isSame(place, name)))
   }
 
   /** Where a directory of before is now; made again with those above it if it is not. */
@@ -265,86 +263,75 @@ class Rebase {
   // --- inodes -----------------------------------------------------------------
 
   /** What others have too: attributes and content as they were here. */
-  #change(ino: number, now: Inode, place: Name | undefined): void {
+  #change(ino: number, now: Inode): void {
     const was = this.#old.tree.get(ino)!
-    const { fields, xattrs, base, seen, appended, isAppended } = this.#changes.touched.get(ino)!
+    const { fields, xattrs, appended, formerMode = 0 } = this.#changes.touched.get(ino)!
+    const restricted = formerMode & ~now.mode & readingBits(now.mode)
     // Contents that this device has not seen must not be opened by its older idea of the permissions.
     const isUnseen = () => (now.isDir ? !this.#old.now(ino) : !this.#wasSeen(now.version))
     const theirs = fields.size + xattrs.size > 0 && isUnseen() ? permissionsOf(this.#m.tree, now) : undefined
-    if (was.isFile && now.isFile && this.#changes.isChangedHere(was) && !this.#old.isEqual(was, now)) {
-      // The version of a file does not tell all that was appended to it.
-      const { rows } = this.#m.tree
-      const hasNoOtherLines = !(now.flags & WAS_APPENDED_TO) || (seen !== undefined && isAsDescribed(rows, now, { ...seen, root: rootOf(rows, now) }))
-      const taken = this.#placesOf(ino).find((own) => isReplacedThere(this.#sides, now, own) && !this.#changes.touched.get(ino)!.isNamed)
-      const extends_ = base !== undefined && this.#old.isThere(base) && this.#old.number(base) === now.version && this.#old.wasSeen(now.version) && hasNoOtherLines
-      const isOnlyAppended = this.#mayAppend && isAppended && appended.length > 0 && !this.#changes.others.has(ino)
-      if (isOnlyAppended && this.#append(appended, was, now)) { /* the lines are in the file of the others */ } else if (taken) this.#copyBeside(was, now, taken)
-      else if (extends_ && !this.#changes.others.has(ino)) this.#write(was, now.ino, new ReadableContent(this.#old, this.#m).over(was, now, this.#changes.clonedChunks))
-      else if (extends_ || this.#common.mayReplace(was, now) || Math.floor(now.version / INO_HIGH) === this.#m.journal.incarnation) this.#write(was, now.ino)
-      else this.#copyBeside(was, now, place ?? { parent: ROOT_INO, name: Buffer.from('recovered') })
+    if (was.isFile && now.isFile && !this.#contests.ours.has(ino) && this.#changes.isChangedHere(was) && !this.#old.isEqual(was, now)) {
+      if (this.#isOnlyAppendedTo(was)) this.#append(appended, was, now)
+      else if (this.#extends(was, now) && !this.#changes.others.has(ino)) this.#write(was, now.ino, new ReadableContent(this.#old, this.#m).over(was, now, this.#changes.clonedChunks))
+      else this.#write(was, now.ino)
     }
     if (fields.size > 0) {
       const op: SetAttrOp = { type: 'setattr', ino: now.ino, ctime: this.#m.clock.now() }
       if (fields.has('mode')) op.mode = was.mode & 0o7777
-      if (fields.has('uid')) op.uid = was.uid
+      if (fields.has('uid') && !(now.isDir && theirs && letsOwnerIn(was, theirs))) op.uid = was.uid
       if (fields.has('gid')) op.gid = was.gid
       if (fields.has('atime')) op.atime = { sec: was.atime, nsec: was.atimeNs }
       if (fields.has('mtime')) op.mtime = this.#time(was)
       this.#submit(op)
     }
     for (const name of xattrs.values()) this.#xattr(was, now, name)
-    if (theirs) this.#close(now, closedBy(permissionsOf(this.#m.tree, now), theirs))
+    if (fields.size + xattrs.size > 0) this.#close(now, restricted | (theirs ? closedBy(permissionsOf(this.#m.tree, now), theirs) : 0))
     if (fields.size + xattrs.size > 0 && this.#guarded.has(now.ino)) this.#keepPrivate(was, now)
   }
 
-  /** Makes this device's version of the file `now` under a free name. */
-  #copyBeside(was: Inode, now: Inode, { parent, name }: Place): void {
-    const { tree } = this.#m
-    const copy = tree.get(this.#make(was, parent, name) ?? 0)
-    if (!copy) return
-    // The others may have made the file private, or moved it into a private folder.
-    const subject = permissionsOf(tree, copy)
-    const closed = this.#changes.touched.get(was.ino)!.fields.has('mode') ? 0 : closedBy(subject, permissionsOf(tree, now))
-    this.#close(copy, closed | closedByFolders(subject, foldersFrom(tree, now.parent), foldersFrom(tree, copy.parent)))
+  #isOnlyAppendedTo({ ino }: Inode): boolean {
+    const { appended, isAppended } = this.#changes.touched.get(ino)!
+    const isStored = ({ op }: Append) => op.chunks.every(({ h }) => this.#old.chunks.findByHash(h) !== 0)
+    return this.#mayAppend && isAppended && appended.length > 0 && !this.#changes.others.has(ino) && appended.every(isStored)
+  }
+
+  /** Whether this device's first write was based on `now`. The version of a file does not tell all that was appended to it. */
+  #extends({ ino }: Inode, now: Inode): boolean {
+    const { base, baseSize } = this.#changes.touched.get(ino)!
+    if (base === undefined || (now.flags & WAS_APPENDED_TO && baseSize !== now.size)) return false
+    return this.#old.isThere(base) && this.#old.number(base) === now.version && this.#old.wasSeen(now.version)
+  }
+
+  /** An earlier run may have written a part of it. */
+  #continues(was: Inode, now: Inode): boolean {
+    return this.#extends(was, now) || this.#common.mayReplace(was, now) || Math.floor(now.version / INO_HIGH) === this.#m.journal.incarnation
   }
 
   /** Reapplies the attributes of an inode that has no known counterpart to the folder, or the equal file, at its path. */
   #changeByPath(ino: number): void {
     const was = this.#old.tree.get(ino)!
     const { fields, xattrs } = this.#changes.touched.get(ino)!
-    const place = this.#names.get(ino)?.[0]
+    const place = namesOf(this.#old.tree, was).at(0)
     if (!place || fields.size + xattrs.size === 0 || this.#made.has(ino)) return
     const there = was.isDir ? this.#existingDir(ino) : this.#places.lookup(this.#existingDir(place.parent)?.ino ?? 0, place.name)
-    if (there && (was.isDir ? there.isDir : this.#old.isEqual(was, there))) this.#change(ino, there, undefined)
+    if (there && (was.isDir ? there.isDir : this.#old.isEqual(was, there))) this.#change(ino, there)
   }
 
-  #divergedDatabases(): DivergedDatabase[] {
-    const isChangedHere = (was: Inode) => this.#changes.isChangedHere(was)
-    const changed = [...this.#names].filter(([ino]) => this.#old.tree.get(ino)?.isFile).flatMap(([, names]) => names)
-    const dirs = new Map([...new Set(changed.map(({ parent }) => parent))].map((ino) => [ino, this.#existingDir(ino)]))
-    return divergedDatabases({
-      fileNow: (was) => this.#old.now(was.ino),
-      isNamedThere: ({ parent, ino }) => !this.#wasSeen(Math.abs(this.#m.tree.rows.findName(parent, ino)?.op ?? 0)),
-      old: this.#old.tree, now: this.#m.tree, directoryNow: (ino) => dirs.get(ino), isChangedHere,
-      isChangedThere: (now) => !this.#wasSeen(now.version), isEqual: (was, now) => this.#old.isEqual(was, now),
-      isWrittenByOthers: (was) => !this.#old.isOwn(Math.floor(was.version / INO_HIGH)),
-    }, changed)
-  }
-
-  /** Makes this device's database and journals under names that belong together. */
-  #copyDatabase({ parent: was, stem, was: members }: DivergedDatabase): void {
+  /** Makes this device's file, or its database and journals under names that belong together. */
+  #copy({ files, from, beside, theirs }: Copy): void {
     const { tree, deviceName, clock } = this.#m
-    const parent = this.#dir(was)
-    const main = members.get('')!
+    const { parent, name: stem } = beside ?? { parent: this.#dir(from.parent), name: from.name }
     const isTaken = (name: Buffer) => (['', ...COMPANIONS] as const).some((suffix) => this.#places.lookup(parent, withSuffix(name, suffix)))
     // An earlier run may have chosen the name.
-    const made = this.#made.get(main.ino)
+    const made = this.#made.get(files.get('')!.ino)
     const place = made && tree.rows.findName(parent, made.ino)
     const free = isTaken(stem) ? conflictName(stem, deviceName, clock.nowMs() / 1000, isTaken) : stem
     const name = place ? tree.openName(place.key, place.name) : free
-    for (const [suffix, inode] of withData(members)) {
+    for (const [suffix, was] of files) {
       const called = withSuffix(name, suffix)
-      this.#make(inode, parent, called.length <= MAX_NAME_BYTES ? called : this.#places.conflictName(parent, withSuffix(stem, suffix)))
+      const copy = tree.get(this.#make(was, parent, called.length <= MAX_NAME_BYTES ? called : this.#places.conflictName(parent, withSuffix(stem, suffix))) ?? 0)
+      // The others may have made the file private, or moved it into a private folder.
+      if (copy && theirs) this.#close(copy, closedLike(tree, theirs, tree, copy))
     }
   }
 
@@ -373,19 +360,20 @@ class Rebase {
     // Directories: where something is in them, or were made above.
     if (was.isDir || !(isChanged || isLinked)) return
     let made: number | undefined
-    for (const { parent, name, op } of this.#names.get(ino) ?? []) {
+    for (const { parent, name, op } of namesOf(this.#old.tree, was)) {
       // Others have removed the names that they knew, not a link that was made here.
       if (!isChanged && this.#old.isThere(op)) continue
       const dir = this.#dir(parent)
       const there = this.#places.lookup(dir, name)
       if (made === undefined) {
-        if (there && isChanged && !this.#made.has(was.ino) && this.#common.mayReplace(was, there) && !this.#old.isEqual(was, there)) this.#write(was, there.ino)
+        if (there && isChanged && !this.#made.has(was.ino) && !this.#contests.theirs.has(there.ino) && this.#common.mayReplace(was, there) && !this.#old.isEqual(was, there)) this.#write(was, there.ino)
         made = there && !this.#made.has(was.ino) && this.#old.isEqual(was, there) ? there.ino : this.#make(was, dir, name)
         if (made === undefined) return
       } else if (there?.ino !== made) {
         this.#submit({ type: 'link', ino: made, parent: dir, name: this.#places.freeName(dir, name), time: this.#m.clock.now() })
       }
     }
+    if (made !== undefined && was.nlink > 1) this.#keepPrivate(was, this.#m.tree.get(made)!)
   }
 
   /** A new inode as `was`, with all that it has, under a free name; the one that another run has begun, if it is there. Undefined, and told, where it can not be. It is noted under `key`. */
@@ -442,9 +430,7 @@ class Rebase {
 
   /** Call it before `now` gets the contents of `was`. It may have other permissions, or lie below more open folders. */
   #keepPrivate(was: Inode, now: Inode): void {
-    const [old, { tree }] = [this.#old.tree, this.#m]
-    const subject = permissionsOf(tree, now)
-    const closed = closedBy(subject, permissionsOf(old, was)) | closedByFolders(subject, foldersFrom(old, was.parent), foldersFrom(tree, now.parent))
+    const closed = closedLike(this.#old.tree, was, this.#m.tree, now)
     if (closed !== 0) this.#guarded.add(now.ino)
     this.#close(now, closed)
   }
@@ -469,10 +455,10 @@ class Rebase {
     for (const op of wholeContent({ ino, base, size, extents, chunk, mtime: this.#time(was), ctime })) this.#submit(op)
   }
 
-  #append(appends: readonly Append[], was: Inode, now: Inode): boolean {
+  #append(appends: readonly Append[], was: Inode, now: Inode): void {
     const { tree, log, journal } = this.#m
     this.#keepPrivate(was, now)
-    return reapplyAppends({
+    reapplyAppends({
       old: this.#old.tree, now: tree, incarnationId: (i) => this.#old.log.incarnationId(i), chunk: (num) => this.#old.chunk(num), submit: (op) => void this.#submit(op),
       mayHaveCopies: [...this.#old.splits.values()].some(({ isExact }) => !isExact) || log.incarnations.some((id, inc) => inc !== journal.incarnation && this.#old.log.find(id) < 0),
       isShared: (origin) => this.#old.sharedOrigins.has(origin),

@@ -1,5 +1,4 @@
 /** Finds the changes that only the former index has (see rebase.ts), by the inodes that they touched. */
-import type { SeenFile } from '../log/basis.js'
 import { headerIn } from '../log/entry.js'
 import { INO_HIGH, type Op } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
@@ -21,10 +20,14 @@ interface Touched {
   isLinked: boolean
   fields: Set<(typeof FIELDS)[number]>
   xattrs: Map<string, Buffer>
+  /** The mode that the first change of permissions saw, if it says so. */
+  formerMode?: number | undefined
   /** The version on which the first content op was based. */
   base: number | undefined
-  /** The content that this op was based on, if it says so. */
-  seen?: SeenFile | undefined
+  /** The size of that version, if an op tells it. */
+  baseSize?: number | undefined
+  /** If it was kept in the resolution of a conflict, the version that was removed, or 0. */
+  chosenOver?: number
   /** This device's appends to it. */
   appended: Append[]
   /** These appends are all that this device has done to its content. */
@@ -35,8 +38,6 @@ export class UnsharedChanges {
   readonly touched = new Map<number, Touched>()
   /** The folders from which this device has removed or moved a name. */
   readonly leftFolders = new Set<number>()
-  /** The versions that this device has chosen in a conflict, and that the others have removed. */
-  readonly chosen = new Set<number>()
   /** Files that other devices wrote to in entries that only the former index has. */
   readonly others = new Set<number>()
   /** Files with lines from another device's refused history. A second restore of that device may have lost them. */
@@ -47,12 +48,11 @@ export class UnsharedChanges {
   readonly clonedChunks = new Set<number>()
   /** The hashes of the chunks in rejected ops. */
   readonly #rejectedChunks = new Set<string>()
-  /** The resolutions of conflicts: the files that each has kept, and the one that it has removed, or 0. */
-  readonly #choices: { kept: number[]; removed: number }[] = []
   readonly #old: FormerIndex
   readonly #replica: Replica
   /** The named former files that hold appended lines, by op. */
   #holders: Map<number, number> | undefined
+  #hasDroppedChanges = false
 
   constructor(old: FormerIndex, replica: Replica) {
     this.#old = old
@@ -64,7 +64,8 @@ export class UnsharedChanges {
     this.#gatherEntries()
     this.#gatherDroppedAttributes()
     this.#gatherDisplaced()
-    this.#gatherOpposedChoices()
+    // A dropped entry may have appended to any file.
+    for (const touched of this.#hasDroppedChanges ? this.touched.values() : []) touched.isAppended = false
   }
 
   /** Has an inode created again if the other devices lack it, even though this device has not changed it. */
@@ -141,6 +142,7 @@ export class UnsharedChanges {
   #gatherDroppedNames(inc: number): void {
     const firstKept = this.#old.firstKeptOp(inc)
     if (this.#old.isThere(firstKept - 1)) return
+    this.#hasDroppedChanges = true
     const names = this.#old.db.sql
       .prepare('SELECT ino, abs(op) FROM dentry WHERE abs(op) >= ? AND abs(op) < ?')
       .raw(true)
@@ -161,11 +163,6 @@ export class UnsharedChanges {
     }
   }
 
-  /** Whether the other devices lack an op whose entry has been dropped, so that only the former tree has its result. */
-  #isOnlyInTree(op: number): boolean {
-    return !this.#old.isThere(op) && op < this.#old.firstKeptOp(Math.floor(op / INO_HIGH))
-  }
-
   /**
    * This device may have merged entries of the others before it learned that its own are refused. If a version of
    * theirs lost that merge, it never had the file's name here, so no local change replaces or continues it.
@@ -184,23 +181,6 @@ export class UnsharedChanges {
       if (!this.#replica.tree.rows.conflicts.has(this.#old.now(ino)?.ino ?? 0))
         this.displaced.add(this.#old.number(copy.version)!)
     }
-  }
-
-  /** If the others have removed a version that this device has chosen, both choices survive, as in a merge. */
-  #gatherOpposedChoices(): void {
-    const old = this.#old
-    for (const { kept, removed } of this.#choices) {
-      const theirs = old.now(removed)
-      const opposed = kept.filter((ino) => {
-        const was = old.tree.get(ino)
-        if (!was?.nlink || old.now(ino) || this.touched.get(ino)?.isCreated) return false
-        // The conflict may have existed only here, so that they have this version in the file itself.
-        return !theirs || !old.isEqual(was, theirs)
-      })
-      for (const ino of opposed) this.chosen.add(ino)
-      if (opposed.length > 0 && !old.tree.get(removed)?.nlink) this.touched.delete(removed)
-    }
-    for (const ino of this.chosen) this.recreate(ino)
   }
 
   #touch(ino: number): Touched {
@@ -235,11 +215,10 @@ export class UnsharedChanges {
   }
 
   #gatherOp(op: Op, id: number): void {
-    if ((op.type === 'unlink' || op.type === 'rename') && op.basis?.keeps)
-      this.#choices.push({
-        kept: op.basis.keeps.map(({ ino }) => ino),
-        removed: op.type === 'unlink' ? op.ino : op.over,
-      })
+    if (op.type === 'unlink' || op.type === 'rename')
+      for (const { ino } of op.basis?.keeps ?? []) this.#touch(ino).chosenOver = op.type === 'unlink' ? op.ino : op.over
+    if ((op.type === 'setattr' || op.type === 'xattr') && op.formerMode !== undefined)
+      this.#touch(op.ino).formerMode ??= op.formerMode
     switch (op.type) {
       case 'create': {
         const t = this.#touch(op.ino)
@@ -265,8 +244,8 @@ export class UnsharedChanges {
         return
       case 'content': {
         const t = this.#touch(op.appends ? this.#holderOf(op.ino, id) : op.ino)
-        if (t.base === undefined && this.#isOnlyInTree(op.base)) t.isAppended = false
-        if (t.base === undefined) t.seen = op.basis?.file
+        const seen = t.isAppended && !op.appends ? op.basis?.file : undefined
+        if (seen) t.baseSize = t.appended.reduce((size, append) => size - append.op.size, seen.size)
         t.base ??= op.base
         for (const num of op.chunks.map(({ h }) => this.#old.chunks.findByHash(h)))
           if (this.#old.chunks.placeOf(num)?.seg === ELSEWHERE) this.clonedChunks.add(num)

@@ -3,7 +3,7 @@ import type { Time } from '../clock.js'
 import type { SetAttrOp, XattrOp } from '../log/ops.js'
 import { ACL_ACCESS, chmodAcl } from './acl.js'
 import { ROOT_INO, S_IFMT, type Inode } from './inode.js'
-import { closing, type Permissions } from './permissions.js'
+import { closedBy, closedByFolders, closing, type Permissions } from './permissions.js'
 
 export interface PermissionsTree {
   get(ino: number): Inode | undefined
@@ -26,6 +26,23 @@ export function foldersFrom(tree: PermissionsTree, ino: number): Permissions[] {
   for (let at = tree.get(ino); at && !folders.has(at); at = at.ino === ROOT_INO ? undefined : tree.get(at.parent))
     folders.add(at)
   return [...folders].map((folder) => permissionsOf(tree, folder))
+}
+
+interface NamedTree extends PermissionsTree {
+  readonly rows: { namesOf(inode: Inode): readonly { parent: number }[] }
+}
+
+/** The bits that `subject` must lose, so that none of its names admits a user whom all names of `source` keep out. */
+export function closedLike(sourceTree: NamedTree, source: Inode, tree: NamedTree, subject: Inode): number {
+  const waysTo = (within: NamedTree, inode: Inode): Permissions[][] =>
+    (inode.isDir || inode.nlink < 2 ? [inode] : within.rows.namesOf(inode)).map(({ parent }) =>
+      foldersFrom(within, parent),
+    )
+  const [permissions, formerWays] = [permissionsOf(tree, subject), waysTo(sourceTree, source)]
+  let closed = closedBy(permissions, permissionsOf(sourceTree, source))
+  for (const way of waysTo(tree, subject))
+    closed |= formerWays.reduce((bits, former) => bits & closedByFolders(permissions, former, way), -1)
+  return closed
 }
 
 /** The op that takes the `closed` bits from an inode, unless it has none of them. */

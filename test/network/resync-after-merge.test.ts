@@ -39,7 +39,7 @@ async function arrive(laptop: Drive, desk: Drive): Promise<void> {
   }
 }
 
-test('a journal that the returning device has finished goes, also if others have moved it', async (t) => {
+test('a database that others have moved keeps its journal, and the returning version goes beside it', async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
   await save(laptop.drive, { 'a.db': 'SQLite format 3\0', 'a.db-wal': 'first commit' })
@@ -54,8 +54,10 @@ test('a journal that the returning device has finished goes, also if others have
   await household.leave(laptop)
   await household.comeBack(desk)
   await household.comeBack(laptop, { resyncs: true })
-  await until('the change has arrived', async () => String(await readFile(desk.drive, '/b.db')) === 'both commits')
-  t.alike(await namesIn(desk), ['b.db'])
+  await arrive(laptop.drive, desk.drive)
+  const [copy, ...rest] = await namesIn(desk)
+  t.alike(rest, ['b.db', 'b.db-wal', 'returned'])
+  t.is(String(await readFile(desk.drive, copy)), 'both commits')
 })
 
 test('half a transaction keeps its journal if the others have begun one, or have moved the database', async (t) => {

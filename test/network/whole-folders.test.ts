@@ -329,7 +329,8 @@ test('a resync keeps moved and replaced folders apart, and the git objects that 
   await home.comeBack(b, { resyncs: true })
   await hasVersions([a.drive, b.drive])
   t.alike(await driveFiles(a.drive, '/private/db/tables'), { 0: '0', 1: '1' })
-  for (const [path, text] of Object.entries({ plain: 'b', 'plain.bak': '1', whole: 'b', 'whole.bak': 'a' }))
+  const ours = (await names(a.drive)).find((name) => name.startsWith('whole ('))!
+  for (const [path, text] of Object.entries({ plain: 'b', 'plain.bak': '1', whole: 'a', [ours]: 'b' }))
     t.alike(Object.values(await driveFiles(a.drive, `/${path}`)), [text], path)
   t.is(await a.drive.fs.readFile('/photo', 'utf8'), '1', 'a move wins against a removal')
   const copy = (await names(a.drive)).find((name) => name.startsWith('secret ('))

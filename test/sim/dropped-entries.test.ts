@@ -334,6 +334,27 @@ test('a file keeps its dropped changes, even if the remaining entries only appen
   for (const content of written) t.ok(contents.includes(content))
 })
 
+test('a file keeps its dropped lines, even if an earlier log still has its first one', async (t) => {
+  const { world, wait, ada, bob, cyd } = await threeDevices(t)
+  world.net.partition([['ada', 'bob'], ['cyd']])
+  const { journal, localLog } = cyd.s.replica
+  const { rolloverAt } = journal
+  journal.rolloverAt = 0
+  append(cyd, 'kept', 'first line')
+  await world.run(world.net.nowMs + 1000, () => localLog.lineage.length > 1)
+  journal.rolloverAt = rolloverAt
+  append(cyd, 'kept', 'second line')
+  await passMonths(world, (day) => {
+    for (const d of [ada, bob, cyd]) put(d, `diary of ${d.name}`, `day ${day}`)
+  })
+  t.ok(localLog.lineage.length > 1 && cyd.s.replica.log.head(journal.incarnation).first > 15, 'cyd has dropped it')
+  const written = contentOf(cyd, 'kept')
+
+  world.net.heal()
+  await wait(2 * FINAL_MS)
+  t.ok(ada.names(ROOT_INO).some((name) => contentOf(ada, name) === written))
+})
+
 for (const isGiverOn of [true, false]) {
   const giver = isGiverOn ? 'with' : 'without'
   test(`a newcomer that has no entry of a forked log syncs with its author, ${giver} the other devices`, async (t) => {

@@ -4,6 +4,7 @@ import { namesBelow } from '../../lib/join/diverged-folders.js'
 import type { ContentOp } from '../../lib/log/ops.js'
 import { unappliedText } from '../../lib/status/unapplied-changes.js'
 import { ROOT_INO, S_IFDIR, S_IFREG } from '../../lib/tree/inode.js'
+import { pathOf } from '../../lib/vfs/conflicts.js'
 import { CAN } from '../helpers/convergence/everyday.js'
 import { parse } from '../helpers/convergence/play.js'
 import type { SimDevice } from './devices/device.js'
@@ -11,6 +12,7 @@ import { FINAL_MS } from './devices/scripted.js'
 import { World } from './devices/world.js'
 
 const START = 'mkdir d, mkdir p 700, create d/f, write d/f old'
+const WAL = 'create d/f-wal, write d/f-wal log'
 const EMACS = (text: string) => `mv d/f d/f~, create d/f, write d/f ${text}`
 
 /** What both did before, what the others and the returning device did, and the result. `*` marks a conflict copy. */
@@ -18,6 +20,14 @@ const CASES: [before: string, theirs: string, ours: string, result: string][] = 
   ['append d/f line', '', 'write d/f ours', 'd/f=ours'],
   ['append d/f line', '', 'write d/f ours, append d/f more', 'd/f=ours+more'],
   ['append d/f line', 'append d/f theirs', 'write d/f ours', 'd/f*=ours d/f=old+line+theirs'],
+  ['append d/f line', '', 'append d/f more, write d/f ours', 'd/f=ours'],
+  ['', 'mv d/f d/g', 'write d/f ours', 'd/g*=ours d/g=old'],
+  ['', 'chmod d/f 600', 'chmod d/f 755', 'd/f=old:700'],
+  [WAL, '', 'write d/f ours', 'd/f-wal=log d/f=ours'],
+  [WAL, 'write d/f-wal theirs', 'rm d/f, rm d/f-wal', 'd/f-wal=theirs d/f=old'],
+  [WAL, 'write d/f-wal theirs', 'mv d/f g, mv d/f-wal g-wal', 'd/f-wal=theirs d/f=old'],
+  [WAL, 'mv d/f g, mv d/f-wal g-wal', 'rm d/f-wal', 'g=old'],
+  ['', 'write d/f theirs', `mv d /${CAN}/e`, 'd/f=theirs'],
   ['', '', 'write d/f ours, chmod d 700', 'd/f=ours'],
   ['', 'write d/f theirs', EMACS('ours'), 'd/f*=ours d/f=theirs'],
   ['', EMACS('theirs'), 'write d/f ours', 'd/f*=ours d/f=theirs d/f~=old'],
@@ -110,7 +120,7 @@ test('theirs stays as it is, and ours goes beside it', async (t) => {
   t.is(world.counts['begun anew'], 1)
   for (const [n, [, theirs, ours, result]] of CASES.entries()) t.is(listing(ada, `${n}`), result, `${theirs} | ${ours}`)
   const { inos } = JSON.parse(bob.s.replica.db.getMeta('unapplied')!) as { inos: number[] }
-  const unapplied = [4, 6, 11, 12].map((n) => bob.lookup(bob.lookup(bob.lookup(ROOT_INO, `${n}`), 'd'), 'f'))
-  t.alike(inos.sort(), unapplied.sort())
-  t.ok(unappliedText(bob.s.replica)[0].includes('/4/d/f'))
+  const reported = inos.map((ino) => String(pathOf(bob.s.replica.tree, bob.s.replica.tree.get(ino)!)))
+  t.alike(reported.sort(), ['/10/d', '/12/d/f', '/14/d/f', '/19/d/f', '/20/d/f', '/7/d/f', '/8/d/f'])
+  t.ok(unappliedText(bob.s.replica)[0].includes('not moved or removed'))
 })

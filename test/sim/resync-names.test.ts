@@ -35,6 +35,8 @@ interface Listed {
 type Versions = Record<'base' | 'ours' | 'theirs' | 'result', Listed[]> & { folder: string }
 
 let nextNumber = 1
+/** By device and owner. A change of mode counts even if it sets the mode that the file had. */
+const changedModes = new Set<string>()
 
 function create(d: SimDevice, parent: number, name: Buffer, type: number): number {
   const [ino, uid] = [d.newIno(), nextNumber++]
@@ -67,9 +69,10 @@ function change(world: World, d: SimDevice, folder: string): void {
   const modes = inode.isDir && !hasPrivateFolders(folder) ? OPEN_MODES : MODES
   if (inode.isFile && world.chance(0.2)) overwrite(d, inode.ino, `content ${nextNumber++}`)
   else if (inode.isFile && world.chance(0.25)) saveByRename(d, parent, name, inode.ino)
-  else if (!inode.isLink && world.chance(inode.isFile ? 0.4 : 0.15))
+  else if (!inode.isLink && world.chance(inode.isFile ? 0.4 : 0.15)) {
     void d.submit({ type: 'setattr', ino: inode.ino, mode: world.pick(modes), ctime: common.time })
-  else if (world.chance(0.25)) void d.submit({ type: 'unlink', ...common, dir: inode.isDir })
+    changedModes.add(`${d.name} ${inode.uid}`)
+  } else if (world.chance(0.25)) void d.submit({ type: 'unlink', ...common, dir: inode.isDir })
   else if (!over && !inode.isDir && world.chance(0.3))
     void d.submit({ type: 'link', ...common, parent: newParent, name: newName })
   else if (over !== inode.ino) void d.submit({ type: 'rename', ...common, newParent, newName, over, exchange: false })
@@ -88,21 +91,10 @@ function listing(d: SimDevice, folder: string): Listed[] {
 
 const filesOf = (listed: Listed[]): Listed[] => listed.filter(({ path }) => !path.endsWith('/'))
 
-/**
- * A known gap: a resync may close a file to the group and to others if its folder was made private, or if one of its hard
- * links is or was in a private folder.
- */
+/** A resync may close a file to the group and to others if a side has put it into a private folder. */
 function hasMode(folder: string, { path, mode }: Listed, wanted: number): boolean {
   const mayBeClosed = hasPrivateFolders(folder) && !path.endsWith('/')
   return mode === wanted || (mayBeClosed && [wanted & ~0o007, wanted & ~0o077].includes(mode))
-}
-
-function isSameTree({ folder, ours, result }: Versions): boolean {
-  const withoutModes = (listed: Listed[]) => listed.map((one) => ({ ...one, mode: 0 }))
-  return (
-    isDeepStrictEqual(withoutModes(ours), withoutModes(result)) &&
-    result.every((one, i) => hasMode(folder, one, ours[i].mode))
-  )
 }
 
 /** Whether the result lacks a file, or a content, of which neither side has fewer names than before. */
@@ -117,7 +109,7 @@ function lacks(key: 'owner' | 'content', { base, ours, theirs, result }: Version
 function lacksMode({ folder, base, ours, theirs, result }: Versions): boolean {
   return filesOf(base).some(({ content, mode }) => {
     const [[our], [their], found] = [ours, theirs, result].map((side) => side.filter((one) => one.content === content))
-    if (!our || !their || (our.mode !== mode && their.mode !== mode)) return false
+    if (!our || !their || (changedModes.has(`bob ${our.owner}`) && their.mode !== mode)) return false
     return !found.every((one) => hasMode(folder, one, our.mode === mode ? their.mode : our.mode))
   })
 }
@@ -163,7 +155,7 @@ for (let seed = 1; seed <= SEEDS; seed++)
         `the returning device has changed a ${key}`,
       )
     t.alike(
-      uncontested.filter((versions) => !isSameTree(versions)),
+      uncontested.filter(({ ours, result }) => !isDeepStrictEqual(ours, result)),
       [],
       'the same tree',
     )

@@ -10,7 +10,7 @@ import { Witness } from './witness.js'
  * What a program may do to the file F, where G is another file and T a text. Its calls are single steps, between which
  * anything can happen.
  */
-const PROGRAMS = [
+export const PROGRAMS = [
   ...['append', 'write', 'patch', 'download'].map((call) => `create F, ${call} F T`),
   ...['empty F', 'rm F', 'mv F G', 'swap F G', 'ln F G', 'chmod F T', 'setxattr F T', 'mv 0 f', 'rm 0'],
   'create tmp, write tmp T, mv tmp F',

@@ -1,0 +1,262 @@
+/**
+ * A resync merges nothing (docs/internals/membership.md, "Resync"). Where both sides have touched a file, a name or a
+ * database, that of the other devices stays as it is, and this device's goes beside it. This module finds those contests.
+ * rebase.ts reproduces everything else, and diverged-folders.ts does the same for whole folders.
+ */
+import { foldersUpFrom } from '../git/directories.js'
+import { Places } from '../offline-work/places.js'
+import { JOURNALS, splitSuffix, withSuffix, type Suffix } from '../tree/companions.js'
+import { INO_HIGH, ROOT_INO, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
+import { ROTATION_SUFFIX } from '../tree/merge/saves.js'
+import { folderName, listingByNames, TreeUnits } from '../tree/tree-units.js'
+import type { Tree } from '../tree/tree.js'
+import { hasUnseenChanges, type DivergedFoldersHost } from './diverged-folders.js'
+import { namesOf, type Place, type ReappliedNames } from './reapply-names.js'
+
+/** A file, under the empty suffix, and its journals. */
+type Members = Map<Suffix, Inode>
+
+/** This device's version of a file or database. */
+export interface Copy {
+  files: Members
+  /** Its name in the former tree. */
+  from: Place
+  /** The others' version and its name, unless they have removed it. */
+  theirs: Inode | undefined
+  beside: Place | undefined
+}
+
+export interface ContestsHost extends DivergedFoldersHost {
+  readonly places: ReappliedNames
+  /** Whether this device has made `was` from the content that `now` has. */
+  continues(was: Inode, now: Inode): boolean
+  /** Whether this device has only added lines, which can follow any version of their file. */
+  isOnlyAppendedTo(was: Inode): boolean
+}
+
+export class Contests {
+  /** The present inodes that keep their names and contents. */
+  readonly theirs = new Set<number>()
+  /** The former files that go into `copies`. */
+  readonly ours = new Set<number>()
+  readonly copies: Copy[] = []
+  readonly #host: ContestsHost
+  readonly #cans: Places
+  readonly #units: TreeUnits
+  readonly #atPath = new Map<number, Inode | undefined>()
+
+  constructor(host: ContestsHost) {
+    this.#host = host
+    this.#cans = new Places(host.old.tree)
+    this.#atPath.set(ROOT_INO, host.now.get(ROOT_INO))
+    this.#units = new TreeUnits(host.old.tree, listingByNames)
+  }
+
+  /** Call it first, because the moves of folders decide where the files are. */
+  findFolders(): void {
+    const { old, changes } = this.#host
+    for (const [ino, { isNamed }] of changes.touched) {
+      const now = isNamed && old.now(ino)
+      if (now && now.isDir && this.#isFolderContested(this.#linked(ino), now)) this.#keep([now])
+    }
+  }
+
+  /** Call it before anything is reapplied. */
+  findFiles(): void {
+    const { old, changes } = this.#host
+    for (const [ino, { isNamed, isCreated, chosenOver }] of changes.touched) {
+      const [was, now] = [this.#linked(ino), old.now(ino)]
+      if (now && isNamed && !now.isDir) this.#keep(this.#contestedFiles(was, now))
+      if (was && !now && !isCreated && chosenOver !== undefined) this.#keepBoth(was, old.now(chosenOver))
+      if (was?.isFile && !this.ours.has(ino)) for (const name of namesOf(old.tree, was).slice(0, 1)) this.#examine(name)
+    }
+  }
+
+  /** The others have removed the version that this device has chosen, unless they have it in `other`. */
+  #keepBoth(chosen: Inode, other: Inode | undefined): void {
+    const { old, changes } = this.#host
+    if (other && old.isEqual(chosen, other)) return
+    changes.recreate(chosen.ino)
+    if (other) this.#keep([other])
+  }
+
+  #linked(ino: number): Inode | undefined {
+    const was = this.#host.old.tree.get(ino)
+    return was?.nlink ? was : undefined
+  }
+
+  /** This device has moved the folder `now`, or removed it if there is no `was`. */
+  #isFolderContested(was: Inode | undefined, now: Inode): boolean {
+    const { old, places } = this.#host
+    if (this.#isNamedThere(now)) return true
+    // The others' work follows the folder, but not into the trash, and not if its path would show other files.
+    const [{ parent, name }] = places.of(now.ino)
+    const formerParent = old.former(parent)
+    const isReplaced = formerParent && ![0, was?.ino].includes(old.tree.lookup(formerParent, name))
+    return Boolean(isReplaced || (was && this.#cans.canAround(was.parent))) && hasUnseenChanges(this.#host, now)
+  }
+
+  /** The same for any other inode. Returns all files of a database. */
+  #contestedFiles(was: Inode | undefined, now: Inode): Inode[] {
+    const { old, now: tree, places, wasSeen } = this.#host
+    const [place] = places.of(now.ino)
+    // A finished journal goes wherever others have moved it: it would undo later changes of its database.
+    if (!was && !tree.companions.isOrdinary(now, place.parent, place.name)) return wasSeen(now.version) ? [] : [now]
+    const isRotated = now.flags & WAS_APPENDED_TO && namesOf(old.tree, was).some((to) => isRotation(place, to))
+    const hasNoNews = isRotated || (was && old.isEqual(was, now))
+    const files = now.isFile ? [...unitAt(tree, place).values()] : [now]
+    const isTouched = (one: Inode): boolean =>
+      one.ino === now.ino && hasNoNews ? this.#isNamedThere(one) : this.#isTouchedThere(one)
+    return files.some(isTouched) ? files : []
+  }
+
+  /** Decides on the contents of the file or database to which a former name belongs. */
+  #examine(place: Place): void {
+    const { old, now: tree, changes, places, directoryNow, isOnlyAppendedTo } = this.#host
+    const from = { parent: place.parent, name: mainName(old.tree, place) }
+    const files = membersOf(old.tree, old.tree.get(from.parent), from.name)
+    if (![...files.values()].some((was) => this.#isEdited(was))) return
+    const main = files.get('')!
+    // The others have this file, and files at its path. These differ if they have moved or replaced it.
+    const [own, dir] = [old.now(main.ino), this.#folderAt(from.parent)]
+    const ownPlace = own && places.of(own.ino)[0]
+    const rivals = membersOf(tree, dir, from.name)
+    const moved = ownPlace ? membersOf(tree, tree.get(ownPlace.parent), ownPlace.name) : rivals
+    const [rival, theirs] = [rivals.get(''), [...rivals.values(), ...moved.values()]]
+    const isInOtherFolder = dir?.ino !== directoryNow(from.parent)?.ino
+    const isReplaced = rival && rival.ino !== own?.ino && (isInOtherFolder || this.#isTouchedThere(rival))
+    const fits = [...files.values()].every((was) => this.#fits(was))
+
+    if ([files, rivals, moved].some((members) => JOURNALS.some((suffix) => members.has(suffix)))) {
+      const isMispaired = this.#dropForeignJournals(files).some((suffix) => rivals.has(suffix))
+      const isRemoved = !own && !changes.touched.get(main.ino)?.isCreated
+      const isTouched =
+        isReplaced || isRemoved || theirs.some((one) => this.theirs.has(one.ino) || this.#isTouchedThere(one))
+      if (fits && !isMispaired && (!isTouched || this.#areEqual(files, rivals))) return
+    } else if (own) {
+      if (fits && (isOnlyAppendedTo(main) || !(isReplaced || this.#isNamedThere(own)))) return
+    } else if (!isReplaced || !isInOtherFolder || old.isEqual(main, rival)) {
+      // A new file simply gets a free name.
+      return
+    }
+    this.#keep(theirs)
+    for (const { ino } of files.values()) this.ours.add(ino)
+    const beside = rival && (isReplaced || !own) ? { parent: dir!.ino, name: from.name } : ownPlace
+    this.copies.push({ files, from, beside, theirs: own ?? rival })
+  }
+
+  #keep(inodes: readonly Inode[]): void {
+    for (const { ino } of inodes) {
+      this.theirs.add(ino)
+      this.#host.places.stays(ino)
+    }
+  }
+
+  #isEdited(was: Inode): boolean {
+    const { old, changes } = this.#host
+    const [now, touched] = [old.now(was.ino), changes.touched.get(was.ino)]
+    if (now) return changes.isChangedHere(was) && !old.isEqual(was, now)
+    return changes.isChangedHere(was) || touched?.isCreated === true
+  }
+
+  /** Whether this device's content can go into the others' file without destroying any of theirs. */
+  #fits(was: Inode): boolean {
+    const { old, changes, continues, isOnlyAppendedTo } = this.#host
+    const now = old.now(was.ino)
+    return !now || !changes.touched.has(was.ino) || !this.#isEdited(was) || isOnlyAppendedTo(was) || continues(was, now)
+  }
+
+  #isTouchedThere(now: Inode): boolean {
+    return !this.#host.wasSeen(now.version) || this.#isNamedThere(now)
+  }
+
+  #isNamedThere(now: Inode): boolean {
+    return this.#host.places.of(now.ino).some(({ op }) => !this.#host.wasSeen(op))
+  }
+
+  /**
+   * The present folder for a former one. If the others have put another folder at its path, it is that one, except in a git
+   * directory or a whole folder, whose files must stay together.
+   */
+  #folderAt(ino: number): Inode | undefined {
+    const { old, changes, places, directoryNow } = this.#host
+    const unknown: Inode[] = []
+    for (const folder of foldersUpFrom(old.tree, ino)) {
+      if (this.#atPath.has(folder.ino)) break
+      unknown.push(folder)
+    }
+    for (const folder of unknown.reverse()) {
+      const above = changes.touched.get(folder.ino)?.isNamed ? undefined : this.#atPath.get(folder.parent)
+      const there = above && !this.#units.of(folder.ino).top && places.lookup(above.ino, folderName(old.tree, folder))
+      this.#atPath.set(folder.ino, there && there.isDir ? there : directoryNow(folder.ino))
+    }
+    return this.#atPath.has(ino) ? this.#atPath.get(ino) : directoryNow(ino)
+  }
+
+  /** Leaves out the journals that a merge here may have put beside this device's version of the main file. */
+  #dropForeignJournals(files: Members): Suffix[] {
+    const { old, changes } = this.#host
+    const isOwn = ({ version }: Inode): boolean => old.isOwn(Math.floor(version / INO_HIGH))
+    const main = files.get('')!
+    if (!changes.isChangedHere(main) || !isOwn(main)) return []
+    // An op that is not final has seen all that are.
+    const isForeign = (journal: Inode): boolean =>
+      !changes.isChangedHere(journal) && !isOwn(journal) && (!old.isFinal(journal.version) || old.isFinal(main.version))
+    const foreign = JOURNALS.filter((suffix) => files.get(suffix)?.size && isForeign(files.get(suffix)!))
+    for (const suffix of foreign) files.delete(suffix)
+    return foreign
+  }
+
+  #areEqual(ours: Members, theirs: Members): boolean {
+    const isEqual = ([suffix, was]: [Suffix, Inode]): boolean =>
+      theirs.has(suffix) && this.#host.old.isEqual(was, theirs.get(suffix)!)
+    return ours.size === theirs.size && [...ours].every(isEqual)
+  }
+}
+
+/** The former tree has no headers, and both trees must agree on what a journal is. So only the names count. */
+function membersOf(tree: Tree, dir: Inode | undefined, stem: Buffer): Members {
+  const members: Members = new Map()
+  for (const suffix of dir?.isDir ? (['', ...JOURNALS] as const) : []) {
+    const inode = tree.get(tree.lookup(dir!, withSuffix(stem, suffix)))
+    if (inode?.isFile) members.set(suffix, inode)
+  }
+  return members
+}
+
+function unitAt(tree: Tree, place: Place): Members {
+  return membersOf(tree, tree.get(place.parent), mainName(tree, place))
+}
+
+/** The name of the database for one of its journals, and else the name itself. */
+function mainName(tree: Tree, { parent, name }: Place): Buffer {
+  const { stem, suffix } = splitSuffix(name)
+  const isJournal = JOURNALS.some((one) => one === suffix) && tree.get(tree.lookup(tree.get(parent)!, stem))?.isFile
+  return isJournal ? stem : name
+}
+
+function isRotation({ name: from }: Place, { name: to }: Place): boolean {
+  return to.subarray(0, from.length).equals(from) && ROTATION_SUFFIX.test(to.toString('latin1', from.length))
+}
+
+/** Whether users know a file or folder by one of these names. Programs manage journals, git directories and whole folders. */
+export function standsAlone(units: TreeUnits, places: readonly Place[]): boolean {
+  return places.some(({ parent, name }) => {
+    const { top, main } = units.of(parent, name.toString('latin1'))
+    return !top && main === name.toString('latin1')
+  })
+}
+
+/** What the others have moved into a file manager's trash counts as removed if this device has written to it. */
+export function leaveTrashedAlone({ old, now, changes }: DivergedFoldersHost): void {
+  const [before, after] = [new Places(old.tree), new Places(now)]
+  for (const [ino, { isCreated }] of changes.touched) {
+    const was = old.tree.get(ino)
+    if (!was?.nlink || !(isCreated || (was.isFile && changes.isChangedHere(was)))) continue
+    const files = namesOf(old.tree, was).flatMap((place) => [...unitAt(old.tree, place).values()])
+    for (const own of [was, ...files, ...foldersUpFrom(old.tree, was.parent)]) {
+      const theirs = old.now(own.ino)
+      if (theirs && after.canAround(theirs.parent) && !before.canAround(own.parent)) old.untouchable.add(theirs.ino)
+    }
+  }
+}
