@@ -24,6 +24,8 @@ export interface Copy {
   /** The others' version and its name, unless they have removed it. */
   theirs: Inode | undefined
   beside: Place | undefined
+  /** Its journals that had reached the others, and lie beside a version for which they were not written. */
+  strays: number[]
 }
 
 export interface ContestsHost extends DivergedFoldersHost {
@@ -32,6 +34,8 @@ export interface ContestsHost extends DivergedFoldersHost {
   continues(was: Inode, now: Inode): boolean
   /** Whether this device has only added lines, which can follow any version of their file. */
   isOnlyAppendedTo(was: Inode): boolean
+  /** Whether a present op is known to have been made without knowledge of another. */
+  hasMissed(op: number, other: number): boolean
 }
 
 export class Contests {
@@ -142,7 +146,7 @@ export class Contests {
     this.#keep(theirs)
     for (const { ino } of files.values()) this.ours.add(ino)
     const beside = rival && (isReplaced || !own) ? { parent: dir!.ino, name: from.name } : ownPlace
-    this.copies.push({ files, from, beside, theirs: own ?? rival })
+    this.copies.push({ files, from, beside, theirs: own ?? rival, strays: this.#straysIn(files, rivals) })
   }
 
   #keep(inodes: readonly Inode[]): void {
@@ -205,6 +209,16 @@ export class Contests {
     const foreign = JOURNALS.filter((suffix) => files.get(suffix)?.size && isForeign(files.get(suffix)!))
     for (const suffix of foreign) files.delete(suffix)
     return foreign
+  }
+
+  #straysIn(ours: Members, theirs: Members): number[] {
+    const { old, wasSeen, hasMissed } = this.#host
+    const version = theirs.get('')?.version ?? 0
+    return JOURNALS.flatMap((suffix) => {
+      const [was, now] = [ours.get(suffix), theirs.get(suffix)]
+      const isOurs = was && now && old.isOwn(Math.floor(was.version / INO_HIGH)) && old.now(was.ino)?.ino === now.ino
+      return isOurs && wasSeen(now.version) && !wasSeen(version) && hasMissed(version, now.version) ? now.ino : []
+    })
   }
 
   #areEqual(ours: Members, theirs: Members): boolean {

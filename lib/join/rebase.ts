@@ -100,7 +100,8 @@ class Rebase {
     this.#common = new CommonVersions({ old: this.#old, replica, changes: this.#changes, history: this.#history })
     this.#places = new ReappliedNames({ old: this.#old, replica, changes: this.#changes, submit: (op) => this.#submit(op) })
     this.#sides = { old: this.#old, now: this.#m.tree, changes: this.#changes, directoryNow: (ino: number) => this.#existingDir(ino), wasSeen: (op: number) => this.#wasSeen(op), isCopied: (was: Inode) => this.#made.has(was.ino + FOLDER_COPY) }
-    this.#contests = new Contests({ ...this.#sides, places: this.#places, continues: (was, now) => this.#continues(was, now), isOnlyAppendedTo: (was) => this.#isOnlyAppendedTo(was) })
+    const hasMissed = (op: number, other: number) => replica.applier.order.to.unsettled.viewOf(op)?.sees(other) === false
+    this.#contests = new Contests({ ...this.#sides, places: this.#places, continues: (was, now) => this.#continues(was, now), isOnlyAppendedTo: (was) => this.#isOnlyAppendedTo(was), hasMissed })
     const { sql } = replica.db
     sql.exec('CREATE TABLE IF NOT EXISTS rescued(was INTEGER PRIMARY KEY, ino INTEGER NOT NULL, whole INTEGER NOT NULL)')
     for (const [was, ino, whole] of sql.prepare('SELECT was, ino, whole FROM rescued').raw(true).all() as [number, number, number][]) this.#made.set(was, { ino, isWhole: whole === 1 })
@@ -318,7 +319,7 @@ class Rebase {
   }
 
   /** Makes this device's file, or its database and journals under names that belong together. */
-  #copy({ files, from, beside, theirs }: Copy): void {
+  #copy({ files, from, beside, theirs, strays }: Copy): void {
     const { tree, deviceName, clock } = this.#m
     const { parent, name: stem } = beside ?? { parent: this.#dir(from.parent), name: from.name }
     const isTaken = (name: Buffer) => (['', ...COMPANIONS] as const).some((suffix) => this.#places.lookup(parent, withSuffix(name, suffix)))
@@ -333,6 +334,7 @@ class Rebase {
       // The others may have made the file private, or moved it into a private folder.
       if (copy && theirs) this.#close(copy, closedLike(tree, theirs, tree, copy))
     }
+    this.#places.remove(strays)
   }
 
   /** Saves this device's version of a whole folder beside that of the others, or in its place if they have removed theirs. */

@@ -8,7 +8,7 @@ import { pathOf } from '../../lib/vfs/conflicts.js'
 import { CAN } from '../helpers/convergence/everyday.js'
 import { parse } from '../helpers/convergence/play.js'
 import type { SimDevice } from './devices/device.js'
-import { FINAL_MS } from './devices/scripted.js'
+import { FINAL_MS, threeDevices } from './devices/scripted.js'
 import { World } from './devices/world.js'
 
 const START = 'mkdir d, mkdir p 700, create d/f, write d/f old'
@@ -123,4 +123,23 @@ test('theirs stays as it is, and ours goes beside it', async (t) => {
   const reported = inos.map((ino) => String(pathOf(bob.s.replica.tree, bob.s.replica.tree.get(ino)!)))
   t.alike(reported.sort(), ['/10/d', '/12/d/f', '/14/d/f', '/19/d/f', '/20/d/f', '/7/d/f', '/8/d/f'])
   t.ok(unappliedText(bob.s.replica)[0].includes('not moved or removed'))
+})
+
+test('a journal that has reached the others does not stay beside their version of its database', async (t) => {
+  const { world, wait, ada, bob } = await threeDevices(t)
+  for (const script of ['mkdir /0', START]) play(ada, '0', script)
+  await wait(FINAL_MS)
+  world.net.partition([['ada'], ['bob', 'cyd']])
+  play(ada, '0', 'write d/f theirs')
+  play(bob, '0', WAL)
+  await wait(2000)
+  world.net.partition([['ada', 'cyd'], ['bob']])
+  play(bob, '0', 'write d/f ours')
+  await wait(30_000)
+  t.is(listing(ada, '0'), 'd/f-wal=log d/f=theirs')
+  ada.s.replica.roster.setAside(bob.publicKey)
+  await wait(2000)
+  world.net.heal()
+  await wait(30_000)
+  t.is(listing(ada, '0'), 'd/f*-wal=log d/f*=ours d/f=theirs')
 })
