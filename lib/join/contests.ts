@@ -3,14 +3,15 @@
  * database, that of the other devices stays as it is, and this device's goes beside it. This module finds those contests.
  * rebase.ts reproduces everything else, and diverged-folders.ts does the same for whole folders.
  */
-import { foldersUpFrom } from '../git/directories.js'
+import { foldersUpFrom, isGitDirectory } from '../git/directories.js'
 import { Places } from '../offline-work/places.js'
 import { JOURNALS, splitSuffix, withSuffix, type Suffix } from '../tree/companions.js'
 import { INO_HIGH, ROOT_INO, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
+import { readingBits } from '../tree/permissions.js'
 import { ROTATION_SUFFIX } from '../tree/merge/saves.js'
 import { folderName, listingByNames, TreeUnits } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
-import { hasUnseenChanges, type DivergedFoldersHost } from './diverged-folders.js'
+import { hasUnseenChanges, namesBelow, type DivergedFoldersHost } from './diverged-folders.js'
 import { namesOf, type Place, type ReappliedNames } from './reapply-names.js'
 
 /** A file, under the empty suffix, and its journals. */
@@ -44,14 +45,18 @@ export class Contests {
   /** The former files that go into `copies`. */
   readonly ours = new Set<number>()
   readonly copies: Copy[] = []
+  /** The files that this device has moved or restricted, each with the file by which the others have replaced it. */
+  readonly replaced: [was: Inode, now: Inode][] = []
   readonly #host: ContestsHost
-  readonly #cans: Places
+  readonly #cans: Record<'old' | 'now', Places>
+  /** By former name, the files that have lost it here, and that the others have moved or restricted. */
+  readonly #originals = new Map<string, Inode>()
   readonly #units: TreeUnits
   readonly #atPath = new Map<number, Inode | undefined>()
 
   constructor(host: ContestsHost) {
     this.#host = host
-    this.#cans = new Places(host.old.tree)
+    this.#cans = { old: new Places(host.old.tree), now: new Places(host.now) }
     this.#atPath.set(ROOT_INO, host.now.get(ROOT_INO))
     this.#units = new TreeUnits(host.old.tree, listingByNames)
   }
@@ -61,18 +66,44 @@ export class Contests {
     const { old, changes } = this.#host
     for (const [ino, { isNamed }] of changes.touched) {
       const now = isNamed && old.now(ino)
-      if (now && now.isDir && this.#isFolderContested(this.#linked(ino), now)) this.#keep([now])
+      if (!now || !now.isDir || this.theirs.has(now.ino) || !this.#isFolderContested(this.#linked(ino), now)) continue
+      this.#keep([now])
+      if (!this.#linked(ino) && (this.#isNamedThere(now) || isGitDirectory(this.#host.now, now)))
+        this.#keepRemovedBelow(now)
     }
+  }
+
+  /** The removal of a folder does not apply, so neither does that of its contents. */
+  #keepRemovedBelow(folder: Inode): void {
+    const { old, now } = this.#host
+    for (const { inode } of namesBelow(now, folder)) if (!old.former(inode.ino)?.nlink) this.#keep([inode])
   }
 
   /** Call it before anything is reapplied. */
   findFiles(): void {
     const { old, changes } = this.#host
+    for (const ino of changes.touched.keys()) this.#noteSaves(ino)
     for (const [ino, { isNamed, isCreated, chosenOver }] of changes.touched) {
       const [was, now] = [this.#linked(ino), old.now(ino)]
       if (now && isNamed && !now.isDir) this.#keep(this.#contestedFiles(was, now))
       if (was && !now && !isCreated && chosenOver !== undefined) this.#keepBoth(was, old.now(chosenOver))
       if (was?.isFile && !this.ours.has(ino)) for (const name of namesOf(old.tree, was).slice(0, 1)) this.#examine(name)
+    }
+  }
+
+  /** Editors save by putting a new file in the place of the old one, so the two count as one document. */
+  #noteSaves(ino: number): void {
+    const { old, changes, places, directoryNow } = this.#host
+    const { origin, isCreated, fields } = changes.touched.get(ino)!
+    const [was, now] = [old.tree.get(ino), old.now(ino)]
+    const place = origin ?? (isCreated || !fields.has('mode') ? undefined : namesOf(old.tree, was).at(0))
+    if (!place || this.#units.of(place.parent).top) return
+    if (now?.isFile && origin && !this.#cans.now.canAround(now.parent)) {
+      const isRestricted = was && was.mode & ~now.mode & readingBits(now.mode) && !fields.has('mode')
+      if (isRestricted || this.#isNamedThere(now)) this.#originals.set(keyOf(place), now)
+    } else if (!now && was?.isFile && was.nlink > 0 && !(origin && fileAt(old.tree, origin))) {
+      const successor = places.lookup(directoryNow(place.parent)?.ino ?? 0, place.name)
+      if (successor?.isFile && this.#isNamedThere(successor)) this.replaced.push([was, successor])
     }
   }
 
@@ -97,7 +128,8 @@ export class Contests {
     const [{ parent, name }] = places.of(now.ino)
     const formerParent = old.former(parent)
     const isReplaced = formerParent && ![0, was?.ino].includes(old.tree.lookup(formerParent, name))
-    return Boolean(isReplaced || (was && this.#cans.canAround(was.parent))) && hasUnseenChanges(this.#host, now)
+    const hidesWork = isReplaced || (was ? this.#cans.old.canAround(was.parent) : isGitDirectory(this.#host.now, now))
+    return Boolean(hidesWork) && hasUnseenChanges(this.#host, now)
   }
 
   /** The same for any other inode. Returns all files of a database. */
@@ -122,14 +154,15 @@ export class Contests {
     if (![...files.values()].some((was) => this.#isEdited(was))) return
     const main = files.get('')!
     // The others have this file, and files at its path. These differ if they have moved or replaced it.
-    const [own, dir] = [old.now(main.ino), this.#folderAt(from.parent)]
+    const original = old.now(main.ino) ? undefined : this.#originals.get(keyOf(from))
+    const [own, dir] = [original ?? old.now(main.ino), this.#folderAt(from.parent)]
     const ownPlace = own && places.of(own.ino)[0]
     const rivals = membersOf(tree, dir, from.name)
     const moved = ownPlace ? membersOf(tree, tree.get(ownPlace.parent), ownPlace.name) : rivals
     const [rival, theirs] = [rivals.get(''), [...rivals.values(), ...moved.values()]]
     const isInOtherFolder = dir?.ino !== directoryNow(from.parent)?.ino
     const isReplaced = rival && rival.ino !== own?.ino && (isInOtherFolder || this.#isTouchedThere(rival))
-    const fits = [...files.values()].every((was) => this.#fits(was))
+    const fits = !original && [...files.values()].every((was) => this.#fits(was))
 
     if ([files, rivals, moved].some((members) => JOURNALS.some((suffix) => members.has(suffix)))) {
       const isMispaired = this.#dropForeignJournals(files).some((suffix) => rivals.has(suffix))
@@ -245,20 +278,30 @@ function unitAt(tree: Tree, place: Place): Members {
 /** The name of the database for one of its journals, and else the name itself. */
 function mainName(tree: Tree, { parent, name }: Place): Buffer {
   const { stem, suffix } = splitSuffix(name)
-  const isJournal = JOURNALS.some((one) => one === suffix) && tree.get(tree.lookup(tree.get(parent)!, stem))?.isFile
+  const isJournal = JOURNALS.some((one) => one === suffix) && fileAt(tree, { parent, name: stem })
   return isJournal ? stem : name
 }
+
+function fileAt(tree: Tree, { parent, name }: Place): Inode | undefined {
+  const dir = tree.get(parent)
+  const inode = dir?.isDir ? tree.get(tree.lookup(dir, name)) : undefined
+  return inode?.isFile ? inode : undefined
+}
+
+const keyOf = ({ parent, name }: Place): string => `${parent}/${name.toString('latin1')}`
 
 function isRotation({ name: from }: Place, { name: to }: Place): boolean {
   return to.subarray(0, from.length).equals(from) && ROTATION_SUFFIX.test(to.toString('latin1', from.length))
 }
 
-/** Whether users know a file or folder by one of these names. Programs manage journals, git directories and whole folders. */
-export function standsAlone(units: TreeUnits, places: readonly Place[]): boolean {
-  return places.some(({ parent, name }) => {
+/** Leaves out what lies in a reported folder, and what programs manage: journals, git directories and whole folders. */
+export function worthReporting(tree: Tree, inos: readonly number[]): number[] {
+  const [units, all] = [new TreeUnits(tree, listingByNames), new Set(inos)]
+  const isOwnItem = ({ parent, name }: Place): boolean => {
     const { top, main } = units.of(parent, name.toString('latin1'))
-    return !top && main === name.toString('latin1')
-  })
+    return !all.has(parent) && !top && main === name.toString('latin1')
+  }
+  return [...all].filter((ino) => namesOf(tree, tree.get(ino)).some(isOwnItem))
 }
 
 /** What the others have moved into a file manager's trash counts as removed if this device has written to it. */

@@ -2,27 +2,44 @@
  * In a resync, `git gc` on either side must not remove objects that the work of the other side may need. This does
  * what git/pruned-objects.ts does in a merge.
  */
-import { commonDirOf, GitFolders, inodeBelow } from '../git/directories.js'
+import { INDEX } from '../git/checkout.js'
+import { commonDirOf, GitFolders, inodeBelow, isGitDirectory } from '../git/directories.js'
 import { isObject } from '../git/pruned-objects.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { entriesOf } from '../tree/walk.js'
-import { hasUnseenChanges, type DivergedFoldersHost } from './diverged-folders.js'
+import { hasUnseenChanges, namesBelow, type DivergedFoldersHost } from './diverged-folders.js'
 
-/** Amends `changes`, so that a repository that this device has changed keeps the objects of both sides. */
-export function keepGitObjects(host: DivergedFoldersHost): void {
+/**
+ * Amends `changes`, so that a repository that this device has changed keeps the objects of both sides. `copied` are the
+ * whole folders that are copied as they are.
+ */
+export function keepGitObjects(host: DivergedFoldersHost, copied: readonly Inode[]): void {
   const { old, now, changes } = host
   const needed = new Set<number>()
+  // A file without contents would make git fail.
+  const isHere = (ino: number): boolean =>
+    old.tree.rows.allExtents(ino).every(({ chunk }) => old.chunks.get(chunk)!.seg !== ELSEWHERE)
   for (const ours of changedRepositories(host)) {
+    if (copied.some((folder) => old.tree.isWithin(ours, folder))) continue
     const theirs = host.directoryNow(ours.ino)
-    if (!theirs || old.untouchable.has(inodeBelow(now, theirs, 'objects')?.ino ?? 0)) continue
+    // The others have deleted the repository. A part of it would be useless.
+    if (!theirs || !isGitDirectory(now, theirs)) {
+      const files = [...namesBelow(old.tree, ours)]
+      const hasWork = files.some(({ name, inode }) => String(name) !== INDEX && changes.isChangedHere(inode))
+      for (const { inode } of hasWork ? files.filter((one) => isHere(one.inode.ino)) : []) {
+        // It may be in their trash.
+        old.untouchable.add(old.now(inode.ino)?.ino ?? 0)
+        changes.recreate(inode.ino)
+      }
+      continue
+    }
+    if (old.untouchable.has(inodeBelow(now, theirs, 'objects')?.ino ?? 0)) continue
     for (const { path, ino } of objectsIn(old.tree, ours)) {
       const there = inodeBelow(now, theirs, path)
       if (there && (old.now(ino) || !host.wasSeen(there.version))) continue
-      // An object without contents would make git fail.
-      if (old.tree.rows.allExtents(ino).every(({ chunk }) => old.chunks.get(chunk)!.seg !== ELSEWHERE))
-        changes.recreate(ino)
+      if (isHere(ino)) changes.recreate(ino)
     }
     if (hasUnseenChanges(host, theirs)) for (const { ino } of objectsIn(now, theirs)) needed.add(ino)
   }

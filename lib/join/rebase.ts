@@ -43,10 +43,10 @@ import { UnsharedHistory } from './unshared-history.js'
 import { CommonVersions } from './common-versions.js'
 import { INDEX } from '../git/checkout.js'
 import { replacedVersions } from '../git/tip-notes.js'
-import { folderName, listingByNames, TreeUnits } from '../tree/tree-units.js'
+import { folderName } from '../tree/tree-units.js'
 import { versionNoteOp } from '../tree/whole-folders.js'
 import { namesBelow, takeDivergedFolders, type DivergedFoldersHost } from './diverged-folders.js'
-import { Contests, leaveTrashedAlone, standsAlone, type Copy } from './contests.js'
+import { Contests, leaveTrashedAlone, worthReporting, type Copy } from './contests.js'
 import { noteUnapplied } from '../status/unapplied-changes.js'
 import { outdatedIndexes } from './git-indexes.js'
 
@@ -125,7 +125,7 @@ class Rebase {
     const contests = this.#contests
     contests.findFolders()
     const folders = takeDivergedFolders(sides)
-    if (this.#m.settings.knowsGit) keepGitObjects(sides)
+    if (this.#m.settings.knowsGit) keepGitObjects(sides, folders)
     for (const { ino, parent } of this.#m.settings.knowsGit ? outdatedIndexes(sides) : []) this.#places.putAside(ino, { parent, name: Buffer.from(INDEX), op: 0 })
     const inos = new Set(this.#changes.touched.keys())
     const now = new Map<number, number>()
@@ -153,8 +153,11 @@ class Rebase {
     this.#places.remove(removed.filter((ino) => isFree(ino) && !used.has(ino)))
     const unmoved = named.filter((ino) => !this.#hasItsNames(...pairOf(ino)))
     const unapplied = [...unmoved.map((ino) => now.get(ino)!), ...removed.filter((ino) => !used.has(ino) && this.#m.tree.get(ino)?.nlink)]
-    const units = new TreeUnits(this.#m.tree, listingByNames)
-    noteUnapplied(this.#m, unapplied.filter((ino) => standsAlone(units, this.#places.of(ino))))
+    for (const [was, successor] of contests.replaced) {
+      this.#keepPrivate(was, successor)
+      if (this.#changes.touched.get(was.ino)!.origin) unapplied.push(successor.ino)
+    }
+    noteUnapplied(this.#m, worthReporting(this.#m.tree, unapplied))
     // The permissions of the folders come first, because they decide whether a file has to be closed.
     kept.sort((a, b) => Number(pairOf(b)[0].isDir) - Number(pairOf(a)[0].isDir))
     for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!)

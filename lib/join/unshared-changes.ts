@@ -8,6 +8,7 @@ import { plainName } from '../tree/conflict-name.js'
 import { WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import type { FormerIndex } from './former-index.js'
 import type { Append } from './reapply-appends.js'
+import type { Place } from './reapply-names.js'
 
 const FIELDS = ['mode', 'uid', 'gid', 'atime', 'mtime'] as const
 
@@ -16,6 +17,8 @@ interface Touched {
   isCreated: boolean
   /** It was given a name, or lost one. */
   isNamed: boolean
+  /** The first name that it lost, unless this device has created it. */
+  origin?: Place
   /** It was linked or moved, which wins against a removal elsewhere. */
   isLinked: boolean
   fields: Set<(typeof FIELDS)[number]>
@@ -214,6 +217,13 @@ export class UnsharedChanges {
     return this.#holders.get(append) ?? ino
   }
 
+  #noteLoss(ino: number, parent: number, name: Buffer): void {
+    const touched = this.#touch(ino)
+    this.leftFolders.add(parent)
+    touched.isNamed = true
+    if (!touched.isCreated) touched.origin ??= { parent, name }
+  }
+
   #gatherOp(op: Op, id: number): void {
     if (op.type === 'unlink' || op.type === 'rename')
       for (const { ino } of op.basis?.keeps ?? []) this.#touch(ino).chosenOver = op.type === 'unlink' ? op.ino : op.over
@@ -229,15 +239,13 @@ export class UnsharedChanges {
         Object.assign(this.#touch(op.ino), { isNamed: true, isLinked: true })
         return
       case 'unlink':
-        this.leftFolders.add(op.parent)
-        this.#touch(op.ino).isNamed = true
+        this.#noteLoss(op.ino, op.parent, op.name)
         return
       case 'rename':
-        this.leftFolders.add(op.parent)
-        this.#touch(op.ino).isNamed = true
+        this.#noteLoss(op.ino, op.parent, op.name)
         // A finished journal must not come back.
         if (splitSuffix(plainName(op.newName)).suffix === '') this.#touch(op.ino).isLinked = true
-        if (op.over !== 0) this.#touch(op.over).isNamed = true
+        if (op.over !== 0) this.#noteLoss(op.over, op.newParent, op.newName)
         return
       case 'setattr':
         for (const field of FIELDS) if (op[field] !== undefined) this.#touch(op.ino).fields.add(field)

@@ -13,6 +13,9 @@ import { World } from './devices/world.js'
 
 const START = 'mkdir d, mkdir p 700, create d/f, write d/f old'
 const WAL = 'create d/f-wal, write d/f-wal log'
+const GIT = 'mkdir g, mkdir g/objects, mkdir g/refs, create g/refs/main, create g/HEAD, write g/HEAD head'
+const RM_GIT = 'rm g/HEAD, rm g/refs/main, rm g/refs, rm g/objects, rm g'
+const SED = (text: string) => `create d/tmp, write d/tmp ${text}, mv d/tmp d/f`
 const EMACS = (text: string) => `mv d/f d/f~, create d/f, write d/f ${text}`
 
 /** What both did before, what the others and the returning device did, and the result. `*` marks a conflict copy. */
@@ -38,7 +41,17 @@ const CASES: [before: string, theirs: string, ours: string, result: string][] = 
   ['', `mv d /${CAN}/d`, 'create d/n, write d/n ours', 'd/n=ours'],
   ['', 'write d/f theirs', `mv d/f /${CAN}/g`, 'd/f=theirs'],
   ['', 'write d/f theirs', 'rm d/f', 'd/f=theirs'],
+  ['', 'mv d e', 'rm d/f, rm d', 'e/f=old'],
+  ['', 'mv d/f p/f', SED('ours'), 'p/f*=ours p/f=old'],
+  ['', 'chmod d/f 600', SED('ours'), 'd/f*=ours:600 d/f=old:600'],
+  ['', SED('theirs'), 'mv d/f p/f', 'd/f=theirs:600 p/f=old'],
+  ['', SED('theirs'), 'chmod d/f 600', 'd/f=theirs:600'],
+  [GIT, 'write g/refs/main theirs', RM_GIT, 'd/f=old g/HEAD=head g/refs/main=theirs'],
+  [GIT, `mv g /${CAN}/repository`, 'write g/refs/main ours', 'd/f=old g/HEAD=head g/refs/main=ours'],
+  [GIT, RM_GIT, 'write g/refs/main ours', 'd/f=old g/HEAD=head g/refs/main=ours'],
 ]
+
+const REPORTED = '/7/d/f /8/d/f /10/d /12/d/f /14/d/f /19/d/f /20/d/f /21/e /22/p/f /23/d/f /24/d/f /26/g'
 
 const texts = new Map<string, string>()
 
@@ -67,7 +80,7 @@ function play(d: SimDevice, folder: string, script: string): void {
       write: () => write({}),
       append: () => write({ cut: Infinity, appends: true }),
       chmod: () => d.submit({ type: 'setattr', ino: at.ino, mode: parseInt(argument, 8), ctime: time }),
-      rm: () => d.submit({ type: 'unlink', ...at, dir: false, time }),
+      rm: () => d.submit({ type: 'unlink', ...at, dir: d.s.replica.tree.get(at.ino)!.isDir, time }),
       mv: () => move(find(argument)),
     }
     calls[call]()
@@ -103,6 +116,7 @@ test('theirs stays as it is, and ours goes beside it', async (t) => {
   const { settings, roster } = ada.s.replica
   for (const feature of ['append', 'saves', 'merge-2', 'merge-3', 'hashes'] as const)
     if (!settings.hasBegun(feature)) settings.begin(feature)
+  settings.set('git', 'on')
   play(ada, '', `mkdir .Trash-0, mkdir ${CAN}`)
   for (const [n, [before]] of CASES.entries())
     for (const script of [`mkdir /${n}`, START, before]) play(ada, `${n}`, script)
@@ -121,7 +135,7 @@ test('theirs stays as it is, and ours goes beside it', async (t) => {
   for (const [n, [, theirs, ours, result]] of CASES.entries()) t.is(listing(ada, `${n}`), result, `${theirs} | ${ours}`)
   const { inos } = JSON.parse(bob.s.replica.db.getMeta('unapplied')!) as { inos: number[] }
   const reported = inos.map((ino) => String(pathOf(bob.s.replica.tree, bob.s.replica.tree.get(ino)!)))
-  t.alike(reported.sort(), ['/10/d', '/12/d/f', '/14/d/f', '/19/d/f', '/20/d/f', '/7/d/f', '/8/d/f'])
+  t.alike(reported.sort(), REPORTED.split(' ').sort())
   t.ok(unappliedText(bob.s.replica)[0].includes('not moved or removed'))
 })
 
