@@ -11,6 +11,7 @@ import { readingBits } from '../tree/permissions.js'
 import { ROTATION_SUFFIX } from '../tree/merge/saves.js'
 import { folderName, listingByNames, TreeUnits } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
+import { GuardedTable } from '../vfs/views/guarded-table.js'
 import { hasUnseenChanges, namesBelow, type DivergedFoldersHost } from './diverged-folders.js'
 import { namesOf, type Place, type ReappliedNames } from './reapply-names.js'
 
@@ -89,6 +90,9 @@ export class Contests {
       if (was && !now && !isCreated && chosenOver !== undefined) this.#keepBoth(was, old.now(chosenOver))
       if (was?.isFile && !this.ours.has(ino)) for (const name of namesOf(old.tree, was).slice(0, 1)) this.#examine(name)
     }
+    // All writes to these may have reached the others, who may have changed the database meanwhile.
+    for (const ino of new GuardedTable(old.db).all().filter((one) => !this.ours.has(one)))
+      for (const name of namesOf(old.tree, this.#linked(ino)).slice(0, 1)) this.#examine(name)
   }
 
   /** Editors save by putting a new file in the place of the old one, so the two count as one document. */
@@ -151,13 +155,14 @@ export class Contests {
     const { old, now: tree, changes, places, directoryNow, isOnlyAppendedTo } = this.#host
     const from = { parent: place.parent, name: mainName(old.tree, place) }
     const files = membersOf(old.tree, old.tree.get(from.parent), from.name)
-    if (![...files.values()].some((was) => this.#isEdited(was))) return
     const main = files.get('')!
     // The others have this file, and files at its path. These differ if they have moved or replaced it.
     const original = old.now(main.ino) ? undefined : this.#originals.get(keyOf(from))
     const [own, dir] = [original ?? old.now(main.ino), this.#folderAt(from.parent)]
     const ownPlace = own && places.of(own.ino)[0]
     const rivals = membersOf(tree, dir, from.name)
+    const strays = this.#straysIn(files, rivals)
+    if (strays.length === 0 && ![...files.values()].some((was) => this.#isEdited(was))) return
     const moved = ownPlace ? membersOf(tree, tree.get(ownPlace.parent), ownPlace.name) : rivals
     const [rival, theirs] = [rivals.get(''), [...rivals.values(), ...moved.values()]]
     const isInOtherFolder = dir?.ino !== directoryNow(from.parent)?.ino
@@ -179,7 +184,7 @@ export class Contests {
     this.#keep(theirs)
     for (const { ino } of files.values()) this.ours.add(ino)
     const beside = rival && (isReplaced || !own) ? { parent: dir!.ino, name: from.name } : ownPlace
-    this.copies.push({ files, from, beside, theirs: own ?? rival, strays: this.#straysIn(files, rivals) })
+    this.copies.push({ files, from, beside, theirs: own ?? rival, strays })
   }
 
   #keep(inodes: readonly Inode[]): void {

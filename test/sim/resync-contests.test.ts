@@ -5,6 +5,7 @@ import type { ContentOp } from '../../lib/log/ops.js'
 import { unappliedText } from '../../lib/status/unapplied-changes.js'
 import { ROOT_INO, S_IFDIR, S_IFREG } from '../../lib/tree/inode.js'
 import { pathOf } from '../../lib/vfs/conflicts.js'
+import { GuardedTable } from '../../lib/vfs/views/guarded-table.js'
 import { CAN } from '../helpers/convergence/everyday.js'
 import { parse } from '../helpers/convergence/play.js'
 import type { SimDevice } from './devices/device.js'
@@ -139,21 +140,24 @@ test('theirs stays as it is, and ours goes beside it', async (t) => {
   t.ok(unappliedText(bob.s.replica)[0].includes('not moved or removed'))
 })
 
-test('a journal that has reached the others does not stay beside their version of its database', async (t) => {
-  const { world, wait, ada, bob } = await threeDevices(t)
-  for (const script of ['mkdir /0', START]) play(ada, '0', script)
-  await wait(FINAL_MS)
-  world.net.partition([['ada'], ['bob', 'cyd']])
-  play(ada, '0', 'write d/f theirs')
-  play(bob, '0', WAL)
-  await wait(2000)
-  world.net.partition([['ada', 'cyd'], ['bob']])
-  play(bob, '0', 'write d/f ours')
-  await wait(30_000)
-  t.is(listing(ada, '0'), 'd/f-wal=log d/f=theirs')
-  ada.s.replica.roster.setAside(bob.publicKey)
-  await wait(2000)
-  world.net.heal()
-  await wait(30_000)
-  t.is(listing(ada, '0'), 'd/f*-wal=log d/f*=ours d/f=theirs')
-})
+for (const ours of ['ours', 'old'])
+  test(`a journal that has reached the others leaves their version of its database, for the version ${ours}`, async (t) => {
+    const { world, wait, ada, bob } = await threeDevices(t)
+    for (const script of ['mkdir /0', START]) play(ada, '0', script)
+    await wait(FINAL_MS)
+    world.net.partition([['ada'], ['bob', 'cyd']])
+    play(ada, '0', 'write d/f theirs')
+    play(bob, '0', WAL)
+    await wait(2000)
+    world.net.partition([['ada', 'cyd'], ['bob']])
+    if (ours === 'ours') play(bob, '0', 'write d/f ours')
+    else new GuardedTable(bob.s.replica.db).add(['0', 'd', 'f'].reduce((dir, name) => bob.lookup(dir, name), ROOT_INO))
+    bob.s.replica.journal.touched('local')
+    await wait(30_000)
+    t.is(listing(ada, '0'), 'd/f-wal=log d/f=theirs')
+    ada.s.replica.roster.setAside(bob.publicKey)
+    await wait(2000)
+    world.net.heal()
+    await wait(30_000)
+    t.is(listing(ada, '0'), `d/f*-wal=log d/f*=${ours} d/f=theirs`)
+  })

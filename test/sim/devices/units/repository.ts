@@ -80,6 +80,12 @@ export class Repository implements Unit {
       if (ref.includes('-conflict-')) process.device.world.count('conflict branch')
       for (let id = tip; this.#commits.has(id); id = this.#commits.get(id)!.parent) reached.add(id)
     }
+    // With `locks local`, another device's lock file can take the name of ours, and git then renames that one instead.
+    for (const path of files.filter((one) => / \(conflict, [^/]*\.lock$/.test(one) && !damaged.includes(one))) {
+      const id = (await git.read(path.slice(this.#at('').length)))?.trim() ?? ''
+      if (this.#commits.has(id) && !reached.has(id)) process.device.world.count('commit left in a displaced lock file')
+      for (let at = id; this.#commits.has(at); at = this.#commits.get(at)!.parent) reached.add(at)
+    }
     const faults = [...tips].flatMap(([ref, tip]) => (this.#commits.has(tip) ? [] : `${ref} holds "${tip}"`))
     for (const [id, { tag, parent }] of this.#commits) {
       if (tag !== FIRST && !owed.includes(tag)) continue
