@@ -5,18 +5,15 @@
  */
 import { foldersUpFrom, isGitDirectory } from '../git/directories.js'
 import { Places } from '../offline-work/places.js'
-import { JOURNALS, splitSuffix, withSuffix, type Suffix } from '../tree/companions.js'
+import { JOURNALS, type Suffix } from '../tree/companions.js'
 import { INO_HIGH, ROOT_INO, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { readingBits } from '../tree/permissions.js'
 import { ROTATION_SUFFIX } from '../tree/merge/saves.js'
 import { folderName, listingByNames, TreeUnits } from '../tree/tree-units.js'
-import type { Tree } from '../tree/tree.js'
 import { GuardedTable } from '../vfs/views/guarded-table.js'
 import { hasUnseenChanges, namesBelow, type DivergedFoldersHost } from './diverged-folders.js'
+import { fileAt, mainName, membersOf, unitAt, type Members } from './members.js'
 import { namesOf, type Place, type ReappliedNames } from './reapply-names.js'
-
-/** A file, under the empty suffix, and its journals. */
-type Members = Map<Suffix, Inode>
 
 /** This device's version of a file or database. */
 export interface Copy {
@@ -52,6 +49,10 @@ export class Contests {
   readonly #cans: Record<'old' | 'now', Places>
   /** By former name, the files that have lost it here, and that the others have moved or restricted. */
   readonly #originals = new Map<string, Inode>()
+  /** By former name, the present files that this device has removed. */
+  readonly #removed = new Map<string, Inode>()
+  /** Present folders below which the others have changed nothing. */
+  readonly #unchanged = new Set<number>()
   readonly #units: TreeUnits
   readonly #atPath = new Map<number, Inode | undefined>()
 
@@ -64,13 +65,13 @@ export class Contests {
 
   /** Call it first, because the moves of folders decide where the files are. */
   findFolders(): void {
-    const { old, changes } = this.#host
-    for (const [ino, { isNamed }] of changes.touched) {
-      const now = isNamed && old.now(ino)
-      if (!now || !now.isDir || this.theirs.has(now.ino) || !this.#isFolderContested(this.#linked(ino), now)) continue
+    const { old, now: tree, changes } = this.#host
+    // A folder is removed after its entries. Going backwards searches each removed tree only once.
+    for (const [ino, { isNamed }] of [...changes.touched].reverse()) {
+      const [was, now] = [this.#linked(ino), isNamed && old.now(ino)]
+      if (!now || !now.isDir || this.theirs.has(now.ino) || !this.#isFolderContested(was, now)) continue
       this.#keep([now])
-      if (!this.#linked(ino) && (this.#isNamedThere(now) || isGitDirectory(this.#host.now, now)))
-        this.#keepRemovedBelow(now)
+      if (!was && (this.#isNamedThere(now) || isGitDirectory(tree, now))) this.#keepRemovedBelow(now)
     }
   }
 
@@ -86,7 +87,10 @@ export class Contests {
     for (const ino of changes.touched.keys()) this.#noteSaves(ino)
     for (const [ino, { isNamed, isCreated, chosenOver }] of changes.touched) {
       const [was, now] = [this.#linked(ino), old.now(ino)]
-      if (now && isNamed && !now.isDir) this.#keep(this.#contestedFiles(was, now))
+      const contested = now && isNamed && !now.isDir ? this.#contestedFiles(was, now) : []
+      // A move that does not apply replaces nothing.
+      const names = contested.length > 0 ? namesOf(old.tree, was) : []
+      this.#keep([...contested, ...names.flatMap((name) => this.#removed.get(keyOf(name)) ?? [])])
       if (was && !now && !isCreated && chosenOver !== undefined) this.#keepBoth(was, old.now(chosenOver))
       if (was?.isFile && !this.ours.has(ino)) for (const name of namesOf(old.tree, was).slice(0, 1)) this.#examine(name)
     }
@@ -101,6 +105,7 @@ export class Contests {
     const { origin, isCreated, fields } = changes.touched.get(ino)!
     const [was, now] = [old.tree.get(ino), old.now(ino)]
     const place = origin ?? (isCreated || !fields.has('mode') ? undefined : namesOf(old.tree, was).at(0))
+    if (origin && now && !was?.nlink) this.#removed.set(keyOf(origin), now)
     if (!place || this.#units.of(place.parent).top) return
     if (now?.isFile && origin && !this.#cans.now.canAround(now.parent)) {
       const isRestricted = was && was.mode & ~now.mode & readingBits(now.mode) && !fields.has('mode')
@@ -128,12 +133,14 @@ export class Contests {
   #isFolderContested(was: Inode | undefined, now: Inode): boolean {
     const { old, places } = this.#host
     if (this.#isNamedThere(now)) return true
-    // The others' work follows the folder, but not into the trash, and not if its path would show other files.
+    // The others' work follows a folder, but not into the trash, and not if its path would show other files.
     const [{ parent, name }] = places.of(now.ino)
     const formerParent = old.former(parent)
     const isReplaced = formerParent && ![0, was?.ino].includes(old.tree.lookup(formerParent, name))
-    const hidesWork = isReplaced || (was ? this.#cans.old.canAround(was.parent) : isGitDirectory(this.#host.now, now))
-    return Boolean(hidesWork) && hasUnseenChanges(this.#host, now)
+    if (was && !isReplaced && !this.#cans.old.canAround(was.parent)) return false
+    if (!this.#unchanged.has(parent) && hasUnseenChanges(this.#host, now)) return true
+    this.#unchanged.add(now.ino)
+    return false
   }
 
   /** The same for any other inode. Returns all files of a database. */
@@ -176,14 +183,16 @@ export class Contests {
         isReplaced || isRemoved || theirs.some((one) => this.theirs.has(one.ino) || this.#isTouchedThere(one))
       if (fits && !isMispaired && (!isTouched || this.#areEqual(files, rivals))) return
     } else if (own) {
-      if (fits && (isOnlyAppendedTo(main) || !(isReplaced || this.#isNamedThere(own)))) return
+      const isMoved = rival?.ino !== own.ino && (isReplaced || this.#isNamedThere(own))
+      if (fits && (isOnlyAppendedTo(main) || !isMoved)) return
     } else if (!isReplaced || !isInOtherFolder || old.isEqual(main, rival)) {
       // A new file simply gets a free name.
       return
     }
     this.#keep(theirs)
     for (const { ino } of files.values()) this.ours.add(ino)
-    const beside = rival && (isReplaced || !own) ? { parent: dir!.ino, name: from.name } : ownPlace
+    const beside =
+      rival && (isReplaced || !own || rival.ino === own.ino) ? { parent: dir!.ino, name: from.name } : ownPlace
     this.copies.push({ files, from, beside, theirs: own ?? rival, strays })
   }
 
@@ -228,7 +237,8 @@ export class Contests {
       unknown.push(folder)
     }
     for (const folder of unknown.reverse()) {
-      const above = changes.touched.get(folder.ino)?.isNamed ? undefined : this.#atPath.get(folder.parent)
+      const isMoved = changes.touched.get(folder.ino)?.isNamed && !this.theirs.has(old.now(folder.ino)?.ino ?? 0)
+      const above = isMoved ? undefined : this.#atPath.get(folder.parent)
       const there = above && !this.#units.of(folder.ino).top && places.lookup(above.ino, folderName(old.tree, folder))
       this.#atPath.set(folder.ino, there && there.isDir ? there : directoryNow(folder.ino))
     }
@@ -266,57 +276,21 @@ export class Contests {
   }
 }
 
-/** The former tree has no headers, and both trees must agree on what a journal is. So only the names count. */
-function membersOf(tree: Tree, dir: Inode | undefined, stem: Buffer): Members {
-  const members: Members = new Map()
-  for (const suffix of dir?.isDir ? (['', ...JOURNALS] as const) : []) {
-    const inode = tree.get(tree.lookup(dir!, withSuffix(stem, suffix)))
-    if (inode?.isFile) members.set(suffix, inode)
-  }
-  return members
-}
-
-function unitAt(tree: Tree, place: Place): Members {
-  return membersOf(tree, tree.get(place.parent), mainName(tree, place))
-}
-
-/** The name of the database for one of its journals, and else the name itself. */
-function mainName(tree: Tree, { parent, name }: Place): Buffer {
-  const { stem, suffix } = splitSuffix(name)
-  const isJournal = JOURNALS.some((one) => one === suffix) && fileAt(tree, { parent, name: stem })
-  return isJournal ? stem : name
-}
-
-function fileAt(tree: Tree, { parent, name }: Place): Inode | undefined {
-  const dir = tree.get(parent)
-  const inode = dir?.isDir ? tree.get(tree.lookup(dir, name)) : undefined
-  return inode?.isFile ? inode : undefined
-}
-
 const keyOf = ({ parent, name }: Place): string => `${parent}/${name.toString('latin1')}`
 
 function isRotation({ name: from }: Place, { name: to }: Place): boolean {
   return to.subarray(0, from.length).equals(from) && ROTATION_SUFFIX.test(to.toString('latin1', from.length))
 }
 
-/** Leaves out what lies in a reported folder, and what programs manage: journals, git directories and whole folders. */
-export function worthReporting(tree: Tree, inos: readonly number[]): number[] {
-  const [units, all] = [new TreeUnits(tree, listingByNames), new Set(inos)]
-  const isOwnItem = ({ parent, name }: Place): boolean => {
-    const { top, main } = units.of(parent, name.toString('latin1'))
-    return !all.has(parent) && !top && main === name.toString('latin1')
-  }
-  return [...all].filter((ino) => namesOf(tree, tree.get(ino)).some(isOwnItem))
-}
-
-/** What the others have moved into a file manager's trash counts as removed if this device has written to it. */
+/** What the others have moved into a file manager's trash counts as removed if this device has put work into it. */
 export function leaveTrashedAlone({ old, now, changes }: DivergedFoldersHost): void {
   const [before, after] = [new Places(old.tree), new Places(now)]
-  for (const [ino, { isCreated }] of changes.touched) {
+  for (const [ino, { isCreated, isLinked }] of changes.touched) {
     const was = old.tree.get(ino)
-    if (!was?.nlink || !(isCreated || (was.isFile && changes.isChangedHere(was)))) continue
-    const files = namesOf(old.tree, was).flatMap((place) => [...unitAt(old.tree, place).values()])
-    for (const own of [was, ...files, ...foldersUpFrom(old.tree, was.parent)]) {
+    const isWritten = was && (isCreated || (was.isFile && changes.isChangedHere(was)))
+    const names = isWritten || isLinked ? namesOf(old.tree, was) : []
+    const files = isWritten ? names.flatMap((place) => [was, ...unitAt(old.tree, place).values()]) : []
+    for (const own of [...files, ...names.flatMap(({ parent }) => [...foldersUpFrom(old.tree, parent)])]) {
       const theirs = old.now(own.ino)
       if (theirs && after.canAround(theirs.parent) && !before.canAround(own.parent)) old.untouchable.add(theirs.ino)
     }

@@ -46,7 +46,7 @@ import { replacedVersions } from '../git/tip-notes.js'
 import { folderName } from '../tree/tree-units.js'
 import { versionNoteOp } from '../tree/whole-folders.js'
 import { namesBelow, takeDivergedFolders, type DivergedFoldersHost } from './diverged-folders.js'
-import { Contests, leaveTrashedAlone, worthReporting, type Copy } from './contests.js'
+import { Contests, leaveTrashedAlone, type Copy } from './contests.js'
 import { noteUnapplied } from '../status/unapplied-changes.js'
 import { outdatedIndexes } from './git-indexes.js'
 
@@ -157,7 +157,7 @@ class Rebase {
       this.#keepPrivate(was, successor)
       if (this.#changes.touched.get(was.ino)!.origin) unapplied.push(successor.ino)
     }
-    noteUnapplied(this.#m, worthReporting(this.#m.tree, unapplied))
+    noteUnapplied(this.#m, unapplied)
     // The permissions of the folders come first, because they decide whether a file has to be closed.
     kept.sort((a, b) => Number(pairOf(b)[0].isDir) - Number(pairOf(a)[0].isDir))
     for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!)

@@ -1,5 +1,7 @@
 /** Remembers for some days the moves and removals that a resync has not reapplied, so that the status can say so. */
 import type { Replica } from '../replica/replica.js'
+import { listingByNames, TreeUnits } from '../tree/tree-units.js'
+import type { Tree } from '../tree/tree.js'
 import { listOf, MAX_LISTED } from './wording.js'
 import { pathOf } from '../vfs/conflicts.js'
 
@@ -14,9 +16,21 @@ interface Unapplied {
 type Host = Pick<Replica, 'db' | 'tree' | 'clock'>
 
 /** Call it in the transaction that ends the reapplying. */
-export function noteUnapplied({ db, clock }: Host, inos: readonly number[]): void {
-  const note: Unapplied = { atMs: clock.nowMs(), inos: inos.slice(0, MAX_ITEMS) }
+export function noteUnapplied({ db, tree, clock }: Host, inos: readonly number[]): void {
+  const note: Unapplied = { atMs: clock.nowMs(), inos: worthReporting(tree, inos).slice(0, MAX_ITEMS) }
   db.setMeta('unapplied', JSON.stringify(note))
+}
+
+/** Leaves out what lies in a reported folder, and what programs manage: journals, git directories and whole folders. */
+function worthReporting(tree: Tree, inos: readonly number[]): number[] {
+  const [units, all] = [new TreeUnits(tree, listingByNames), new Set(inos)]
+  return [...all].filter((ino) =>
+    tree.rows.namesOf(tree.get(ino)!).some(({ parent, key, name: sealed }) => {
+      const name = tree.openName(key, sealed).toString('latin1')
+      const { top, main } = units.of(parent, name)
+      return !all.has(parent) && !top && main === name
+    }),
+  )
 }
 
 /** The warning, unless the files have been removed since. */

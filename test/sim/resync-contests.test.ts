@@ -47,12 +47,16 @@ const CASES: [before: string, theirs: string, ours: string, result: string][] = 
   ['', 'chmod d/f 600', SED('ours'), 'd/f*=ours:600 d/f=old:600'],
   ['', SED('theirs'), 'mv d/f p/f', 'd/f=theirs:600 p/f=old'],
   ['', SED('theirs'), 'chmod d/f 600', 'd/f=theirs:600'],
+  ['create d/g, write d/g other', 'write d/f theirs', 'mv d/f d/g', 'd/f=theirs d/g=other'],
+  ['mkdir d/s', 'create d/s/n, write d/s/n theirs', 'rm d/f, rm d/s, rm d, mkdir d, mkdir d/s', 'd/s/n=theirs'],
   [GIT, 'write g/refs/main theirs', RM_GIT, 'd/f=old g/HEAD=head g/refs/main=theirs'],
   [GIT, `mv g /${CAN}/repository`, 'write g/refs/main ours', 'd/f=old g/HEAD=head g/refs/main=ours'],
   [GIT, RM_GIT, 'write g/refs/main ours', 'd/f=old g/HEAD=head g/refs/main=ours'],
+  ['', 'ln d/f l', 'write d/f ours', 'd/f=ours l=ours'],
 ]
 
-const REPORTED = '/7/d/f /8/d/f /10/d /12/d/f /14/d/f /19/d/f /20/d/f /21/e /22/p/f /23/d/f /24/d/f /26/g'
+const REPORTED =
+  '/7/d/f /8/d/f /10/d /12/d/f /14/d/f /19/d/f /20/d/f /21/e /22/p/f /23/d/f /24/d/f /26/d/f /26/d/g /28/g'
 
 const texts = new Map<string, string>()
 
@@ -82,6 +86,7 @@ function play(d: SimDevice, folder: string, script: string): void {
       append: () => write({ cut: Infinity, appends: true }),
       chmod: () => d.submit({ type: 'setattr', ino: at.ino, mode: parseInt(argument, 8), ctime: time }),
       rm: () => d.submit({ type: 'unlink', ...at, dir: d.s.replica.tree.get(at.ino)!.isDir, time }),
+      ln: () => d.submit({ type: 'link', ...find(argument), ino: at.ino, time }),
       mv: () => move(find(argument)),
     }
     calls[call]()

@@ -26,6 +26,7 @@ const ACTIONS = [
   ...['chmod d/f 0o600', 'chmod d/f 0o755', 'chmod d 0o700', 'share d/f 5', 'ln d/f e/f', 'ln d/f p/f', 'empty d/f'],
   ...['chmod d/f 0o600, write d/f T', 'chmod d 0o700, write d/f T', 'mv d p/d', 'mv d/f p/f, write p/f T'],
   'mv d/f d/f.1, create d/f, append d/f T',
+  'rm d/s/n, rm d/s, rm d/f, rm d, mkdir d, mkdir d/s, create d/s/n, write d/s/n T',
   'mkprivate d/s, create d/s/m, write d/s/m T',
 ]
 const PAIRS = ['', ...ACTIONS].flatMap((theirs) => ACTIONS.map((ours): Case => ['', theirs, ours]))
