@@ -83,12 +83,18 @@ test('dfs backend set tries again, says why it fails, and states what a bucket c
   await a.ok('create')
   provider.behaviour = (usual) => {
     const reply = provider.requests.length === 1 ? s3Error(503, 'SlowDown') : usual()
-    return { ...reply, headers: { ...reply.headers, 'x-amz-version-id': '1' } }
+    return { ...reply, headers: { ...reply.headers, 'x-amz-version-id': '1', 'x-amz-delete-marker': 'true' } }
   }
   const set = await a.dfs(['backend', 'set', 's3://drive/one'])
   t.is(set.code, 0)
   for (const words of [provider.address, 'not a backup', 'has versioning enabled'])
     t.ok((set.stdout + set.stderr).includes(words), words)
+  provider.behaviour = (usual) => {
+    const reply = usual()
+    return { ...reply, headers: { ...reply.headers, 'x-amz-version-id': '1' } }
+  }
+  const unversioned = await a.dfs(['backend', 'set', 's3://drive/one'])
+  t.alike([unversioned.code, (unversioned.stdout + unversioned.stderr).includes('versioning')], [0, false])
   const failed = await a.dfs(['backend', 'set', 's3://drive/one?endpoint=http://127.0.0.1:1'])
   t.is(failed.code, 1)
   t.ok(failed.stderr.includes('ECONNREFUSED'), failed.stderr)

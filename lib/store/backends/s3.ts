@@ -134,8 +134,7 @@ export class S3Backend implements Backend {
     const answer = await this.#send('PUT', { key: name, headers, file }, signal)
     if (answer.status !== 200 || errorIn(answer, 'Code') || isWebPage(answer))
       throw failure(answer, 'storing an object')
-    const { etag, 'x-amz-checksum-sha256': echoed, 'x-amz-version-id': version = 'null' } = answer.headers
-    if (version !== 'null') this.notice = VERSIONED
+    const { etag, 'x-amz-checksum-sha256': echoed } = answer.headers
     if (etag?.replaceAll('"', '').toLowerCase() === file.md5.toString('hex') || echoed === checksum) return
     this.#sendsChecksum ||= String(answer.headers['x-amz-server-side-encryption']).startsWith('aws:kms')
     await this.#readBack(name, file, signal)
@@ -200,6 +199,8 @@ export class S3Backend implements Backend {
     const answer = await this.#send('DELETE', { key: name }, signal)
     const isDone = answer.status < 300 && !errorIn(answer, 'Code') && !isWebPage(answer)
     if (!isDone && faultIn(answer) !== 'missing') throw failure(answer, 'removing an object')
+    // A version id proves nothing: Cloudflare R2 and Garage send one, and keep no versions.
+    if (answer.headers['x-amz-delete-marker'] === 'true') this.notice = VERSIONED
   }
 
   async close(): Promise<void> {
