@@ -1,11 +1,12 @@
 /** Tests a new target, so that a misconfiguration shows at once, and makes a backup its writer. */
-import { stat } from 'node:fs/promises'
+import { realpath, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { codeOf, fail, isDfsError } from '../errors.js'
 import { BackendError } from '../store/backends/backend.js'
 import type { FolderCalls } from '../store/backends/confined-folder.js'
 import { refuseDependentFolder } from '../store/backends/folder-place.js'
 import { withFolder } from '../store/backends/folder-process.js'
+import { mountOf, readMountTable } from '../util/mount-table.js'
 import { unavailable, type Target } from './target.js'
 import { becomeWriter, isWriter, readWriter, takenBy, type WriterRecord } from './writer.js'
 
@@ -40,10 +41,18 @@ async function inspectFolder(fs: FolderCalls, folder: string, storeDir: string):
   await refuseDependentFolder(fs, folder, storeDir)
   const [own, there] = await Promise.all([stat(storeDir), fs.stat(folder).catch(() => fs.stat(parent))])
   if (!there.isDirectory) throw fail('ENOTDIR', `${folder} is not a folder`)
-  if (own.dev !== there.dev) return []
+  const real = await fs.realpath(folder).catch(() => parent)
+  if (own.dev !== there.dev && !(await shareFileSystem(await realpath(storeDir), real))) return []
   return [
     `${folder} is on the same file system as the store, so one disk failure would destroy both; is its disk mounted?`,
   ]
+}
+
+/** stat(2) gives each subvolume of btrfs its own device number. The mount table has that of the file system. */
+async function shareFileSystem(...paths: [string, string]): Promise<boolean> {
+  const table = (await readMountTable()) ?? []
+  const [a, b] = paths.map((path) => mountOf(table, Buffer.from(path).toString('latin1')))
+  return a !== undefined && a.device === b?.device
 }
 
 export interface PrepareOptions {

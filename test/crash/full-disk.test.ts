@@ -4,11 +4,12 @@ import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync, statfsSync, statSync } from 'node:fs'
 import { open, rm, unlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { checkFolder } from '../../lib/backup/prepare.js'
 import type { TestMount } from '../helpers/mount.js'
 import { errnoOf } from '../helpers/refused.js'
-import { run, sleep } from '../helpers/run.js'
+import { must, run, sleep } from '../helpers/run.js'
 import { Skipped } from '../helpers/skipped.js'
-import { onSmallDisk } from '../helpers/small-disk.js'
+import { onSmallDisk, smallDisk } from '../helpers/small-disk.js'
 
 const MIB = 1 << 20
 
@@ -52,6 +53,15 @@ for (const mib of [96, 200]) {
     t.ok(readFileSync(join(m.dir, 'new')).equals(fresh))
   })
 }
+
+test('a backup on another subvolume of the same btrfs gets a warning', async (t) => {
+  if (!readFileSync('/proc/filesystems', 'utf8').includes('btrfs'))
+    throw new Skipped('the kernel has not loaded btrfs: modprobe btrfs')
+  const disk = await smallDisk(t, 'btrfs', 256, () => {})
+  const [home, root] = [join(disk, 'home'), join(disk, 'root')]
+  for (const path of [home, root]) await must('btrfs', ['subvolume', 'create', path])
+  t.is((await checkFolder(join(root, 'backup'), home)).length, 1)
+})
 
 test('a full btrfs: a daemon lives on, and files can be deleted, while others take all that is freed', async (t) => {
   if (!readFileSync('/proc/filesystems', 'utf8').includes('btrfs'))
