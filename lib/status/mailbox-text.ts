@@ -40,17 +40,17 @@ export function* mailboxFindings(mailboxes: readonly MailboxStatus[], nowMs: num
   })
   for (const { name, address, lastSyncMs, failure, hasUnposted, isFull, waiting, needsLink, advice } of mailboxes) {
     const overdue = waiting.filter(({ sinceMs }) => nowMs - sinceMs > PATIENCE_MS)
-    const isJustUnplugged = address.startsWith('file:') && nowMs - (lastSyncMs ?? 0) < PATIENCE_MS
+    const isUrgent = (hasUnposted && !address.startsWith('file:')) || nowMs - (lastSyncMs ?? 0) >= PATIENCE_MS
     if (needsLink)
       yield warning(
         'Devices must connect',
         `Changes cannot pass through the mailbox ${name}, because ${needsLink}.`,
         advice ?? CONNECT,
       )
-    else if (failure && hasUnposted && !isJustUnplugged)
+    else if (failure && isUrgent)
       yield warning(
         'Mailbox unavailable',
-        `Changes cannot be posted to the mailbox ${name}.`,
+        `Changes cannot be ${hasUnposted ? 'posted to' : 'collected from'} the mailbox ${name}.`,
         'Run `dfs mailbox sync` to see why.',
       )
     else if (isFull && waiting.length > 0) yield warning('Mailbox full', `The mailbox ${name} is full.`, FULL)

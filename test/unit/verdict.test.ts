@@ -1,6 +1,8 @@
 /** The verdict with which `dfs status` and the web page begin. */
 import test from 'brittle'
 import type { DeviceStatus, DriveStatus, PeerStatus, Verdict } from '../../lib/api.js'
+import type { MailboxStatus } from '../../lib/api/mailboxes.js'
+import { mailboxFindings } from '../../lib/status/mailbox-text.js'
 import { verdictInDaemon, verdictOf, type VerdictFacts } from '../../lib/status/verdict.js'
 import { formatSize, lastSeenText, listOf, plural } from '../../lib/status/wording.js'
 import fc from '../helpers/properties.js'
@@ -280,4 +282,16 @@ test('numbers and lists', (t) => {
   const never = { name: 'box', lastSeenMs: null }
   t.is(lastSeenText([never], NOW_MS), 'box has not connected to this device yet')
   t.is(lastSeenText([never, DESK_OFF], NOW_MS), 'box and desk are not connected (desk was last seen 2 hours ago)')
+})
+
+test('an unreachable mailbox is reported after three days, and at once if a bucket holds up changes', (t) => {
+  const isReported = (address: string, hasUnposted: boolean, days: number): boolean => {
+    const state = { address, hasUnposted, lastSyncMs: NOW_MS - days * 24 * HOUR_MS, failure: 'gone', waiting: [] }
+    return [...mailboxFindings([state as unknown as MailboxStatus], NOW_MS)].length > 0
+  }
+  for (const address of ['file:///nas', 's3://bucket'])
+    for (const hasUnposted of [false, true]) {
+      t.ok(isReported(address, hasUnposted, 4))
+      t.is(isReported(address, hasUnposted, 1), hasUnposted && address.startsWith('s3'))
+    }
 })
