@@ -284,7 +284,8 @@ export class DrivePlacement {
       replica.journal.check()
       this.#p.membership.refuseIfRemoved('sync')
       const askedMs = timers.nowMs()
-      const awaited = waiting.devices(lost.byGroup)
+      // The plan gives a returning device its share only after some seconds.
+      const awaited = [...waiting.devices(lost.byGroup), ...this.fleet.returning().map((key) => key.toString('hex'))]
       // With many missing chunks, asking would otherwise take much of the time that fetching them needs.
       const pauseMs = Math.max(WAIT_MS, Math.min(1000, 20 * (timers.nowMs() - askedMs)))
       if (awaited.length === 0) {

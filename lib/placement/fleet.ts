@@ -162,6 +162,13 @@ export class Fleet {
     onNotice(`the device ${members.get(device)?.name ?? device.toString('hex').slice(0, 16)} failed to prove that it has the data that it reported; recreating its copies on other devices. To trust it again, run dfs devices set ID --trust`)
   }
 
+  /** The lost devices that this one is about to count again. */
+  returning(): Buffer[] {
+    const { self, nowMs, heardMs, canSpeak, settings } = this.#p
+    if (!canSpeak() || settings.replication === undefined) return []
+    return this.devices().flatMap(({ key, isLost }) => (isLost && (key.equals(self) || nowMs() - heardMs(key) < BACK_MS) ? key : []))
+  }
+
   #welcome(): void {
     const { settings, self, nowMs, heardMs, onNotice, members } = this.#p
     for (const { key, isLost } of this.devices()) {

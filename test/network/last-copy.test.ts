@@ -154,6 +154,21 @@ scenario('a copy in a cache is enough to set the other holder aside', async (t) 
   t.alike(await read(lap.drive, '/photo'), PHOTO)
 })
 
+scenario('waiting for copies includes a device that has just returned', async (t) => {
+  const home = new Household(t)
+  const [desk, lap] = [await home.add('desk'), await home.add('lap')]
+  await desk.drive.setConfig('replication', '2')
+  await desk.drive.waitPlaced()
+  await home.setAside(desk, await home.leave(lap), { isForced: true })
+  const isLost = () => desk.drive.placement.fleet.devices().some((device) => device.isLost)
+  await until('the laptop counts as lost', isLost)
+  await home.comeBack(lap, { resyncs: true })
+  await write(desk.drive, '/photo', PHOTO)
+  t.ok(isLost(), 'it still does')
+  await desk.drive.waitPlaced()
+  t.is((await lap.drive.locality('/photo')).bytesElsewhere, 0)
+})
+
 scenario('a laptop that was set aside returns: what it accepted while away can be read', async (t) => {
   const { home, desk, lap } = await deskAndLaptop(t)
   await write(desk.drive, '/diary', Buffer.from('a day\n'.repeat(50_000)))
