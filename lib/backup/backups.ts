@@ -253,10 +253,16 @@ export class Backups {
         if (keys.length > 0) plan.keys = keys
         return this.#save()
       }
+      const damaged = new Set(plan.damaged)
+      const onDamaged = (packs: string[]): void => {
+        for (const pack of packs) damaged.add(pack)
+        plan.damaged = [...damaged]
+      }
       const options = {
         writer: this.#writerOf(name),
         keep: plan.keep,
-        damaged: new Set(plan.damaged),
+        damaged,
+        onDamaged,
         mayBeIncomplete,
         onProgress: (progress: Progress) => this.#tell(job, progress),
         onSaved,

@@ -29,6 +29,7 @@ export const headName = (setId: string): string => `sets/${setId}`
 export const partName = (setId: string, part: number): string => `metadata/${setId}${digits(part, 5)}`
 export const newUnusedName = (timeMs: number): string => `unused/${digits(timeMs, TIME_DIGITS)}${randomHex(4)}`
 export const newMembersName = (digest: Buffer): string => `members/${digest.toString('hex')}${randomHex(4)}`
+export const damageNoteName = (pack: string): string => `damaged/${pack.slice(pack.lastIndexOf('/') + 1)}`
 export const unusedSinceMs = (name: string): number => Number(name.slice(7, 7 + TIME_DIGITS))
 
 /** Packs are spread over 256 folders, because FAT file systems limit the size of a folder. */
@@ -58,6 +59,7 @@ export class Inventory {
   readonly parts: StoredObject[]
   readonly unusedLists: StoredObject[]
   readonly members: StoredObject[]
+  readonly damageNotes: StoredObject[]
   /** The record of the device that may write to the target. */
   readonly writer: StoredObject | undefined
   readonly totalBytes: number
@@ -73,6 +75,7 @@ export class Inventory {
     this.parts = matching(/^metadata\/\d{22}[\da-f]{8}\d{5}$/)
     this.unusedLists = matching(/^unused\/\d{14}[\da-f]{8}$/)
     this.members = matching(/^members\/[\da-f]{72}$/)
+    this.damageNotes = matching(/^damaged\/\d{8}[\da-f]{16}$/)
     this.writer = matching(/^writers\/\d{8}[\da-f]{32}$/).at(-1)
     this.totalBytes = objects.reduce((sum, { bytes }) => sum + bytes, 0)
     this.#sizes = new Map(objects.map(({ name, bytes }) => [name, bytes]))

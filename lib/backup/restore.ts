@@ -24,8 +24,9 @@ import type { Inventory, ListedSet } from './layout.js'
 import { noteLostDevices } from './lost-devices.js'
 import { filesIn } from './missing-files.js'
 import { neededChunks, type NeededChunks } from './needed-chunks.js'
-import { chunksIn, listIn, PACK_BYTES, readList } from './pack.js'
+import { chunksIn, listIn, PACK_BYTES, readList, type PackEntry } from './pack.js'
 import { prefetch } from './prefetch.js'
+import { reportDamage } from './reported-damage.js'
 import { commit, isIncomplete, readMetadata, readSetHead, type VerifiedSet } from './set.js'
 import { skipArchived, Target } from './target.js'
 import { SystemClock } from '../clock.js'
@@ -87,8 +88,11 @@ export async function restoreBackup(
   const keys = DriveKeys.fromCapability(key)
   if (!keys.canRead) throw fail('KEY_KIND', 'a storage key cannot read a backup; use the full or the read-only key')
   if (options.isWritable && !keys.canWrite) throw fail('KEY_KIND', '--writable requires the full key')
-  return Target.use({ address, credentials, keys, scratchDir: storeDir, signal }, async (target) => {
+  const where = { address, credentials, keys, scratchDir: storeDir, signal }
+  return Target.use({ ...where, mayLackMarker: true }, async (target) => {
     const inventory = await target.list()
+    // The marker tells an empty folder from one whose disk is not mounted.
+    if (inventory.totalBytes === 0) await Target.use(where, (marked) => marked.list())
     const restore = new Restore({ target, keys, inventory, onProgress }, candidates(target, inventory, options))
     let restored!: Omit<RestoredBackup, 'drive' | 'kind'>
     const ownKey = isCopy ? keys.capability('read-only') : key
@@ -146,6 +150,7 @@ class Restore {
   readonly #source: Source
   readonly #sets: ListedSet[]
   #setsOfRemoved: BackupSet[] = []
+  readonly #damagedPacks: string[] = []
 
   constructor(source: Source, sets: ListedSet[]) {
     this.#source = source
@@ -200,6 +205,7 @@ class Restore {
       } finally {
         await store.close()
       }
+      await reportDamage(target, db, this.#damagedPacks)
       const lost = await filesIn(db, chunks, keys, needed.required)
       const restored = {
         set,
@@ -258,7 +264,10 @@ class Restore {
     const listed = packs.map(({ name, bytes }) => ({ name, bytes: Math.min(bytes, inventory.bytesOf(name) ?? bytes) }))
     for await (const [pack, bytes] of prefetch(listed, PARALLEL_PACKS, (pack) => target.read(pack))) {
       if (!loader.db.sql.inTransaction) loader.db.sql.exec('BEGIN')
-      if (bytes) uncommitted += await storeChunks(loader, chunksIn(bytes, listIn(target, pack, bytes)))
+      const list = bytes && listIn(target, pack, bytes)
+      if (bytes) uncommitted += await storeChunks(loader, chunksIn(bytes, list))
+      const isLacking = ({ id }: PackEntry): boolean => loader.needed.wanted.has(loader.chunks.findById(id))
+      if (!bytes || (loader.needed.wanted.size > 0 && list?.some(isLacking))) this.#damagedPacks.push(pack.name)
       target.release(bytes)
       if (uncommitted >= COMMIT_CHUNKS.value) {
         commit(loader.db)

@@ -26,6 +26,7 @@ import type { Ledger } from './ledger.js'
 import { newSetId, type Inventory, type ListedSet } from './layout.js'
 import { beginRead, neededChunks } from './needed-chunks.js'
 import { isPruneDue, prune, type Pruned } from './prune.js'
+import { verifyReports } from './reported-damage.js'
 import { INCOMPLETE, readSetHead, writeMetadata, writeSetHead, type SetHead } from './set.js'
 import type { Target } from './target.js'
 import { listAsWriter, type WriterRecord } from './writer.js'
@@ -49,6 +50,8 @@ export interface RunOptions {
   keep: BackupKeep | null
   /** The names of objects that a check has found to be damaged. */
   damaged: ReadonlySet<string>
+  /** Called with packs that a restore has reported. It must add them to `damaged`. */
+  onDamaged: (packs: string[]) => void
   onProgress: OnProgress
   ledger: Ledger
   /** Whether to write a set even if the contents of some files are unavailable. The run fails in either case. */
@@ -120,8 +123,10 @@ export class BackupRun {
   }
 
   async #survey(): Promise<Listing> {
+    const { target, keep, damaged, onDamaged, ledger } = this.#options
     const inventory = await this.#list()
-    return { inventory, catalog: await this.#options.ledger.read(inventory) }
+    onDamaged(await verifyReports(target, inventory, { db: this.#host.db, known: damaged, isPruned: keep !== null }))
+    return { inventory, catalog: await ledger.read(inventory) }
   }
 
   /** Returns what the target holds afterwards. */

@@ -1,6 +1,7 @@
 /** The objects of one drive in a back end. Retries requests, and turns their failures into errors for the user. */
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import sodium from 'sodium-native'
 import { fail, isDfsError, type DfsError } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
@@ -15,6 +16,7 @@ import {
   type StoredObject,
 } from '../store/backends/backend.js'
 import { loadModule, parseAddress, shownAddress } from '../store/backends/load.js'
+import { FolderBackend } from '../store/backends/folder.js'
 import { refuseOwnDrive } from '../store/backends/folder-place.js'
 import { ownMountDirs } from '../util/own-mounts.js'
 import { retrying } from '../store/backends/retry.js'
@@ -45,6 +47,8 @@ export interface TargetOptions {
   limits?: Limits
   /** Reads treat an archived object like a missing one, instead of failing. */
   skipsArchived?: boolean
+  /** A folder need not have its marker file, which copies of a backup often lack. */
+  mayLackMarker?: boolean
   /** Set for a mailbox. `tag` keeps isolated devices apart, and `backend` replaces the address in the simulator. */
   mailbox?: { tag: Buffer; backend?: Backend | undefined }
 }
@@ -86,7 +90,12 @@ export class Target {
           : error
       },
     )
-    const backend = options.mailbox?.backend ?? (await (await loadModule(address)).open(address, options.credentials))
+    const unmarked =
+      options.mayLackMarker && address.protocol === 'file:'
+        ? new FolderBackend(fileURLToPath(address), { isMarked: false })
+        : undefined
+    const backend =
+      options.mailbox?.backend ?? unmarked ?? (await (await loadModule(address)).open(address, options.credentials))
     try {
       return await work(new Target(backend, options))
     } finally {

@@ -1,7 +1,7 @@
 /** The key and a target give the drive back, whatever happened to the drive, to a run, or to parts of the target. */
 import test, { type Assert } from 'brittle'
 import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { restoreBackup } from '../../lib/backup/restore.js'
 import { DriveKeys } from '../../lib/keys/derive.js'
 import { BackendError } from '../../lib/store/backends/backend.js'
@@ -172,6 +172,39 @@ test('check names the file with a flipped byte, a restore saves the rest, and th
   const tree = await describe(drive)
   t.is(await restoredTree(t, key, { address }), tree)
   t.is(await restoredTree(t, key, { address, atMs: sets[0].timeMs }), tree, 'the older set uses the new pack')
+})
+
+for (const who of ['the restored device', 'the former device'])
+  test(`${who} does not build on damage that a restore has found`, async (t) => {
+    const { drive, key, target } = await backedUpDrive(t)
+    const { address } = target
+    const photo = await writeRandom(drive, '/photo', 300 * KIB)
+    await drive.runBackup('usb')
+    flipByte(target.objects('packs')[0], 1000)
+    const { copy, lost } = await restored(t, key, { address })
+    t.is(lost.files, 1)
+    if (who === 'the restored device') {
+      // As if the target had been read-only.
+      rmSync(target.objects('damaged')[0])
+      await copy.fs.writeFile('/photo', photo)
+      await copy.addBackup('usb', { address, takeOver: true })
+    }
+    await (who === 'the restored device' ? copy : drive).runBackup('usb')
+    const again = await restored(t, key, { address })
+    t.ok(again.lost.files === 0 && (await again.copy.fs.readFile('/photo')).equals(photo))
+  })
+
+test('a false report of damage is dropped, and a copy without the marker can be restored', async (t) => {
+  const { drive, key, target } = await backedUpDrive(t)
+  await writeRandom(drive, '/photo', 300 * KIB)
+  await drive.runBackup('usb')
+  const note = target.objects('packs')[0].replace(/packs\/..\//, 'damaged/')
+  mkdirSync(dirname(note))
+  writeFileSync(note, '')
+  t.alike([(await drive.runBackup('usb')).isUnchanged, target.objects('damaged')], [true, []])
+  rmSync(join(target.dir, '.dfs-backend'))
+  t.is(await restoredTree(t, key, { address: target.address }), await describe(drive))
+  await t.exception(restored(t, key, { address: `${target.address}/absent` }), /not mounted/)
 })
 
 test('damage to any other part of the target is found, and loses as little as possible', async (t) => {

@@ -217,7 +217,7 @@ export function confinedFolder(nodeFs: typeof NodeFs, root: string, marker: stri
   }
 
   const isMarked = async (): Promise<boolean> =>
-    (await fs.lstat(`${root}/${marker}`).catch(() => undefined))?.isFile() ?? false
+    (await fs.lstat(`${root}/${marker}`).catch(unless('ENOENT', 'ENOTDIR')))?.isFile() ?? false
   const notBelow = (path: string): string => {
     if (path.startsWith(`${root}/`)) throw foreign(path)
     return path

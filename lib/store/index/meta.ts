@@ -115,6 +115,8 @@ export interface Meta {
   from_backup: number
   /** The store is a read-only copy of the backup from this time (ms), and never uses the network. */
   backup_copy_ms: number
+  /** The packs in which the restore of this store has found damage, one name per line. */
+  backup_damage: string
   /** The tag of the restored store that this device belongs with (lib/membership/isolation.ts). Empty if there is none. */
   isolation: Buffer
   /** 1: that isolation has ended with a resync. */

@@ -30,7 +30,16 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
   ),
   ...all('device', 'peers', 'port', 'addresses', 'seen', 'traffic'),
   ...all('device', 'cache_bytes', 'cache_since', 'scrub', 'scrub_rate', 'plan', 'plan_since', 'handed_over'),
-  ...all('device', 'backend_now', 'backend_cache', 'backend_tag', 'backups', 'from_backup', 'backup_copy_ms'),
+  ...all(
+    'device',
+    'backend_now',
+    'backend_cache',
+    'backend_tag',
+    'backups',
+    'from_backup',
+    'backup_copy_ms',
+    'backup_damage',
+  ),
   ...all('device', 'anew_at', 'anew_times', 'copy_of', 'copy_ms', 'isolation', 'rejoined', 'joined_by_key'),
   ...all('device', 'anchor_unproven', 'upgraded_devices', 'isolation_enrolled', 'mailboxes'),
 

@@ -1,0 +1,48 @@
+/**
+ * Passes the damage that a restore has found on to later runs, which would otherwise trust the lists of those packs. The
+ * restored store remembers it, and the target gets a note for other devices, if it accepts one. Anybody could add such a
+ * note, so a run reads the pack before it believes a report.
+ */
+import { isDfsError } from '../errors.js'
+import type { Database } from '../store/index/database.js'
+import { damageNoteName, type Inventory } from './layout.js'
+import { examinePack } from './pack.js'
+import type { Target } from './target.js'
+
+export async function reportDamage(target: Target, db: Database, packs: readonly string[]): Promise<void> {
+  if (packs.length === 0) return
+  db.setMeta('backup_damage', packs.join('\n'))
+  try {
+    for (const pack of packs) await target.putRecord(damageNoteName(pack), Buffer.alloc(0))
+  } catch (error) {
+    // The target may be read-only or full.
+    if (!isDfsError(error) || target.signal.aborted) throw error
+  }
+}
+
+export interface VerifyOptions {
+  db: Database
+  /** These packs are not read again. */
+  known: ReadonlySet<string>
+  /** Whether the notes on packs that are intact or gone may be deleted. */
+  isPruned: boolean
+}
+
+/** Returns the reported packs that are indeed damaged, other than the known ones. */
+export async function verifyReports(target: Target, inventory: Inventory, options: VerifyOptions): Promise<string[]> {
+  const { db, known, isPruned } = options
+  const own = new Set(db.getMeta('backup_damage')?.split('\n'))
+  const notes = new Set(inventory.damageNotes.map(({ name }) => name))
+  const found: string[] = []
+  for (const pack of inventory.packs) {
+    const note = damageNoteName(pack.name)
+    if (!own.has(pack.name) && !notes.has(note)) continue
+    if (!known.has(pack.name)) {
+      if ((await examinePack(target, pack, await target.read(pack))).isIntact) continue
+      found.push(pack.name)
+    }
+    notes.delete(note)
+  }
+  for (const note of isPruned ? notes : []) await target.remove(note)
+  return found
+}
