@@ -4,7 +4,6 @@
  */
 import { INO_HIGH } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
-import { ELSEWHERE } from '../store/chunk-table.js'
 import { HAS_XATTRS, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { stepsOf } from '../tree/steps.js'
 import type { FormerIndex } from './former-index.js'
@@ -55,7 +54,7 @@ export class CommonVersions {
   mayReplace(was: Inode, now: Inode): boolean {
     const { old, replica, changes, history } = this.#p
     if (!isPlain(was) || !isPlain(now) || (old.now(was.ino)?.ino !== now.ino && !areAlike(was, now))) return false
-    if (old.tree.rows.allExtents(was.ino).some(({ chunk }) => old.chunks.get(chunk)!.seg === ELSEWHERE)) return false
+    if (!old.isStored(was.ino)) return false
     if (now.version === 0 || Math.floor(now.version / INO_HIGH) === replica.journal.incarnation) return false
     if (old.wasSeen(now.version))
       return !old.hasRemovedLogs && !changes.displaced.has(now.version) && !this.#currentVersions.has(now.version)

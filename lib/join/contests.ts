@@ -5,7 +5,7 @@
  */
 import { foldersUpFrom, isGitDirectory } from '../git/directories.js'
 import { Places } from '../offline-work/places.js'
-import { JOURNALS, type Suffix } from '../tree/companions.js'
+import { JOURNALS, SHARED_MEMORY, withSuffix, type Suffix } from '../tree/companions.js'
 import { INO_HIGH, ROOT_INO, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { readingBits } from '../tree/permissions.js'
 import { ROTATION_SUFFIX } from '../tree/merge/saves.js'
@@ -84,6 +84,7 @@ export class Contests {
   /** Call it before anything is reapplied. */
   findFiles(): void {
     const { old, changes } = this.#host
+    for (const ino of [...changes.touched.keys()]) this.#restoreMovedFolder(ino)
     for (const ino of changes.touched.keys()) this.#noteSaves(ino)
     for (const [ino, { isNamed, isCreated, chosenOver }] of changes.touched) {
       const [was, now] = [this.#linked(ino), old.now(ino)]
@@ -97,6 +98,16 @@ export class Contests {
     // All writes to these may have reached the others, who may have changed the database meanwhile.
     for (const ino of new GuardedTable(old.db).all().filter((one) => !this.ours.has(one)))
       for (const name of namesOf(old.tree, this.#linked(ino)).slice(0, 1)) this.#examine(name)
+  }
+
+  /** A folder that this device has moved and the others have removed comes back, with the files that are stored here. */
+  #restoreMovedFolder(ino: number): void {
+    const { old, changes } = this.#host
+    const [was, { isLinked, isCreated }] = [this.#linked(ino), changes.touched.get(ino)!]
+    if (!was?.isDir || !isLinked || isCreated || old.now(ino) || old.hasUnprovenLogs) return
+    changes.recreate(ino)
+    for (const { inode } of namesBelow(old.tree, was))
+      if (!old.now(inode.ino) && old.isStored(inode.ino)) changes.recreate(inode.ino)
   }
 
   /** Editors save by putting a new file in the place of the old one, so the two count as one document. */
@@ -175,8 +186,9 @@ export class Contests {
     const isInOtherFolder = dir?.ino !== directoryNow(from.parent)?.ino
     const isReplaced = rival && rival.ino !== own?.ino && (isInOtherFolder || this.#isTouchedThere(rival))
     const fits = !original && [...files.values()].every((was) => this.#fits(was))
+    const isDatabase = [files, rivals, moved].some((members) => JOURNALS.some((suffix) => members.has(suffix)))
 
-    if ([files, rivals, moved].some((members) => JOURNALS.some((suffix) => members.has(suffix)))) {
+    if (isDatabase) {
       const isMispaired = this.#dropForeignJournals(files).some((suffix) => rivals.has(suffix))
       const isRemoved = !own && !changes.touched.get(main.ino)?.isCreated
       const isTouched =
@@ -190,7 +202,9 @@ export class Contests {
       return
     }
     this.#keep(theirs)
-    for (const { ino } of files.values()) this.ours.add(ino)
+    // Shared memory means nothing to another machine.
+    const memory = isDatabase && fileAt(old.tree, { ...from, name: withSuffix(from.name, SHARED_MEMORY) })
+    for (const { ino } of [...files.values(), ...(memory ? [memory] : [])]) this.ours.add(ino)
     const beside =
       rival && (isReplaced || !own || rival.ino === own.ino) ? { parent: dir!.ino, name: from.name } : ownPlace
     this.copies.push({ files, from, beside, theirs: own ?? rival, strays })

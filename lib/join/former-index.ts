@@ -14,7 +14,7 @@ import { DroppedAttributes } from '../replica/dropped-attributes.js'
 import { Forks } from '../replica/members/forks.js'
 import type { Replica } from '../replica/replica.js'
 import { EntrySealer } from '../seal/entry.js'
-import { ChunkTable } from '../store/chunk-table.js'
+import { ChunkTable, ELSEWHERE } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { IDENTITY_XATTR } from '../tree/repack.js'
@@ -277,6 +277,11 @@ export class FormerIndex {
       op % INO_HIGH <= (this.#unproven.get(before)?.lastOp ?? Infinity) &&
       op % INO_HIGH < Math.min(this.#bounds.get(before) ?? 0, this.splits.get(before)?.firstOp ?? Infinity)
     )
+  }
+
+  /** Whether this device has all contents of a former file. */
+  isStored(ino: number): boolean {
+    return this.tree.rows.allExtents(ino).every(({ chunk }) => this.chunks.get(chunk)!.seg !== ELSEWHERE)
   }
 
   /** A chunk of the former index, in the form that an op takes. */

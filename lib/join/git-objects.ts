@@ -5,7 +5,6 @@
 import { INDEX } from '../git/checkout.js'
 import { commonDirOf, GitFolders, inodeBelow, isGitDirectory } from '../git/directories.js'
 import { isObject } from '../git/pruned-objects.js'
-import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { entriesOf } from '../tree/walk.js'
@@ -18,9 +17,6 @@ import { hasUnseenChanges, namesBelow, type DivergedFoldersHost } from './diverg
 export function keepGitObjects(host: DivergedFoldersHost, copied: readonly Inode[]): void {
   const { old, now, changes } = host
   const needed = new Set<number>()
-  // A file without contents would make git fail.
-  const isHere = (ino: number): boolean =>
-    old.tree.rows.allExtents(ino).every(({ chunk }) => old.chunks.get(chunk)!.seg !== ELSEWHERE)
   for (const ours of changedRepositories(host)) {
     if (copied.some((folder) => old.tree.isWithin(ours, folder))) continue
     const theirs = host.directoryNow(ours.ino)
@@ -28,7 +24,7 @@ export function keepGitObjects(host: DivergedFoldersHost, copied: readonly Inode
     if (!theirs || !isGitDirectory(now, theirs)) {
       const files = [...namesBelow(old.tree, ours)]
       const hasWork = files.some(({ name, inode }) => String(name) !== INDEX && changes.isChangedHere(inode))
-      for (const { inode } of hasWork ? files.filter((one) => isHere(one.inode.ino)) : []) {
+      for (const { inode } of hasWork ? files.filter((one) => old.isStored(one.inode.ino)) : []) {
         // It may be in their trash.
         old.untouchable.add(old.now(inode.ino)?.ino ?? 0)
         changes.recreate(inode.ino)
@@ -39,7 +35,8 @@ export function keepGitObjects(host: DivergedFoldersHost, copied: readonly Inode
     for (const { path, ino } of objectsIn(old.tree, ours)) {
       const there = inodeBelow(now, theirs, path)
       if (there && (old.now(ino) || !host.wasSeen(there.version))) continue
-      if (isHere(ino)) changes.recreate(ino)
+      // An object without contents would make git fail.
+      if (old.isStored(ino)) changes.recreate(ino)
     }
     if (hasUnseenChanges(host, theirs)) for (const { ino } of objectsIn(now, theirs)) needed.add(ino)
   }

@@ -20,6 +20,7 @@ import { reapplyAppends, type Append } from './reapply-appends.js'
 import { isSame, namesOf, ReappliedNames, type Place } from './reapply-names.js'
 import { MAX_NAME_BYTES } from '../limits.js'
 import { INO_HIGH, type Op, type SetAttrOp } from '../log/ops.js'
+import { Places } from '../offline-work/places.js'
 import type { Replica } from '../replica/replica.js'
 import type { Database } from '../store/index/database.js'
 import { COMPANIONS, withSuffix } from '../tree/companions.js'
@@ -28,7 +29,7 @@ import { closedBy, letsOwnerIn, readingBits } from '../tree/permissions.js'
 import { closingOpsFor } from '../tree/close-version.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
-import { SNAPSHOT_XATTR, SystemFolder } from '../tree/system-folder.js'
+import { SNAPSHOT_XATTR } from '../tree/system-folder.js'
 import type { Outcome, TreeSealer } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
 import { differingNames, keepDifferingFiles } from './differing-files.js'
@@ -127,6 +128,7 @@ class Rebase {
     const folders = takeDivergedFolders(sides)
     if (this.#m.settings.knowsGit) keepGitObjects(sides, folders)
     for (const { ino, parent } of this.#m.settings.knowsGit ? outdatedIndexes(sides) : []) this.#places.putAside(ino, { parent, name: Buffer.from(INDEX), op: 0 })
+    contests.findFiles()
     const inos = new Set(this.#changes.touched.keys())
     const now = new Map<number, number>()
     for (const ino of inos) {
@@ -136,7 +138,6 @@ class Rebase {
     const removed: number[] = []
     const kept: number[] = []
     const missing: number[] = []
-    contests.findFiles()
     for (const ino of inos) {
       const isLinked = (this.#old.tree.get(ino)?.nlink ?? 0) > 0
       if (!now.has(ino)) { if (isLinked && !contests.ours.has(ino)) missing.push(ino) } else if (isLinked) kept.push(ino)
@@ -161,8 +162,9 @@ class Rebase {
     // The permissions of the folders come first, because they decide whether a file has to be closed.
     kept.sort((a, b) => Number(pairOf(b)[0].isDir) - Number(pairOf(a)[0].isDir))
     for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!)
-    // The move may have been into a private folder.
-    for (const ino of unmoved) if (pairOf(ino)[1].nlink > 0) this.#keepPrivate(...pairOf(ino))
+    // The move may have been into a private folder. A trash is one too, but is not meant as a restriction.
+    const cans = new Places(this.#old.tree)
+    for (const ino of unmoved) if (pairOf(ino)[1].nlink > 0 && !cans.canAround(pairOf(ino)[0].parent)) this.#keepPrivate(...pairOf(ino))
     // A copy is listed as one only if the file beside it is there first.
     const { conflicts } = this.#old.tree.rows
     missing.sort((a, b) => Number(conflicts.has(a)) - Number(conflicts.has(b)))
@@ -189,19 +191,20 @@ class Rebase {
       old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
       isCopied: (was) => this.#made.get(was.ino)?.isWhole === true, copy: (was, parent, name) => void this.#make(was, parent, name, was.ino + REPAIR_COPY),
     }, differing)
-    this.#keepSnapshotTimes()
+    this.#keepFolderTimes()
     this.#history.keep()
     this.#m.db.setMeta('forked_logs', Buffer.concat(this.#old.forkedLogs))
     this.#m.journal.commit()
     return this.#ops
   }
 
-  /** Adding entries has changed the times of the directories that were made again. In a snapshot they must stay. */
-  #keepSnapshotTimes(): void {
-    const systemFolder = new SystemFolder(this.#old.tree)
-    for (const [ino, made] of systemFolder.ino === 0 ? [] : this.#made) {
-      const was = this.#old.tree.get(ino)
-      if (was?.isDir && systemFolder.contains(was)) this.#submit({ type: 'setattr', ino: made.ino, mtime: this.#time(was), ctime: this.#m.clock.now() })
+  /** Adding entries has changed the times of the directories that were made again, or whose time a program had set. */
+  #keepFolderTimes(): void {
+    const timed = [...this.#changes.touched].flatMap(([ino, { fields }]) => (fields.has('mtime') ? [[ino, this.#old.now(ino)] as const] : []))
+    for (const [ino, made] of [...this.#made, ...timed]) {
+      const [was, now] = [this.#old.tree.get(ino), made && this.#m.tree.get(made.ino)]
+      const differs = was?.isDir && now?.isDir && now.nlink > 0 && (was.mtime !== now.mtime || was.mtimeNs !== now.mtimeNs)
+      if (differs) this.#submit({ type: 'setattr', ino: now.ino, mtime: this.#time(was), ctime: this.#m.clock.now() })
     }
   }
 
@@ -274,8 +277,8 @@ class Rebase {
     // Contents that this device has not seen must not be opened by its older idea of the permissions.
     const isUnseen = () => (now.isDir ? !this.#old.now(ino) : !this.#wasSeen(now.version))
     const theirs = fields.size + xattrs.size > 0 && isUnseen() ? permissionsOf(this.#m.tree, now) : undefined
-    if (was.isFile && now.isFile && !this.#contests.ours.has(ino) && this.#changes.isChangedHere(was) && !this.#old.isEqual(was, now)) {
-      if (this.#isOnlyAppendedTo(was)) this.#append(appended, was, now)
+    if (was.isFile && now.isFile && !this.#contests.ours.has(ino) && this.#changes.isChangedHere(was)) {
+      if (this.#old.isEqual(was, now)) { if (this.#extends(was, now)) fields.add('mtime') } else if (this.#isOnlyAppendedTo(was)) this.#append(appended, was, now)
       else if (this.#extends(was, now) && !this.#changes.others.has(ino)) this.#write(was, now.ino, new ReadableContent(this.#old, this.#m).over(was, now, this.#changes.clonedChunks))
       else this.#write(was, now.ino)
     }

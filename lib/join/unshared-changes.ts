@@ -109,7 +109,7 @@ export class UnsharedChanges {
       const known = this.#replica.log.find(this.#old.log.incarnationId(inc))
       const head = this.#old.log.head(inc)
       const common = this.#old.splits.get(inc)?.seq ?? (known < 0 ? 0 : this.#replica.log.head(known).seq)
-      if (this.#old.isOwn(inc) && head.first > 1) this.#gatherDroppedNames(inc)
+      if (this.#old.isOwn(inc) && head.first > 1) this.#gatherDroppedNames(inc, common)
       for (let s = Math.max(head.first, common + 1); s <= seq; s++) {
         const { firstOp } = headerIn(this.#old.log.stored(inc, s, 1)[0].signed)
         this.#old.log.ops(inc, s).forEach((op, i) => {
@@ -133,8 +133,7 @@ export class UnsharedChanges {
       const isOwn = this.#old.isRejected(version)
         ? this.#hasAcceptedWrites(ino)
         : !this.#old.isThere(version) && this.#old.isOwn(Math.floor(version / INO_HIGH))
-      if (isOwn || this.#old.tree.rows.allExtents(ino).every((e) => this.#old.chunks.get(e.chunk)!.seg !== ELSEWHERE))
-        this.#touch(ino)
+      if (isOwn || this.#old.isStored(ino)) this.#touch(ino)
     }
   }
 
@@ -142,10 +141,10 @@ export class UnsharedChanges {
    * A device that has set all others aside drops entries that they never received. Their names are found in the tree,
    * like their content. Their removals leave no trace, and are not reapplied.
    */
-  #gatherDroppedNames(inc: number): void {
+  #gatherDroppedNames(inc: number, commonSeq: number): void {
     const firstKept = this.#old.firstKeptOp(inc)
     if (this.#old.isThere(firstKept - 1)) return
-    this.#hasDroppedChanges = true
+    this.#hasDroppedChanges ||= this.#old.splits.has(inc) || this.#old.log.head(inc).first > commonSeq + 1
     const names = this.#old.db.sql
       .prepare('SELECT ino, abs(op) FROM dentry WHERE abs(op) >= ? AND abs(op) < ?')
       .raw(true)

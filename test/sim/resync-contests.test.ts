@@ -53,6 +53,8 @@ const CASES: [before: string, theirs: string, ours: string, result: string][] = 
   [GIT, `mv g /${CAN}/repository`, 'write g/refs/main ours', 'd/f=old g/HEAD=head g/refs/main=ours'],
   [GIT, RM_GIT, 'write g/refs/main ours', 'd/f=old g/HEAD=head g/refs/main=ours'],
   ['', 'ln d/f l', 'write d/f ours', 'd/f=ours l=ours'],
+  ['', 'rm d/f, rm d', 'mv d e', 'e/f=old'],
+  ['', '', 'write d/f old, mkdir n, create n/f, touch n, create d/g, touch d', 'd/f=old d/g= n/f='],
 ]
 
 const REPORTED =
@@ -86,6 +88,7 @@ function play(d: SimDevice, folder: string, script: string): void {
       append: () => write({ cut: Infinity, appends: true }),
       chmod: () => d.submit({ type: 'setattr', ino: at.ino, mode: parseInt(argument, 8), ctime: time }),
       rm: () => d.submit({ type: 'unlink', ...at, dir: d.s.replica.tree.get(at.ino)!.isDir, time }),
+      touch: () => d.submit({ type: 'setattr', ino: at.ino, mtime: { sec: 7, nsec: 0 }, ctime: time }),
       ln: () => d.submit({ type: 'link', ...find(argument), ino: at.ino, time }),
       mv: () => move(find(argument)),
     }
@@ -123,7 +126,7 @@ test('theirs stays as it is, and ours goes beside it', async (t) => {
   for (const feature of ['append', 'saves', 'merge-2', 'merge-3', 'hashes'] as const)
     if (!settings.hasBegun(feature)) settings.begin(feature)
   settings.set('git', 'on')
-  play(ada, '', `mkdir .Trash-0, mkdir ${CAN}`)
+  play(ada, '', `mkdir .Trash-0 700, mkdir ${CAN}`)
   for (const [n, [before]] of CASES.entries())
     for (const script of [`mkdir /${n}`, START, before]) play(ada, `${n}`, script)
   await wait(FINAL_MS)
@@ -134,10 +137,16 @@ test('theirs stays as it is, and ours goes beside it', async (t) => {
     play(ada, `${n}`, theirs)
     play(bob, `${n}`, ours)
   }
+  const timesOn = ({ s: { replica } }: SimDevice, top: number) =>
+    [...namesBelow(replica.tree, replica.tree.get(top)!)]
+      .map(({ name, inode }) => `${String(name)} ${inode.mtime}`)
+      .sort()
+  const times = timesOn(bob, bob.lookup(ROOT_INO, `${CASES.length - 1}`))
   await wait(5000)
   net.heal()
   await wait(30_000)
   t.is(world.counts['begun anew'], 1)
+  t.alike(timesOn(ada, ada.lookup(ROOT_INO, `${CASES.length - 1}`)), times, 'the times of the last case')
   for (const [n, [, theirs, ours, result]] of CASES.entries()) t.is(listing(ada, `${n}`), result, `${theirs} | ${ours}`)
   const { inos } = JSON.parse(bob.s.replica.db.getMeta('unapplied')!) as { inos: number[] }
   const reported = inos.map((ino) => String(pathOf(bob.s.replica.tree, bob.s.replica.tree.get(ino)!)))
@@ -166,3 +175,20 @@ for (const ours of ['ours', 'old'])
     await wait(30_000)
     t.is(listing(ada, '0'), `d/f*-wal=log d/f*=${ours} d/f=theirs`)
   })
+
+test('appended lines are joined in a second resync too', async (t) => {
+  const { world, wait, ada, bob } = await threeDevices(t)
+  for (const script of ['mkdir /0', START]) play(ada, '0', script)
+  for (const round of [1, 2, 3]) {
+    await wait(2 * FINAL_MS)
+    world.net.partition([['ada', 'cyd'], ['bob']])
+    await wait(30_000)
+    ada.s.replica.roster.setAside(bob.publicKey)
+    for (const d of [ada, bob]) play(d, '0', `append d/f ${d.name}${round}`)
+    await wait(2 * FINAL_MS)
+    world.net.heal()
+  }
+  await wait(5 * FINAL_MS)
+  t.is(world.counts['begun anew'], 3)
+  t.is(listing(ada, '0'), 'd/f=old+ada1+bob1+ada2+bob2+ada3+bob3')
+})
