@@ -93,11 +93,10 @@ export class Contests {
       const names = contested.length > 0 ? namesOf(old.tree, was) : []
       this.#keep([...contested, ...names.flatMap((name) => this.#removed.get(keyOf(name)) ?? [])])
       if (was && !now && !isCreated && chosenOver !== undefined) this.#keepBoth(was, old.now(chosenOver))
-      if (was?.isFile && !this.ours.has(ino)) for (const name of namesOf(old.tree, was).slice(0, 1)) this.#examine(name)
+      this.#examine(was)
     }
     // All writes to these may have reached the others, who may have changed the database meanwhile.
-    for (const ino of new GuardedTable(old.db).all().filter((one) => !this.ours.has(one)))
-      for (const name of namesOf(old.tree, this.#linked(ino)).slice(0, 1)) this.#examine(name)
+    for (const ino of new GuardedTable(old.db).all()) this.#examine(this.#linked(ino))
   }
 
   /** A folder that this device has moved and the others have removed comes back, with the files that are stored here. */
@@ -168,11 +167,15 @@ export class Contests {
     return files.some(isTouched) ? files : []
   }
 
-  /** Decides on the contents of the file or database to which a former name belongs. */
-  #examine(place: Place): void {
+  /** Decides on the contents of a former file, or of the database to which it belongs. */
+  #examine(file: Inode | undefined): void {
     const { old, now: tree, changes, places, directoryNow, isOnlyAppendedTo } = this.#host
+    const place = file?.isFile && !this.ours.has(file.ino) ? namesOf(old.tree, file).at(0) : undefined
+    if (!file || !place) return
     const from = { parent: place.parent, name: mainName(old.tree, place) }
     const files = membersOf(old.tree, old.tree.get(from.parent), from.name)
+    // A repair also reads a damaged index, in which a name may not lead to its file.
+    if (!files.has('')) files.set('', file)
     const main = files.get('')!
     // The others have this file, and files at its path. These differ if they have moved or replaced it.
     const original = old.now(main.ino) ? undefined : this.#originals.get(keyOf(from))
