@@ -153,7 +153,9 @@ export class DeviceLocks {
         this.#namesakeLock(call)
       return found && { ...found, isHere: true }
     }
-    if (here() || this.#mayLock(call)) return here()
+    // SQLite ignores a hot journal if it finds a writer. There can be none elsewhere while this device has a lock.
+    const isSqliteReader = isSqliteLock(request) && this.#table.isLocked(request.ino)
+    if (here() || isSqliteReader || this.#mayLock(call)) return here()
     // Other devices do not say which ranges they have locked.
     return this.#acquire(call).then((result) =>
       result === '' ? here() : { isWrite: true, start: 0, end: Infinity, pid: 0, isHere: false },
