@@ -2,16 +2,17 @@
 import test from 'brittle'
 import type { SimDevice } from './devices/device.js'
 import { FINAL_MS, type Test } from './devices/scripted.js'
-import { Process } from './devices/units/process.js'
+import { Process, type Range } from './devices/units/process.js'
 import { PLAIN, worldOf } from './devices/variation.js'
 
 const FOLDER = 'units/wal'
+const SHARED: Range = [2 ** 30 + 2, 510]
 const WAL_MAGIC = Buffer.from('377f0682002de218', 'hex')
 
 /** Adds to the write-ahead log, or to the database as a checkpoint does. The program ends without removing the log. */
 async function write(device: SimDevice, suffix: '' | '-wal'): Promise<void> {
   const process = new Process(device, 1)
-  await process.lock(await process.open(`${FOLDER}/app.db`, 'update'), [2 ** 30 + 2, 510], 'read')
+  await process.lock(await process.open(`${FOLDER}/app.db`, 'update'), SHARED, 'read')
   const file = await process.open(`${FOLDER}/app.db${suffix}`, 'create')
   if (suffix) await process.write(file, 0, WAL_MAGIC)
   await process.write(file, 100, `${device.name} ${device.world.net.nowMs}`)
@@ -42,11 +43,26 @@ async function devicesWithDatabase(t: Test, names: string[]) {
   return { devices, wait, meet, writeAlone }
 }
 
+function writerIn(data: Buffer | undefined): string {
+  return data?.toString('latin1', 100, 103).replaceAll('\0', '') || 'nobody'
+}
+
+/** Opens the database. Like SQLite, the program takes its first lock only when it reads, which the result does. */
+async function openUnlocked(device: SimDevice): Promise<() => Promise<string>> {
+  const process = new Process(device, 2)
+  const file = await process.open(`${FOLDER}/app.db`, 'update')
+  return async () => {
+    await process.lock(file, SHARED, 'read')
+    const [main, log] = [await process.read(file), await process.readFile(`${FOLDER}/app.db-wal`)]
+    await process.exit()
+    return `${writerIn(main)} with ${writerIn(log)}`
+  }
+}
+
 /** For each version of the database, who has written to it and to the log beside it. */
 async function versionsOn(device: SimDevice): Promise<string[]> {
   const process = new Process(device, 1)
-  const writerOf = async (path: string) =>
-    (await process.readFile(path))?.toString('latin1', 100, 103).replaceAll('\0', '') || 'nobody'
+  const writerOf = async (path: string) => writerIn(await process.readFile(path))
   const versions: string[] = []
   for (const path of await process.filesBelow(FOLDER))
     if (path.endsWith('.db')) versions.push(`${await writerOf(path)} with ${await writerOf(`${path}-wal`)}`)
@@ -93,4 +109,31 @@ test('the log of a device that is set aside goes to its own version of the datab
   await wait(2 * FINAL_MS)
   t.alike(await hasLogs(), [false, true])
   t.alike(await versionsOn(cyd), ['ada with ada', 'bob with bob', 'bob with nobody'])
+})
+
+test('a database that is open but not locked yet keeps its log in a conflict', async (t) => {
+  const { devices, wait, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
+  const [ada, bob, cyd] = devices
+  for (const suffix of ['-wal', ''] as const) await writeAlone(ada, suffix)
+  await meet(ada, bob)
+  const read = await openUnlocked(bob)
+  await writeAlone(cyd, '')
+  await meet(bob, cyd)
+  const [seen] = await Promise.all([read(), wait(5000)])
+  t.is(seen, 'ada with ada')
+})
+
+test('an open database follows the writes of two devices that took turns', async (t) => {
+  const { devices, wait, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
+  const [ada, bob, cyd] = devices
+  await writeAlone(cyd, '')
+  await meet(...devices)
+  const read = await openUnlocked(bob)
+  for (const device of [ada, cyd, ada]) {
+    await writeAlone(device, '')
+    await meet(ada, cyd)
+  }
+  await meet(ada, bob)
+  const [seen] = await Promise.all([read(), wait(5000)])
+  t.is(seen, 'ada with nobody')
 })

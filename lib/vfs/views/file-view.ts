@@ -44,7 +44,7 @@ export class FileView {
   /** All members while the view is frozen; otherwise at most the shared memory, which is never published. */
   readonly #clones: Members<Clone> = new Map()
   isLocked = false
-  /** A program has locked the file, so it may keep companions and find them by name. */
+  /** A program has locked the file, or it has a journal, so programs may keep companions and find them by name. */
   hasCompanions = false
   /** SQLite has locked it, and would apply any journal that it finds under the file's name. */
   isDatabase = false
@@ -110,6 +110,16 @@ export class FileView {
     const place = beside(this.#names.home, suffix)
     const there = this.#tree.fileAt(place)
     return !there || !this.#host.replica.tree.companions.isOrdinary(there, place.dir, place.name)
+  }
+
+  /** SQLite may take its first lock long after it has opened a file, and then needs the journal of its version. */
+  noticeJournals(): void {
+    const home = this.hasCompanions || this.isFrozen ? undefined : this.names?.home
+    if (!home) return
+    this.hasCompanions = JOURNALS.some((suffix) => {
+      const [there, { dir, name }] = [this.#tree.fileAt(home, suffix), beside(home, suffix)]
+      return there !== undefined && !this.#host.replica.tree.companions.isOrdinary(there, dir, name)
+    })
   }
 
   /** Returns a predicate for ops that write to a member, or change which inode a member's name refers to. */

@@ -231,6 +231,7 @@ export class FileViews {
     if (views.size === 0 && regained.length === 0) return undefined
     // A companion is kept by the view of its main file.
     for (const view of [...views]) {
+      view.noticeJournals()
       const companions =
         view.hasCompanions && !view.isFrozen ? [...view.members()].filter(([suffix]) => suffix !== '') : []
       for (const [, { ino }] of companions) views.delete(this.#byNode.get(this.nodes.nodeOf(ino))!)

@@ -18,7 +18,10 @@ export class SliceEffects {
   constructor(slice: readonly Arrived[], engine: CausalEngine) {
     const contexts = new Map<number, Map<number, number>>()
     for (const { inc, context: news, ops } of slice) {
-      const context = new Map([...(contexts.get(inc) ?? engine.seen(inc) ?? []), ...news])
+      const context = new Map(contexts.get(inc) ?? engine.seen(inc))
+      // The timeline lacks the entries of this slice. Seeing one of them implies seeing all earlier entries of its log.
+      for (const [other, seq] of news)
+        context.set(other, contexts.has(other) ? Math.min(seq, engine.applied(other)) : seq)
       contexts.set(inc, context)
       const by = engine.timeline.view(inc, context)
       if (ops.length > 0 && !this.#least.has(inc)) this.#least.set(inc, by)
