@@ -137,3 +137,23 @@ test('an open database follows the writes of two devices that took turns', async
   const [seen] = await Promise.all([read(), wait(5000)])
   t.is(seen, 'ada with nobody')
 })
+
+test('a restored device does not publish its recovered log with the version of another device', async (t) => {
+  const { devices, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd', 'dan'])
+  const [ada, bob, cyd, dan] = devices
+  const backup = bob.disk.copy()
+  await writeAlone(ada, '')
+  await meet(ada, dan)
+  await writeAlone(bob, '-wal')
+  await meet(bob, cyd)
+  await meet(ada, cyd)
+  await writeAlone(dan, '-wal')
+  bob.crash(1)
+  bob.restore(backup)
+  bob.boot()
+  // Cyd sends Ada's version first, and then Bob's lost entry. Dan's log takes the name afterwards.
+  await meet(bob, cyd)
+  await meet(...devices)
+
+  t.alike(await versionsOn(cyd), ['ada with dan'])
+})

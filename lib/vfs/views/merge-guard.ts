@@ -31,12 +31,15 @@ export function guard(
   const members = view.members()
   const main = members.get('')
   if (!main) return undefined
+  // A restored device can recover its journal after another version has arrived. They must not be kept as a pair.
+  const strays = view.isLocked || tree.isOwn(main) ? [] : strayJournals(members, main, tree)
+  for (const suffix of strays) members.delete(suffix)
   const home = view.names?.home
   const onMain = effects.onInode(main.ino)
   const mayWrite = (files.find(main.ino)?.writers ?? 0) > 0
   const isRaced = onMain.some((e) => e.op.type === 'content' && !e.by.sees(main.version))
   const isLog = (main.flags & WAS_APPENDED_TO) !== 0 || !onMain.some(isRewrite)
-  const hasOwnJournal = view.hasOwnJournal
+  const hasOwnJournal = view.hasOwnJournal && strays.length === 0
   // Copying the extents of a log at every merge would take time proportional to its length.
   const mayFreeze = view.isLocked || hasOwnJournal || (mayWrite && isRaced && !isLog)
   const snapshots = (inodes: Members<Inode>): Members<Snapshot> =>
@@ -84,6 +87,14 @@ export function guard(
     view.isDiverged = isReplaced
     return isTorn || (isReplaced && hasOwnUnseen)
   }
+}
+
+/** This device's journals that were written without knowledge of this version of the database. */
+function strayJournals(members: Members<Inode>, main: Inode, tree: ViewTree): Suffix[] {
+  return JOURNALS.filter((suffix) => {
+    const journal = members.get(suffix)
+    return journal && journal.size > 0 && tree.isOwn(journal) && tree.areConcurrent(journal.version, main.version)
+  })
 }
 
 function isRewrite({ op }: Effect): boolean {
