@@ -65,7 +65,8 @@ test('entries that wait for earlier ones are forgotten when their sender disconn
   t.is(intake.bytes.kept, 0, 'the peer may return with another history')
 })
 
-test('a device that gave way to a peer resyncs from it although their logs can no longer be compared', (t) => {
+/** A device with one connected writer. */
+function watching(more: Partial<AnewWatchParts> = {}) {
   const [own, key] = [Buffer.alloc(16, 1), Buffer.alloc(32, 2)]
   const peer = key.toString('hex')
   const connected = (ended: Buffer[]) => ({
@@ -79,6 +80,7 @@ test('a device that gave way to a peer resyncs from it although their logs can n
     keys: { canWrite: true },
     device: { publicKey: Buffer.alloc(32, 1) },
     timers: { nowMs: () => 0 },
+    members: new Map(),
     membership: { isolation: {} },
     log: { find: (id: Buffer) => (id.equals(own) ? 1 : -1) },
     replica: {
@@ -99,8 +101,25 @@ test('a device that gave way to a peer resyncs from it although their logs can n
     lags: () => false,
     noteShared() {},
     notice() {},
+    ...more,
   }
   const watch = new AnewWatch(parts as unknown as AnewWatchParts)
+  return { watch, own, peer, peers, connected, drive }
+}
+
+test('a missing entry begins a resync only if a writer is past it, and so could serve', (t) => {
+  const log = { incarnation: Buffer.alloc(16, 3), device: Buffer.alloc(32, 3) }
+  for (const isPast of [false, true]) {
+    const { watch, drive } = watching({ stuck: () => [{ log, seq: 7 }], holds: () => isPast })
+    watch.tick()
+    drive.timers.nowMs = () => 60_000
+    watch.tick()
+    t.is(watch.state, isPast ? 'receiving' : undefined)
+  }
+})
+
+test('a device that gave way to a peer resyncs from it although their logs can no longer be compared', (t) => {
+  const { watch, own, peer, peers, connected, drive } = watching()
   watch.parted(peer, { incarnation: own, device: drive.device.publicKey })
   watch.tick()
   t.ok(watch.isServed)

@@ -290,7 +290,9 @@ export class AnewWatch {
     for (const { log, seq } of this.#p.stuck()) {
       const before = this.#stuck.get(logKey(log))
       since.set(logKey(log), before?.seq === seq ? before : { seq, sinceMs: nowMs })
-      if (before?.seq === seq && nowMs - before.sinceMs >= STUCK_MS) due = { log, seq }
+      // The entries that depended on it may have been cut off since. No writer is past the gap then, and none would serve.
+      const isServed = () => [...this.#p.peers.keys()].some((peer) => this.isWriter(peer) && this.#p.holds(peer, log, seq + 1))
+      if (before?.seq === seq && nowMs - before.sinceMs >= STUCK_MS && isServed()) due = { log, seq }
     }
     this.#stuck = since
     const isApart = !drive.keys.canWrite && [...this.#p.peers.keys()].some((peer) => this.#goesOnWithoutUs(peer))
