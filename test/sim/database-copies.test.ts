@@ -123,6 +123,21 @@ test('a database that is open but not locked yet keeps its log in a conflict', a
   t.is(seen, 'ada with ada')
 })
 
+test('a database that has lost its name is read with the log that its writer has not moved yet', async (t) => {
+  const { devices, wait, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd', 'dan'])
+  const [ada, bob, cyd, dan] = devices
+  // Cyd gives its version a new inode, which takes the name.
+  await writeAlone(cyd, '-wal')
+  await writeAlone(dan, '')
+  await meet(cyd, dan)
+  for (const suffix of ['-wal', ''] as const) await writeAlone(ada, suffix)
+  await meet(ada, bob)
+  const read = await openUnlocked(bob)
+  await meet(bob, cyd)
+  const [seen] = await Promise.all([read(), wait(5000)])
+  t.is(seen, 'ada with ada')
+})
+
 test('an open database follows the writes of two devices that took turns', async (t) => {
   const { devices, wait, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
   const [ada, bob, cyd] = devices

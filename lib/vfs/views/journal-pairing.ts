@@ -28,20 +28,21 @@ export function repaired(view: FileView, tree: ViewTree, { replica }: PairingHos
   const home = view.names?.home
   if (!main || !home) return undefined
   const { rows } = replica.tree
+  // If the database has lost its name, its journal may still have the matching one.
+  const plain = rows.conflicts.has(main.ino) ? { dir: home.dir, name: plainName(home.name) } : home
   const displaced =
     tree.isOwn(main) || tree.isFinal(main.version)
       ? []
       : [...rows.conflicts.keys()]
-          .flatMap((ino) => rows.get(ino) ?? [])
-          .filter((copy) => copy.parent === home.dir && copy.nlink > 0 && copy.size > 0 && !tree.isFinal(copy.version))
-          .filter((copy) => tree.authorOf(copy).equals(tree.authorOf(main)))
-          // A device that knew of the conflict has written the database without that journal.
-          .filter((copy) => !tree.hadSeen(main.version, rows.conflicts.get(copy.ino)!.op))
+          .map((ino) => rows.get(ino))
+          .concat(plain === home ? [] : JOURNALS.map((suffix) => tree.fileAt(plain, suffix)))
+          .flatMap((file) => (file?.parent === home.dir && file.nlink > 0 && file.size > 0 ? file : []))
+          .filter((file) => !tree.isFinal(file.version) && tree.wereUsedTogether(main, file))
   let isRepaired = false
   for (const suffix of JOURNALS) {
     const there = members.get(suffix)
     if (there && there.size > 0 && !tree.areConcurrent(there.version, main.version)) continue
-    const name = withSuffix(home.name, suffix)
+    const name = withSuffix(plain.name, suffix)
     const right = displaced.find((copy) => plainName(tree.placeOf(copy)?.name ?? Buffer.alloc(0)).equals(name))
     if (right) members.set(suffix, right)
     else if (there && there.size > 0) members.delete(suffix)

@@ -79,15 +79,11 @@ export class StrandedJournals implements MergeFollower {
   /** The places of the versions that the writer of `journal` had under the name `plain`, together with that journal. */
   #databasesOf(views: ViewTree, journal: Inode, plain: Place): Place[] {
     const { rows } = this.#host.replica.tree
-    const parted = rows.conflicts.get(journal.ino)!.op
     const files = [views.fileAt(plain), ...[...rows.conflicts.keys()].map((ino) => rows.get(ino))]
     return files.flatMap((file) => {
-      if (!file?.isFile || file.parent !== plain.dir || !views.authorOf(file).equals(views.authorOf(journal))) return []
-      const [place, conflict] = [views.placeOf(file), rows.conflicts.get(file.ino)]
-      // A version was not in use with the journal if either was written after the other had lost its name.
-      const isPaired =
-        !views.hadSeen(file.version, parted) && !(conflict && views.hadSeen(journal.version, conflict.op))
-      return place && isPaired && plainName(place.name).equals(plain.name) ? place : []
+      if (!file?.isFile || file.parent !== plain.dir || !views.wereUsedTogether(file, journal)) return []
+      const place = views.placeOf(file)
+      return place && plainName(place.name).equals(plain.name) ? place : []
     })
   }
 }

@@ -103,6 +103,15 @@ export class ViewTree {
     return !entry || timeline.view(entry.inc, this.#engine.contextAt(entry.inc, entry.seq)).sees(other)
   }
 
+  /** Whether one device wrote both files, and wrote neither after it knew that the other had lost its name. */
+  wereUsedTogether(database: Inode, journal: Inode): boolean {
+    const { conflicts } = this.#host.replica.tree.rows
+    const isLater = (file: Inode, other: Inode): boolean =>
+      conflicts.has(other.ino) && this.hadSeen(file.version, conflicts.get(other.ino)!.op)
+    const hasOneAuthor = this.authorOf(database).equals(this.authorOf(journal))
+    return hasOneAuthor && !isLater(database, journal) && !isLater(journal, database)
+  }
+
   /** The content that the tree has, without unflushed writes. */
   snapshot(inode: Inode, withExtents = false): Snapshot {
     this.#host.files.appends?.submit()
