@@ -431,6 +431,8 @@ function check(world: World, isOpen: boolean): void {
   if (world.liars.size > 0 || world.counts['became another'] || isOpen || world.hasChain) return
   for (const d of world.honest) {
     const { tail } = timelineOf(d.s.replica.engine)
-    if (tail.length > world.devices.length * 3) world.violated(`${d.name} keeps ${tail.length} entries that are not final`)
+    // No device acknowledges an empty entry, so a run of them counts as one.
+    const runs = tail.filter((e, i) => e.count > 0 || tail[i - 1]?.inc !== e.inc || tail[i - 1]!.count > 0)
+    if (runs.length > world.devices.length * 3) world.violated(`${d.name} keeps ${tail.length} entries that are not final`)
   }
 }
