@@ -13,7 +13,8 @@ import { folderName, listingByNames, TreeUnits } from '../tree/tree-units.js'
 import { GuardedTable } from '../vfs/views/guarded-table.js'
 import { hasUnseenChanges, namesBelow, type DivergedFoldersHost } from './diverged-folders.js'
 import { fileAt, mainName, membersOf, unitAt, type Members } from './members.js'
-import { namesOf, type Place, type ReappliedNames } from './reapply-names.js'
+import { namesOf, type ReappliedNames } from './reapply-names.js'
+import type { Place } from './unshared-changes.js'
 
 /** This device's version of a file or database. */
 export interface Copy {

@@ -2,7 +2,7 @@
 import { JOURNALS, splitSuffix, withSuffix, type Suffix } from '../tree/companions.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
-import type { Place } from './reapply-names.js'
+import type { Place } from './unshared-changes.js'
 
 /** A file, under the empty suffix, and its journals. */
 export type Members = Map<Suffix, Inode>

@@ -5,12 +5,7 @@ import { conflictName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 import type { FormerIndex } from './former-index.js'
-import type { UnsharedChanges } from './unshared-changes.js'
-
-export interface Place {
-  parent: number
-  name: Buffer
-}
+import type { Place, UnsharedChanges } from './unshared-changes.js'
 
 export interface Name extends Place {
   /** The op that has placed the name. */

@@ -8,7 +8,11 @@ import { plainName } from '../tree/conflict-name.js'
 import { WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import type { FormerIndex } from './former-index.js'
 import type { Append } from './reapply-appends.js'
-import type { Place } from './reapply-names.js'
+
+export interface Place {
+  parent: number
+  name: Buffer
+}
 
 const FIELDS = ['mode', 'uid', 'gid', 'atime', 'mtime'] as const
 
