@@ -14,6 +14,8 @@ export interface Actor {
   readonly tree: Tree
   /** Inodes with names, in an order that means the same in every run. */
   readonly known: { ino: number; type: number }[]
+  /** Inodes that must keep their names. */
+  readonly spared?: ReadonlySet<number> | undefined
   now(): Time
   newIno(): number
   submit(op: Op): Outcome
@@ -40,7 +42,7 @@ export function crowd(c: Chance, d: Actor): void {
       out.push(Buffer.from(name))
       return true
     })
-    return out.sort(Buffer.compare)
+    return out.filter((name) => !d.spared?.has(at(dir, name))).sort(Buffer.compare)
   }
   const nameOf = (ino: number): { parent: number; name: Buffer } | undefined => {
     const place = tree.rows.findName(tree.get(ino)!.parent, ino)

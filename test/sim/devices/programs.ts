@@ -40,7 +40,7 @@ export class Programs {
     if (d.s.drive && this.#world.chance(0.04)) return doChore(d, `/${this.#pick(['', ...NAMES])}`)
     if (this.#world.isCrowded && this.#world.chance(0.7)) {
       return crowd(this.#world, {
-        tree, known, now: () => d.clock.now(), newIno: () => d.newIno(), submit: (op) => submit(d, op), write: (ino, isCommon) => this.write(d, ino, isCommon),
+        tree, known, spared: units, now: () => d.clock.now(), newIno: () => d.newIno(), submit: (op) => submit(d, op), write: (ino, isCommon) => this.write(d, ino, isCommon),
       })
     }
     const parent = this.#pick(dirs)
