@@ -310,7 +310,7 @@ export class World {
     const gone = takesName ? this.#contentOf(d, op.type === 'unlink' ? op.ino : op.over) : []
     for (const h of [...before.filter((h) => !after.has(h)), ...gone]) this.#dismissed.push({ h, device: d, op: id })
     if (op.type === 'content') this.#excuseCopiedGaps(d, op)
-    if (op.type === 'content' && !op.unnamed) for (const c of op.chunks) this.#written.push({ h: c.h.toString('hex'), device: d, op: id, isSynced: false })
+    if (op.type === 'content' && !op.unnamed && !isSharedMemory(d, op.ino)) for (const c of op.chunks) this.#written.push({ h: c.h.toString('hex'), device: d, op: id, isSynced: false })
     if (op.type === 'content' && op.unnamed) for (const c of op.chunks) this.#unnamed.push({ h: c.h.toString('hex'), device: d })
     return outcome
   }
@@ -486,6 +486,13 @@ export class World {
   }
 
   get syncedWrites(): number { return this.#written.filter((w) => w.isSynced).length }
+}
+
+/** SQLite rebuilds its shared memory, so dfs may discard it in a conflict. */
+function isSharedMemory(d: SimDevice, ino: number): boolean {
+  const { tree } = d.s.replica
+  const inode = d.world.units && tree.get(ino)
+  return inode !== undefined && tree.rows.namesOf(inode).some(({ key, name }) => tree.openName(key, name).toString().endsWith('-shm'))
 }
 
 /** Hashes of the content that is on a disk, as one of its indexes has it. */
