@@ -50,6 +50,14 @@ async function stuck(
   return { dir, daemon: child.pid!, guard: guard, connection, reader }
 }
 
+function otherThreads(pid: number): string[] {
+  try {
+    return readdirSync(`/proc/${pid}/task`).filter((id) => id !== String(pid))
+  } catch {
+    return []
+  }
+}
+
 for (const who of ['root', 'an ordinary user']) {
   test(`the mount of ${who} ends with its daemon, and so do the programs that wait there`, async (t) => {
     const userland = who === 'root' ? undefined : await inUserland(t)
@@ -85,11 +93,12 @@ test('where nobody saw to that, it holds nothing but its mount, which the next o
   kill(guard)
   while (isAlive(guard)) await sleep(10)
   kill(daemon)
-  const threads = () => readdirSync(`/proc/${daemon}/task`).filter((id) => id !== String(daemon))
-  while (threads().length > 1) await sleep(10)
+  while (otherThreads(daemon).length > 1) await sleep(10)
   await sleep(300)
-  t.is(threads().length, 1, 'it is still there')
-  t.is(readdirSync(`/proc/${daemon}/task/${threads()[0]}/fd`).length, 1, 'with /dev/fuse alone')
+  // Linux 7.3 ends the blocked thread too. Older kernels leave it behind.
+  const [left] = otherThreads(daemon)
+  if (left) t.is(readdirSync(`/proc/${daemon}/task/${left}/fd`).length, 1, 'it holds /dev/fuse alone')
+  else t.comment('this kernel has ended the blocked thread')
   t.is((await mountInChild(t, dir)).said, 'mounted')
   t.absent(isAlive(daemon))
   await ended(reader, 'SIGTERM')
