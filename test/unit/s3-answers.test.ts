@@ -99,6 +99,9 @@ test('a bucket with Object Lock takes uploads, and its versions are mentioned', 
     return { ...reply, headers: { ...reply.headers, 'x-amz-version-id': '3HL4kq' } }
   }
   t.is(await put('aa/02'), 'done')
+  t.is(backend.notice, undefined, 'a version id proves nothing')
+  provider.behaviour = () => ({ status: 204, headers: { 'x-amz-delete-marker': 'true' } })
+  await backend.remove('aa/02', signal)
   t.ok(backend.notice?.includes('lifecycle'))
 })
 
