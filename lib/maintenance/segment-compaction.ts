@@ -197,16 +197,17 @@ export class Compactor {
     }
   }
 
-  /** Closes the heads off if there is much dead in one. Writers go on in new ones; those that have begun are waited for if it is 'full'. */
+  /** Closes the heads off if there is much dead in one, or in a later segment, which cannot be judged before. Writers go on in new ones; those that have begun are waited for if it is 'full'. */
   async #sealHeads(why: Round): Promise<Set<number>> {
     const { store, writing } = this.#p
     const full = why !== 'idle'
     // A head that is seldom written to keeps all that came after it from being judged.
     if (why === 'shrink' && [...store.usage().keys()].some((n) => n > lowestHead(store) && !store.isHead(n))) return new Set(await store.sealHeads())
     const live = await this.#live()
+    const lowest = lowestHead(store)
     const isThin = [...store.usage()].some(([n, size]) => {
       const dead = size - HEADER_BYTES - (live?.get(n) ?? 0)
-      return store.isHead(n) && dead >= (full ? SEAL_BYTES : IDLE_SEAL_BYTES) && dead > (size - HEADER_BYTES) * (1 - BELOW[why])
+      return n >= lowest && dead >= (full ? SEAL_BYTES : IDLE_SEAL_BYTES) && dead > (size - HEADER_BYTES) * (1 - BELOW[why])
     })
     if (!live || !isThin) return new Set()
     const sealed = await store.sealHeads()

@@ -68,6 +68,26 @@ test('who asks for it gets nearly all back, also of segments that are mostly ali
   await clean(t, drive)
 })
 
+test('gc frees a segment that was filled and closed while an earlier one is still open', async (t) => {
+  const drive = await openDrive(t)
+  const { store } = drive
+  store.segmentBytes = 8 * MIB
+  const save = async (path: string, bytes: number) => {
+    await drive.fs.writeFile(path, randomFillSync(Buffer.alloc(bytes)))
+    await drive.sync()
+  }
+  await save('/small', 100_000)
+  const [first] = store.usage().keys()
+  await save('/drop', 4 * MIB)
+  await save('/keep', 8 * MIB)
+  await drive.rm('/drop')
+  t.ok(store.isHead(first) && !store.isHead(first + 1))
+  await drive.gc()
+  const { segments } = (await drive.status()).disk
+  t.ok(segments < 9 * MIB, `${segments} bytes for a file of 8 MiB`)
+  await clean(t, drive)
+})
+
 test('gc while programs write takes what is dead and nothing else', async (t) => {
   const drive = await openDrive(t)
   const dead = await drive.open('/dead', 'w')
