@@ -308,7 +308,10 @@ export class SealedReplica {
     for (const [name, seq] of had) if ((has.get(name) ?? 0) < seq) throw fail('EIO', 'the snapshot is older than the one on this device')
     for (const inc of log.heads().keys()) {
       const { first } = log.head(inc)
-      if (first > (has.get(log.incarnationId(inc).toString('latin1')) ?? 0) + 1) throw fail('EIO', 'the snapshot is older than the log entries on this device')
+      const name = log.incarnationId(inc).toString('latin1')
+      // Entries of a side that had to resync do not connect to the present snapshot either.
+      if (this.#head && first > (had.get(name) ?? 0) + 1) continue
+      if (first > (has.get(name) ?? 0) + 1) throw fail('EIO', 'the snapshot is older than the log entries on this device')
     }
   }
 
