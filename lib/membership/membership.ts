@@ -169,6 +169,11 @@ export class Membership {
     return this.#identities.map(({ publicKey }) => this.#standing.removalOf(publicKey)).find((record) => record)
   }
 
+  /** Whether this device has signed the removal of another. */
+  hasRemoved(device: Buffer): boolean {
+    return this.#standing.removalOf(device)?.author.equals(this.#p.device.publicKey) ?? false
+  }
+
   /** Lets a device that no record lists connect on behalf of a key. */
   get pass(): Buffer | undefined {
     const { keys, device } = this.#p

@@ -51,6 +51,12 @@ for (const beginsLog of [false, true]) {
     await wait(30_000)
     net.partition([[winner.name, 'sue'], [loser.name]])
     await wait(30_000)
+    const { sealed } = sue.live!
+    const { id } = sealed.head!
+    Object.defineProperty(sealed, 'isDue', { get: () => sealed.head!.id.equals(id) })
+    await create(world, winner, 'later')
+    await wait(10_000)
+    t.absent(sealed.isDue, 'the abandoned logs do not keep it from taking a newer snapshot')
     net.heal()
     await wait(60_000)
     t.ok(winner.lookup(ROOT_INO, 'loser 29') && loser.lookup(ROOT_INO, 'winner'))
@@ -88,6 +94,46 @@ test('a log that a device began while it was away does not extend its ended one'
   await wait(120_000)
   t.ok(ada.lookup(ROOT_INO, 'old 0') && ada.lookup(ROOT_INO, 'new'))
   for (const d of [bob, cyd]) t.alike(dump(d), dump(ada))
+})
+
+test('a device does not recover a log that it began after the end, and has reapplied', async (t) => {
+  const world = new World(5)
+  t.teardown(() => world.close())
+  const { net } = world
+  const wait = (ms: number) => world.run(net.nowMs + ms)
+  const [[ada, bob, cyd], sue] = [['ada', 'bob', 'cyd'].map((name) => world.add(name)), new SimKeeper(world, 'sue')]
+  ada.create()
+  world.keepers.push(sue)
+  for (const d of [sue, bob]) d.boot()
+  ada.enroll(sue, 'storage')
+  net.every(700, () => net.connectAll())
+  await wait(30_000)
+
+  await wait(100_000)
+  net.partition([['ada'], ['bob'], ['cyd', 'sue']])
+  await create(world, ada, 'unseen by cyd')
+  cyd.boot()
+  await wait(30_000)
+  net.partition([['ada', 'sue'], ['bob'], ['cyd']])
+  const first = cyd.s.replica.log.incarnationId(cyd.s.replica.journal.incarnation)
+  await beginLog(world, cyd)
+  await create(world, cyd, 'new')
+  await wait(30_000)
+  // The storage device has both logs of the newcomer, and a snapshot in which ada has ended the first.
+  net.partition([
+    ['ada', 'bob'],
+    ['cyd', 'sue'],
+  ])
+  await wait(60_000)
+  t.is(world.counts['begun anew'], 1)
+  t.is(cyd.s.replica.fencing.cap(cyd.s.replica.log.find(first)), 0, 'its first log still ends where ada said')
+
+  net.isDialed = (a, b) => [a, b].includes('sue')
+  net.heal()
+  await wait(180_000)
+  t.ok(ada.lookup(ROOT_INO, 'old 0') && ada.lookup(ROOT_INO, 'new'))
+  for (const d of [bob, cyd]) t.alike(dump(d), dump(ada))
+  t.is(world.counts['begun anew'], 1)
 })
 
 test('a resync ends although the device that called for it has been restored', async (t) => {

@@ -96,3 +96,38 @@ test('the owner does not apply an entry from the side of the thief that ends its
   t.alike(owner.names(ROOT_INO), ['by third'])
   t.alike(dump(third), dump(owner))
 })
+
+test('two removers do not get late changes of their own targets from a third device', async (t) => {
+  const world = new World(1)
+  t.teardown(() => world.close())
+  const { net } = world
+  const wait = (ms: number) => world.run(net.nowMs + ms)
+  const [ada, bob, cyd, dan, eve] = ['ada', 'bob', 'cyd', 'dan', 'eve'].map((name) => world.add(name))
+  const together = (...groups: SimDevice[][]) => {
+    const alone = world.devices.filter((d) => !groups.flat().includes(d)).map((d) => [d])
+    net.partition([...groups, ...alone].map((group) => group.map(({ name }) => name)))
+    return wait(15_000)
+  }
+  ada.create()
+  for (const d of [bob, cyd, dan, eve]) d.boot()
+  net.every(700, () => net.connectAll())
+  await wait(30_000)
+
+  await together()
+  remove(ada, bob)
+  remove(cyd, dan)
+  for (const d of [bob, dan]) put(d, d.name)
+  await together([ada, dan], [bob, eve])
+  await together([bob, cyd])
+  for (const d of [bob, dan]) world.removed(d)
+  for (const d of [ada, cyd, eve]) put(d, d.name)
+  for (const d of [cyd, ada, cyd]) await together([d, eve])
+  t.ok([ada, cyd, eve].every(({ s }) => s.replica.removedLogs.hasRejected))
+  t.alike([ada.lookup(ROOT_INO, 'bob'), cyd.lookup(ROOT_INO, 'dan')], [0, 0])
+
+  await together([ada, cyd, eve])
+  await wait(FINAL_MS)
+  t.absent([ada, cyd, eve].some(({ s }) => s.replica.removedLogs.hasRejected))
+  t.ok(['ada', 'cyd', 'eve'].every((name) => ada.lookup(ROOT_INO, name)))
+  for (const d of [cyd, eve]) t.alike(dump(d), dump(ada))
+})

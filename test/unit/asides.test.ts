@@ -26,7 +26,7 @@ function order(t: { teardown(f: () => void): void }, count: number) {
   } as unknown as Log
   const applied = new Map<number, number>()
   const seen = new Map<number, Map<number, number>>()
-  const make = () => new Fencing(db, log, { applied: (inc) => applied.get(inc) ?? 0, seen: (inc) => seen.get(inc) }, { endAt: () => Infinity, hasRejected: false })
+  const make = () => new Fencing(db, log, { applied: (inc) => applied.get(inc) ?? 0, seen: (inc) => seen.get(inc) }, { endAt: () => Infinity, mayExceedEnd: () => false })
   return { fencing: make(), make, applied, seen, incarnations }
 }
 

@@ -48,7 +48,7 @@ export class Fencing {
   readonly #db: Database
   readonly #log: Log
   readonly #order: Seen
-  readonly #removed: Pick<RemovedLogs, 'endAt' | 'hasRejected'>
+  readonly #removed: Pick<RemovedLogs, 'endAt' | 'mayExceedEnd'>
   readonly #all: Statement[] = []
   /** Greatest seq that is named for an incarnation. */
   readonly #named = new Map<number, number>()
@@ -59,7 +59,7 @@ export class Fencing {
   readonly added = new Signal()
 
   /** Before a transaction is open. */
-  constructor(db: Database, log: Log, order: Seen, removed: Pick<RemovedLogs, 'endAt' | 'hasRejected'>) {
+  constructor(db: Database, log: Log, order: Seen, removed: Pick<RemovedLogs, 'endAt' | 'mayExceedEnd'>) {
     this.#removed = removed
     this.#db = db
     this.#log = log
@@ -115,8 +115,7 @@ export class Fencing {
     const named = this.#named.get(inc) ?? end
     if (named === Infinity) return Infinity
     const cap = Math.max(named, this.#order.applied(inc), this.#raised.get(inc) ?? 0)
-    // Devices that have rejected entries go on syncing with each other until they can resync.
-    return cap > end && !this.#removed.hasRejected ? end : cap
+    return cap > end && !this.#removed.mayExceedEnd(this.#log.deviceOf(inc)) ? end : cap
   }
 
   /** Whether the entries of this incarnation can raise the cap of others. A device that is set aside may have logs that nobody knew to end. */
@@ -129,7 +128,17 @@ export class Fencing {
    * seen, so a voter's entry also raises a limit that is decided. Refusing it would block that voter's log forever.
    */
   raise(inc: number, seq: number, by: number): void {
-    if (seq > this.cap(inc) && seq <= (this.#limit(inc, { by, seq }) ?? Infinity)) this.#raised.set(inc, seq)
+    if (seq > this.cap(inc) && !this.#isUnasked(inc, by) && seq <= (this.#limit(inc, { by, seq }) ?? Infinity)) this.#raised.set(inc, seq)
+  }
+
+  /**
+   * Whether both logs are of one device, which has no vote on the end of `inc`. It may have begun `by` before it knew of
+   * that end, and reapplies the changes of both when it resyncs.
+   */
+  #isUnasked(inc: number, by: number): boolean {
+    const [device, id] = [this.#log.deviceOf(inc), this.#log.incarnationId(inc)]
+    if (!this.isEnded(inc) || !this.#log.deviceOf(by).equals(device)) return false
+    return !this.#all.some(({ op }) => op.logs.some((log) => log.id.equals(id)) && op.voters.some((voter) => voter.equals(device)))
   }
 
   /** Where the log of an incarnation ends for good; undefined: that is not decided yet, or it goes on. */

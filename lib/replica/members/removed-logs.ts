@@ -44,6 +44,14 @@ export class RemovedLogs {
     return this.#rejectedLogs().length > 0
   }
 
+  /**
+   * Whether to accept entries of a removed device that do not count. Devices with rejected entries go on syncing with each
+   * other until they can resync. A remover accepts none of its own target, or no device might be left to resync from.
+   */
+  mayExceedEnd(device: Buffer): boolean {
+    return this.hasRejected && !this.#membership.hasRemoved(device)
+  }
+
   hasRejectedBesides(device: Buffer | undefined): boolean {
     return this.#rejectedLogs().some((inc) => !device?.equals(this.#log.deviceOf(inc)))
   }

@@ -55,7 +55,7 @@ export class LogEnds {
       else if (!membership.digest) continue
       else if (inc < 0 || !fencing) this.#p.end(name, removedLogs.endOf(name))
       // A device with rejected entries takes as many as the entries of members need.
-      else this.#p.end(name, this.hasRejected ? Infinity : fencing.cap(inc))
+      else this.#p.end(name, removedLogs.mayExceedEnd(name.device) ? Infinity : fencing.cap(inc))
     }
   }
 
