@@ -28,6 +28,24 @@ export interface Copy {
   strays: number[]
 }
 
+/** The others' side of a former file. Its inode and its path lead to different files if they have moved or replaced it. */
+interface Counterpart {
+  /** The same file in the present tree, unless they have removed it. */
+  own: Inode | undefined
+  /** `own` is the file that this device's has replaced in a save. */
+  isOriginal: boolean
+  /** The file at its path, with its journals. */
+  rivals: Members
+  /** `own`, with its journals. */
+  moved: Members
+  /** Another folder has taken the path of its folder. */
+  isInOtherFolder: boolean
+  /** They have put another file at its path. */
+  isReplaced: boolean
+  /** The name beside which a conflict copy belongs. */
+  beside: Place | undefined
+}
+
 export interface ContestsHost extends DivergedFoldersHost {
   readonly places: ReappliedNames
   /** Whether this device has made `was` from the content that `now` has. */
@@ -170,48 +188,63 @@ export class Contests {
 
   /** Decides on the contents of a former file, or of the database to which it belongs. */
   #examine(file: Inode | undefined): void {
-    const { old, now: tree, changes, places, directoryNow, isOnlyAppendedTo } = this.#host
+    const { old } = this.#host
     const place = file?.isFile && !this.ours.has(file.ino) ? namesOf(old.tree, file).at(0) : undefined
     if (!file || !place) return
     const from = { parent: place.parent, name: mainName(old.tree, place) }
     const files = membersOf(old.tree, old.tree.get(from.parent), from.name)
     // A repair also reads a damaged index, in which a name may not lead to its file.
     if (!files.has('')) files.set('', file)
-    const main = files.get('')!
-    // The others have this file, and files at its path. These differ if they have moved or replaced it.
+    const other = this.#counterpartOf(files.get('')!, from)
+    const strays = this.#straysIn(files, other.rivals)
+    if (strays.length === 0 && ![...files.values()].some((was) => this.#isEdited(was))) return
+
+    const { own, rivals, moved, beside } = other
+    const fits = !other.isOriginal && [...files.values()].every((was) => this.#fits(was))
+    const isDatabase = [files, rivals, moved].some((members) => JOURNALS.some((suffix) => members.has(suffix)))
+    const isContested = isDatabase
+      ? this.#isDatabaseContested(files, other, fits)
+      : this.#isFileContested(files.get('')!, other, fits)
+    if (!isContested) return
+    this.#keep([...rivals.values(), ...moved.values()])
+    // Shared memory means nothing to another machine.
+    const memory = isDatabase && fileAt(old.tree, { ...from, name: withSuffix(from.name, SHARED_MEMORY) })
+    for (const { ino } of [...files.values(), ...(memory ? [memory] : [])]) this.ours.add(ino)
+    this.copies.push({ files, from, beside, theirs: own ?? rivals.get(''), strays })
+  }
+
+  #counterpartOf(main: Inode, from: Place): Counterpart {
+    const { old, now: tree, places, directoryNow } = this.#host
     const original = old.now(main.ino) ? undefined : this.#originals.get(keyOf(from))
     const [own, dir] = [original ?? old.now(main.ino), this.#folderAt(from.parent)]
     const ownPlace = own && places.of(own.ino)[0]
     const rivals = membersOf(tree, dir, from.name)
-    const strays = this.#straysIn(files, rivals)
-    if (strays.length === 0 && ![...files.values()].some((was) => this.#isEdited(was))) return
     const moved = ownPlace ? membersOf(tree, tree.get(ownPlace.parent), ownPlace.name) : rivals
-    const [rival, theirs] = [rivals.get(''), [...rivals.values(), ...moved.values()]]
+    const rival = rivals.get('')
     const isInOtherFolder = dir?.ino !== directoryNow(from.parent)?.ino
-    const isReplaced = rival && rival.ino !== own?.ino && (isInOtherFolder || this.#isTouchedThere(rival))
-    const fits = !original && [...files.values()].every((was) => this.#fits(was))
-    const isDatabase = [files, rivals, moved].some((members) => JOURNALS.some((suffix) => members.has(suffix)))
+    const isReplaced = rival !== undefined && rival.ino !== own?.ino && (isInOtherFolder || this.#isTouchedThere(rival))
+    const isAtPath = rival && (isReplaced || !own || rival.ino === own.ino)
+    const beside = isAtPath ? { parent: dir!.ino, name: from.name } : ownPlace
+    return { own, isOriginal: original !== undefined, rivals, moved, isInOtherFolder, isReplaced, beside }
+  }
 
-    if (isDatabase) {
-      const isMispaired = this.#dropForeignJournals(files).some((suffix) => rivals.has(suffix))
-      const isRemoved = !own && !changes.touched.get(main.ino)?.isCreated
-      const isTouched =
-        isReplaced || isRemoved || theirs.some((one) => this.theirs.has(one.ino) || this.#isTouchedThere(one))
-      if (fits && !isMispaired && (!isTouched || this.#areEqual(files, rivals))) return
-    } else if (own) {
-      const isMoved = rival?.ino !== own.ino && (isReplaced || this.#isNamedThere(own))
-      if (fits && (isOnlyAppendedTo(main) || !isMoved)) return
-    } else if (!isReplaced || !isInOtherFolder || old.isEqual(main, rival)) {
-      // A new file simply gets a free name.
-      return
-    }
-    this.#keep(theirs)
-    // Shared memory means nothing to another machine.
-    const memory = isDatabase && fileAt(old.tree, { ...from, name: withSuffix(from.name, SHARED_MEMORY) })
-    for (const { ino } of [...files.values(), ...(memory ? [memory] : [])]) this.ours.add(ino)
-    const beside =
-      rival && (isReplaced || !own || rival.ino === own.ino) ? { parent: dir!.ino, name: from.name } : ownPlace
-    this.copies.push({ files, from, beside, theirs: own ?? rival, strays })
+  /** `fits`: this device's contents can go into the others' files. Removes foreign journals from `files`. */
+  #isDatabaseContested(files: Members, { own, rivals, moved, isReplaced }: Counterpart, fits: boolean): boolean {
+    const isMispaired = this.#dropForeignJournals(files).some((suffix) => rivals.has(suffix))
+    if (!fits || isMispaired) return true
+    const isRemoved = !own && !this.#host.changes.touched.get(files.get('')!.ino)?.isCreated
+    const isTouched = (one: Inode): boolean => this.theirs.has(one.ino) || this.#isTouchedThere(one)
+    const hasChanged = isReplaced || isRemoved || [...rivals.values(), ...moved.values()].some(isTouched)
+    return hasChanged && !this.#areEqual(files, rivals)
+  }
+
+  #isFileContested(was: Inode, { own, rivals, isReplaced, isInOtherFolder }: Counterpart, fits: boolean): boolean {
+    const { old, isOnlyAppendedTo } = this.#host
+    const rival = rivals.get('')
+    // In its own folder, a new file simply gets a free name.
+    if (!own) return isReplaced && isInOtherFolder && !old.isEqual(was, rival!)
+    const isMoved = rival?.ino !== own.ino && (isReplaced || this.#isNamedThere(own))
+    return !fits || (isMoved && !isOnlyAppendedTo(was))
   }
 
   #keep(inodes: readonly Inode[]): void {
