@@ -24,13 +24,14 @@ export function noteUnapplied({ db, tree, clock }: Host, inos: readonly number[]
 /** Leaves out what lies in a reported folder, and what programs manage: journals, git directories and whole folders. */
 function worthReporting(tree: Tree, inos: readonly number[]): number[] {
   const [units, all] = [new TreeUnits(tree, listingByNames), new Set(inos)]
-  return [...all].filter((ino) =>
-    tree.rows.namesOf(tree.get(ino)!).some(({ parent, key, name: sealed }) => {
+  return [...all].filter((ino) => {
+    const inode = tree.get(ino)
+    return (inode ? tree.rows.namesOf(inode) : []).some(({ parent, key, name: sealed }) => {
       const name = tree.openName(key, sealed).toString('latin1')
       const { top, main } = units.of(parent, name)
       return !all.has(parent) && !top && main === name
-    }),
-  )
+    })
+  })
 }
 
 /** The warning, unless the files have been removed since. */
