@@ -69,6 +69,15 @@ export class ReadableContent {
     return { size: was.size, extents }
   }
 
+  /** Whether a part of the file is neither on this device, nor in the other devices' files or history. */
+  isPurged(was: Inode): boolean {
+    const { chunks } = this.#replica.tree.rows
+    return this.#old.tree.rows.allExtents(was.ino).some(({ chunk }) => {
+      const row = this.#old.chunks.get(chunk)
+      return row?.seg === ELSEWHERE && !chunks.identity(chunks.findByHash(row.h))?.refs
+    })
+  }
+
   readonly #isAbsent = ({ chunk }: Extent): boolean => this.#old.chunks.get(chunk)!.seg === ELSEWHERE
 
   #isAnyGone(extents: readonly Extent[]): boolean {

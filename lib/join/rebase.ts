@@ -367,6 +367,8 @@ class Rebase {
     const isChanged = isOnlyHere || (was.isFile && this.#changes.isChangedHere(was))
     // Directories: where something is in them, or were made above.
     if (was.isDir || !(isChanged || isLinked)) return
+    // A file that was only moved here has none of this device's content, and would come back unreadable.
+    if (!isChanged && new ReadableContent(this.#old, this.#m).isPurged(was)) return
     let made: number | undefined
     for (const { parent, name, op } of namesOf(this.#old.tree, was)) {
       // Others have removed the names that they knew, not a link that was made here.

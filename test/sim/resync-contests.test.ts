@@ -9,6 +9,7 @@ import { GuardedTable } from '../../lib/vfs/views/guarded-table.js'
 import { CAN } from '../helpers/convergence/everyday.js'
 import { parse } from '../helpers/convergence/play.js'
 import type { SimDevice } from './devices/device.js'
+import type { Liar } from './devices/liar.js'
 import { FINAL_MS, threeDevices } from './devices/scripted.js'
 import { World } from './devices/world.js'
 
@@ -191,4 +192,25 @@ test('appended lines are joined in a second resync too', async (t) => {
   await wait(5 * FINAL_MS)
   t.is(world.counts['begun anew'], 3)
   t.is(listing(ada, '0'), 'd/f=old+ada1+bob1+ada2+bob2+ada3+bob3')
+})
+
+test('a file that the others have purged does not come back for a move, unless this device has its content', async (t) => {
+  const { world, wait, ada, bob, cyd } = await threeDevices(t)
+  for (const script of ['mkdir /0', START]) play(ada, '0', script)
+  await wait(FINAL_MS)
+  world.net.partition([['ada', 'bob'], ['cyd']])
+  const liar: Pick<Liar, 'tamper'> = { tamper: ({ type }, bytes) => (type.startsWith('chunk') ? [] : [bytes]) }
+  for (const d of [ada, cyd]) world.liars.set(d, liar as Liar)
+  play(ada, '0', 'create d/g, write d/g unsent')
+  await wait(5000)
+  world.net.partition([['ada', 'cyd'], ['bob']])
+  t.is(bob.s.chunks.lackedCount, 1)
+  play(bob, '0', 'mv d/f p/f, mv d/g p/g')
+  await wait(30_000)
+  ada.s.replica.roster.setAside(bob.publicKey)
+  play(ada, '0', 'rm d/f, rm d/g')
+  await wait(3 * FINAL_MS)
+  world.net.heal()
+  await wait(30_000)
+  t.is(listing(ada, '0'), 'p/f=old')
 })
