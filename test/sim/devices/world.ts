@@ -310,6 +310,7 @@ export class World {
     const gone = takesName ? this.#contentOf(d, op.type === 'unlink' ? op.ino : op.over) : []
     for (const h of [...before.filter((h) => !after.has(h)), ...gone]) this.#dismissed.push({ h, device: d, op: id })
     if (op.type === 'content') this.#excuseCopiedGaps(d, op)
+    if (op.type === 'content' && op.base === 0 && this.#resynced.size > 0) this.#excuseInheritedGaps(d, op)
     if (op.type === 'content' && !op.unnamed && !isSharedMemory(d, op.ino)) for (const c of op.chunks) this.#written.push({ h: c.h.toString('hex'), device: d, op: id, isSynced: false })
     if (op.type === 'content' && op.unnamed) for (const c of op.chunks) this.#unnamed.push({ h: c.h.toString('hex'), device: d })
     return outcome
@@ -326,6 +327,21 @@ export class World {
     for (const h of deleted.filter((one) => !there.has(one))) {
       this.#excused.add(h)
       this.count('excused a deleted part of a file that a resync has copied')
+    }
+  }
+
+  /** A version of a whole folder includes a conflict copy that never arrived, and that its writer purged while it was set aside. */
+  #excuseInheritedGaps(d: SimDevice, op: Extract<Op, { type: 'content' }>): void {
+    const isOverwritten = (h: string) => this.#dismissed.some((x) => x.h === h && this.#resynced.has(x.device))
+    const absent = op.chunks.filter(({ h }) => isOverwritten(h.toString('hex')) && d.s.chunks.get(d.s.chunks.findByHash(h))!.seg < 0)
+    if (absent.length === 0) return
+    d.s.replica.tree.rows.flush()
+    const others = d.s.db.sql.prepare('SELECT 1 FROM extent e JOIN inode i ON i.ino = e.ino WHERE e.chunk = ? AND i.ino != ? AND i.nlink > 0')
+    const there = this.#onDisks([...this.devices, ...this.keepers])
+    for (const { h } of absent) {
+      if (there.has(h.toString('hex')) || !others.get(d.s.chunks.findByHash(h), op.ino)) continue
+      this.#excused.add(h.toString('hex'))
+      this.count('excused a copy of a file that was unreadable already')
     }
   }
 
