@@ -51,6 +51,8 @@ export class FileLocks implements MountLocks {
   readonly #asks = new Map<number, (outcome: '' | DfsErrorCode) => void>()
   #ask = 0
   #isEnding = false
+  /** Set once the session is given up: the files that were locked then. No program learns of a later grant. */
+  #givenUp: number[] | undefined
 
   constructor(
     host: FileLocksHost,
@@ -64,7 +66,8 @@ export class FileLocks implements MountLocks {
     engine.sessionEnded.on((inos) => {
       this.#rollover = undefined
       this.#isEnding = false
-      this.#lose(inos)
+      this.#lose(inos.filter((ino) => this.#givenUp?.includes(ino) ?? true))
+      this.#givenUp = undefined
     })
     this.#watch = new SessionWatch(
       {
@@ -74,11 +77,12 @@ export class FileLocks implements MountLocks {
         others: () => engine.othersWithLocks(),
         isHolding: () => engine.lockedFiles().length > 0,
         isAsking: () => this.#asks.size > 0,
+        isRefusing: () => engine.isRefusing,
         dead: (session) => {
           void engine.endSession(session)
         },
         lost: () => {
-          this.#lose(engine.lockedFiles())
+          this.#lose((this.#givenUp ??= engine.lockedFiles()))
           if (!this.#isEnding) void engine.endSession()
           this.#isEnding = true
         },
@@ -124,11 +128,8 @@ export class FileLocks implements MountLocks {
         if (o === '') this.#answer(ask, 'EINTR')
       })
     })
-    try {
-      await this.#watch.begin()
-    } catch {
-      this.#answer(ask, 'ENOLCK')
-    }
+    // The heartbeat may take longer than the request is allowed to wait.
+    await Promise.race([granted, this.#watch.begin().catch(() => this.#answer(ask, 'ENOLCK'))])
     if (this.#asks.has(ask)) {
       isSubmitted = true
       this.#owners.add(keyOf(request))

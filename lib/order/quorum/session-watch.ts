@@ -4,7 +4,7 @@
  *
  * Clocks are never compared: each device measures for itself how long it has seen no heartbeat. A device gives up its
  * own locks GIVE_UP_MS after it sent its last acknowledged heartbeat, which is before any other device may end its
- * session.
+ * session. Waiting requests are given up after the same time, because they cannot be withdrawn without a majority.
  */
 import type { Timers } from '../../clock.js'
 import { Alarm } from '../../util/alarm.js'
@@ -27,6 +27,8 @@ export interface SessionWatchHost {
   isHolding(): boolean
   /** Whether this device's session is requesting a lock. */
   isAsking(): boolean
+  /** Whether this device's changes are being refused. Heartbeats may still get through. */
+  isRefusing(): boolean
   /** A session was silent for too long. */
   dead(session: string): void
   /** Called when other devices may consider this device's session dead. */
@@ -41,6 +43,8 @@ export class SessionWatch {
   /** The session of the last acknowledged heartbeat, and when that heartbeat was sent. */
   #session = ''
   #goodMs = 0
+  /** The last time at which no request was waiting, or the quorum was known to work. */
+  #askableMs: number
   #beating: Promise<void> | null = null
   #isLooking = false
   /** The last heartbeat of each other session, and when it was first seen. */
@@ -49,6 +53,7 @@ export class SessionWatch {
   constructor(host: SessionWatchHost, sequencer: Sequencer) {
     this.#p = host
     this.#sequencer = sequencer
+    this.#askableMs = host.timers.nowMs()
     this.#beats = new Alarm(host.timers).every(BEAT_MS, () => this.#keep())
     this.#looks = new Alarm(host.timers).every(LOOK_MS, () => void this.#look())
   }
@@ -90,9 +95,11 @@ export class SessionWatch {
   }
 
   #keep(): void {
-    const isHolding = this.#p.isHolding()
-    if (!isHolding && !this.#p.isAsking()) return
-    if (isHolding && this.#p.timers.nowMs() - this.#goodMs >= GIVE_UP_MS) this.#p.lost()
+    const [isHolding, isAsking, nowMs] = [this.#p.isHolding(), this.#p.isAsking(), this.#p.timers.nowMs()]
+    if (!isAsking) this.#askableMs = nowMs
+    else if (!this.#p.isRefusing()) this.#askableMs = Math.max(this.#askableMs, this.#goodMs)
+    if (!isHolding && !isAsking) return
+    if (nowMs - Math.min(this.#askableMs, isHolding ? this.#goodMs : nowMs) >= GIVE_UP_MS) this.#p.lost()
     this.#beat().catch(() => {
       /* the next one may get through */
     })
