@@ -712,7 +712,7 @@ export class Files {
 export function lockLost(): DfsError {
   return fail(
     'EIO',
-    'the lock on this file was lost because this device was unreachable, and another device may hold it now; close the file and open it again',
+    'another device has replaced this file, or its lock was lost while this device was unreachable; close the file and open it again',
   )
 }
 

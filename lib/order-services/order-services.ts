@@ -22,6 +22,7 @@ import type { Delegations } from '../vfs/locks/delegations.js'
 import type { MountLocks } from '../vfs/locks/mount-locks.js'
 import type { Posix } from '../vfs/posix.js'
 import type { ReplicatedSync } from '../vfs/replicated-sync.js'
+import type { Unfinished } from '../vfs/temporary-names.js'
 import type { FileViews, FileViewsHost } from '../vfs/views/file-views.js'
 import type { RaftHost, RaftQuorum } from '../order/quorum/member/raft.js'
 import type { FileLocks } from './file-locks.js'
@@ -35,6 +36,7 @@ export type OrderHost = FileViewsHost &
   RaftHost & {
     readonly life: Lifetime
     readonly posix: Posix
+    readonly unfinished: Unfinished
     readonly replicatedSync: ReplicatedSync
     /** Set if the index is a copy or a restored backup. */
     readonly replaced: unknown

@@ -7,6 +7,7 @@ import { Alarm } from '../util/alarm.js'
 import type { QuorumEngine, UpkeepPolicy } from '../order/quorum/engine.js'
 import { eraIn } from '../order/quorum/era.js'
 import { RAFT, RaftQuorum } from '../order/quorum/member/raft.js'
+import type { StagingNames } from '../order/quorum/staged-links.js'
 import { FileLocks } from './file-locks.js'
 import {
   NO_LOCKS_SETTING,
@@ -56,6 +57,8 @@ export class QuorumServices extends QuorumReaderServices {
     const giveUp = life.own('order', new Alarm(timers))
     this.strictLocks = life.own('order', new FileLocks(host, engine, quorum))
     this.#removal = life.own('order', new QuorumRemoval(host, this))
+    engine.stagedLinks.names.bind(stagingNames(host))
+    engine.fileReplaced.on((ino) => stopWriters(host, ino))
     quorum.eraChanged.on(({ cluster }) => void voter?.leaveUnless(cluster))
     life.closing.on(() => giveUp.after(engine.answersSoon ? MAX_ASKED_MS : 0, () => quorum.giveUp()))
   }
@@ -104,6 +107,23 @@ export class QuorumServices extends QuorumReaderServices {
   override move({ address, force = false }: MoveOrderOptions): Promise<boolean> {
     return this.follower.move(address, force)
   }
+}
+
+function stagingNames({ unfinished, posix: { watchers } }: OrderHost): StagingNames {
+  return {
+    begin: (parent) => unfinished.begin(parent),
+    ended: (parent, name) => {
+      unfinished.ended(name)
+      watchers.tell(null, (w) => w.entryChanged(parent, name, 0))
+      watchers.tell(null, (w) => w.inodeChanged(parent, -1, 0))
+    },
+  }
+}
+
+/** The device that replaced the file could not see its writers here, whose data would reach no file of the drive. */
+function stopWriters({ files }: OrderHost, ino: number): void {
+  const file = files.find(ino)
+  if (file && file.writers > 0) files.fence(ino)
 }
 
 /**

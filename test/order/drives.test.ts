@@ -3,7 +3,11 @@
  * given name.
  */
 import test from 'brittle'
+import { randomBytes } from 'node:crypto'
 import { Drive } from '../../lib/drive.js'
+import type { QuorumEngine } from '../../lib/order/quorum/engine.js'
+import { ELSEWHERE } from '../../lib/store/chunk-table.js'
+import { wholeContent } from '../../lib/tree/clone-content.js'
 import { isLinearizable, NAMES, type Done, type NameOp } from '../helpers/linearizable.js'
 import { orderedDrives, TestQuorum } from '../helpers/quorum.js'
 import { sleep } from '../helpers/run.js'
@@ -106,4 +110,129 @@ test('a signal ends the wait for a lock, also before the request has been sent',
   const request = { ino: a.rootIno, owner: '01'.repeat(8), isFlock: true, start: 0, end: Infinity, pid: 1 }
   t.is(await a.order.strictLocks!.lock(request, 'write', true), '')
   t.is(await b.order.strictLocks!.lock(request, 'write', true, (stop) => queueMicrotask(stop)), 'EINTR')
+})
+
+test('a wait for a lock ends without a majority, and leaves neither a lock nor a blocked file', async (t) => {
+  const quorum = new TestQuorum()
+  const [a, b] = (await orderedDrives(t, 2, quorum)) as [Drive, Drive]
+  await write(a, '/file', 'text')
+  const file = await until('the file is there', () => b.open('/file', 'r+'))
+  const { ino } = await b.stat('/file')
+  const request = { ino, owner: '01'.repeat(8), isFlock: true, start: 0, end: Infinity, pid: 1 }
+  const [ofA, ofB] = [a.order.strictLocks!, b.order.strictLocks!]
+  t.is(await ofA.lock(request, 'write', true), '')
+  const calls = quorum.calls.length
+  let interrupt = (): void => {}
+  const interrupted = ofB.lock({ ...request, owner: '02'.repeat(8) }, 'read', true, (stop) => (interrupt = stop))
+  const waiting = ofB.lock(request, 'read', true)
+  await until('the requests are queued', () => quorum.calls.length > calls && b.engine.waiting === 0)
+  const [, reached] = quorum.members
+  reached.isCut = true
+  interrupt()
+  // The requests are granted, but their device does not learn of it.
+  await ofA.unlock(request)
+  t.alike(await Promise.all([interrupted, waiting]), ['ENOLCK', 'ENOLCK'])
+  reached.isCut = false
+  await until('the session has ended', () => !ofA.isLocked(ino) && !ofB.isLocked(ino))
+  t.is(await ofB.lock(request, 'write', true), '')
+  await file.write(0, Buffer.from('next'))
+  t.is(await codeOf(() => file.sync()), 'none')
+  await file.close()
+})
+
+test('a writer gets an error once a restore on another device has replaced its file', async (t) => {
+  const [a, b] = (await orderedDrives(t, 2)) as [Drive, Drive]
+  for (const name of ['/log', '/removed']) await write(a, name, 'first')
+  await a.createSnapshot('before')
+  await write(a, '/log', 'second')
+  await until('the change is there', async () => (await textOf(b, '/log')) === 'second')
+  const [writer, other] = [await b.open('/log', 'a'), await b.open('/removed', 'a')]
+  const append = (file: typeof writer) => codeOf(() => file.write(0, Buffer.from('third')).then(() => file.sync()))
+  await a.rm('/removed')
+  await a.restore('/log', { snapshot: 'before' })
+  await until('the restore is there', async () => (await textOf(b, '/log')) === 'first')
+  t.is(await append(writer), 'EIO')
+  t.is(await append(other), 'none', 'a file that is removed stays usable')
+  await Promise.allSettled([writer.close(), other.close()])
+  await write(b, '/log', 'again')
+  t.is(await textOf(b, '/log'), 'again')
+})
+
+/** More chunks than one call can list. */
+const MANY_CHUNKS = 16_000
+const CHUNK_BYTES = 1 << 18
+
+/** An unnamed file of 4 GiB, whose data is on no device. */
+async function largeFile(drive: Drive): Promise<{ ino: number; link(name: string): Promise<string> }> {
+  const made = drive.posix.makeUnlinked(drive.rootIno, 0o600, 0, { uid: 0, gid: 0 })
+  if (typeof made === 'string') throw new Error(made)
+  drive.files.open(made, true)
+  const { ino } = made
+  const ids = randomBytes(32 * MANY_CHUNKS)
+  const idOf = (i: number): Buffer => ids.subarray(32 * i, 32 * i + 32)
+  const time = drive.clock.now()
+  const ops = wholeContent({
+    ino,
+    base: () => made.version,
+    size: MANY_CHUNKS * CHUNK_BYTES,
+    extents: Array.from({ length: MANY_CHUNKS }, (_, i) => ({
+      off: i * CHUNK_BYTES,
+      len: CHUNK_BYTES,
+      chunk: i,
+      coff: 0,
+    })),
+    chunk: (i) => ({ id: idOf(i), h: idOf(i), len: CHUNK_BYTES, num: 0, seg: ELSEWHERE, off: 0 }),
+    mtime: time,
+    ctime: time,
+  })
+  for (const op of ops) await drive.engine.submit(op)
+  return {
+    ino,
+    async link(name) {
+      const linked = await drive.posix.link(ino, drive.rootIno, Buffer.from(name))
+      return typeof linked === 'string' ? linked : ''
+    },
+  }
+}
+
+async function namesOf(drive: Drive): Promise<string> {
+  return (await drive.fs.readdir('/')).sort().join(' ')
+}
+
+test('a file with more chunks than one call can list appears whole, also if its name is taken meanwhile', async (t) => {
+  const [a, b] = (await orderedDrives(t, 2)) as [Drive, Drive]
+  const file = await largeFile(a)
+  const chunksOn = (drive: Drive): number => drive.tree.rows.allExtents(file.ino).length
+  const linked = file.link('taken')
+  await a.mkdir('/taken')
+  t.is(await linked, 'EEXIST')
+  t.is(await file.link('large'), '')
+  await until('it has its name', async () => (await namesOf(b)) === 'large taken')
+  t.alike([chunksOn(a), chunksOn(b), (await b.stat('/large')).nlink], [MANY_CHUNKS, MANY_CHUNKS, 1])
+  t.alike({ ...(await b.stat('/large')), atimeMs: 0 }, { ...(await a.stat('/large')), atimeMs: 0 })
+})
+
+test('a change to a large file waits for its link, and an interrupted link leaves nothing', async (t) => {
+  const quorum = new TestQuorum()
+  const [a, b] = (await orderedDrives(t, 2, quorum)) as [Drive, Drive]
+  const cut = await largeFile(a)
+  const linked = cut.link('cut')
+  const truncated = a.posix.setattr(cut.ino, { size: 1 })
+  t.is(await linked, '')
+  await truncated
+  await a.sync()
+  await until('it is short', async () => (await b.stat('/cut')).size === 1)
+  t.is(b.tree.rows.allExtents(cut.ino).length, 1)
+
+  const lost = await largeFile(a)
+  const [reached] = quorum.members
+  const stop = (a.engine as QuorumEngine).sessionGrew.on(() => {
+    if (a.tree.get(lost.ino)!.nlink > 0) reached.isCut = true
+  })
+  t.is(await lost.link('lost'), 'EROFS')
+  stop()
+  await until('a part has arrived', async () => (await namesOf(b)).startsWith('.dfs-copy-'))
+  reached.isCut = false
+  await until('the part is removed', async () => (await namesOf(b)) === 'cut')
+  t.is(await lost.link('lost'), 'ENOENT')
 })

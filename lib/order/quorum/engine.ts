@@ -19,6 +19,7 @@ import type { Statement } from '../../store/index/database.js'
 import { ChangeSet } from '../../tree/changes.js'
 import { NEVER_LINKED, ROOT_INO } from '../../tree/inode.js'
 import { isReservedXattr } from '../../tree/settings.js'
+import { TEMPORARY } from '../../tree/system-folder.js'
 import type { Outcome } from '../../tree/tree.js'
 import { UndoRecorder } from '../../tree/undo-record.js'
 import { Alarm } from '../../util/alarm.js'
@@ -32,6 +33,7 @@ import { QUORUM_LOG } from './identity.js'
 import { epochCheck, isKeyChange, logEpochIn, type LogEpoch } from './log-epoch.js'
 import { Proposer } from './proposer.js'
 import type { Sequencer } from './sequencer.js'
+import { StagedLinks } from './staged-links.js'
 import { SubmissionOrder } from './submission-order.js'
 import { UndecidedChunks } from './undecided-chunks.js'
 import { Port } from '../../util/port.js'
@@ -41,6 +43,8 @@ import { Signal } from '../../util/signal.js'
 const ENDED = MAX_INT
 /** How long an unlock is delayed. A program that locks again right away does so within this time. */
 const LET_GO_MS = 1
+/** Counted for each chunk in a call, so that thousands of tiny ones cannot make it too large. */
+const CHUNK_OVERHEAD_BYTES = 64
 /** The index key for the locks of all devices. */
 const LOCKS = 'locks'
 /**
@@ -67,6 +71,7 @@ export class QuorumEngine implements DriveEngine {
   readonly unsettledMs = 0
   readonly proposer: Proposer
   readonly submissions: SubmissionOrder
+  readonly stagedLinks: StagedLinks
   readonly upkeep = new Port<UpkeepPolicy>({ isDeferred: () => false })
   readonly #host: EngineHost
   readonly #calls: CallHost
@@ -102,6 +107,8 @@ export class QuorumEngine implements DriveEngine {
   readonly sessionEnded = new Signal<[inos: number[]]>()
   /** Emitted when calls of this device's session have been applied, with the number of its ops so far. */
   readonly sessionGrew = new Signal<[ops: number]>()
+  /** Emitted when dfs on another device has replaced the last name of a file, as a restore or an upload does. */
+  readonly fileReplaced = new Signal<[ino: number]>()
   /** The number of this device's calls that have come back from the quorum. */
   answered = 0
   /** The number of entries applied since the last `settle`. */
@@ -157,6 +164,11 @@ export class QuorumEngine implements DriveEngine {
       },
     })
     this.submissions = new SubmissionOrder(this.proposer, calls)
+    this.stagedLinks = new StagedLinks({
+      timers: calls.timers,
+      propose: (ops, isPatient) => this.#propose(ops, isPatient),
+      isTaken: (parent, name) => this.#inoAt(parent, name) !== 0,
+    })
   }
 
   // --- the quorum -----------------------------------------------------------
@@ -310,13 +322,18 @@ export class QuorumEngine implements DriveEngine {
     const fault = faultOf(op)
     if (fault) return fault
     if (this.#isFounding) return this.#host.applier.apply(op, 0, this.#chunk)
+    const sending = 'ino' in op && this.stagedLinks.sending(op.ino)
+    if (sending) return sending.then(() => this.submit(op))
     if (this.#isLocal(op)) {
       this.#calls.touched()
       return this.#host.applier.apply(op, this.#host.newId(), this.#chunk)
     }
     if (op.type === 'setattr' || op.type === 'xattr') return this.#setAhead(op)
     if (op.type === 'content') return this.#propose([op])
-    return this.submissions.afterWritten(false, () => this.#propose([op]))
+    return this.submissions.afterWritten(
+      false,
+      () => (op.type === 'link' && this.stagedLinks.link(op.ino, op)) || this.#propose([op]),
+    )
   }
 
   /** The program need not wait. It sees the attributes at once, and other devices see them before its next change. */
@@ -352,7 +369,7 @@ export class QuorumEngine implements DriveEngine {
         (chunk.num > 0 && chunk.len <= room ? this.#host.tree.rows.chunks.inlineData(chunk.num) : undefined)
       if (!data) continue
       chunks.push({ id: chunk.id, data })
-      room -= chunk.len
+      room -= chunk.len + CHUNK_OVERHEAD_BYTES
     }
     const release = this.#undecided.keep(ops)
     try {
@@ -386,13 +403,22 @@ export class QuorumEngine implements DriveEngine {
       all.push(op)
     }
     const { ino } = all[0] as CreateOp
+    const sending = this.stagedLinks.sending(ino)
+    if (sending) return sending.then(() => this.#introduce(ops))
     // From now on, writes to the file go to the quorum, after this call.
     this.#introduced.add(ino)
     try {
-      return await this.#propose(all)
+      return await this.stagedLinks.introduce(all)
     } finally {
       this.#introduced.delete(ino)
     }
+  }
+
+  /** Returns 0 if nothing has that name. */
+  #inoAt(parent: number, name: Buffer): number {
+    const { tree } = this.#host
+    const dir = tree.get(parent)
+    return dir?.isDir ? tree.lookup(dir, name) : 0
   }
 
   local(op: ContentOp, id: number): Outcome {
@@ -427,7 +453,7 @@ export class QuorumEngine implements DriveEngine {
         const before = this.#counted.get(session)?.ops ?? 0
         const outcomes = ops.map((op, i) => {
           const id = session * INO_HIGH + before + 1 + i
-          if (!mine) return this.#apply(op, id, arrived.clockMs)
+          if (!mine) return this.#applyForeign(op, id, arrived.clockMs)
           this.#ahead.end(mine.ops[i])
           return this.#applyOwn(mine.ops[i], id, arrived.clockMs)
         })
@@ -486,6 +512,14 @@ export class QuorumEngine implements DriveEngine {
     db.setMeta('base_key', this.#place)
     if (this.#locks.isChanged) db.setMeta(LOCKS, this.#locks.save())
     this.#unwritten.clear()
+  }
+
+  #applyForeign(op: Op, id: number, clockMs: number): Outcome {
+    const isReplacement = op.type === 'rename' && op.name.toString('latin1').startsWith(TEMPORARY)
+    const former = isReplacement ? this.#inoAt(op.newParent, op.newName) : 0
+    const outcome = this.#apply(op, id, clockMs)
+    if (former !== 0 && this.#host.tree.get(former)?.nlink === 0) this.fileReplaced.emit(former)
+    return outcome
   }
 
   /** Applies an op in the form in which it was submitted, which says where the data of its chunks is stored. */
@@ -602,6 +636,7 @@ export class QuorumEngine implements DriveEngine {
 
   async close(): Promise<void> {
     this.#reaping.close()
+    this.stagedLinks.close()
     this.proposer.close()
   }
 }
