@@ -1,9 +1,9 @@
 /**
- * Remembers the paths at which this user has had a drive, so that /etc/fstab does not put a new drive in the place of one
- * whose disk is missing. Each path has an empty file, named by its hash, in the user's state folder.
+ * Remembers the paths at which this user has had a drive, so that neither /etc/fstab nor a node puts a new drive in the
+ * place of one whose disk is missing. Each path has an empty file, named by its hash, in the user's state folder.
  */
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
 import { fail } from '../lib/errors.js'
@@ -22,11 +22,22 @@ export async function rememberStore(store: string): Promise<void> {
   })
 }
 
+/** Never throws. */
+export async function forgetStore(store: string): Promise<void> {
+  const folder = stateFolder()
+  if (folder === undefined) return
+  for (const name of await namesOf(store)) orElse(undefined, () => rmSync(join(folder, name)))
+}
+
+/** Whether `store` has had a drive. */
+export async function isKnownStore(store: string): Promise<boolean> {
+  const folder = stateFolder()
+  return folder !== undefined && (await namesOf(store)).some((name) => existsSync(join(folder, name)))
+}
+
 /** Throws STORE_MISSING if `store` has had a drive, and has none now. */
 export async function refuseVanishedStore(store: string): Promise<void> {
-  const folder = stateFolder()
-  if (folder === undefined || hasDrive(store)) return
-  if (!(await namesOf(store)).some((name) => existsSync(join(folder, name)))) return
+  if (hasDrive(store) || !(await isKnownStore(store))) return
   throw fail(
     'STORE_MISSING',
     `the drive that was in ${store} is missing; check that its disk is mounted, or add the mount option create to start a new, empty drive${lostKeyHint(store)}`,

@@ -18,6 +18,7 @@ import { progressLine } from './output.js'
 import { freezeLimitMs } from './supervision.js'
 import { EXIT } from './exit-codes.js'
 import { rememberStore } from './known-stores.js'
+import { refuseLostStore, rememberNode } from './lost-store.js'
 
 const SCRIPT = fileURLToPath(new URL('./daemon.js', import.meta.url))
 
@@ -42,7 +43,7 @@ export async function startDaemon(context: Context, options: GlobalOptions, { wa
   }).catch((error: unknown) => {
     if (isCreating) tellIfCreated(context)
     throw error
-  })
+  }).finally(() => rememberNode(context.config))
 }
 
 /** Checks the mount, and joins the drive of DFS_KEY_FILE. Returns whether the daemon is going to create a drive. */
@@ -53,6 +54,7 @@ async function prepareStart(context: Context, { create, mount }: Pick<Wishes, 'c
     if (create && !hasDrive(context)) await checkFirstMount(mount)
   }
   await joinByKeyFile(context)
+  if (create) await refuseLostStore(context.config)
   await rememberStore(context.config.store)
   return create && !hasDrive(context)
 }
@@ -104,7 +106,7 @@ export async function serveHere(context: Context, wishes: Pick<Wishes, 'create' 
       const isWell = await serve(order, {
         started: ({ created }) => {
           context.say(`The daemon for ${store} is running (process ${process.pid}).`)
-          void tellNode(context, created)
+          void rememberNode(context.config).then(() => tellNode(context, created))
         },
         failed: (error) => (failure = { error }),
       })

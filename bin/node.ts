@@ -56,6 +56,10 @@ export async function tellNode(context: Context, created: boolean): Promise<void
       context.say(
         'Created a new drive. To add a device, save the key with dfs key > FILE, and set DFS_KEY_FILE=FILE on that device.',
       )
+    if (created)
+      context.notice(
+        'the new drive is empty; if this node belongs to an existing cluster, set DFS_KEY_FILE and DFS_PEERS, and start it with an empty store',
+      )
     const url = status.servers?.http?.url
     if (url)
       context.say(

@@ -33,6 +33,8 @@ export interface Config {
   /** Absolute path of the store directory, which need not exist. */
   store: string
   storeFrom: 'option' | 'environment' | '.env' | 'default'
+  /** The folder in which `.env` was looked for. */
+  folder: string
   /** The node of another machine, whose drive is meant instead of the store's; and what lets in there. */
   node?: { url: string; token?: string; fingerprint?: string; from: 'option' | 'environment' }
   /** NODE_ID and NODE_PORT are set: `dfs serve` makes or joins the drive if there is none, and serves HTTP on that port. */
@@ -130,6 +132,7 @@ export function loadConfig({ options = {}, env = process.env, cwd = process.cwd(
   return {
     store: store ? storeAt(store.value, store.from === '.env' ? entries.get('DFS_STORE')!.literal : store.from === 'environment' ? env.DFS_STORE! : store.value, cwd, env) : folderStore ?? defaultStore(env),
     storeFrom: store?.from ?? (folderStore ? '.env' : 'default'),
+    folder: cwd,
     isNode: deviceName !== undefined && Number(pick(undefined, 'NODE_PORT')?.value) > 0,
     isDefaultKept: !store && !folderStore && namesNode(file),
     ...(keyFile && { keyFile: settingPath('DFS_KEY_FILE', expandHome(keyFile.value, env), cwd) }),

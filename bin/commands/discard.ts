@@ -21,6 +21,7 @@ import { listOf, plural } from '../../lib/status/wording.js'
 import { parseSeconds } from '../amounts.js'
 import { askYesOrNo, canAsk } from '../ask.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
+import { forgetNode } from '../lost-store.js'
 import { historyText } from '../history-text.js'
 import { leaveProgress } from '../leave-progress.js'
 import { ended, leaveCurrentFolder, leaving } from '../leave.js'
@@ -128,6 +129,7 @@ async function discard(context: Context, options: Options): Promise<void> {
   tellRemains(context, found, left)
   if (localLoss !== undefined) context.notice(`deleting ${localLoss}`)
   const otherFiles = await eraseStore(store, async () => removeService?.())
+  await forgetNode(context.config)
   if (options.json) {
     const { device, deviceName, backups = [] } = found.status ?? {}
     const copies = found.remaining?.copies

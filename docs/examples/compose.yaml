@@ -14,7 +14,8 @@ x-node: &node
       condition: service_completed_successfully
 
 services:
-  # Creates the drive in node1's store on the first run, and saves its key for the other nodes.
+  # Creates the drive in node1's store on the first run, and saves its key. Once the key exists, this does nothing,
+  # so a node that has lost its volume joins the drive again.
   key:
     image: dfs
     build:
@@ -23,7 +24,13 @@ services:
     environment:
       NODE_ID: node1
       REPLICATION_FACTOR: '2'
-    command: ['sh', '-ec', 'test -e /data/keys || dfs create; dfs key > /keys/drive.key']
+    command:
+      - sh
+      - -ec
+      - |
+        test ! -s /keys/drive.key || exit 0
+        test -e /data/keys || dfs create
+        dfs key > /keys/drive.key
     volumes: ['node1:/data', 'keys:/keys']
 
   node1:
@@ -32,8 +39,10 @@ services:
       NODE_ID: node1
       NODE_PORT: '4000'
       DFS_DISCOVERY: none
+      DFS_KEY_FILE: /keys/drive.key
+      DFS_PEERS: node2:4000,node3:4000
     ports: ['127.0.0.1:4000:4000']
-    volumes: ['node1:/data']
+    volumes: ['node1:/data', 'keys:/keys:ro']
 
   node2:
     <<: *node
