@@ -177,7 +177,10 @@ function presence({ isThisDevice, isConnected, isIndirect, isAway, lastSeenMs }:
 }
 
 function votersText({ voters, mayLose }: QuorumStatus): string {
-  const names = voters.map((v) => `${v.name}${v.isLeader ? ' (leader)' : v.isConnected ? '' : ' (not connected)'}`)
+  const names = voters.map(
+    (v) =>
+      `${v.name}${v.isLeader ? ' (leader)' : v.hasFailed ? ' (etcd not running)' : v.isConnected ? '' : ' (not connected)'}`,
+  )
   const tolerance =
     mayLose === null
       ? 'no majority'

@@ -158,7 +158,7 @@ export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
   /** Later versions may add codes. */
   code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
-    | 'resyncing' | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'mailbox' | 'removed' | 'paused' | 'diverged' | 'suspended' | 'trees-differ' | 'late-files' | 'below-mount' | 'not-receiving'
+    | 'resyncing' | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'no-spare-voter' | 'other-drive' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'mailbox' | 'removed' | 'paused' | 'diverged' | 'suspended' | 'trees-differ' | 'late-files' | 'below-mount' | 'not-receiving'
   /** A few words. */
   title: string
   text: string
@@ -300,8 +300,8 @@ export interface SetBackendOptions { address: string | null; credentials?: Recor
 export interface MoveOrderOptions { address?: string; force?: boolean }
 
 export interface QuorumStatus {
-  /** `isLearning`: it has no vote yet. */
-  voters: { device: string; name: string; isConnected: boolean; isLeader: boolean; isLearning: boolean }[]
+  /** `isLearning`: it has no vote yet. `hasFailed`: it is connected, but its etcd member is not running. */
+  voters: { device: string; name: string; isConnected: boolean; isLeader: boolean; isLearning: boolean; hasFailed?: true }[]
   /** So many of the voters that are connected may be lost, and the drive can still be changed. Null: it cannot be changed now. */
   mayLose: number | null
 }

@@ -40,6 +40,7 @@ import type { OrderServices, Voter } from './order-services/order-services.js'
 import type { FileChunksHost } from './placement/file-chunks.js'
 import { copiesOfFile } from './status/file-copies.js'
 import { backupWarnings } from './status/backup-warnings.js'
+import { quorumNotes } from './status/quorum-findings.js'
 import { formatSpan } from './status/wording.js'
 import { shortageOf, shortageWithRemedy } from './status/room-shortage.js'
 import type { FreeableHost } from './history/freeable-bytes.js'
@@ -178,15 +179,15 @@ const LOOK_MS = 1000
 /** Undefined where no device votes, as far as is known here. */
 async function quorumStatus({ members, device, deviceName }: StatusHost, voter: Voter | undefined): Promise<QuorumStatus | undefined> {
   if (!voter) return undefined
-  await Promise.race([voter.look(), sleep(LOOK_MS, undefined, { ref: false })])
+  await Promise.race([Promise.all([voter.look(), voter.checkMembers()]), sleep(LOOK_MS, undefined, { ref: false })])
   const { ids, learners, leader } = voter.view
   if (ids.length === 0) return undefined
   const own = encodeZ32(device.publicKey)
   const voters = [...ids, ...learners].map((id) => ({
     device: id, name: id === own ? deviceName : members.get(decodeZ32(id))?.name ?? id, isConnected: voter.isConnected(id), isLeader: id === leader,
-    isLearning: learners.includes(id),
+    isLearning: learners.includes(id), ...(voter.hasFailed(id) && { hasFailed: true as const }),
   }))
-  const up = ids.filter((id) => voter.isConnected(id)).length
+  const up = ids.filter((id) => voter.isConnected(id) && !voter.hasFailed(id)).length
   const majority = Math.floor(ids.length / 2) + 1
   return { voters, mayLose: leader === '' ? null : Math.max(0, up - majority) }
 }
@@ -308,7 +309,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const treeDifferences = d.treeChecks?.differences() ?? []
   const status: DriveStatus = {
     ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0),
-    warnings: [...(copyNote ? [copyNote] : []), ...problems, ...faultWarnings(common.faults, d.clock.nowMs()), ...historyWarnings(history, d.clock.nowMs()), ...returnedText(d.offlineWork.returned), ...unappliedText(d.replica)],
+    warnings: [...(copyNote ? [copyNote] : []), ...problems, ...faultWarnings(common.faults, d.clock.nowMs()), ...historyWarnings(history, d.clock.nowMs()), ...returnedText(d.offlineWork.returned), ...unappliedText(d.replica), ...quorumNotes(common.quorum, listDevices(d, common.peers))],
     history,
     backups,
     ...(mailboxes.length > 0 && { mailboxes }),

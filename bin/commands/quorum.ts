@@ -113,9 +113,17 @@ async function change(context: Context, drive: DriveApi, names: readonly string[
 async function show({ voters, mayLose }: QuorumStatus): Promise<void> {
   await writeTable([
     ['VOTER', 'STATE'],
-    ...voters.map(({ name, isConnected, isLeader, isLearning }) => [
+    ...voters.map(({ name, isConnected, isLeader, isLearning, hasFailed }) => [
       visible(name),
-      isLeader ? 'leader' : isLearning ? 'catching up' : isConnected ? 'connected' : 'not connected',
+      hasFailed
+        ? 'etcd not running'
+        : isLeader
+          ? 'leader'
+          : isLearning
+            ? 'catching up'
+            : isConnected
+              ? 'connected'
+              : 'not connected',
     ]),
   ])
   await writeLine(lossText(mayLose))

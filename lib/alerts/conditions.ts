@@ -14,7 +14,10 @@ const DELAYS: [afterMs: number, codes: Finding['code'][]][] = [
   [0, ['lost', 'damaged', 'disk-full', 'removed', 'diverged', 'trees-differ', 'late-files', 'below-mount']],
   // Redundant conflict copies disappear by themselves.
   [MINUTE_MS, ['conflicts']],
-  [HOUR_MS, ['no-quorum', 'backend', 'mailbox', 'resyncing', 'suspended', 'not-receiving']],
+  [
+    HOUR_MS,
+    ['no-quorum', 'no-spare-voter', 'other-drive', 'backend', 'mailbox', 'resyncing', 'suspended', 'not-receiving'],
+  ],
   [DAY_MS, ['only-here', 'few-copies', 'incomplete', 'paused']],
 ]
 

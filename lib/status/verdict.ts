@@ -8,6 +8,8 @@
 import type { DeviceStatus, DriveStatus, Finding, Verdict } from '../api.js'
 import { backupCopyNote, backupFindings } from './backup-warnings.js'
 import { mailboxFindings } from './mailbox-text.js'
+import { otherDriveFindings } from './other-drive.js'
+import { quorumFindings } from './quorum-findings.js'
 import { pauseText } from './pause-text.js'
 import { formatSize, formatSpan, lastSeenText, listOf, plural } from './wording.js'
 import { resyncFindings, type ResyncFacts } from './resync-findings.js'
@@ -241,6 +243,8 @@ function* faults(situation: Situation): Generator<Finding> {
         ? 'Start more of the voting devices; `dfs quorum` lists them.'
         : 'Run `dfs quorum`, and check that a majority of the members is running.',
     )
+  else if (daemon !== 'stopped' && !membership?.removed) yield* quorumFindings(quorum, situation.devices)
+  yield* otherDriveFindings(status, situation.devices)
 }
 
 /** Whether the data of the drive would survive the loss of a device. */

@@ -2,9 +2,10 @@
 import test, { type Assert } from 'brittle'
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
+import type { DriveStatus } from '../../lib/api.js'
 import { DFS, runDfs } from '../helpers/commands.js'
 import { TestDevice } from '../helpers/devices.js'
 import { ask, statusAfterSending } from '../helpers/http.js'
@@ -105,6 +106,72 @@ test('a folder with a .env is a node, and curl uploads to it; the next one joins
   await until('what the drive has otherwise is said', () =>
     again.said().includes('change it with dfs config set replication 2'),
   )
+})
+
+test('a first node that has lost its store does not become a new drive', async (t) => {
+  const home = scratchDir(t)
+  const first = await folder(t, home, 'node1')
+  const served = await first.serve()
+  await ask(`127.0.0.1:${first.port}`, 'PUT', '/files/kept', { body: 'text' })
+  writeFileSync(join(home, 'drive.key'), (await first.dfs('key')).stdout)
+  const second = await folder(t, home, 'node2', ['DFS_KEY_FILE=../drive.key', `DFS_PEERS=127.0.0.1:${first.port}`])
+  const other = await second.serve()
+  const hasFile = async ({ port }: Folder) =>
+    (await ask(`127.0.0.1:${port}`, 'GET', '/files/kept')).body.toString() === 'text'
+  await until('the second node has the file', () => hasFile(second))
+  await served.end()
+
+  const [store, note, state, env] = ['.dfs', '.dfs-node', '../.local', '.env'].map((name) => join(first.dir, name))
+  const lose = (...paths: string[]) => paths.forEach((path) => rmSync(path, { recursive: true, force: true }))
+  const refusal = async () => (await first.dfs('serve')).stderr
+  lose(store)
+  renameSync(note, `${note}.away`)
+  t.ok((await refusal()).includes('is missing'), 'the home folder remembers it')
+  renameSync(`${note}.away`, note)
+  lose(state)
+  t.ok((await refusal()).includes('is missing'), 'the folder of the node remembers it')
+  t.is((await first.dfs('--store', join(state, 'share/dfs'), 'create')).code, 0)
+  t.ok((await refusal()).includes('is missing'), 'it does not serve the default drive instead')
+  lose(state, note)
+  const plain = readFileSync(env, 'utf8')
+  const withPeer = `${plain}DFS_PEERS=127.0.0.1:${second.port}\n`
+  writeFileSync(env, withPeer)
+  t.ok((await refusal()).includes('is running'), 'a peer shows that the drive exists')
+  t.absent(existsSync(join(store, 'keys')))
+
+  writeFileSync(env, plain)
+  const fresh = await first.serve()
+  // By now, it would wait for seconds between its calls.
+  await other.end()
+  await second.serve()
+  await until('without any sign, the calls of the other node are noticed', async () => {
+    const { verdict } = (await ask(`127.0.0.1:${first.port}`, 'GET', '/api/status')).json<DriveStatus>()
+    return verdict?.code === 'other-drive'
+  })
+  await fresh.end()
+  const known = () => readdirSync(join(state, 'state/dfs/stores')).length
+  const before = known()
+  t.is((await first.dfs('discard', '--yes', '--force')).code, 0)
+  t.alike([existsSync(note), known()], [false, before - 1], 'a discard is no loss')
+
+  writeFileSync(env, `${withPeer}DFS_KEY_FILE=../drive.key\n`)
+  await first.serve()
+  t.ok(await until('with the key file it joins again', () => hasFile(first)))
+})
+
+test("the compose file keeps the cluster's key when the first node has lost its volume", async (t) => {
+  const dir = scratchDir(t)
+  const compose = readFileSync(new URL('../../../docs/examples/compose.yaml', import.meta.url), 'utf8')
+  const script = /- \|\n((?: {8}.*\n)+)/.exec(compose)![1].replaceAll(' /data', ' data').replaceAll(' /keys', ' keys')
+  mkdirSync(join(dir, 'keys'))
+  const dfs = `dfs() { XDG_STATE_HOME='${dir}/state' '${process.execPath}' '${DFS}' --store data "$@"; }`
+  const start = () => shell(`set -e; ${dfs}\n${script}`, { cwd: dir })
+  await start()
+  const key = readFileSync(join(dir, 'keys/drive.key'), 'utf8')
+  t.ok(key.startsWith('dfs1-'))
+  rmSync(join(dir, 'data'), { recursive: true })
+  await start()
+  t.alike([readFileSync(join(dir, 'keys/drive.key'), 'utf8'), existsSync(join(dir, 'data'))], [key, false])
 })
 
 test('who has a drive in the default store keeps it, and is told how to get another', async (t) => {

@@ -1,6 +1,6 @@
 /** Drives whose quorum dfs runs itself, tested with real daemons and their etcd members. */
 import test from 'brittle'
-import { mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { QuorumStatus } from '../../lib/api.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
@@ -68,6 +68,11 @@ test(
     await until('all show it', () => readdirSync(last.dir).includes('after the first'))
     await until('the member of the dead one has gone', () => membersOf(leader.store).length === 0)
 
+    await until('the status warns', async () => {
+      const { verdict } = await last.status()
+      return [verdict!, ...verdict!.others].some(({ code }) => code === 'no-spare-voter')
+    })
+
     await left.crash()
     // A change that is sent before the lost link is noticed has an unknown outcome, and fails with EIO.
     await until(
@@ -86,6 +91,31 @@ test(
     t.is((await last.status()).quorum?.mayLose, null)
   },
 )
+
+test('a connected voter whose member does not run is no spare', { skip: !HAS_ETCD }, async (t) => {
+  const [a, b, c] = ['anna', 'bert', 'carl'].map((name) => new TestDevice(t, name))
+  await a.ok('create', '--order', 'raft')
+  await a.mount()
+  for (const device of [b, c]) {
+    await joinDrive(a, device)
+    await device.mount()
+  }
+  await until('all are connected', async () => (await a.status()).peers.filter((p) => p.role === 'full').length === 2)
+  await a.ok('quorum', 'anna', 'bert', 'carl')
+  await until('one may fail', async () => (await a.status()).quorum?.mayLose === 1)
+  await c.unmount()
+  for (const name of readdirSync(join(c.store, 'quorum'), { withFileTypes: true }))
+    if (name.isDirectory()) rmSync(join(c.store, 'quorum', name.name), { recursive: true })
+  await c.mount()
+  for (const device of [a, c])
+    await until(`${device.name} warns`, async () => {
+      const { quorum, verdict } = await device.status()
+      const carl = quorum?.voters.find(({ name }) => name === 'carl')
+      const codes = [verdict!, ...verdict!.others].map(({ code }) => code)
+      return carl?.isConnected && carl.hasFailed && quorum?.mayLose === 0 && codes.includes('no-spare-voter')
+    })
+  t.ok((await a.ok('quorum')).includes('etcd not running'))
+})
 
 test('without etcd it says which package has it', async (t) => {
   const a = new TestDevice(t, 'anna', { DFS_ETCD: '/nowhere/etcd' })

@@ -1,8 +1,10 @@
 /** The verdict with which `dfs status` and the web page begin. */
 import test from 'brittle'
-import type { DeviceStatus, DriveStatus, PeerStatus, Verdict } from '../../lib/api.js'
+import type { DeviceStatus, DriveStatus, PeerStatus, QuorumStatus, Verdict } from '../../lib/api.js'
 import type { MailboxStatus } from '../../lib/api/mailboxes.js'
+import { checklistOf } from '../../lib/status/checklist.js'
 import { mailboxFindings } from '../../lib/status/mailbox-text.js'
+import { quorumNotes } from '../../lib/status/quorum-findings.js'
 import { verdictInDaemon, verdictOf, type VerdictFacts } from '../../lib/status/verdict.js'
 import { formatSize, lastSeenText, listOf, plural } from '../../lib/status/wording.js'
 import fc from '../helpers/properties.js'
@@ -266,6 +268,33 @@ test('no combination of facts is safe unless each of them is', (t) => {
   })
   fc.assert(check, { numRuns: 2000 })
   t.pass()
+})
+
+test('a drive that the next failure would stop is not safe, unless it has too few devices to do better', (t) => {
+  const voter = { device: '', isConnected: true, isLeader: false, isLearning: false }
+  const quorum = (mayLose: number, ...voters: Partial<QuorumStatus['voters'][number]>[]): QuorumStatus => ({
+    mayLose,
+    voters: voters.map((more, i) => ({ ...voter, name: ['laptop', 'desk', 'box'][i], ...more })),
+  })
+  const text = (one: QuorumStatus): string => verdict([DESK, BOX], { copies: 3, quorum: one }).text
+  t.is(text(quorum(1, {}, {}, {})), 'Up to date. All files are on 3 devices.')
+  t.is(text(quorum(0, {})), 'If laptop fails, the drive becomes read-only.')
+  for (const down of [{ isConnected: false }, { hasFailed: true as const }])
+    t.is(text(quorum(0, {}, {}, down)), 'If laptop or desk fails, the drive becomes read-only. box is not voting.')
+  t.is(verdict([DESK], { quorum: quorum(0, {}) }).code, 'up-to-date')
+  const notes = (...devices: DeviceStatus[]): number => quorumNotes(quorum(0, {}), devices).length
+  t.alike([notes(LAPTOP), notes(LAPTOP, DESK), notes(LAPTOP, DESK, BOX)], [0, 1, 0])
+})
+
+test('the checklist counts only a checked key, an enrolled device that is not set aside, and configured alerts', (t) => {
+  const done = (other: DeviceStatus, isKeyChecked: boolean, hasAlerts: boolean): string[] =>
+    checklistOf({ ...HEALTHY, isKeyChecked }, [LAPTOP, other], hasAlerts).flatMap((item) =>
+      item.isDone ? item.code : [],
+    )
+  t.alike(done(DESK, true, true), ['key', 'device', 'alerts'])
+  t.alike(done(DESK, false, true), ['device', 'alerts'])
+  t.alike(done(DESK, true, false), ['key', 'device'])
+  for (const other of [GUEST, { ...DESK_OFF, isAway: true }]) t.alike(done(other, true, true), ['key', 'alerts'])
 })
 
 test('a daemon that is starting does not say that it is not running', (t) => {

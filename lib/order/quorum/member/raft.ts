@@ -59,6 +59,8 @@ export class RaftQuorum implements StreamHost {
   readonly #own: OwnMember
   readonly #links = new Map<string, DeviceLink>()
   readonly witnesses: Witnesses
+  /** The links whose device has reported that its member is not running. */
+  readonly #failed = new WeakSet<DeviceLink>()
   readonly #forwarders = new Forwarders()
   readonly #roundTrips: RoundTrips
   #sequencer: EtcdSequencer | undefined
@@ -147,6 +149,31 @@ export class RaftQuorum implements StreamHost {
   /** This device always counts as connected. */
   isConnected(id: string): boolean {
     return id === this.#id || this.#links.has(id)
+  }
+
+  /** Whether a connected voter has no running member, as of the last `checkMembers`. */
+  hasFailed(id: string): boolean {
+    if (!this.#view.ids.includes(id)) return false
+    const link = this.#links.get(id)
+    return id === this.#id
+      ? this.#listenFor !== undefined && !this.#isVoting
+      : link !== undefined && this.#failed.has(link)
+  }
+
+  /** Asks the connected voters whether their members are running. */
+  async checkMembers(): Promise<void> {
+    const links = [...this.#links.values()].filter(({ id }) => this.#view.ids.includes(id))
+    await Promise.all(
+      links.map(async (link) => {
+        const said = await ask(link, { ask: 'voters' }).catch(() => undefined)
+        if (said?.isVoting === false) this.#failed.add(link)
+        else if (said) this.#failed.delete(link)
+      }),
+    )
+  }
+
+  get #isVoting(): boolean {
+    return this.#own.isOn && !this.#own.failure
   }
 
   /** Creates the sequencer that sends calls to this quorum and receives them from it. */
@@ -342,7 +369,7 @@ export class RaftQuorum implements StreamHost {
       const fresh = await this.#own.view()
       if (fresh) this.#know(fresh)
       const { ids, learners, leader } = this.#view
-      return { voters: { ids, learners, leader } }
+      return { voters: { ids, learners, leader }, isVoting: this.#isVoting }
     }
     if (link.role !== 'full') throw new Error('only a device with the full key can choose the voters')
     return this.#obey(request)

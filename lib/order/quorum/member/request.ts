@@ -20,6 +20,8 @@ export interface QuorumAnswer {
   refused?: string
   /** For `able`: whether the device runs a member. */
   isMember?: boolean
+  /** For `voters`: whether the device's member is running. Versions before 1.2 omit it. */
+  isVoting?: boolean
   /** For `able`: the version of its etcd program. */
   version?: string
   /** For `able`: why its member exited, if it has not recovered since. */
