@@ -6,10 +6,12 @@ import { INO_HIGH, type Op } from '../log/ops.js'
 import type { CausalEngine } from '../order/causal/engine.js'
 import type { Replica } from '../replica/replica.js'
 import { isConflictName } from '../tree/conflict-name.js'
+import type { Inode } from '../tree/inode.js'
 import type { Content } from '../tree/merge/state.js'
 import { stepsOf } from '../tree/steps.js'
+import { subjectOfName, USE, useOf, type Use } from '../tree/uses.js'
 
-/** The concurrent ops are read in one step. */
+/** The entries that concern the conflicts are read in one step. */
 const MAX_OPS = 200_000
 
 /** A conflict at the name with `key` in the folder `dir`. */
@@ -45,31 +47,49 @@ export class CommonAncestors {
     return isUnsettled && !this.#sees(a, b) && !this.#sees(b, a) && !(this.#sees(a, op) && this.#sees(b, op))
   }
 
-  find(forks: readonly Fork[]): Map<Fork, Content | undefined> {
+  /** Does a part of the work of `find`. Returns true if another turn would do more. */
+  prepare(forks: readonly Fork[]): boolean {
     const open = forks.filter((fork) => this.isConcurrent(fork))
-    const changes = open.length > 0 ? this.#changesFrom(this.#firstUncommon(open)) : undefined
-    return new Map(changes && open.map((fork) => [fork, this.#baseOf(fork, changes)]))
+    return open.length > 0 && this.#engine.search.prepare(this.#firstUncommon(open))
   }
 
-  #baseOf(fork: Fork, changes: ReadonlyMap<string | number, Change[]>): Content | undefined {
-    const { tree, applier } = this.#replica
+  find(forks: readonly Fork[]): Map<Fork, Content | undefined> {
+    const open = forks.filter((fork) => this.isConcurrent(fork))
+    const start = this.#firstUncommon(open)
+    const nameUses = open.map(({ key }) => useOf(USE.name, subjectOfName(key)))
+    const namings = this.#changesWith(nameUses, start)
+    const found = open.flatMap((fork) => {
+      const names = namings?.get(nameOf(fork)) ?? []
+      const file = namings && this.#commonFile(fork, names)
+      return file?.isFile ? { fork, names, file } : []
+    })
+    const fileUses = found.map(({ file }) => useOf(USE.write, file.ino))
+    const writes = this.#changesWith(fileUses, start)
+    return new Map(
+      writes &&
+        found.map(({ fork, names, file }) => [fork, this.#baseOf(fork, file, names, writes.get(file.ino) ?? [])]),
+    )
+  }
+
+  /** The file that had the name when the two sides parted. */
+  #commonFile(fork: Fork, names: readonly Change[]): Inode | undefined {
+    const { tree } = this.#replica
+    const firstApart = names.find(({ id }) => !this.#isCommon(fork, id))
+    const named = tree.rows.named(fork.dir, fork.key)
+    const atName = firstApart?.before ?? (named && this.#isCommon(fork, Math.abs(named.op)) ? named.ino : 0)
+    return tree.get(atName || this.#movedFile(fork, firstApart))
+  }
+
+  #isCommon({ versions }: Fork, id: number): boolean {
+    return versions.every((side) => this.#sees(side, id))
+  }
+
+  #baseOf(fork: Fork, file: Inode, names: readonly Change[], writes: readonly Change[]): Content | undefined {
+    const { applier } = this.#replica
     const { unsettled } = applier.order.to
     const [a, b] = fork.versions
-    const isCommon = (id: number): boolean => this.#sees(a, id) && this.#sees(b, id)
-    const firstApart = (list: Change[]): number | undefined => list.find(({ id }) => !isCommon(id))?.before
-    const names = changes.get(nameOf(fork)) ?? []
-    const named = tree.rows.named(fork.dir, fork.key)
-    const atName = firstApart(names) ?? (named && isCommon(Math.abs(named.op)) ? named.ino : 0)
-    const file = tree.get(
-      atName ||
-        this.#movedFile(
-          fork,
-          names.find(({ id }) => !isCommon(id)),
-        ),
-    )
-    if (!file?.isFile) return undefined
-    const writes = changes.get(file.ino) ?? []
-    const version = firstApart(writes) ?? file.version
+    const isCommon = (id: number): boolean => this.#isCommon(fork, id)
+    const version = writes.find(({ id }) => !isCommon(id))?.before ?? file.version
     const all = [...names, ...writes].map(({ id }) => id)
     const apart = all.filter((id) => !isCommon(id))
     // An op that has seen the last common op of a log has seen the earlier ones too.
@@ -118,15 +138,16 @@ export class CommonAncestors {
     return first
   }
 
-  /** The changes of each name and of each file, in order. Undefined if there are too many. */
-  #changesFrom(start: number): Map<string | number, Change[]> | undefined {
-    const entries = this.#engine.timeline.tail.slice(start)
-    if (entries.reduce((sum, { count }) => sum + count, 0) > MAX_OPS) return undefined
+  /** The changes of names and files, in order. Only those with one of the uses are complete. Undefined if there are too many. */
+  #changesWith(uses: readonly Use[], start: number): Map<string | number, Change[]> | undefined {
+    const { search, timeline } = this.#engine
+    const positions = uses.length > 0 ? search.positionsOf(uses, start) : []
+    if (positions.reduce((sum, at) => sum + timeline.tail[at].count, 0) > MAX_OPS) return undefined
     const changes = new Map<string | number, Change[]>()
     const add = (subject: string | number, change: Change): unknown =>
       changes.get(subject)?.push(change) ?? changes.set(subject, [change])
-    for (const i of entries.keys()) {
-      for (const { op, id, record } of this.#engine.unsettled(start + i)!.ops) {
+    for (const at of positions) {
+      for (const { op, id, record } of this.#engine.unsettled(at)!.ops) {
         for (const image of record)
           if (image.t === 'dentry')
             add(nameOf({ dir: image.parent, key: image.key }), { id, before: image.old?.ino ?? 0 })

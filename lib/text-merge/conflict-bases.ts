@@ -20,7 +20,7 @@ import { CommonAncestors, type Fork } from './common-ancestor.js'
 import { isText, MAX_TEXT_BYTES } from './three-way.js'
 
 const MAX_TABLE_BYTES = 64 << 20
-/** Conflicts arrive in bursts, and each search reads all concurrent ops. */
+/** Conflicts arrive in bursts, and one search serves them all. */
 const GATHER_MS = 1000
 const TASK = 'merge-bases'
 
@@ -64,7 +64,7 @@ export class ConflictBases implements MergeFollower {
         this.#changed.add(ino)
         for (const copy of [ino, ...(rows.conflictsOf(ino) ?? [])]) if (rows.conflicts.has(copy)) this.#note(copy)
       }
-      if (!this.#alarm.isSet) this.#alarm.after(GATHER_MS, () => this.capture())
+      if (!this.#alarm.isSet) this.#alarm.after(GATHER_MS, () => this.#gather())
     })
   }
 
@@ -99,7 +99,7 @@ export class ConflictBases implements MergeFollower {
     if (!this.#ancestors!.isConcurrent(fork)) return
     this.#remove(ino)
     this.#due.set(ino, fork)
-    this.#alarm.after(GATHER_MS, () => this.capture())
+    this.#alarm.after(GATHER_MS, () => this.#gather())
   }
 
   #limitOf(ino: number): number {
@@ -107,15 +107,30 @@ export class ConflictBases implements MergeFollower {
   }
 
   mayBeFinal(): boolean {
-    this.capture()
-    return true
+    return this.#gather()
+  }
+
+  /** Like `capture`, but spreads a long search over several turns. Returns false until it has ended. */
+  #gather(): boolean {
+    const { tasks, replica } = this.#host
+    this.#noteChanged()
+    const isDue = this.#due.size > 0 && !replica.journal.stopped
+    const isPreparing = isDue && tasks.run(TASK, () => this.#ancestors!.prepare([...this.#due.values()]))
+    if (isPreparing) this.#alarm.soon(() => this.#gather())
+    else this.capture()
+    return !isPreparing
+  }
+
+  #noteChanged(): void {
+    const { tasks, replica } = this.#host
+    if (this.#changed.size > 0 && !replica.journal.stopped) tasks.run(TASK, () => this.#noteRivals())
+    this.#changed.clear()
   }
 
   /** Finds the bases of new conflicts. */
   capture(): void {
     const { tasks, chunks, replica } = this.#host
-    if (this.#changed.size > 0 && !replica.journal.stopped) tasks.run(TASK, () => this.#noteRivals())
-    this.#changed.clear()
+    this.#noteChanged()
     const due = [...this.#due]
     this.#due.clear()
     if (due.length === 0 || replica.journal.stopped) return

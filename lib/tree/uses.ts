@@ -31,6 +31,7 @@ const RECENT_USES = 12
 export const useOf = (kind: UseKind, subject: number): Use => subject * KINDS + kind
 export const kindOfUse = (use: Use): UseKind => (use % KINDS) as UseKind
 export const subjectOf = (use: Use): number => Math.floor(use / KINDS)
+export const subjectOfName = (key: Buffer): number => key.readUIntLE(0, 6)
 
 export class Uses {
   readonly all: Use[] = []
@@ -54,6 +55,6 @@ export class Uses {
   }
 
   name(key: Buffer): void {
-    this.add(USE.name, key.readUIntLE(0, 6))
+    this.add(USE.name, subjectOfName(key))
   }
 }

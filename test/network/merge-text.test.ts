@@ -2,6 +2,7 @@ import test, { type Assert } from 'brittle'
 import { promises as fs, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Drive } from '../../lib/drive.js'
+import type { CausalEngine } from '../../lib/order/causal/engine.js'
 import { sameTree, twoDevices } from '../helpers/devices.js'
 import { Group } from '../helpers/group.js'
 import { IS_LONG } from '../helpers/long.js'
@@ -195,4 +196,26 @@ test('a moved file has its base, its copy has the new name of its device, and ov
   t.is(draft, '<<<<<<< mine\nA\n=======\nB\n>>>>>>> theirs\nb\nc\n')
   await a.mergeConflict('/g', { token, text: 'AB' })
   t.alike(await filesIn(a, '/'), { g: 'AB' })
+})
+
+test('the search for a base reads only the entries that concern the file', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  await group.write((a) => put(a, '/f', BASE))
+  const { search } = group.drives[0].engine as CausalEngine
+  const positionsOf = search.positionsOf.bind(search)
+  const counts: number[] = []
+  search.positionsOf = (...args) => (counts.push(positionsOf(...args).length), positionsOf(...args))
+  await group.write(
+    async (a) => {
+      await put(a, '/f', ANNA)
+      for (let n = 0; n < 20; n++) {
+        a.journal.end()
+        await put(a, `/other${n}`, 'text')
+      }
+    },
+    (b) => put(b, '/f', BERT),
+  )
+  await merge(group.drives[0])
+  t.is(await get(group.drives[0], '/f'), MERGED)
+  t.ok(counts.length > 0 && Math.max(...counts) < 10, String(counts))
 })

@@ -31,14 +31,13 @@ import { footprintOf, type Footprint } from './footprints.js'
 import { PlacedRecords } from './placed-records.js'
 import { firstWith, stable, stableHeight, type StabilityParts } from './stability.js'
 import { TailOps } from './tail-ops.js'
+import { TailSearch } from './tail-search.js'
 import { compare, Timeline } from './timeline.js'
 import { EntryApplier, recording } from './entry-applier.js'
 
-/** The footprints of so many ops are indexed in about 10 ms. */
-const PREPARED_OPS = 10_000
-
 export class CausalEngine implements DriveEngine, LocalOps {
   readonly name: string
+  readonly search: TailSearch
   readonly #host: EngineHost
   readonly #placed: UnstableEntries
   readonly #places: Places | undefined
@@ -85,6 +84,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
       applied: (inc) => this.applied(inc),
     })
     this.#applier = new EntryApplier(host, { timeline: this.timeline, kept: this.#kept, tailOps: this.#tailOps, places: this.#places })
+    this.search = new TailSearch(this.timeline, this.#applier.index)
     if (this.#shared) this.reload()
     host.applier.order.bind({
       recordOf: (op) => this.#recordOf(op),
@@ -505,8 +505,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
 
   prepareFor(next: Arrived): boolean {
     const key = this.timeline.keyOf(next.clockMs, this.#contextOf(next))
-    const later = this.timeline.tail.slice(this.timeline.after({ key, id: this.#host.incarnationId(next.inc) }))
-    return this.#applier.index.cover(later, PREPARED_OPS) === 'unfinished'
+    return this.search.prepare(this.timeline.after({ key, id: this.#host.incarnationId(next.inc) }))
   }
 
   #contextOf(next: Arrived): Vector {
