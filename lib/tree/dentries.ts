@@ -40,6 +40,8 @@ interface Change {
   op: number
 }
 
+type Row = [name: Buffer, ino: number, op: number]
+
 export class Dentries {
   readonly #cache = new NameCache()
   readonly #whole = new Set<number>()
@@ -47,6 +49,10 @@ export class Dentries {
   readonly #misses = new Map<number, number>()
   /** In the order in which they were made. */
   #unwritten: Change[] = []
+  /** The last unwritten name of each inode. */
+  readonly #lastNames = new Map<number, Change>()
+  /** The row that was read last, until any name changes. The merge rules ask for a name several times for one op. */
+  readonly #read = { parent: 0, key: Buffer.alloc(KEY_BYTES), row: undefined as Row | undefined }
   /** Reusable buffers for the keys of `#unwritten`. */
   readonly #keys: Buffer[] = []
 
@@ -99,10 +105,9 @@ export class Dentries {
   named(parent: number, key: Buffer): Named | undefined {
     const cached = this.#cached(parent, key)
     if (cached === 0) return undefined
-    const change =
-      cached && this.#unwritten.findLast((c) => c.ino === cached && c.parent === parent && c.key.equals(key))
+    const change = cached && this.#unwrittenName(parent, key, cached)
     if (change) return { name: change.name!, ino: change.ino, op: change.op }
-    const row = this.#getRow.get(parent, key) as [Buffer, number, number] | undefined
+    const row = this.#row(parent, key)
     return row && { name: row[0], ino: row[1], op: row[2] }
   }
 
@@ -161,11 +166,14 @@ export class Dentries {
     }
     this.#put.insert(values)
     this.#unwritten = []
+    this.#lastNames.clear()
   }
 
   /** Forgets everything, unwritten changes included: the table was changed by other means. */
   clear(): void {
     this.#unwritten = []
+    this.#lastNames.clear()
+    this.#read.parent = 0
     this.#cache.clear()
     this.#whole.clear()
     this.#misses.clear()
@@ -175,12 +183,31 @@ export class Dentries {
     return this.#cache.get(parent, key) ?? (this.#whole.has(parent) ? 0 : undefined)
   }
 
+  #unwrittenName(parent: number, key: Buffer, ino: number): Change | undefined {
+    const last = this.#lastNames.get(ino)
+    if (!last || (last.parent === parent && last.key.equals(key))) return last
+    return this.#unwritten.findLast((c) => c.ino === ino && c.parent === parent && c.key.equals(key))
+  }
+
+  #row(parent: number, key: Buffer): Row | undefined {
+    const read = this.#read
+    if (read.parent === parent && read.key.equals(key)) return read.row
+    read.row = this.#getRow.get(parent, key) as Row | undefined
+    // A damaged index may have keys of other lengths.
+    read.parent = key.length === KEY_BYTES ? parent : 0
+    key.copy(read.key)
+    return read.row
+  }
+
   #change(parent: number, key: Buffer, name: Buffer | null, ino: number, op: number): void {
     if (this.#unwritten.length === BATCH_ROWS.value) this.flush()
     this.#makeRoom(1)
     const copy = (this.#keys[this.#unwritten.length] ??= Buffer.alloc(KEY_BYTES))
     for (let i = 0; i < KEY_BYTES; i++) copy[i] = key[i]
-    this.#unwritten.push({ parent, key: copy, name, ino, op })
+    const change = { parent, key: copy, name, ino, op }
+    this.#unwritten.push(change)
+    if (name) this.#lastNames.set(ino, change)
+    this.#read.parent = 0
     this.#cache.set(parent, key, ino)
   }
 
