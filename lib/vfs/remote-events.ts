@@ -64,7 +64,7 @@ class Sequence {
     const { rows } = this.#tree
     const at = { dir: rows.resolve(dir), name }
     const key = keyOf(at)
-    const slot = this.#slots.get(key) ?? { ...at, was: 0, is: 0, isVacated: false, arrival: 'due' }
+    const slot = this.#slots.get(key) ?? { dir: at.dir, name, was: 0, is: 0, isVacated: false, arrival: 'due' }
     slot.was ||= rows.resolve(was)
     slot.is ||= rows.resolve(is)
     this.#slots.set(key, slot)
