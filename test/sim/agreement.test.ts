@@ -3,6 +3,8 @@
  * everywhere.
  */
 import test from 'brittle'
+import { Intake } from '../../lib/swarm/log-sync/entry-intake.js'
+import type { WantEntries } from '../../lib/swarm/messages.js'
 import { LogNode } from './log-node.js'
 import { SimNetwork } from './network.js'
 
@@ -71,5 +73,33 @@ test('several devices that lack an entry which the others have dropped all notic
   t.alike(
     a.sync.stuck(() => true),
     [],
+  )
+})
+
+test('a long download does not keep a device from asking for the entry that it has to compare', (t) => {
+  const [ended, long] = [1, 2].map((n) => ({ incarnation: Buffer.alloc(16, n), device: Buffer.alloc(32, n) }))
+  const hash = Buffer.alloc(32, 3)
+  const requests: WantEntries[] = []
+  const intake = new Intake(
+    (_, seq) => (seq <= 5 ? hash : undefined),
+    (effect) => void (effect.type === 'send' && requests.push(effect.message as WantEntries)),
+  )
+  intake.addPeer('box')
+  intake.settle({ ...ended, first: 1, seq: 5, hash }).endSeq = 5
+  intake.claim('box', { ...ended, first: 1, seq: 9, hash })
+  intake.claim('box', { ...long, first: 1, seq: 1_000_000, hash })
+  intake.proceed(true)
+  t.absent(intake.comparison.agrees('box', ended, 5))
+  intake.tick()
+  const underWay = requests.length
+  for (const { request, from } of requests.slice()) {
+    const entries = [{ signed: Buffer.alloc(100), sealed: Buffer.alloc(100) }]
+    intake.onEntries('box', { type: 'entries', request, ...long, from, entries })
+    intake.proceed(true)
+  }
+  t.ok(underWay > 1)
+  t.alike(
+    requests.slice(underWay).map(({ incarnation, from }) => [incarnation, from]),
+    [[ended.incarnation, 5]],
   )
 })

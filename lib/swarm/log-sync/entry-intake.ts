@@ -32,6 +32,8 @@ export class Intake {
   readonly #asking = new Asking()
   /** Logs with entries that came. */
   readonly #arrived = new Set<LogGaps>()
+  /** A request for evidence must be the only one to its peer, so nothing else is requested until it has gone out. */
+  readonly #evidenceDue = new Map<Peer, { log: LogGaps; seq: number }>()
   #gotBytes = 0
   #checkingBytes = 0
   #undurableBytes = 0
@@ -55,6 +57,7 @@ export class Intake {
     // It may return with another history, and would then seem to vouch for the entries that it sent before.
     for (const log of this.#arrived) this.#gotBytes -= log.drop(peer)
     this.#asking.dropPeer(peer)
+    this.#evidenceDue.delete(peer)
     this.claims.dropPeer(peer)
   }
 
@@ -212,6 +215,12 @@ export class Intake {
 
   /** Hands on what can be, and asks for what is missing if it `mayAsk`. `defers` is asked when entries are ready: whether they are to wait. `wantedBytes`: see Inbox. */
   proceed(mayAsk: boolean, defers?: (bytes: number) => boolean, wantedBytes = 0): void {
+    for (const [peer, { log, seq }] of this.#evidenceDue) {
+      if (this.#asking.askedOf(peer) > 0) continue
+      this.#evidenceDue.delete(peer)
+      const agreed = log.claims.get(peer)?.agreed
+      if (agreed && seq > agreed.upTo && this.askEvidence(peer, log, seq)) agreed.askedMs = Math.max(1, this.nowMs)
+    }
     if (this.isQuiet) return
     this.#deliver(defers, wantedBytes)
     if (mayAsk) this.#fill()
@@ -233,6 +242,8 @@ export class Intake {
   }
 
   askEvidence(peer: Peer, log: LogGaps, seq: number): boolean {
+    if (this.#asking.askedOf(peer) > 0) this.#evidenceDue.set(peer, { log, seq })
+    else this.#evidenceDue.delete(peer)
     if (!this.#asking.mayAsk(peer, MAX_ENTRY_BYTES, this.nowMs) || this.#heldBytes + MAX_ENTRY_BYTES > MAX_HELD_BYTES) return false
     this.#ask(peer, log, { from: seq, to: seq }, MAX_ENTRY_BYTES, true)
     return true
@@ -284,7 +295,7 @@ export class Intake {
 
   #askNext(peer: Peer): boolean {
     const { useful, apart } = this.claims.of(peer)
-    if (apart.size > 0 || !this.#asking.mayAsk(peer, REQUEST_BYTES.value, this.nowMs)) return false
+    if (apart.size > 0 || this.#evidenceDue.has(peer) || !this.#asking.mayAsk(peer, REQUEST_BYTES.value, this.nowMs)) return false
     for (const key of useful) {
       const log = this.claims.byKey(key)
       const claim = log?.claims.get(peer)
