@@ -131,22 +131,24 @@ export class KnownCopies {
    * older ones. These devices are meant to hold it, and have not reported that they do.
    *
    * A device that was set aside counts too, unless it had everything. It may have edited a file without having
-   * its old chunks, and then needs them when it returns.
+   * its old chunks, and then needs them when it returns. It also counts if this device is on its own. This one may then
+   * be the one to resync, to a tree that still has old chunks which were never sent.
    */
   async awaitedHolders(nowMs: number): Promise<(id: Buffer) => Buffer[]> {
     const { fencing, liveness } = this.#host.replica
     const { ownShare, fleet, reports } = this.#placement
     const { plan } = ownShare
-    const dependents = fleet.devices().filter((d) => {
-      const report = reports.of(hexOf(d))
-      return fencing.isAway(d.key) && report?.stage !== 'left' && (plan !== null || !this.isKeeper(d))
-    })
     const keepers = new Map<FleetDevice, Uint16Array>()
     for (const d of this.staying()) {
       // Storage devices and read-only devices are never set aside.
       const isSilent = nowMs - liveness.heardMs(d.key) >= ASIDE_AFTER_MS
       if (!this.#isSelf(d) && this.isKeeper(d) && !isSilent) keepers.set(d, await this.#copiesByGroup([d]))
     }
+    const dependents = fleet.devices().filter((d) => {
+      const report = reports.of(hexOf(d))
+      const mayNeed = plan !== null || !this.isKeeper(d) || keepers.size === 0
+      return fencing.isAway(d.key) && report?.stage !== 'left' && mayNeed
+    })
     return (id) => {
       const group = groupIn(plan, id)
       const holders = plan?.holders(group).map((index) => plan.peers[index])

@@ -178,6 +178,20 @@ test('a cache that was set aside keeps its version of a file that it never had i
   t.ok(await holds(a.drive, content, (await a.drive.conflicts())[0].aside.path.toString()))
 })
 
+test('a device that has set the only other one aside keeps the old chunks', async (t) => {
+  const home = new Household(t)
+  const [a, b] = [await home.add('desk'), await home.add('laptop')]
+  await wornFile(a.drive)
+  await settled([a.drive, b.drive])
+  await home.setAside(a, await home.leave(b))
+  await repack(a.drive)
+  await awaits(a.drive, 1)
+  await home.comeBack(b, { resyncs: true })
+  await settled([a.drive, b.drive])
+  await released([a.drive, b.drive])
+  t.ok(isLean(a.drive))
+})
+
 test('a restored cache edits a file whose old chunks have gone', async (t) => {
   const home = new Household(t)
   const [a, cache] = [await home.add('desk'), await home.add('laptop', CACHE_BYTES)]
