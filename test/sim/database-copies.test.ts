@@ -48,12 +48,12 @@ function writerIn(data: Buffer | undefined): string {
 }
 
 /** Opens the database. Like SQLite, the program takes its first lock only when it reads, which the result does. */
-async function openUnlocked(device: SimDevice): Promise<() => Promise<string>> {
+async function openUnlocked(device: SimDevice, name = 'app.db'): Promise<() => Promise<string>> {
   const process = new Process(device, 2)
-  const file = await process.open(`${FOLDER}/app.db`, 'update')
+  const file = await process.open(`${FOLDER}/${name}`, 'update')
   return async () => {
     await process.lock(file, SHARED, 'read')
-    const [main, log] = [await process.read(file), await process.readFile(`${FOLDER}/app.db-wal`)]
+    const [main, log] = [await process.read(file), await process.readFile(`${FOLDER}/${name}-wal`)]
     await process.exit()
     return `${writerIn(main)} with ${writerIn(log)}`
   }
@@ -109,6 +109,26 @@ test('the log of a device that is set aside goes to its own version of the datab
   await wait(2 * FINAL_MS)
   t.alike(await hasLogs(), [false, true])
   t.alike(await versionsOn(cyd), ['ada with ada', 'bob with bob', 'bob with nobody'])
+})
+
+test('the log of an absent device is not applied to its copy from an earlier conflict', async (t) => {
+  const { devices, wait, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
+  const [ada, bob, cyd] = devices
+  for (const device of [bob, ada]) await writeAlone(device, '')
+  await meet(...devices)
+  for (const device of [bob, ada]) await writeAlone(device, '-wal')
+  await meet(bob, cyd)
+  await meet(ada, cyd)
+  const copy = 'app (conflict, bob, 2024-01-01).db'
+  const hasLog = (name: string) => new Process(ada, 3).exists(`${FOLDER}/${name}-wal`)
+  t.ok(await hasLog(copy))
+  const [seen] = await Promise.all([(await openUnlocked(cyd, copy))(), wait(5000)])
+  t.is(seen, 'bob with nobody')
+
+  ada.s.replica.roster.setAside(bob.publicKey)
+  await wait(2 * FINAL_MS)
+  t.alike(await versionsOn(cyd), ['ada with ada', 'bob with nobody'])
+  t.ok(await hasLog('app (conflict, bob, 2024-01-01 2).db'))
 })
 
 test('a database that is open but not locked yet keeps its log in a conflict', async (t) => {

@@ -41,7 +41,8 @@ export function repaired(view: FileView, tree: ViewTree, { replica }: PairingHos
   let isRepaired = false
   for (const suffix of JOURNALS) {
     const there = members.get(suffix)
-    if (there && there.size > 0 && !tree.areConcurrent(there.version, main.version)) continue
+    const isForeign = there && (tree.areConcurrent(there.version, main.version) || tree.isBesideOlderCopy(there, main))
+    if (there && there.size > 0 && !isForeign) continue
     const name = withSuffix(plain.name, suffix)
     const right = displaced.find((copy) => plainName(tree.placeOf(copy)?.name ?? Buffer.alloc(0)).equals(name))
     if (right) members.set(suffix, right)

@@ -6,9 +6,9 @@
 import { CausalEngine } from '../../order/causal/engine.js'
 import type { MergeFollower } from '../../replica/after-merge.js'
 import { TidyingJob, type TidyingJobHost } from '../../replica/tidying-job.js'
-import { JOURNALS, splitSuffix } from '../../tree/companions.js'
-import { plainName } from '../../tree/conflict-name.js'
-import type { Inode } from '../../tree/inode.js'
+import { JOURNALS, splitSuffix, withSuffix } from '../../tree/companions.js'
+import { conflictName, plainName } from '../../tree/conflict-name.js'
+import { authorOf, type Inode } from '../../tree/inode.js'
 import { beside } from './file-view.js'
 import { ViewTree, type Place, type ViewTreeHost } from './view-tree.js'
 
@@ -72,8 +72,23 @@ export class StrandedJournals implements MergeFollower {
     const { stem, suffix } = splitSuffix(plainName(from?.name ?? Buffer.alloc(0)))
     if (!from || !JOURNALS.some((one) => one === suffix)) return
     const [home, ...others] = this.#databasesOf(views, journal, { dir: from.dir, name: stem })
-    if (!home || others.length > 0 || tree.companions.isOrdinary(journal, from.dir, beside(home, suffix).name)) return
+    if (!home || others.length > 0) return this.#separate(views, journal, from, stem)
+    if (tree.companions.isOrdinary(journal, from.dir, beside(home, suffix).name)) return
     if (!views.fileAt(home, suffix)) views.displace(journal, from, beside(home, suffix))
+  }
+
+  /** A journal whose version of the database is unknown must not stay beside another one, which SQLite would corrupt. */
+  #separate(views: ViewTree, journal: Inode, from: Place, plainStem: Buffer): void {
+    const { tree } = this.#host.replica
+    const { stem, suffix } = splitSuffix(from.name)
+    const database = views.fileAt({ dir: from.dir, name: stem })
+    if (!database || !views.isBesideOlderCopy(journal, database)) return
+    if (tree.companions.isOrdinary(journal, from.dir, from.name)) return
+    const dir = tree.get(from.dir)!
+    const isTaken = (name: Buffer): boolean =>
+      [name, withSuffix(name, suffix)].some((one) => tree.lookup(dir, one) !== 0)
+    const name = conflictName(plainStem, tree.rows.author(authorOf(journal)), journal.mtime, isTaken)
+    views.displace(journal, from, beside({ dir: from.dir, name }, suffix))
   }
 
   /** The places of the versions that the writer of `journal` had under the name `plain`, together with that journal. */

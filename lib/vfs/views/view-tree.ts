@@ -112,6 +112,14 @@ export class ViewTree {
     return hasOneAuthor && !isLater(database, journal) && !isLater(journal, database)
   }
 
+  /** Whether a merge has given a journal the name of a conflict copy from an earlier conflict, which its writer knew. */
+  isBesideOlderCopy(journal: Inode, database: Inode): boolean {
+    const { conflicts } = this.#host.replica.tree.rows
+    const [displaced, copied] = [conflicts.get(journal.ino)?.op, conflicts.get(database.ino)?.op]
+    if (displaced === undefined || copied === undefined || this.isFinal(displaced)) return false
+    return this.hadSeen(journal.version, copied) && !this.hadSeen(journal.version, displaced)
+  }
+
   /** The content that the tree has, without unflushed writes. */
   snapshot(inode: Inode, withExtents = false): Snapshot {
     this.#host.files.appends?.submit()
