@@ -1,10 +1,12 @@
 import type { Command } from 'commander'
-import type { AddBackupOptions, BackupCheck, BackupReport, BackupStatus } from '../../lib/api/backups.js'
+import type { AddBackupOptions, BackupCheck, BackupReport, BackupSet, BackupStatus } from '../../lib/api/backups.js'
 import { keepText } from '../../lib/backup/keep.js'
 import { fail } from '../../lib/errors.js'
+import { aheadAdvice, aheadState } from '../../lib/status/backup-warnings.js'
 import { noteMinutes } from '../amounts.js'
 import { readAddress } from '../backend-option.js'
 import { confirmRetention } from '../backup-retention.js'
+import { confirmLoss, shouldAsk } from '../confirm-loss.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { EXIT } from '../exit-codes.js'
 import { formatBytes, formatProgress, visible, writeJson, writeLine } from '../output.js'
@@ -41,6 +43,7 @@ const ACTIONS: Record<string, { takes: (keyof Options)[]; act(request: Request):
   run: { takes: ['json'], act: runNow },
   list: { takes: ['json'], act: list },
   check: { takes: ['data', 'json'], act: check },
+  release: { takes: ['yes'], act: release },
   remove: { takes: [], act: remove },
 }
 
@@ -64,7 +67,7 @@ copy of the output of \`dfs key\` in a safe place.`,
     .option('--keep-monthly <count>', 'with add: keep the last set of this many months (default: 12)')
     .option('--keep-all', 'with add: never delete anything from the target')
     .option('--take-over', 'with add: use a target that another device has been writing to')
-    .option('-y, --yes', 'with add: do not ask before existing sets expire')
+    .option('-y, --yes', 'with add or release: do not ask before existing sets expire')
     .option('--data', 'with check: also read and verify all file contents')
     .option('--json', 'with run, list or check: print JSON')
     .addHelpText(
@@ -78,6 +81,8 @@ Actions:
   run [NAME]        run one backup now, or all of them
   list [NAME]       list the backups of this device (the default), or the sets of one
   check [NAME]      look for missing and damaged data; exits with code 5 if there is any
+  release NAME      let the sets expire that are kept because they have changes that this device
+                    lacks, for example after it was put back from an old image
   remove NAME       stop making this backup; its sets stay in the target
 
 Examples:
@@ -90,7 +95,8 @@ Examples:
       run(command, (context) => {
         const verb = action ?? 'list'
         if (verb === 'restore') throw usage('to restore a backup, run dfs --store NEW join KEY --from TARGET')
-        if (!Object.hasOwn(ACTIONS, verb)) throw usage(`backup expects add, run, list, check or remove, not '${verb}'`)
+        if (!Object.hasOwn(ACTIONS, verb))
+          throw usage(`backup expects add, run, list, check, release or remove, not '${verb}'`)
         const { takes, act } = ACTIONS[verb]
         for (const option of command.options) {
           const key = option.attributeName() as keyof Options
@@ -151,6 +157,27 @@ async function remove({ context, name }: Request): Promise<void> {
   context.say(`Removed the backup ${visible(name)}. Its sets are still in the target, and can be restored.`)
 }
 
+async function release({ context, name, options }: Request): Promise<void> {
+  if (name === undefined) throw usage('backup release requires the name of a backup')
+  const drive = await context.drive()
+  const sets = await aheadSetsOf(context, name)
+  if (sets && shouldAsk(options))
+    await confirmLoss(
+      `The backup ${name} ${aheadState(sets)}. The changes are lost when those sets expire.`,
+      'Release them?',
+    )
+  await drive.releaseBackupSets(name, sets?.map(({ id }) => id) ?? [])
+  context.say(
+    sets
+      ? `Released ${counted(sets.length)}, which will now expire like any other.`
+      : `The backup ${name} has no sets to release.`,
+  )
+}
+
+async function aheadSetsOf(context: Context, name: string): Promise<BackupSet[] | undefined> {
+  return (await (await context.drive()).backups()).find((backup) => backup.name === name)?.aheadSets
+}
+
 /** Calls `work` for the named backup or for all. The failure of one backup does not stop the others. */
 async function forEachBackup<Result extends object>(
   { context, name, options }: Request,
@@ -179,12 +206,14 @@ const counted = (sets: number): string => `${sets} ${sets === 1 ? 'set' : 'sets'
 async function runNow(request: Request): Promise<void> {
   const { context } = request
   const drive = await context.drive()
-  const tell = (name: string, { set, isUnchanged, writtenBytes, removedSets }: BackupReport): void => {
+  const tell = async (name: string, { set, isUnchanged, writtenBytes, removedSets }: BackupReport): Promise<void> => {
     const time = formatTime(set.timeMs)
     const done = isUnchanged
       ? `nothing has changed since the set of ${time}`
       : `saved the set of ${time}, ${formatBytes(writtenBytes)} written`
     context.say(`${name}: ${done}${removedSets > 0 ? `; ${counted(removedSets)} expired` : ''}.`)
+    const ahead = await aheadSetsOf(context, name)
+    if (ahead) context.notice(`the backup ${name} ${aheadState(ahead)}. ${aheadAdvice(name, ahead)}`)
   }
   await forEachBackup(
     request,
@@ -223,8 +252,10 @@ async function list({ context, name, options }: Request): Promise<void> {
   if (name !== undefined) {
     const contents = await drive.backupSets(name)
     if (options.json) return writeJson(contents)
-    for (const { id, timeMs, isIncomplete } of contents.sets)
-      await writeLine(`${formatTime(timeMs)}  ${id}  ${formatAge(timeMs)}${isIncomplete ? ' (incomplete)' : ''}`)
+    for (const { id, timeMs, isIncomplete, isAhead } of contents.sets) {
+      const notes = `${isIncomplete ? ' (incomplete)' : ''}${isAhead ? ' (has changes that this device lacks)' : ''}`
+      await writeLine(`${formatTime(timeMs)}  ${id}  ${formatAge(timeMs)}${notes}`)
+    }
     return context.say(`${counted(contents.sets.length)}, ${formatBytes(contents.storedBytes)} in the target.`)
   }
   const backups = await drive.backups()

@@ -53,14 +53,16 @@ function warning(code: string, title: string, text: string, count: number, after
 function ofBackups({ backups = [] }: DriveStatus): Condition[] {
   const kinds = {
     damaged: backups.filter((one) => one.isDamaged || one.missingSets),
+    ahead: backups.filter((one) => one.aheadSets),
     overdue: backups.filter((one) => one.isOverdue && !one.progress),
     failed: backups.filter((one) => (one.failure || one.incompleteMs) && !one.isOverdue),
   }
   // A daemon that has just started is about to run an overdue backup, and a failed one is tried again.
-  const delays: Record<string, number> = { damaged: 0, overdue: 10 * MINUTE_MS, failed: HOUR_MS }
+  const delays: Record<string, number> = { damaged: 0, ahead: 10 * MINUTE_MS, overdue: 10 * MINUTE_MS, failed: HOUR_MS }
   return Object.entries(kinds).flatMap(([kind, list]) => {
-    const text = `Backup ${kind}: ${listOf(list.map(({ name }) => name))}.`
-    return warning(`backup-${kind}`, `Backup ${kind}`, text, list.length, delays[kind])
+    const title = kind === 'ahead' ? 'Backup has other changes' : `Backup ${kind}`
+    const text = `${title}: ${listOf(list.map(({ name }) => name))}.`
+    return warning(`backup-${kind}`, title, text, list.length, delays[kind])
   })
 }
 

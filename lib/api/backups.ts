@@ -51,6 +51,8 @@ export interface BackupStatus {
   isDamaged?: true
   /** The number of sets that have disappeared from the target, until a check has reported them and a run has followed. */
   missingSets?: number
+  /** The sets with `isAhead`, oldest first. Absent if there are none. */
+  aheadSets?: BackupSet[]
   /** Set if a key has been issued since the last run. That key cannot restore the backup until it runs again. */
   lacksKey?: true
   /** Null unless a run or a check is in progress. */
@@ -63,6 +65,8 @@ export interface BackupSet {
   timeMs: number
   /** Set if the contents of some files were unavailable when the set was written. */
   isIncomplete?: true
+  /** Set if it has changes that this device lacks. It does not expire until they arrive, or it is released. */
+  isAhead?: true
 }
 
 export interface BackupContents {
@@ -119,6 +123,8 @@ export interface BackupsApi {
   previewBackup(name: string, options: AddBackupOptions): Promise<BackupPreview>
   /** Forgets a backup, and cancels it if it is running. The target is not changed. */
   removeBackup(name: string): Promise<void>
+  /** Lets these `aheadSets` expire like any other set. Throws ENOENT for other ids. The target is not accessed. */
+  releaseBackupSets(name: string, ids: string[]): Promise<void>
   backupSets(name: string): Promise<BackupContents>
   /**
    * Writes a set with all changes that were made before the call, and removes expired sets. If the contents of a file are

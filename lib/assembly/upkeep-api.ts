@@ -109,6 +109,10 @@ export class UpkeepApi extends PathApi {
     return this.backupJobs.remove(name)
   }
 
+  releaseBackupSets(name: string, ids: string[]): Promise<void> {
+    return this.backupJobs.release(name, ids)
+  }
+
   backupSets(name: string): Promise<BackupContents> {
     return this.backupJobs.sets(name)
   }

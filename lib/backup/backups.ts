@@ -143,6 +143,7 @@ export class Backups {
         ...(incompleteMs !== undefined && { incompleteMs }),
         ...(isDamaged && { isDamaged }),
         ...(missingSets && { missingSets }),
+        ...(plan.ahead?.length && { aheadSets: plan.ahead.map(publicSet) }),
         ...(this.#lacksKey(plan) && { lacksKey: true }),
         progress: this.#jobsOf(name).find(({ progress }) => progress)?.progress ?? null,
       }
@@ -198,7 +199,8 @@ export class Backups {
       const asked = {
         wanted: options,
         own: this.#writerOf(name),
-        known: this.#plans.get(name)?.keep,
+        plan: this.#plans.get(name),
+        replica: this.#host.replica,
         driveId: keys.driveId,
       }
       const consider = async (target: Target): Promise<T> => {
@@ -225,6 +227,22 @@ export class Backups {
     this.#planOf(name)
     this.#plans.delete(name)
     await Promise.all([this.#save(), this.#cancel(this.#jobsOf(name), `the backup ${name} was removed`)])
+  }
+
+  /** See BackupsApi.releaseBackupSets. */
+  release(name: string, ids: readonly string[]): Promise<void> {
+    return this.#job(name, {}, async () => {
+      const plan = this.#planOf(name)
+      const ahead = plan.ahead ?? []
+      const unknown = ids.find((id) => !ahead.some((set) => set.id === id))
+      if (unknown !== undefined)
+        throw fail(
+          'ENOENT',
+          `the backup ${name} is not holding a set with the id ${unknown}; see dfs backup list ${name}`,
+        )
+      plan.ahead = ahead.filter(({ id }) => !ids.includes(id))
+      await this.#save()
+    })
   }
 
   /** See BackupsApi.backupSets. */
@@ -406,7 +424,7 @@ export class Backups {
     { skipsArchived = false } = {},
   ): Promise<T> {
     const { name, address, credentials } = plan
-    const { keys, clock, trafficRules } = this.#host
+    const { keys, clock, trafficRules, replica } = this.#host
     const opened = openCredentials(keys.backendKey, Buffer.from(credentials, 'base64'))
     return Target.use(
       {
@@ -419,7 +437,7 @@ export class Backups {
         skipsArchived,
       },
       (target) =>
-        work(target, new Ledger({ plan, target, clock, writer: this.#writerOf(name), driveId: keys.driveId })),
+        work(target, new Ledger({ plan, target, clock, replica, writer: this.#writerOf(name), driveId: keys.driveId })),
     )
   }
 

@@ -79,8 +79,8 @@ export function inOrder<T extends BackupSet>(sets: readonly T[]): T[] {
   return sets.toSorted((a, b) => (a.id < b.id ? -1 : 1))
 }
 
-export function publicSet({ id, timeMs, isIncomplete }: BackupSet): BackupSet {
-  return { id, timeMs, ...(isIncomplete && { isIncomplete }) }
+export function publicSet({ id, timeMs, isIncomplete, isAhead }: BackupSet): BackupSet {
+  return { id, timeMs, ...(isIncomplete && { isIncomplete }), ...(isAhead && { isAhead }) }
 }
 
 /**

@@ -21,11 +21,16 @@ export function periodsOf(sets: readonly { timeMs: number }[]): BackupKeep {
   return { daily: count(dayOf), weekly: count(weekOf), monthly: count(monthOf) }
 }
 
-/** The entries of a catalog that can be removed. A set is displaced only by sets that are at least as useful. */
+/**
+ * The entries of a catalog that can be removed. A set is displaced only by sets that are at least as useful. A set that
+ * is ahead of the store has another history than the rest, so it neither expires nor displaces any.
+ */
 export function expiredIn({ sets, unreadable, missing }: Catalog, keep: BackupKeep, nowMs: number): Set<ListedSet> {
   const intact = sets.filter(({ isIncomplete, damaged }) => !isIncomplete && !damaged)
   const partial = sets.filter(({ isIncomplete, damaged }) => isIncomplete ?? damaged)
-  const ranks = [intact, partial, missing, unreadable.filter(({ mayNeedKey }) => !mayNeedKey)]
+  const ranks = [intact, partial, missing, unreadable.filter(({ mayNeedKey }) => !mayNeedKey)].map((rank) =>
+    rank.filter(({ isAhead }) => !isAhead),
+  )
   const expired = new Set(
     ranks.flatMap((rank, i) => {
       const displaced = new Set(expiredSets(inOrder(ranks.slice(0, i + 1).flat()), keep, nowMs))

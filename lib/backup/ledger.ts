@@ -1,6 +1,7 @@
 /** Keeps what the device knows about the sets of a backup, in its plan. The caller saves the plan. */
 import type { Clock } from '../clock.js'
-import { diskIdOf, inOrder, readCatalog, type Catalog } from './catalog.js'
+import { lackedSets, markAhead, type Comparison } from './ahead.js'
+import { diskIdOf, inOrder, publicSet, readCatalog, type Catalog } from './catalog.js'
 import { expiredIn } from './expiry.js'
 import type { Inventory, ListedSet } from './layout.js'
 import type { BackupPlan } from './plan.js'
@@ -9,11 +10,9 @@ import { isWriter, type WriterRecord } from './writer.js'
 
 const MAX_DISKS = 8
 
-export interface LedgerOptions {
+export interface LedgerOptions extends Omit<Comparison, 'needsProof'> {
   plan: BackupPlan
-  target: Target
   writer: WriterRecord
-  driveId: Buffer
   clock: Pick<Clock, 'nowMs'>
 }
 
@@ -33,9 +32,27 @@ export class Ledger {
     this.#diskId = isWriter(inventory, writer) ? await diskIdOf(target, inventory) : undefined
     const remembered = plan.disks?.find(({ id }) => id === this.#diskId)?.sets
     const found = await readCatalog(target, inventory, { driveId, remembered, rereads, damaged: plan.damaged })
+    // A new set on a known disk was written by a copy of this store, or in a state that the store has lost.
+    const catalog = await markAhead(found, plan, { ...this.#options, needsProof: remembered !== undefined })
     // Pruning has removed these. Forged names must not make the loss of a set look like that.
     const expired = plan.keep && expiredIn({ ...found, unreadable: [] }, plan.keep, clock.nowMs())
-    return this.#keep({ ...found, missing: found.missing.filter((set) => !expired?.has(set)) })
+    const missing = catalog.missing.filter((set) => set.isAhead ?? !expired?.has(set))
+    return this.#keep({ ...catalog, missing })
+  }
+
+  /** The ids of the sets that were ahead, and whose changes the store has received since. */
+  async caughtUp(): Promise<Set<string>> {
+    const ahead = this.#catalog.sets.filter(({ isAhead }) => isAhead)
+    const lacked = new Set(await lackedSets(ahead, { ...this.#options, needsProof: true }))
+    return new Set(ahead.filter((set) => !lacked.has(set)).map(({ id }) => id))
+  }
+
+  /** Lets these sets expire like any other. */
+  release(ids: ReadonlySet<string>): void {
+    const { plan } = this.#options
+    plan.ahead = plan.ahead?.filter(({ id }) => !ids.has(id))
+    const sets = this.#catalog.sets.map((set) => (ids.has(set.id) ? { ...set, isAhead: undefined } : set))
+    this.#catalog = { ...this.#catalog, sets }
   }
 
   /** Remembers a set that has just been written. */
@@ -46,7 +63,9 @@ export class Ledger {
   /** Forgets the missing sets that a check has reported. */
   forgetReported(): void {
     const reported = new Set(this.#options.plan.damaged)
-    this.#keep({ ...this.#catalog, missing: this.#catalog.missing.filter(({ head }) => !reported.has(head.name)) })
+    const { missing } = this.#catalog
+    this.release(new Set(missing.filter(({ head }) => reported.has(head.name)).map(({ id }) => id)))
+    this.#keep({ ...this.#catalog, missing: missing.filter(({ head }) => !reported.has(head.name)) })
   }
 
   #keep(catalog: Catalog): Catalog {
@@ -60,6 +79,8 @@ export class Ledger {
       }))
       const others = plan.disks?.filter(({ id }) => id !== diskId) ?? []
       plan.disks = [{ id: diskId, sets }, ...others].slice(0, MAX_DISKS)
+      const ahead = [...(plan.ahead ?? []), ...catalog.sets.filter(({ isAhead }) => isAhead).map(publicSet)]
+      plan.ahead = inOrder([...new Map(ahead.map((set) => [set.id, set])).values()])
     }
     plan.missingSets = catalog.missing.length
     return (this.#catalog = catalog)

@@ -1,5 +1,5 @@
 /** The options and the state of one backup, as the index of the device keeps them. */
-import type { AddBackupOptions, BackupStatus } from '../api/backups.js'
+import type { AddBackupOptions, BackupSet, BackupStatus } from '../api/backups.js'
 import { fail } from '../errors.js'
 import { parseAddress } from '../store/backends/load.js'
 import { Backoff } from '../util/backoff.js'
@@ -31,6 +31,8 @@ export interface BackupPlan extends Pick<BackupStatus, 'name' | 'address' | 'eve
   /** The sets that the target had, for each disk that has been there (ledger.ts). The latest disk comes first. */
   disks?: { id: string; sets: RememberedSet[] }[]
   missingSets?: number
+  /** The sets on any of these disks that have changes which this store lacks (ahead.ts). Oldest first. */
+  ahead?: BackupSet[]
 }
 
 export function checkName(what: string, name: string): void {

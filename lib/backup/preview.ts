@@ -1,23 +1,27 @@
 /** Works out what adding a backup means for the sets that its target already has. */
-import type { AddBackupOptions, BackupKeep, BackupPreview } from '../api/backups.js'
+import type { AddBackupOptions, BackupPreview } from '../api/backups.js'
+import { markAhead, type Comparison } from './ahead.js'
 import { nextSetNumber, publicSet, readCatalog } from './catalog.js'
 import { expiredIn } from './expiry.js'
 import { keepFor } from './keep.js'
 import { DAY_MS, headName, listedSet, newSetId } from './layout.js'
+import type { BackupPlan } from './plan.js'
 import type { Target } from './target.js'
 import { isWriter, readWriter, type WriterRecord } from './writer.js'
 
 export interface PreviewOptions {
   wanted: AddBackupOptions
   own: WriterRecord
-  /** The retention that this device has for the backup. Undefined if the backup is new here. */
-  known: BackupKeep | null | undefined
+  /** Undefined if the backup is new here. */
+  plan: BackupPlan | undefined
+  replica: Comparison['replica']
   driveId: Buffer
   nowMs: number
 }
 
 export async function previewTarget(target: Target, options: PreviewOptions): Promise<BackupPreview> {
-  const { wanted, own, known, driveId, nowMs } = options
+  const { wanted, own, plan, replica, driveId, nowMs } = options
+  const known = plan?.keep
   const inventory = await target.list()
   const isRunningHere = known !== undefined && isWriter(inventory, own)
   const former = known === undefined ? [] : [known]
@@ -28,7 +32,8 @@ export async function previewTarget(target: Target, options: PreviewOptions): Pr
   }
   const keep = keepFor(wanted, former, inventory.sets)
   if (!keep) return { keep, sets: inventory.sets.length, expiring: [] }
-  const catalog = await readCatalog(target, inventory, { driveId })
+  const found = await readCatalog(target, inventory, { driveId })
+  const catalog = await markAhead(found, plan ?? {}, { target, driveId, replica, needsProof: false })
   const next = listedSet({ name: headName(newSetId(nextSetNumber(catalog), nowMs)), bytes: 0 })
   const afterRun = { ...catalog, sets: [...catalog.sets, next] }
   // The sets of the last 24 hours are spared only until they are that old.

@@ -109,12 +109,17 @@ export class BackupRun {
     await this.#flush()
     await writeMembers(target, listing.inventory, this.#host.membership, keep !== null, damaged)
     const unchangedMs = this.#host.clock.nowMs()
+    const caughtUp = await ledger.caughtUp()
     const current = await this.#currentSet(listing, this.#fingerprint())
-    if (current) return { set: current, unchangedMs }
+    if (current) {
+      ledger.release(caughtUp)
+      return { set: { ...current, isAhead: undefined }, unchangedMs }
+    }
     // A target that forbids deleting just keeps them.
     await target.removeUnfinished().catch(() => {})
-    const set = await this.#writeSet(listing)
+    const set = await this.#writeSet(listing, caughtUp)
     ledger.add(set)
+    if (!set.isIncomplete) ledger.release(caughtUp)
     return { set }
   }
 
@@ -184,7 +189,8 @@ export class BackupRun {
     return objects.every((object) => inventory.has(object) && !damaged.has(object.name)) ? newest : undefined
   }
 
-  async #writeSet({ inventory, catalog }: Listing): Promise<ListedSet> {
+  /** `caughtUp`: see Ledger.caughtUp. */
+  async #writeSet({ inventory, catalog }: Listing, caughtUp: ReadonlySet<string>): Promise<ListedSet> {
     const { chunks, clock, collector, journal } = this.#host
     const { target, keep, damaged, onProgress } = this.#options
     const setNumber = nextSetNumber(catalog)
@@ -217,7 +223,9 @@ export class BackupRun {
       release?.()
       collector.rouse()
     }
-    return writeSetHead(target, setId, head)
+    const ahead = catalog.sets.filter(({ id, isAhead }) => isAhead && (this.#incomplete ?? !caughtUp.has(id)))
+    const unseen = [...catalog.unreadable, ...catalog.missing].filter((set) => inventory.hasMetadataOf(set))
+    return writeSetHead(target, setId, { ...head, lacks: [...ahead, ...unseen].map(({ id }) => id) })
   }
 
   async #discard(objects: readonly StoredObject[]): Promise<void> {

@@ -36,6 +36,8 @@ export interface SetHead {
   parts: StoredObject[]
   /** Together they hold the contents of all files. */
   packs: StoredObject[]
+  /** The ids of the earlier sets whose changes this one may lack (ahead.ts). Absent in the heads of release 1.1. */
+  lacks?: string[] | undefined
 }
 
 export interface VerifiedSet extends SetHead {
@@ -53,6 +55,10 @@ export async function writeSetHead(target: Target, setId: string, head: SetHead)
       w.uint(bytes)
     }
   }
+  if (head.lacks) {
+    w.uint(head.lacks.length)
+    for (const id of head.lacks) w.bytes(Buffer.from(id))
+  }
   const set = listedSet(await target.putRecord(headName(setId), w.take()))
   return isIncomplete(head) ? { ...set, isIncomplete: true } : set
 }
@@ -68,10 +74,17 @@ export async function readSetHead(target: Target, set: ListedSet, driveId: Buffe
 /** Any holder of a key can seal a head, including a removed device. Undefined if it is malformed. */
 function parseSetHead(plain: Buffer): SetHead | undefined {
   const r = new Reader(plain)
-  const object = (): StoredObject => ({ name: r.bytes(MAX_NAME_BYTES).toString(), bytes: r.uint() })
-  const objects = (): StoredObject[] => Array.from({ length: r.count(MAX_OBJECTS) }, object)
+  const list = <T>(item: () => T): T[] => Array.from({ length: r.count(MAX_OBJECTS) }, item)
+  const name = (): string => r.bytes(MAX_NAME_BYTES).toString()
+  const object = (): StoredObject => ({ name: name(), bytes: r.uint() })
   try {
-    return { fingerprint: r.fixed(FINGERPRINT_BYTES), signed: r.bytes(r.left), parts: objects(), packs: objects() }
+    return {
+      fingerprint: r.fixed(FINGERPRINT_BYTES),
+      signed: r.bytes(r.left),
+      parts: list(object),
+      packs: list(object),
+      lacks: r.left > 0 ? list(name) : undefined,
+    }
   } catch (error) {
     if (isDfsError(error, 'EIO')) return undefined
     throw error

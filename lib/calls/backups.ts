@@ -1,7 +1,7 @@
 /** The rows of the call table for backups. */
 import type { BackupsApi } from '../api/backups.js'
 import { arg, options, type CallOf } from './call.js'
-import { boolean, count, described, flag, nullable, optional, since, text, textMap } from './fields.js'
+import { boolean, count, described, flag, nullable, optional, since, text, textMap, texts } from './fields.js'
 import { abortSignal, progress } from './params.js'
 
 const name = arg('name', text)
@@ -28,6 +28,7 @@ export const BACKUP_CALLS = {
   addBackup: { access: 'owner', params: [name, addOptions] },
   previewBackup: { access: 'owner', params: [name, addOptions] },
   removeBackup: { access: 'owner', params: [name] },
+  releaseBackupSets: { access: 'owner', params: [name, arg('ids', texts())] },
   backupSets: {
     access: 'read-drive',
     params: [name],

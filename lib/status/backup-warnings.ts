@@ -1,13 +1,13 @@
 /** What `dfs status` says about backups. */
 import type { Finding } from '../api.js'
-import type { BackupStatus } from '../api/backups.js'
+import type { BackupSet, BackupStatus } from '../api/backups.js'
 import { plural } from './wording.js'
 import { timeText } from '../util/parse-time.js'
 
 const UNPLUGGED = /is not mounted or has been replaced/
 
 export function* backupFindings(backups: readonly BackupStatus[]): Generator<Finding> {
-  for (const { name, failure, incompleteMs, isDamaged, missingSets } of backups) {
+  for (const { name, failure, incompleteMs, isDamaged, missingSets, aheadSets } of backups) {
     const finding = (title: string, state: string, advice: string): Finding => ({
       level: 'warning',
       code: 'backup',
@@ -20,6 +20,7 @@ export function* backupFindings(backups: readonly BackupStatus[]): Generator<Fin
       const state = missingSets ? `has lost ${plural(missingSets, 'set')}` : 'is damaged'
       yield finding('Backup damaged', state, `Run ${check} for the details, then ${run} to write an intact set.`)
     }
+    if (aheadSets) yield finding('Backup has other changes', aheadState(aheadSets), aheadAdvice(name, aheadSets))
     if (incompleteMs !== undefined) {
       const state = `is incomplete: its set of ${timeText(incompleteMs)} lacks the contents of some files`
       yield finding('Backup incomplete', state, `Connect the device that has them. ${run} names the files.`)
@@ -34,6 +35,20 @@ export function* backupFindings(backups: readonly BackupStatus[]): Generator<Fin
       )
     }
   }
+}
+
+/** Completes "The backup NAME ...". */
+export function aheadState(sets: readonly BackupSet[]): string {
+  const last = `${sets.length > 1 ? 'the last ' : ''}from ${timeText(sets.at(-1)!.timeMs)}`
+  return `has changes that this device lacks, in ${plural(sets.length, 'set')} (${last})`
+}
+
+export function aheadAdvice(name: string, sets: readonly BackupSet[]): string {
+  return (
+    'If another device has the changes, connect it and run the backup again. ' +
+    `Otherwise copy them out of \`dfs --store NEW join - --from TARGET --set ${sets.at(-1)!.id} < KEYFILE\`. ` +
+    `These sets do not expire until you run \`dfs backup release ${name}\`.`
+  )
 }
 
 export function backupWarnings(backups: readonly BackupStatus[]): string[] {

@@ -70,6 +70,7 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   backups: (c) => c.backups(),
   addBackup: (c) => c.addBackup('usb', { address: 'file:///usb', everyMs: null, keepDaily: 3 }),
   removeBackup: (c) => c.removeBackup('usb'),
+  releaseBackupSets: (c) => c.releaseBackupSets('usb', ['1']),
   backupSets: (c) => c.backupSets('usb'),
   runBackup: (c) => c.runBackup('usb', onProgress, signal),
   checkBackup: (c) => c.checkBackup('usb', { data: true }, onProgress, signal),

@@ -24,6 +24,7 @@ interface Backup {
   lacksKey?: true
   isDamaged?: true
   missingSets?: number
+  aheadSets?: unknown[]
   progress: Progress | null
 }
 
@@ -98,7 +99,8 @@ function BackupCard({
       )
     notify(`The backup “${name}” is intact.`)
   }
-  const isWell = lastSuccessMs !== null && !failure && !isOverdue && !lacksKey && !isDamaged && !missingSets
+  const isWell =
+    lastSuccessMs !== null && !failure && !isOverdue && !lacksKey && !isDamaged && !missingSets && !backup.aheadSets
   return (
     <li class="wrapping">
       <span class={isWell ? 'right' : failure ? 'wrong' : 'caution'}>
@@ -110,6 +112,7 @@ function BackupCard({
           {missingSets ? `${plural(missingSets, 'set')} missing. ` : isDamaged && 'Damaged. '}
           {isOverdue && 'Overdue. '}
           {lastSuccessMs === null ? 'No backup has completed yet.' : `Last backed up ${ago(lastSuccessMs)}.`}
+          {backup.aheadSets && ' It has changes that this device lacks; run dfs status to see how to get them back.'}
           {lacksKey && ' Your newest key cannot restore it until it runs again.'}
         </span>
         {failure && (

@@ -1,0 +1,105 @@
+/** A backup claims no safety for which it lacks the evidence. */
+import test, { type Assert } from 'brittle'
+import { cpSync } from 'node:fs'
+import { join } from 'node:path'
+import type { BackupSet } from '../../lib/api/backups.js'
+import { FORMER_MEMBERS } from '../../lib/api/members.js'
+import { Drive } from '../../lib/drive.js'
+import { backedUpDrive, DAY_MS, restored, type BackedUp } from '../helpers/backups.js'
+import { codeOf, scratchDir } from '../helpers/scratch.js'
+
+const KEEP_ONE = { keepDaily: 1, keepWeekly: 0, keepMonthly: 0 }
+
+const idsOf = (sets: readonly BackupSet[] = []): string[] => sets.map(({ id }) => id)
+const aheadOf = async ({ drive }: BackedUp): Promise<string[]> => idsOf((await drive.backups())[0].aheadSets)
+const setsOf = async ({ drive }: BackedUp): Promise<string[]> => idsOf((await drive.backupSets('usb')).sets)
+
+/** Two days later, writes a file and runs the backup. Returns the id of the set. */
+async function work({ drive, clock }: BackedUp, path: string): Promise<string> {
+  clock.advance(2 * DAY_MS)
+  await drive.fs.writeFile(path, path)
+  return (await drive.runBackup('usb')).set.id
+}
+
+async function opened(t: Assert, world: BackedUp, dir: string): Promise<BackedUp> {
+  const drive = await Drive.open(dir, { clock: world.clock })
+  t.teardown(() => drive.close(), { force: true, order: -1 })
+  return { ...world, drive }
+}
+
+/** A new device, restored from the newest set or from `setId`, that has taken the backup over. */
+async function successor(t: Assert, world: BackedUp, setId?: string): Promise<BackedUp> {
+  const { address } = world.target
+  const { copy } = await restored(t, world.key, { address, setId, isWritable: true })
+  await copy.close()
+  const next = await opened(t, world, copy.dir)
+  await next.drive.addBackup('usb', { address, takeOver: true, ...KEEP_ONE })
+  return next
+}
+
+/** A store that was put back from an image. The set `lost` has the only copy of /thesis. */
+async function fromOldImage(t: Assert): Promise<{ old: BackedUp; lost: string }> {
+  const world = await backedUpDrive(t, KEEP_ONE)
+  await work(world, '/early')
+  await world.drive.close()
+  const image = join(scratchDir(t), 'image')
+  cpSync(world.drive.dir, image, { recursive: true })
+  const later = await opened(t, world, world.drive.dir)
+  const lost = await work(later, '/thesis')
+  await later.drive.close()
+  return { old: await opened(t, world, image), lost }
+}
+
+test('a store from an old image keeps the newer sets until they are released', async (t) => {
+  const { old, lost } = await fromOldImage(t)
+  const { drive, key, target } = old
+  // Its log grows beyond the one in the set, so only the hashes tell them apart.
+  for (let i = 0; i < 10; i++) {
+    await drive.mkdir(`/${i}`)
+    await drive.sync()
+    drive.journal.commit()
+  }
+  t.alike((await drive.previewBackup('usb', { address: target.address, ...KEEP_ONE, keepDaily: 0 })).expiring, [])
+  await work(old, '/a')
+  const newest = await work(old, '/b')
+  t.alike([await setsOf(old), await aheadOf(old)], [[lost, newest], [lost]])
+  const { verdict, backups } = await drive.status()
+  t.ok(
+    [verdict!, ...verdict!.others].some(({ code, advice }) => code === 'backup' && advice?.includes(`--set ${lost}`)),
+  )
+  t.absent(backups![0].missingSets, 'the later state has pruned the first set')
+  const { copy } = await restored(t, key, { address: target.address, setId: lost })
+  t.is(await copy.fs.readFile('/thesis', 'utf8'), '/thesis')
+
+  t.is(await codeOf(() => drive.releaseBackupSets('usb', [newest])), 'ENOENT')
+  await drive.releaseBackupSets('usb', [lost])
+  await drive.runBackup('usb')
+  t.alike([await setsOf(old), await aheadOf(old)], [[newest], []])
+})
+
+test('a device that takes over knows which sets are held, and which were released', async (t) => {
+  const { old, lost } = await fromOldImage(t)
+  await work(old, '/a')
+  const second = await successor(t, old)
+  await work(second, '/b')
+  t.alike(await aheadOf(second), [lost])
+
+  await second.drive.addBackup('usb', { address: old.target.address, keepAll: true })
+  await second.drive.releaseBackupSets('usb', [lost])
+  await work(second, '/c')
+  const third = await successor(t, second)
+  t.ok((await setsOf(third)).includes(lost))
+  const newest = await work(third, '/d')
+  t.alike([await setsOf(third), await aheadOf(third)], [[newest], []])
+})
+
+test('after going back to an older set, the newer ones stay until a removal rejects their changes', async (t) => {
+  const world = await backedUpDrive(t)
+  const [good, ruined] = [await work(world, '/good'), await work(world, '/ruined')]
+  const clean = await successor(t, world, good)
+  await work(clean, '/a')
+  t.alike(await aheadOf(clean), [ruined])
+  await clean.drive.removeDevice(FORMER_MEMBERS)
+  const newest = await work(clean, '/b')
+  t.alike([await setsOf(clean), await aheadOf(clean)], [[newest], []])
+})
