@@ -54,9 +54,8 @@ export async function removeDevice(
       `These devices have not heard of it yet: ${uninformed.map(({ name }) => name).join(', ')}. Start them soon.`,
     )
   if (key === undefined) return
-  context.say(
-    'Your copies of the removed key no longer work. Save this new one, or print another with dfs key --print:',
-  )
+  context.say('Keep the old key too: the new one restores a backup disk only after the backup has run with that disk.')
+  context.say('The old key no longer opens the drive. Save this new one, or print another with dfs key --print:')
   await writeLine(key)
 }
 

@@ -1,14 +1,23 @@
 import type { Command } from 'commander'
-import type { AddBackupOptions, BackupCheck, BackupReport, BackupSet, BackupStatus } from '../../lib/api/backups.js'
+import type {
+  AddBackupOptions,
+  BackupCheck,
+  BackupContents,
+  BackupReport,
+  BackupSet,
+  BackupStatus,
+} from '../../lib/api/backups.js'
 import { keepText } from '../../lib/backup/keep.js'
 import { fail } from '../../lib/errors.js'
-import { aheadAdvice, aheadState } from '../../lib/status/backup-warnings.js'
+import { aheadAdvice, aheadState, leftOutState } from '../../lib/status/backup-warnings.js'
+import { untilAborted } from '../../lib/util/until-aborted.js'
 import { noteMinutes } from '../amounts.js'
 import { readAddress } from '../backend-option.js'
 import { confirmRetention } from '../backup-retention.js'
 import { confirmLoss, shouldAsk } from '../confirm-loss.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { EXIT } from '../exit-codes.js'
+import { keyFromInput } from '../key-input.js'
 import { formatBytes, formatProgress, visible, writeJson, writeLine } from '../output.js'
 import { formatAge, writeTable } from '../table.js'
 import { formatSpan, formatTime } from '../time.js'
@@ -25,6 +34,7 @@ interface Options extends GlobalOptions {
   takeOver?: boolean
   yes?: boolean
   data?: boolean
+  from?: string
   json?: boolean
 }
 
@@ -41,7 +51,7 @@ const ACTIONS: Record<string, { takes: (keyof Options)[]; act(request: Request):
     act: add,
   },
   run: { takes: ['json'], act: runNow },
-  list: { takes: ['json'], act: list },
+  list: { takes: ['from', 'json'], act: list },
   check: { takes: ['data', 'json'], act: check },
   release: { takes: ['yes'], act: release },
   remove: { takes: [], act: remove },
@@ -69,6 +79,10 @@ copy of the output of \`dfs key\` in a safe place.`,
     .option('--take-over', 'with add: use a target that another device has been writing to')
     .option('-y, --yes', 'with add or release: do not ask before existing sets expire')
     .option('--data', 'with check: also read and verify all file contents')
+    .option(
+      '--from <target>',
+      'with list: the sets in this target; reads the key from standard input, and needs no store',
+    )
     .option('--json', 'with run, list or check: print JSON')
     .addHelpText(
       'after',
@@ -89,6 +103,7 @@ Examples:
   dfs backup add usb /media/usb/dfs && dfs backup run
   dfs backup add cloud 's3://my-bucket/dfs?region=eu-central-1' --every 6h --keep-all
   dfs backup check --data
+  dfs backup list --from /media/usb/dfs < drive.key
   dfs join - --from /media/usb/dfs < drive.key`,
     )
     .action((action: string | undefined, name: string | undefined, target: string | undefined, options: Options) =>
@@ -206,12 +221,16 @@ const counted = (sets: number): string => `${sets} ${sets === 1 ? 'set' : 'sets'
 async function runNow(request: Request): Promise<void> {
   const { context } = request
   const drive = await context.drive()
-  const tell = async (name: string, { set, isUnchanged, writtenBytes, removedSets }: BackupReport): Promise<void> => {
+  const tell = async (
+    name: string,
+    { set, isUnchanged, writtenBytes, removedSets, leftOut }: BackupReport,
+  ): Promise<void> => {
     const time = formatTime(set.timeMs)
     const done = isUnchanged
       ? `nothing has changed since the set of ${time}`
       : `saved the set of ${time}, ${formatBytes(writtenBytes)} written`
     context.say(`${name}: ${done}${removedSets > 0 ? `; ${counted(removedSets)} expired` : ''}.`)
+    if (leftOut) context.notice(`the backup ${name} ${leftOutState(leftOut)}; run it again when they have arrived`)
     const ahead = await aheadSetsOf(context, name)
     if (ahead) context.notice(`the backup ${name} ${aheadState(ahead)}. ${aheadAdvice(name, ahead)}`)
   }
@@ -247,17 +266,31 @@ async function check(request: Request): Promise<number> {
   return checks.some(({ problems }) => problems.length > 0) ? EXIT.damaged : context.exitCode
 }
 
-async function list({ context, name, options }: Request): Promise<void> {
-  const drive = await context.drive()
-  if (name !== undefined) {
-    const contents = await drive.backupSets(name)
-    if (options.json) return writeJson(contents)
-    for (const { id, timeMs, isIncomplete, isAhead } of contents.sets) {
-      const notes = `${isIncomplete ? ' (incomplete)' : ''}${isAhead ? ' (has changes that this device lacks)' : ''}`
-      await writeLine(`${formatTime(timeMs)}  ${id}  ${formatAge(timeMs)}${notes}`)
-    }
-    return context.say(`${counted(contents.sets.length)}, ${formatBytes(contents.storedBytes)} in the target.`)
+async function listTarget({ context, name, options }: Request, target: string): Promise<void> {
+  if (name !== undefined) throw usage('backup list takes either a name or --from')
+  const from = await readAddress(target, { isBackup: true })
+  const key = await untilAborted(context.signal, keyFromInput(context))
+  const { listSets } = await import('../../lib/backup/list-sets.js')
+  const contents = await listSets(key, { ...from, signal: context.signal })
+  await writeSets(context, contents, options)
+  if (contents.unreadableSets > 0)
+    context.notice(`not listed: ${counted(contents.unreadableSets)}, damaged or in need of a newer key`)
+}
+
+async function writeSets(context: Context, contents: BackupContents, { json }: Options): Promise<void> {
+  if (json) return writeJson(contents)
+  for (const { id, timeMs, isIncomplete, isAhead } of contents.sets) {
+    const notes = `${isIncomplete ? ' (incomplete)' : ''}${isAhead ? ' (has changes that this device lacks)' : ''}`
+    await writeLine(`${formatTime(timeMs)}  ${id}  ${formatAge(timeMs)}${notes}`)
   }
+  context.say(`${counted(contents.sets.length)}, ${formatBytes(contents.storedBytes)} in the target.`)
+}
+
+async function list(request: Request): Promise<void> {
+  const { context, name, options } = request
+  if (options.from !== undefined) return listTarget(request, options.from)
+  const drive = await context.drive()
+  if (name !== undefined) return writeSets(context, await drive.backupSets(name), options)
   const backups = await drive.backups()
   if (options.json) return writeJson(backups)
   if (backups.length === 0) return context.say('This device has no backups. Add one with `dfs backup add NAME TARGET`.')

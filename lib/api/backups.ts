@@ -53,10 +53,22 @@ export interface BackupStatus {
   missingSets?: number
   /** The sets with `isAhead`, oldest first. Absent if there are none. */
   aheadSets?: BackupSet[]
-  /** Set if a key has been issued since the last run. That key cannot restore the backup until it runs again. */
+  /** What the last run has left out. */
+  leftOut?: LeftOutChanges | undefined
+  /** Set if a key has been issued since the last run on one of the backup's disks. That key cannot restore the disk. */
   lacksKey?: true
+  /** With `lacksKey`, once one disk has run: the other disks, each with the time of its newest set. */
+  disksWithoutKey?: { lastSetMs: number }[]
   /** Null unless a run or a check is in progress. */
   progress: Progress | null
+}
+
+/** Changes of other devices that were known, but had not reached this device when a set was taken. */
+export interface LeftOutChanges {
+  /** The names of the connected devices that had them. */
+  devices: string[]
+  /** They were waiting for space on the disk of the store. */
+  isDiskFull: boolean
 }
 
 /** The state of the drive at one moment, in a target. */
@@ -93,6 +105,7 @@ export interface BackupReport {
   writtenBytes: number
   removedSets: number
   freedBytes: number
+  leftOut?: LeftOutChanges
 }
 
 export interface BackupCheck {
@@ -127,7 +140,7 @@ export interface BackupsApi {
   releaseBackupSets(name: string, ids: string[]): Promise<void>
   backupSets(name: string): Promise<BackupContents>
   /**
-   * Writes a set with all changes that were made before the call, and removes expired sets. If the contents of a file are
+   * Writes a set with all changes that this device had before the call, and removes expired sets. If the contents of a file are
    * unavailable, it writes an incomplete set with everything else, and throws EIO.
    */
   runBackup(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport>

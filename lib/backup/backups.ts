@@ -8,6 +8,7 @@ import type {
   BackupReport,
   BackupSet,
   BackupStatus,
+  LeftOutChanges,
 } from '../api/backups.js'
 import type { OnProgress, Progress } from '../api/basics.js'
 import { fail } from '../errors.js'
@@ -18,6 +19,7 @@ import { Alarm } from '../util/alarm.js'
 import { untilAborted } from '../util/until-aborted.js'
 import { publicSet } from './catalog.js'
 import { BackupChecker } from './check.js'
+import { disksWithout, noteKeys } from './disks.js'
 import { IncompleteBackup } from './incomplete.js'
 import { keepText } from './keep.js'
 import { Ledger } from './ledger.js'
@@ -144,7 +146,8 @@ export class Backups {
         ...(isDamaged && { isDamaged }),
         ...(missingSets && { missingSets }),
         ...(plan.ahead?.length && { aheadSets: plan.ahead.map(publicSet) }),
-        ...(this.#lacksKey(plan) && { lacksKey: true }),
+        ...(plan.leftOut && { leftOut: plan.leftOut }),
+        ...this.#keyStatus(plan),
         progress: this.#jobsOf(name).find(({ progress }) => progress)?.progress ?? null,
       }
     })
@@ -265,10 +268,11 @@ export class Backups {
     return this.#job(name, { ...caller, transfer: `run the backup ${name}` }, async (job) => {
       const plan = this.#planOf(name)
       const keys = this.#laterKeys()
-      const onSaved = ({ isIncomplete }: BackupSet, timeMs: number): Promise<void> => {
+      const onSaved = ({ isIncomplete }: BackupSet, timeMs: number, leftOut?: LeftOutChanges): Promise<void> => {
         plan.incompleteMs = isIncomplete && Math.floor(timeMs)
         if (!isIncomplete) Object.assign(plan, { lastSuccessMs: Math.floor(timeMs), failure: null, isDamaged: false })
-        if (keys.length > 0) plan.keys = keys
+        plan.leftOut = leftOut
+        noteKeys(plan, keys)
         return this.#save()
       }
       const damaged = new Set(plan.damaged)
@@ -396,6 +400,12 @@ export class Backups {
 
   #lacksKey({ keys = [], lastSuccessMs }: BackupPlan): boolean {
     return lastSuccessMs !== null && this.#laterKeys().some((id) => !keys.includes(id))
+  }
+
+  #keyStatus(plan: BackupPlan): Pick<BackupStatus, 'lacksKey' | 'disksWithoutKey'> {
+    if (this.#lacksKey(plan)) return { lacksKey: true }
+    const disksWithoutKey = plan.lastSuccessMs === null ? [] : disksWithout(plan, this.#laterKeys())
+    return disksWithoutKey.length > 0 ? { lacksKey: true, disksWithoutKey } : {}
   }
 
   #planOf(name: string): BackupPlan {

@@ -2,13 +2,12 @@
 import type { Clock } from '../clock.js'
 import { lackedSets, markAhead, type Comparison } from './ahead.js'
 import { diskIdOf, inOrder, publicSet, readCatalog, type Catalog } from './catalog.js'
+import { noteDisk } from './disks.js'
 import { expiredIn } from './expiry.js'
 import type { Inventory, ListedSet } from './layout.js'
 import type { BackupPlan } from './plan.js'
 import type { Target } from './target.js'
 import { isWriter, type WriterRecord } from './writer.js'
-
-const MAX_DISKS = 8
 
 export interface LedgerOptions extends Omit<Comparison, 'needsProof'> {
   plan: BackupPlan
@@ -77,8 +76,7 @@ export class Ledger {
         bytes: head.bytes,
         ...(isIncomplete && { isIncomplete }),
       }))
-      const others = plan.disks?.filter(({ id }) => id !== diskId) ?? []
-      plan.disks = [{ id: diskId, sets }, ...others].slice(0, MAX_DISKS)
+      noteDisk(plan, diskId, sets)
       const ahead = [...(plan.ahead ?? []), ...catalog.sets.filter(({ isAhead }) => isAhead).map(publicSet)]
       plan.ahead = inOrder([...new Map(ahead.map((set) => [set.id, set])).values()])
     }

@@ -45,11 +45,16 @@ export async function writeMembers(
   }
 }
 
-/** Merges the records of a target into those of a new store. */
+/**
+ * Merges the records of a target into those of a new store. Throws KEY_INVALID if they do not know its key: they then
+ * lack a removal too, and a removed device could have forged the sets.
+ */
 export async function readMembers(target: Target, { members }: Inventory, membership: Membership): Promise<void> {
   // The largest comes first: it is the newest, and so decides between members that have removed each other.
   for (const object of [...members].sort((a, b) => b.bytes - a.bytes))
     membership.merge((await recordsIn(target, object)) ?? [])
+  if (membership.isAwaited)
+    throw fail('KEY_INVALID', `the backup in ${target.shown} has not run since this key was issued; use an older key`)
 }
 
 /** Undefined if the object is damaged. */

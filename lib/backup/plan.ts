@@ -3,14 +3,15 @@ import type { AddBackupOptions, BackupSet, BackupStatus } from '../api/backups.j
 import { fail } from '../errors.js'
 import { parseAddress } from '../store/backends/load.js'
 import { Backoff } from '../util/backoff.js'
-import type { RememberedSet } from './catalog.js'
+import type { KnownDisks } from './disks.js'
 import { keepFor } from './keep.js'
 import { DAY_MS } from './layout.js'
 
 const MINUTE_MS = 60_000
 const MAX_RETRY_MS = 60 * MINUTE_MS
 
-export interface BackupPlan extends Pick<BackupStatus, 'name' | 'address' | 'everyMs' | 'keep' | 'lastSuccessMs'> {
+export interface BackupPlan
+  extends KnownDisks, Pick<BackupStatus, 'name' | 'address' | 'everyMs' | 'keep' | 'lastSuccessMs' | 'leftOut'> {
   /** Sealed like those of a back end, in base64. */
   credentials: string
   addedMs: number
@@ -18,8 +19,6 @@ export interface BackupPlan extends Pick<BackupStatus, 'name' | 'address' | 'eve
   failure: { atMs: number; message: string; count: number } | null
   /** The objects that a check has found to be damaged. New sets do not use them. */
   damaged: string[]
-  /** The ids of the keys that restore the last run. Absent if that was before the first removal. */
-  keys?: string[]
   /** Absent in the plans of release 9a4394ee, which are checked only on request. */
   checkEveryMs?: number | null
   /** When the daemon last checked a share of the data, and where it stopped. */
@@ -28,10 +27,8 @@ export interface BackupPlan extends Pick<BackupStatus, 'name' | 'address' | 'eve
   isDamaged?: boolean
   /** The time of the newest set, if that is incomplete. */
   incompleteMs?: number
-  /** The sets that the target had, for each disk that has been there (ledger.ts). The latest disk comes first. */
-  disks?: { id: string; sets: RememberedSet[] }[]
   missingSets?: number
-  /** The sets on any of these disks that have changes which this store lacks (ahead.ts). Oldest first. */
+  /** The sets on any of its disks that have changes which this store lacks (ahead.ts). Oldest first. */
   ahead?: BackupSet[]
 }
 

@@ -4,6 +4,7 @@
  * note, so a run reads the pack before it believes a report.
  */
 import { isDfsError } from '../errors.js'
+import type { Journal } from '../log/journal.js'
 import type { Database } from '../store/index/database.js'
 import { damageNoteName, type Inventory } from './layout.js'
 import { examinePack } from './pack.js'
@@ -21,28 +22,42 @@ export async function reportDamage(target: Target, db: Database, packs: readonly
 }
 
 export interface VerifyOptions {
-  db: Database
+  store: { readonly db: Database; readonly journal: Pick<Journal, 'check' | 'touched'> }
   /** These packs are not read again. */
   known: ReadonlySet<string>
   /** Whether the notes on packs that are intact or gone may be deleted. */
   isPruned: boolean
 }
 
-/** Returns the reported packs that are indeed damaged, other than the known ones. */
+/** Returns the reported packs that are indeed damaged, other than the known ones. Forgets the intact ones. */
 export async function verifyReports(target: Target, inventory: Inventory, options: VerifyOptions): Promise<string[]> {
-  const { db, known, isPruned } = options
-  const own = new Set(db.getMeta('backup_damage')?.split('\n'))
+  const { store, known, isPruned } = options
+  const own = new Set(ownReports(store.db))
   const notes = new Set(inventory.damageNotes.map(({ name }) => name))
   const found: string[] = []
   for (const pack of inventory.packs) {
     const note = damageNoteName(pack.name)
     if (!own.has(pack.name) && !notes.has(note)) continue
     if (!known.has(pack.name)) {
-      if ((await examinePack(target, pack, await target.read(pack))).isIntact) continue
+      if ((await examinePack(target, pack, await target.read(pack))).isIntact) {
+        if (own.has(pack.name)) forgetReport(store, pack.name)
+        continue
+      }
       found.push(pack.name)
     }
     notes.delete(note)
   }
   for (const note of isPruned ? notes : []) await target.remove(note)
   return found
+}
+
+function ownReports(db: Database): string[] {
+  return db.getMeta('backup_damage')?.split('\n') ?? []
+}
+
+function forgetReport({ db, journal }: VerifyOptions['store'], pack: string): void {
+  journal.check()
+  const others = ownReports(db).filter((name) => name !== pack)
+  db.setMeta('backup_damage', others.join('\n'))
+  journal.touched()
 }

@@ -28,7 +28,7 @@ import { chunksIn, listIn, PACK_BYTES, readList, type PackEntry } from './pack.j
 import { prefetch } from './prefetch.js'
 import { reportDamage } from './reported-damage.js'
 import { commit, isIncomplete, readMetadata, readSetHead, type VerifiedSet } from './set.js'
-import { skipArchived, Target } from './target.js'
+import { skipArchived, Target, type TargetOptions } from './target.js'
 import { SystemClock } from '../clock.js'
 import { Membership } from '../membership/membership.js'
 import { readMembers } from './members.js'
@@ -81,29 +81,19 @@ export async function restoreBackup(
   key: string,
   options: RestoreBackupOptions,
 ): Promise<RestoredBackup> {
-  const { address, credentials = {}, onProgress = () => {}, signal = new AbortController().signal } = options
+  const { onProgress = () => {} } = options
   if (options.atMs !== undefined && options.setId !== undefined)
     throw fail('USAGE', '--at cannot be combined with --set')
   const isCopy = (options.atMs ?? options.setId) !== undefined && !options.isWritable
-  const keys = DriveKeys.fromCapability(key)
-  if (!keys.canRead) throw fail('KEY_KIND', 'a storage key cannot read a backup; use the full or the read-only key')
+  const keys = readingKeys(key)
   if (options.isWritable && !keys.canWrite) throw fail('KEY_KIND', '--writable requires the full key')
-  const where = { address, credentials, keys, scratchDir: storeDir, signal }
-  return Target.use({ ...where, mayLackMarker: true }, async (target) => {
-    const inventory = await target.list()
-    // The marker tells an empty folder from one whose disk is not mounted.
-    if (inventory.totalBytes === 0) await Target.use(where, (marked) => marked.list())
+  return useForRestore({ ...options, keys, scratchDir: storeDir }, async (target, inventory) => {
     const restore = new Restore({ target, keys, inventory, onProgress }, candidates(target, inventory, options))
     let restored!: Omit<RestoredBackup, 'drive' | 'kind'>
     const ownKey = isCopy ? keys.capability('read-only') : key
     const joined = await prepareJoin(storeDir, ownKey, options, async (db, dir, device) => {
       const membership = new Membership({ db, keys, device, clock: new SystemClock() })
       await readMembers(target, inventory, membership)
-      if (membership.isAwaited)
-        throw fail(
-          'KEY_INVALID',
-          `the backup in ${target.shown} has not run since this key was issued; use an older key`,
-        )
       const isKeyRemoved = membership.isRemoved
       if (!isKeyRemoved)
         await restore.checkSigners(membership, { mayPassOver: (options.atMs ?? options.setId) === undefined })
@@ -122,6 +112,29 @@ export async function restoreBackup(
   })
 }
 
+/** Throws KEY_KIND for a storage key. */
+export function readingKeys(key: string): DriveKeys {
+  const keys = DriveKeys.fromCapability(key)
+  if (!keys.canRead) throw fail('KEY_KIND', 'a storage key cannot read a backup; use the full or the read-only key')
+  return keys
+}
+
+/** Calls `work` with the opened target and its listing. A folder may lack its marker. */
+export function useForRestore<T>(
+  options: Pick<RestoreBackupOptions, 'address' | 'credentials' | 'signal'> &
+    Pick<TargetOptions, 'keys' | 'scratchDir'>,
+  work: (target: Target, inventory: Inventory) => Promise<T>,
+): Promise<T> {
+  const { address, credentials = {}, keys, scratchDir, signal = new AbortController().signal } = options
+  const where = { address, credentials, keys, scratchDir, signal }
+  return Target.use({ ...where, mayLackMarker: true }, async (target) => {
+    const inventory = await target.list()
+    // The marker tells an empty folder from one whose disk is not mounted.
+    if (inventory.totalBytes === 0) await Target.use(where, (marked) => marked.list())
+    return work(target, inventory)
+  })
+}
+
 /** Newest first. They are not authenticated yet, because that may need the membership records. */
 function candidates(target: Target, { sets, writer }: Inventory, { atMs, setId }: RestoreBackupOptions): ListedSet[] {
   // A later set from a clock that was behind must not hide the set of the requested time.
@@ -130,7 +143,7 @@ function candidates(target: Target, { sets, writer }: Inventory, { atMs, setId }
     atMs === undefined ? sets.filter(({ id }) => id === (setId ?? id)) : byTime.filter(({ timeMs }) => timeMs <= atMs)
   if (found.length > 0) return found.reverse()
   if (setId !== undefined && sets.length > 0)
-    throw fail('ENOENT', `${target.shown} has no set with that id; dfs backup list NAME shows the ids`)
+    throw fail('ENOENT', `${target.shown} has no set with that id; dfs backup list --from TARGET shows the ids`)
   if (sets.length > 0) {
     const oldest = timeText(byTime[0].timeMs)
     throw fail('ENOENT', `${target.shown} has no backup from that time or earlier; the oldest is from ${oldest}`)

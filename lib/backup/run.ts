@@ -9,7 +9,7 @@
  * The long first step thus holds no disk space, and a run that fails there leaves only packs that the next run reuses.
  */
 import { createHash } from 'node:crypto'
-import type { BackupKeep, BackupReport } from '../api/backups.js'
+import type { BackupKeep, BackupReport, LeftOutChanges } from '../api/backups.js'
 import type { OnProgress } from '../api/basics.js'
 import type { Clock } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'
@@ -24,6 +24,7 @@ import { SetContent, type ContentHost } from './content.js'
 import { IncompleteBackup } from './incomplete.js'
 import type { Ledger } from './ledger.js'
 import { newSetId, type Inventory, type ListedSet } from './layout.js'
+import { leftOutChanges, type LeftOutHost } from './left-out.js'
 import { beginRead, neededChunks } from './needed-chunks.js'
 import { isPruneDue, prune, type Pruned } from './prune.js'
 import { verifyReports } from './reported-damage.js'
@@ -35,14 +36,15 @@ import type { Membership } from '../membership/membership.js'
 
 const NAMED_FILES = 3
 
-export interface RunHost extends ContentHost {
-  readonly keys: DriveKeys
-  readonly clock: Clock
-  readonly replica: Replica
-  readonly membership: Membership
-  readonly posix: { sync(): Promise<void> }
-  readonly collector: { rouse(): void }
-}
+export type RunHost = ContentHost &
+  LeftOutHost & {
+    readonly keys: DriveKeys
+    readonly clock: Clock
+    readonly replica: Replica
+    readonly membership: Membership
+    readonly posix: { sync(): Promise<void> }
+    readonly collector: { rouse(): void }
+  }
 
 export interface RunOptions {
   target: Target
@@ -57,7 +59,7 @@ export interface RunOptions {
   /** Whether to write a set even if the contents of some files are unavailable. The run fails in either case. */
   mayBeIncomplete: boolean
   /** Called as soon as `set` has the drive as it was at `timeMs`, even if pruning fails afterwards. */
-  onSaved: (set: ListedSet, timeMs: number) => Promise<void>
+  onSaved: (set: ListedSet, timeMs: number, leftOut?: LeftOutChanges) => Promise<void>
 }
 
 interface Listing {
@@ -70,6 +72,7 @@ export class BackupRun {
   readonly #options: RunOptions
   readonly #pruned: Pruned = { removedSets: 0, freedBytes: 0 }
   #incomplete: IncompleteBackup | undefined
+  #leftOut: LeftOutChanges | undefined
 
   constructor(host: RunHost, options: RunOptions) {
     this.#host = host
@@ -81,11 +84,17 @@ export class BackupRun {
     const { target, keep, ledger, onSaved } = this.#options
     const { set, unchangedMs } = await this.#makingRoom(() => this.#save())
     ledger.forgetReported()
-    await onSaved(set, unchangedMs ?? set.timeMs)
+    await onSaved(set, unchangedMs ?? set.timeMs, this.#leftOut)
     const isUnchanged = unchangedMs !== undefined
     if (!isUnchanged && keep) await this.#makingRoom(() => this.#prune('always'))
     if (this.#incomplete) throw this.#incomplete
-    return { set: publicSet(set), isUnchanged, writtenBytes: target.writtenBytes, ...this.#pruned }
+    return {
+      set: publicSet(set),
+      isUnchanged,
+      writtenBytes: target.writtenBytes,
+      ...this.#pruned,
+      ...(this.#leftOut && { leftOut: this.#leftOut }),
+    }
   }
 
   /** If `work` finds the target full, deletes the unused objects and tries once more. */
@@ -110,6 +119,7 @@ export class BackupRun {
     await writeMembers(target, listing.inventory, this.#host.membership, keep !== null, damaged)
     const unchangedMs = this.#host.clock.nowMs()
     const caughtUp = await ledger.caughtUp()
+    this.#leftOut = leftOutChanges(this.#host)
     const current = await this.#currentSet(listing, this.#fingerprint())
     if (current) {
       ledger.release(caughtUp)
@@ -130,7 +140,7 @@ export class BackupRun {
   async #survey(): Promise<Listing> {
     const { target, keep, damaged, onDamaged, ledger } = this.#options
     const inventory = await this.#list()
-    onDamaged(await verifyReports(target, inventory, { db: this.#host.db, known: damaged, isPruned: keep !== null }))
+    onDamaged(await verifyReports(target, inventory, { store: this.#host, known: damaged, isPruned: keep !== null }))
     return { inventory, catalog: await ledger.read(inventory) }
   }
 
@@ -256,6 +266,7 @@ export class BackupRun {
     const { db, replica, journal } = this.#host
     const { target, onProgress } = this.#options
     await replica.finishSettling()
+    this.#leftOut = leftOutChanges(this.#host)
     // Nothing may run between these four steps, so that they all see the same state.
     journal.end()
     const fingerprint = this.#fingerprint()

@@ -1,13 +1,13 @@
 /** What `dfs status` says about backups. */
 import type { Finding } from '../api.js'
-import type { BackupSet, BackupStatus } from '../api/backups.js'
-import { plural } from './wording.js'
+import type { BackupSet, BackupStatus, LeftOutChanges } from '../api/backups.js'
+import { listOf, plural } from './wording.js'
 import { timeText } from '../util/parse-time.js'
 
 const UNPLUGGED = /is not mounted or has been replaced/
 
 export function* backupFindings(backups: readonly BackupStatus[]): Generator<Finding> {
-  for (const { name, failure, incompleteMs, isDamaged, missingSets, aheadSets } of backups) {
+  for (const { name, failure, incompleteMs, isDamaged, missingSets, aheadSets, leftOut } of backups) {
     const finding = (title: string, state: string, advice: string): Finding => ({
       level: 'warning',
       code: 'backup',
@@ -21,6 +21,9 @@ export function* backupFindings(backups: readonly BackupStatus[]): Generator<Fin
       yield finding('Backup damaged', state, `Run ${check} for the details, then ${run} to write an intact set.`)
     }
     if (aheadSets) yield finding('Backup has other changes', aheadState(aheadSets), aheadAdvice(name, aheadSets))
+    // Changes that were merely on their way are no reason to warn until the next run.
+    if (leftOut?.isDiskFull)
+      yield finding('Backup incomplete', leftOutState(leftOut), `Free some space, and run ${run}.`)
     if (incompleteMs !== undefined) {
       const state = `is incomplete: its set of ${timeText(incompleteMs)} lacks the contents of some files`
       yield finding('Backup incomplete', state, `Connect the device that has them. ${run} names the files.`)
@@ -51,14 +54,38 @@ export function aheadAdvice(name: string, sets: readonly BackupSet[]): string {
   )
 }
 
+/** Completes "The backup NAME ...". */
+export function leftOutState({ devices, isDiskFull }: LeftOutChanges): string {
+  const why = isDiskFull ? 'were waiting because the disk of the store is full' : 'had not reached this device'
+  return `lacks changes from ${devices.length > 0 ? listOf(devices) : 'other devices'} that ${why}`
+}
+
+/** Whether a restore can be expected to give the drive as of `lastSuccessMs`, and that is recent. */
+export function isDependable({ lastSuccessMs, isOverdue, isDamaged, missingSets }: BackupStatus): boolean {
+  return lastSuccessMs !== null && !isOverdue && !isDamaged && !missingSets
+}
+
 export function backupWarnings(backups: readonly BackupStatus[]): string[] {
-  return backups.flatMap(({ name, isOverdue, lastSuccessMs, failure, lacksKey }) => {
-    if (!isOverdue)
-      return lacksKey ? `the newest key cannot restore the backup ${name} yet; run \`dfs backup run ${name}\`` : []
-    const last = lastSuccessMs === null ? 'it has never finished' : `it last succeeded at ${timeText(lastSuccessMs)}`
-    const next = failure ? `. The last attempt failed: ${failure.message}` : `; run \`dfs backup run ${name}\``
-    return `the backup ${name} is overdue: ${last}${next}`
-  })
+  return backups.flatMap((backup) => [...overdueWarning(backup), ...keyWarning(backup)])
+}
+
+function overdueWarning({ name, isOverdue, lastSuccessMs, failure }: BackupStatus): string[] {
+  if (!isOverdue) return []
+  const last = lastSuccessMs === null ? 'it has never finished' : `it last succeeded at ${timeText(lastSuccessMs)}`
+  const next = failure ? `. The last attempt failed: ${failure.message}` : `; run \`dfs backup run ${name}\``
+  return [`the backup ${name} is overdue: ${last}${next}`]
+}
+
+function keyWarning({ name, lacksKey, disksWithoutKey }: BackupStatus): string[] {
+  if (!lacksKey) return []
+  const run = `\`dfs backup run ${name}\``
+  if (!disksWithoutKey)
+    return [`the newest key cannot restore the backup ${name} yet; run ${run}, and keep your previous key until then`]
+  return disksWithoutKey.map(
+    ({ lastSetMs }) =>
+      `the newest key cannot restore the disk of the backup ${name} whose last set is from ${timeText(lastSetMs)}; ` +
+      `keep your previous key until you have run ${run} with that disk. If the disk is gone, remove the backup and add it again`,
+  )
 }
 
 /** For a store that `dfs join` with `--from --at` or `--from-store` has created. */

@@ -1,5 +1,6 @@
 /** What a safe drive needs, for the page and `dfs doctor`. */
 import type { ChecklistItem, DeviceStatus, DriveStatus } from '../api.js'
+import { isDependable } from './backup-warnings.js'
 
 export function checklistOf(
   status: DriveStatus,
@@ -7,6 +8,7 @@ export function checklistOf(
   hasAlerts: boolean,
 ): ChecklistItem[] {
   if (status.keyKind !== 'full' || status.backupCopyMs !== undefined) return []
+  const { backups = [] } = status
   return [
     {
       code: 'key',
@@ -23,8 +25,11 @@ export function checklistOf(
     {
       code: 'backup',
       title: 'A backup',
-      isDone: status.backups?.some(({ lastSuccessMs }) => lastSuccessMs !== null) ?? false,
-      advice: 'Run `dfs backup add NAME FOLDER` and `dfs backup run`, unless another device makes backups.',
+      isDone: backups.some(isDependable),
+      advice:
+        backups.length > 0
+          ? 'Run `dfs backup run`, and see `dfs status` if that does not help.'
+          : 'Run `dfs backup add NAME FOLDER` and `dfs backup run`, unless another device makes backups.',
     },
     {
       code: 'alerts',

@@ -6,7 +6,7 @@
  * device cannot know what it is missing.
  */
 import type { DeviceStatus, DriveStatus, Finding, Verdict } from '../api.js'
-import { backupCopyNote, backupFindings } from './backup-warnings.js'
+import { backupCopyNote, backupFindings, isDependable } from './backup-warnings.js'
 import { mailboxFindings } from './mailbox-text.js'
 import { otherDriveFindings } from './other-drive.js'
 import { quorumFindings } from './quorum-findings.js'
@@ -341,12 +341,7 @@ function lone({ status, devices, nowMs }: Situation): Finding {
     )
   const what = `${plural(files, 'file')} (${formatSize(logicalBytes)}) ${files === 1 ? 'exists' : 'exist'}`
   const where = backend?.storedBytes ? 'this device and its back end' : 'this device'
-  const backedUpMs = Math.max(
-    0,
-    ...backups.map((backup) =>
-      backup.isOverdue || backup.isDamaged || backup.missingSets ? 0 : (backup.lastSuccessMs ?? 0),
-    ),
-  )
+  const backedUpMs = Math.max(0, ...backups.filter(isDependable).map(({ lastSuccessMs }) => lastSuccessMs!))
   if (backedUpMs > 0) {
     const age = formatSpan(Math.max(0, nowMs - backedUpMs))
     const text = `Changes since the last backup, ${age} ago, exist only on ${where}. ${alone}`

@@ -2,6 +2,7 @@
 import test from 'brittle'
 import type { Drive } from '../../lib/drive.js'
 import { FolderTarget } from '../helpers/backups.js'
+import { Group } from '../helpers/group.js'
 import { Household } from '../helpers/household.js'
 import { settled } from '../helpers/settled.js'
 import { until } from '../helpers/until.js'
@@ -42,4 +43,26 @@ test('a set is held only until its changes arrive, and not for changes that a re
   await desk.drive.removeBackup('usb')
   await desk.drive.addBackup('usb', { address, takeOver: true })
   t.alike(await aheadAfterRun(desk.drive), [], 'nor on a device that never had those entries')
+})
+
+test('a run names the changes that a full disk has kept out', async (t) => {
+  const [desk, lap] = (await Group.of(t, ['desk', 'lap'])).drives
+  await desk.addBackup('usb', { address: new FolderTarget(t).address })
+  await desk.runBackup('usb')
+  const { room } = desk.journal
+  const hasRoomFor = room.hasRoomFor.bind(room)
+  let isFull = true
+  room.hasRoomFor = (bytes) => !isFull && hasRoomFor(bytes)
+  await lap.mkdir('/work')
+  await until('the change waits', async () => desk.journal.isShortOfRoom && (await desk.peers())[0].owedFromPeer > 0)
+  const isWarning = async (): Promise<boolean> => {
+    const { verdict } = await desk.status()
+    return [verdict!, ...verdict!.others].some(({ text }) => text.includes('usb lacks changes from lap'))
+  }
+  t.alike((await desk.runBackup('usb')).leftOut, { devices: ['lap'], isDiskFull: true })
+  isFull = false
+  await settled([desk, lap])
+  t.ok(await isWarning())
+  await until('a run has everything', async () => !(await desk.runBackup('usb')).leftOut)
+  t.absent(await isWarning())
 })

@@ -73,6 +73,8 @@ test('the key and a bucket restore a drive', { skip: NO_S3 !== undefined }, asyn
   t.ok((await old.ok('backup', 'check', '--data')).includes('no problems'))
   const input = await old.ok('key')
   rmSync(old.store, { recursive: true })
+  const listed = await fresh.dfs(['backup', 'list', '--from', bucket, '--json'], { input, env: AWS })
+  t.alike([(JSON.parse(listed.stdout) as BackupContents).sets.length, existsSync(fresh.store)], [1, false])
   t.is((await fresh.dfs(['join', '-', '--from', bucket], { input, env: AWS })).stderr, '')
   await fresh.ok('get', '/large', 'large')
   t.is((await fresh.dfs(['backup', 'add', 'cloud', bucket], { env: AWS })).stderr, '')

@@ -1,11 +1,13 @@
 /** A backup claims no safety for which it lacks the evidence. */
 import test, { type Assert } from 'brittle'
-import { cpSync } from 'node:fs'
+import { cpSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { BackupSet } from '../../lib/api/backups.js'
 import { FORMER_MEMBERS } from '../../lib/api/members.js'
+import { listSets } from '../../lib/backup/list-sets.js'
 import { Drive } from '../../lib/drive.js'
-import { backedUpDrive, DAY_MS, restored, type BackedUp } from '../helpers/backups.js'
+import { checklistOf } from '../../lib/status/checklist.js'
+import { backedUpDrive, DAY_MS, flipByte, restored, type BackedUp } from '../helpers/backups.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 const KEEP_ONE = { keepDaily: 1, keepWeekly: 0, keepMonthly: 0 }
@@ -102,4 +104,80 @@ test('after going back to an older set, the newer ones stay until a removal reje
   await clean.drive.removeDevice(FORMER_MEMBERS)
   const newest = await work(clean, '/b')
   t.alike([await setsOf(clean), await aheadOf(clean)], [[newest], []])
+})
+
+test('the status warns until the new key restores every disk, and a key alone lists the sets', async (t) => {
+  const world = await backedUpDrive(t)
+  const { drive, key, target } = world
+  const { address, dir } = target
+  const swap = (away: string, back: string): void => {
+    renameSync(dir, dir + away)
+    renameSync(dir + back, dir)
+  }
+  const warnings = async (): Promise<number> =>
+    (await drive.status()).warnings.filter((text) => text.includes('keep your previous key')).length
+  const first = await work(world, '/a')
+  renameSync(dir, `${dir}-first`)
+  await drive.addBackup('usb', { address })
+  const second = await work(world, '/b')
+  // This gives the second disk a new id, and must not make it count twice.
+  await drive.addBackup('usb', { address })
+  await drive.removeDevice(drive.keys.driveName)
+  const newKey = await drive.key('full')
+  t.is(await warnings(), 1)
+  const third = await work(world, '/c')
+  t.alike([await warnings(), (await drive.backups())[0].disksWithoutKey?.length], [1, 1])
+  t.alike(idsOf((await listSets(newKey, { address })).sets), [second, third])
+  const older = await listSets(key, { address })
+  t.alike([idsOf(older.sets), older.unreadableSets], [[second], 1])
+
+  swap('-second', '-first')
+  await t.exception(restored(t, newKey, { address }), /use an older key/)
+  await t.exception(listSets(newKey, { address }), /use an older key/)
+  await drive.runBackup('usb')
+  t.is(await warnings(), 0)
+  t.is((await restored(t, newKey, { address, setId: first })).set.id, first)
+})
+
+test('a backup that is overdue, damaged or has lost a set counts neither in the verdict nor in the checklist', async (t) => {
+  const world = await backedUpDrive(t)
+  const { drive, clock, target } = world
+  const claims = async (): Promise<boolean[]> => {
+    const status = await drive.status()
+    const findings = [status.verdict!, ...status.verdict!.others]
+    return [
+      findings.some(({ text }) => text.includes('since the last backup')),
+      checklistOf(status, [], true).find(({ code }) => code === 'backup')!.isDone,
+    ]
+  }
+  await drive.fs.writeFile('/a', 'a')
+  t.alike(await claims(), [false, false], 'it has not run')
+  await work(world, '/a')
+  t.alike(await claims(), [true, true])
+  clock.advance(3 * DAY_MS)
+  t.alike(await claims(), [false, false], 'overdue')
+  await work(world, '/b')
+  rmSync(target.objects('sets')[0])
+  await drive.runBackup('usb')
+  t.alike(await claims(), [false, false], 'a set is missing')
+  await drive.checkBackup('usb')
+  await drive.runBackup('usb')
+  t.alike(await claims(), [true, true])
+  flipByte(target.objects('metadata').at(-1)!, 100)
+  await drive.checkBackup('usb', { data: true })
+  t.alike(await claims(), [false, false], 'damaged')
+})
+
+test('a restored device forgets its report of a pack that turns out to be intact', async (t) => {
+  const world = await backedUpDrive(t)
+  const { key, target } = world
+  await work(world, '/a')
+  const [pack] = target.objects('packs')
+  flipByte(pack, 10)
+  const { copy, lost } = await restored(t, key, { address: target.address })
+  flipByte(pack, 10)
+  t.ok(lost.files === 1 && copy.db.getMeta('backup_damage'))
+  await copy.addBackup('usb', { address: target.address, takeOver: true })
+  await copy.runBackup('usb')
+  t.absent(copy.db.getMeta('backup_damage'))
 })

@@ -25,6 +25,7 @@ interface Backup {
   isDamaged?: true
   missingSets?: number
   aheadSets?: unknown[]
+  leftOut?: { isDiskFull: boolean }
   progress: Progress | null
 }
 
@@ -84,9 +85,14 @@ function BackupCard({
     )
   }
   const run = async (): Promise<void> => {
-    const { isUnchanged, writtenBytes } = await work<{ isUnchanged: boolean; writtenBytes: number }>('runBackup', {
+    const { isUnchanged, writtenBytes, leftOut } = await work<{
+      isUnchanged: boolean
+      writtenBytes: number
+      leftOut?: object
+    }>('runBackup', {
       name,
     })
+    if (leftOut) return notify(`The backup “${name}” lacks changes that have not reached this device yet.`)
     notify(
       isUnchanged ? `The backup “${name}” is up to date.` : `Wrote ${bytes(writtenBytes)} to the backup “${name}”.`,
     )
@@ -100,7 +106,14 @@ function BackupCard({
     notify(`The backup “${name}” is intact.`)
   }
   const isWell =
-    lastSuccessMs !== null && !failure && !isOverdue && !lacksKey && !isDamaged && !missingSets && !backup.aheadSets
+    lastSuccessMs !== null &&
+    !failure &&
+    !isOverdue &&
+    !lacksKey &&
+    !isDamaged &&
+    !missingSets &&
+    !backup.aheadSets &&
+    !backup.leftOut?.isDiskFull
   return (
     <li class="wrapping">
       <span class={isWell ? 'right' : failure ? 'wrong' : 'caution'}>
@@ -111,9 +124,10 @@ function BackupCard({
         <span>
           {missingSets ? `${plural(missingSets, 'set')} missing. ` : isDamaged && 'Damaged. '}
           {isOverdue && 'Overdue. '}
+          {backup.leftOut?.isDiskFull && 'Lacks changes, because the disk of this device was full. '}
           {lastSuccessMs === null ? 'No backup has completed yet.' : `Last backed up ${ago(lastSuccessMs)}.`}
           {backup.aheadSets && ' It has changes that this device lacks; run dfs status to see how to get them back.'}
-          {lacksKey && ' Your newest key cannot restore it until it runs again.'}
+          {lacksKey && ' Your newest key cannot restore it until it has run with each of its disks.'}
         </span>
         {failure && (
           <span class="wrong">

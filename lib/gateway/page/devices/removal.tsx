@@ -50,8 +50,8 @@ export function RemovalDialog({
     return (
       <Dialog title="Save your new key" onClose={onClose}>
         <p>
-          Your copies of the drive's key no longer work. Keep this one in a safe place, or print another with{' '}
-          <code>dfs key --print</code>.
+          The old key no longer opens the drive. Keep this one in a safe place, or print another with{' '}
+          <code>dfs key --print</code>. Keep the old key too, until your backups have run with each of their disks.
         </p>
         <Address url={key} label="New key" />
         <footer>
