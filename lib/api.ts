@@ -465,6 +465,8 @@ export interface ScrubStatus {
   last: (ScrubPass & { endedMs: number }) | null
   /** `isHurried`: somebody waits for it. */
   running: (ScrubPass & { totalBytes: number; isHurried: boolean }) | null
+  /** Some of the damage that a scrub has found in the metadata, until it is repaired. Absent if there is none. */
+  problems?: FsckProblem[]
 }
 /** What could not be brought back. */
 export interface Danger {
@@ -479,7 +481,8 @@ export interface Danger {
   /** False: there are more than are named. */
   isAll: boolean
 }
-export interface ScrubReport extends ScrubPass { endedMs: number; left: Danger }
+/** `problems`: damage to the metadata, repaired or not. Absent if there is none. */
+export interface ScrubReport extends ScrubPass { endedMs: number; left: Danger; problems?: FsckProblem[] }
 export interface MendReport {
   /** When it began. */
   damaged: number

@@ -262,6 +262,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     const { network } = this
     if (compare && !network?.compareTrees) throw fail('USAGE', 'comparing needs a connection to other devices; run dfs mount or dfs serve first')
     const own = await fsck(this, options, onProgress)
+    await this.repair.metadata?.recheck()
     const repair = options.repair === true && (hasDamagedTree(own) ? 'refused' : true)
     const report = await this.local.fsck(own, options, onProgress)
     if (!compare) return report

@@ -1,17 +1,18 @@
 import type { Command } from 'commander'
 import { Client } from '../../lib/client/client.js'
+import { metadataAdvice } from '../../lib/status/metadata-findings.js'
 import { parseSize } from '../amounts.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { chunks, isWhole, tellDanger } from '../damage-report.js'
 import { EXIT } from '../exit-codes.js'
-import { formatBytes, writeJson } from '../output.js'
+import { formatBytes, visible, writeJson, writeLine } from '../output.js'
 
 type Options = GlobalOptions & { rate?: string; restart?: boolean; json?: boolean }
 
 export function define(command: Command): void {
   command
-    .description(`Reads all data on this device and verifies its checksums. Damaged data is replaced with copies
-from other devices. If no device can supply a copy, the command lists the affected files and exits
+    .description(`Reads all data on this device and verifies its checksums, and then checks the metadata. Damaged
+data is replaced with copies from other devices. If damage remains, the command lists it and exits
 with code 5. You can run it while the drive is mounted. Ctrl-C stops it, and the next scrub
 resumes from that point.
 
@@ -34,13 +35,17 @@ Examples:
       }
       const drive = await context.drive()
       const report = await context.working((onProgress) => drive.scrub({ restart }, onProgress))
+      const { problems = [] } = report
+      const unrepaired = problems.filter(({ mended }) => !mended)
       if (json) {
         await writeJson(report)
-        return isWhole(report.left) ? EXIT.ok : EXIT.damaged
+        return isWhole(report.left) && unrepaired.length === 0 ? EXIT.ok : EXIT.damaged
       }
-      context.say(`Verified ${chunks(report.chunks)} (${formatBytes(report.bytes)}): ${report.found === 0 ? 'no damage found' : `${report.found} damaged, ${report.mended} repaired`}`)
+      context.say(`Verified ${chunks(report.chunks)} (${formatBytes(report.bytes)}): ${report.found === 0 ? `no damage found${problems.length > 0 ? ' in them' : ''}` : `${report.found} damaged, ${report.mended} repaired`}`)
+      for (const { detail, mended } of problems) await writeLine(`${mended ? 'repaired' : 'metadata'}: ${visible(detail)}`)
+      if (unrepaired.length > 0) context.warn(`the metadata is damaged. ${metadataAdvice(unrepaired)}`)
       const code = await tellDanger(context, report.left)
       if (code !== EXIT.ok && !(drive instanceof Client)) context.notice('the daemon is not running, so no other device was contacted; run dfs mount or dfs serve, then dfs repair')
-      return code
+      return unrepaired.length > 0 ? EXIT.damaged : code
     }))
 }

@@ -6,6 +6,7 @@ import type { DriveKeys } from '../keys/derive.js'
 import { setIncarnation } from '../keys/keyfile.js'
 import { Checkpointer } from '../log/checkpoint.js'
 import type { Journal } from '../log/journal.js'
+import { checkIndexAside } from '../maintenance/index-check.js'
 import type { ScrubParts } from '../maintenance/scrub.js'
 import { Verifier } from '../maintenance/verifier.js'
 import { SealPool } from '../seal/pool.js'
@@ -26,6 +27,8 @@ export interface Platform {
   makeSpace(parts: SpaceParts): Space
   makeSealPool(keys: DriveKeys): SealPool
   makeVerifier(): ScrubParts['verifier']
+  /** It uses a thread and the real time. Without it, a scrub skips the metadata. */
+  readonly checkIndex?: typeof checkIndexAside
   makeCheckpointer(db: Database, journal: Journal): { close(): unknown }
   /** Undefined unless the index is a copy or a restored backup. Call the result once the device has caught up. */
   replacedIndex(db: Database): (() => void) | undefined
@@ -45,6 +48,7 @@ export function systemPlatform(dir: string, clock: Clock = new SystemClock(), fa
     makeSpace: (parts) => new Space(dir, parts),
     makeSealPool: (keys) => new SealPool(keys.forWorkers()),
     makeVerifier: () => new Verifier(),
+    checkIndex: checkIndexAside,
     makeCheckpointer: (db, journal) => new Checkpointer(db, journal),
     replacedIndex,
     formerIndex: (db) => formerIndexIn(dir, db),

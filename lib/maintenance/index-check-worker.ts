@@ -2,15 +2,15 @@
 import { connect } from '../store/index/connect.js'
 import { giveWay } from '../util/give-way.js'
 import { serveThread } from '../util/thread.js'
-import { checkIndex } from './index-check.js'
+import { checkIndex, type IndexRequest } from './index-check.js'
 
 giveWay()
-serveThread<string, never>((path, post) => {
+serveThread<IndexRequest, never>(({ path, hasTree }, post) => {
   const sql = connect(path, { readonly: true })
   sql.pragma('temp_store = MEMORY')
   sql.exec('BEGIN')
   try {
-    post(checkIndex(sql))
+    post(checkIndex(sql, hasTree))
   } finally {
     sql.close()
   }

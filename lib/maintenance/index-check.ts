@@ -1,5 +1,5 @@
 /**
- * Checks for `dfs fsck` that the index is intact and that its tables are consistent. The queries read the whole index
+ * Checks for fsck and the scrub that the index is intact and its tables are consistent. The queries read the whole index
  * and take seconds on a large drive, so a thread runs them on its own connection (index-check-worker.ts), on one
  * snapshot of the committed state. The main thread runs them only if no thread can be started.
  */
@@ -17,7 +17,13 @@ export interface IndexReport {
   rows: { inode: number; dentry: number; extent: number; chunk: number }
 }
 
-export function checkIndex(sql: Db): IndexReport {
+/** What the thread is to check. A storage device has no tree. */
+export interface IndexRequest {
+  path: string
+  hasTree: boolean
+}
+
+export function checkIndex(sql: Db, hasTree = true): IndexReport {
   const out: IndexReport = {
     problems: [],
     findings: [],
@@ -39,6 +45,7 @@ export function checkIndex(sql: Db): IndexReport {
     }
   })
   reading('checking the file tree', () => {
+    if (!hasTree) return
     out.findings = checkTree({ sql } as Database).map(({ mend, ...f }) => ({ ...f, isMendable: mend !== undefined }))
   })
   reading('checking chunk locations', () => {})
@@ -52,16 +59,22 @@ export function checkIndex(sql: Db): IndexReport {
 
 const SCRIPT = new URL('./index-check-worker.js', import.meta.url)
 
-/** Checks the committed state of the index, in a thread if possible. */
-export async function checkIndexAside(db: Database): Promise<IndexReport> {
-  return (await inThread(db.path)) ?? checkIndex(db.sql)
+/** Checks the committed state of the index, in a thread if possible. Otherwise it calls `flush` first. */
+export async function checkIndexAside(
+  db: Database,
+  { hasTree = true, flush }: { hasTree?: boolean; flush?: () => void } = {},
+): Promise<IndexReport> {
+  const report = await inThread({ path: db.path, hasTree })
+  if (report) return report
+  flush?.()
+  return checkIndex(db.sql, hasTree)
 }
 
 /** Returns undefined if no thread can be started, or if the thread could not open the index. */
-async function inThread(path: string): Promise<IndexReport | undefined> {
+async function inThread(request: IndexRequest): Promise<IndexReport | undefined> {
   let worker: ReturnType<typeof startThread>
   try {
-    worker = startThread(SCRIPT, 'dfs-fsck', path)
+    worker = startThread(SCRIPT, 'dfs-fsck', request)
   } catch {
     return undefined
   }

@@ -15,6 +15,8 @@ import type { Tree } from '../tree/tree.js'
 import { fail } from '../errors.js'
 import type { Room } from '../store/room.js'
 import { pauseReason, type PausesHost } from '../traffic/paused-devices.js'
+import type { checkIndexAside } from './index-check.js'
+import { MetadataScrub, type MetadataScrubHost } from './metadata-scrub.js'
 import { filesOfChunks, pathsOfChunks } from './affected-paths.js'
 
 /** The first damage is reported after this time, with all that is found meanwhile and not mended. */
@@ -23,7 +25,9 @@ const NOTICE_MS = 10_000
 const MAX_NAMED_FILES = 200
 
 /** Of a device that reads the drive, or of one that cannot. */
-export interface RepairHost extends Pick<ScrubParts, 'db' | 'chunks' | 'store' | 'journal' | 'timers' | 'clock' | 'verifier' | 'tasks'>, PausesHost {
+export interface RepairHost extends Pick<ScrubParts, 'db' | 'chunks' | 'store' | 'timers' | 'clock' | 'verifier' | 'tasks'>, Pick<MetadataScrubHost, 'log' | 'kept'>, PausesHost {
+  readonly journal: ScrubParts['journal'] & MetadataScrubHost['journal']
+  readonly platform: { readonly checkIndex?: typeof checkIndexAside }
   readonly room: Pick<Room, 'isHeld'>
   readonly chunks: ChunkTable
   readonly device: Pick<Device, 'publicKey'>
@@ -41,6 +45,8 @@ export interface RepairHost extends Pick<ScrubParts, 'db' | 'chunks' | 'store' |
 export class Repair {
   readonly repairProgress: RepairProgress
   readonly scrubber: Scrubber
+  /** Undefined in the simulator. */
+  readonly metadata: MetadataScrub | undefined
   readonly #p: RepairHost
   /** Bad chunks that nobody was told of yet. */
   #untold = 0
@@ -56,7 +62,9 @@ export class Repair {
       hasOthers: () => members.all().some((m) => !m.device.equals(device.publicKey)),
       ...(tree && { paths: (nums) => pathsOfChunks({ db, tree }, nums) }),
     })
+    const metadata = this.metadata = host.platform.checkIndex && new MetadataScrub(host, host.platform.checkIndex)
     this.scrubber = new Scrubber({
+      ...(metadata && { checkMetadata: () => metadata.check(), failed: (error) => metadata.noteFailure(error) }),
       db, chunks, store, journal, timers, clock, tasks: host.tasks, verifier: host.verifier, isBusy: () => (host.pool?.pending ?? 0) > 0,
       found: (num) => {
         this.repairProgress.chunkFetcher?.damaged(num)
@@ -71,7 +79,8 @@ export class Repair {
   get status(): Pick<DriveStatus, 'damaged' | 'scrub'> {
     const { rate, last, pass, isHurried } = this.scrubber
     const running = pass && { beganMs: pass.beganMs, chunks: pass.chunks, bytes: pass.bytes, found: pass.found, mended: pass.mended, totalBytes: pass.totalBytes, isHurried }
-    return { damaged: this.repairProgress.damaged().length, scrub: { rate, last: last ? { ...last } : null, running: running ?? null } }
+    const problems = this.metadata?.problems ?? []
+    return { damaged: this.repairProgress.damaged().length, scrub: { rate, last: last ? { ...last } : null, running: running ?? null, ...(problems.length > 0 && { problems }) } }
   }
 
   /** The files with content in these chunks; none on a device that cannot read. */
@@ -86,7 +95,8 @@ export class Repair {
     const pass = await this.scrubber.run(options, onProgress)
     await this.repairProgress.settle(false, onProgress)
     if (this.repairProgress.damaged().length > 0) this.#checkPauses()
-    return { ...pass, left: await this.repairProgress.danger() }
+    const problems = await this.metadata?.report(Boolean(this.repairProgress.chunkFetcher), onProgress) ?? []
+    return { ...pass, ...(problems.length > 0 && { problems }), left: await this.repairProgress.danger() }
   }
 
   /** As DriveApi.mend. */
@@ -124,6 +134,7 @@ export class Repair {
     this.#notice.close()
     if (this.#untold > 0 && !this.#p.journal.stopped) this.#tell()
     this.repairProgress.close()
+    this.metadata?.close()
     await this.scrubber.close()
   }
 }

@@ -72,6 +72,10 @@ export interface ScrubParts {
   isBusy?(): boolean
   /** A chunk was found bad, by the scrub or a reader: others are to be asked for it. */
   found?(num: number): void
+  /** The last step of each pass. */
+  checkMetadata?(): Promise<void>
+  /** A pass cannot go on. It is retried. */
+  failed?(error: unknown): void
 }
 
 interface Row { num: number; seg: number; off: number; len: number; id: Buffer }
@@ -185,6 +189,7 @@ export class Scrubber {
     this.#working ??= this.#p.tasks.track('scrub', () => this.#run()).catch((e: unknown) => {
       if (this.#isClosed || this.#p.journal.stopped) return
       this.#retryAtMs = this.#p.timers.nowMs() + RETRY_MS
+      this.#p.failed?.(e)
       if (this.#waiting.size === 0) process.emitWarning(`scrub failed: ${(e as Error).message}`)
       this.#settle((w) => w.reject(e))
     }).finally(() => {
@@ -273,6 +278,8 @@ export class Scrubber {
     pass.bytes += bytes
     this.#isSaved = false
     const isAtEnd = rows.length === 0 || at >= pass.upTo
+    if (isAtEnd && this.#p.checkMetadata) await this.#p.checkMetadata()
+    if (this.#pass !== pass) return bytes
     if (isAtEnd) this.#end(pass)
     else if (chunks.bad.size !== before || this.#p.timers.nowMs() - this.#savedMs >= SAVE_MS) this.#save()
     this.#tell(pass)

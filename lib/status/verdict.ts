@@ -10,6 +10,7 @@ import { backupCopyNote, backupFindings, isDependable } from './backup-warnings.
 import { mailboxFindings } from './mailbox-text.js'
 import { otherDriveFindings } from './other-drive.js'
 import { quorumFindings } from './quorum-findings.js'
+import { metadataFindings } from './metadata-findings.js'
 import { pauseText } from './pause-text.js'
 import { formatSize, formatSpan, lastSeenText, listOf, plural } from './wording.js'
 import { resyncFindings, type ResyncFacts } from './resync-findings.js'
@@ -185,6 +186,7 @@ function* faults(situation: Situation): Generator<Finding> {
         ? 'Run `dfs repair` to fetch it from other devices and list the files that cannot be repaired.'
         : `Run \`dfs repair\` to list the affected files, and ${others.length > 0 ? 'connect a device that has a copy' : 'restore them from a backup'}.`,
     )
+  yield* metadataFindings(status)
   if (isShortOfRoom || disk.freeBytes < FULL_BYTES)
     yield finding(
       'danger',

@@ -40,6 +40,11 @@ export class SealedSnapshots {
   /** The head of the one that is here, signed. */
   get head(): Buffer | undefined { return this.#whole?.head }
 
+  /** Whether the index still has that head. */
+  get isHeadIntact(): boolean {
+    return this.#db.sql.prepare('SELECT 1 FROM snapshot WHERE num = ? AND head = ?').get(this.#whole!.num, this.#whole!.head) !== undefined
+  }
+
   /** Pieces of it whose chunks are known. */
   get named(): number {
     return this.#whole ? this.#whole.named ??= (this.#db.sql.prepare('SELECT named FROM snapshot WHERE num = ?').get(this.#whole.num) as { named: number }).named : 0

@@ -14,7 +14,7 @@
  * Has no disk, network or clock but those it is given, as Metadata.
  */
 import type { Clock, Timers } from '../clock.js'
-import { fail, isDfsError } from '../errors.js'
+import { fail, isDfsError, understood } from '../errors.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { knob } from '../knobs.js'
 import { headerIn } from '../log/entry.js'
@@ -78,6 +78,8 @@ export class SealedReplica {
   /** Sealed bytes of the entries behind it. */
   #sinceBytes = 0
   #coming: { meta: SnapshotMeta; bytes: number } | null = null
+  /** The snapshot stays until a good one replaces it, as a damaged chunk does. */
+  #isDamaged: boolean
   #isWorking = false
   #isClosed = false
 
@@ -111,6 +113,7 @@ export class SealedReplica {
     p.membership.changed.on(reviewRemovals)
     const signed = this.#snapshots.head
     if (signed) this.#head = readHead(signed, p.driveId)
+    this.#isDamaged = db.getMeta('snapshot_damaged') === 1
     this.#sinceBytes = this.#bytesSince()
   }
 
@@ -163,13 +166,35 @@ export class SealedReplica {
     }
   }
 
-  /** Whether the pieces are still those of its head, a turn of the loop for each. */
+  /** The last check has found the snapshot damaged, and no other has arrived since. */
+  get isSnapshotDamaged(): boolean { return this.#isDamaged }
+
+  get isSnapshotComing(): boolean { return this.#coming !== null }
+
+  /** Rereads the snapshot. If it is damaged, another one becomes due. */
   async isSnapshotSound(): Promise<boolean> {
+    const head = this.#head
+    const isSound = await this.#verifySnapshot()
+    if (head && this.#head === head && !this.#isClosed) this.#setDamaged(!isSound)
+    return isSound
+  }
+
+  #setDamaged(isDamaged: boolean): void {
+    if (isDamaged === this.#isDamaged) return
+    this.#isDamaged = isDamaged
+    this.journal.check()
+    this.#p.db.setMeta('snapshot_damaged', Number(isDamaged))
+    this.journal.touched('derived')
+  }
+
+  /** Whether the pieces are still those of its head, a turn of the loop for each. */
+  async #verifySnapshot(): Promise<boolean> {
     const reader = this.#snapshots.reader()
     const head = this.#head
     if (!reader || !head) return true
     const hash = new PiecesHash()
     try {
+      if (!this.#snapshots.isHeadIntact) return false
       for (let n = 0; n < head.pieces; n++) {
         const piece = reader.piece(n)
         const kind = piece && PIECE_KINDS[piece.kind]
@@ -178,6 +203,9 @@ export class SealedReplica {
         await nextTurn(this.#p.timers)
       }
       return hash.digest().equals(head.hash)
+    } catch (e) {
+      if (isDfsError(understood(e), 'STORE_DAMAGED')) return false
+      throw e
     } finally {
       reader.close()
     }
@@ -189,6 +217,7 @@ export class SealedReplica {
     this.#snapshots.forget()
     this.side.set(undefined)
     this.#head = undefined
+    this.#setDamaged(false)
     this.journal.touched()
     this.#work()
   }
@@ -234,16 +263,16 @@ export class SealedReplica {
 
   // --- one that comes: for swarm/snapshots/keeper.ts ---------------------------
 
-  /** There is none, much was written since, or its maker has been removed. */
+  /** There is none, it is damaged, much was written since, or its maker has been removed. */
   get isDue(): boolean {
-    return !this.journal.stopped && (!this.#head || this.#isOfRemoved || this.#sinceBytes > Math.max(this.#p.renewBytes ?? RENEW_BYTES, this.#head.totalBytes))
+    return !this.journal.stopped && (!this.#head || this.#isDamaged || this.#isOfRemoved || this.#sinceBytes > Math.max(this.#p.renewBytes ?? RENEW_BYTES, this.#head.totalBytes))
   }
 
   get #isOfRemoved(): boolean { return this.#head !== undefined && !this.#p.membership.standing.includes(this.#head.by.device) }
 
   /** EIO for one that is of no use here. */
   begin(meta: SnapshotMeta): void {
-    if (meta.head && this.#head?.id.equals(meta.head.id)) throw fail('EIO', 'this device already has that snapshot')
+    if (meta.head && !this.#isDamaged && this.#head?.id.equals(meta.head.id)) throw fail('EIO', 'this device already has that snapshot')
     if (meta.head) this.#check(meta.head)
     this.#snapshots.begin()
     this.#coming = { meta, bytes: 0 }
@@ -277,6 +306,7 @@ export class SealedReplica {
     this.#coming = null
     this.#snapshots.complete(meta.head ? meta.signed : signed)
     this.#head = head
+    this.#setDamaged(false)
     for (const log of head.logs) this.#goOn(log)
     // What is here beyond it, the device that made it lacks, or may not take: no reason for another one.
     this.#sinceBytes = 0

@@ -19,6 +19,8 @@ import { decodeZ32 } from '../keys/zbase32.js'
 import { isStoring } from '../placement/report.js'
 import { checkKey } from '../membership/key-checks.js'
 import { checkChunks, checkLogs } from '../maintenance/check-store.js'
+import { checkIndexAside } from '../maintenance/index-check.js'
+import { SNAPSHOT_DAMAGED } from '../maintenance/metadata-scrub.js'
 import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
 import { Database } from '../store/index/database.js'
 import { Unreadable, unreadable } from './unreadable.js'
@@ -105,9 +107,10 @@ export class StoragePeer extends withDeviceCalls(Unreadable) implements DriveApi
   async fsck({ data = false, repair = false, compare = false }: FsckOptions = {}, onProgress?: OnProgress): Promise<FsckReport> {
     if (compare) throw fail('KEY_KIND', 'a storage device has no tree to compare')
     const report: FsckReport = { inodes: 0, dentries: 0, extents: 0, chunks: 0, entries: 0, bytesRead: 0, problems: [] }
+    report.problems.push(...(await checkIndexAside(this.db, { hasTree: false })).problems)
     report.entries = await checkLogs(this.log, report.problems, { onProgress })
     if (data && !await this.kept.isSnapshotSound()) {
-      report.problems.push({ kind: 'snapshot-damaged', detail: 'the metadata snapshot for joining devices is damaged', mended: repair })
+      report.problems.push({ ...SNAPSHOT_DAMAGED, mended: repair })
       if (repair) this.kept.forgetSnapshot()
     }
     const [total, here] = this.db.sql.prepare('SELECT count(*), count(*) FILTER (WHERE seg > 0) FROM chunk').raw(true).get() as [number, number]
@@ -123,6 +126,7 @@ export class StoragePeer extends withDeviceCalls(Unreadable) implements DriveApi
     const left = new Set(this.chunks.damaged())
     for (const [num, problem] of found) report.problems.push({ ...problem, mended: repair && !left.has(num) })
     if (repair) await this.sync()
+    await this.repair.metadata?.recheck()
     return report
   }
 

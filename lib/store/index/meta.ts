@@ -117,6 +117,10 @@ export interface Meta {
   backup_copy_ms: number
   /** The packs in which the restore of this store has found damage, one name per line. */
   backup_damage: string
+  /** The problems that the last scrub has found in the index and the logs, JSON. */
+  scrub_problems: string
+  /** 1: the snapshot of this storage device is damaged, and waits to be replaced. */
+  snapshot_damaged: number
   /** The tag of the restored store that this device belongs with (lib/membership/isolation.ts). Empty if there is none. */
   isolation: Buffer
   /** 1: that isolation has ended with a resync. */
