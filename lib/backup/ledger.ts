@@ -6,7 +6,6 @@ import { noteDisk } from './disks.js'
 import { expiredIn } from './expiry.js'
 import type { Inventory, ListedSet } from './layout.js'
 import type { BackupPlan } from './plan.js'
-import type { Target } from './target.js'
 import { isWriter, type WriterRecord } from './writer.js'
 
 export interface LedgerOptions extends Omit<Comparison, 'needsProof'> {

@@ -89,6 +89,8 @@ test('dfs backend set tries again, says why it fails, and states what a bucket c
   t.is(set.code, 0)
   for (const words of [provider.address, 'not a backup', 'has versioning enabled'])
     t.ok((set.stdout + set.stderr).includes(words), words)
+  const added = await a.dfs(['backup', 'add', 'cloud', 's3://drive/backup'])
+  t.ok(added.stderr.includes('has versioning enabled'), 'a backup says so too, before any set has expired')
   provider.behaviour = (usual) => {
     const reply = usual()
     return { ...reply, headers: { ...reply.headers, 'x-amz-version-id': '1' } }

@@ -115,7 +115,7 @@ test('the status warns until the new key restores every disk, and a key alone li
     renameSync(dir + back, dir)
   }
   const warnings = async (): Promise<number> =>
-    (await drive.status()).warnings.filter((text) => text.includes('keep your previous key')).length
+    (await drive.status()).warnings!.filter((text) => text.includes('keep your previous key')).length
   const first = await work(world, '/a')
   renameSync(dir, `${dir}-first`)
   await drive.addBackup('usb', { address })
