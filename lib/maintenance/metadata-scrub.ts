@@ -7,6 +7,7 @@ import type { Timers } from '../clock.js'
 import { fail, understood } from '../errors.js'
 import type { Log } from '../log/log.js'
 import type { Database } from '../store/index/database.js'
+import { isProgramReplaced } from '../util/program.js'
 import { delay } from '../util/wait.js'
 import { checkLogs } from './check-store.js'
 import type { checkIndexAside } from './index-check.js'
@@ -58,11 +59,12 @@ export class MetadataScrub {
   }
 
   /** Throws STORE_STOPPED if the store is closed meanwhile. */
-  async check(): Promise<void> {
-    const { db, log, tree, kept, journal } = this.#host
-    const index = await this.#checkIndex(db, { hasTree: tree !== undefined, flush: () => tree?.rows.flush() })
+  async check({ isInBackground = false } = {}): Promise<void> {
+    const { db, log, kept, journal } = this.#host
+    // After an upgrade no thread can start, and a large index would freeze the mount although nobody has asked for it.
+    const skipsIndex = isInBackground && isProgramReplaced()
+    const found = skipsIndex ? this.#problems.filter(({ kind }) => kind !== 'log-chain') : await this.#indexProblems()
     this.#checkOpen()
-    const found = [...index.problems, ...index.findings.map(({ kind, detail }) => ({ kind, detail, mended: false }))]
     // This connection may have intact pages in its cache.
     db.sql.pragma('shrink_memory')
     await checkLogs(log, found, { onProgress: () => this.#checkOpen() })
@@ -104,6 +106,12 @@ export class MetadataScrub {
   /** May be called twice. */
   close(): void {
     this.#isClosed = true
+  }
+
+  async #indexProblems(): Promise<FsckProblem[]> {
+    const { db, tree } = this.#host
+    const index = await this.#checkIndex(db, { hasTree: tree !== undefined, flush: () => tree?.rows.flush() })
+    return [...index.problems, ...index.findings.map(({ kind, detail }) => ({ kind, detail, mended: false }))]
   }
 
   #checkOpen(): void {

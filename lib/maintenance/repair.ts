@@ -64,7 +64,7 @@ export class Repair {
     })
     const metadata = this.metadata = host.platform.checkIndex && new MetadataScrub(host, host.platform.checkIndex)
     this.scrubber = new Scrubber({
-      ...(metadata && { checkMetadata: () => metadata.check(), failed: (error) => metadata.noteFailure(error) }),
+      ...(metadata && { checkMetadata: (options) => metadata.check(options), failed: (error) => metadata.noteFailure(error) }),
       db, chunks, store, journal, timers, clock, tasks: host.tasks, verifier: host.verifier, isBusy: () => (host.pool?.pending ?? 0) > 0,
       found: (num) => {
         this.repairProgress.chunkFetcher?.damaged(num)

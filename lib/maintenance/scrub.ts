@@ -73,7 +73,7 @@ export interface ScrubParts {
   /** A chunk was found bad, by the scrub or a reader: others are to be asked for it. */
   found?(num: number): void
   /** The last step of each pass. */
-  checkMetadata?(): Promise<void>
+  checkMetadata?(options: { isInBackground: boolean }): Promise<void>
   /** A pass cannot go on. It is retried. */
   failed?(error: unknown): void
 }
@@ -278,7 +278,7 @@ export class Scrubber {
     pass.bytes += bytes
     this.#isSaved = false
     const isAtEnd = rows.length === 0 || at >= pass.upTo
-    if (isAtEnd && this.#p.checkMetadata) await this.#p.checkMetadata()
+    if (isAtEnd && this.#p.checkMetadata) await this.#p.checkMetadata({ isInBackground: !this.isHurried })
     if (this.#pass !== pass) return bytes
     if (isAtEnd) this.#end(pass)
     else if (chunks.bad.size !== before || this.#p.timers.nowMs() - this.#savedMs >= SAVE_MS) this.#save()

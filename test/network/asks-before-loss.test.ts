@@ -1,5 +1,6 @@
 /** On a terminal, commands say how many sets, snapshots or versions they drop, and ask. */
 import test, { type Assert } from 'brittle'
+import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { BackupStatus } from '../../lib/api.js'
@@ -67,6 +68,21 @@ test('a snapshot is removed only if the user agrees', async (t) => {
   if (!IS_LONG) return
   t.is((await onTerminal(anna, ['snapshot', 'remove', 'submitted'], [['[y/N]', 'y']])).code, 0)
   t.alike(await anna.json('snapshot', 'list'), { snapshots: [] })
+})
+
+test('a run warns of sets with changes that the store lacks, and releasing them asks', async (t) => {
+  const anna = await deviceAfter(t, (drive, _, usb) => drive.addBackup('usb', { address: pathToFileURL(usb).href }))
+  const later = join(anna.scratch, 'later')
+  cpSync(anna.store, later, { recursive: true })
+  const drive = await Drive.open(later)
+  await writeRandom(drive, '/thesis', 100)
+  const { set } = await drive.runBackup('usb').finally(() => drive.close())
+  const { code, stderr } = await anna.dfs(['backup', 'run'])
+  t.alike([code, stderr.includes(`--set ${set.id}`)], [0, true])
+  await declines(t, anna, ['backup', 'release', 'usb'], /in 1 set/)
+  t.ok((await anna.ok('backup', 'list', 'usb')).includes('has changes that this device lacks'))
+  await anna.ok('backup', 'release', 'usb')
+  t.absent((await anna.json<BackupStatus[]>('backup', 'list'))[0].aheadSets)
 })
 
 test('keeping fewer sets asks on a terminal, and tells a script', async (t) => {

@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { DriveApi, FsckProblem } from '../../lib/api.js'
 import { Database } from '../../lib/store/index/database.js'
+import { DAY_MS, MovableClock } from '../helpers/backups.js'
 import { makeCli } from '../helpers/cli.js'
 import { first, joined, keepsAll, read, storing, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
@@ -89,4 +90,17 @@ test('a full device reports rows that contradict each other, until fsck has repa
   t.ok(await isWarning(desk.drive))
   await desk.drive.fsck({ repair: true })
   t.absent(await isWarning(desk.drive))
+})
+
+test('the scrub in the background checks the metadata too', async (t) => {
+  const desk = await first(t)
+  await write(desk.drive, '/file', Buffer.from('text'))
+  await desk.drive.scrub()
+  await desk.stop()
+  edit(desk.dir, (db) => db.sql.exec('UPDATE inode SET nlink = 3 WHERE size = 4'))
+  const clock = new MovableClock()
+  clock.advance(31 * DAY_MS)
+  desk.options.clock = clock
+  await desk.start()
+  t.ok(await until('the status warns', () => isWarning(desk.drive)))
 })
