@@ -40,6 +40,7 @@ test('a set is held only until its changes arrive, and not for changes that a re
   await until('the change is reapplied', () => desk.drive.stat('/reapplied'))
   await settled([desk.drive, lap.drive])
   t.alike(await aheadAfterRun(lap.drive), [])
+  await settled([desk.drive, lap.drive])
   await desk.drive.removeBackup('usb')
   await desk.drive.addBackup('usb', { address, takeOver: true })
   t.alike(await aheadAfterRun(desk.drive), [], 'nor on a device that never had those entries')
