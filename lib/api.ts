@@ -140,13 +140,25 @@ export type Placing = 'replace' | 'create'
 /** Is told what has the name, as `stat` has it, right before a file gets it; what it throws keeps all as it is. */
 export type PlaceCheck = (there: Stats | undefined) => void
 
+export interface PlaceOptions {
+  /** Another path than the one that the file was created for, in the same folder. */
+  at?: Path
+  /** The file does not take over the extended attributes of the one that it replaces. */
+  dropsXattrs?: boolean
+}
+
 /** Nothing is left of it if it is closed before it has a name. */
 export interface UnnamedFile extends FileHandle {
   setXattr(name: Buffer, value: Buffer): Promise<void>
+  setMtime(mtimeMs: number): Promise<void>
+  /** As DriveApi.keepHash. */
+  keepHash(hash: string): Promise<void>
+  /** Gives it a temporary name, so that other devices fetch its content while it is being written. */
+  stage(): Promise<void>
   /** By extents: nothing is read or stored anew. EBUSY if the other file ends before. */
   cloneFrom(path: Path, offset: number, at: number, length: number): Promise<void>
   /** What it replaces leaves it its mode, its owner, and the attributes that it has not itself. Gives what it is then. */
-  place(how: Placing, check?: PlaceCheck): Promise<Stats>
+  place(how: Placing, check?: PlaceCheck, options?: PlaceOptions): Promise<Stats>
 }
 
 /** All of a small file. `mtimeMs`: whole milliseconds. */
@@ -810,9 +822,9 @@ export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, Invitation
   setCache(bytes: number | null): Promise<void>
   /**
    * A new file for `path`, which it gets when it is complete. It takes half of what building it under a temporary name does. Absent:
-   * through a daemon.
+   * through a daemon. With `copyOf`, its permissions derive from that file instead of `mode`.
    */
-  createUnnamed?(path: Path, mode?: number): Promise<UnnamedFile>
+  createUnnamed?(path: Path, mode?: number, copyOf?: Path): Promise<UnnamedFile>
   /** A small file with all that it has, in one step, as `createUnnamed` and `place` do it in several. */
   placeWhole?(path: Path, file: WholeFile, how: Placing, check?: PlaceCheck): Promise<Stats>
   /** Keeps the SHA-256 (hex) of what a file holds now, for `withHash`, on all devices. Absent, as the next: through a daemon. */

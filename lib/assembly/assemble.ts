@@ -40,11 +40,14 @@ export function start(parts: Parts): void {
   collector.start()
   parts.pendingRepacks.start()
   parts.repacker.start()
-  clearLeftovers(parts, parts.life.own('intake', new Alarm(parts.timers)))
+  const retry = parts.life.own('intake', new Alarm(parts.timers))
+  parts.unfinished.abandoned.on(() => retry.after(DEFERRED_MS, () => clearLeftovers(parts, retry)))
+  clearLeftovers(parts, retry)
 }
 
 function clearLeftovers(parts: Parts, retry: Alarm): void {
-  if (parts.engine.defersUpkeep) return void retry.after(DEFERRED_MS, () => clearLeftovers(parts, retry))
+  const lacksQuorum = !parts.engine.answersSoon && parts.unfinished.left().length > 0
+  if (parts.engine.defersUpkeep || lacksQuorum) return void retry.after(DEFERRED_MS, () => clearLeftovers(parts, retry))
   parts.clearLeftovers().catch((error: Error) => {
     if (!parts.journal.stopped)
       process.emitWarning(`cannot remove the temporary files of an interrupted copy: ${error.message}`)

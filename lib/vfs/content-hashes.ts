@@ -87,6 +87,11 @@ export class ContentHashes {
     await this.#keepFor(inode, hash, await this.digestOf(inode))
   }
 
+  /** The attribute that `keep` would set, for a file that other devices may not know yet. */
+  async xattrFor(inode: Inode, hash: Buffer): Promise<[name: Buffer, value: Buffer]> {
+    return [NAME, Buffer.concat([hash, await this.digestOf(inode)])]
+  }
+
   /**
    * Returns the stored hash of the current content, or undefined if there is none. Throws EBUSY if the file keeps
    * changing.

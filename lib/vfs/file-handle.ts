@@ -1,5 +1,5 @@
 /** The API's file handles, which forward reads and writes to the parts that perform them. */
-import type { DataRange, FileHandle, Path, PlaceCheck, Placing, Stats, SyncOptions, UnnamedFile } from '../api.js'
+import type { DataRange, FileHandle, Path, Stats, SyncOptions } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
 import type { OpenFile } from '../file/file.js'
 import type { Files } from '../file/files.js'
@@ -12,10 +12,7 @@ import { statsOf } from './stats.js'
 import type { SyncWishes } from './sync-wishes.js'
 
 export interface HandleHost {
-  readonly posix: Pick<
-    Posix,
-    'setattr' | 'setXattr' | 'fsync' | 'release' | 'copy' | 'nextData' | 'standIns' | 'watchers'
-  >
+  readonly posix: Pick<Posix, 'setattr' | 'fsync' | 'release' | 'nextData' | 'standIns' | 'watchers'>
   readonly files: Pick<Files, 'append' | 'write'>
   readonly reader: Pick<ReadEngine, 'read' | 'send'>
   readonly contentHashes: Pick<ContentHashes, 'digestOf'>
@@ -30,6 +27,8 @@ export class Handle implements FileHandle {
   readonly #path: Path
   readonly #writes: boolean
   readonly #appends: boolean
+  /** Closing it raises no event. */
+  readonly #isQuiet: boolean
   readonly #rewritesAtOpen: number
   #closed = false
 
@@ -37,13 +36,14 @@ export class Handle implements FileHandle {
     api: HandleHost,
     file: OpenFile,
     path: Path,
-    { write, appends = false }: { write: boolean; appends?: boolean },
+    { write, appends = false, isQuiet = false }: { write: boolean; appends?: boolean; isQuiet?: boolean },
   ) {
     this.#api = api
     this.file = file
     this.#path = path
     this.#writes = write
     this.#appends = appends
+    this.#isQuiet = isQuiet
     this.#rewritesAtOpen = file.inode.rewrites
   }
 
@@ -126,8 +126,7 @@ export class Handle implements FileHandle {
     if (this.#closed) return
     this.#closed = true
     this.#api.posix.release(this.file, this.#writes)
-    if (this.#writes && !(this instanceof Unnamed))
-      this.#api.posix.watchers.events.changed('closed', this.file.inode.ino)
+    if (this.#writes && !this.#isQuiet) this.#api.posix.watchers.events.changed('closed', this.file.inode.ino)
   }
 }
 
@@ -141,41 +140,4 @@ export const FLAGS: Record<
   w: { write: true, create: true, truncate: true, exclusive: false },
   wx: { write: true, create: true, truncate: true, exclusive: true },
   a: { write: true, create: true, truncate: false, exclusive: false, appends: true },
-}
-
-/** The additional drive operations that an unnamed file needs. */
-export interface Naming {
-  /** Gives the file its intended name. */
-  place(how: Placing, check?: PlaceCheck): Promise<Stats>
-  /** The file at a path. */
-  find(path: Path): Inode
-}
-
-export class Unnamed extends Handle implements UnnamedFile {
-  readonly #posix: HandleHost['posix']
-  readonly #naming: Naming
-
-  constructor(api: HandleHost, file: OpenFile, path: Path, naming: Naming) {
-    super(api, file, path, { write: true })
-    this.#posix = api.posix
-    this.#naming = naming
-  }
-
-  async setXattr(name: Buffer, value: Buffer): Promise<void> {
-    const outcome = await this.#posix.setXattr(this.file.inode.ino, name, value, 0, false)
-    if (outcome !== '') throw fail(outcome, `cannot set an extended attribute: ${outcome}`)
-  }
-
-  async cloneFrom(path: Path, offset: number, at: number, length: number): Promise<void> {
-    const from = this.#naming.find(path)
-    for (let done = 0; done < length;) {
-      const copied = await this.#posix.copy(from, offset + done, this.file.inode, at + done, length - done)
-      if (copied === 0) throw fail('EBUSY', `${text(path)} was truncated while it was being copied; try again`)
-      done += copied
-    }
-  }
-
-  place(how: Placing, check?: PlaceCheck): Promise<Stats> {
-    return this.#naming.place(how, check)
-  }
 }

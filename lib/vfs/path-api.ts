@@ -19,7 +19,8 @@ import type { Unfinished } from './temporary-names.js'
 import type { Database } from '../store/index/database.js'
 import { type Inode, ROOT_INO, S_IFDIR, S_IFLNK, S_IFREG } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
-import { FLAGS, Handle, Unnamed } from './file-handle.js'
+import { FLAGS, Handle } from './file-handle.js'
+import { Unnamed, type Finder } from './unnamed-file.js'
 import { watchPath } from './path-watch.js'
 import { beside, bytes, DOTDOT, error, split, text } from './paths.js'
 import { statsOf, typeOf } from './stats.js'
@@ -61,6 +62,11 @@ export class PathApi {
   readonly contentHashes: ContentHashes
   readonly wishes: SyncWishes
   readonly #settings: PathHost['settings']
+  readonly #finder: Finder = {
+    entry: (path) => this.#find(path, false),
+    file: (path) => this.#file(path),
+    stats: (inode, path) => this.#statsThrough(inode, path),
+  }
 
   constructor(host: PathHost) {
     this.#settings = host.settings
@@ -271,13 +277,8 @@ export class PathApi {
     return this.#locality(this.#inode(path, true))
   }
 
-  async createUnnamed(path: Path, mode = 0o644): Promise<UnnamedFile> {
-    const { parent } = this.#find(path, false)
-    return this.#unnamed(await this.#want(this.posix.makeUnlinked(parent.ino, mode, 0, this.#owner()), path), path)
-  }
-
-  #unnamed(inode: Inode, path: Path): Unnamed {
-    return new Unnamed(this, this.files.open(inode, true), path, { place: (how, check) => this.#place(inode, path, how, check), find: (from) => this.#file(from) })
+  createUnnamed(path: Path, mode = 0o644, copyOf?: Path): Promise<UnnamedFile> {
+    return Unnamed.create(this, this.#finder, path, { mode, owner: this.#owner(), copyOf })
   }
 
   async placeWhole(path: Path, { data, mtimeMs, xattrs }: WholeFile, how: Placing, check?: PlaceCheck): Promise<Stats> {
@@ -291,12 +292,11 @@ export class PathApi {
       this.#events.written(whole.ino)
       return statsOf(whole)
     }
-    const inode = await this.#want(this.posix.makeUnlinked(parent.ino, 0o644, 0, this.#owner()), path)
-    const file = this.#unnamed(inode, path)
+    const file = await this.createUnnamed(path)
     try {
       await file.write(0, data)
       for (const [xattr, value] of xattrs) await file.setXattr(xattr, value)
-      await this.#want(this.posix.setattr(inode.ino, { mtime }), path)
+      await file.setMtime(mtimeMs)
       return await file.place(how, check)
     } finally {
       await file.close()
@@ -307,48 +307,6 @@ export class PathApi {
   #statsThrough(inode: Inode, path: Path): Stats | undefined {
     if (!inode.isLink) return statsOf(inode)
     try { return statsOf(this.#inode(path, true)) } catch { return undefined }
-  }
-
-  /** Gives an unnamed file its name. */
-  async #place(inode: Inode, path: Path, how: Placing, check?: PlaceCheck): Promise<Stats> {
-    const { parent, name, inode: there } = this.#find(path, false)
-    check?.(there && this.#statsThrough(there, path))
-    if (there && how === 'create') throw error('EEXIST', path)
-    if (there?.isDir) throw error('EISDIR', path)
-    if (!there) {
-      const linked = await this.posix.link(inode.ino, parent.ino, name)
-      // Somebody else was quicker.
-      if (linked === 'EEXIST' && how === 'replace') return this.#place(inode, path, how, check)
-      await this.#want(linked, path)
-      this.#created({ parent, name }, inode)
-      this.#events.written(inode.ino)
-      return statsOf(inode)
-    }
-    if (there.isFile) await this.#takeOver(there, inode, path)
-    // A rename replaces what has the name, and a link does not.
-    const temporary = this.unfinished.begin(parent.ino)
-    await this.#want(this.posix.link(inode.ino, parent.ino, temporary), path)
-    await this.#ok(this.posix.rename(parent.ino, temporary, parent.ino, name, 0), path)
-    this.unfinished.ended(temporary)
-    this.#named({ parent, name })
-    this.changed(there)
-    this.#events.created(parent.ino, temporary, inode)
-    this.#events.moved(parent.ino, temporary, parent.ino, name, inode.ino, there.ino)
-    this.#events.written(inode.ino)
-    return statsOf(inode)
-  }
-
-  /** What one file has besides content, and the other does not. */
-  async #takeOver(from: Inode, to: Inode, path: Path): Promise<void> {
-    const { mode, uid, gid } = from
-    if (to.uid !== uid || to.gid !== gid) await this.#want(this.posix.setattr(to.ino, { uid, gid }), path)
-    // An ACL that was inherited from the folder may let more people in.
-    await this.#ok(this.posix.setXattr(to.ino, ACL_ACCESS, this.tree.getXattr(from, ACL_ACCESS) ?? null, 0, false), path)
-    if (to.mode !== mode) await this.#want(this.posix.setattr(to.ino, { mode: mode & 0o7777 }), path)
-    const own = new Set(this.tree.xattrNames(to).map((name) => name.toString('latin1')))
-    for (const name of this.tree.xattrNames(from)) {
-      if (!own.has(name.toString('latin1')) && !isReservedXattr(name)) await this.#ok(this.posix.setXattr(to.ino, name, this.tree.getXattr(from, name)!, 0, false), path)
-    }
   }
 
   async keepHash(path: Path, hash: string): Promise<void> { await this.contentHashes.keep(this.#file(path), Buffer.from(hash, 'hex')) }

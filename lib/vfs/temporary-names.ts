@@ -6,6 +6,7 @@
 import { randomBytes } from 'node:crypto'
 import type { Database, Statement } from '../store/index/database.js'
 import { TEMPORARY } from '../tree/system-folder.js'
+import { Signal } from '../util/signal.js'
 
 export { TEMPORARY }
 const KEY = 'building:'
@@ -13,7 +14,8 @@ const KEY = 'building:'
 export interface Building { parent: number; name: Buffer }
 
 export class Unfinished {
-  /** Of former sessions. */
+  readonly abandoned = new Signal()
+  /** Of former sessions, or abandoned. */
   readonly #left = new Map<string, number>()
   readonly #touched: () => void
   readonly #put: Statement
@@ -42,6 +44,12 @@ export class Unfinished {
     this.#left.delete(text)
     this.#drop.run(KEY + text)
     this.#touched()
+  }
+
+  /** The name could not be removed. It counts as left, so that its removal is retried. */
+  abandon({ parent, name }: Building): void {
+    this.#left.set(name.toString('latin1'), parent)
+    this.abandoned.emit()
   }
 
   /** What former sessions have not finished. */
