@@ -5,6 +5,7 @@ export async function driveDefaults(order = 'causal'): Promise<CreateOptions> {
   const { isMerged } = await import('../lib/order/engines.js')
   return {
     previews: 'local',
+    uploadCopies: 'auto',
     ...(process.getuid?.() === 0 && { owners: 'keep' }),
     ...(isMerged(order) && { locks: 'connected', lateFiles: 'keep', wholeFolders: 'on', setAside: 'auto' }),
   }

@@ -45,6 +45,8 @@ export interface CreateOptions extends Pick<AssemblyOptions, 'sequencer' | 'asid
   setAside?: string
   /** The setting `previews`. By default it is not set, which means 'all'. */
   previews?: string
+  /** The setting `upload-copies`. By default it is not set, which means 'none'. */
+  uploadCopies?: string
   /** The setting `owners`. By default it is not set, which means 'swap'. */
   owners?: string
   /** Internal: the store of the local folders uses the log of its drive. */
@@ -59,6 +61,7 @@ const FIRST_SETTINGS = [
   ['wholeFolders', 'whole-folders'],
   ['setAside', 'set-aside'],
   ['previews', 'previews'],
+  ['uploadCopies', 'upload-copies'],
   ['owners', 'owners'],
 ] as const
 

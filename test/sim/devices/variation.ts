@@ -42,7 +42,7 @@ export interface Needs {
 }
 
 /**
- * Simulated devices have no kernel or full disks, and never pause. The checks of the units need `git` and `whole-folders`.
+ * Simulated devices have no kernel, servers or full disks, and never pause. The checks of the units need `git` and `whole-folders`.
  * The removal scenario draws `late-files` itself, and a knob varies the batching of writes.
  */
 type Drawn = Exclude<
@@ -56,6 +56,7 @@ type Drawn = Exclude<
   | 'batch-writes'
   | 'set-aside'
   | 'keep-free'
+  | 'upload-copies'
 >
 
 const VALUES: Record<Drawn, string[]> = {
