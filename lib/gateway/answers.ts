@@ -1,9 +1,10 @@
 /** Maps errors to HTTP responses, and converts names and paths to and from JSON. */
-import type { Dirent, Path, Stats } from '../api.js'
+import type { Dirent, DriveApi, Path, Stats } from '../api.js'
 import { fail, type DfsErrorCode, understood } from '../errors.js'
 import { join } from '../transfer/host.js'
 import { nameFields } from '../util/names.js'
 import { encodePath } from './address.js'
+import { isForLackOfMajority } from './writable.js'
 
 const STATUS: Partial<Record<DfsErrorCode, number>> = {
   USAGE: 400,
@@ -28,6 +29,7 @@ const STATUS: Partial<Record<DfsErrorCode, number>> = {
   EOPNOTSUPP: 409,
   LAST_COPY: 409,
   CONTENT_LOST: 409,
+  EAGAIN: 503,
   ENOLCK: 503,
   DAEMON_UNREACHABLE: 503,
   STORE_JOINING: 503,
@@ -47,9 +49,11 @@ export const FAULT: Failure = {
 }
 
 /** Returns undefined for an internal error. */
-export function failureOf(error: unknown): { status: number; body: Failure } | undefined {
+export function failureOf(error: unknown, drive: DriveApi): { status: number; body: Failure } | undefined {
   const known = understood(error)
-  return known && { status: STATUS[known.code] ?? 500, body: { code: known.code, message: known.message } }
+  if (!known) return undefined
+  const status = isForLackOfMajority(known, drive) ? 503 : (STATUS[known.code] ?? 500)
+  return { status, body: { code: known.code, message: known.message } }
 }
 
 /** The inverse of `pathFields`: reads a path from the client's `path` or `pathBase64`. */

@@ -16,6 +16,7 @@ import { pathFields } from '../util/names.js'
 import { absolute } from './address.js'
 import { FAULT, failureOf, pathFrom, statsFields } from './answers.js'
 import { whileConnected } from './cancellation.js'
+import { Confirmation } from './confirmation.js'
 import { Events } from './events.js'
 import type { Host, OnFault } from './host.js'
 import { permit } from './permit.js'
@@ -33,7 +34,10 @@ const HANDLERS: Handlers = {
   status: ({ host }) => host.status(),
   lstat: async ({ drive }, path) => ({ ...pathFields(path), ...statsFields(await drive.lstat(path)) }),
   rename: ({ drive }, from, to) => moveWithin(drive, Buffer.from(from), Buffer.from(to)),
-  copy: ({ drive }, from, to, signal) => copyWithin(drive, Buffer.from(from), Buffer.from(to), { signal }),
+  async copy({ drive, host }, from, to, signal) {
+    const confirmation = new Confirmation(host.drive)
+    await confirmation.wait(await copyWithin(drive, Buffer.from(from), Buffer.from(to), { signal }), signal)
+  },
   forgetPeer: async ({ drive }, address) => ({ wasKnown: await drive.forgetPeer(address) }),
   resolveConflict: async ({ drive }, path, keep) => (await drive.resolveConflict(path, keep)).map(pathFields),
   mergeConflict: async ({ drive }, ...params) => (await drive.mergeConflict(...params)).map(pathFields),
@@ -149,7 +153,7 @@ async function answer(
     events.end('done', value ?? {})
   } catch (error) {
     if (!events) throw error
-    const failure = failureOf(error)
+    const failure = failureOf(error, host.drive)
     if (!failure) onFault(`handling the call ${name}`, error)
     events.end('failed', failure?.body ?? FAULT)
   }

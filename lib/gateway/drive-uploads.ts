@@ -1,12 +1,13 @@
 /**
  * Resumable uploads: the store that @tus/server writes to.
  *
- * Received data is kept in FOLDER of the drive, in a file named after the upload's id, until it is complete and gets
- * its final name. Next to it, ID.json records the client's request. The offset is the length of the file, so after the
+ * Received data is kept in FOLDER of the drive, in a file named after the upload's id, until it is complete and is
+ * cloned to its destination. Next to it, ID.json records the client's request. The offset is the length of the file, so after the
  * daemon has stopped or was killed, an upload resumes from the data that survived.
  *
  *   receiving  `offset` bytes are in the file
  *   stored     the file has its name; remembered so that a client that missed the last answer can ask again
+ *   confirmed  it also has its copies; only now may a client learn that the upload is complete
  */
 import { DataStore, Upload } from '@tus/server'
 import { createHash, type Hash } from 'node:crypto'
@@ -16,10 +17,13 @@ import { readFile, writeFile } from '../client/whole-file.js'
 import { fail, ifThere, isDfsError } from '../errors.js'
 import { contentOf } from '../transfer/content.js'
 import { bodyBlocks, bodyParts } from './body.js'
-import { checkDigest, place, type Received } from './incoming.js'
+import { whenThereIsRoom } from './cache-room.js'
+import { Confirmation } from './confirmation.js'
+import { checkDigest, type Received } from './incoming.js'
 import { writtenAt } from './locate.js'
+import { withNewFile, type Placed } from './new-file.js'
 import { scopedTo } from './scoped-drive.js'
-import { settle } from './settle.js'
+import { FOLDER, inUploadFolder, pruneUploadFolder } from './upload-folder.js'
 import { placeFreely } from './upload.js'
 
 export interface Wish {
@@ -33,9 +37,7 @@ export interface Wish {
   expected: string | undefined
 }
 
-export interface Stored extends Received {
-  path: Buffer
-}
+export type Stored = Placed & Received
 
 /** The contents of ID.json. */
 interface Note {
@@ -60,9 +62,11 @@ interface Entry {
   isWriting?: boolean
   storing?: Promise<Stored>
   stored?: Stored
+  isConfirmed?: boolean
+  /** Begun with the last request that brought data. */
+  confirmation?: Confirmation
 }
 
-export const FOLDER = '/.dfs-uploads'
 const ID = /^[0-9a-f-]{36}$/
 const MAX_UPLOADS = 1000
 
@@ -116,13 +120,14 @@ export class DriveUploads extends DataStore {
   override async write(stream: Readable, id: string, offset: number): Promise<number> {
     const entry = await this.#entry(id)
     if (entry.stored || offset !== entry.offset) return entry.offset
+    entry.confirmation = new Confirmation(this.#drive())
     entry.isWriting = true
     try {
       const hash = await this.#hashOf(id, entry)
       const file = await this.#drive().open(contentAt(id), 'r+')
       try {
         for await (const block of bodyBlocks(bodyParts(stream))) {
-          await file.write(entry.offset, block)
+          await whenThereIsRoom(this.#drive(), () => file.write(entry.offset, block))
           hash.update(block)
           entry.offset += block.length
           entry.touchedMs = Date.now()
@@ -141,21 +146,29 @@ export class DriveUploads extends DataStore {
     return entry.offset
   }
 
-  /** Gives the file its name, durably. If the hash is not the expected one, removes the upload and throws EINVAL. */
+  /**
+   * Gives the file its name, and waits for its copies. If the hash is not the expected one, removes the upload and throws
+   * EINVAL.
+   */
   async finish(id: string): Promise<Stored> {
     const entry = await this.#entry(id)
-    return (
+    if (entry.isConfirmed) return entry.stored!
+    const confirmation = entry.confirmation ?? new Confirmation(this.#drive())
+    delete entry.confirmation
+    const stored =
       entry.stored ??
       (await (entry.storing ??= this.#store(id, entry).finally(() => {
         delete entry.storing
       })))
-    )
+    await confirmation.wait([stored])
+    entry.isConfirmed = true
+    return stored
   }
 
   override async getUpload(id: string): Promise<Upload> {
     const entry = await this.#entry(id)
-    // The daemon stopped after the last byte but before naming the file. The client considers this upload done.
-    if (!entry.stored && entry.offset > 0 && entry.offset === entry.size) await this.finish(id)
+    // A client that sees the full offset considers the upload done, also if its last request has failed.
+    if (entry.stored || (entry.offset > 0 && entry.offset === entry.size)) await this.finish(id)
     const { size, offset, metadata, touchedMs } = entry
     // @tus/server computes the expiry from this date.
     const creation_date = new Date(touchedMs).toISOString()
@@ -240,31 +253,24 @@ export class DriveUploads extends DataStore {
       throw error
     }
     const drive = scopedTo(this.#drive(), { folder: wish.scope }, FOLDER)
-    const content = contentAt(id)
-    await drive.keepHash?.(content, hash)
-    const mtimeMs = mtimeIn(entry.metadata?.mtimeMs)
-    if (mtimeMs !== undefined) await drive.utimes(content, Date.now(), mtimeMs)
-    let { path } = wish
-    if (wish.replace) await place(drive, content, await writtenAt(drive, path), 'replace')
-    else path = await placeFreely(drive, content, path, size, hash)
-    entry.stored = { path, size, hash }
+    const path = wish.replace ? await writtenAt(drive, wish.path) : wish.path
+    const placed = await withNewFile(drive, path, {}, async (file) => {
+      await file.append(contentAt(id), 0, size)
+      await file.keepHash(hash)
+      const mtimeMs = mtimeIn(entry.metadata?.mtimeMs)
+      if (mtimeMs !== undefined) await file.setMtime(mtimeMs)
+      return wish.replace
+        ? { ...(await file.place('replace')), path: wish.path }
+        : placeFreely(drive, file, { size, hash })
+    })
+    entry.stored = { ...placed, size, hash }
     await this.#clear(id)
-    await settle(drive, 'content')
     return entry.stored
   }
 
   async #make(id: string, entry: Entry): Promise<void> {
     const drive = this.#drive()
-    for (let isAgain = false; ; isAgain = true) {
-      await drive.mkdir(FOLDER, { recursive: true, mode: 0o700 })
-      try {
-        await (await drive.open(contentAt(id), 'wx', 0o644)).close()
-        break
-      } catch (error) {
-        // Another upload has just ended and removed the folder.
-        if (isAgain || !isDfsError(error, 'ENOENT')) throw error
-      }
-    }
+    await inUploadFolder(drive, async () => (await drive.open(contentAt(id), 'wx', 0o644)).close())
     await this.#writeNote(id, entry)
   }
 
@@ -289,11 +295,7 @@ export class DriveUploads extends DataStore {
   async #clear(id: string): Promise<void> {
     const drive = this.#drive()
     for (const path of [contentAt(id), noteAt(id)]) await drive.rm(path, { force: true })
-    try {
-      await drive.rm(FOLDER, { isEmptyDirectory: true })
-    } catch (error) {
-      if (!isDfsError(error, 'ENOTEMPTY') && !isDfsError(error, 'ENOENT')) throw error
-    }
+    await pruneUploadFolder(drive)
   }
 }
 

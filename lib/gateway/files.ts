@@ -1,7 +1,7 @@
 /** /files/PATH: reads, writes, moves, copies and removes files, and lists folders. */
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { Readable } from 'node:stream'
-import type { Dirent, DriveApi, Path, Placing } from '../api.js'
+import type { Dirent, DriveApi, Path, Placing, Stats } from '../api.js'
 import { turn } from '../clock.js'
 import { fail, ifThere, isDfsError } from '../errors.js'
 import { join } from '../transfer/host.js'
@@ -9,8 +9,9 @@ import { checkScope, checkWhole, isAbove, parentOf, pathIn, pathInHeader } from 
 import { pathFields } from '../util/names.js'
 import { entryFields, hashUrlOf, urlOf } from './answers.js'
 import { whileConnected } from './cancellation.js'
+import { Confirmation } from './confirmation.js'
 import { conditionOf, etagOf, mayOverwriteIn } from './content.js'
-import { digestIn, place, receive } from './incoming.js'
+import { digestIn, receive } from './incoming.js'
 import { shownStats, writtenAt } from './locate.js'
 import { send } from './outgoing.js'
 import { hasConditions, holdPaths } from './path-locks.js'
@@ -156,30 +157,27 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
       if (request.query.parents && !isAbove(request.scope, parent)) await drive().mkdir(parent, { recursive: true })
       if (isFolder) {
         await drive().mkdir(path)
-        await settle(drive(), 'names')
+        await settle(drive())
         return reply.code(201).send({ ...pathFields(path), url: base + urlOf(path) })
       }
       const before = await ifThere(drive().stat(path))
-      if (conditionOf(request.headers, before && etagOf(before), before?.mtimeMs ?? 0, false))
-        return reply.code(412).send(changed(path))
+      const check = (there: Stats | undefined): void => {
+        if (conditionOf(request.headers, there && etagOf(there), there?.mtimeMs ?? 0, false)) throw new Changed(path)
+      }
+      check(before)
+      const confirmation = new Confirmation(whole())
       const placing: Placing = request.headers['if-none-match'] === '*' ? 'create' : 'replace'
       const real = await writtenAt(drive(), path)
       const body = request.body ?? Readable.from([])
-      let etag = ''
-      const { size, hash } = await receive(drive(), real, body, digestIn(request.headers), (temporary) =>
-        holding(request, [real], async () => {
-          // Check the conditions again, because the file may have changed during the upload.
-          const now = await ifThere(drive().stat(real))
-          if (conditionOf(request.headers, now && etagOf(now), now?.mtimeMs ?? 0, false)) throw new Changed(path)
-          await place(drive(), temporary, real, placing)
-          // Under the lock, so that the ETag cannot be that of a later write, which the client has not seen.
-          etag = etagOf(await drive().stat(real))
-        }),
+      // Check the conditions again, because the file may have changed during the upload.
+      const placed = await receive(drive(), real, body, digestIn(request.headers), (file) =>
+        holding(request, [real], () => file.place(placing, check)),
       )
-      await settle(drive(), 'names')
+      await confirmation.wait([placed], reply.raw)
+      const { size, hash, stats } = placed
       return reply
         .code(before ? 200 : 201)
-        .header('etag', etag)
+        .header('etag', etagOf(stats))
         .send({ ...pathFields(path), size, hash, url: base + urlOf(path), hashUrl: base + hashUrlOf(hash) })
     },
   )
@@ -209,7 +207,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
           throw fail('EISDIR', `${path.toString()} is a folder; add ?recursive=true to remove it and everything in it`)
         await drive().rm(path, { recursive: request.query.recursive ?? false })
       })
-      await settle(drive(), 'names')
+      await settle(drive())
       return reply.code(204).send()
     },
   )
@@ -231,13 +229,14 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
           isThere = (await ifThere(drive().lstat(to))) !== undefined
           if (isThere && noReplace) throw new Changed(to)
         }
-        await holding(request, method === 'MOVE' ? [from, to] : [to], async () => {
+        const confirmation = method === 'COPY' ? new Confirmation(whole()) : undefined
+        const copies = await holding(request, method === 'MOVE' ? [from, to] : [to], async () => {
           await checkConditions(drive(), from, request)
           await check()
-          if (method === 'MOVE') await moveWithin(drive(), from, to, { noReplace })
-          else await whileConnected(reply.raw, (signal) => copyWithin(drive(), from, to, { signal, check, noReplace }))
+          if (method === 'MOVE') return moveWithin(drive(), from, to, { noReplace }).then(() => [])
+          return whileConnected(reply.raw, (signal) => copyWithin(drive(), from, to, { signal, check, noReplace }))
         })
-        await settle(drive(), method === 'MOVE' ? 'names' : 'content')
+        await (confirmation ? confirmation.wait(copies, reply.raw) : settle(drive()))
         return reply.code(isThere ? 200 : 201).send({ ...pathFields(to), url: base + urlOf(to) })
       },
     })

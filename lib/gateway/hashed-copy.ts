@@ -4,12 +4,14 @@ import type { DriveApi, FileHandle } from '../api.js'
 import { turn } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'
 
+type Output = Pick<FileHandle, 'write' | 'truncate'>
+
 const ZEROS = Buffer.alloc(1 << 20)
 
 export function hashing(drive: DriveApi, signal: AbortSignal): DriveApi {
   const open: DriveApi['open'] = async (path, flags, mode) => {
     const file = await drive.open(path, flags, mode)
-    return flags === 'wx' ? hashed(file, signal, (hash) => drive.keepHash?.(path, hash)) : file
+    return flags === 'wx' ? hashedUntilClosed(file, signal, (hash) => drive.keepHash?.(path, hash)) : file
   }
   return new Proxy(drive, {
     get(target, name) {
@@ -21,10 +23,9 @@ export function hashing(drive: DriveApi, signal: AbortSignal): DriveApi {
 }
 
 /** Wraps a new file that is written sequentially, possibly with holes. */
-function hashed(file: FileHandle, signal: AbortSignal, keep: (hash: string) => Promise<void> | undefined): FileHandle {
+export function hashed(file: Output, signal: AbortSignal): Output & { digest(): string } {
   const hash = createHash('sha256')
   let at = 0
-  let isClosed = false
   // A hole may be terabytes long.
   const skipTo = async (offset: number): Promise<void> => {
     while (at < offset) {
@@ -36,9 +37,6 @@ function hashed(file: FileHandle, signal: AbortSignal, keep: (hash: string) => P
     }
   }
   return {
-    stat: () => file.stat(),
-    read: (offset, length) => file.read(offset, length),
-    sync: (options) => file.sync(options),
     async write(offset, data) {
       await skipTo(offset)
       hash.update(data)
@@ -49,12 +47,28 @@ function hashed(file: FileHandle, signal: AbortSignal, keep: (hash: string) => P
       await skipTo(size)
       await file.truncate(size)
     },
+    digest: () => hash.digest('hex'),
+  }
+}
+
+function hashedUntilClosed(
+  file: FileHandle,
+  signal: AbortSignal,
+  keep: (hash: string) => Promise<void> | undefined,
+): FileHandle {
+  const output = hashed(file, signal)
+  let isClosed = false
+  return {
+    ...output,
+    stat: () => file.stat(),
+    read: (offset, length) => file.read(offset, length),
+    sync: (options) => file.sync(options),
     async close() {
       await file.close()
       if (isClosed) return
       isClosed = true
       try {
-        await keep(hash.digest('hex'))
+        await keep(output.digest())
       } catch (error) {
         // The file was removed or is being written to, so it gets no hash.
         if (!isDfsError(error, 'ENOENT') && !isDfsError(error, 'EBUSY')) throw error

@@ -1,12 +1,10 @@
-/**
- * Receives the content of a file. The file is built next to its destination, verified, and gets its name once it is
- * complete. An interrupted upload leaves nothing behind.
- */
+/** Receives a file over HTTP, with its SHA-256, and handles the digest headers of RFC 9530. */
 import { createHash } from 'node:crypto'
-import type { DriveApi, Path, Placing, Stats, UnnamedFile } from '../api.js'
-import { fail, ifThere } from '../errors.js'
+import type { DriveApi, Path } from '../api.js'
+import { fail } from '../errors.js'
 import { contentOf } from '../transfer/content.js'
-import { bodyBlocks, bodyParts, SMALL_BYTES } from './body.js'
+import { bodyParts } from './body.js'
+import { withNewFile, type NewFile } from './new-file.js'
 
 export interface Received {
   size: number
@@ -14,114 +12,27 @@ export interface Received {
   hash: string
 }
 
-/** Calls `choose` once all content has arrived. Throws EINVAL if it does not match `expected` (SHA-256, hex). */
-export async function receive(
+/**
+ * Calls `place` once all content has arrived, to give the file its name. Throws EINVAL if the content does not match
+ * `expected` (SHA-256, hex).
+ */
+export function receive<T>(
   drive: DriveApi,
-  beside: Path,
+  path: Buffer,
   stream: AsyncIterable<Buffer>,
   expected: string | undefined,
-  choose: (temporary: Path, received: Received) => Promise<void>,
-): Promise<Received> {
-  const temporary = await drive.temporary(beside)
-  try {
+  place: (file: NewFile, received: Received) => Promise<T>,
+): Promise<T & Received> {
+  return withNewFile(drive, path, {}, async (file) => {
+    // Fails before the body is read if the folder is missing.
+    await file.create()
     const hash = createHash('sha256')
-    let size = 0
-    // Other users and devices see the temporary file, so the new contents of a private file are private from the start.
-    const there = await drive.lstat(beside).catch(() => undefined)
-    const isPrivate = there?.type === 'file' && (there.mode & 0o044) !== 0o044
-    const file = await drive.open(temporary, 'wx', isPrivate ? 0o600 : 0o644)
-    try {
-      for await (const block of bodyBlocks(bodyParts(stream))) {
-        hash.update(block)
-        await file.write(size, block)
-        size += block.length
-      }
-    } finally {
-      await file.close()
-    }
-    const received = { size, hash: hash.digest('hex') }
+    await file.receive(bodyParts(stream), (block) => void hash.update(block))
+    const received = { size: file.size, hash: hash.digest('hex') }
     checkDigest(received.hash, expected)
-    await drive.keepHash?.(temporary, received.hash)
-    await choose(temporary, received)
-    return received
-  } catch (error) {
-    await drive.rm(temporary, { recursive: true, force: true }).catch(() => {})
-    throw error
-  }
-}
-
-/** A complete file that is about to get its name. */
-export type Composed = Pick<UnnamedFile, 'setXattr' | 'place'> & { stat(): Promise<Pick<Stats, 'size' | 'mtimeMs'>> }
-
-/**
- * Builds a file from `parts`: a stream as in body.ts, or the whole content. `onBlock` gets each block after it is
- * written, and may take its memory (body.ts). `finish` gives the file its name. If anything throws, nothing remains.
- */
-export async function compose<T>(
-  drive: DriveApi,
-  path: Path,
-  parts: AsyncIterable<Buffer> | Buffer,
-  onBlock: (block: Buffer) => void | Promise<void>,
-  finish: (file: Composed, size: number) => Promise<T>,
-): Promise<T> {
-  if (Buffer.isBuffer(parts)) {
-    await onBlock(parts)
-    return finish(smallFile(drive, path, parts), parts.length)
-  }
-  let file: UnnamedFile | undefined
-  let small: Buffer = Buffer.alloc(0)
-  let size = 0
-  try {
-    for await (const block of bodyBlocks(parts)) {
-      // A small first block is the whole body.
-      if (size === 0 && block.length <= SMALL_BYTES) small = block
-      else {
-        file ??= await drive.createUnnamed!(path)
-        await file.write(size, block)
-      }
-      size += block.length
-      await onBlock(block)
-    }
-    return await finish(file ?? smallFile(drive, path, small), size)
-  } finally {
-    await file?.close()
-  }
-}
-
-/** A small file is not created until it gets its name. */
-function smallFile(drive: DriveApi, path: Path, data: Buffer): Composed {
-  const xattrs: [Buffer, Buffer][] = []
-  const mtimeMs = Date.now()
-  return {
-    stat: async () => ({ size: data.length, mtimeMs }),
-    setXattr: async (name, value) => void xattrs.push([name, value]),
-    place: (how, check) => drive.placeWhole!(path, { data, mtimeMs, xattrs }, how, check),
-  }
-}
-
-export async function place(drive: DriveApi, temporary: Path, path: Path, placing: Placing): Promise<void> {
-  if (placing === 'create') {
-    // Unlike a rename, a link replaces nothing.
-    await drive.link(temporary, path)
-    await drive.rm(temporary)
-    return
-  }
-  const there = await ifThere(drive.lstat(path))
-  if (there?.type === 'directory') throw fail('EISDIR', `${path.toString()} is a folder`)
-  if (there?.type === 'file') {
-    const own = await drive.lstat(temporary)
-    if (own.mode !== there.mode) await drive.chmod(temporary, there.mode & 0o7777)
-    if (own.uid !== there.uid || own.gid !== there.gid) await drive.chown(temporary, there.uid, there.gid)
-    if (there.hasXattrs) await keepXattrs(drive, path, temporary)
-  }
-  await drive.rename(temporary, path)
-}
-
-/** Copies the attributes that the new file lacks, because it is the same file with new content. */
-async function keepXattrs(drive: DriveApi, from: Path, to: Path): Promise<void> {
-  const own = new Set((await drive.listXattrs(to)).map((name) => name.toString('latin1')))
-  for (const name of await drive.listXattrs(from))
-    if (!own.has(name.toString('latin1'))) await drive.setXattr(to, name, await drive.getXattr(from, name))
+    await file.keepHash(received.hash)
+    return { ...(await place(file, received)), ...received }
+  })
 }
 
 /** The SHA-256 in a request's digest headers (RFC 9530), as hex. Undefined if there is none. */

@@ -10,6 +10,7 @@ import { pathFrom, statsFields } from './answers.js'
 import { sendSharedArchive } from './archive.js'
 import { DEFAULT_ENTRIES, list, MAX_ENTRIES } from './files.js'
 import { cookieIn } from './guard.js'
+import { Confirmation } from './confirmation.js'
 import { digestIn } from './incoming.js'
 import { leaveBody } from './listener.js'
 import { send } from './outgoing.js'
@@ -207,7 +208,8 @@ export function addLinks(app: FastifyInstance, { host, shares, watch, site, page
         if (headers['content-length'] === undefined || headers['content-range'] !== undefined)
           throw new LinkError('EINVAL', 'send the whole file in one request, with a Content-Length header')
         const folder = topOf(share)
-        await uploads.receive({
+        const confirmation = new Confirmation(host.drive)
+        const placed = await uploads.receive({
           find: () => find(request),
           drive: scopedTo(host.drive, { folder }),
           folder,
@@ -217,6 +219,7 @@ export function addLinks(app: FastifyInstance, { host, shares, watch, site, page
           expected: digestIn(headers),
           mtimeMs: query.mtimeMs,
         })
+        await confirmation.wait([placed], reply.raw)
         return reply.code(204).send()
       },
     )

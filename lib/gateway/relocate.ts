@@ -7,10 +7,15 @@ import type { DriveApi, Path, Stats } from '../api.js'
 import { fail, ifThere } from '../errors.js'
 import { Copier } from '../transfer/copy.js'
 import { join } from '../transfer/host.js'
+import { modeWith, permissionsAt } from '../transfer/private-copies.js'
+import { copyContent } from '../transfer/sparse.js'
+import { ACL_ACCESS } from '../tree/acl.js'
 import { markedName } from '../tree/conflict-name.js'
+import { S_ISGID } from '../tree/inode.js'
 import { contains, nameOf, parentOf } from './address.js'
-import { hashing } from './hashed-copy.js'
+import { hashed, hashing } from './hashed-copy.js'
 import { locate, shownStats, writtenAt, type Location } from './locate.js'
+import { withNewFile, type Placed } from './new-file.js'
 
 export interface MoveOptions {
   /** Replaces whatever is at the destination, as WebDAV does. Otherwise the rules of rename(2) apply. */
@@ -48,9 +53,10 @@ export async function moveWithin(drive: DriveApi, from: Buffer, to: Buffer, opti
 
 /**
  * Copies to `to` itself, never into it. A symlink is copied as a symlink, and a file is written through a symlink at
- * the destination. EEXIST if a folder is there, EINVAL if the two overlap, EINTR if the signal is aborted.
+ * the destination. EEXIST if a folder is there, EINVAL if the two overlap, EINTR if the signal is aborted. Returns
+ * the copy, or nothing if both paths name the same entry.
  */
-export async function copyWithin(drive: DriveApi, from: Buffer, to: Buffer, options: CopyOptions): Promise<void> {
+export async function copyWithin(drive: DriveApi, from: Buffer, to: Buffer, options: CopyOptions): Promise<Placed[]> {
   const { type } = await drive.lstat(from)
   if (type !== 'file' && type !== 'directory' && type !== 'symlink') {
     throw fail('EOPNOTSUPP', `${from.toString()} is a ${type}, which cannot be copied`)
@@ -64,18 +70,61 @@ export async function copyWithin(drive: DriveApi, from: Buffer, to: Buffer, opti
   }
   const source = await locate(drive, from)
   const { entry } = await locate(drive, type === 'file' && !isOntoFolder ? await writtenAt(drive, to) : to)
-  if (entry.equals(source.entry)) return
+  if (entry.equals(source.entry)) return []
   if (overlaps(source, entry)) throw overlapping(from, to)
+  if (type === 'file' && !isOntoFolder) return [await copyFile(drive, from, entry, options)]
   const temporary = await drive.temporary(entry)
   try {
     if (type === 'directory' && options.isShallow) await copyFolderAlone(drive, from, temporary)
+    else if (type === 'file') await copyFile(drive, from, Buffer.from(temporary), { signal: options.signal })
     else await copier(drive, options.signal).copy([from], temporary)
+    const folder = await drive.lstat(parentOf(entry))
+    if (folder.mode & S_ISGID) await joinGroup(drive, Buffer.from(temporary), folder.gid, options.signal)
+    // Renaming a folder does not flush the files in it.
+    await drive.sync()
+    const stats = await drive.lstat(temporary)
     await options.check?.()
     await replace(drive, temporary, entry, options)
+    return [{ path: entry, stats }]
   } catch (error) {
     await drive.rm(temporary, { recursive: true, force: true }).catch(() => {})
     throw error
   }
+}
+
+/** The copy has the modification time and the extended attributes of its source. */
+async function copyFile(drive: DriveApi, from: Buffer, to: Buffer, options: CopyOptions): Promise<Placed> {
+  const { signal, noReplace } = options
+  const source = await drive.open(from)
+  try {
+    const { size, mtimeMs } = await source.stat()
+    return await withNewFile(drive, to, { copyOf: from }, async (file) => {
+      const output = hashed(file, signal)
+      await copyContent(source, output, size, () => {
+        if (signal.aborted) throw fail('EINTR', 'the copy was canceled')
+      })
+      await file.keepHash(output.digest())
+      for (const name of await drive.listXattrs(from))
+        if (!name.equals(ACL_ACCESS)) await file.setXattr(name, await drive.getXattr(from, name))
+      await file.setMtime(mtimeMs)
+      await options.check?.()
+      return file.place(noReplace ? 'create' : 'replace', undefined, { dropsXattrs: true })
+    })
+  } finally {
+    await source.close()
+  }
+}
+
+/** Gives a copied tree the group of its set-group-ID folder. That group gets no access that only the former one had. */
+async function joinGroup(drive: DriveApi, path: Buffer, gid: number, signal: AbortSignal): Promise<void> {
+  if (signal.aborted) throw fail('EINTR', 'the copy was canceled')
+  const stats = await drive.lstat(path)
+  if (stats.gid !== gid) await drive.chown(path, stats.uid, gid)
+  if (stats.type === 'symlink' || (stats.gid === gid && !isFolder(stats))) return
+  const mode = modeWith({ ...(await permissionsAt(drive, path, stats)), gid: stats.gid }, { gid })
+  await drive.chmod(path, isFolder(stats) ? mode | S_ISGID : mode & 0o777)
+  if (isFolder(stats))
+    for await (const { name } of drive.opendir(path)) await joinGroup(drive, join(path, name), gid, signal)
 }
 
 function overlapping(from: Buffer, to: Buffer): Error {

@@ -52,7 +52,7 @@ export async function addResumable(
     onResponseError: (_request, error) => {
       if ('status_code' in error)
         return { status_code: error.status_code, body: JSON.stringify({ code: 'USAGE', message: error.body.trim() }) }
-      const failure = failureOf(error)
+      const failure = failureOf(error, drive())
       if (failure) return { status_code: failure.status, body: JSON.stringify(failure.body) }
       onFault('handling a resumable upload', error)
       return { status_code: 500, body: JSON.stringify(FAULT) }

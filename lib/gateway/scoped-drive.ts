@@ -3,7 +3,7 @@
  * could be swapped for a symlink between that check and the call. So each call is checked again here, in the same turn
  * of the event loop in which the drive resolves its paths. Nothing can change in between.
  */
-import type { DriveApi, Path, PlaceCheck, Placing } from '../api.js'
+import type { DriveApi, Path, PlaceCheck, PlaceOptions, Placing } from '../api.js'
 import { fieldsOf, forEachGiven, type Call } from '../calls/call.js'
 import { DRIVE_CALLS } from '../calls/table.js'
 import { fail, isDfsError } from '../errors.js'
@@ -57,14 +57,19 @@ export function scopedTo(
       check(path)
       return drive.onChange(path, changed)
     },
-    async createUnnamed(path, mode) {
+    async createUnnamed(path, mode, copyOf) {
       check(path, true)
-      const file = await drive.createUnnamed(path, mode)
-      const { place, cloneFrom } = file
+      if (copyOf !== undefined) check(copyOf)
+      const file = await drive.createUnnamed(path, mode, copyOf)
+      const { place, stage, cloneFrom } = file
       return Object.assign(file, {
-        place: async (how: Placing, isRight?: PlaceCheck) => {
+        stage: async () => {
           check(path, true)
-          return place.call(file, how, isRight)
+          await stage.call(file)
+        },
+        place: async (how: Placing, isRight?: PlaceCheck, options?: PlaceOptions) => {
+          check(options?.at ?? path, true)
+          return place.call(file, how, isRight, options)
         },
         cloneFrom: async (from: Path, offset: number, at: number, length: number) => {
           check(from)

@@ -3,7 +3,7 @@
  * and guard.ts authenticates requests. The manual is docs/reference/http.md.
  */
 import swagger from '@fastify/swagger'
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, onRequestAsyncHookHandler } from 'fastify'
 import type { AddressInfo } from 'node:net'
 import type { DriveApi } from '../api.js'
 import { fail } from '../errors.js'
@@ -20,7 +20,7 @@ import { addFind } from './find.js'
 import { Guard, isReading, type Verdict } from './guard.js'
 import { addLinks, linkMessage } from './link-routes.js'
 import { LinkWatch } from './link-watch.js'
-import { listen, listening, makeApp, type Listening, type ListenOptions } from './listener.js'
+import { leaveBody, listen, listening, makeApp, type Listening, type ListenOptions } from './listener.js'
 import { Metrics } from './metrics.js'
 import { addOwnerRoutes } from './owner-routes.js'
 import { Page } from './page.js'
@@ -34,6 +34,7 @@ import { Shares } from './shares.js'
 import { Thumbnails } from './thumbnails/thumbnails.js'
 import { TokenBook, type Grant, type Scope } from './tokens.js'
 import { addUpload } from './upload.js'
+import { checkWritable } from './writable.js'
 import { Tasks } from '../faults/tasks.js'
 
 declare module 'fastify' {
@@ -117,7 +118,7 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
   })
   app.setErrorHandler(async (error, request, reply) => {
     if (error instanceof Changed) return reply.code(412).send(error.body)
-    const failure = failureOf(error)
+    const failure = failureOf(error, drive())
     if (failure)
       return reply.code(failure.status).send({
         ...failure.body,
@@ -146,7 +147,16 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
     () => host.drive.keys?.epochs,
   )
   app.addHook('onClose', async () => thumbnails.close())
+  const refuseUnlessWritable: onRequestAsyncHookHandler = async (request, reply) => {
+    try {
+      if (!isReading(request.method)) checkWritable(drive())
+    } catch (error) {
+      leaveBody(request, reply)
+      throw error
+    }
+  }
   await app.register(async (files) => {
+    files.addHook('onRequest', refuseUnlessWritable)
     // The body is the file's content, whatever its Content-Type is.
     files.removeAllContentTypeParsers()
     files.addContentTypeParser('*', (_request, payload, done) => done(null, payload))
@@ -179,9 +189,13 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
   addLinks(app, { ...links, page, thumbnails })
   await app.register(async (owner) => addOwnerRoutes(owner, host))
   addArchive(app, drive)
-  await app.register(async (upload) => addUpload(upload, drive))
+  await app.register(async (upload) => addUpload(upload.addHook('onRequest', refuseUnlessWritable), drive))
   await app.register(async (resumable) =>
-    addResumable(resumable, { drive, onFault, ...(uploadExpiryMs && { expiryMs: uploadExpiryMs }) }),
+    addResumable(resumable.addHook('onRequest', refuseUnlessWritable), {
+      drive,
+      onFault,
+      ...(uploadExpiryMs && { expiryMs: uploadExpiryMs }),
+    }),
   )
   await app.register(async (calls) => addCalls(calls, host, onFault))
   app.get('/metrics', { schema: { summary: 'Get metrics in the Prometheus format' } }, async (request, reply) => {

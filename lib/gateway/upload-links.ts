@@ -3,11 +3,11 @@
  * not the name was taken, and so are the possible errors.
  */
 import { randomBytes } from 'node:crypto'
-import type { DriveApi, Path } from '../api.js'
+import type { DriveApi } from '../api.js'
 import { isDfsError } from '../errors.js'
 import { join } from '../transfer/host.js'
-import { place, receive } from './incoming.js'
-import { settle } from './settle.js'
+import { receive } from './incoming.js'
+import type { NewFile, Placed } from './new-file.js'
 import { LinkError, MIN_UPLOAD_BYTES, type Share, type Shares } from './shares.js'
 import { numbered } from './upload.js'
 
@@ -46,27 +46,25 @@ export class UploadLinks {
   }
 
   /** Throws EINVAL for an unacceptable name, and EFBIG if the file exceeds the limit of the link. */
-  async receive({ find, drive, folder, name, size, content, expected, mtimeMs }: LinkUpload): Promise<void> {
+  async receive({ find, drive, folder, name, size, content, expected, mtimeMs }: LinkUpload): Promise<Placed> {
     checkName(name)
     const share = find()
     let heldBytes = Math.max(size, MIN_UPLOAD_BYTES)
     if (heldBytes > this.leftBytes(share))
       throw new LinkError('EFBIG', 'the file exceeds the space that is left for this link; ask its owner for a new one')
     this.#reserve(share, heldBytes)
-    const wanted = join(folder, name)
     try {
-      await receive(drive, wanted, content, expected, async (temporary) => {
-        if (mtimeMs !== undefined) await drive.utimes(temporary, Date.now(), mtimeMs)
+      return await receive(drive, join(folder, name), content, expected, async (file) => {
+        if (mtimeMs !== undefined) await file.setMtime(mtimeMs)
         // Charge first, so that a crash cannot let the files exceed the limit.
         this.#shares.charge(find(), heldBytes)
         this.#reserve(share, -heldBytes)
         heldBytes = 0
-        await placeUnderFreeName(drive, temporary, wanted)
+        return placeUnderFreeName(file)
       })
     } finally {
       this.#reserve(share, -heldBytes)
     }
-    await settle(drive, 'names')
   }
 
   #reserve({ secret }: Share, bytes: number): void {
@@ -85,15 +83,14 @@ function checkName(name: Buffer): void {
     )
 }
 
-async function placeUnderFreeName(drive: DriveApi, temporary: Path, wanted: Buffer): Promise<void> {
+async function placeUnderFreeName(file: NewFile): Promise<Placed> {
+  const wanted = file.path
   for (let n = 0; ; n++) {
     const path = n === 0 ? wanted : numbered(wanted, n <= NUMBERED_TRIES ? n : randomBytes(6).toString('hex'))
     try {
-      return await place(drive, temporary, path, 'create')
+      return await file.place('create', undefined, { at: path })
     } catch (error) {
-      // EACCES: a symlink has the name.
-      const isTaken = isDfsError(error, 'EEXIST') || (isDfsError(error, 'EACCES') && n <= NUMBERED_TRIES)
-      if (!isTaken) throw error
+      if (!isDfsError(error, 'EEXIST')) throw error
     }
   }
 }

@@ -7,10 +7,11 @@ import { checkScope, pathsInQuery } from './address.js'
 import { join } from '../transfer/host.js'
 import { pathFields } from '../util/names.js'
 import { hashUrlOf, urlOf } from './answers.js'
-import { hashOf, place, receive } from './incoming.js'
+import { Confirmation } from './confirmation.js'
+import { hashOf, receive, type Received } from './incoming.js'
 import { writtenAt } from './locate.js'
+import type { NewFile, Placed } from './new-file.js'
 import { scopedTo } from './scoped-drive.js'
-import { settle } from './settle.js'
 
 /** Limits the search for a free name: `a.jpg`, then `a (1).jpg`, and so on. */
 const MAX_TRIES = 10_000
@@ -56,25 +57,26 @@ export async function addUpload(app: FastifyInstance, whole: () => DriveApi): Pr
       const drive = (): DriveApi => scopedTo(whole(), request.scope)
       const folder = await folderFor(whole(), request)
       const here = app.site.urlFor(request.headers)
-      const stored: object[] = []
+      const confirmation = new Confirmation(whole())
+      const files: (Placed & Received)[] = []
       for await (const part of refusingMalformed(() => request.files())) {
         const wanted = join(folder, nameIn(part.filename))
-        let path = wanted
+        const path = replace ? await writtenAt(drive(), wanted) : wanted
         const content = refusingMalformed(() => part.file)
-        const { size, hash } = await receive(drive(), wanted, content, undefined, async (temporary, received) => {
-          if (replace) await place(drive(), temporary, await writtenAt(drive(), wanted), 'replace')
-          else path = await placeFreely(drive(), temporary, wanted, received.size, received.hash)
-        })
-        stored.push({
-          ...pathFields(path),
-          size,
-          hash,
-          url: `${here}${urlOf(path)}`,
-          hashUrl: `${here}${hashUrlOf(hash)}`,
-        })
+        const placed = await receive(drive(), path, content, undefined, (file, received) =>
+          replace ? file.place('replace') : placeFreely(drive(), file, received),
+        )
+        files.push(replace ? { ...placed, path: wanted } : placed)
       }
-      if (stored.length === 0) throw fail('USAGE', "the form contains no file; add one with curl -F 'file=@photo.jpg'")
-      await settle(drive(), 'content')
+      if (files.length === 0) throw fail('USAGE', "the form contains no file; add one with curl -F 'file=@photo.jpg'")
+      await confirmation.wait(files, reply.raw)
+      const stored = files.map(({ path, size, hash }) => ({
+        ...pathFields(path),
+        size,
+        hash,
+        url: `${here}${urlOf(path)}`,
+        hashUrl: `${here}${hashUrlOf(hash)}`,
+      }))
       return reply.code(201).send(stored.length === 1 ? stored[0] : stored)
     },
   )
@@ -99,29 +101,22 @@ export async function folderFor(drive: DriveApi, { originalUrl, scope }: Fastify
 }
 
 /**
- * Names the file `wanted`, or a numbered variant if that is taken, and returns its path. If one of these names already
- * has the same content, that file is kept and its path is returned.
+ * Gives the file its name, or a numbered variant if that is taken. If one of these names already has the same content,
+ * that file is kept and returned.
  */
-export async function placeFreely(
-  drive: DriveApi,
-  temporary: string | Buffer,
-  wanted: Buffer,
-  size: number,
-  hash: string,
-): Promise<Buffer> {
+export async function placeFreely(drive: DriveApi, file: NewFile, { size, hash }: Received): Promise<Placed> {
+  const wanted = file.path
   for (let n = 0; n < MAX_TRIES; n++) {
     const path = n === 0 ? wanted : numbered(wanted, n)
     try {
-      await place(drive, temporary, path, 'create')
-      return path
+      return await file.place('create', undefined, { at: path })
     } catch (error) {
       if (!isDfsError(error, 'EEXIST')) throw error
     }
     const there = await drive.lstat(path)
     if (there.type === 'file' && there.size === size && (await hashOf(drive, path)) === hash) {
-      await drive.rm(temporary)
       await drive.keepHash?.(path, hash)
-      return path
+      return { path, stats: there }
     }
   }
   throw fail(

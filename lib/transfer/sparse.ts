@@ -14,7 +14,7 @@ const SEEK_FROM_BYTES = 1024 * 1024
  */
 export async function copyContent(
   input: FileHandle,
-  output: FileHandle,
+  output: Pick<FileHandle, 'write' | 'truncate'>,
   sizeHint: number,
   onBytes: (bytes: number) => void,
 ): Promise<void> {

@@ -167,7 +167,8 @@ test('an unfinished upload over a private file is private', async (t) => {
   const node = await httpNode(t)
   await writeFile(node.drive, '/secret', 'old')
   await node.drive.chmod('/secret', 0o600)
-  const socket = send(node, ['PUT /files/secret\nContent-Length: 100'], 'new')
+  // Only a large upload gets a temporary name.
+  const socket = send(node, ['PUT /files/secret\nContent-Length: 100000000'], 'x'.repeat(16 << 20))
   t.teardown(() => void socket.destroy())
   const name = await until('the upload has begun', async () => (await namesIn(node)).find((one) => one !== 'secret'))
   t.is((await node.drive.stat(`/${name}`)).mode & 0o777, 0o600)

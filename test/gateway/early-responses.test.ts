@@ -69,6 +69,9 @@ test('an internal error in the middle of an upload is answered and reported', as
   const fault = new Error('injected')
   const open = node.drive.open.bind(node.drive)
   node.drive.open = async (...args) => Object.assign(await open(...args), { write: () => Promise.reject(fault) })
+  const create = node.drive.createUnnamed.bind(node.drive)
+  node.drive.createUnnamed = async (...args) =>
+    Object.assign(await create(...args), { write: () => Promise.reject(fault) })
   const resumable = {
     'tus-resumable': '1.0.0',
     'upload-length': String(BODY.length),

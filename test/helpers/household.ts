@@ -24,8 +24,7 @@ export class Household {
   }
 
   /** The first device creates the drive. Later ones join it and connect to all running devices. */
-  async add(name: string, cacheBytes?: number): Promise<Device> {
-    const dir = clearedDir(this.#t, () => Promise.all(this.#devices.map((device) => device.stop())))
+  async add(name: string, cacheBytes?: number, dir = clearedDir(this.#t, () => this.stop())): Promise<Device> {
     const peers = this.#running().map((device) => device.address)
     if (peers.length === 0) {
       const drive = await Drive.create(dir)
@@ -43,6 +42,10 @@ export class Household {
     this.#devices.push(device)
     await this.#linked()
     return device
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#devices.map((device) => device.stop()))
   }
 
   /** Advances the clock of all devices. */

@@ -118,7 +118,7 @@ export async function createBucket(call: Call, bucket: string): Promise<FastifyR
     )
   }
   await drive.setXattr(path, NOTE, encodeNote({ folder: 'bucket' }))
-  await settle(drive, 'names')
+  await settle(drive)
   return call.reply.header('location', `/${bucket}`).send()
 }
 
@@ -134,7 +134,7 @@ export async function deleteBucket(call: Call, bucket: string): Promise<FastifyR
     if (!isDfsError(error, 'ENOTEMPTY')) throw error
     throw new S3Error('BucketNotEmpty', 'the bucket is not empty', { BucketName: textOf(bucket) })
   }
-  await settle(drive, 'names')
+  await settle(drive)
   return call.reply.code(204).send()
 }
 

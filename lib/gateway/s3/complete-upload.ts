@@ -1,11 +1,10 @@
 /** CompleteMultipartUpload: verifies the parts, and joins their extents into the object. */
 import type { FastifyReply } from 'fastify'
 import type { IncomingHttpHeaders } from 'node:http'
-import type { UnnamedFile } from '../../api.js'
 import { percentEncode } from '../../util/percent.js'
-import { settle } from '../settle.js'
+import { Confirmation } from '../confirmation.js'
 import { element } from '../xml.js'
-import { driveFor, isCancelled, sendXml, type Call } from './call.js'
+import { checkFolder, isCancelled, sendXml, type Call } from './call.js'
 import {
   algorithmIn,
   checksumElements,
@@ -22,10 +21,9 @@ import { pathOf, textOf } from './names.js'
 import { ENCRYPTION, type Note } from './notes.js'
 import { encodePartTable, PART_TABLE } from './part-table.js'
 import { checkNames, textIn, xmlBody } from './small-body.js'
-import { placeObject, storeClone } from './store.js'
+import { storeObject, type Fill } from './store.js'
 import { joinedEtag, type Completed, type Part, type Upload } from './uploads.js'
 import { objectAt, treeOf } from './walk.js'
-import { onTheWay } from './ways.js'
 
 /** A part as the request names it. */
 interface WantedPart {
@@ -42,15 +40,14 @@ export async function completeUpload(call: Call, bucket: string, key: string): P
   const { gateway, query, headers } = call
   const { uploads } = gateway
   const path = pathOf(bucket, key)
-  const drive = driveFor(call, bucket, path)
+  checkFolder(call.signed.token, path)
+  const confirmation = new Confirmation(gateway.host.drive)
   const id = query.get('uploadId') ?? ''
   const wanted = await partsIn(call)
-  const { etag, checksum } =
+  const { etag, checksum, placed } =
     uploads.completed(id, bucket, key) ??
-    (await uploads.complete(id, bucket, key, (upload) =>
-      onTheWay(treeOf(gateway), drive, bucket, key, () => join(call, upload, wanted)),
-    ))
-  await settle(gateway.host.drive, 'names')
+    (await uploads.complete(id, bucket, key, (upload) => join(call, upload, wanted)))
+  await confirmation.wait([placed], call.reply.raw)
   const location = gateway.site.urlFor(headers) + percentEncode(path, true)
   return sendXml(
     call,
@@ -109,21 +106,19 @@ async function join(call: Call, upload: Upload, wanted: readonly WantedPart[]): 
   }
   const etag = joinedEtag(parts)
   const note: Note = { headers: upload.headers, etag, hasParts: true, ...(checksum && { checksum }) }
-  const fill = async (file: UnnamedFile): Promise<void> => {
+  const fill: Fill = async (file) => {
     await file.setXattr(PART_TABLE, encodePartTable(parts))
-    let at = 0
     for (const part of parts) {
       // The client may have uploaded the part again since it was verified.
       if (objectAt(drive, part.path, false)?.etag !== part.etag) throw invalidPart(part.number)
-      await file.cloneFrom(part.path, 0, at, part.size)
-      at += part.size
+      await file.append(part.path, 0, part.size)
     }
+    return note
   }
-  const path = pathOf(upload.bucket, upload.key)
-  const placing = { gateway, headers: { ...upload.conditions, ...headers } }
-  await storeClone(drive, path, note, fill, (file, whole) => placeObject(placing, path, file, whole))
+  const conditional = { ...call, headers: { ...upload.conditions, ...headers } }
+  const { path, stats } = await storeObject(conditional, upload.bucket, upload.key, fill)
   if (upload.headers[ENCRYPTION]) call.reply.header(ENCRYPTION, 'AES256')
-  return { etag, checksum }
+  return { etag, checksum, placed: { path, stats } }
 }
 
 /** The checksum that was chosen when the upload began, or else the one that this request names. */

@@ -1,13 +1,11 @@
 /** CopyObject, and the source of UploadPartCopy. A copy shares the extents of its source. */
-import { permissionsOf } from '../../tree/inode-permissions.js'
-import { closedBy } from '../../tree/permissions.js'
 import type { FastifyReply } from 'fastify'
-import type { UnnamedFile } from '../../api.js'
 import { percentDecode } from '../../util/percent.js'
+import { Confirmation } from '../confirmation.js'
 import { conditionOf } from '../content.js'
-import { settle } from '../settle.js'
+import type { NewFile } from '../new-file.js'
 import { element } from '../xml.js'
-import { checkVersion, driveFor, isCancelled, sendXml, timeText, type Call } from './call.js'
+import { checkFolder, checkVersion, isCancelled, sendXml, timeText, type Call } from './call.js'
 import { algorithmIn, checksumElements, checksumOfFile } from './checksums.js'
 import { preconditionFailed, quoted } from './conditions.js'
 import { S3Error } from './errors.js'
@@ -16,9 +14,8 @@ import { pathOf, split } from './names.js'
 import { ENCRYPTION, FOLDER_ETAG, headersToKeep, type Described, type Note } from './notes.js'
 import { PART_TABLE } from './part-table.js'
 import { folderWithContent, putFolder } from './put-object.js'
-import { placeObject, storeClone } from './store.js'
+import { storeObject, type Fill } from './store.js'
 import { objectAt, treeOf } from './walk.js'
-import { onTheWay } from './ways.js'
 
 export type Source = Described & { path: Buffer }
 
@@ -71,7 +68,7 @@ function checkUnchanged(call: Call, { path, inode, etag }: Source): void {
 export async function copyObject(call: Call, bucket: string, key: string): Promise<FastifyReply> {
   const { headers, gateway } = call
   const path = pathOf(bucket, key)
-  const drive = driveFor(call, bucket, path)
+  checkFolder(call.signed.token, path)
   const source = sourceOf(call)
   const algorithm = algorithmIn(headers, 'x-amz-checksum-algorithm')
   const isReplaced = String(headers['x-amz-metadata-directive']).toUpperCase() === 'REPLACE'
@@ -91,6 +88,7 @@ export async function copyObject(call: Call, bucket: string, key: string): Promi
     return answer(Date.now(), { etag: FOLDER_ETAG })
   }
   const tree = treeOf(gateway)
+  const confirmation = new Confirmation(tree)
   const { inode, stats } = source
   const table = source.note.hasParts && !algorithm ? tree.tree.getXattr(inode, PART_TABLE) : undefined
   const checksum =
@@ -99,28 +97,24 @@ export async function copyObject(call: Call, bucket: string, key: string): Promi
       : source.note.checksum
   const note: Note = { headers: kept, etag: source.etag, ...(checksum && { checksum }) }
   if (table) note.hasParts = true
-  const fill = async (file: UnnamedFile): Promise<void> => {
+  const fill: Fill = async (file) => {
     if (table) await file.setXattr(PART_TABLE, table)
     if (inode.isFile) await cloneSource(call, source, file, 0, stats.size)
+    return note
   }
-  // The copy may get another group, so it is public only if its source is.
-  const isPublic = closedBy({ mode: inode.mode, uid: 0, gid: -1 }, permissionsOf(tree.tree, inode)) === 0
-  const mode = isPublic ? undefined : 0o600
-  const { mtimeMs } = await onTheWay(tree, drive, bucket, key, () =>
-    storeClone(tree, path, note, fill, (file, whole) => placeObject(call, path, file, whole), mode),
-  )
-  await settle(gateway.host.drive, 'names')
-  return answer(mtimeMs, note)
+  const placed = await storeObject(call, bucket, key, fill, { copyOf: inode.isFile ? source.path : undefined })
+  await confirmation.wait([placed], call.reply.raw)
+  return answer(placed.stats.mtimeMs, note)
 }
 
 export async function cloneSource(
   call: Call,
   source: Source,
-  file: UnnamedFile,
+  file: NewFile,
   offset: number,
   length: number,
 ): Promise<void> {
   checkUnchanged(call, source)
-  await file.cloneFrom(source.path, offset, 0, length)
+  await file.append(source.path, offset, length)
   checkUnchanged(call, source)
 }

@@ -163,5 +163,5 @@ async function setRules(call: Call, bucket: string, value: Buffer | null): Promi
     throw new S3Error('ServiceUnavailable', `the CORS rules cannot be stored: ${outcome}`)
   }
   drive.changed(dir)
-  await settle(drive, 'names')
+  await settle(drive)
 }

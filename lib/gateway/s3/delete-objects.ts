@@ -3,7 +3,7 @@ import type { FastifyReply } from 'fastify'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { DriveApi } from '../../api.js'
 import { slicer } from '../../clock.js'
-import { isDfsError } from '../../errors.js'
+import { ifThere, isDfsError } from '../../errors.js'
 import { settle } from '../settle.js'
 import { element, type Element } from '../xml.js'
 import { holdPaths } from '../path-locks.js'
@@ -28,7 +28,7 @@ const CONDITION_ELEMENTS = {
 export async function deleteObject(call: Call, bucket: string, key: string): Promise<FastifyReply> {
   checkIsThere(call, bucket)
   await remove(call, bucket, key, call.headers)
-  await settle(call.gateway.host.drive, 'names')
+  await settle(call.gateway.host.drive)
   return call.reply.code(204).send()
 }
 
@@ -54,13 +54,13 @@ export async function deleteObjects(call: Call, bucket: string): Promise<Fastify
       await remove(call, bucket, latin1Of(key), conditionsIn(fields))
       if (!isQuiet) answer += `<Deleted>${named}</Deleted>`
     } catch (error) {
-      const known = s3ErrorOf(error)
+      const known = s3ErrorOf(error, call.gateway.host.drive)
       if (!known) throw error
       answer += `<Error>${named}${element('Code', known.code)}${element('Message', known.message)}</Error>`
     }
     await pause()
   }
-  await settle(call.gateway.host.drive, 'names')
+  await settle(call.gateway.host.drive)
   return sendXml(call, 'DeleteResult', answer)
 }
 
@@ -82,7 +82,8 @@ async function remove(call: Call, bucket: string, key: string, conditions: Incom
     const object = objectAt(tree, path, key.endsWith('/'))
     if (!object) return false
     checkConditions(conditions, object)
-    await (object.inode.isFile ? drive.rm(path, { force: true }) : removeFolder(drive, path, object.note))
+    // With strong order, another device may remove it first.
+    await ifThere(object.inode.isFile ? drive.rm(path) : removeFolder(drive, path, object.note))
     return true
   })
   if (wasThere) await prune(tree, drive, bucket, key)

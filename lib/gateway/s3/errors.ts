@@ -1,5 +1,7 @@
 /** S3 error responses: https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html */
+import type { DriveApi } from '../../api.js'
 import { understood, type DfsErrorCode } from '../../errors.js'
+import { isForLackOfMajority } from '../writable.js'
 import { element, XML_HEAD } from '../xml.js'
 
 const STATUS = {
@@ -95,6 +97,7 @@ const CODES: Partial<Record<DfsErrorCode, S3Code>> = {
   ELOOP: 'InvalidRequest',
   EOPNOTSUPP: 'NotImplemented',
   EBUSY: 'SlowDown',
+  EAGAIN: 'ServiceUnavailable',
   ENOLCK: 'ServiceUnavailable',
   DAEMON_UNREACHABLE: 'ServiceUnavailable',
   STORE_JOINING: 'ServiceUnavailable',
@@ -105,8 +108,10 @@ const CODES: Partial<Record<DfsErrorCode, S3Code>> = {
 }
 
 /** Returns undefined for an unexpected error, which is a bug in dfs. */
-export function s3ErrorOf(error: unknown): S3Error | undefined {
+export function s3ErrorOf(error: unknown, drive: DriveApi): S3Error | undefined {
   if (error instanceof S3Error) return error
   const known = understood(error)
-  return known && new S3Error(CODES[known.code] ?? 'InternalError', known.message)
+  if (!known) return undefined
+  const code = isForLackOfMajority(known, drive) ? 'ServiceUnavailable' : CODES[known.code]
+  return new S3Error(code ?? 'InternalError', known.message)
 }

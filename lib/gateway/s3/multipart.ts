@@ -12,7 +12,7 @@ import { keyFormatOf, ownPrefixOf } from './list.js'
 import { pathOf, textOf } from './names.js'
 import { ENCRYPTION, headersToKeep } from './notes.js'
 import { folderWithContent } from './put-object.js'
-import { checkConditionsEarly, storeBody, storeClone } from './store.js'
+import { checkConditionsEarly, receiveBody, storePart } from './store.js'
 import { MAX_PARTS, type Upload } from './uploads.js'
 import { treeOf } from './walk.js'
 
@@ -61,14 +61,12 @@ function partPathOf({ gateway, query }: Call, { id }: Upload): Buffer {
 }
 
 export async function uploadPart(call: Call, bucket: string, key: string): Promise<FastifyReply> {
-  const { gateway, reply } = call
+  const { reply } = call
   const upload = await findUpload(call, bucket, key)
   checkConditionsEarly(call, pathOf(bucket, key))
   const path = partPathOf(call, upload)
   const algorithm = upload.checksum?.algorithm
-  const { etag, checksum } = await storeBody(call, path, {}, (file) => file.place('replace'), algorithm)
-  // Mounts need not show a part, so this does not wait for them.
-  await treeOf(gateway).syncNames()
+  const { etag, checksum } = await storePart(call, path, (file) => receiveBody(call, file, algorithm))
   if (checksum) reply.header(`x-amz-checksum-${checksum.algorithm}`, checksum.value)
   return reply.header('etag', `"${etag}"`).send()
 }
@@ -82,14 +80,10 @@ export async function copyPart(call: Call, bucket: string, key: string): Promise
   if (!source.inode.isFile) throw new S3Error('InvalidRequest', 'a folder cannot be the source of a part')
   // No client can know the MD5 of a part that it did not send.
   const etag = createHash('md5').update(`${source.etag} ${offset} ${length}`).digest('hex')
-  await storeClone(
-    drive,
-    path,
-    { etag },
-    (file) => cloneSource(call, source, file, offset, length),
-    (file) => file.place('replace'),
-  )
-  await drive.syncNames()
+  await storePart(call, path, async (file) => {
+    await cloneSource(call, source, file, offset, length)
+    return { etag }
+  })
   const algorithm = upload.checksum?.algorithm
   const checksum = algorithm && (await checksumOfFile(drive, path, algorithm, () => isCancelled(call)))
   if (checksum) await call.gateway.uploads.keepChecksum(path, etag, checksum)

@@ -1,23 +1,25 @@
 /** PutObject: a file, or a folder where the key ends with a slash. */
 import type { FastifyReply } from 'fastify'
 import { isDfsError } from '../../errors.js'
+import { Confirmation } from '../confirmation.js'
 import { settle } from '../settle.js'
+import { despiteRemovals } from '../new-file.js'
 import { holdPaths } from '../path-locks.js'
-import { driveFor, type Call } from './call.js'
+import { checkFolder, driveFor, type Call } from './call.js'
 import { checksumHeaders } from './checksums.js'
 import { checkConditions, isConditional } from './conditions.js'
 import { S3Error } from './errors.js'
 import { pathOf } from './names.js'
 import { encodeNote, FOLDER_ETAG, headersToKeep, NOTE } from './notes.js'
 import { smallBody } from './small-body.js'
-import { checkConditionsEarly, placeObject, storeBody } from './store.js'
+import { checkConditionsEarly, receiveBody, storeObject } from './store.js'
 import { objectAt, treeOf } from './walk.js'
 import { onTheWay } from './ways.js'
 
 export async function putObject(call: Call, bucket: string, key: string): Promise<FastifyReply> {
   const { headers, reply } = call
   const path = pathOf(bucket, key)
-  const drive = driveFor(call, bucket, path)
+  checkFolder(call.signed.token, path)
   const note = { headers: headersToKeep(headers) }
   if (key.endsWith('/')) {
     if ((await smallBody(call)).length > 0) throw folderWithContent()
@@ -25,10 +27,10 @@ export async function putObject(call: Call, bucket: string, key: string): Promis
     return reply.header('etag', `"${FOLDER_ETAG}"`).send()
   }
   checkConditionsEarly(call, path)
-  const { etag, checksum } = await onTheWay(treeOf(call.gateway), drive, bucket, key, () =>
-    storeBody(call, path, note, (file, whole) => placeObject(call, path, file, whole)),
-  )
-  await settle(call.gateway.host.drive, 'names')
+  const confirmation = new Confirmation(call.gateway.host.drive)
+  const placed = await storeObject(call, bucket, key, async (file) => ({ ...note, ...(await receiveBody(call, file)) }))
+  await confirmation.wait([placed], reply.raw)
+  const { etag, checksum } = placed.note
   if (checksum) reply.headers(checksumHeaders(checksum))
   return reply.header('etag', `"${etag}"`).send()
 }
@@ -39,7 +41,7 @@ export async function putFolder(call: Call, bucket: string, key: string, kept: R
   const path = pathOf(bucket, key)
   const drive = driveFor(call, bucket, path)
   const tree = treeOf(gateway)
-  await onTheWay(tree, drive, bucket, key, () =>
+  const make = (): Promise<void> =>
     holdPaths(tree, [path], isConditional(headers), async () => {
       const there = objectAt(tree, path, true)
       checkConditions(headers, there)
@@ -56,9 +58,9 @@ export async function putFolder(call: Call, bucket: string, key: string, kept: R
       // A folder that was created on a mount does not become one that S3 may remove.
       const isOwn = !there || there.note.folder !== undefined
       await drive.setXattr(path, NOTE, encodeNote({ ...(isOwn && { folder: 'object' }), headers: kept }))
-    }),
-  )
-  await settle(gateway.host.drive, 'names')
+    })
+  await onTheWay(tree, drive, bucket, key, (makeFolder) => despiteRemovals(makeFolder, make))
+  await settle(gateway.host.drive)
 }
 
 export function folderWithContent(): S3Error {

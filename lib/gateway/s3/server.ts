@@ -16,6 +16,7 @@ import {
   type ListenOptions,
 } from '../listener.js'
 import { TokenBook } from '../tokens.js'
+import { checkWritable } from '../writable.js'
 import { authorize, type Signed } from './authorize.js'
 import type { Gateway } from './call.js'
 import { quoted } from './conditions.js'
@@ -73,7 +74,8 @@ export async function serveS3(options: ListenOptions): Promise<Listening & { res
   })
   app.setErrorHandler(async (error, request, reply) => {
     const { statusCode = 500, message } = error as { statusCode?: number; message: string }
-    const known = s3ErrorOf(error) ?? (statusCode < 500 ? new S3Error('InvalidRequest', message) : undefined)
+    const known =
+      s3ErrorOf(error, host.drive) ?? (statusCode < 500 ? new S3Error('InvalidRequest', message) : undefined)
     if (!known && !reply.raw.destroyed) onFault(`${request.method} over S3`, error)
     return refuse(known ?? new S3Error('InternalError', FAULT), request, reply)
   })
@@ -130,6 +132,7 @@ function answer(
   const target = targetOf(path, signed.address.host, names)
   if (origin !== undefined) allowOrigin(drive, target.bucket, method, headers, reply)
   if (!isReading(method) && !signed.token.mayWrite) throw new S3Error('AccessDenied', 'the access key is read-only')
+  if (!isReading(method)) checkWritable(drive)
   moveToHeaders(query, headers)
   for (const name of ['if-match', 'if-none-match'] as const) {
     const etag = headers[name]

@@ -1,86 +1,87 @@
 /** Stores an object atomically: it gets its name only after all of its content has arrived and has been verified. */
-import type { DriveApi, Stats, UnnamedFile } from '../../api.js'
+import type { DriveApi } from '../../api.js'
 import { isDfsError } from '../../errors.js'
 import type { PathApi } from '../../vfs/path-api.js'
 import { bodyParts } from '../body.js'
-import { compose, type Composed } from '../incoming.js'
+import { withNewFile, type NewFile, type NewFileOptions, type Placed } from '../new-file.js'
 import { holdPaths, quorumLocksOf } from '../path-locks.js'
 import { bodyOf } from './body.js'
-import type { Call } from './call.js'
-import type { StoredChecksum } from './checksums.js'
+import { driveFor, type Call } from './call.js'
 import { checkConditions, isConditional, preconditionFailed } from './conditions.js'
 import { S3Error } from './errors.js'
 import type { Checksum } from './hashers.js'
+import { pathOf } from './names.js'
 import { describe, encodeNote, NOTE, stampOf, type Note } from './notes.js'
 import { entryAt, objectAt, treeOf } from './walk.js'
+import { onTheWay } from './ways.js'
 
-/** Gives a complete file its name. `note` is the note stored with the file. */
-type Finish<T> = (file: Composed, note: Note) => Promise<T>
+/** Supplies the content of a file, and returns the note to store with it. */
+export type Fill = (file: NewFile) => Promise<Note>
 
 /**
- * Receives the request's body into a file for `path`. `note` is stored with it, together with its ETag and its
- * checksum. The checksum uses `algorithm` if that is given; otherwise it is the one that the client sent.
+ * Stores an object, if the conditions of the request hold at the moment at which it gets its key. `copyOf`: the file
+ * from which its permissions derive.
  */
-export async function storeBody(
+export function storeObject(
+  call: Call,
+  bucket: string,
+  key: string,
+  fill: Fill,
+  { copyOf }: Pick<NewFileOptions, 'copyOf'> = {},
+): Promise<Placed & { note: Note }> {
+  const path = pathOf(bucket, key)
+  const tree = treeOf(call.gateway)
+  return onTheWay(tree, driveFor(call, bucket, path), bucket, key, (makeFolder) =>
+    withNewFile(tree, path, { copyOf, makeFolder }, async (file) => {
+      const note = await annotate(file, await fill(file))
+      return { ...(await placeObject(call, file, note)), note }
+    }),
+  )
+}
+
+/** Stores a part of a multipart upload, durably on this device. */
+export async function storePart({ gateway }: Call, path: Buffer, fill: Fill): Promise<Note> {
+  const drive = treeOf(gateway)
+  const note = await withNewFile(drive, path, {}, async (file) => {
+    const whole = await annotate(file, await fill(file))
+    await file.place('replace')
+    return whole
+  })
+  // Mounts need not show a part, so this does not wait for them.
+  await drive.syncNames()
+  return note
+}
+
+/**
+ * Receives the request's body, and returns its ETag and its checksum. The checksum uses `algorithm` if that is given;
+ * otherwise it is the one that the client sent.
+ */
+export async function receiveBody(
   { request, headers, signed, gateway }: Call,
-  path: Buffer,
-  note: Note,
-  finish: Finish<unknown>,
+  file: NewFile,
   algorithm?: Checksum,
-): Promise<{ etag: string; checksum: StoredChecksum | undefined }> {
+): Promise<Note> {
   const body = bodyOf(bodyParts(request.raw), headers, signed, algorithm)
   const digest = gateway.digests.begin(body.algorithms, body.size ?? 0)
   try {
-    return await compose(
-      treeOf(gateway),
-      path,
-      body.stream,
-      (block) => digest.update(block),
-      async (file, size) => {
-        const sums = await digest.end()
-        const checksum = body.check(size, sums)
-        const etag = sums.md5!.toString('hex')
-        await finish(file, await annotate(file, { ...note, etag, ...(checksum && { checksum }) }))
-        return { etag, checksum }
-      },
-    )
+    await file.receive(body.stream, (block) => digest.update(block))
+    const sums = await digest.end()
+    const checksum = body.check(file.size, sums)
+    return { etag: sums.md5!.toString('hex'), ...(checksum && { checksum }) }
   } finally {
     digest.giveUp()
   }
 }
 
-/** Builds a file for `path`, whose content `fill` supplies. */
-export async function storeClone<T>(
-  drive: PathApi & DriveApi,
-  path: Buffer,
-  note: Note,
-  fill: (file: UnnamedFile) => Promise<void>,
-  finish: Finish<T>,
-  mode?: number,
-): Promise<T> {
-  const file = await drive.createUnnamed(path, mode)
-  try {
-    await fill(file)
-    return await finish(file, await annotate(file, note))
-  } finally {
-    await file.close()
-  }
-}
-
-async function annotate(file: Composed, note: Note): Promise<Note> {
-  const { size, mtimeMs } = await file.stat()
-  const whole = { ...note, size, mtimeMs }
+async function annotate(file: NewFile, note: Note): Promise<Note> {
+  const whole = { ...note, size: file.size, mtimeMs: Date.now() }
+  await file.setMtime(whole.mtimeMs)
   await file.setXattr(NOTE, encodeNote(whole))
   return whole
 }
 
-/** Gives a complete file its key, if the conditions of the request hold at that moment. */
-export function placeObject(
-  { gateway, headers }: Pick<Call, 'gateway' | 'headers'>,
-  path: Buffer,
-  file: Composed,
-  note: Note,
-): Promise<Stats> {
+function placeObject({ gateway, headers }: Call, file: NewFile, note: Note): Promise<Placed> {
+  const { path } = file
   const drive = treeOf(gateway)
   const hasConditions = isConditional(headers)
   const check = (): void => {
@@ -100,9 +101,9 @@ export function placeObject(
   return holdPaths(drive, [path], hasConditions, async () => {
     try {
       // With a quorum, 'create' also fails if an unconditional writer on another device came first.
-      const stats = await file.place(headers['if-none-match'] === '*' ? 'create' : 'replace', check)
-      await stamp(drive, stats.ino, note)
-      return stats
+      const placed = await file.place(headers['if-none-match'] === '*' ? 'create' : 'replace', check)
+      await stamp(drive, placed.stats.ino, note)
+      return placed
     } catch (error) {
       throw isDfsError(error, 'EEXIST') && hasConditions ? preconditionFailed('If-None-Match') : error
     }

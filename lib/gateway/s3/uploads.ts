@@ -8,12 +8,11 @@
  */
 import { createHash, randomBytes } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
-import { Readable } from 'node:stream'
 import { readFile } from '../../client/whole-file.js'
 import { ifThere, isDfsError } from '../../errors.js'
 import type { Host, OnFault } from '../host.js'
-import { FOLDER } from '../drive-uploads.js'
-import { compose } from '../incoming.js'
+import { withNewFile, type Placed } from '../new-file.js'
+import { FOLDER, inUploadFolder, pruneUploadFolder } from '../upload-folder.js'
 import { BoundedMap } from '../../util/bounded-map.js'
 import { Alarm } from '../../util/alarm.js'
 import { systemTimers } from '../../clock.js'
@@ -44,6 +43,7 @@ export interface Part {
 }
 
 export interface Completed {
+  placed: Placed
   etag: string
   checksum: StoredChecksum | undefined
 }
@@ -83,16 +83,12 @@ export class Uploads {
       )
     const drive = this.#host.drive
     const upload: Upload = { id: randomBytes(16).toString('hex'), ...wish, startedMs: Date.now() }
-    await drive.mkdir(FOLDER, { recursive: true, mode: 0o700 })
-    await drive.mkdir(folderOf(upload.id), { recursive: true, mode: 0o700 })
+    await inUploadFolder(drive, () => drive.mkdir(folderOf(upload.id), { mode: 0o700 }))
     // Write the note atomically, because other requests may be listing uploads.
-    await compose(
-      drive,
-      noteAt(upload.id),
-      Readable.from([Buffer.from(JSON.stringify(upload))]),
-      () => {},
-      (file) => file.place('create'),
-    )
+    await withNewFile(drive, Buffer.from(noteAt(upload.id)), {}, async (file) => {
+      await file.receive(Buffer.from(JSON.stringify(upload)))
+      await file.place('create')
+    })
     await drive.syncNames!()
     return upload
   }
@@ -168,11 +164,7 @@ export class Uploads {
   async remove(id: string): Promise<void> {
     const drive = this.#host.drive
     await drive.rm(folderOf(id), { recursive: true, force: true })
-    try {
-      await drive.rm(FOLDER, { isEmptyDirectory: true })
-    } catch (error) {
-      if (!isDfsError(error, 'ENOTEMPTY') && !isDfsError(error, 'ENOENT')) throw error
-    }
+    await pruneUploadFolder(drive)
   }
 
   /** The uploads in progress in a bucket, in S3's order. */

@@ -3,8 +3,9 @@
  * the last.
  */
 import type { DriveApi } from '../../api.js'
-import { isDfsError } from '../../errors.js'
+import { fail, isDfsError } from '../../errors.js'
 import type { PathApi } from '../../vfs/path-api.js'
+import { despiteRemovals } from '../new-file.js'
 import { S3Error } from './errors.js'
 import { pathOf } from './names.js'
 import { encodeNote, NOTE } from './notes.js'
@@ -15,20 +16,26 @@ const underWay = new Map<string, number>()
 
 /**
  * Creates the missing folders between the bucket and `key`, and keeps them until `work` is done. `tree` is used to look
- * things up, and `drive`, which is confined to the bucket, to change them.
+ * things up, and `drive`, which is confined to the bucket, to change them. A removal that another device makes, or that
+ * is still with the quorum, can take them away nevertheless, so `work` gets a function that creates them again.
  */
 export async function onTheWay<T>(
   tree: PathApi,
   drive: DriveApi,
   bucket: string,
   key: string,
-  work: () => Promise<T>,
+  work: (makeFolder: () => Promise<void>) => Promise<T>,
 ): Promise<T> {
   const full = `${bucket}/${key}`
   underWay.set(full, (underWay.get(full) ?? 0) + 1)
   try {
-    await makeWay(tree, drive, bucket, key)
-    return await work()
+    const makeFolder = (): Promise<void> =>
+      despiteRemovals(
+        async () => {},
+        () => makeWay(tree, drive, bucket, key),
+      )
+    await makeFolder()
+    return await work(makeFolder)
   } catch (error) {
     await prune(tree, drive, bucket, key, full).catch(() => {})
     throw error
@@ -57,6 +64,7 @@ async function makeWay(tree: PathApi, drive: DriveApi, bucket: string, key: stri
     } catch (error) {
       if (!isDfsError(error, 'EEXIST')) throw error
       if (objectAt(tree, path, true)) continue
+      if (typeof entryAt(tree, path) !== 'object') throw fail('ENOENT', `${path.toString()} has just been removed`)
       throw new S3Error(
         'InvalidRequest',
         'cannot create a parent folder of this key, because an object or symlink with that name already exists',

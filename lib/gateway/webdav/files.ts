@@ -6,10 +6,11 @@ import { join } from '../../transfer/host.js'
 import { checkScope } from '../address.js'
 import { bodyParts, SMALL_BYTES, wholeBody } from '../body.js'
 import { whileConnected } from '../cancellation.js'
+import { Confirmation } from '../confirmation.js'
 import { etagOf, mayOverwriteIn } from '../content.js'
-import { compose } from '../incoming.js'
 import { streamOf } from '../listener.js'
 import { locate, lstatIfAny, shownStats, writtenAt } from '../locate.js'
+import { withNewFile, type Placed } from '../new-file.js'
 import { send } from '../outgoing.js'
 import { copyWithin, moveWithin, overlaps } from '../relocate.js'
 import { settle } from '../settle.js'
@@ -59,6 +60,7 @@ export async function put(call: Call): Promise<FastifyReply> {
   const timeMs = time === undefined ? undefined : timeIn(String(time))
   if (time !== undefined && timeMs === undefined) throw new DavError(400, 'X-OC-Mtime must be seconds since 1970')
   const checksums = new Checksums(request.headers)
+  const confirmation = new Confirmation(call.host.drive)
   const body = streamOf(request)
   const small = Number(request.headers['content-length']) <= SMALL_BYTES ? await wholeBody(body) : undefined
   const path = await writtenAt(drive, call.path)
@@ -77,33 +79,25 @@ export async function put(call: Call): Promise<FastifyReply> {
     await checkParent(call, path)
     check(await ifThere(drive.stat(path)))
   }
-  let made = await compose(
-    drive,
-    path,
-    small ?? bodyParts(body),
-    (block) => checksums.update(block),
-    async (file) => {
-      checksums.check()
-      try {
-        // Check again, because the destination may have changed during the upload.
-        return await holding(call, [path], () =>
-          file.place(request.headers['if-none-match'] === '*' ? 'create' : 'replace', check),
-        )
-      } catch (error) {
-        if (!(error instanceof DavError)) await checkParent(call, path)
-        throw error
-      }
-    },
-  )
-  if (timeMs !== undefined) {
-    await drive.utimes(path, timeMs, timeMs)
-    made = await drive.stat(path)
-    reply.header('x-oc-mtime', 'accepted')
-  }
-  await settle(call.host.drive, 'names')
+  const placed = await withNewFile(drive, path, {}, async (file) => {
+    await file.receive(small ?? bodyParts(body), (block) => checksums.update(block))
+    checksums.check()
+    if (timeMs !== undefined) await file.setMtime(timeMs)
+    try {
+      // Check again, because the destination may have changed during the upload.
+      return await holding(call, [path], () =>
+        file.place(request.headers['if-none-match'] === '*' ? 'create' : 'replace', check),
+      )
+    } catch (error) {
+      if (!(error instanceof DavError)) await checkParent(call, path)
+      throw error
+    }
+  })
+  await confirmation.wait([placed], reply.raw)
+  if (timeMs !== undefined) reply.header('x-oc-mtime', 'accepted')
   return reply
     .code(before ? 204 : 201)
-    .header('etag', etagOf(made))
+    .header('etag', etagOf(placed.stats))
     .send()
 }
 
@@ -115,7 +109,7 @@ export async function makeFolder(call: Call): Promise<FastifyReply> {
   checkConditions(call, undefined)
   checkLocks(call, await locate(drive, path), { isNamed: true })
   await drive.mkdir(path)
-  await settle(call.host.drive, 'names')
+  await settle(call.host.drive)
   return reply.code(201).send()
 }
 
@@ -129,20 +123,20 @@ export async function remove(call: Call): Promise<FastifyReply> {
     await drive.rm(path, { recursive: true })
     locks.removeBelow(keyOf(location.entry))
   })
-  await settle(call.host.drive, 'names')
+  await settle(call.host.drive)
   return reply.code(204).send()
 }
 
 export async function copyOrMove(call: Call): Promise<FastifyReply> {
   const isMove = call.request.method === 'MOVE'
   const to = await destination(call, isMove)
-  const hasReplaced = await holding(call, isMove ? [call.path, to] : [to], () => relocate(call, to, isMove))
-  await settle(call.host.drive, isMove ? 'names' : 'content')
+  const confirmation = isMove ? undefined : new Confirmation(call.host.drive)
+  const { hasReplaced, copies } = await holding(call, isMove ? [call.path, to] : [to], () => relocate(call, to, isMove))
+  await (confirmation ? confirmation.wait(copies, call.reply.raw) : settle(call.host.drive))
   return call.reply.code(hasReplaced ? 204 : 201).send()
 }
 
-/** Returns whether the destination existed. */
-async function relocate(call: Call, to: Buffer, isMove: boolean): Promise<boolean> {
+async function relocate(call: Call, to: Buffer, isMove: boolean): Promise<{ hasReplaced: boolean; copies: Placed[] }> {
   const { request, reply, path, drive, locks } = call
   const noReplace = !mayOverwriteIn(request.headers)
   // Clients see a symlink as its target, so that is what they get a copy of.
@@ -166,19 +160,20 @@ async function relocate(call: Call, to: Buffer, isMove: boolean): Promise<boolea
     checkLocks(call, target, { isTree: true, isNamed: !isThere })
   }
   await check()
+  let copies: Placed[] = []
   if (isMove) {
     checkLocks(call, source, { isTree: true, isNamed: true })
     await moveWithin(drive, path, to, { replacesAnything: true, noReplace })
     locks.removeBelow(keyOf(source.entry))
   } else {
     const options = { replacesAnything: true, noReplace, isShallow: depth === '0', check }
-    await whileConnected(reply.raw, (signal) => copyWithin(drive, source.real, to, { ...options, signal }))
+    copies = await whileConnected(reply.raw, (signal) => copyWithin(drive, source.real, to, { ...options, signal }))
   }
   // Drop the locks on the contents of the replaced folder. The lock on the destination itself stays.
   for (const { token } of locks.below(keyOf(target.entry))) locks.remove(token)
   // A lock that was taken through a symlink guards the name, which now has a file of its own.
   if (isMove && target.isLink) locks.rebind(keyOf(to), keyOf(target.entry))
-  return isThere
+  return { hasReplaced: isThere, copies }
 }
 
 async function destination({ request, host, scope }: Call, isItself: boolean): Promise<Buffer> {

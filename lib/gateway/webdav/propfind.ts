@@ -6,7 +6,7 @@ import { join } from '../../transfer/host.js'
 import { split } from '../../vfs/paths.js'
 import { TEMPORARY } from '../../vfs/temporary-names.js'
 import { isAbove } from '../address.js'
-import { FOLDER as UPLOADS } from '../drive-uploads.js'
+import { FOLDER as UPLOADS } from '../upload-folder.js'
 import { streamOf } from '../listener.js'
 import { locate, lstatIfAny, writtenAt } from '../locate.js'
 import { settle } from '../settle.js'
@@ -149,7 +149,7 @@ export async function proppatch(call: Call): Promise<FastifyReply> {
   checkConditions(call, stats)
   checkLocks(call, await locate(drive, path))
   const done = await change(drive, await writtenAt(drive, path), stats, changes)
-  await settle(call.host.drive, 'names')
+  await settle(call.host.drive)
   const href = hrefOf(call.base, path, stats)
   return xml(reply, 207, 'multistatus', `<D:response><D:href>${href}</D:href>${done}</D:response>`)
 }

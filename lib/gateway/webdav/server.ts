@@ -19,6 +19,7 @@ import {
 import { locate, writtenAt } from '../locate.js'
 import { TokenBook } from '../tokens.js'
 import { settle } from '../settle.js'
+import { checkWritable } from '../writable.js'
 import { bodyText, escapeXml, parseXml } from '../xml.js'
 import { checkUnambiguous } from './addresses.js'
 import { callOf, checkConditions, checkLocks, checkParent, DavError, keyOf, locksOn, xml, type Call } from './call.js'
@@ -65,7 +66,7 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
     done()
   })
   app.setErrorHandler(async (error, request, reply) => {
-    const known = failureOf(error)
+    const known = failureOf(error, host.drive)
     const { statusCode = 500 } = error as { statusCode?: number }
     const status = error instanceof DavError ? error.status : (known?.status ?? statusCode)
     if (status >= 500 && !known && !(error instanceof DavError) && !reply.raw.destroyed)
@@ -98,6 +99,7 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
       if (!isReading(method) && method !== 'PROPFIND' && !scope.mayWrite)
         throw new DavError(403, 'the token is read-only')
       await host.ready?.()
+      if (!isReading(method) && method !== 'PROPFIND' && method !== 'UNLOCK') checkWritable(host.drive)
       if (app.site.base !== '') await checkUnambiguous(host.drive, request)
       const call = await callOf(host, locks, scope, request, reply)
       // Clients list the folders above their token's folder, and try to create them before an upload.
@@ -158,7 +160,7 @@ async function lock(call: Call): Promise<FastifyReply> {
     checkLocks(call, location, { isNamed: true })
     // Locking a name that does not exist creates an empty file.
     await (await drive.open(real, 'wx', 0o644)).close()
-    await settle(call.host.drive, 'names')
+    await settle(call.host.drive)
   }
   // Another client may have taken a lock in the meantime.
   const isTaken = locks.conflicts(wanted).length > 0

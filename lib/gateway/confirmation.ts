@@ -1,0 +1,45 @@
+/** The step between placing an upload and telling its client that it is stored. */
+import { ServerResponse } from 'node:http'
+import type { DriveApi } from '../api.js'
+import { Drive } from '../drive.js'
+import { UploadCopies } from '../placement/upload-copies.js'
+import { whileConnected } from './cancellation.js'
+import { lstatIfAny } from './locate.js'
+import type { Placed } from './new-file.js'
+import { settle } from './settle.js'
+import { checkWritable } from './writable.js'
+
+export class Confirmation {
+  readonly #drive: DriveApi
+  /** Undefined if uploads wait for no other device. */
+  readonly #copies: UploadCopies | undefined
+
+  /**
+   * Create it before the content is received, with the whole drive. Throws as `checkWritable`, and EAGAIN if too few
+   * devices are connected for the copies that the drive demands.
+   */
+  constructor(drive: DriveApi) {
+    this.#drive = drive
+    checkWritable(drive)
+    this.#copies = drive instanceof Drive ? UploadCopies.begin(drive) : undefined
+  }
+
+  /**
+   * Waits until the files are durable on this device, and on as many others as `upload-copies` asks for. Throws EAGAIN if
+   * these do not take them, and KEY_KIND if this device was removed meanwhile. The files then stay in the drive.
+   */
+  async wait(files: readonly Placed[], client?: ServerResponse | AbortSignal): Promise<void> {
+    const drive = this.#drive
+    const copies = this.#copies
+    if (copies) {
+      const inos = new Set(files.map(({ stats }) => stats.ino))
+      // If another upload has replaced a file, the name is safe only once that one is.
+      for (const { path } of files) inos.add((await lstatIfAny(drive, path))?.ino ?? 0)
+      await (client instanceof ServerResponse
+        ? whileConnected(client, (signal) => copies.wait(inos, signal))
+        : copies.wait(inos, client))
+    }
+    await settle(drive)
+    if (drive instanceof Drive) drive.membership.refuseIfRemoved('pass this upload on')
+  }
+}

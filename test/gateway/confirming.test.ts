@@ -1,0 +1,152 @@
+/** What the response to an upload says about its copies. */
+import test, { type Assert } from 'brittle'
+import { createHash, randomBytes } from 'node:crypto'
+import { readFile, writeFile } from '../../lib/client/whole-file.js'
+import type { Drive } from '../../lib/drive.js'
+import { Household } from '../helpers/household.js'
+import { form, namesIn } from '../helpers/http.js'
+import { uploadParts } from '../helpers/s3-gateway.js'
+import { settled } from '../helpers/settled.js'
+import type { Device } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
+import { beginTus, patchTus, prepareAll, resultOf, serversOf, TUS, type Servers } from '../helpers/uploads.js'
+
+const fresh = (): Buffer => randomBytes(100_000)
+
+/** Nodes of one drive. The first has the servers, and the folder /in. */
+async function cluster(
+  t: Assert,
+  size: number,
+  settings: Record<string, string>,
+): Promise<Servers & { home: Household; drive: Drive; others: Device[] }> {
+  const home = new Household(t)
+  const devices: Device[] = []
+  for (let i = 0; i < size; i++) devices.push(await home.add(`node${i}`))
+  const [{ drive }, ...others] = devices
+  for (const [name, value] of Object.entries({ 'upload-copies': 'auto', 'pause-allowance': '0', ...settings }))
+    await drive.setConfig(name, value)
+  await drive.mkdir('/in')
+  const servers = await serversOf(t, drive)
+  await drive.waitPlaced()
+  await settled(devices.map((device) => device.drive))
+  return { ...servers, home, drive, others }
+}
+
+/** Makes the waits of a drive give up soon. Returns a function that undoes this. */
+function impatient({ receipts }: Drive): () => void {
+  const wait = receipts.wait.bind(receipts)
+  receipts.wait = (goal) => wait({ ...goal, waitMs: 200 })
+  return () => (receipts.wait = wait)
+}
+
+async function has({ drive }: Device, path: string): Promise<boolean> {
+  return (await drive.locality(path)).bytesElsewhere === 0
+}
+
+test('an upload is confirmed only once a second holder has it', async (t) => {
+  const { drive, ways, others, dav } = await cluster(t, 2, { replication: '2' })
+  const [holder] = others
+  for (const way of ways)
+    for (const size of [0, 100, 300_000]) {
+      if (size === 0 && way.name === 'tus') continue
+      const path = `/in/${way.name}-${size}`
+      t.alike([await resultOf(await way.prepare(path, randomBytes(size))), await has(holder, path)], ['ok', true], path)
+    }
+  const hash = createHash('sha256')
+    .update(await readFile(drive, '/in/http-put-100'))
+    .digest('hex')
+  t.is((await holder.drive.withHash(hash).next()).done, false, 'the holder finds an upload by its hash')
+
+  await holder.drive.pause()
+  impatient(drive)
+  await drive.mkdir('/tree')
+  await writeFile(drive, '/tree/file', fresh())
+  const copyTree = () => dav('COPY', '/tree', { headers: { destination: '/copy' } })
+  const finishes = [...(await prepareAll(ways, '/in', fresh)), copyTree]
+  t.alike(
+    await Promise.all(finishes.map(resultOf)),
+    finishes.map(() => 503),
+  )
+})
+
+test('repeating an unconfirmed upload does not confirm it without its copy', async (t) => {
+  const { drive, others, http, s3 } = await cluster(t, 2, { replication: '2' })
+  await others[0].drive.pause()
+  const restore = impatient(drive)
+  const address = await beginTus(http, '/in/tus', 100_000)
+  t.is((await patchTus(http, address, fresh())).status, 503)
+  const same = form([{ name: 'form', data: fresh() }])
+  const repeats = [
+    () => http('HEAD', address, { headers: TUS }),
+    () => http('POST', '/upload?to=/in', same),
+    await uploadParts(s3, '/in/multipart', [fresh()]),
+  ]
+  for (let n = 0; n < 2; n++) t.alike(await Promise.all(repeats.map(resultOf)), [503, 503, 503])
+  restore()
+  await others[0].drive.resume()
+  t.alike(await Promise.all(repeats.map(resultOf)), ['ok', 'ok', 'ok'])
+  t.alike(await namesIn({ drive }, '/in'), ['form', 'multipart', 'tus'])
+  t.ok(await has(others[0], '/in'))
+})
+
+test('the factor of the file and the setting decide whether an upload waits', async (t) => {
+  const { drive, others, dav } = await cluster(t, 2, {})
+  await others[0].drive.pause()
+  impatient(drive)
+  const cases = [
+    { copies: 'auto', ofDrive: 'all', ofFolder: null, result: 'ok' },
+    { copies: 'auto', ofDrive: 'all', ofFolder: '2', result: 503 },
+    { copies: '2', ofDrive: 'all', ofFolder: null, result: 503 },
+    { copies: 'auto', ofDrive: '1', ofFolder: null, result: 'ok' },
+    { copies: 'auto', ofDrive: '1', ofFolder: '2', result: 503 },
+    { copies: '2', ofDrive: '1', ofFolder: null, result: 503 },
+    { copies: 'auto', ofDrive: '2', ofFolder: '1', result: 'ok' },
+    { copies: 'none', ofDrive: '2', ofFolder: null, result: 'ok' },
+    { copies: null, ofDrive: '2', ofFolder: null, result: 'ok' },
+  ]
+  for (const [i, one] of cases.entries()) {
+    await drive.setConfig('upload-copies', one.copies)
+    await drive.setConfig('replication', one.ofDrive)
+    await drive.setConfig('replication', one.ofFolder, '/in')
+    await until('both have a share', () => drive.placement.fleet.devices().every((d) => d.capacityBytes > 0 || i < 3))
+    const results = [0, 1, 2, 3].map((n) => resultOf(() => dav('PUT', `/in/${i}-${n}`, { body: fresh() })))
+    t.alike([...new Set(await Promise.all(results))], [one.result], JSON.stringify(one))
+  }
+})
+
+test('an upload waits for no holder that is away, unless the drive demands its copy', async (t) => {
+  const { home, drive, others, dav } = await cluster(t, 3, { replication: '2' })
+  const put = (name: string) => resultOf(() => dav('PUT', `/in/${name}`, { body: fresh() }))
+  await home.leave(others[1])
+  for (let n = 0; n < 12; n++) t.is(await put(`some-${n}`), 'ok')
+  await drive.setConfig('upload-copies', '3')
+  t.is(await put('refused'), 503)
+  t.absent((await namesIn({ drive }, '/in')).includes('refused'))
+  await drive.setConfig('upload-copies', 'auto')
+  await home.leave(others[0])
+  t.is(await put('alone'), 'ok')
+})
+
+test('an upload is not confirmed if its holder leaves while it arrives', async (t) => {
+  const { home, drive, others, http } = await cluster(t, 2, { replication: '2' })
+  impatient(drive)
+  const create = drive.createUnnamed.bind(drive)
+  drive.createUnnamed = (...args) => home.leave(others[0]).then(() => create(...args))
+  t.is((await http('PUT', '/files/in/a', { body: fresh() })).status, 503)
+})
+
+test('a removed device refuses uploads, also one that is under way', async (t) => {
+  const { drive, ways, others, http, dav, s3 } = await cluster(t, 2, {})
+  const finishes = await prepareAll(ways, '/in', fresh)
+  const create = drive.createUnnamed.bind(drive)
+  drive.createUnnamed = async (...args) => {
+    await others[0].drive.removeDevice((await drive.status()).device, { isForced: true })
+    await until('the device knows of its removal', () => drive.membership.isRemoved)
+    return create(...args)
+  }
+  t.is((await http('PUT', '/files/early', { body: 'x' })).status, 403)
+  const changes = [() => http('DELETE', '/files/early'), () => dav('MKCOL', '/new'), () => s3.s3('PUT', '/new')]
+  for (const finish of [...finishes, ...changes]) t.is(await resultOf(finish), 403)
+  t.alike(await namesIn({ drive }, '/in'), [])
+  t.is((await http('GET', '/files/early')).status, 200)
+})
