@@ -36,6 +36,7 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     sqlite: bench('sqlite', 'commits of a database on one of two devices'),
     stalls: bench('stalls', 'the longest stalls of a mount on a large drive'),
     sync: bench('sync', 'syncing two devices, beside Syncthing'),
+    uploads: bench('uploads', 'small uploads, with and without the wait for a second holder'),
     wear: bench('wear', 'what a trickle of small writes costs the disks of two devices'),
   },
   soak: {
