@@ -1,11 +1,16 @@
 /** What the response to an upload says about its copies. */
 import test, { type Assert } from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
+import { cpSync } from 'node:fs'
+import { join } from 'node:path'
 import { readFile, writeFile } from '../../lib/client/whole-file.js'
-import type { Drive } from '../../lib/drive.js'
+import { Drive } from '../../lib/drive.js'
+import { ServedNetwork } from '../../lib/service/network.js'
 import { Household } from '../helpers/household.js'
 import { form, namesIn } from '../helpers/http.js'
+import { orderedDrives } from '../helpers/quorum.js'
 import { uploadParts } from '../helpers/s3-gateway.js'
+import { scratchDir } from '../helpers/scratch.js'
 import { settled } from '../helpers/settled.js'
 import type { Device } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
@@ -42,6 +47,21 @@ function impatient({ receipts }: Drive): () => void {
 async function has({ drive }: Device, path: string): Promise<boolean> {
   return (await drive.locality(path)).bytesElsewhere === 0
 }
+
+test('a confirmed upload is in the store, even if the daemon dies at that moment', async (t) => {
+  const dir = scratchDir(t)
+  const drive = await Drive.create(join(dir, 'store'))
+  t.teardown(() => drive.close(), { force: true })
+  const { ways } = await serversOf(t, drive)
+  await drive.mkdir('/in')
+  for (const way of ways) {
+    const [path, data, copy] = [`/in/${way.name}`, fresh(), join(dir, way.name)]
+    t.is(await resultOf(await way.prepare(path, data)), 'ok')
+    cpSync(drive.dir, copy, { recursive: true, filter: (file) => !file.endsWith('lock') })
+    const restarted = await Drive.open(copy)
+    t.ok(data.equals(await readFile(restarted, path).finally(() => restarted.close())), way.name)
+  }
+})
 
 test('an upload is confirmed only once a second holder has it', async (t) => {
   const { drive, ways, others, dav } = await cluster(t, 2, { replication: '2' })
@@ -133,6 +153,27 @@ test('an upload is not confirmed if its holder leaves while it arrives', async (
   const create = drive.createUnnamed.bind(drive)
   drive.createUnnamed = (...args) => home.leave(others[0]).then(() => create(...args))
   t.is((await http('PUT', '/files/in/a', { body: fresh() })).status, 503)
+})
+
+test('with a single voter, an upload waits until another device has its name', async (t) => {
+  const [drive, other] = await orderedDrives(t, 2)
+  const connect = (one: Drive, peers: string[]) =>
+    ServedNetwork.start(one, { peers, discovery: [], host: '127.0.0.1' }, { onNotice() {} })
+  await connect(drive, [])
+  await connect(other, [`127.0.0.1:${(await drive.network!.status())!.port}`])
+  await until('the other device is a member', () => drive.receipts.members.length > 0)
+  await drive.setConfig('upload-copies', '2')
+  const { dav } = await serversOf(t, drive)
+  // The test quorum has no voters, and its devices never lag for long.
+  const { device } = await drive.status()
+  Object.assign(drive.order, { voter: { view: { ids: [device], learners: [] } } })
+  t.teardown(() => void Object.assign(drive.order, { voter: undefined }), { order: -1, force: true })
+  const peers = drive.peers.bind(drive)
+  let polls = 0
+  drive.peers = async () => (++polls > 5 ? peers() : (await peers()).map((peer) => ({ ...peer, owedToPeer: 1000 })))
+  t.is((await dav('PUT', '/empty', { body: '' })).status, 201)
+  t.ok(polls > 5)
+  t.is((await other.stat('/empty')).size, 0)
 })
 
 test('a removed device refuses uploads, also one that is under way', async (t) => {
