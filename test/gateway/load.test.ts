@@ -100,9 +100,10 @@ test('a daemon that is killed during uploads has no half file when it starts aga
     })
   t.is((await patch(0, 3_000_000)).status, 204)
   const resumable = patch(3_000_000, 8_000_000).catch(() => {})
+  // Only a large upload gets a temporary name.
   const upload = await begun(
     address,
-    `PUT /files/half HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9000000\r\n\r\n${'x'.repeat(5_000_000)}`,
+    `PUT /files/half HTTP/1.1\r\nHost: localhost\r\nContent-Length: 90000000\r\n\r\n${'x'.repeat(16 << 20)}`,
   )
   const client = (await Client.connect(cli.store))!
   const names = async (drive: Client): Promise<string[]> => {
