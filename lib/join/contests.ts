@@ -11,6 +11,7 @@ import { readingBits } from '../tree/permissions.js'
 import { ROTATION_SUFFIX } from '../tree/merge/saves.js'
 import { folderName, listingByNames, TreeUnits } from '../tree/tree-units.js'
 import { GuardedTable } from '../vfs/views/guarded-table.js'
+import { displacedDatabases } from './displaced-databases.js'
 import { hasUnseenChanges, namesBelow, type DivergedFoldersHost } from './diverged-folders.js'
 import { fileAt, mainName, membersOf, unitAt, type Members } from './members.js'
 import { namesOf, type ReappliedNames } from './reapply-names.js'
@@ -105,6 +106,10 @@ export class Contests {
     const { old, changes } = this.#host
     for (const ino of [...changes.touched.keys()]) this.#restoreMovedFolder(ino)
     for (const ino of changes.touched.keys()) this.#noteSaves(ino)
+    for (const { files, from } of displacedDatabases(old)) {
+      for (const { ino } of files.values()) this.ours.add(ino)
+      this.copies.push({ files, from, beside: undefined, theirs: undefined, strays: [] })
+    }
     for (const [ino, { isNamed, isCreated, chosenOver }] of changes.touched) {
       const [was, now] = [this.#linked(ino), old.now(ino)]
       const contested = now && isNamed && !now.isDir ? this.#contestedFiles(was, now) : []
@@ -195,6 +200,7 @@ export class Contests {
     const files = membersOf(old.tree, old.tree.get(from.parent), from.name)
     // A repair also reads a damaged index, in which a name may not lead to its file.
     if (!files.has('')) files.set('', file)
+    for (const suffix of JOURNALS) if (this.ours.has(files.get(suffix)?.ino ?? 0)) files.delete(suffix)
     const other = this.#counterpartOf(files.get('')!, from)
     const strays = this.#straysIn(files, other.rivals)
     if (strays.length === 0 && ![...files.values()].some((was) => this.#isEdited(was))) return
@@ -205,8 +211,8 @@ export class Contests {
     const isContested = isDatabase
       ? this.#isDatabaseContested(files, other, fits)
       : this.#isFileContested(files.get('')!, other, fits)
-    if (!isContested) return
-    this.#keep([...rivals.values(), ...moved.values()])
+    if (isContested) this.#keep([...rivals.values(), ...moved.values()])
+    else if (!isDatabase || !this.#needsFreeName(files, rivals)) return
     // Shared memory means nothing to another machine.
     const memory = isDatabase && fileAt(old.tree, { ...from, name: withSuffix(from.name, SHARED_MEMORY) })
     for (const { ino } of [...files.values(), ...(memory ? [memory] : [])]) this.ours.add(ino)
@@ -236,6 +242,12 @@ export class Contests {
     const isTouched = (one: Inode): boolean => this.theirs.has(one.ino) || this.#isTouchedThere(one)
     const hasChanged = isReplaced || isRemoved || [...rivals.values(), ...moved.values()].some(isTouched)
     return hasChanged && !this.#areEqual(files, rivals)
+  }
+
+  /** Whether a new database may find its name in use. Its files would then get their names one by one, and be parted. */
+  #needsFreeName(files: Members, rivals: Members): boolean {
+    const isNew = (was: Inode): boolean => was.nlink === 1 && !this.#host.old.now(was.ino)
+    return rivals.size > 0 && [...files.values()].every(isNew) && !this.#areEqual(files, rivals)
   }
 
   #isFileContested(was: Inode, { own, rivals, isReplaced, isInOtherFolder }: Counterpart, fits: boolean): boolean {

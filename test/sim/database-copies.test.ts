@@ -1,6 +1,7 @@
 /** The conflict copies of databases, after merges that happen in several steps. */
 import test from 'brittle'
 import type { SimDevice } from './devices/device.js'
+import type { Liar } from './devices/liar.js'
 import { FINAL_MS, type Test } from './devices/scripted.js'
 import { Process, type Range } from './devices/units/process.js'
 import { PLAIN, worldOf } from './devices/variation.js'
@@ -191,4 +192,46 @@ test('a restored device does not publish its recovered log with the version of a
   await meet(...devices)
 
   t.alike(await versionsOn(cyd), ['ada with dan'])
+})
+
+/** The giver gets none of the entries that the device has collected, only what that device reapplies. */
+async function resync(device: SimDevice, giver: SimDevice, meet: (...group: SimDevice[]) => Promise<void>) {
+  const { counts, liars } = device.world
+  await meet(giver)
+  giver.s.replica.roster.setAside(device.publicKey)
+  const liar: Pick<Liar, 'tamper'> = {
+    tamper: ({ type }, bytes) => (type === 'entries' && !counts['begun anew'] ? [] : [bytes]),
+  }
+  liars.set(device, liar as Liar)
+  for (let n = 0; n < 2; n++) await meet(giver, device)
+  if (counts['begun anew'] !== 1) throw new Error('the device has not resynced')
+}
+
+test('a resync keeps a database with its log, if it has taken the name from a version that the others keep there', async (t) => {
+  const { devices, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
+  const [ada, bob, cyd] = devices
+  await writeAlone(bob, '-wal')
+  await writeAlone(ada, '')
+  await meet(ada, cyd)
+  // Bob gives its version a new inode, which takes the name. Cyd does not hear of that, and goes on with Ada's.
+  const deaf: Pick<Liar, 'tamper'> = { tamper: ({ type }, bytes) => (type === 'entries' ? [] : [bytes]) }
+  bob.world.liars.set(bob, deaf as Liar)
+  await meet(bob, cyd)
+  await writeAlone(cyd, '')
+  await meet(bob, cyd)
+  await resync(bob, ada, meet)
+  t.alike(await versionsOn(bob), ['cyd with nobody', 'nobody with bob'])
+})
+
+test('a resync pairs the database and the log of a third device that a merge has parted', async (t) => {
+  const { devices, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd', 'dan'])
+  const [ada, bob, cyd, dan] = devices
+  // The first conflict takes the name that the log of the second one will get.
+  for (const device of [cyd, dan]) await writeAlone(device, '')
+  await meet(...devices)
+  for (const device of [cyd, dan]) for (const suffix of ['-wal', ''] as const) await writeAlone(device, suffix)
+  for (const device of [cyd, dan]) await meet(bob, device)
+  await resync(bob, ada, meet)
+  t.alike(await versionsOn(bob), ['cyd with cyd', 'cyd with nobody', 'dan with dan'])
+  t.absent(await new Process(bob, 3).exists(`${FOLDER}/app (conflict, cyd, 2024-01-01).db-wal`))
 })
