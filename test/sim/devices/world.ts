@@ -433,7 +433,8 @@ export class World {
   lostSome(d: SimDevice): void {
     const there = this.#onDisks([...this.devices, ...this.keepers])
     for (const w of this.#written) {
-      if (!there.has(w.h)) this.#excused.add(w.h)
+      // Others may have the chunk of an undeleted file without the entry that undeleted it.
+      if (!there.has(w.h) || (w.device === d && this.#unnamed.some(({ h }) => h === w.h))) this.#excused.add(w.h)
       if (w.device === d) w.op = -1
     }
     // A merge can give a name to a removed file that was written to.
