@@ -48,8 +48,8 @@ export class Unnamed extends Handle implements UnnamedFile {
   readonly #host: UnnamedHost
   readonly #finder: Finder
   readonly #path: Path
-  /** The permissions of the file that this one is a copy of. */
-  #source: Permissions | undefined
+  /** If this file is a copy, the permissions of the files that its content comes from. */
+  readonly #sources: Permissions[] = []
   #temporary: Building | undefined
 
   /**
@@ -69,9 +69,8 @@ export class Unnamed extends Handle implements UnnamedFile {
     if (typeof made === 'string') throw error(made, path)
     const file = new Unnamed(host, finder, made, path)
     try {
-      file.#source = source
       if (source?.acl && !tree.getXattr(parent, ACL_DEFAULT)) await file.setXattr(ACL_ACCESS, source.acl)
-      if (source) await file.#restrictTo(source)
+      if (source) await file.#addSource(source)
       if (there?.isFile) await file.#restrictTo(permissionsOf(tree, there))
       return file
     } catch (failure) {
@@ -105,6 +104,7 @@ export class Unnamed extends Handle implements UnnamedFile {
 
   async cloneFrom(path: Path, offset: number, at: number, length: number): Promise<void> {
     const from = this.#finder.file(path)
+    if (this.#sources.length > 0) await this.#addSource(permissionsOf(this.#host.tree, from))
     for (let done = 0; done < length;) {
       const copied = await this.#host.posix.copy(from, offset + done, this.#inode, at + done, length - done)
       if (copied === 0) throw fail('EBUSY', `${text(path)} was truncated while it was being copied; try again`)
@@ -192,12 +192,18 @@ export class Unnamed extends Handle implements UnnamedFile {
     if (inode.uid !== uid || inode.gid !== gid) await this.#must(posix.setattr(inode.ino, { uid, gid }))
     // An ACL that was inherited from the folder may let more people in.
     await this.setXattr(ACL_ACCESS, acl ?? null)
-    const mode = closing(replaced.mode, this.#source ? closedBy(replaced, this.#source) : 0)
+    const closed = this.#sources.reduce((bits, source) => bits | closedBy(replaced, source), 0)
+    const mode = closing(replaced.mode, closed)
     if (inode.mode !== mode) await this.#must(posix.setattr(inode.ino, { mode: mode & 0o7777 }))
     for (const name of dropsXattrs ? [] : tree.xattrNames(from)) {
       const value = tree.getXattr(from, name)
       if (value && !isReservedXattr(name) && !tree.getXattr(inode, name)) await this.setXattr(name, value)
     }
+  }
+
+  async #addSource(source: Permissions): Promise<void> {
+    this.#sources.push(source)
+    await this.#restrictTo(source)
   }
 
   async #restrictTo(other: Permissions): Promise<void> {

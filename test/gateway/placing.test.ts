@@ -113,6 +113,30 @@ test('a copy of a private file admits no further readers', async (t) => {
   }
 })
 
+test('an object that is made of copied parts admits no reader whom one of their sources keeps out', async (t) => {
+  const drive = await loneDrive(t)
+  const { s3 } = await serversOf(t, drive)
+  for (const [name, mode] of Object.entries({ public: 0o644, private: 0o600, taken: 0o644 })) {
+    await writeFile(drive, `${SOURCES}/${name}`, name)
+    await drive.chmod(`${SOURCES}/${name}`, mode)
+  }
+  const cases = { new: ['public', 'private'], taken: ['public', 'private'], open: ['public', 'public'] }
+  for (const [name, sources] of Object.entries(cases)) {
+    const path = `${SOURCES}/${name}`
+    const [id] = textsOf(await s3.ok('POST', `${path}?uploads`), 'UploadId')
+    let list = ''
+    for (const [i, source] of sources.entries()) {
+      const headers = { 'x-amz-copy-source': `${SOURCES}/${source}` }
+      const [etag] = textsOf(await s3.ok('PUT', `${path}?uploadId=${id}&partNumber=${i + 1}`, { headers }), 'ETag')
+      list += `<Part><PartNumber>${i + 1}</PartNumber><ETag>${etag}</ETag></Part>`
+    }
+    await s3.ok('POST', `${path}?uploadId=${id}`, {
+      body: `<CompleteMultipartUpload>${list}</CompleteMultipartUpload>`,
+    })
+    t.is((await drive.stat(path)).mode & 0o777, name === 'open' ? 0o644 : 0o600, name)
+  }
+})
+
 test('the copy of a folder joins the group of its destination', async (t) => {
   const drive = await loneDrive(t)
   const { dav } = await serversOf(t, drive)

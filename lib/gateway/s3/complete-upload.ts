@@ -116,7 +116,8 @@ async function join(call: Call, upload: Upload, wanted: readonly WantedPart[]): 
     return note
   }
   const conditional = { ...call, headers: { ...upload.conditions, ...headers } }
-  const { path, stats } = await storeObject(conditional, upload.bucket, upload.key, fill)
+  const copyOf = parts.find(({ isCopy }) => isCopy)?.path
+  const { path, stats } = await storeObject(conditional, upload.bucket, upload.key, fill, { copyOf })
   if (upload.headers[ENCRYPTION]) call.reply.header(ENCRYPTION, 'AES256')
   return { etag, checksum, placed: { path, stats } }
 }

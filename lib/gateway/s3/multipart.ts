@@ -12,7 +12,7 @@ import { keyFormatOf, ownPrefixOf } from './list.js'
 import { pathOf, textOf } from './names.js'
 import { ENCRYPTION, headersToKeep } from './notes.js'
 import { folderWithContent } from './put-object.js'
-import { checkConditionsEarly, receiveBody, storePart } from './store.js'
+import { checkConditionsEarly, receiveBody, storePart, type Fill } from './store.js'
 import { MAX_PARTS, type Upload } from './uploads.js'
 import { treeOf } from './walk.js'
 
@@ -80,10 +80,11 @@ export async function copyPart(call: Call, bucket: string, key: string): Promise
   if (!source.inode.isFile) throw new S3Error('InvalidRequest', 'a folder cannot be the source of a part')
   // No client can know the MD5 of a part that it did not send.
   const etag = createHash('md5').update(`${source.etag} ${offset} ${length}`).digest('hex')
-  await storePart(call, path, async (file) => {
+  const fill: Fill = async (file) => {
     await cloneSource(call, source, file, offset, length)
-    return { etag }
-  })
+    return { etag, isCopy: true }
+  }
+  await storePart(call, path, fill, source.path)
   const algorithm = upload.checksum?.algorithm
   const checksum = algorithm && (await checksumOfFile(drive, path, algorithm, () => isCancelled(call)))
   if (checksum) await call.gateway.uploads.keepChecksum(path, etag, checksum)

@@ -24,6 +24,8 @@ export interface Note {
   checksum?: StoredChecksum
   /** The object was uploaded in parts, which part-table.ts lists. */
   hasParts?: true
+  /** Marks a part that was copied from an object, and has its permissions. */
+  isCopy?: true
   /**
    * Marks a folder that S3 created. 'way': it leads to an object, and is removed with the last object in it.
    * 'object': it is itself an object, whose key ends with a slash. 'bucket': it is a bucket.

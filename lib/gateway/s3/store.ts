@@ -40,9 +40,9 @@ export function storeObject(
 }
 
 /** Stores a part of a multipart upload, durably on this device. */
-export async function storePart({ gateway }: Call, path: Buffer, fill: Fill): Promise<Note> {
+export async function storePart({ gateway }: Call, path: Buffer, fill: Fill, copyOf?: Buffer): Promise<Note> {
   const drive = treeOf(gateway)
-  const note = await withNewFile(drive, path, {}, async (file) => {
+  const note = await withNewFile(drive, path, { copyOf }, async (file) => {
     const whole = await annotate(file, await fill(file))
     await file.place('replace')
     return whole

@@ -40,6 +40,7 @@ export interface Part {
   size: number
   mtimeMs: number
   checksum: StoredChecksum | undefined
+  isCopy: boolean
 }
 
 export interface Completed {
@@ -121,9 +122,9 @@ export class Uploads {
       const {
         etag,
         stats: { size, mtimeMs },
-        note: { checksum },
+        note: { checksum, isCopy },
       } = part
-      parts.push({ number, path, etag, size, mtimeMs, checksum })
+      parts.push({ number, path, etag, size, mtimeMs, checksum, isCopy: isCopy === true })
     }
     return parts.sort((a, b) => a.number - b.number)
   }
