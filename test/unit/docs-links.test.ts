@@ -84,18 +84,32 @@ test('every page and section that the source code refers to exists', (t) => {
   t.alike(broken, [])
 })
 
-test('every place that deletes data names its code and its test', (t) => {
-  const rows = read('docs/internals/deleting.md')
+/** The rows of the tables in deleting.md that have so many cells. */
+function rowsAboutDeleting(width: number): string[][] {
+  return read('docs/internals/deleting.md')
     .split('\n')
     .map((line) => line.split(' | '))
-    .filter((cells) => cells.length === 4 && cells[1] !== 'where')
-  const broken = rows.filter(([, code, , named]) => {
-    const [, file, title] = /^`(.+?)`: "(.+)" \|$/.exec(named) ?? []
-    if (!exists(code.slice(1, -1)) || !exists(`test/${file}.test.ts`)) return true
-    const source = read(`test/${file}.test.ts`)
-    const templates = [...source.matchAll(/test\(`([^`$]+)\$\{/g)]
-    return !source.includes(title) && !templates.some(([, start]) => title.startsWith(start))
-  })
+    .filter((cells) => cells.length === width && cells.at(-1) !== 'test |')
+}
+
+function namesTest(cell: string): boolean {
+  const [, file, title] = /^`(.+?)`: "(.+)" \|$/.exec(cell) ?? []
+  if (!exists(`test/${file}.test.ts`)) return false
+  const source = read(`test/${file}.test.ts`)
+  const templates = [...source.matchAll(/test\(`([^`$]+)\$\{/g)]
+  return source.includes(title) || templates.some(([, start]) => title.startsWith(start))
+}
+
+test('every place that deletes data names its code and its test', (t) => {
+  const rows = rowsAboutDeleting(4)
+  const broken = rows.filter(([, code, , named]) => !exists(code.slice(1, -1)) || !namesTest(named))
+  t.ok(rows.length > 0)
+  t.alike(broken, [])
+})
+
+test('every claim of safety names its test', (t) => {
+  const rows = rowsAboutDeleting(3)
+  const broken = rows.filter(([, , named]) => !namesTest(named))
   t.ok(rows.length > 0)
   t.alike(broken, [])
 })
