@@ -1,13 +1,15 @@
-/** The step between placing an upload and telling its client that it is stored. */
+/** The waits for an upload's copies, before its client is told that it is stored. */
 import { ServerResponse } from 'node:http'
 import type { DriveApi } from '../api.js'
 import { Drive } from '../drive.js'
 import { UploadCopies } from '../placement/upload-copies.js'
 import { whileConnected } from './cancellation.js'
 import { lstatIfAny } from './locate.js'
-import type { Placed } from './new-file.js'
+import type { NewFile, Placed } from './new-file.js'
 import { settle } from './settle.js'
 import { checkWritable } from './writable.js'
+
+type Client = ServerResponse | AbortSignal
 
 export class Confirmation {
   readonly #drive: DriveApi
@@ -25,21 +27,31 @@ export class Confirmation {
   }
 
   /**
+   * Call it before a complete upload gets its name. Waits for the copies of its content, and throws EAGAIN if they are not
+   * made. A client that found the file after that error would take it for stored, and might delete its own.
+   */
+  async waitForContent(file: NewFile, client?: Client): Promise<void> {
+    if (this.#copies?.hasPeers) await this.#waitForCopies([await file.offer()], client)
+  }
+
+  /**
    * Waits until the files are durable on this device, and on as many others as `upload-copies` asks for. Throws EAGAIN if
    * these do not take them, and KEY_KIND if this device was removed meanwhile. The files then stay in the drive.
    */
-  async wait(files: readonly Placed[], client?: ServerResponse | AbortSignal): Promise<void> {
+  async wait(files: readonly Placed[], client?: Client): Promise<void> {
     const drive = this.#drive
-    const copies = this.#copies
-    if (copies) {
+    if (this.#copies) {
       const inos = new Set(files.map(({ stats }) => stats.ino))
       // If another upload has replaced a file, the name is safe only once that one is.
       for (const { path } of files) inos.add((await lstatIfAny(drive, path))?.ino ?? 0)
-      await (client instanceof ServerResponse
-        ? whileConnected(client, (signal) => copies.wait(inos, signal))
-        : copies.wait(inos, client))
+      await this.#waitForCopies(inos, client)
     }
     await settle(drive)
     if (drive instanceof Drive) drive.membership.refuseIfRemoved('pass this upload on')
+  }
+
+  #waitForCopies(inos: Iterable<number>, client: Client | undefined): Promise<void> {
+    const wait = (signal?: AbortSignal): Promise<void> => this.#copies!.wait(inos, signal)
+    return client instanceof ServerResponse ? whileConnected(client, wait) : wait(client)
   }
 }

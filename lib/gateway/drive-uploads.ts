@@ -157,7 +157,7 @@ export class DriveUploads extends DataStore {
     delete entry.confirmation
     const stored =
       entry.stored ??
-      (await (entry.storing ??= this.#store(id, entry).finally(() => {
+      (await (entry.storing ??= this.#store(id, entry, confirmation).finally(() => {
         delete entry.storing
       })))
     await confirmation.wait([stored])
@@ -243,7 +243,7 @@ export class DriveUploads extends DataStore {
     return (entry.hash = hash)
   }
 
-  async #store(id: string, entry: Entry): Promise<Stored> {
+  async #store(id: string, entry: Entry, confirmation: Confirmation): Promise<Stored> {
     const { wish, offset: size } = entry
     const hash = (await this.#hashOf(id, entry)).copy().digest('hex')
     try {
@@ -259,6 +259,7 @@ export class DriveUploads extends DataStore {
       await file.keepHash(hash)
       const mtimeMs = mtimeIn(entry.metadata?.mtimeMs)
       if (mtimeMs !== undefined) await file.setMtime(mtimeMs)
+      await confirmation.waitForContent(file)
       return wish.replace
         ? { ...(await file.place('replace')), path: wish.path }
         : placeFreely(drive, file, { size, hash })

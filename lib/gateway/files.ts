@@ -170,9 +170,10 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
       const real = await writtenAt(drive(), path)
       const body = request.body ?? Readable.from([])
       // Check the conditions again, because the file may have changed during the upload.
-      const placed = await receive(drive(), real, body, digestIn(request.headers), (file) =>
-        holding(request, [real], () => file.place(placing, check)),
-      )
+      const placed = await receive(drive(), real, body, digestIn(request.headers), async (file) => {
+        await confirmation.waitForContent(file, reply.raw)
+        return holding(request, [real], () => file.place(placing, check))
+      })
       await confirmation.wait([placed], reply.raw)
       const { size, hash, stats } = placed
       return reply

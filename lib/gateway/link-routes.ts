@@ -218,6 +218,7 @@ export function addLinks(app: FastifyInstance, { host, shares, watch, site, page
           content: body ?? Readable.from([]),
           expected: digestIn(headers),
           mtimeMs: query.mtimeMs,
+          beforeNaming: (file) => confirmation.waitForContent(file, reply.raw),
         })
         await confirmation.wait([placed], reply.raw)
         return reply.code(204).send()

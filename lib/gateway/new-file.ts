@@ -146,6 +146,14 @@ export class NewFile {
     await (await this.create()).keepHash(hash)
   }
 
+  /** Lets other devices fetch the complete file before it gets its name. Returns its inode number. */
+  async offer(): Promise<number> {
+    const file = await this.create()
+    await this.#stage(file)
+    await file.sync()
+    return (await file.stat()).ino
+  }
+
   /** As UnnamedFile.place. After EEXIST, it may be called again with another name. */
   async place(how: Placing, check?: PlaceCheck, options?: PlaceOptions & { at?: Buffer }): Promise<Placed> {
     const file = options ? await this.create() : this.#file
@@ -164,11 +172,13 @@ export class NewFile {
   async #growTo(size: number): Promise<UnnamedFile> {
     const file = await this.create()
     this.#size = Math.max(this.#size, size)
-    if (size > UNNAMED_BYTES.value && !this.#isStaged) {
-      await this.#inFolder(() => file.stage())
-      this.#isStaged = true
-    }
+    if (size > UNNAMED_BYTES.value) await this.#stage(file)
     return file
+  }
+
+  async #stage(file: UnnamedFile): Promise<void> {
+    if (!this.#isStaged) await this.#inFolder(() => file.stage())
+    this.#isStaged = true
   }
 
   #inFolder<T>(step: () => Promise<T>): Promise<T> {

@@ -29,6 +29,8 @@ export interface LinkUpload {
   /** SHA-256, hex. */
   expected: string | undefined
   mtimeMs: number | undefined
+  /** Called when the file is complete. It may throw. */
+  beforeNaming: (file: NewFile) => Promise<void>
 }
 
 export class UploadLinks {
@@ -46,7 +48,8 @@ export class UploadLinks {
   }
 
   /** Throws EINVAL for an unacceptable name, and EFBIG if the file exceeds the limit of the link. */
-  async receive({ find, drive, folder, name, size, content, expected, mtimeMs }: LinkUpload): Promise<Placed> {
+  async receive(upload: LinkUpload): Promise<Placed> {
+    const { find, drive, folder, name, size, content, expected, mtimeMs, beforeNaming } = upload
     checkName(name)
     const share = find()
     let heldBytes = Math.max(size, MIN_UPLOAD_BYTES)
@@ -56,6 +59,7 @@ export class UploadLinks {
     try {
       return await receive(drive, join(folder, name), content, expected, async (file) => {
         if (mtimeMs !== undefined) await file.setMtime(mtimeMs)
+        await beforeNaming(file)
         // Charge first, so that a crash cannot let the files exceed the limit.
         this.#shares.charge(find(), heldBytes)
         this.#reserve(share, -heldBytes)

@@ -63,9 +63,10 @@ export async function addUpload(app: FastifyInstance, whole: () => DriveApi): Pr
         const wanted = join(folder, nameIn(part.filename))
         const path = replace ? await writtenAt(drive(), wanted) : wanted
         const content = refusingMalformed(() => part.file)
-        const placed = await receive(drive(), path, content, undefined, (file, received) =>
-          replace ? file.place('replace') : placeFreely(drive(), file, received),
-        )
+        const placed = await receive(drive(), path, content, undefined, async (file, received) => {
+          await confirmation.waitForContent(file, reply.raw)
+          return replace ? file.place('replace') : placeFreely(drive(), file, received)
+        })
         files.push(replace ? { ...placed, path: wanted } : placed)
       }
       if (files.length === 0) throw fail('USAGE', "the form contains no file; add one with curl -F 'file=@photo.jpg'")

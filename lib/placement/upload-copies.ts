@@ -86,6 +86,12 @@ export class UploadCopies {
     this.#noteConnected()
   }
 
+  /** Whether any device is connected, or was when the upload began. */
+  get hasPeers(): boolean {
+    this.#noteConnected()
+    return this.#connected.size > 0
+  }
+
   /** Takes files and folders whose content is flushed. Throws EAGAIN if the copies are not made, and EINTR. */
   async wait(inos: Iterable<number>, signal?: AbortSignal): Promise<void> {
     this.#noteConnected()

@@ -87,6 +87,12 @@ test('an upload is confirmed only once a second holder has it', async (t) => {
     await Promise.all(finishes.map(resultOf)),
     finishes.map(() => 503),
   )
+  const names = await namesIn({ drive }, '/in')
+  t.alike(
+    ways.filter(({ name, isCopy }) => !isCopy && names.includes(name)),
+    [],
+    'a client that retries does not find its file',
+  )
 })
 
 test('repeating an unconfirmed upload does not confirm it without its copy', async (t) => {

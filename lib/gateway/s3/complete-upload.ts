@@ -46,7 +46,7 @@ export async function completeUpload(call: Call, bucket: string, key: string): P
   const wanted = await partsIn(call)
   const { etag, checksum, placed } =
     uploads.completed(id, bucket, key) ??
-    (await uploads.complete(id, bucket, key, (upload) => join(call, upload, wanted)))
+    (await uploads.complete(id, bucket, key, (upload) => join(call, upload, wanted, confirmation)))
   await confirmation.wait([placed], call.reply.raw)
   const location = gateway.site.urlFor(headers) + percentEncode(path, true)
   return sendXml(
@@ -84,7 +84,12 @@ async function partsIn(call: Call): Promise<WantedPart[]> {
   return parts
 }
 
-async function join(call: Call, upload: Upload, wanted: readonly WantedPart[]): Promise<Completed> {
+async function join(
+  call: Call,
+  upload: Upload,
+  wanted: readonly WantedPart[],
+  confirmation: Confirmation,
+): Promise<Completed> {
   const { gateway, headers } = call
   const drive = treeOf(gateway)
   const plan = planOf(upload, headers)
@@ -117,7 +122,7 @@ async function join(call: Call, upload: Upload, wanted: readonly WantedPart[]): 
   }
   const conditional = { ...call, headers: { ...upload.conditions, ...headers } }
   const copyOf = parts.find(({ isCopy }) => isCopy)?.path
-  const { path, stats } = await storeObject(conditional, upload.bucket, upload.key, fill, { copyOf })
+  const { path, stats } = await storeObject(conditional, upload.bucket, upload.key, fill, { copyOf, confirmation })
   if (upload.headers[ENCRYPTION]) call.reply.header(ENCRYPTION, 'AES256')
   return { etag, checksum, placed: { path, stats } }
 }

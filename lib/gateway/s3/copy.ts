@@ -102,7 +102,10 @@ export async function copyObject(call: Call, bucket: string, key: string): Promi
     if (inode.isFile) await cloneSource(call, source, file, 0, stats.size)
     return note
   }
-  const placed = await storeObject(call, bucket, key, fill, { copyOf: inode.isFile ? source.path : undefined })
+  const placed = await storeObject(call, bucket, key, fill, {
+    copyOf: inode.isFile ? source.path : undefined,
+    confirmation,
+  })
   await confirmation.wait([placed], call.reply.raw)
   return answer(placed.stats.mtimeMs, note)
 }

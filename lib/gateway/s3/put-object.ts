@@ -12,7 +12,7 @@ import { S3Error } from './errors.js'
 import { pathOf } from './names.js'
 import { encodeNote, FOLDER_ETAG, headersToKeep, NOTE } from './notes.js'
 import { smallBody } from './small-body.js'
-import { checkConditionsEarly, receiveBody, storeObject } from './store.js'
+import { checkConditionsEarly, receiveBody, storeObject, type Fill } from './store.js'
 import { objectAt, treeOf } from './walk.js'
 import { onTheWay } from './ways.js'
 
@@ -28,7 +28,8 @@ export async function putObject(call: Call, bucket: string, key: string): Promis
   }
   checkConditionsEarly(call, path)
   const confirmation = new Confirmation(call.gateway.host.drive)
-  const placed = await storeObject(call, bucket, key, async (file) => ({ ...note, ...(await receiveBody(call, file)) }))
+  const fill: Fill = async (file) => ({ ...note, ...(await receiveBody(call, file)) })
+  const placed = await storeObject(call, bucket, key, fill, { confirmation })
   await confirmation.wait([placed], reply.raw)
   const { etag, checksum } = placed.note
   if (checksum) reply.headers(checksumHeaders(checksum))

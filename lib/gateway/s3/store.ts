@@ -3,6 +3,7 @@ import type { DriveApi } from '../../api.js'
 import { isDfsError } from '../../errors.js'
 import type { PathApi } from '../../vfs/path-api.js'
 import { bodyParts } from '../body.js'
+import type { Confirmation } from '../confirmation.js'
 import { withNewFile, type NewFile, type NewFileOptions, type Placed } from '../new-file.js'
 import { holdPaths, quorumLocksOf } from '../path-locks.js'
 import { bodyOf } from './body.js'
@@ -27,13 +28,14 @@ export function storeObject(
   bucket: string,
   key: string,
   fill: Fill,
-  { copyOf }: Pick<NewFileOptions, 'copyOf'> = {},
+  { copyOf, confirmation }: Pick<NewFileOptions, 'copyOf'> & { confirmation: Confirmation },
 ): Promise<Placed & { note: Note }> {
   const path = pathOf(bucket, key)
   const tree = treeOf(call.gateway)
   return onTheWay(tree, driveFor(call, bucket, path), bucket, key, (makeFolder) =>
     withNewFile(tree, path, { copyOf, makeFolder }, async (file) => {
       const note = await annotate(file, await fill(file))
+      await confirmation.waitForContent(file, call.reply.raw)
       return { ...(await placeObject(call, file, note)), note }
     }),
   )

@@ -84,6 +84,7 @@ export async function put(call: Call): Promise<FastifyReply> {
     checksums.check()
     if (timeMs !== undefined) await file.setMtime(timeMs)
     try {
+      await confirmation.waitForContent(file, reply.raw)
       // Check again, because the destination may have changed during the upload.
       return await holding(call, [path], () =>
         file.place(request.headers['if-none-match'] === '*' ? 'create' : 'replace', check),
