@@ -5,6 +5,7 @@ import { Drive } from '../drive.js'
 import { UploadCopies } from '../placement/upload-copies.js'
 import { whileConnected } from './cancellation.js'
 import { lstatIfAny } from './locate.js'
+import { unlessMajorityIsLost } from './lost-majority.js'
 import type { NewFile, Placed } from './new-file.js'
 import { settle } from './settle.js'
 import { checkWritable } from './writable.js'
@@ -46,7 +47,7 @@ export class Confirmation {
       for (const { path } of files) inos.add((await lstatIfAny(drive, path))?.ino ?? 0)
       await this.#waitForCopies(inos, client)
     }
-    await settle(drive)
+    await unlessMajorityIsLost(drive, settle(drive))
     if (drive instanceof Drive) drive.membership.refuseIfRemoved('pass this upload on')
   }
 

@@ -12,6 +12,7 @@ import { fail, isDfsError } from '../errors.js'
 import { knob } from '../knobs.js'
 import { bodyBlocks, SMALL_BYTES } from './body.js'
 import { whenThereIsRoom } from './cache-room.js'
+import { unlessMajorityIsLost } from './lost-majority.js'
 
 /** The size of the parts that most S3 clients send. */
 const UNNAMED_BYTES = knob('new-file.UNNAMED_BYTES', 8 << 20)
@@ -39,11 +40,19 @@ export async function withNewFile<T>(
   work: (file: NewFile) => Promise<T>,
 ): Promise<T> {
   const file = new NewFile(drive, path, options)
+  const run = async (): Promise<T> => {
+    try {
+      if (options.copyOf !== undefined) await file.create()
+      return await work(file)
+    } finally {
+      await file.close()
+    }
+  }
   try {
-    if (options.copyOf !== undefined) await file.create()
-    return await work(file)
-  } finally {
-    await file.close()
+    return await unlessMajorityIsLost(drive, run())
+  } catch (error) {
+    file.abandon()
+    throw error
   }
 }
 
@@ -68,6 +77,7 @@ export class NewFile {
   readonly #small: Omit<WholeFile, 'mtimeMs'> & { mtimeMs?: number } = { data: Buffer.alloc(0), xattrs: [] }
   #file: UnnamedFile | undefined
   #isStaged = false
+  #isAbandoned = false
   #size = 0
 
   constructor(drive: DriveApi, path: Buffer, options: NewFileOptions) {
@@ -157,12 +167,18 @@ export class NewFile {
   /** As UnnamedFile.place. After EEXIST, it may be called again with another name. */
   async place(how: Placing, check?: PlaceCheck, options?: PlaceOptions & { at?: Buffer }): Promise<Placed> {
     const file = options ? await this.create() : this.#file
+    if (this.#isAbandoned) throw fail('EINTR', 'the upload has failed')
     const stats = await this.#inFolder(() =>
       file
         ? file.place(how, check, options)
         : this.#drive.placeWhole!(this.path, { mtimeMs: Date.now(), ...this.#small }, how, check),
     )
     return { path: options?.at ?? this.path, stats }
+  }
+
+  /** Its client has got an error, so the file must not replace that of a later attempt. */
+  abandon(): void {
+    this.#isAbandoned = true
   }
 
   async close(): Promise<void> {

@@ -254,6 +254,26 @@ test('without a majority every upload gets 503, and leaves nothing once the majo
   await until('the temporary files are gone', async () => (await namesIn({ drive }, '/in')).length === 0)
 })
 
+test('an upload gets 503 if the majority is lost while its content is with the quorum', async (t) => {
+  const quorum = new TestQuorum()
+  const [drive] = await orderedDrives(t, 1, quorum)
+  const { ways } = await serversOf(t, drive)
+  await drive.mkdir('/in')
+  const finishes = await prepareAll(ways, '/in', () => randomBytes(100))
+  await drive.sync()
+  const [sequencer] = quorum.members
+  const put = sequencer.put.bind(sequencer)
+  sequencer.put = (...args) => {
+    sequencer.isCut = true
+    return put(...args)
+  }
+  const results = await Promise.all(finishes.filter((_, i) => ways[i].name.endsWith('-put')).map(resultOf))
+  sequencer.put = put
+  sequencer.isCut = false
+  t.alike(results, [503, 503, 503])
+  await until('no temporary file is left', async () => (await temporariesIn(drive, '/in')).length === 0)
+})
+
 test('an S3 upload succeeds although its folder is being removed', async (t) => {
   const drives = await orderedDrives(t, 2, new TestQuorum({ delayMs: 2 }))
   const [one, other] = [await s3NodeFor(t, drives[0]), await s3NodeFor(t, drives[1])]
