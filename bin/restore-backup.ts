@@ -18,12 +18,12 @@ export async function tellRestored(
   restored: RestoredBackup,
   { isCopy, json }: Told,
 ): Promise<number> {
-  const { set, completeSet, damagedSets, setsOfRemoved, lost, isKeyRemoved, isIsolated } = restored
+  const { set, completeSet, damagedSets, setsOfRemoved, aheadSets, lost, isKeyRemoved, isIsolated } = restored
   const state = set.isIncomplete ? 'missing' : 'damaged'
   if (json)
     await writeJson({
       ...json,
-      backup: { set, completeSet, damagedSets, setsOfRemoved, lost, isKeyRemoved, isIsolated },
+      backup: { set, completeSet, damagedSets, setsOfRemoved, aheadSets, lost, isKeyRemoved, isIsolated },
     })
   else {
     context.say(`Restored the backup of ${formatTime(set.timeMs)} to ${context.config.store}.`)
@@ -36,6 +36,11 @@ export async function tellRestored(
   for (const { id, timeMs } of setsOfRemoved)
     context.notice(
       `the set of ${formatTime(timeMs)} was made by a device that has been removed; ${id === set.id ? 'if that device was stolen, check the files' : `it was skipped, but --set ${id} restores it`}`,
+    )
+  const ahead = aheadSets.at(-1)
+  if (ahead)
+    context.notice(
+      `the set of ${formatTime(ahead.timeMs)} may have changes that this one lacks; restore it to another store with --set ${ahead.id}`,
     )
   if (isKeyRemoved)
     context.notice('this key has been removed from the drive; use a newer key for the sets that were made after that')

@@ -65,6 +65,8 @@ export interface RestoredBackup {
   damagedSets: BackupSet[]
   /** Sets whose device has been removed, and could have forged them: `set` itself, or newer ones that were passed over. */
   setsOfRemoved: BackupSet[]
+  /** Earlier sets with changes that `set` may lack, because its device had been put back to an older state. */
+  aheadSets: BackupSet[]
   /** If the set is incomplete, the last complete one before it. */
   completeSet?: BackupSet
   /** Files whose contents are damaged or missing in the target. Everything else was restored. */
@@ -225,6 +227,7 @@ class Restore {
         order: db.getMeta('order')!,
         damagedSets,
         setsOfRemoved: this.#setsOfRemoved,
+        aheadSets: inventory.sets.filter(({ id }) => head.lacks?.includes(id)).map(publicSet),
         lost,
       }
       if (!isIncomplete(head)) return restored

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { BackupSet } from '../../lib/api/backups.js'
 import { FORMER_MEMBERS } from '../../lib/api/members.js'
 import { listSets } from '../../lib/backup/list-sets.js'
+import { restoreBackup } from '../../lib/backup/restore.js'
 import { Drive } from '../../lib/drive.js'
 import { checklistOf } from '../../lib/status/checklist.js'
 import { backedUpDrive, DAY_MS, flipByte, restored, type BackedUp } from '../helpers/backups.js'
@@ -72,6 +73,8 @@ test('a store from an old image keeps the newer sets until they are released', a
   t.absent(backups![0].missingSets, 'the later state has pruned the first set')
   const { copy } = await restored(t, key, { address: target.address, setId: lost })
   t.is(await copy.fs.readFile('/thesis', 'utf8'), '/thesis')
+  const { aheadSets } = await restoreBackup(join(scratchDir(t), 'store'), key, { address: target.address })
+  t.alike(idsOf(aheadSets), [lost], 'a restore of the newest set names it')
 
   t.is(await codeOf(() => drive.releaseBackupSets('usb', [newest])), 'ENOENT')
   await drive.releaseBackupSets('usb', [lost])
