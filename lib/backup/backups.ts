@@ -19,7 +19,7 @@ import { Alarm } from '../util/alarm.js'
 import { untilAborted } from '../util/until-aborted.js'
 import { publicSet } from './catalog.js'
 import { BackupChecker } from './check.js'
-import { disksWithout, noteKeys } from './disks.js'
+import { disksWithout, hasOtherDisks, noteKeys } from './disks.js'
 import { IncompleteBackup } from './incomplete.js'
 import { keepText } from './keep.js'
 import { Ledger } from './ledger.js'
@@ -332,7 +332,7 @@ export class Backups {
           ...new Set([
             ...found,
             ...(report.repaired ?? []),
-            ...plan.damaged.filter((object) => inventory.bytesOf(object) !== undefined),
+            ...plan.damaged.filter((object) => hasOtherDisks(plan) || inventory.bytesOf(object) !== undefined),
           ]),
         ]
         await this.#save()

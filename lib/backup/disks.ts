@@ -41,6 +41,11 @@ export function noteKeys(plan: KnownDisks, keys: string[]): void {
   if (keys.length > 0) plan.keys = keys
 }
 
+/** Whether an object that is not at the address may be on another disk. */
+export function hasOtherDisks({ disks = [] }: KnownDisks): boolean {
+  return disks.slice(1).some(({ isReplaced }) => !isReplaced)
+}
+
 /** For each disk that one of `keys` cannot restore, the time of its newest set. */
 export function disksWithout(plan: KnownDisks, keys: readonly string[]): { lastSetMs: number }[] {
   return (plan.disks ?? []).flatMap((disk) => {

@@ -142,6 +142,23 @@ test('the status warns until the new key restores every disk, and a key alone li
   t.is((await restored(t, newKey, { address, setId: first })).set.id, first)
 })
 
+test('a check of one disk does not cancel the repair of another', async (t) => {
+  const world = await backedUpDrive(t)
+  const { drive, key, target } = world
+  const { address, dir } = target
+  await work(world, '/a')
+  flipByte(target.objects('packs')[0], 10)
+  t.is((await drive.checkBackup('usb', { data: true })).problems.length, 1)
+  renameSync(dir, `${dir}-first`)
+  await drive.addBackup('usb', { address })
+  await drive.runBackup('usb')
+  t.alike((await drive.checkBackup('usb', { data: true })).problems, [])
+  rmSync(dir, { recursive: true })
+  renameSync(`${dir}-first`, dir)
+  await work(world, '/b')
+  t.is((await restored(t, key, { address })).lost.files, 0)
+})
+
 test('a backup that is overdue, damaged or has lost a set counts neither in the verdict nor in the checklist', async (t) => {
   const world = await backedUpDrive(t)
   const { drive, clock, target } = world
