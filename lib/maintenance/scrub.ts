@@ -63,7 +63,7 @@ export interface ScrubParts {
   readonly tasks: Tasks
   readonly db: Database
   readonly chunks: ChunkTable
-  readonly store: Pick<SegmentStore, 'holds' | 'isHere' | 'borrow'>
+  readonly store: Pick<SegmentStore, 'holds' | 'isHere' | 'borrow'> & { readonly mayHaveLostSome?: boolean }
   readonly journal: { touched(what: 'derived'): void; durable(): Promise<void>; readonly stopped: Error | null }
   readonly timers: Timers
   readonly clock: { nowMs(): number }
@@ -95,6 +95,8 @@ export class Scrubber {
   /** Marks that were made since the last tick, and those that are due for another look. */
   #doubts = new Set<number>()
   #due: Set<number>
+  /** A missing segment has many chunks and seldom comes alone, so all locations are checked once. */
+  #locating: 'due' | 'done' | undefined
   #working: Promise<void> | null = null
   #wake: () => void = () => {}
   #isSaved = true
@@ -115,7 +117,10 @@ export class Scrubber {
     this.#pass = kept.pass && kept.pass.beganMs >= (db.getMeta('anew_at') ?? 0) ? kept.pass : undefined
     this.#last = kept.last
     this.#due = new Set(chunks.bad)
+    if (parts.store.mayHaveLostSome) this.#locating = 'due'
     chunks.bad.found.on((num) => {
+      const place = chunks.placeOf(num)
+      if (place && place.seg > 0 && !parts.store.holds(place.seg, place.off, sealedLength(place.len))) this.#locating ??= 'due'
       this.#doubts.add(num)
       this.#count('found', 1)
       parts.found?.(num)
@@ -158,8 +163,14 @@ export class Scrubber {
 
   /** Looks again at all that is marked, and at whether every chunk can be where the index says. */
   async recheck(onProgress?: OnProgress): Promise<void> {
-    const { chunks, store } = this.#p
-    for (let from = 0; !this.#isClosed;) {
+    await this.#locate(onProgress)
+    await this.#lookAgain([...this.#p.chunks.bad], onProgress)
+  }
+
+  async #locate(onProgress?: OnProgress): Promise<void> {
+    const { chunks, store, journal } = this.#p
+    this.#locating = 'done'
+    for (let from = 0; !this.#isClosed && !journal.stopped;) {
       const rows = this.#next.all(from, Number.MAX_SAFE_INTEGER, BATCH_ROWS.value) as Row[]
       if (rows.length === 0) break
       for (const { num, seg, off, len } of rows) if (seg > 0 && !store.holds(seg, off, sealedLength(len))) chunks.bad.add(num)
@@ -167,7 +178,6 @@ export class Scrubber {
       onProgress?.({ phase: 'chunk locations', done: from, total: 0, unit: 'chunks' })
       await nextTurn(this.#p.timers)
     }
-    await this.#lookAgain([...chunks.bad], onProgress)
   }
 
   // --- the loop -------------------------------------------------------------
@@ -214,6 +224,7 @@ export class Scrubber {
     const { journal, verifier, timers } = this.#p
     const isOver = () => this.#isClosed || journal.stopped !== null
     while (!isOver()) {
+      if (this.#locating === 'due') await this.#locate()
       const doubted = [...this.#due].slice(0, DOUBTS_AT_ONCE)
       for (const num of doubted) this.#due.delete(num)
       await this.#lookAgain(doubted)

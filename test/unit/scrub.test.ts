@@ -11,6 +11,7 @@ import { Verifier, type SealedPlace, type Verdict } from '../../lib/maintenance/
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { spoil, spotsOf, type Spot } from '../helpers/spoil.js'
 import { read, write } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 import { Tasks } from '../../lib/faults/tasks.js'
 
 const MIB = 1 << 20
@@ -135,6 +136,17 @@ test('a segment that ends early, or is gone, is found without reading', async (t
   t.is(report.damaged, spots.length)
   t.is(report.mended, 0)
   t.alike(report.left.paths, ['/a', '/b'])
+})
+
+test('segments that went missing while the store was closed are found without a command', async (t) => {
+  const drive = await openDrive(t, { '/a': 2 * MIB })
+  const spots = spotsOf(drive.dir)
+  await drive.close()
+  for (const path of new Set(spots.map((s) => s.path))) rmSync(path)
+  const again = await Drive.open(drive.dir)
+  t.teardown(() => again.close(), { force: true })
+  await until('all chunks are marked', () => again.chunks.bad.size === spots.length)
+  t.is((await again.status()).verdict!.code, 'lost')
 })
 
 test('what is damaged is not deduplicated against: the same content, written once more, mends it', async (t) => {

@@ -25,6 +25,8 @@ export interface OpenedSegments {
   cut: CutTail[]
   /** Segments with a damaged header but intact records. They are read, but not appended to. */
   damaged: number[]
+  /** A segment that was there at the last clean close has gone or shrunk. After a crash, compaction may have removed it. */
+  mayHaveLostSome: boolean
 }
 
 export interface SegmentsOnDisk {
@@ -90,7 +92,9 @@ export function openSegmentFiles({ dir, driveId, pathOf, limitBytes, stored }: S
     if (!here.has(number)) segments.push(segmentOf(number, size, { isHere: false }))
     last = Math.max(last, number)
   }
-  return { segments, appendable, nextNumber: last + 1, cut, damaged }
+  const sizes = new Map(segments.map(({ number, size }) => [number, size]))
+  const mayHaveLostSome = [...(mark ?? [])].some(([number, size]) => (sizes.get(number) ?? 0) < size)
+  return { segments, appendable, nextNumber: last + 1, cut, damaged, mayHaveLostSome }
 }
 
 function cutTail(path: string, end: number): void {

@@ -70,6 +70,8 @@ export class SegmentStore extends StoredSegments {
   readonly cut: readonly CutTail[]
   /** Segments whose header is damaged while records in it are intact: they are read, and not appended to. */
   readonly damaged: readonly number[]
+  /** As OpenedSegments.mayHaveLostSome. */
+  readonly mayHaveLostSome: boolean
   readonly #driveId: Buffer
   readonly #standardBytes: number
   #limit: number
@@ -101,11 +103,12 @@ export class SegmentStore extends StoredSegments {
     this.#limit = this.#standardBytes = options.segmentBytes ?? SEGMENT_BYTES
     this.#startWriteback = options.startWriteback
     this.#isDirect = options.isDirect ?? true
-    const { segments, appendable, nextNumber, cut, damaged } = openSegmentFiles({ dir, driveId: options.driveId, pathOf: (segment) => this.pathOf(segment), limitBytes: this.#limit, stored: options.stored ?? new Map() })
+    const { segments, appendable, nextNumber, cut, damaged, mayHaveLostSome } = openSegmentFiles({ dir, driveId: options.driveId, pathOf: (segment) => this.pathOf(segment), limitBytes: this.#limit, stored: options.stored ?? new Map() })
     for (const segment of segments) this.segments.set(segment.number, segment)
     this.#nextNumber = nextNumber
     this.cut = cut
     this.damaged = damaged
+    this.mayHaveLostSome = mayHaveLostSome
     this.#dirFd = openSync(dir, constants.O_RDONLY | constants.O_DIRECTORY)
     try {
       this.#openHeads(appendable)
