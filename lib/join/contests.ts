@@ -73,6 +73,8 @@ export class Contests {
   readonly #removed = new Map<string, Inode>()
   /** Present folders below which the others have changed nothing. */
   readonly #unchanged = new Set<number>()
+  /** By main file, the databases that only this device has, at a name that the others' files may have to leave. */
+  readonly #newDatabases = new Map<number, Copy>()
   readonly #units: TreeUnits
   readonly #atPath = new Map<number, Inode | undefined>()
 
@@ -121,6 +123,17 @@ export class Contests {
     }
     // All writes to these may have reached the others, who may have changed the database meanwhile.
     for (const ino of new GuardedTable(old.db).all()) this.#examine(this.#linked(ino))
+  }
+
+  /** Call it after the moves and removals. The files of a new database whose name is still in use must stay together. */
+  findBlockedDatabases(): void {
+    const { now, directoryNow } = this.#host
+    for (const copy of this.#newDatabases.values()) {
+      const isBlocked = membersOf(now, directoryNow(copy.from.parent), copy.from.name).size > 0
+      if (!isBlocked || this.ours.has(copy.files.get('')!.ino)) continue
+      for (const { ino } of copy.files.values()) this.ours.add(ino)
+      this.copies.push(copy)
+    }
   }
 
   /** A folder that this device has moved and the others have removed comes back, with the files that are stored here. */
@@ -211,12 +224,16 @@ export class Contests {
     const isContested = isDatabase
       ? this.#isDatabaseContested(files, other, fits)
       : this.#isFileContested(files.get('')!, other, fits)
-    if (isContested) this.#keep([...rivals.values(), ...moved.values()])
-    else if (!isDatabase || !this.#needsFreeName(files, rivals)) return
+    const copy = { files, from, beside, theirs: own ?? rivals.get(''), strays }
+    if (!isContested) {
+      if (isDatabase && this.#needsFreeName(files, rivals)) this.#newDatabases.set(files.get('')!.ino, copy)
+      return
+    }
+    this.#keep([...rivals.values(), ...moved.values()])
     // Shared memory means nothing to another machine.
     const memory = isDatabase && fileAt(old.tree, { ...from, name: withSuffix(from.name, SHARED_MEMORY) })
     for (const { ino } of [...files.values(), ...(memory ? [memory] : [])]) this.ours.add(ino)
-    this.copies.push({ files, from, beside, theirs: own ?? rivals.get(''), strays })
+    this.copies.push(copy)
   }
 
   #counterpartOf(main: Inode, from: Place): Counterpart {
@@ -244,7 +261,7 @@ export class Contests {
     return hasChanged && !this.#areEqual(files, rivals)
   }
 
-  /** Whether a new database may find its name in use. Its files would then get their names one by one, and be parted. */
+  /** Whether this is a new database, and other files have its name. */
   #needsFreeName(files: Members, rivals: Members): boolean {
     const isNew = (was: Inode): boolean => was.nlink === 1 && !this.#host.old.now(was.ino)
     return rivals.size > 0 && [...files.values()].every(isNew) && !this.#areEqual(files, rivals)

@@ -168,8 +168,9 @@ class Rebase {
     // A copy is listed as one only if the file beside it is there first.
     const { conflicts } = this.#old.tree.rows
     missing.sort((a, b) => Number(conflicts.has(a)) - Number(conflicts.has(b)))
-    for (const ino of missing) this.#bringBack(ino)
-    for (const ino of missing) this.#changeByPath(ino)
+    contests.findBlockedDatabases()
+    for (const ino of missing) if (!contests.ours.has(ino)) this.#bringBack(ino)
+    for (const ino of missing) if (!contests.ours.has(ino)) this.#changeByPath(ino)
     for (const copy of contests.copies) this.#copy(copy)
     for (const folder of folders) this.#copyFolder(folder)
     for (const { file, parent, name } of this.#m.settings.knowsGit ? replacedVersions(this.#old.db, this.#old.tree) : []) {
