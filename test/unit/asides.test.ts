@@ -35,7 +35,7 @@ function op(device: number, o: Partial<AsideOp> & { seq?: number } = {}): AsideO
 }
 
 test('the limit is what the op and all voters have; until then nobody is gone, and nobody takes more than is known to be needed', (t) => {
-  const { fencing, applied, seen } = order(t, 3)
+  const { fencing, applied, seen } = order(t, 4)
   applied.set(1, 7).set(2, 4).set(3, 10)
   fencing.add(1, 7, [op(3, { seq: 10 })])
   t.ok(fencing.isAway(key(3)) && fencing.isEnded(3))

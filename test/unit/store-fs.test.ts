@@ -91,7 +91,7 @@ const OUTSIDE = [
   /^lib\/(transfer|service\/systemd)\//,
   /^lib\/gateway\/thumbnails\/render/,
   /^lib\/store\/backends\/(probe|folder-place|folder-process)\.ts$/,
-  /^lib\/(util\/(store-fs|mount-table)|client\/path-argument)\.ts$/,
+  /^lib\/(util\/(store-fs|mount-table)|client\/path-argument|backup\/list-sets)\.ts$/,
 ]
 const CREATES_STORE =
   /^lib\/(assembly\/(create|rescue)|invite\/rehearse-join|join\/join|keys\/keyfile|service\/launch)\.ts$/
