@@ -116,7 +116,8 @@ test('two devices that have both rebuilt the quorum get a warning, and can unite
   const [a, b] = await pair(t)
   await a.ok('quorum', 'anna', 'bert')
   await makes(b, 'with two voters')
-  await b.crash()
+  // After a kill, etcd may lack the last change. Bert's rebuild then makes one of its own, which Anna does not have.
+  await b.unmount()
   await until('it is noticed', async () => (await a.status()).quorum?.mayLose === null)
   await a.ok('quorum', 'rebuild', '--force')
   await a.unmount()
