@@ -36,6 +36,7 @@ test('what was written last is on the others when the device goes, and nothing i
   await write(a.drive, '/old', randomBytes(2_000_000))
   const b = await joined(t, a)
   await linked(a, b)
+  await until('b has reported its copy', async () => (await a.drive.status()).onlyHere?.files === 0)
   const film = randomBytes(40_000_000)
   await write(b.drive, '/film', film)
   const f = await b.drive.open('/open', 'w')
