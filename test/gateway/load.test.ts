@@ -137,7 +137,7 @@ test('downloads take turns: however fast their clients are, others are served be
   const data = randomBytes(1 << 20)
   await writeFile(node.drive, '/a', data)
   await node.drive.sync()
-  /** The number of pieces read in each turn of the event loop. */
+  /** The number of pieces in each turn of the event loop that read any. */
   const pieces = [0]
   const open = node.drive.open.bind(node.drive)
   node.drive.open = async (...args) => {
@@ -152,7 +152,7 @@ test('downloads take turns: however fast their clients are, others are served be
   }
   let isOver = false
   const turn = (): void => {
-    pieces.push(0)
+    if (pieces.at(-1) !== 0) pieces.push(0)
     if (!isOver) setImmediate(turn)
   }
   turn()
