@@ -1,4 +1,4 @@
-/** The folder with the data of unfinished resumable and multipart uploads. It exists only while it has any. */
+/** The folder that holds unfinished resumable and multipart uploads. The last upload to end removes it. */
 import type { DriveApi } from '../api.js'
 import { isDfsError } from '../errors.js'
 import { despiteRemovals } from './new-file.js'
