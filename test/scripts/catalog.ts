@@ -15,6 +15,7 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     local: bench('run', 'one mount, beside gocryptfs and a plain folder (the default)'),
     mailbox: bench('mailbox', 'syncing through a folder, beside rclone'),
     backup: bench('backup', 'backup and restore, beside restic'),
+    burst: bench('burst', 'a burst of small files after the mount and after a rest, beside gocryptfs'),
     chain: bench('chain', 'a drive with a chain, beside one with causal order'),
     far: bench('far', 'reading from a distant device, beside sshfs'),
     http: bench('http', 'the HTTP server, beside nginx and rclone'),
