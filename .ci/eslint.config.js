@@ -17,7 +17,7 @@ export default ts.config(
       'test/fixtures/',
       'docs/examples/',
       'lib/gateway/page/build.mjs',
-      'bin/launch.cjs',
+      'bin/*.cjs',
       ...older,
     ],
   },

@@ -79,12 +79,21 @@ async function buildSqlite() {
   return code === 0
 }
 
+/** Users of a git URL need neither the tests nor the type check, which take most of the time. */
+function build() {
+  if (!isFetched) return succeeds('npm', 'run', 'build')
+  // npm runs this script twice in the temporary clone. The file is the last one that a build writes.
+  if (existsSync('dist/packed/commit')) return true
+  const tsc = ['node_modules/typescript/bin/tsc', '--project', '.ci/tsconfig.install.json']
+  return succeeds(process.execPath, ...tsc) && succeeds('npm', 'run', 'build:bundles')
+}
+
 if (process.env.npm_command === 'exec' && existsSync('dist/bin/dfs.js')) process.exit(0)
 // npm accepts --allow-scripts only together with -g, and the commands below run in the clone.
 delete process.env.npm_config_allow_scripts
 if (!existsSync('node_modules/typescript')) installBuildTools()
 restoreGlobalFolder()
 const sqlite = buildSqlite()
-const isBuilt = succeeds(process.execPath, 'mount/native/install.mjs') && succeeds('npm', 'run', 'build')
+const isBuilt = succeeds(process.execPath, 'mount/native/install.mjs') && build()
 if (!(await sqlite)) quit('cannot compile SQLite; install g++, make and Python 3, or use Node 22.14 or later')
 if (!isBuilt) process.exit(1)
