@@ -55,7 +55,7 @@ export async function rescueStore(storeDir: string, key: string, options: Rescue
     throw fail('STORE_EXISTS', `${dir} is not empty; choose a new folder for the copy with --store`)
   const locks = [StoreLock.acquire(dir)]
   try {
-    locks.push(StoreLock.acquire(options.source))
+    locks.push(StoreLock.acquire(options.source, { isOnlyRead: true }))
     const device = createDevice()
     await fill({ dir, keys, device }, options)
     syncPath(dir, made ?? dir)

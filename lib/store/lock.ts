@@ -23,27 +23,32 @@ const HOLDER = 'lock.pid'
 
 export class StoreLock {
   readonly dir: string
+  readonly #namesHolder: boolean
   #db: Sqlite | undefined
 
-  private constructor(dir: string, db: Sqlite) {
+  private constructor(dir: string, db: Sqlite, namesHolder: boolean) {
     this.dir = dir
+    this.#namesHolder = namesHolder
     this.#db = db
   }
 
-  /** Takes the lock of the store in `dir`, without waiting. STORE_LOCKED names the process that holds it. */
-  static acquire(dir: string): StoreLock {
+  /**
+   * Takes the lock of the store in `dir`, without waiting. STORE_LOCKED names the process that holds it.
+   * With `isOnlyRead` it writes nothing, so that it works on a read-only disk.
+   */
+  static acquire(dir: string, { isOnlyRead = false } = {}): StoreLock {
     const db = tryLock(dir)
     if (!db) {
       const pid = readHolder(dir)
       throw fail('STORE_LOCKED', `the store ${dir} is in use by ${pid ? `process ${pid}` : 'another process'}`)
     }
     try {
-      writeFileSync(join(dir, HOLDER), `${process.pid}\n`, { mode: 0o600 })
+      if (!isOnlyRead) writeFileSync(join(dir, HOLDER), `${process.pid}\n`, { mode: 0o600 })
     } catch (e) {
       unlock(db)
       throw e
     }
-    return new StoreLock(dir, db)
+    return new StoreLock(dir, db, !isOnlyRead)
   }
 
   /** The process that holds the store now; undefined if none does; 0 if one does but its pid is not known. */
@@ -57,7 +62,7 @@ export class StoreLock {
   /** May be called twice. */
   release(): void {
     if (!this.#db) return
-    rmSync(join(this.dir, HOLDER), { force: true })
+    if (this.#namesHolder) rmSync(join(this.dir, HOLDER), { force: true })
     unlock(this.#db)
     this.#db = undefined
   }

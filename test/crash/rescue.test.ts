@@ -5,7 +5,7 @@ import { promises as fs, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { sameTree, TestDevice, twoDevices } from '../helpers/devices.js'
 import { need } from '../helpers/programs.js'
-import { shell } from '../helpers/run.js'
+import { must, shell } from '../helpers/run.js'
 
 const digestOf = (cwd: string) => shell("find . -type f ! -name 'lock.*' | sort | xargs md5sum", { cwd })
 
@@ -43,6 +43,24 @@ for (const order of ['causal', 'chain', 'raft']) {
     t.is(await digestOf(desk.store), before)
   })
 }
+
+test('a store on a read-only disk is rescued, unless it is in use', async (t) => {
+  const [desk, view, copy] = ['desk', 'view', 'copy'].map((name) => new TestDevice(t, name))
+  await desk.mount()
+  await fs.writeFile(desk.path('letter'), 'text')
+  const key = await desk.ok('key')
+  await fs.mkdir(view.store, { recursive: true })
+  await must('mount', ['--bind', '-o', 'ro', desk.store, view.store])
+  try {
+    t.ok((await rescue(copy, view, key)).stderr.includes('in use'))
+    await desk.unmount()
+    const { code, stderr } = await rescue(copy, view, key)
+    t.is(code, 0, stderr)
+  } finally {
+    await must('umount', [view.store])
+  }
+  t.is(await copy.ok('cat', '/letter'), 'text')
+})
 
 test('after a removal, only the new key rescues a store, and refusals leave nothing behind', async (t) => {
   const [desk, laptop] = await twoDevices(t)
