@@ -260,8 +260,11 @@ export class Backups {
   }
 
   /** See BackupsApi.runBackup. */
-  run(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport> {
-    return this.#run(name, true, { onProgress, signal })
+  async run(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport> {
+    const report = await this.#run(name, true, { onProgress, signal })
+    // The target may be a disk that is attached only for this call.
+    await this.#checkIfDue(name, signal)
+    return report
   }
 
   #run(name: string, mayBeIncomplete: boolean, caller: JobOptions = {}): Promise<BackupReport> {
@@ -345,9 +348,18 @@ export class Backups {
     })
   }
 
-  #spotCheck(name: string): Promise<void> {
+  async #checkIfDue(name: string, signal?: AbortSignal): Promise<void> {
+    const { clock, notices } = this.#host
+    const plan = this.#plans.get(name)
+    if (!plan || !isCheckDue(plan, clock.nowMs())) return
+    await this.#spotCheck(name, signal).catch((error: Error) =>
+      notices.emit(`cannot check the backup ${name}: ${error.message}`),
+    )
+  }
+
+  #spotCheck(name: string, signal?: AbortSignal): Promise<void> {
     const { keys, clock, notices, tasks } = this.#host
-    return this.#job(name, { transfer: `check the backup ${name}` }, async (job) => {
+    return this.#job(name, { signal, transfer: `check the backup ${name}` }, async (job) => {
       const plan = this.#planOf(name)
       const { damaged, lastPack } = await this.#use(plan, job, async (target, ledger) => {
         const newest = (await ledger.read(await listBackup(target))).sets.at(-1)
@@ -373,17 +385,14 @@ export class Backups {
 
   /** One at a time, to limit memory and disk traffic. */
   async #runDue(): Promise<void> {
-    const { clock, journal, notices } = this.#host
+    const { clock, journal } = this.#host
     for (const plan of this.#plans.values()) {
       if (this.#host.trafficRules.isPaused || this.#host.tasks.isSuspended('backups')) return
       if (journal.stopped || this.#jobsOf(plan.name).length > 0 || !isDue(plan, clock.nowMs(), this.#lacksKey(plan)))
         continue
       // The plan records the failure.
       const report = await this.#run(plan.name, isIncompleteSetDue(plan, clock.nowMs())).catch(() => {})
-      if (!report || !isCheckDue(plan, clock.nowMs())) continue
-      await this.#spotCheck(plan.name).catch((error: Error) =>
-        notices.emit(`cannot check the backup ${plan.name}: ${error.message}`),
-      )
+      if (report) await this.#checkIfDue(plan.name)
     }
   }
 

@@ -103,6 +103,16 @@ test('the daemon finds damage by itself, unless it is told not to check, and the
   }
 })
 
+test('a backup that is always run by hand is checked too', async (t) => {
+  const { drive, clock, target } = await backedUpDrive(t, {})
+  await writeRandom(drive, '/file', 20_000)
+  await drive.runBackup('usb')
+  flipByte(target.objects('packs')[0], 1000)
+  clock.advance(8 * DAY_MS)
+  await drive.runBackup('usb')
+  t.ok((await drive.backups())[0].isDamaged)
+})
+
 test('recent sets, the first set of a young backup, and sets from a wrong clock do not expire', (t) => {
   const nowMs = new Date(2041, 5, 12, 12).getTime()
   const kept = (hoursAgo: number[], daily: number): number[] => {
