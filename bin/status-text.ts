@@ -1,4 +1,5 @@
 /** The text of `dfs status`: the verdict, a summary, and with --verbose the details. */
+import { clockWarnings } from '../lib/status/clock-warning.js'
 import type {
   BackupStatus,
   DeviceStatus,
@@ -60,7 +61,7 @@ export function formatStatus(
   const lines = ({ text, advice }: Finding): string[] => (advice === undefined ? [text] : [text, `  ${hint(advice)}`])
   const head = [
     ...[verdict, ...verdict.others].flatMap(lines),
-    ...warnings.map((text) => `Warning: ${hint(text)}`),
+    ...[...warnings, ...clockWarnings(Date.now(), devices)].map((text) => `Warning: ${hint(text)}`),
     ...suggestions.map((text) => `Suggestion: ${hint(text)}`),
   ]
   const nameOf = distinctNames(devices)

@@ -1,10 +1,9 @@
 /** Checks the clock and the version of dfs against the other devices. */
 import type { DeviceStatus, DriveStatus } from '../../lib/api.js'
+import { EARLIEST_MS } from '../../lib/status/clock-warning.js'
 import { formatSpan, listOf } from '../../lib/status/wording.js'
 import { failed, ok, skipped, warning, type Outcome } from './check.js'
 
-/** dfs did not exist before this, so an earlier time means that the clock was never set. */
-const EARLIEST_MS = Date.UTC(2025, 0, 1)
 const TOLERANCE_MS = 120_000
 const SET_CLOCK = 'turn on time synchronization, for example with `sudo timedatectl set-ntp true`.'
 

@@ -321,6 +321,7 @@ function redundancy(situation: Situation): Finding {
     'replicated',
     'Replicated',
     `${held}${absent.length > 0 ? `; ${lastSeenText(absent, nowMs)}` : ''}.`,
+    reinstallAdvice(situation, absent),
   )
 }
 
@@ -559,14 +560,24 @@ function* chores({ status, daemon, others, unrecovered = [], conflictCounts }: S
 }
 
 /** A stopped daemon and a removed device have their own findings, with advice. */
-function connectAdvice({ daemon, status }: Situation, absent: readonly DeviceStatus[]): string | undefined {
+function connectAdvice(situation: Situation, absent: readonly DeviceStatus[]): string | undefined {
+  const { daemon, status } = situation
   if (daemon === 'stopped' || status.membership?.removed) return undefined
   const other = absent.length === 1 ? absent[0].name : 'one of them'
   const lacksMailbox = (device: string): boolean =>
     (status.mailboxes ?? []).every(({ waiting }) => waiting.some((one) => one.device === device && !one.isSubscribed))
   if (absent.some(({ role, device }) => role === 'full' && !lacksMailbox(device)))
     return `Let ${other} sync with the mailbox, which does not count as a copy itself.`
-  return `Start dfs on ${other}. If it is already running, run \`dfs doctor\`.`
+  const start = `Start dfs on ${other}. If it is already running, run \`dfs doctor\`.`
+  return [start, reinstallAdvice(situation, absent)].filter(Boolean).join(' ')
+}
+
+/** A reinstalled machine joins as a new device with the same name, and the drive keeps waiting for its former store. */
+function reinstallAdvice({ devices, status }: Situation, absent: readonly DeviceStatus[]): string | undefined {
+  const former = absent.find(({ name }) => devices.some((d) => d.name === name && (d.isThisDevice || d.isConnected)))
+  if (!former || status.keyKind !== 'full') return undefined
+  const command = `dfs devices aside ${former.device.slice(0, ID_CHARS)}`
+  return `Two devices are named ${former.name}. If you have reinstalled that machine, run \`${command}\` to stop waiting for its former store.`
 }
 
 function enrollCommand(device: string, role: string): string {

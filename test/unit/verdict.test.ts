@@ -3,6 +3,7 @@ import test from 'brittle'
 import type { DeviceStatus, DriveStatus, PeerStatus, QuorumStatus, Verdict } from '../../lib/api.js'
 import type { MailboxStatus } from '../../lib/api/mailboxes.js'
 import { checklistOf } from '../../lib/status/checklist.js'
+import { clockWarnings } from '../../lib/status/clock-warning.js'
 import { mailboxFindings } from '../../lib/status/mailbox-text.js'
 import { quorumNotes } from '../../lib/status/quorum-findings.js'
 import { verdictInDaemon, verdictOf, type VerdictFacts } from '../../lib/status/verdict.js'
@@ -91,6 +92,21 @@ function verdict(
     ...facts,
   })
 }
+
+test('an absent device with the name of a present one may be a former store', (t) => {
+  const former = { ...DESK_OFF, name: 'laptop' }
+  const command = `dfs devices aside ${former.device.slice(0, 12)}`
+  t.ok(verdict([former], TWELVE).advice!.includes(command))
+  t.ok(verdict([former, BOX]).advice!.includes(command))
+  t.is(verdict([DESK_OFF, BOX]).advice, undefined)
+})
+
+test('only a clock that is far off gets a warning', (t) => {
+  const skewed = (clockSkewMs: number): string[] => clockWarnings(NOW_MS, [LAPTOP, { ...DESK, clockSkewMs }])
+  t.alike(skewed(HOUR_MS), [])
+  t.ok(/desk was .* ahead of/.test(skewed(20_000 * HOUR_MS)[0]))
+  t.ok(clockWarnings(Date.UTC(2019, 5), [LAPTOP])[0].includes('2019'))
+})
 
 test('the everyday verdicts', (t) => {
   t.is(verdict([DESK, BOX], { copies: 3 }).text, 'Up to date. All files are on 3 devices.')
