@@ -107,7 +107,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
   const created = order.create && !Drive.exists(order.store)
   const times = { ...setAsideAfter(process.env['DFS_ASIDE_AFTER_MS']), ...evictAfter(process.env['DFS_EVICT_AFTER_MS']) }
   const drive = created
-    ? await Drive.create(order.store, { ...await driveDefaults(), retention: 'auto', ...(passphrase && { passphrase }), ...(order.replication !== undefined && { replication: order.replication }), ...times })
+    ? await Drive.create(order.store, { ...await driveDefaults(), ...(passphrase && { passphrase }), ...(order.replication !== undefined && { replication: order.replication }), ...times })
     : await openStore(order.store, { ...(passphrase && { passphrase: () => Promise.resolve(passphrase) }), ...times })
   drive.tasks.log.adopt(await runningProgram())
   succession.begin(drive.tasks.log)

@@ -130,7 +130,6 @@ export class Cluster {
     const drive = await Drive.create(store, {
       name: 'cluster',
       replication,
-      retention: 'auto',
       ...(order !== undefined && { order }),
       ...(await driveDefaults(order)),
     })

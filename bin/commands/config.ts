@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import type { SettingStatus } from '../../lib/api.js'
 import { noteMinutes, settingText } from '../amounts.js'
 import { confirmLoss, shouldAsk } from '../confirm-loss.js'
 import { run, usage, type GlobalOptions } from '../context.js'
@@ -7,6 +8,8 @@ import { visible, writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
 
 interface Options extends GlobalOptions { json?: boolean; dir?: string; yes?: boolean }
+
+const isDefault = (setting: SettingStatus): boolean => (setting.value ?? setting.default) === setting.default
 
 export function define(command: Command): void {
   command
@@ -39,11 +42,14 @@ Examples:
       if (action === undefined || action === 'list') {
         const settings = await drive.config(dir)
         if (options.json) return writeJson({ settings })
-        return writeTable([['NAME', 'VALUE', 'DESCRIPTION'], ...settings.map((s) => [s.path === undefined ? s.name : `${s.name} of ${visible(s.path)}`, s.value ?? `${s.default} (default)`, s.about])])
+        return writeTable([['NAME', 'VALUE', 'DESCRIPTION'], ...settings.map((s) => [s.path === undefined ? s.name : `${s.name} of ${visible(s.path)}`, isDefault(s) ? `${s.default} (default)` : s.value!, s.about])])
       }
       if (name === undefined) throw usage(`dfs config ${action} requires the name of a setting; list the settings with dfs config`)
       const change = async (to: string | null): Promise<void> => {
-        if (name === 'retention' && dir === undefined && shouldAsk(options)) await confirmLoss(await retentionLossText(drive, to ?? '0'), 'Change the retention?')
+        if (name === 'retention' && dir === undefined && shouldAsk(options)) {
+          const retention = to ?? (await drive.config()).find((s) => s.name === name)!.default
+          await confirmLoss(await retentionLossText(drive, retention), 'Change the retention?')
+        }
         await drive.setConfig(name, to, dir)
       }
       switch (action) {
@@ -73,6 +79,6 @@ Examples:
       }
       const where = dir === undefined ? '' : ` of ${visible(dir)}`
       if (dir !== undefined && !placement) context.notice('this has no effect yet, because every device stores everything; set the number of copies for the whole drive first, for example with dfs config set replication 2')
-      context.say(`${name}${where} is ${setting.value ?? `${setting.default}, the default`}.`)
+      context.say(`${name}${where} is ${isDefault(setting) ? `${setting.default}, the default` : setting.value}.`)
     }))
 }

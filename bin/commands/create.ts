@@ -59,7 +59,7 @@ Examples:
         ...(order !== undefined && { order }),
         ...await driveDefaults(order),
         ...(options.locks !== undefined && { locks: options.locks }),
-        retention: settingText('retention', options.retention ?? 'auto'),
+        ...(options.retention !== undefined && { retention: settingText('retention', options.retention) }),
         ...(passphrase && { passphrase }),
         ...(replication !== undefined && { replication }),
       })

@@ -13,7 +13,7 @@ import { Database } from '../store/index/database.js'
 import type { Meta } from '../store/index/meta.js'
 import { StoreLock } from '../store/lock.js'
 import { clearUnfinished, isStore, openSegments, syncPath } from '../store/segments/directory.js'
-import { SETTINGS } from '../tree/settings.js'
+import { isSetting, SETTINGS, type SettingName } from '../tree/settings.js'
 import { Lifetime } from '../util/lifetime.js'
 import { Warnings } from '../util/warnings.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assemble.js'
@@ -49,6 +49,8 @@ export interface CreateOptions extends Pick<AssemblyOptions, 'sequencer' | 'asid
   uploadCopies?: string
   /** The setting `owners`. By default it is not set, which means 'swap'. */
   owners?: string
+  /** Settings that the drive starts with unless an option above differs, and that `setConfig` with null returns to. */
+  defaults?: Partial<Record<SettingName, string>>
   /** Internal: the store of the local folders uses the log of its drive. */
   faultLog?: FaultLog
 }
@@ -78,10 +80,14 @@ export async function createDrive(storeDir: string, options: CreateOptions): Pro
   const settings = FIRST_SETTINGS.flatMap(([option, setting]) =>
     options[option] === undefined ? [] : { setting, value: options[option] },
   )
-  for (const { setting, value } of settings) SETTINGS[setting].normal(value)
+  const defaults = Object.entries(options.defaults ?? {}).map(([setting, value]) => {
+    if (!isSetting(setting)) throw fail('USAGE', `unknown setting "${setting}"`)
+    return { setting, value }
+  })
+  for (const { setting, value } of [...defaults, ...settings]) SETTINGS[setting].normal(value)
   checkNewSettings(
     order,
-    settings.map(({ setting }) => setting),
+    [...defaults, ...settings].map(({ setting }) => setting),
   )
   const deviceName = chosenDeviceName()
   const dir = resolve(storeDir)
@@ -122,6 +128,7 @@ export async function createDrive(storeDir: string, options: CreateOptions): Pro
     tree.makeRoot(uid, gid, platform.clock.now())
     tree.rows.setAuthor(1, parts.replica.deviceName)
     parts.order.found(() => {
+      for (const { setting, value } of defaults) parts.settings.setDefault(setting, value)
       for (const { setting, value } of settings) parts.settings.set(setting, value)
     })
     journal.touched()

@@ -175,7 +175,7 @@ export class DrivePlacement {
 
   /** As DriveApi.config. */
   config(dir?: Inode): SettingStatus[] {
-    const ofDrive = Object.entries(SETTINGS).map(([name, rule]) => ({ name, value: this.settings.get(name as SettingName) ?? null, default: rule.default, about: rule.about }))
+    const ofDrive = Object.keys(SETTINGS).map((name) => this.settings.describe(name as SettingName))
     const { tree } = this.#p.replica
     const below = [...this.dirs.dirs].map(([ino, copies]) => ({ path: tree.dirPath(tree.get(ino)!), copies })).sort((a, b) => (a.path < b.path ? -1 : 1))
     const wanting = below.map(({ path, copies }) => ({ name: 'replication', path, value: String(copies), default: 'as above it', about: 'number of copies of the data in this folder and its subfolders' }))

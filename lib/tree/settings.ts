@@ -237,6 +237,8 @@ export type DeviceField = keyof typeof DEVICE_FIELDS
 /** What a dfs knows (lib/replica/members/features.ts), of a device; and that all use it, of the drive. No person sets these. */
 const KNOWN = 'features'
 const BEGUN = 'begun.'
+/** Followed by the name of a setting: the default that the drive was created with. */
+const DEFAULT = 'default.'
 /** The time of the last `dfs gc --history`, ms. */
 const PURGED = 'history-purged'
 /** Followed by the id of a key: the time when a copy of that key was checked, ms. */
@@ -244,6 +246,13 @@ const KEY_CHECKED = 'key-checked.'
 /** Followed by a hash of its value: a pattern for local folders (lib/local/patterns.ts). */
 const LOCAL = 'local.'
 const FEATURE_NAME = /^[a-z][a-z0-9-]{0,31}$/
+
+const STATEMENT = new RegExp(`^dfs\\.(begun\\.|device\\.\\w+\\.(${KNOWN}|disk)$)`)
+
+/** Whether an op only states a device's features or the size of its disk, which dfs does by itself. */
+export function isStatement(op: Op): boolean {
+  return op.type === 'xattr' && op.ino === ROOT_INO && STATEMENT.test(op.name.toString('latin1'))
+}
 
 /** Where the index keeps what the device is to say of itself, once it is one of the drive; '': it has. */
 export function ownMeta(field: DeviceField): `own_${DeviceField}` { return `own_${field}` }
@@ -294,9 +303,24 @@ export class Settings {
     return checked(DEVICE_FIELDS[field], this.#all().get(deviceName(device, field)))
   }
 
-  /** null: as if it had never been set. USAGE for what it does not take. */
+  /** null: returns it to the drive's default. USAGE for what it does not take. */
   set(name: SettingName, value: string | null): void {
-    this.#put(name, value === null ? null : SETTINGS[name].normal(value))
+    this.#put(name, value === null ? this.defaultOf(name) ?? null : SETTINGS[name].normal(value))
+  }
+
+  /** The default that the drive was created with, if any. */
+  defaultOf(name: SettingName): string | undefined { return checked(SETTINGS[name].normal, this.#all().get(DEFAULT + name)) }
+
+  /** Also writes the value, because an absent setting keeps its meaning for older devices. */
+  setDefault(name: SettingName, value: string): void {
+    for (const key of [DEFAULT + name, name]) this.#put(key, SETTINGS[name].normal(value))
+  }
+
+  /** As DriveApi.config reports it: `value ?? default` is what applies, even if an older device has removed the setting. */
+  describe(name: SettingName): { name: string; value: string | null; default: string; about: string } {
+    const { default: absent, about } = SETTINGS[name]
+    const own = this.defaultOf(name)
+    return { name, value: this.get(name) ?? (own === undefined ? null : absent), default: own ?? absent, about }
   }
 
   setOfDevice(device: Buffer, field: DeviceField, value: string | null): void {

@@ -17,7 +17,7 @@ const NO_MOUNTS: Mounter = {
  */
 export async function createAndServeHere(t: Assert, store: string): Promise<void> {
   const daemon = await Daemon.start({
-    drive: await Drive.create(store, { ...(await driveDefaults()), retention: 'auto' }),
+    drive: await Drive.create(store, await driveDefaults()),
     mounter: NO_MOUNTS,
     socket: socketPath(store),
     log: new DaemonLog(logPath(store)),
