@@ -71,7 +71,11 @@ export class HandOver {
     const { timers, soles, receipts } = this.#p
     if (!soles.hasOthers) return { files: 0, bytes: 0, paths: [], changes: 0, connected: 0 }
     const sole = await this.#give(options, onProgress)
-    const left = { ...(await soles.files(sole)), changes: soles.changes(), connected: receipts.members.length }
+    const left = {
+      ...(await soles.files(sole)),
+      changes: soles.changes({ skipsStatements: true }),
+      connected: receipts.members.length,
+    }
     this.#toldMs = left.files > 0 || left.changes > 0 ? timers.nowMs() : -Infinity
     const paused = left.files > 0 ? this.#paused : undefined
     return { ...left, ...(paused && { paused }) }

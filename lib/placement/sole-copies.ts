@@ -22,6 +22,7 @@ import type { Report } from './report.js'
 import type { Reports } from './reports.js'
 import type { Device } from '../keys/device.js'
 import type { Replica } from '../replica/replica.js'
+import { isStatement } from '../tree/settings.js'
 import { chunksOf } from '../log/ops.js'
 
 /** Limits for one turn of the event loop. */
@@ -145,8 +146,11 @@ export class SoleCopies {
     return JSON.stringify([[...log.heads()], this.#others().map((peer) => [peer, reports.of(peer)?.clockMs])])
   }
 
-  /** Counts the log entries with changes that no other device has: our own, and those of devices that are gone. */
-  changes(): number {
+  /**
+   * Counts the log entries with changes that no other device has: our own, and those of devices that are gone. With
+   * `skipsStatements`, the result is 0 for a device that has only joined and stated its features.
+   */
+  changes({ skipsStatements = false } = {}): number {
     const {
       replica: { log, journal, localLog },
       receipts,
@@ -165,10 +169,13 @@ export class SoleCopies {
       if (known >= seq) continue
       const from = Math.max(known + 1, log.head(inc).first)
       const entries = log.stored(inc, from, SLICE_BYTES.value)
-      // An entry without ops only states what its device has seen, so nothing is lost with it.
-      n +=
-        entries.filter(({ signed }) => headerIn(signed).opCount > 0).length +
-        Math.max(0, seq - from + 1 - entries.length)
+      n += Math.max(0, seq - from + 1 - entries.length)
+      for (const [i, { signed }] of entries.entries()) {
+        // An entry without ops only states what its device has seen, so nothing is lost with it.
+        if (headerIn(signed).opCount === 0) continue
+        // Entries are decrypted only up to the first real change.
+        if (n > 0 || !skipsStatements || !log.ops(inc, from + i).every(isStatement)) n++
+      }
     }
     return n
   }

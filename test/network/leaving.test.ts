@@ -136,3 +136,16 @@ test('thousands of small files go over, and are known to be there', async (t) =>
   t.is((await b.drive.status()).chunks.owed, 0)
   t.is((await read(b.drive, `/${count - 1}`)).toString(), `content ${count - 1}`)
 })
+
+test('what a device has only stated about itself is not reported as a change', async (t) => {
+  const a = await first(t)
+  const b = await joined(t, a)
+  await linked(a, b)
+  await b.drive.handOver(PATIENT)
+  await a.stop()
+  await until('it is alone', () => b.swarm.peers().length === 0)
+  b.drive.settings.setOfDevice(b.drive.device.publicKey, 'disk', '1G')
+  t.is((await b.drive.handOver(PATIENT)).changes, 0)
+  await b.drive.mkdir('/new')
+  t.is((await b.drive.handOver(PATIENT)).changes, 1)
+})
