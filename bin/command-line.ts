@@ -97,7 +97,7 @@ function flowing(text: string): string { return text.replace(/^(.{80,})\n(?=\S)/
 function usageLine(text: string): string {
   if (SUGGESTIONS.has(wanted ?? '')) return `dfs: unknown command '${wanted}'; ${SUGGESTIONS.get(wanted!)}\n`
   if (wanted === 'key' && text.includes('too many arguments')) return 'dfs: too many arguments; to check a key that is in a file, run dfs key --check < FILE\n'
-  const line = text.trim().replace(/^error: /, '').replace(/\s*\n\s*/g, ' ')
+  const line = text.trim().replace(/^error: /, '').replace(/\s*\n\s*/g, ' ').replace(/\.$/, '')
   const command = COMMANDS.some(({ name }) => name === wanted) ? ` ${wanted}` : ''
   return `dfs: ${line}; see dfs${command} --help\n`
 }
@@ -106,7 +106,12 @@ function usageLine(text: string): string {
 function asOptions(args: string[]): string[] {
   const word = commandOf(args)
   const at = word === undefined ? -1 : args.indexOf(word)
-  if (word === 'help') return [...args.slice(0, at), ...args.slice(at + 1), '--help']
+  if (word === 'help') {
+    const rest = asOptions([...args.slice(0, at), ...args.slice(at + 1)])
+    const topic = commandOf(rest)
+    // Without --help, commander suggests a similar command.
+    return topic === undefined || topic === 'all' || COMMANDS.some(({ name }) => name === topic) ? [...rest, '--help'] : rest
+  }
   return word === 'version' || (args.length === 1 && args[0] === '-v') ? ['--version'] : respell(args, at)
 }
 

@@ -34,10 +34,14 @@ Examples:
       const drive = await context.drive()
       if (!options.wait || acks !== 'mounts') await drive.sync({ acks, timeoutMs })
       if (!options.wait) return
-      await context.working((onProgress) => drive.waitPlaced(onProgress)).catch((error: unknown) => {
+      const isPlaced = await context.working((onProgress) => drive.waitPlaced(onProgress)).then(() => true, (error: unknown) => {
         if (!options.force || !(isDfsError(error, 'CONTENT_LOST') || isDfsError(error, 'LAST_COPY'))) throw error
         context.notice((error as Error).message)
+        return false
       })
+      if (!isPlaced || !process.stdout.isTTY) return
+      const hasOthers = (await drive.devices()).some((d) => !d.isThisDevice && !d.isAway && d.role !== 'guest')
+      context.say(hasOthers ? 'The data is on every device that should store it.' : 'The data is saved, but the drive has no other devices.')
     }))
 }
 

@@ -119,7 +119,7 @@ export class Trash implements TrashApi {
       if (at.equals(restorer.goal(split(to ?? path)).path)) {
         throw fail(
           'EEXIST',
-          `${text(at)} exists again; use --to to restore the deleted file to a different path, or --force to replace the current one`,
+          `${text(at)} exists again; use --to to restore the deleted file to a different path, --force to replace the current one, or --at TIME for an earlier version`,
         )
       }
       if (++skipped <= MAX_SKIPPED_PATHS) skippedPaths.push(at)

@@ -62,6 +62,8 @@ test('wrong usage is one line and exit code 2', async (t) => {
   const cli = makeCli(t)
   t.is((await cli.dfs([])).code, 2)
   t.alike(await cli.fails('nope'), [2, "unknown command 'nope'; see dfs --help"])
+  t.ok((await cli.fails('help', 'mout'))[1].includes('Did you mean mount?'))
+  t.ok((await cli.fails('sync', 'x'))[1].endsWith('but got 1; see dfs sync --help'))
   t.alike(await cli.fails('ls', '--zzz'), [2, "unknown option '--zzz'; see dfs ls --help"])
   for (const args of [['mount'], ['put'], ['put', 'x'], ['mv', 'x'], ['get', 'x'], ['mkdir'], ['sync', 'x'], ['completion', 'tcsh'], ['create', '--order', 'none'],
     ['mount', '--driver', 'none', 'x'], ['--store', '', 'ls'], ['key', '--read-only', '--storage'], ['put', '-', 'x', '/y']]) {

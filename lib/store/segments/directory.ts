@@ -42,7 +42,7 @@ export function isStore(dir: string): boolean { return existsSync(join(dir, 'key
 /** STORE_MISSING, STORE_LOCKED, STORE_NEWER, STORE_DAMAGED, STORE_JOINING, PASSPHRASE_NEEDED, PASSPHRASE_WRONG. Nothing is written. */
 export async function openDirectory(storeDir: string, { passphrase, unlocked }: OpenDirectoryOptions = {}): Promise<StoreDirectory> {
   const dir = resolve(storeDir)
-  if (!isStore(dir)) throw fail('STORE_MISSING', `there is no drive in ${dir}; create one with dfs create or dfs mount DIR${lostKeyHint(dir)}`)
+  if (!isStore(dir)) throw fail('STORE_MISSING', `there is no drive in ${dir}; create one with dfs create or dfs mount DIR, or join one with dfs join WORDS${lostKeyHint(dir)}`)
   Space.rescue(dir)
   const lock = StoreLock.acquire(dir)
   let db: Database | undefined
