@@ -3,6 +3,7 @@
  * user of that machine. The rules:
  *
  * - `Host` must be a name of this server on every request, because DNS rebinding can point a page's own name here.
+ *   The machine's own names are accepted too, but only with a token.
  * - A request with a foreign `Origin` or `Sec-Fetch-Site` comes from another page, and is refused. An Origin that
  *   equals the Host proves nothing.
  * - A token defines its owner's permissions. It is sent in `Authorization`, never in the URL, which ends up in logs
@@ -107,7 +108,7 @@ export class Guard {
 
   #refuse({ method = 'GET', headers, socket }: Asking, isPublic: boolean): Refusal | undefined {
     const { host, origin } = headers
-    if (host === undefined || !(this.#isOurs(host) || isAddressOf(socket, host))) {
+    if (host === undefined || !(this.#isOurs(host) || isAddressOf(socket, host) || this.#options.site.isMachineName(host))) {
       return {
         status: 421,
         message: `the host name ${JSON.stringify(host ?? '')} is not allowed; to allow it, start the server with --allow-host NAME`,
@@ -138,7 +139,8 @@ export class Guard {
 
   #isOurOrigin(origin: string, host: string): boolean {
     const from = hostOf(origin)
-    return from !== undefined && (this.#isOurs(from) || (from === host && isIP(nameOf(host)) !== 0))
+    if (from === undefined) return false
+    return this.#isOurs(from) || (from === host && (isIP(nameOf(host)) !== 0 || this.#options.site.isMachineName(host)))
   }
 
   /** Whether the daemon's own user is at the other end, on this machine. */

@@ -26,6 +26,7 @@ import { addOwnerRoutes } from './owner-routes.js'
 import { Page } from './page.js'
 import { addPlots } from './plots.js'
 import { reachOf, type Reach } from './reach.js'
+import { sendRefusedHost } from './refused-host.js'
 import { addResumable } from './resumable.js'
 import { listenRelayed } from './relayed.js'
 import { addSession } from './session.js'
@@ -88,6 +89,7 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
   const tokens = new TokenBook(access)
   const guard = new Guard({ site, tokens, uid: process.getuid!() })
   const drive = (): DriveApi => host.drive
+  const page = new Page(site.base)
 
   const control = new ControlGate({ server: app.server, site, guard, host, onFault })
 
@@ -101,6 +103,7 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
       if (verdict.status === 401) reply.header('www-authenticate', 'Bearer')
       // Close the connection instead of reading the body of a refused request.
       reply.header('connection', 'close')
+      if (verdict.status === 421 && page.isWanted(request)) return sendRefusedHost(reply, request.headers.host)
       return reply.code(verdict.status).send({ code: 'REFUSED', message: verdict.message })
     }
     if (!isPublic && !isReading(request.method) && !verdict.scope.mayWrite) {
@@ -174,7 +177,6 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
       options,
     )
   addSession(app, { guard, tokens, access, site, host, reach })
-  const page = new Page(site.base)
   page.add(app)
   const watch = new LinkWatch(host, access, onFault)
   app.addHook('onClose', async () => {

@@ -1,5 +1,6 @@
 /** How clients see a server: under which names and path, whether through a proxy, and whether over TLS. */
 import type { IncomingHttpHeaders } from 'node:http'
+import { hostname } from 'node:os'
 import type { ServerSettings } from '../client/http-request.js'
 import { parseAddress } from '../swarm/net/address.js'
 
@@ -12,12 +13,14 @@ export class Site {
   /** The path of the public URL, without a slash at its end; empty at the root. Paths in responses begin with it. */
   readonly base: string
   readonly publicUrl: URL | undefined
-  /** All names of the server, in lower case and without a port. */
+  /** The configured names of the server, in lower case and without a port. */
   readonly names: ReadonlySet<string>
   /** Whether the owner has set up HTTPS, on this server or on a proxy. Any client can claim it in a header. */
   readonly hasHttps: boolean
   /** The configured names by which other machines reach the server. */
   readonly #outerNames: ReadonlySet<string>
+  /** The machine's own names. They are not in `names`, so that a new host name does not replace a pinned certificate. */
+  readonly #machineNames: ReadonlySet<string>
 
   /** `address` is HOST:PORT, where the server listens. */
   constructor(address: string, { allowHosts = [], publicUrl, tls }: ServerSettings) {
@@ -32,11 +35,21 @@ export class Site {
       ...outer,
       ...(/^(0\.0\.0\.0|\[?::\]?)$/.test(host) ? [] : [host.toLowerCase()]),
     ])
+    const machine = hostname().toLowerCase()
+    const [short] = machine.split('.')
+    this.#machineNames = new Set([machine, short, `${short}.local`].filter((name) => !this.names.has(name)))
+  }
+
+  /** Whether a Host header has a name of this machine that is not configured. */
+  isMachineName(host: string): boolean {
+    return this.#machineNames.has(nameIn(host))
   }
 
   /** Whether a request may have been forwarded for someone other than the program that made the connection. */
   mayBeProxied(headers: IncomingHttpHeaders): boolean {
     if (this.publicUrl || (this.#outerNames.size > 0 && this.#outerNames.has(nameIn(headers.host ?? '')))) return true
+    // Anybody on the local network can answer for such a name, and so serve a page under it before pointing it here.
+    if (this.isMachineName(headers.host ?? '')) return true
     for (const name in headers) if (FORWARDING.test(name)) return true
     return false
   }

@@ -1,6 +1,7 @@
 /** Which requests the server accepts, and which it rejects. */
 import test from 'brittle'
 import { spawn, spawnSync } from 'node:child_process'
+import { hostname } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { readFile, writeFile } from '../../lib/client/whole-file.js'
 import { createToken, revokeToken, type TokenOptions } from '../../lib/gateway/tokens.js'
@@ -29,6 +30,27 @@ test("a name that is not the server's is refused, for reading too: a page whose 
       .status,
     200,
   )
+})
+
+test("the machine's own names are accepted, but only with a token", async (t) => {
+  const node = await httpNode(t)
+  const token = bearer(secretOf(node, {})).headers
+  const status = async (headers: Record<string, string>): Promise<number> =>
+    (await node.ask('GET', '/files/', { headers })).status
+  const local = `${hostname().split('.')[0].toLowerCase()}.local:4000`
+  for (const host of [hostname().toUpperCase(), local]) t.is(await status({ host, ...token }), 200, host)
+  t.is(await status({ host: local, origin: `http://${local}`, ...token }), 200)
+  t.is(await status({ host: local }), 401)
+  t.is(await status({ host: 'localhost', origin: `http://${local}` }), 403)
+  t.is(await status({ host: `${hostname()}.other.example`, ...token }), 421)
+})
+
+test('a browser gets a page about a refused host name, and a program gets JSON', async (t) => {
+  const node = await httpNode(t)
+  const { status, headers, body } = await node.ask('GET', '/', { headers: { host: '<b>nas', accept: 'text/html' } })
+  t.alike([status, headers['content-type']], [421, 'text/html; charset=utf-8'])
+  t.ok(body.includes('&lt;b&gt;nas') && body.includes('--allow-host'))
+  t.is((await node.ask('GET', '/', { headers: { host: 'nas.example' } })).json<{ code: string }>().code, 'REFUSED')
 })
 
 test('pages of other sites can neither read nor send a form', async (t) => {
