@@ -43,6 +43,7 @@ import { driveDefaults } from './drive-defaults.js'
 import { keepBusyNote } from '../lib/faults/busy-note.js'
 import { ignoreModulesInHome } from './daemon-paths.js'
 import { rmSync } from '../lib/util/store-fs.js'
+import { startingMarker } from '../lib/swarm/net/http-relay.js'
 
 export interface Starter {
   /** It serves. */
@@ -124,7 +125,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
   const startup = new Promise<void>((resolve) => (startupEnded = resolve))
   // Until this process ends. One that a killed daemon left would have devices wait for nothing.
   const relayedTo = socketAddress(httpSocketPath(order.store)).path
-  rmSync(relayedTo, { force: true })
+  for (const path of [relayedTo, startingMarker(relayedTo)]) rmSync(path, { force: true })
   const notifier = notifierOf(process.env, (error) => log.fault('notifying the service manager', error)) ?? SILENT
   const alerts = new Alerts(drive)
   const watch = (opened: Drive | StoragePeer) => {
@@ -203,13 +204,14 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
   exitOnUncaught(daemon, log, () => current)
 
   try {
+    if (order.http?.address?.endsWith(`:${order.network.port}`)) writeNote(startingMarker(httpSocketPath(order.store)), '\n', 1)
     const network = ServedNetwork.start(drive, order.network, { onNotice, anyPort: succession.isRestart, httpSocket: relayedTo })
     // HTTP may share the port of the devices.
     const servers = network.then(async () => {
       for (const request of [...(order.http ? [order.http] : []), ...order.gateways ?? []]) await daemon.http(request)
       if (former) await daemon.resumeServers(former.servers)
       if (!daemon.served.servers.some(({ kind }) => kind === 'http')) await links.resume((request) => daemon.http(request))
-    })
+    }).finally(() => rmSync(startingMarker(relayedTo), { force: true }))
     await Promise.all([servers, order.mount && caughtUp(drive, network).then(() => daemon.mount(order.mount!))])
     if (former) await daemon.resumeMounts(former.mounts)
     isUp = true

@@ -3,12 +3,15 @@
  */
 import test from 'brittle'
 import { readFileSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { writeFile } from '../../lib/client/whole-file.js'
 import { serveHttp } from '../../lib/gateway/server.js'
 import { makeCli } from '../helpers/cli.js'
 import { ask, httpNode } from '../helpers/http.js'
+import { freePort } from '../helpers/ports.js'
+import { until } from '../helpers/until.js'
 
 interface Document {
   openapi: string
@@ -144,4 +147,21 @@ test('commands turn it on and off, and make tokens', async (t) => {
   await cli.ok('http', 'off')
   await sleep(50)
   await t.exception(ask(address, 'GET', '/'))
+})
+
+test('an upload that reaches the shared port while the daemon starts waits for the server', async (t) => {
+  const cli = makeCli(t)
+  const port = await freePort()
+  const isOpen = (): Promise<boolean> =>
+    new Promise((resolve) => {
+      const socket = connect(port, '127.0.0.1', () => resolve(Boolean(socket.destroy())))
+      socket.on('error', () => resolve(false))
+    })
+  await cli.ok('create')
+  const serving = cli.serve('--port', String(port), '--http', String(port))
+  await until('the port is open', isOpen)
+  const body = Buffer.alloc(1 << 20, 'early')
+  t.is((await ask(`127.0.0.1:${port}`, 'PUT', '/files/early', { body })).status, 201)
+  await serving
+  t.ok((await ask(`127.0.0.1:${port}`, 'GET', '/files/early')).body.equals(body))
 })

@@ -25,6 +25,7 @@ const FILES = [
   ...[
     'daemon.state',
     'daemon.busy',
+    'http.sock.starting',
     'faults.json',
     'mountpoints.json',
     'alerts.state',

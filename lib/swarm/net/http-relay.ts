@@ -21,6 +21,12 @@ const FIRST_BYTES_MS = 2000
 export const FIRST_OF_DEVICE = 0x80
 const FIRST_A = 0x41
 const LAST_Z = 0x5a
+const POLL_MS = 20
+
+/** This file exists beside the server's socket while the server is about to start. Its clients wait until then. */
+export function startingMarker(socketPath: string): string {
+  return `${socketPath}.starting`
+}
 
 export class HttpRelay {
   readonly #path: string
@@ -32,9 +38,13 @@ export class HttpRelay {
     this.#path = path
   }
 
-  /** Whether HTTP is being served. The server creates the socket when it starts, and removes it when it stops. */
+  /** Whether HTTP is being served, or soon will be. The socket is created before the marker is removed. */
   get isOn(): boolean {
-    return existsSync(this.#path)
+    return this.#isStarting || existsSync(this.#path)
+  }
+
+  get #isStarting(): boolean {
+    return existsSync(startingMarker(this.#path))
   }
 
   /** Whether a connection begins like an HTTP request, with the name of a method. */
@@ -54,6 +64,19 @@ export class HttpRelay {
       return 'too many HTTP connections'
     }
     this.#taken.set(socket, network)
+    socket.on('close', () => this.#taken.delete(socket))
+    this.#relay(socket, stream, from, to)
+    return undefined
+  }
+
+  #relay(socket: Socket, stream: TcpStream, from: Address, to: Address): void {
+    if (socket.destroyed) return
+    if (this.#isStarting) {
+      socket.pause()
+      setTimeout(() => this.#relay(socket, stream, from, to), POLL_MS)
+      return
+    }
+    socket.resume()
     // The server may end its side while it still reads a refused body (lib/gateway/lingering-close.ts).
     const server = connect({ path: this.#path, allowHalfOpen: true })
     server.on('end', () => server.setTimeout(HTTP_LINGER_MS, () => server.destroy()))
@@ -66,11 +89,7 @@ export class HttpRelay {
     server.on('close', () => socket.destroySoon())
     server.pipe(socket)
     socket.on('end', () => server.end())
-    socket.on('close', () => {
-      this.#taken.delete(socket)
-      server.destroy()
-    })
-    return undefined
+    socket.on('close', () => server.destroy())
   }
 
   close(): void {
