@@ -24,9 +24,11 @@ import { releaseAtRest, thisProcess } from '../lib/service/memory-at-rest.js'
 import { systemTimers } from '../lib/clock.js'
 import { ServedNetwork } from '../lib/service/network.js'
 import { notifierOf, SILENT } from '../lib/service/systemd/notify.js'
+import { serviceOf } from '../lib/service/systemd/units.js'
 import { onlooker } from '../lib/service/onlooker.js'
 import { isProgramReplaced, runningProgram } from '../lib/util/program.js'
 import { foreground } from './leave-progress.js'
+import { KeptServers } from './kept-servers.js'
 import { LinkServer } from './link-server.js'
 import { mounterOf, renewed } from './mounter.js'
 import { preload } from './preload.js'
@@ -151,6 +153,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
   const served = new Set<ServerKind>()
   const access = new AccessFile(order.store, drive.keys.accessKey)
   const links = new LinkServer(access, (what, error) => log.fault(what, error))
+  const kept = new KeptServers(access, [...(order.http ? [order.http] : []), ...order.gateways ?? []], (what, error) => log.fault(what, error))
   try { access.migrate() } catch (error) { log.fault('encrypting tokens and share links', error) }
   // From the moment on at which it has a socket, which it would leave behind.
   let signalled: string | undefined
@@ -180,7 +183,11 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
       links.started(server.address, settings)
       return server
     },
-    onHttpOff: (kind) => { if (kind === 'http') links.turnedOff() },
+    onHttpOn: (request) => kept.turnedOn(request),
+    onHttpOff: (kind) => {
+      kept.turnedOff(kind)
+      if (kind === 'http') links.turnedOff()
+    },
     alerts: (isTest) => alerts.report(isTest),
     warnings: () => links.warnings,
     onMounts: () => notifier.status(status()),
@@ -208,9 +215,10 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
     const network = ServedNetwork.start(drive, order.network, { onNotice, anyPort: succession.isRestart, httpSocket: relayedTo })
     // HTTP may share the port of the devices.
     const servers = network.then(async () => {
-      for (const request of [...(order.http ? [order.http] : []), ...order.gateways ?? []]) await daemon.http(request)
+      for (const request of kept.ordered(former !== undefined || serviceOf(process.pid) !== undefined)) await daemon.http(request, { isStartup: true })
       if (former) await daemon.resumeServers(former.servers)
-      if (!daemon.served.servers.some(({ kind }) => kind === 'http')) await links.resume((request) => daemon.http(request))
+      if (!daemon.served.servers.some(({ kind }) => kind === 'http')) await links.resume((request) => daemon.http(request, { isStartup: true }))
+      await daemon.resumeServers(kept.needed())
     }).finally(() => rmSync(startingMarker(relayedTo), { force: true }))
     await Promise.all([servers, order.mount && caughtUp(drive, network).then(() => daemon.mount(order.mount!))])
     if (former) await daemon.resumeMounts(former.mounts)

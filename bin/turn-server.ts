@@ -7,6 +7,12 @@ import { gatewayRequest, httpRequest, serverSettings, type ServerOptions } from 
 
 export type Options = GlobalOptions & ServerOptions
 
+const CREDENTIALS: Record<ServerKind, string> = {
+  http: 'tokens, links or logins',
+  s3: 'access keys',
+  webdav: 'tokens',
+}
+
 export function turnServer(
   command: Command,
   kind: ServerKind,
@@ -31,7 +37,6 @@ export function turnServer(
       `Serving ${SERVER_TITLES[kind]} on ${scheme}://${answer.address}${settings.publicUrl ? ` (public URL: ${settings.publicUrl})` : ''}`,
     )
     if (answer.fingerprint) context.say(`The SHA-256 fingerprint of the TLS certificate is ${answer.fingerprint}`)
-    if (kind !== 'http')
-      context.say(`It stays on until the daemon stops. \`dfs serve --${kind}\` starts both together.`)
+    context.say(`As long as it has ${CREDENTIALS[kind]}, it starts with the daemon, until you run \`dfs ${kind} off\`.`)
   })
 }

@@ -9,8 +9,8 @@ export function define(command: Command): void {
 and uploads, metrics, and an API. ACTION is on or off. ADDRESS is PORT or HOST:PORT, by default
 127.0.0.1:4000. Other users and other machines need a token (see \`dfs token\`).
 
-To start the server together with the daemon, use \`dfs serve --http\`. While share links exist, the
-daemon also starts it automatically, until you run \`dfs http off\`.`,
+As long as tokens, share links or logins from other machines exist, the server starts again with the
+daemon, until you run \`dfs http off\`. \`dfs serve --http\` starts it in any case.`,
     )
     .addHelpText(
       'after',

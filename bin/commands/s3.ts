@@ -9,8 +9,8 @@ export function define(command: Command): void {
 with each top-level folder as a bucket. ACTION is on or off. ADDRESS is PORT or HOST:PORT, by
 default 127.0.0.1:4001. Clients need an access key from \`dfs token create --s3\`.
 
-The gateway stops when the daemon exits. To start it together with the daemon, use \`dfs serve
---s3\`.`,
+As long as access keys exist, the gateway starts again with the daemon, until you run \`dfs s3 off\`.
+\`dfs serve --s3\` starts it in any case.`,
     )
     .addHelpText(
       'after',

@@ -10,8 +10,8 @@ drive as a network folder. ACTION is on or off. ADDRESS is PORT or HOST:PORT, by
 127.0.0.1:4002. Other users and other machines log in with any user name, and with a token from
 \`dfs token create\` as the password.
 
-The server stops when the daemon exits. To start it together with the daemon, use \`dfs serve
---webdav\`.`,
+As long as tokens exist, the server starts again with the daemon, until you run \`dfs webdav off\`.
+\`dfs serve --webdav\` starts it in any case.`,
     )
     .addOption(corsOption())
     .addHelpText(

@@ -1,5 +1,5 @@
 /** The contents of a store's access file (access-file.ts). docs/internals/formats.md, "Access file", describes them. */
-import type { ServerSettings } from '../client/http-request.js'
+import type { HttpRequest, ServerKind, ServerSettings } from '../client/http-request.js'
 
 /** The permissions of a token. `folder` is an absolute path in the drive, and includes everything below it. */
 export interface Scope {
@@ -81,6 +81,8 @@ export interface AccessRecords {
   shares: Share[]
   /** How HTTP was last served. */
   http?: ServerSettings & { address: string; isOn: boolean }
+  /** The servers that commands have turned on, and not off again. */
+  kept?: Partial<Record<ServerKind, HttpRequest>>
   /** The certificate of `--tls`, and its private key, as PEM. */
   certificate?: { cert: string; key: string }
 }

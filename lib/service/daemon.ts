@@ -68,6 +68,8 @@ export interface DaemonOptions {
   onStopping?: (failure: unknown) => void
   /** Starts the HTTP server; without it there is none to be had. */
   startHttp?: (daemon: Daemon, address: string, settings: ServerSettings, kind: ServerKind) => Promise<SideServer>
+  /** A command has turned a server on. */
+  onHttpOn?: (request: HttpRequest) => void
   /** A command has turned a server off. */
   onHttpOff?: (kind: ServerKind) => void
   /** Milliseconds, monotonic. */
@@ -158,8 +160,8 @@ export class Daemon implements ServiceApi {
     return { ...status, checklist, verdict: status.verdict && verdictInDaemon(status.verdict), program, servers, http: this.#servers.get('http')?.address ?? null, s3: this.#servers.get('s3')?.address ?? null, webdav: this.#servers.get('webdav')?.address ?? null, mountpoints: this.mountpoints(), warnings } as DriveStatus
   }
 
-  /** A server that runs already is replaced when the new one does. */
-  async http({ address, kind = 'http', ...settings }: HttpRequest): Promise<HttpAnswer> {
+  /** A server that runs already is replaced when the new one does. `isStartup`: no command has asked for it. */
+  async http({ address, kind = 'http', ...settings }: HttpRequest, { isStartup = false } = {}): Promise<HttpAnswer> {
     this.#check()
     const change = async (): Promise<HttpAnswer> => {
       const { startHttp, log } = this.#options
@@ -174,6 +176,7 @@ export class Daemon implements ServiceApi {
         this.#serverRequests.set(kind, { ...settings, kind, address: server.address })
         if (!endsFirst) await before?.close()
         log.line(`${SERVER_TITLES[kind]} server listening on ${server.address}`)
+        if (!isStartup) this.#options.onHttpOn?.(this.#serverRequests.get(kind)!)
       } else this.#options.onHttpOff?.(kind)
       this.#mounts.warnings.clear(`server ${kind}`)
       const { address: served = null, fingerprint } = this.#servers.get(kind) ?? {}
@@ -189,12 +192,12 @@ export class Daemon implements ServiceApi {
     return { mounts: this.#mounts.requests, servers: [...this.#servers.keys()].map((kind) => this.#serverRequests.get(kind)!) }
   }
 
-  /** Starts the servers of a daemon that has died. One that fails becomes a warning. */
+  /** Starts the servers of an earlier daemon. One that fails becomes a warning. */
   async resumeServers(requests: readonly HttpRequest[]): Promise<void> {
     for (const request of requests) {
       const { kind = 'http' } = request
       if (this.#servers.has(kind)) continue
-      await this.http(request).catch((error: Error) => {
+      await this.http(request, { isStartup: true }).catch((error: Error) => {
         this.#options.log.fault(`restarting the ${SERVER_TITLES[kind]} server`, error)
         this.#mounts.warnings.set(`server ${kind}`, `the ${SERVER_TITLES[kind]} server could not be started again (${error.message}); run dfs ${kind} on`)
       })

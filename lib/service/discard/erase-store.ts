@@ -8,6 +8,8 @@
 import { existsSync } from 'node:fs'
 import { lstat, readdir, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { SERVERS } from '../../client/http-request.js'
+import { offMark } from '../servers-off.js'
 import { codeOf, fail } from '../../errors.js'
 import { LOCAL_STORE, REMOVED_LOCAL_STORE } from '../../local/store-names.js'
 import { StoreLock } from '../../store/lock.js'
@@ -26,6 +28,7 @@ const FILES = [
     'daemon.state',
     'daemon.busy',
     'http.sock.starting',
+    ...SERVERS.map(offMark),
     'faults.json',
     'mountpoints.json',
     'alerts.state',

@@ -8,6 +8,7 @@ import { isKeyFileSealed, openKeyFile } from '../../keys/keyfile.js'
 import { POOL_THREADS, storeMissing } from '../launch.js'
 import { nameOfUser, removeUnit, Systemd, unitsIn, writeUnit, type Unit, type UnitState } from './units.js'
 import { canonicalDir } from '../mountpoint.js'
+import { unmarkOff } from '../servers-off.js'
 import { programWords } from './program-words.js'
 import { STOP_MS, unitName, unitText, type Limits, type Passphrase, type Scope } from './unit-file.js'
 
@@ -151,7 +152,8 @@ export async function install({ scope, store, name, text }: Plan): Promise<Insta
   const path = change === 'none' ? present!.path : writeUnit(scope, name, text)
   await systemd.reload()
   await systemd.enable(name)
-  if (before.active !== 'active' || change !== 'none') await systemd.start(name, before.active === 'inactive' || before.active === 'failed' ? 'start' : 'restart')
+  const wasTurnedOff = unmarkOff(store)
+  if (before.active !== 'active' || change !== 'none' || wasTurnedOff) await systemd.start(name, before.active === 'inactive' || before.active === 'failed' ? 'start' : 'restart')
   return { path, change, state: await systemd.settled(name, PATIENCE_MS), lingers: scope === 'system' || Systemd.lingers(), timeToEnd: scope === 'system' ? undefined : await Systemd.timeToEnd(STOP_MS) }
 }
 
