@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { fail, isDfsError } from '../../lib/errors.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
+import { isFileInDrive } from '../file-in-drive.js'
 import { writeJson, writeLine } from '../output.js'
 import { makeOutputPrivate } from '../private-output.js'
 
@@ -11,6 +12,8 @@ const MEANING = {
   'read-only': 'Anyone with this key can read everything in the drive.',
   storage: 'Anyone with this key can store and serve the encrypted data, but cannot read it.',
 }
+
+const IN_DRIVE = 'this copy of the key is inside the drive, so it would be lost with the drive, and read-only devices can read it; move it somewhere else, such as a USB stick'
 
 export function define(command: Command): void {
   command
@@ -45,6 +48,7 @@ Examples:
       const kind = options.readOnly ? 'read-only' : options.storage ? 'storage' : 'full'
       const drive = await context.drive()
       if (!makeOutputPrivate()) context.notice('other users may be able to read the file with the key, and its permissions cannot be changed; keep it where only you can reach it')
+      if (kind === 'full' && await isFileInDrive(context, 1)) context.notice(IN_DRIVE)
       const key = await drive.key(kind)
       const isNew = (await import('../../lib/keys/capability.js')).parseKey(key).ticket !== undefined
       if (isNew && kind !== 'storage' && process.stderr.isTTY && !context.quiet) context.notice('this new key opens a backup only after its next run; keep your previous key until then')
@@ -63,6 +67,7 @@ Examples:
 async function check(context: Context, options: Options): Promise<void> {
   const other = options.print ? '--print' : options.readOnly ? '--read-only' : options.storage ? '--storage' : undefined
   if (other) throw usage(`--check cannot be combined with ${other}; it accepts every kind of key, and tells you which kind it is`)
+  if (await isFileInDrive(context, 0)) throw usage(`${IN_DRIVE}, and check it there`)
   // The store is opened afterwards: it must not stay locked while a person types, or while `dfs key` feeds the pipe.
   const text = process.stdin.isTTY ? await typedKey() : await (await import('../key-input.js')).keyFromInput(context)
   const result = await (await context.drive()).checkKey(text)
