@@ -22,12 +22,12 @@ import { refuseLostStore, rememberNode } from './lost-store.js'
 
 const SCRIPT = fileURLToPath(new URL('./daemon.js', import.meta.url))
 
-type Wishes = Pick<LaunchOptions, 'create' | 'lifetime' | 'mount' | 'foreground' | 'refuseMounts' | 'http' | 'gateways' | 'isSupervised'> & { wantsPassphrase: boolean; cache: number | null | undefined }
+type Wishes = Pick<LaunchOptions, 'create' | 'lifetime' | 'mount' | 'foreground' | 'refuseMounts' | 'http' | 'gateways' | 'isSupervised'> & { wantsPassphrase: boolean; cache: number | null | undefined; network?: LaunchOptions['network'] }
 
-export async function startDaemon(context: Context, options: GlobalOptions, { wantsPassphrase, cache, ...wishes }: Wishes): Promise<Reached> {
+export async function startDaemon(context: Context, options: GlobalOptions, { wantsPassphrase, cache, network = context.config.network, ...wishes }: Wishes): Promise<Reached> {
   const freezeMs = wishes.isSupervised || wishes.foreground ? freezeLimitMs() : undefined
   const isCreating = await prepareStart(context, wishes)
-  const { store, deviceName, network, replication } = context.config
+  const { store, deviceName, replication } = context.config
   if (context.config.passphraseCommand && hasDrive(context) && !(await isKeyFileSealed(join(store, 'keys')))) context.notice('this store has no passphrase, so the passphrase command is not used; set one with dfs passphrase')
   if (deviceName) process.env.NODE_ID = deviceName
   passOnPassphraseFiles(context.config)

@@ -71,7 +71,7 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
         closed: mounted.closed, hidden,
         ...(device && { device, place: () => placeOf(request.dir, device), copies: () => copiesOf(device) }),
         unmount: (how) => mounted.unmount(how).then(() => void covered.close()),
-        keepProtected: () => covered.keepProtected(),
+        keepProtected: (isKept) => covered.keepProtected(isKept),
         abandon: () => abandon(filesystem),
         abort: () => {
           covered.keepProtected()

@@ -160,7 +160,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
   let stop = (signal: string): void => { signalled ??= signal }
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => stop(signal))
   const daemon = await Daemon.start({
-    drive, mounter: mounterFor(drive), socket: socketPath(order.store), log, onFault, lifetime: order.lifetime,
+    drive, mounter: mounterFor(drive), socket: socketPath(order.store), log, onFault, lifetime: order.lifetime, network: order.network,
     dirtyBytes: () => current.files.dirtyBytes, ...(shown && { onProgress: shown.progress.update }),
     reopen: async () => {
       const watchAgain = activity.unwatched()

@@ -85,8 +85,8 @@ export class CoveredFolder {
   }
 
   /** The mount is ending, but is expected back. */
-  keepProtected(): void {
-    this.#staysProtected = true
+  keepProtected(isKept = true): void {
+    this.#staysProtected = isKept
   }
 
   /** Call it when the drive has been unmounted. May be called twice. */

@@ -1,15 +1,18 @@
 import { userInfo } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { Option, type Command } from 'commander'
-import { logPath } from '../../lib/config.js'
+import { DISCOVERIES, logPath } from '../../lib/config.js'
 import { fail } from '../../lib/errors.js'
-import { findUnit, install, planInstall, uninstall, type Installed, type Plan } from '../../lib/service/systemd/install.js'
+import { findUnit, install, planInstall, uninstall, unitOfStore, type Installed, type Plan } from '../../lib/service/systemd/install.js'
+import { canonicalDir } from '../../lib/service/mountpoint.js'
+import { inherit, inheritedByUnit, offeredBy } from '../../lib/service/systemd/inherited.js'
 import { Systemd, type Unit, type UnitState } from '../../lib/service/systemd/units.js'
 import type { Scope } from '../../lib/service/systemd/unit-file.js'
 import { parseSize } from '../amounts.js'
 import { confirmCacheLimit } from '../history-loss.js'
 import { cacheOption, parseCache } from '../cache-option.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
+import { MountedDaemon } from '../mounted-daemon.js'
 import { addNetworkOptions } from '../network-options.js'
 import { formatBytes, write, writeJson, writeLine } from '../output.js'
 import { addServedOptions, servedArguments, type ServedOptions } from '../served-options.js'
@@ -50,7 +53,11 @@ Examples:
     .summary('install the service, start it, and enable it for future boots')
     .description(`Writes a systemd unit for the store, then enables and starts it. Run it again to change the
 options; the service restarts only if something has changed. A system service runs as the user who
-owns the store.`)
+owns the store.
+
+If you have mounted the drive with \`dfs mount\`, the service takes over its mounts, servers and
+network options. No program may be using the drive at that moment. If the service fails to start,
+the drive is mounted again as it was.`)
     .option('--mount <dir>', 'keep the drive mounted on this folder while the service runs')
     .option('--no-mount', 'never mount the drive, and restrict a system service to its store (always the case on a storage device)')
     .addOption(mountOption())
@@ -129,10 +136,17 @@ async function doInstall(context: Context, options: InstallWords): Promise<void>
     return text === undefined ? undefined : Number(text)
   }
   const [cpuWeight, ioWeight, nice] = [number('--cpu-weight', options.cpuWeight), number('--io-weight', options.ioWeight), number('--nice', options.nice)]
+  const { config } = context
+  const predecessor = await MountedDaemon.find(context)
+  const wish = typeof options.mount === 'string' ? { dir: await canonicalDir(options.mount), options: options.options ?? [] } : undefined
+  const isDiscoveryChosen = Boolean(options.discovery ?? options.bootstrap ?? process.env.DFS_DISCOVERY) || config.network.discovery.join() !== DISCOVERIES.join()
+  const offered = predecessor ? offeredBy(predecessor.setup, wish?.dir) : inheritedByUnit(unitOfStore(config.store)?.text ?? '')
+  const inherited = inherit(offered, { mount: wish, neverMounts: options.mount === false, network: config.network, isDiscoveryChosen })
+  const { mount = wish, ...network } = inherited
   const plan = await planInstall({
-    config: context.config, scope: scopeOf(options) ?? (process.geteuid!() === 0 ? 'system' : 'user'), script: DFS,
+    config: { ...config, network: { ...config.network, ...network } }, inherited, scope: scopeOf(options) ?? (process.geteuid!() === 0 ? 'system' : 'user'), script: DFS,
     ...(options.name !== undefined && { name: options.name }),
-    ...(typeof options.mount === 'string' && { mount: { dir: options.mount, options: options.options ?? [] } }),
+    ...(mount && { mount }),
     servers: servedArguments(options, context.config),
     neverMounts: options.mount === false,
     ...(options.cache !== undefined && { cache: options.cache }),
@@ -144,7 +158,11 @@ async function doInstall(context: Context, options: InstallWords): Promise<void>
     passphrase: () => context.passphrase(),
   })
   if (options.print) return write(plan.text)
-  tellInstalled(context, plan, await install(plan))
+  await predecessor?.prepare(plan)
+  tellInstalled(context, plan, await install(plan, predecessor))
+  for (const { dir } of predecessor?.setup.mounts ?? []) {
+    context.say(dir === plan.mount ? `The service has taken over the mount on ${dir}.` : `The drive stays mounted on ${dir} too, but only until the service stops.`)
+  }
 }
 
 function tellInstalled(context: Context, plan: Plan, { path, change, state, lingers, timeToEnd }: Installed): void {

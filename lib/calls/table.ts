@@ -488,6 +488,8 @@ export const OTHER_CALLS = {
   alerts: { access: 'owner', survivesReopen: true, params: [options({ isTest: flag })] },
   unmounted: { access: 'owner', survivesReopen: true, params: [arg('dir', text)] },
   stop: { access: 'owner', survivesReopen: true, params: [leaveOptions], result: results.departure },
+  setup: { access: 'owner', survivesReopen: true, params: [] },
+  vacate: { access: 'owner', survivesReopen: true, params: [] },
   http: { access: 'owner', survivesReopen: true, params: [options(server)] },
   // A separate call, so that an older daemon does not mistake it for `http`.
   gateway: {

@@ -25,6 +25,7 @@ import type { HttpAnswer, HttpRequest } from './http-request.js'
 import type { MountAnswer } from './mounting.js'
 import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
 import { connectNode, type NodeAddress } from './node.js'
+import type { DaemonSetup } from './daemon-setup.js'
 import { RemoteFile } from './remote-file.js'
 import { RemoteWatches } from './remote-watches.js'
 import type { Digest, DigestsFiles } from '../transfer/digest.js'
@@ -196,6 +197,16 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
   /** Unmounts everything, gives to others as `unmount`, and ends the daemon; `closed` resolves when the store is free. MOUNTPOINT_BUSY unless `lazy`. */
   async stop(options: { lazy?: boolean } & LeaveOptions = {}): Promise<Pick<UnmountAnswer, 'onlyHere'>> {
     return this.#invoke('stop', { ...options, notices: options.onNotice !== undefined })
+  }
+
+  /** Undefined if the daemon is too old to tell, and to `vacate`. */
+  setup(): Promise<DaemonSetup | undefined> {
+    return this.#ifKnown('setup')
+  }
+
+  /** As `stop`, for a successor that starts at once: it waits for no other device, and the mount points stay write-protected. */
+  async vacate(): Promise<void> {
+    await this.#invoke('vacate')
   }
 
   /** May be called twice. */

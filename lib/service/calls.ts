@@ -9,6 +9,7 @@ import { dispatch, type Call, type ParamsOf } from '../calls/call.js'
 import type { Args, Incoming } from '../calls/fields.js'
 import { plain, type Reply } from '../calls/results.js'
 import { CONTROL_CALLS, OTHER_CALLS, type CallName, type Rows } from '../calls/table.js'
+import type { DaemonSetup } from '../client/daemon-setup.js'
 import { SERVERS, type HttpAnswer, type HttpRequest } from '../client/http-request.js'
 import type { MountAnswer, LeaveOptions, MountRequest, UnmountAnswer } from '../client/mounting.js'
 import { allDataFrom, MAX_BATCH_ENTRIES, MAX_HANDLES, MAX_PAYLOAD_BYTES, unpackFiles } from '../client/protocol.js'
@@ -30,7 +31,9 @@ export interface ServiceApi {
   unmounted(dir: string): Promise<void>
   /** Of the drive, with what the daemon knows of itself. */
   status(): Promise<DriveStatus>
-  /** These two are absent where only tokens are served. */
+  /** These four are absent where only tokens are served. */
+  setup?(): Promise<DaemonSetup | undefined>
+  vacate?(): Promise<void>
   mountpoints?(): { dir: string }[]
   alerts?(isTest: boolean): Promise<AlertsReport> | undefined
   http(request: HttpRequest): Promise<HttpAnswer>
@@ -220,6 +223,8 @@ const HANDLERS: Partial<Handlers> & Pick<Handlers, Exclude<keyof typeof OTHER_CA
   alerts: async ({ service }, { isTest }) => service.alerts?.(isTest),
   unmounted: ({ service }, dir) => service.unmounted(dir),
   stop: ({ service }, { notices: _, ...options }) => service.stop(options),
+  setup: async ({ service }) => service.setup?.(),
+  vacate: async ({ service }) => service.vacate?.(),
   http: ({ service }, request) => service.http(request),
   gateway({ service }, request) {
     const kind = SERVERS.find((one) => one === request.kind)

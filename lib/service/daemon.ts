@@ -19,6 +19,8 @@ import { within } from '../util/wait.js'
 import type { ServiceApi } from './calls.js'
 import { SERVER_TITLES, type HttpAnswer, type HttpRequest, type ServerKind, type ServerSettings } from '../client/http-request.js'
 import type { LeaveOptions, MountRequest, UnmountAnswer } from '../client/mounting.js'
+import type { DaemonSetup } from '../client/daemon-setup.js'
+import type { NetworkConfig } from '../config.js'
 import { ControlServer } from './control-server.js'
 import { runningProgram } from '../util/program.js'
 import type { DaemonLog } from './log.js'
@@ -49,6 +51,8 @@ export interface DaemonOptions {
   socket: string
   log: DaemonLog
   lifetime: 'while-mounted' | 'until-stopped'
+  /** How it was told to meet other devices. Without it, no service can take its place. */
+  network?: NetworkConfig
   /** Closes the drive that has stopped, and opens its store again. Without it such a store ends the daemon. */
   reopen?: () => Promise<{ drive: DriveApi; mounter: Mounter }>
   /** What programs have written and the disk does not have yet; without it no progress of that is told. */
@@ -190,6 +194,26 @@ export class Daemon implements ServiceApi {
   /** What a successor would have to start. */
   get served(): { mounts: MountRequest[]; servers: HttpRequest[] } {
     return { mounts: this.#mounts.requests, servers: [...this.#servers.keys()].map((kind) => this.#serverRequests.get(kind)!) }
+  }
+
+  async setup(): Promise<DaemonSetup | undefined> {
+    const { network, lifetime } = this.#options
+    await this.look()
+    const mounts = await this.#mounts.renewed(this.#mounts.requests)
+    return network && { uid: process.geteuid!(), isForMounts: lifetime === 'while-mounted', network, mounts, servers: this.served.servers }
+  }
+
+  /** See Client.vacate. It stays if what was written cannot be saved. */
+  async vacate(): Promise<void> {
+    this.#check()
+    await this.drive.sync()
+    const all = this.#mounts.all()
+    for (const { mounted } of all) mounted.keepProtected?.()
+    try {
+      await this.stop({ lazy: false, waitMs: 0 })
+    } finally {
+      for (const { mounted, state } of all) if (state === 'mounted') mounted.keepProtected?.(false)
+    }
   }
 
   /** Starts the servers of an earlier daemon. One that fails becomes a warning. */

@@ -53,7 +53,7 @@ export interface Mounted {
    */
   abort(): void
   /** Leaves the folder write-protected when this mount ends, because the drive is expected back. */
-  keepProtected?(): void
+  keepProtected?(isKept?: boolean): void
   /** major:minor of the mounted file system, if it has a device number. */
   device?: string
   hidden?: Hidden

@@ -3,6 +3,7 @@ import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { DriveStatus } from '../../lib/api.js'
 import { DriveKeys } from '../../lib/keys/derive.js'
 import { execWords, word } from '../../lib/service/systemd/unit-file.js'
 import { DFS } from '../helpers/cli.js'
@@ -115,12 +116,63 @@ test('a service with a mount runs, comes back after kill -9 and after a reboot, 
   t.ok(existsSync(join(store, 'keys')), 'the store stays')
 })
 
-longTest('a service without a mount: mounts come and go, and only dfs stop ends it; one that runs by hand is not taken over', OPTIONS, async (t) => {
+test('a service takes over a mounted drive, and a takeover that fails leaves it mounted', OPTIONS, async (t) => {
+  const { machine, mnt, dfs, ok, state } = await makeBox(t, { as: USER.id })
+  const sh = (script: string) => machine.must(['sh', '-c', script, 'sh', mnt], { as: USER.id })
+  const status = async () => JSON.parse(await ok('status', '--json')) as DriveStatus
+  const seen = async () => {
+    const { servers, network, mountpoints } = await status()
+    return { servers, port: network!.port, mountpoints, options: await sh('findmnt -no VFS-OPTIONS "$1"; findmnt -no VFS-OPTIONS "$1"2') }
+  }
+  const refusal = async (why: RegExp) => {
+    const { code, stderr } = await dfs('service', 'install', '--name', 'box')
+    t.ok(code !== 0 && why.test(stderr) && stderr.includes('the drive is still mounted'), stderr)
+    t.is((await dfs('service', 'status')).code, 3, 'no unit is left')
+    t.alike(await seen(), before)
+  }
+  await ok('mount', mnt, '-o', 'noexec', '--port', '4977')
+  await ok('mount', `${mnt}2`, '-o', 'ro')
+  await ok('webdav', 'on')
+  const before = await seen()
+
+  const holder = await sh('cd "$1"; sleep 600 >/dev/null 2>&1 & echo $!')
+  await refusal(/in use by sleep/)
+  await sh(`kill ${holder}`)
+  await until('the mount is free', async () => (await machine.run(['readlink', `/proc/${holder.trim()}/cwd`])).code !== 0)
+
+  const broken = join(machine.dir, 'etc/systemd/user/dfs-box.service.d/broken.conf')
+  writeFileSync(broken, '[Service]\nExecStartPre=/bin/false\n')
+  await sh('echo first > "$1/f"')
+  await refusal(/journalctl --user-unit dfs-box/)
+  rmSync(broken)
+
+  await sh('echo second >> "$1/f"')
+  t.ok((await ok('service', 'install', '--name', 'box')).includes(`taken over the mount on ${mnt}.`))
+  t.alike([await seen(), await sh('cat "$1/f"'), (await status()).pid], [before, 'first\nsecond\n', (await state()).pid])
+  t.ok((await ok('service', 'install', '--name', 'box')).includes('already up to date'))
+})
+
+longTest('after a reboot, a service has the mount that it took over, and no server that was turned off', OPTIONS, async (t) => {
+  const { machine, mnt, ok, isMounted } = await makeBox(t)
+  const servers = async () => Object.keys((JSON.parse(await ok('status', '--json')) as DriveStatus).servers!).sort()
+  await ok('mount', mnt)
+  await ok('token', 'create', 'phone')
+  await ok('http', 'on')
+  await ok('service', 'install', '--name', 'box', '--webdav')
+  t.alike(await servers(), ['http', 'webdav'])
+  await ok('webdav', 'off')
+  await machine.reboot()
+  t.alike([await isMounted(), await servers()], [true, ['http']])
+  await ok('service', 'install', '--name', 'box', '--webdav')
+  t.alike([await isMounted(), await servers()], [true, ['http', 'webdav']])
+})
+
+longTest('a service without a mount: mounts come and go, and only dfs stop ends it; --no-mount takes over no mount', OPTIONS, async (t) => {
   const { mnt, dfs, ok, state, isMounted } = await makeBox(t)
   await ok('mount', mnt)
-  const refused = await dfs('service', 'install', '--name', 'box')
+  const refused = await dfs('service', 'install', '--name', 'box', '--no-mount')
   t.is(refused.code, 4)
-  t.ok(/already running outside this service \(process \d+\).*dfs stop/.test(refused.stderr), refused.stderr)
+  t.ok(/would not mount it.*dfs stop/.test(refused.stderr), refused.stderr)
   t.is((await dfs('service', 'status')).code, 3, 'nothing was written')
   await ok('unmount', mnt)
 

@@ -9,6 +9,8 @@ import { POOL_THREADS, storeMissing } from '../launch.js'
 import { nameOfUser, removeUnit, Systemd, unitsIn, writeUnit, type Unit, type UnitState } from './units.js'
 import { canonicalDir } from '../mountpoint.js'
 import { unmarkOff } from '../servers-off.js'
+import type { Inherited } from './inherited.js'
+import { takeOver, type Predecessor } from './takeover.js'
 import { programWords } from './program-words.js'
 import { STOP_MS, unitName, unitText, type Limits, type Passphrase, type Scope } from './unit-file.js'
 
@@ -29,6 +31,8 @@ export interface InstallOptions {
   /** A file of systemd-creds(1). */
   encryptedPassphrase?: string
   limits: Limits
+  /** The parts of `mount` and `config` that come from the daemon that the service has replaced. */
+  inherited?: Inherited
   /** Of the drive. */
   passphrase: () => Promise<Buffer>
 }
@@ -66,7 +70,7 @@ export async function planInstall(options: InstallOptions): Promise<Plan> {
   const mount = options.mount && (await canonicalDir(options.mount.dir))
   const program = programWords(options.script)
   const text = unitText({
-    scope, store, kind, limits,
+    scope, store, kind, limits, ...(options.inherited && { inherited: options.inherited }),
     command: [...program.daemon, `--store=${store}`, 'serve', '--no-fork', ...serveArguments(options, mount, kind), ...options.servers ?? []],
     afterStop: [...program.command, `--store=${store}`, 'alerts', 'service-ended'],
     environment: {
@@ -136,8 +140,8 @@ export type Installed = { path: string; change: 'written' | 'replaced' | 'none';
 /** With everything that it waits for a unit is ready in less than this, or it is told what it waits for. */
 const PATIENCE_MS = 30_000
 
-/** Writes the unit, and has it run now and from each boot on. Nothing is changed if it runs like that already. */
-export async function install({ scope, store, name, text }: Plan): Promise<Installed> {
+/** Writes the unit, and has it run now and from each boot on. Nothing is changed if it runs like that already. It replaces `predecessor`, and refuses any other daemon. */
+export async function install({ scope, store, name, text }: Plan, predecessor?: Predecessor): Promise<Installed> {
   const systemd = await Systemd.reach(scope, { toChange: true })
   const units = [...unitsIn('user'), ...unitsIn('system')]
   const other = units.find((u) => u.store === store && (u.scope !== scope || u.name !== name))
@@ -147,14 +151,19 @@ export async function install({ scope, store, name, text }: Plan): Promise<Insta
   const before = await systemd.state(name)
   const client = await Client.connect(store).catch(() => undefined)
   await client?.close()
-  if (client && client.pid !== before.pid) throw fail('STORE_LOCKED', `a daemon for ${store} is already running outside this service (process ${client.pid}); run dfs stop, then install the service again`)
+  if (client && client.pid !== before.pid && client.pid !== predecessor?.pid) throw fail('STORE_LOCKED', `a daemon for ${store} is already running outside this service (process ${client.pid}); run dfs stop, then install the service again`)
   const change = !present ? 'written' : present.text !== text ? 'replaced' : 'none'
+  const installed = async (path: string, state: UnitState): Promise<Installed> => ({ path, change, state, lingers: scope === 'system' || Systemd.lingers(), timeToEnd: scope === 'system' ? undefined : await Systemd.timeToEnd(STOP_MS) })
+  if (predecessor) {
+    const { path, state } = await takeOver(systemd, { name, store, text, present, before }, predecessor)
+    return installed(path, state)
+  }
   const path = change === 'none' ? present!.path : writeUnit(scope, name, text)
   await systemd.reload()
   await systemd.enable(name)
   const wasTurnedOff = unmarkOff(store)
   if (before.active !== 'active' || change !== 'none' || wasTurnedOff) await systemd.start(name, before.active === 'inactive' || before.active === 'failed' ? 'start' : 'restart')
-  return { path, change, state: await systemd.settled(name, PATIENCE_MS), lingers: scope === 'system' || Systemd.lingers(), timeToEnd: scope === 'system' ? undefined : await Systemd.timeToEnd(STOP_MS) }
+  return installed(path, await systemd.settled(name, PATIENCE_MS))
 }
 
 /** Ends the service, which flushes, and removes its unit. What the user has put beside it (drop-ins) stays. */

@@ -34,6 +34,8 @@ export interface UnitOptions {
   mount?: string
   passphrase?: Passphrase
   limits: Limits
+  /** See inherited.ts. */
+  inherited?: object
 }
 
 export type Scope = 'user' | 'system'
@@ -105,6 +107,7 @@ export function unitText(options: UnitOptions): string {
     // Ignored by systemd.
     '[X-Dfs]',
     `Store=${JSON.stringify(store)}`,
+    ...(Object.keys(options.inherited ?? {}).length > 0 ? [`Inherited=${JSON.stringify(options.inherited)}`] : []),
     '',
   ].join('\n')
 }

@@ -245,7 +245,7 @@ export function serviceOf(pid: number): string | undefined {
   }
 }
 
-export function removeUnit(unit: Unit): void {
+export function removeUnit(unit: Pick<Unit, 'path'>): void {
   try {
     rmSync(unit.path)
   } catch (error) {
