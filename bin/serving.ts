@@ -15,6 +15,8 @@ import type { StoragePeer } from '../lib/storage-peer/storage-peer.js'
 import { openStore } from '../lib/open-store.js'
 import { alertOfFailure } from '../lib/alerts/channels.js'
 import { Alerts } from '../lib/service/alerts.js'
+import { keepBackupNote } from '../lib/service/backup-notes.js'
+import { surroundingsOf } from '../lib/service/surroundings.js'
 import { busyWatch } from '../lib/service/busy.js'
 import { Daemon, type Mounter, type SideServer } from '../lib/service/daemon.js'
 import { limitHeapsOfThreads } from '../lib/service/heap-flags.js'
@@ -142,6 +144,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
     if (opened.journal.stopped) opened.onStop(opened.journal.stopped)
     opened.onNotice = onNotice
     if (opened instanceof Drive) for (const jobs of [opened.backupJobs, opened.mailboxJobs]) jobs.schedule()
+    if (opened instanceof Drive) keepBackupNote(opened)
     if (opened instanceof Drive) opened.onResync = () => void daemon.renew('received the metadata from the other devices; reopening the store')
   }
   const mounterFor = (opened: Drive | StoragePeer) => (order.refuseMounts ? REFUSING : mounterOf(opened))
@@ -190,6 +193,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
     },
     alerts: (isTest) => alerts.report(isTest),
     warnings: () => links.warnings,
+    surroundings: (devices) => surroundingsOf(current, devices, order),
     onMounts: () => notifier.status(status()),
     // During startup, not everything of the former daemon is running yet.
     onServed: (served) => { if (isUp) succession.update(served) },

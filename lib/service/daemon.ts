@@ -11,7 +11,7 @@
  * was started by `dfs serve` stays until it is stopped. Before it ends others get what only this device has (leaving.ts); a mount
  * that comes meanwhile keeps it running.
  */
-import type { DriveApi, DriveStatus, OnProgress } from '../api.js'
+import type { DeviceStatus, DriveApi, DriveStatus, OnProgress } from '../api.js'
 import type { AlertsReport } from '../alerts/alert.js'
 import { fail } from '../errors.js'
 import { verdictInDaemon } from '../status/verdict.js'
@@ -29,7 +29,7 @@ import { heldText, Mounts, type Mount, type Mounter } from './mounts.js'
 import { whileWriting } from './writing.js'
 import type { MountAnswer } from '../client/mounting.js'
 import { channelsOf, readSettings } from '../alerts/channels.js'
-import { checklistOf } from '../status/checklist.js'
+import { checklistOf, type Surroundings } from '../status/checklist.js'
 
 export type { Mounted, Mounter } from './mounts.js'
 
@@ -62,6 +62,8 @@ export interface DaemonOptions {
   /** A call has failed unexpectedly. By default, that is only logged. */
   onFault?: (what: string, error: unknown) => void
   alerts?: (isTest: boolean) => Promise<AlertsReport>
+  /** For the checklist. */
+  surroundings?: (devices: readonly DeviceStatus[]) => Surroundings
   /** Further warnings for the status. */
   warnings?: () => string[]
   /** Something was mounted or unmounted. */
@@ -160,7 +162,7 @@ export class Daemon implements ServiceApi {
     const servers = Object.fromEntries([...this.#servers].map(([kind, { address, publicUrl, fingerprint }]) => {
       return [kind, { url: `${fingerprint ? 'https' : 'http'}://${address}`, publicUrl, fingerprint }]
     }))
-    const checklist = checklistOf(status, devices, channelsOf(readSettings(status.store)).length > 0)
+    const checklist = checklistOf(status, devices, channelsOf(readSettings(status.store)).length > 0, this.#options.surroundings?.(devices))
     return { ...status, checklist, verdict: status.verdict && verdictInDaemon(status.verdict), program, servers, http: this.#servers.get('http')?.address ?? null, s3: this.#servers.get('s3')?.address ?? null, webdav: this.#servers.get('webdav')?.address ?? null, mountpoints: this.mountpoints(), warnings } as DriveStatus
   }
 

@@ -2,10 +2,18 @@
 import type { ChecklistItem, DeviceStatus, DriveStatus } from '../api.js'
 import { isDependable } from './backup-warnings.js'
 
+/** What only the daemon knows. */
+export interface Surroundings {
+  isBackedUpElsewhere?: boolean
+  /** Whether the drive comes back after a reboot. Absent if dfs cannot tell. */
+  autostart?: Pick<ChecklistItem, 'isDone' | 'advice'>
+}
+
 export function checklistOf(
   status: DriveStatus,
   devices: readonly DeviceStatus[],
   hasAlerts: boolean,
+  { isBackedUpElsewhere = false, autostart }: Surroundings = {},
 ): ChecklistItem[] {
   if (status.keyKind !== 'full' || status.backupCopyMs !== undefined) return []
   const { backups = [] } = status
@@ -25,11 +33,11 @@ export function checklistOf(
     {
       code: 'backup',
       title: 'A backup',
-      isDone: backups.some(isDependable),
+      isDone: backups.some(isDependable) || isBackedUpElsewhere,
       advice:
         backups.length > 0
           ? 'Run `dfs backup run`, and see `dfs status` if that does not help.'
-          : 'Run `dfs backup add NAME FOLDER` and `dfs backup run`, unless another device makes backups.',
+          : 'Run `dfs backup add NAME FOLDER` and `dfs backup run`, here or on another device.',
     },
     {
       code: 'alerts',
@@ -37,5 +45,6 @@ export function checklistOf(
       isDone: hasAlerts,
       advice: 'Run `dfs alerts desktop on`, or `dfs alerts command PROGRAM` on a server.',
     },
+    ...(autostart ? [{ code: 'service' as const, title: 'Automatic start', ...autostart }] : []),
   ]
 }

@@ -226,6 +226,8 @@ export const DEVICE_FIELDS = {
   'recovered-aside': (text: string) => text,
   /** The kind of key that it has, if that is stronger than its role. */
   'key-kind': (text: string) => text,
+  /** It has a working backup (lib/service/backup-notes.ts). */
+  'has-backup': (text: string) => flagOf(text),
   /** It was silent for too long: nobody counts on it. */
   lost: (text: string) => flagOf(text),
   /** It has said that it holds what it could not show: nobody counts on it, until a person says otherwise. */

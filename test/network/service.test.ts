@@ -134,6 +134,8 @@ test('a service takes over a mounted drive, and a takeover that fails leaves it 
   await ok('mount', `${mnt}2`, '-o', 'ro')
   await ok('webdav', 'on')
   const before = await seen()
+  const startsByItself = async () => (await status()).checklist!.find(({ code }) => code === 'service')!.isDone
+  t.absent(await startsByItself())
 
   const holder = await sh('cd "$1"; sleep 600 >/dev/null 2>&1 & echo $!')
   await refusal(/in use by sleep/)
@@ -149,6 +151,7 @@ test('a service takes over a mounted drive, and a takeover that fails leaves it 
   await sh('echo second >> "$1/f"')
   t.ok((await ok('service', 'install', '--name', 'box')).includes(`taken over the mount on ${mnt}.`))
   t.alike([await seen(), await sh('cat "$1/f"'), (await status()).pid], [before, 'first\nsecond\n', (await state()).pid])
+  t.ok(await startsByItself())
   t.ok((await ok('service', 'install', '--name', 'box')).includes('already up to date'))
 })
 
