@@ -1,6 +1,7 @@
 /** For a device that is configured as a node: `dfs serve` creates or joins its drive, and prints how to use it. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { ALERTS_ARE_ON, startDesktopAlerts, wantsDesktopAlerts } from '../lib/alerts/new-store.js'
 import { Client } from '../lib/client/client.js'
 import { fail } from '../lib/errors.js'
 import { decodeText } from '../lib/util/text.js'
@@ -14,6 +15,7 @@ export async function joinByKeyFile(context: Context): Promise<void> {
   const { store, keyFile, deviceName, network } = context.config
   if (keyFile === undefined || existsSync(join(store, 'keys'))) return
   const key = keyIn(keyFile)
+  const wantsAlerts = !context.config.isNode && wantsDesktopAlerts()
   const passphrase = await context.newPassphrase(false)
   const { prepareJoin } = await import('../lib/join/join.js')
   process.umask(0o077)
@@ -23,6 +25,7 @@ export async function joinByKeyFile(context: Context): Promise<void> {
     ...(deviceName && { deviceName }),
   })
   context.say(`Joined the drive ${drive} in ${store}.`)
+  if (wantsAlerts && startDesktopAlerts(store)) context.say(ALERTS_ARE_ON)
 }
 
 function keyIn(path: string): string {

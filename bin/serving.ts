@@ -14,6 +14,7 @@ import { within } from '../lib/util/wait.js'
 import type { StoragePeer } from '../lib/storage-peer/storage-peer.js'
 import { openStore } from '../lib/open-store.js'
 import { alertOfFailure } from '../lib/alerts/channels.js'
+import { startDesktopAlerts, wantsDesktopAlerts } from '../lib/alerts/new-store.js'
 import { Alerts } from '../lib/service/alerts.js'
 import { keepBackupNote } from '../lib/service/backup-notes.js'
 import { surroundingsOf } from '../lib/service/surroundings.js'
@@ -110,10 +111,12 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
   const passphrase = order.passphrase === undefined ? undefined : Buffer.from(order.passphrase, 'base64')
   delete order.passphrase
   const created = order.create && !Drive.exists(order.store)
+  const wantsAlerts = created && order.lifetime === 'while-mounted' && wantsDesktopAlerts()
   const times = { ...setAsideAfter(process.env['DFS_ASIDE_AFTER_MS']), ...evictAfter(process.env['DFS_EVICT_AFTER_MS']) }
   const drive = created
     ? await Drive.create(order.store, { ...await driveDefaults(), ...(passphrase && { passphrase }), ...(order.replication !== undefined && { replication: order.replication }), ...times })
     : await openStore(order.store, { ...(passphrase && { passphrase: () => Promise.resolve(passphrase) }), ...times })
+  if (wantsAlerts) startDesktopAlerts(order.store)
   drive.tasks.log.adopt(await runningProgram())
   succession.begin(drive.tasks.log)
   keepBusyNote(order.store)

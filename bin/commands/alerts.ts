@@ -26,8 +26,8 @@ export function define(command: Command): void {
   command
     .description(
       `Tells you about problems without being asked: conflicts, damage, failed backups, absent devices,
-restarts, and mass deletions by another device. Alerts are off until you choose where this device
-sends them. Without an action, the command shows what is wrong now and what has been sent.
+restarts, and mass deletions by another device. Desktop alerts are on if the store was created in a
+desktop session. Without an action, the command shows what is wrong now and what has been sent.
 
 A command gets each alert as one JSON object on standard input, and runs without a shell. Put --
 before it if it has options. See docs/reference/alerts.md for the details.`,

@@ -6,6 +6,7 @@ import { settingText } from '../amounts.js'
 import { driveDefaults } from '../drive-defaults.js'
 import { writeJson } from '../output.js'
 import { decodeText } from '../../lib/util/text.js'
+import { ALERTS_ARE_ON, startDesktopAlerts, wantsDesktopAlerts } from '../../lib/alerts/new-store.js'
 import { rememberStore } from '../known-stores.js'
 
 interface Options extends GlobalOptions { name?: string; order?: string; chain?: string; locks?: string; retention?: string; passphrase?: boolean; backend?: string; json?: boolean }
@@ -51,6 +52,7 @@ Examples:
       const backend = options.backend === undefined ? undefined : await readBackend(context, options.backend)
       // Before anybody has to type.
       if (Drive.exists(store)) throw fail('STORE_EXISTS', `a drive already exists in ${store}; choose a different folder with --store`)
+      const wantsAlerts = wantsDesktopAlerts()
       const passphrase = await context.newPassphrase(options.passphrase ?? false)
       if (deviceName) process.env.NODE_ID = deviceName
       process.umask(0o077)
@@ -67,11 +69,13 @@ Examples:
       const status = await drive.status()
       await drive.close()
       await rememberStore(store)
+      const hasAlerts = wantsAlerts && startDesktopAlerts(store)
       if (options.json) return writeJson({ drive: status.drive, name: status.name, store, order: status.order, device: status.device, hasPassphrase: passphrase !== undefined })
       context.say(`Created a drive in ${store}.`)
       context.say(passphrase
         ? 'Its key is encrypted with your passphrase. Run `dfs key` and keep a copy in a safe place: if you forget the passphrase, only the key can open the drive.'
         : 'Its key is in that folder too, so anyone who can read the folder can read the drive (see --passphrase).\nRun `dfs key` and keep a copy of the key in a safe place.')
+      if (hasAlerts) context.say(ALERTS_ARE_ON)
       context.say('Next: dfs mount DIR')
     }))
 }

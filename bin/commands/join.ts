@@ -10,6 +10,7 @@ import { keyFromInput } from '../key-input.js'
 import { tellRestored } from '../restore-backup.js'
 import type { Room } from '../make-room.js'
 import { parseTime } from '../time.js'
+import { ALERTS_ARE_ON, startDesktopAlerts, wantsDesktopAlerts } from '../../lib/alerts/new-store.js'
 import { rememberStore } from '../known-stores.js'
 import { fail } from '../../lib/errors.js'
 
@@ -83,6 +84,7 @@ Examples:
       const unused = isCopy && !options.isolate ? 'no-isolate' : (['peer', 'cache', 'capacity', 'zone'] as const).find((name) => isCopy && [options[name] ?? []].flat().length > 0)
       if (unused) throw usage(`--${copyOption} cannot be combined with --${unused}, because the store never connects to other devices`)
       const from = options.from === undefined ? undefined : await readAddress(options.from, { isBackup: true })
+      const wantsAlerts = wantsDesktopAlerts() && !isCopy
       const cache = parseCache(options.cache)
       const capacity = options.capacity === undefined ? undefined : String(parseSize('--capacity', options.capacity))
       const backend = options.backend === undefined ? undefined : await untilAborted(context.signal, readBackend(context, options.backend))
@@ -124,12 +126,14 @@ Examples:
       }).catch(undo)
       const { drive, kind } = restored ?? invited ?? await prepareJoin(store, text.trim(), wishes).catch(undo)
       await rememberStore(store)
+      const hasAlerts = wantsAlerts && startDesktopAlerts(store)
       const json = options.json ? { drive, store, keyKind: kind, peers: network.peers, hasPassphrase: passphrase !== undefined } : undefined
       const tellRoom = () => { if (room && !json) context.say(`The store held an empty drive, which was moved to ${room.aside}. You can delete it unless you gave its key to someone.`) }
       if (restored) return tellRestored(context, restored, { isCopy, json }).finally(tellRoom)
       if (json) return writeJson(json)
       context.say(`Joined the drive ${drive} in ${store}. ${MEANING[kind as keyof typeof MEANING]}`)
       tellRoom()
+      if (hasAlerts) context.say(ALERTS_ARE_ON)
       if (kind === 'storage') context.say('Next: run `dfs serve` and leave it running.')
       else context.say(`Next: run \`dfs mount ${room?.mountpoints[0] ?? 'DIR'}\`. The first time, another device must be online with \`dfs mount\` or \`dfs serve\`.`)
     }, { onInterrupt: 'command' }))

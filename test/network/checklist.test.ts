@@ -1,12 +1,16 @@
 /** What a new store starts with, and what its checklist counts. */
 import test from 'brittle'
-import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ChecklistItem } from '../../lib/api.js'
+import { readSettings } from '../../lib/alerts/channels.js'
+import { wantsDesktopAlerts } from '../../lib/alerts/new-store.js'
+import { DriveKeys } from '../../lib/keys/derive.js'
 import { isBackedUpElsewhere, keepBackupNote } from '../../lib/service/backup-notes.js'
 import { startsByItself } from '../../lib/service/systemd/autostart.js'
 import { unitText } from '../../lib/service/systemd/unit-file.js'
 import { DAY_MS, FolderTarget } from '../helpers/backups.js'
+import { makeCli } from '../helpers/cli.js'
 import { TestDevice } from '../helpers/devices.js'
 import { Group } from '../helpers/group.js'
 import { DFS } from '../helpers/mount.js'
@@ -80,4 +84,21 @@ test('a drive starts by itself only with an enabled unit that mounts it, or a li
     writeFileSync(fstab, `${line} 0 0\n`)
     t.is(starts('/my drive'), expected, line)
   }
+})
+
+test('a store that is created in a desktop session has notifications', async (t) => {
+  const cli = makeCli(t)
+  symlinkSync('/bin/true', join(cli.dir, 'notify-send'))
+  const desktop = { PATH: cli.dir, DISPLAY: ':0' }
+  const others = [{ DISPLAY: '' }, { DISPLAY: 'localhost:10.0' }, { SUDO_USER: 'anna' }, { PATH: '/none' }]
+  for (const other of others) t.absent(wantsDesktopAlerts({ ...desktop, ...other }), JSON.stringify(other))
+  const make = async (name: string, args: string[], DFS_ALERTS = ''): Promise<unknown[]> => {
+    const store = join(cli.dir, name)
+    await cli.dfs(['--store', store, ...args], { env: { ...desktop, DFS_ALERTS } })
+    return [existsSync(join(store, 'keys')), readSettings(store).desktop]
+  }
+  t.alike(await make('created', ['create']), [true, true])
+  t.alike(await make('joined', ['join', DriveKeys.create().capability()]), [true, true])
+  t.alike(await make('quiet', ['create'], 'off'), [true, undefined])
+  t.alike(await make('mistyped', ['create'], 'no'), [false, undefined])
 })
