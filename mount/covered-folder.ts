@@ -25,6 +25,11 @@ interface Note {
   strays: number
 }
 
+/** Whether the drive of a store has ever been mounted. */
+export function wasMounted(store: string): boolean {
+  return readNote(join(store, NOTES_FILE)) !== ''
+}
+
 export class CoveredFolder {
   readonly #dir: string
   readonly #notesPath: string

@@ -1,6 +1,7 @@
 import { rmdir } from 'node:fs/promises'
 import { Option, type Command } from 'commander'
 import { readSettings } from '../../lib/alerts/channels.js'
+import { ALERTS_ARE_ON } from '../../lib/alerts/new-store.js'
 import { Client } from '../../lib/client/client.js'
 import { fail } from '../../lib/errors.js'
 import type { MountRequest } from '../../lib/client/mounting.js'
@@ -8,6 +9,8 @@ import type { Reached } from '../../lib/service/launch.js'
 import { canonicalDir, makeMountpoint } from '../../lib/service/mountpoint.js'
 import { hidesText } from '../../lib/service/mounts.js'
 import type { MountAnswer } from '../../lib/client/mounting.js'
+import { autostartAdvice, startsByItself } from '../../lib/service/systemd/autostart.js'
+import { wasMounted } from '../../mount/covered-folder.js'
 import { refuseStore } from '../../mount/hidden.js'
 import { mountOptionTable, parseMountOptions } from '../../mount/options.js'
 import { isSeen } from '../../mount/place.js'
@@ -85,6 +88,7 @@ async function mount(command: Command, context: Context, path: string, options: 
   const isSupervised = isSupervisionOn() && !foreground
   request.via = await pathPastAutofs(request.dir)
   const isNewFolder = await makeMountpoint(request.dir)
+  const isFirst = process.platform === 'linux' && !wasMounted(context.config.store)
   let reached: Reached
   try {
     reached = await startDaemon(context, options, { create: true, lifetime: 'while-mounted', mount: request, foreground, isSupervised, wantsPassphrase: options.passphrase ?? false, cache: parseCache(options.cache) })
@@ -97,6 +101,7 @@ async function mount(command: Command, context: Context, path: string, options: 
   if (created) await rememberStore(context.config.store)
   if (created && options.fstab) context.notice(`created a new, empty drive in ${context.config.store}; run dfs key and keep a copy of the key, or unmount it and check the path if you expected an existing drive`)
   await tell(context, request, answer, { created, json: options.json ?? false })
+  if (isFirst && !options.json && !options.fstab && !startsByItself(context.config.store, [request.dir])) context.say(autostartAdvice(request.dir))
   const sudo = options.fstab ? undefined : sudoNotice(context.config, request.dir, created)
   if (sudo) context.notice(sudo)
   if (answer.already && !options.json && (options.cache !== undefined || options.peer?.length)) context.say('The new settings have been applied.')
@@ -151,6 +156,7 @@ async function tell(context: Context, { dir, options, ...request }: MountRequest
     context.say('To be notified of conflicts and other problems, run `dfs alerts desktop on`.')
   }
   if (!created) return
+  if (readSettings(store).desktop) context.say(ALERTS_ARE_ON)
   context.say('')
   context.say('Run `dfs key` to see the key of the drive, and keep a copy in a safe place.')
   context.say('Anyone who has the key can read and change all your files.')
