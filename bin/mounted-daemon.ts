@@ -33,8 +33,14 @@ export class MountedDaemon implements Predecessor {
   static async find(context: Context): Promise<MountedDaemon | undefined> {
     const { store } = context.config
     const client = await Client.connect(store).catch(() => undefined)
-    const setup = await client?.setup().finally(() => client.close())
-    if (!client || !setup?.isForMounts || setup.mounts.length === 0) return undefined
+    if (!client) return undefined
+    let setup: DaemonSetup | undefined
+    try {
+      setup = await client.setup()
+    } finally {
+      await client.close()
+    }
+    if (!setup?.isForMounts || setup.mounts.length === 0) return undefined
     const isOwn = [setup.uid, statSync(store).uid].every((uid) => uid === process.geteuid!())
     return isOwn ? new MountedDaemon(context, client.pid, setup) : undefined
   }
@@ -75,7 +81,8 @@ export class MountedDaemon implements Predecessor {
       for (const request of this.#mounts) {
         const { dir } = request
         const { device } = await service.mount(dir === this.#serviceDir ? { ...request, options: [] } : request)
-        if (!(await isSeen(dir, device))) throw fail('MOUNT_FAILED', `the service's mount on ${dir} is not visible here`)
+        if (!(await isSeen(dir, device)))
+          throw fail('MOUNT_FAILED', `the service's mount on ${dir} is not visible here`)
       }
       await this.#startServers(service)
     })

@@ -108,7 +108,10 @@ export class Guard {
 
   #refuse({ method = 'GET', headers, socket }: Asking, isPublic: boolean): Refusal | undefined {
     const { host, origin } = headers
-    if (host === undefined || !(this.#isOurs(host) || isAddressOf(socket, host) || this.#options.site.isMachineName(host))) {
+    if (
+      host === undefined ||
+      !(this.#isOurs(host) || isAddressOf(socket, host) || this.#options.site.isMachineName(host))
+    ) {
       return {
         status: 421,
         message: `the host name ${JSON.stringify(host ?? '')} is not allowed; to allow it, start the server with --allow-host NAME`,

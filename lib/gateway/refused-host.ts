@@ -5,10 +5,8 @@ import { escapeXml } from './xml.js'
 
 /** The name is not repeated in a command, because a link from a stranger may have chosen it. */
 export function sendRefusedHost(reply: FastifyReply, host = ''): FastifyReply {
-  return reply
-    .code(421)
-    .header('content-security-policy', "default-src 'none'")
-    .type('text/html; charset=utf-8').send(`<!doctype html>
+  return reply.code(421).header('content-security-policy', "default-src 'none'").type('text/html; charset=utf-8')
+    .send(`<!doctype html>
 <html lang="en">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">

@@ -38,6 +38,8 @@ export function updateBackupNote(drive: Drive): void {
 export function isBackedUpElsewhere(drive: Drive, devices: readonly DeviceStatus[]): boolean {
   return devices.some(({ device, isThisDevice, isAway, isConnected, lastSeenMs }) => {
     const isAround = isConnected || drive.clock.nowMs() - (lastSeenMs ?? 0) < SILENT_MS
-    return !isThisDevice && !isAway && isAround && drive.settings.ofDevice(decodeZ32(device), 'has-backup') !== undefined
+    return (
+      !isThisDevice && !isAway && isAround && drive.settings.ofDevice(decodeZ32(device), 'has-backup') !== undefined
+    )
   })
 }

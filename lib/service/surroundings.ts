@@ -18,8 +18,10 @@ export function surroundingsOf(
   const isDone = startsByItself(drive.dir, dirs)
   // Any service manager or container may have started a `dfs serve`.
   const isKnown = isDone || lifetime === 'while-mounted' || serviceOf(process.pid) !== undefined
+  // `dfs doctor` prints the advice, and keeps paths out of bug reports.
+  const advice = autostartAdvice(dirs.length > 0 ? 'DIR' : undefined)
   return {
     isBackedUpElsewhere: isBackedUpElsewhere(drive, devices),
-    ...(isKnown && { autostart: { isDone, advice: autostartAdvice(dirs[0]) } }),
+    ...(isKnown && { autostart: { isDone, advice } }),
   }
 }

@@ -122,6 +122,8 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   unmount: (c) => c.unmount('/m', { waitMs: 1, onNotice: () => {} }),
   unmounted: (c) => c.unmounted('/m'),
   stop: (c) => c.stop({ lazy: true }),
+  setup: (c) => c.setup(),
+  vacate: (c) => c.vacate(),
   http: (c) => c.http({ ...SERVER, tls: 'own' }),
   gateway: (c) => c.http({ ...SERVER, kind: 'webdav', tls: { cert: '/c', key: '/k' }, corsOrigins: ['*'] }),
 }

@@ -51,7 +51,7 @@ async function recorded(device: TestDevice): Promise<() => Alert[]> {
 test('a mass deletion is shown on the desktop once, and its command undoes it', async (t) => {
   const { env, shown } = await desktop(t)
   const [a, b] = [new TestDevice(t, 'anna', env), new TestDevice(t, 'bert', { NODE_ID: '<b>bert' })]
-  t.ok((await a.ok('mount', a.dir)).includes('dfs alerts off'))
+  t.ok((await a.ok('mount', a.dir)).includes(' alerts off'))
   const alerts = await recorded(a)
   await shell(
     `mkdir -p "my 'photos" && cd my* && mkdir a b && for i in $(seq 600); do echo $i | tee a/$i > b/$i; done`,

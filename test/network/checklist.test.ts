@@ -40,7 +40,10 @@ test('a key that is saved inside the drive does not count', async (t) => {
 test('the backup of another device counts while it works and that device is around', async (t) => {
   const [desk, laptop] = (await Group.of(t, ['desk', 'laptop'])).drives
   const counts = async (change = {}): Promise<boolean> =>
-    isBackedUpElsewhere(laptop, (await laptop.devices()).map((device) => ({ ...device, ...change })))
+    isBackedUpElsewhere(
+      laptop,
+      (await laptop.devices()).map((device) => ({ ...device, ...change })),
+    )
   keepBackupNote(desk)
   await desk.addBackup('usb', { address: new FolderTarget(t).address })
   t.absent(await counts())

@@ -52,7 +52,11 @@ export async function takeOver(
       unitFailure ? `the unit could not be withdrawn (${unitFailure})` : 'the service was not installed',
       mountFailure ? `restoring the mounts and servers failed (${mountFailure})` : 'the drive is still mounted',
     ]
-    throw fail(isDfsError(error) ? error.code : 'SERVICE_FAILED', `${messageOf(error)}; ${outcome.join(', and ')}`, error)
+    const code = isDfsError(error) ? error.code : 'SERVICE_FAILED'
+    const advice = code === 'MOUNTPOINT_BUSY' ? '; leave its folders, close its files, and try again' : ''
+    // The daemon's own advice is for `dfs stop`.
+    const why = code === 'MOUNTPOINT_BUSY' ? messageOf(error).replace(/; [^;]*--lazy$/, '') : messageOf(error)
+    throw fail(code, `${why}; ${outcome.join(', and ')}${advice}`, error)
   }
 }
 
