@@ -50,8 +50,12 @@ export class KeptServers {
 
   turnedOn(request: HttpRequest): void {
     const kind = kindOf(request)
+    // `dfs web` starts a server for this machine alone, which must not bring back one that others can reach.
+    const isAsOrdered = this.#ordered.some(
+      (one) => kindOf(one) === kind && one.address === request.address && one.publicUrl === request.publicUrl,
+    )
     try {
-      unmarkOff(this.#access.store, [kind])
+      if (isAsOrdered) unmarkOff(this.#access.store, [kind])
       this.#access.update((records) => {
         records.kept = { ...records.kept, [kind]: request }
       })

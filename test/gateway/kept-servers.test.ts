@@ -50,6 +50,15 @@ test('a server of the options that was turned off stays off until the user asks 
   t.alike(kept.ordered(true), ALL)
 })
 
+test('a server that was turned off is not opened to the network again by a local one', (t) => {
+  for (const outer of [{ address: '0.0.0.0:1' }, { ...ALL[0], publicUrl: 'https://drive.example' }]) {
+    const { kept } = keptServers(t, [outer])
+    kept.turnedOff('http')
+    kept.turnedOn(ALL[0])
+    t.alike(kept.ordered(true), [])
+  }
+})
+
 test('servers return with their settings after the daemon has stopped, except one that was turned off', async (t) => {
   const device = new TestDevice(t, 'desk')
   const servers = async (): Promise<DriveStatus['servers']> => (await device.status()).servers
