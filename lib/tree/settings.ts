@@ -249,9 +249,9 @@ const KEY_CHECKED = 'key-checked.'
 const LOCAL = 'local.'
 const FEATURE_NAME = /^[a-z][a-z0-9-]{0,31}$/
 
-const STATEMENT = new RegExp(`^dfs\\.(begun\\.|device\\.\\w+\\.(${KNOWN}|disk)$)`)
+const STATEMENT = new RegExp(`^dfs\\.(begun\\.|device\\.\\w+\\.(${KNOWN}|disk|has-backup)$)`)
 
-/** Whether an op only states a device's features or the size of its disk, which dfs does by itself. */
+/** Whether an op only states the features, the size of the disk or the backups of a device, which dfs does by itself. */
 export function isStatement(op: Op): boolean {
   return op.type === 'xattr' && op.ino === ROOT_INO && STATEMENT.test(op.name.toString('latin1'))
 }
