@@ -92,7 +92,9 @@ async function previewOf(host: MergeHost, conflict: Conflict): Promise<MergePrev
   const [mine, theirs] = await Promise.all(sides.map(({ path }) => readSide(host, path)))
   const base = (await host.conflictBases.get(copy.ino))?.toString() ?? null
   const token = blake3(Buffer.from(JSON.stringify([mine, base, theirs]))).toString('hex')
-  const outcome = base === null ? NO_BASE : mergeTexts(mine, base, theirs)
+  // An empty file has no text that could be lost, whatever the two have started from.
+  const withoutBase = mine === '' || theirs === '' ? { merged: mine + theirs } : NO_BASE
+  const outcome = base === null ? withoutBase : mergeTexts(mine, base, theirs)
   return { mine, theirs, base, merged: null, obstacle: null, ...outcome, token }
 }
 

@@ -136,6 +136,19 @@ test('binary files, and files that both devices created, are not merged', async 
   t.is((await a.conflicts()).length, 2)
 })
 
+test('a file that both devices created is merged if one of them left it empty', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  await group.write(
+    (a) => put(a, '/one', ANNA).then(() => put(a, '/other', '')),
+    (b) => put(b, '/one', '').then(() => put(b, '/other', BERT)),
+  )
+  const [a] = group.drives
+  const conflicts = await a.conflicts()
+  t.ok(conflicts.length > 0, 'an empty version has kept its name')
+  for (const { plain } of conflicts) await merge(a, plain!.path.toString())
+  t.alike([await get(a, '/one'), await get(a, '/other'), await a.conflicts()], [ANNA, BERT, []])
+})
+
 test('diff, --merge and --tool work after a restart', async (t) => {
   const [a, b] = await twoDevices(t)
   const long = Array.from({ length: 5000 }, (_, i) => `line ${i}\n`).join('')
