@@ -135,10 +135,13 @@ export class AllConflicts {
       [...foldersUpFrom(tree, copy.parent)].some(isLeftOver)
   }
 
-  /** Returns a test for the copies that hold nobody's work. */
+  /** Returns a test for the copies that hold nobody's work, or that the user has trashed with their folder. */
   #harmless(): (copy: Inode) => boolean {
-    const isMinor = this.#host.minorCopies.harmless()
-    return (copy) => isMinor(copy) || isSharedMemory(this.#host.tree, copy)
+    const { tree, minorCopies } = this.#host
+    const [isMinor, places] = [minorCopies.harmless(), new Places(tree)]
+    const isTrashed = ({ parent }: Inode): boolean =>
+      places.canAround(parent) !== undefined && !places.isPartOfCan(parent)
+    return (copy) => isMinor(copy) || isSharedMemory(tree, copy) || isTrashed(copy)
   }
 
   #isBelow(folders: readonly Inode[]): (copy: Inode) => boolean {

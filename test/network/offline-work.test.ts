@@ -75,6 +75,21 @@ test('unrelated files that are trashed under one name are no conflict', async (t
   await t.exception(desk.resolveConflict('/work/notes', 'theirs'), /not part of a conflict/)
 })
 
+test('the conflicts in a folder are not listed while it is in the trash', async (t) => {
+  const group = await pair(t, { '/book/outline': 'outline' })
+  await group.write(
+    (desk) => desk.fs.writeFile('/book/outline', 'desk'),
+    (laptop) => laptop.fs.writeFile('/book/outline', 'laptop'),
+  )
+  const [desk] = group.drives
+  const counts = async () => [(await desk.conflicts()).length, (await desk.status()).conflicts]
+  await trash(desk, 'book')
+  t.alike(await counts(), [0, 0])
+  await t.exception(desk.resolveConflict('/', 'mine'), /not part of a conflict/)
+  await desk.fs.rename('/.Trash-1000/files/book', '/book')
+  t.alike(await counts(), [1, 1])
+})
+
 test('a device that closes right after a merge reviews it when it is opened again', async (t) => {
   const group = await pair(t, { '/book/outline': 'outline' })
   for (const drive of group.drives) drive.offlineWork.close()
