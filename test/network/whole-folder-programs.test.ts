@@ -131,7 +131,8 @@ for (const keep of ['mine', 'theirs', 'both'] as const) {
       throw new Skipped('git lacks reftables: micromamba create -p .ci/recent-git -c conda-forge git')
     const lap = await resolved(t, '/repo/.git/reftable', keep, (device, mark) =>
       device.sh(`${GIT}; [ -d repo ] || git init -q --template= --ref-format=reftable -b main repo; cd repo
-        echo ${mark} >${mark}; git add ${mark}; git commit -qm ${mark}; git gc -q`),
+        echo ${mark} >${mark}; git add ${mark}; git commit -qm ${mark}
+        for n in 1 2; do echo ${mark}$n >${mark}; git stash -qm ${mark}$n; done; git gc -q`),
     )
     const git = (script: string) => lap.sh(`${GIT}; cd repo; ${script}`)
     t.is(await git('git log --format=%s'), `${kept}\nfirst`)
@@ -140,9 +141,11 @@ for (const keep of ['mine', 'theirs', 'both'] as const) {
       /```sh\n(other=[^`]*)```/.exec(readFileSync(join(REPOSITORY, 'docs/reference/whole-folders.md'), 'utf8'))![1],
     )
     t.is(
-      await git('git gc -q --prune=now; git fsck --no-dangling; git log --all --format=%s | sort'),
+      await git('git gc -q --prune=now; git fsck --no-dangling; git log --all --format=%s | grep -v : | sort'),
       'desk\nfirst\nlap',
     )
+    const stashes = 'git stash list --format=%s; git for-each-ref --format="%(subject)" refs/other'
+    t.is(await git(`(${stashes}) | grep -oE '(desk|lap)[12]' | sort -u`), 'desk1\ndesk2\nlap1\nlap2')
     t.is(await git('git diff --cached --name-only'), '', 'the next commit undoes nothing')
     t.alike(await lap.drive.conflicts(), [])
   })
