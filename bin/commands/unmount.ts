@@ -6,14 +6,16 @@ import { canonicalDir } from '../../lib/service/mountpoint.js'
 import { heldText } from '../../lib/service/mounts.js'
 import { run, type Context, type GlobalOptions } from '../context.js'
 import { addLeaveOptions, ended, leaving, onlyHereFields, tellOnlyHere, type LeaveFlags } from '../leave.js'
+import { onlyMount } from '../mount-hints.js'
 import { writeJson } from '../output.js'
 
 interface Options extends GlobalOptions, LeaveFlags { lazy?: boolean; json?: boolean }
 
 export function define(command: Command): void {
   addLeaveOptions(command)
-    .description(`Unmounts the drive from the folder DIR, and returns once all writes are safely on disk. If
-programs are still using the folder, it lists them and fails.
+    .description(`Unmounts the drive from the folder DIR, and returns once all writes are safely on disk. You can
+leave out DIR if the drive has only one mount. If programs are still using the folder, the command
+lists them and fails.
 
 If \`dfs mount\` started the daemon, the daemon exits with its last mount, and this device stops
 syncing. Before that, it waits for connected devices to receive any changes that exist only here,
@@ -22,10 +24,10 @@ and reports any that are left. Ctrl-C skips that wait; the drive is still unmoun
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
-  dfs unmount /mnt/dfs
+  dfs unmount
   dfs unmount --wait 600 /mnt/dfs
   dfs unmount --lazy /mnt/dfs`)
-    .action((path: string, options: Options) => run(command, (context) => unmount(context, path, options), { onInterrupt: 'command' }))
+    .action((path: string | undefined, options: Options) => run(command, async (context) => unmount(context, path ?? await onlyMount(context), options), { onInterrupt: 'command' }))
 }
 
 async function unmount(context: Context, path: string, options: Options): Promise<void> {
