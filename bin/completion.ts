@@ -6,7 +6,7 @@ export const SHELLS = ['bash', 'zsh', 'fish']
 export interface CommandWords { name: string; summary: string; options: readonly Option[] }
 
 /** Arguments that are files of this machine; those of the others are paths of the drive. */
-const HOST_FILES: Record<string, 'folders' | 'files'> = { mount: 'folders', unmount: 'folders', umount: 'folders', put: 'files', upload: 'files', get: 'files', download: 'files' }
+const HOST_FILES: Record<string, 'folders' | 'files'> = { mount: 'folders', unmount: 'folders', umount: 'folders', adopt: 'files', put: 'files', upload: 'files', get: 'files', download: 'files' }
 
 /** First arguments that are words. */
 const WORDS: Record<string, readonly string[]> = { completion: SHELLS, devices: ['add'], quorum: ['rebuild'], cluster: ['up', 'status', 'add', 'remove', 'kill', 'start', 'down', 'tour'], conflicts: ['resolve'], service: ['install', 'uninstall', 'status', 'logs', 'start', 'stop', 'restart'] }

@@ -11,6 +11,7 @@ const HERE = new Set([
   'mount',
   'unmount',
   'umount',
+  'adopt',
   'key',
   'invite',
   'passphrase',

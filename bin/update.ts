@@ -1,6 +1,6 @@
-/** `dfs put --move`, and `--update` for `put` and `get`. */
+/** `dfs put --move`, and `--update` for `put` and `get`. `dfs adopt` uses the same move. */
 import { statfsSync } from 'node:fs'
-import type { DriveApi, Path } from '../lib/api.js'
+import type { DriveApi, DriveStatus, Path } from '../lib/api.js'
 import { Client } from '../lib/client/client.js'
 import { fail, isDfsError } from '../lib/errors.js'
 import { matchesAny } from '../lib/local/patterns.js'
@@ -15,7 +15,7 @@ import type { Pair, Skip } from '../lib/transfer/pairs.js'
 import { roomCheck } from '../lib/transfer/room.js'
 import { SourceRemover } from '../lib/transfer/source-remover.js'
 import { syncFileSystem } from '../lib/transfer/sync-file-system.js'
-import { Updater, type UpdateOptions } from '../lib/transfer/updater.js'
+import { Updater, type UpdateOptions, type UpdateReport } from '../lib/transfer/updater.js'
 import { usage, type Context } from './context.js'
 import { privacyOptions } from './copy-permissions.js'
 import { comparable } from './local-text.js'
@@ -34,8 +34,19 @@ export interface UpdateWishes {
   force?: boolean
   json?: boolean
 }
-type Copying = Omit<CopyOptions, 'onProgress' | 'onSkip'>
+export type Copying = Omit<CopyOptions, 'onProgress' | 'onSkip'>
 type Named = { path: Path; name: Path }
+interface Job {
+  sources: Named[]
+  target: Path
+  copy: Copying
+}
+/** Hears of the files that are not copied, and of those that a dry run would copy. */
+export interface Observer {
+  onSkip(path: Path, skip: Skip): void
+  onPlanned?(path: Path): Promise<void>
+}
+export type Outcome = UpdateReport & { removed: number | undefined }
 
 export async function updateDrive(
   context: Context,
@@ -44,59 +55,70 @@ export async function updateDrive(
   wishes: UpdateWishes,
   copy: Copying,
 ): Promise<void> {
+  for (const source of sources) await checkSource(context, source, wishes)
+  await joinedDrive(context)
+  await holdingDownloads(context, wishes, async (isHeld) => {
+    const job = { sources: sources.map((path) => ({ path, name: path })), target: await context.target(target), copy }
+    await reporting(context, wishes, (observer) => intoDrive(context, { ...job, isHeld }, wishes, observer))
+  })
+}
+
+/** Throws USAGE if updating the drive from this path, or moving it there, would do harm. */
+export async function checkSource(context: Context, source: Path, { move, force }: UpdateWishes): Promise<void> {
+  const root = realPath(source)
+  await checkLocalPath(root, { store: context.config.store, isSource: true })
+  if (move) await checkRemovable(root, force ?? false)
+}
+
+/** Throws USAGE if a move needs a checked key, and the drive has none. */
+export function requireCheckedKey({ isKeyChecked }: DriveStatus, { force, dryRun }: UpdateWishes): void {
+  if (!force && !dryRun && !isKeyChecked)
+    throw usage(
+      'after the move, you may need the key to get your files back; save a copy of it and run dfs key --check, or add --force',
+    )
+}
+
+/** Updates the drive from sources that have passed `checkSource`, or moves them there. */
+export async function intoDrive(
+  context: Context,
+  { isHeld, ...job }: Job & { isHeld: boolean },
+  wishes: UpdateWishes,
+  observer: Observer,
+): Promise<Outcome> {
   const { store, node } = context.config
-  const { move = false, force = false, dryRun } = wishes
-  for (const root of sources.map(realPath)) {
-    await checkLocalPath(root, { store, isSource: true })
-    if (move) await checkRemovable(root, force)
+  const { move = false } = wishes
+  const drive = await context.drive()
+  const status = isHeld || move ? await drive.status() : undefined
+  if (move) requireCheckedKey(status!, wishes)
+  const copy = { ...job.copy, ...(await privacyOptions(context, drive)), checkRoom: roomCheck(drive, context.signal) }
+  const host = new HostFiles(hostXattrs())
+  const sync = (): Promise<void> => drive.sync()
+  const comparer = new Comparer({ host, drive, signal: context.signal, fills: Boolean(isHeld && status!.chunks.owed) })
+  const { patterns, folders } = await localFolders(context, drive)
+  const excludes = (folder: Pair, names: readonly Buffer[]): Skip | undefined => {
+    const path = comparable(folder.to)
+    if (folders.has(path) || (!folder.there && !path.includes('.git/') && matchesAny(patterns, nameOf(folder.to))))
+      return { reason: 'local', text: 'it would be a local folder; copy it through the mount' }
+    const data = move && driveDataIn(names)
+    if (data) return { reason: 'needed', text: data }
+    const text = move ? syncToolOf(folder.source, names) : undefined
+    return text === undefined ? undefined : { reason: 'synced', text }
   }
-  const drive = await joinedDrive(context)
-  const release = node || dryRun ? undefined : await holdDownloads(drive)
-  try {
-    const status = release || move ? await drive.status() : undefined
-    if (move && !force && !dryRun && !status!.isKeyChecked)
-      throw usage(
-        'after the move, you may need the key to get your files back; save a copy of it and run dfs key --check, or add --force',
-      )
-    copy = { ...copy, ...(await privacyOptions(context, drive)) }
-    const host = new HostFiles(hostXattrs())
-    const sync = (): Promise<void> => drive.sync()
-    const comparer = new Comparer({
-      host,
-      drive,
-      signal: context.signal,
-      fills: Boolean(release && status!.chunks.owed),
-    })
-    const { patterns, folders } = await localFolders(context, drive)
-    const excludes = (folder: Pair, names: readonly Buffer[]): Skip | undefined => {
-      const path = comparable(folder.to)
-      if (folders.has(path) || (!folder.there && !path.includes('.git/') && matchesAny(patterns, nameOf(folder.to))))
-        return { reason: 'local', text: 'it would be a local folder; copy it through the mount' }
-      const data = move && driveDataIn(names)
-      if (data) return { reason: 'needed', text: data }
-      const text = move ? syncToolOf(folder.source, names) : undefined
-      return text === undefined ? undefined : { reason: 'synced', text }
-    }
-    const freeBytes = (): number => statfsSync(store).bavail * statfsSync(store).bsize
-    const daemonPid = drive instanceof Client && !node ? drive.pid : undefined
-    const needed = move ? new NeededFiles(neededPaths(context.config, status!, daemonPid)) : undefined
-    const remover = needed ? new SourceRemover({ host, drive, comparer, needed, sync }) : undefined
-    const parts = {
-      movesInto: move ? drive : undefined,
-      from: host,
-      to: drive,
-      sync,
-      comparer,
-      remover,
-      excludes,
-      freeBytes: node ? undefined : freeBytes,
-    }
-    const named = sources.map((path) => ({ path, name: path }))
-    const checked = { ...copy, checkRoom: roomCheck(drive, context.signal) }
-    await perform(context, { sources: named, target: await context.target(target), copy: checked }, wishes, parts)
-  } finally {
-    await release?.()
+  const freeBytes = (): number => statfsSync(store).bavail * statfsSync(store).bsize
+  const daemonPid = drive instanceof Client && !node ? drive.pid : undefined
+  const needed = move ? new NeededFiles(neededPaths(context.config, status!, daemonPid)) : undefined
+  const remover = needed ? new SourceRemover({ host, drive, comparer, needed, sync }) : undefined
+  const parts = {
+    movesInto: move ? drive : undefined,
+    from: host,
+    to: drive,
+    sync,
+    comparer,
+    remover,
+    excludes,
+    freeBytes: node ? undefined : freeBytes,
   }
+  return perform(context, { ...job, copy }, wishes, parts, observer)
 }
 
 export async function updateLocal(
@@ -113,7 +135,8 @@ export async function updateLocal(
       context.notice(`${Buffer.from(folder, 'latin1').toString()} is a local folder, and is not copied`)
   }
   const sync = wishes.dryRun ? undefined : async (): Promise<void> => syncFileSystem(realPath(target))
-  await perform(context, { sources, target, copy }, wishes, { from: drive, to: new HostFiles(hostXattrs()), sync })
+  const parts = { from: drive, to: new HostFiles(hostXattrs()), sync }
+  await reporting(context, wishes, (observer) => perform(context, { sources, target, copy }, wishes, parts, observer))
 }
 
 /** A device that has just joined gets the metadata here, and so has downloaded no content when the copy begins. */
@@ -124,6 +147,20 @@ async function joinedDrive(context: Context): Promise<DriveApi> {
     if (!isDfsError(error, 'STORE_JOINING')) throw error
     await (await import('./launch.js')).finishJoin(context)
     return context.drive()
+  }
+}
+
+/** Keeps the drive from downloading contents that `work` may take from local files. `isHeld` says whether it could. */
+export async function holdingDownloads<T>(
+  context: Context,
+  { dryRun }: UpdateWishes,
+  work: (isHeld: boolean) => Promise<T>,
+): Promise<T> {
+  const release = context.config.node || dryRun ? undefined : await holdDownloads(await context.drive())
+  try {
+    return await work(release !== undefined)
+  } finally {
+    await release?.()
   }
 }
 
@@ -155,10 +192,11 @@ async function localFolders(
 
 async function perform(
   context: Context,
-  { sources, target, copy }: { sources: Named[]; target: Path; copy: Copying },
-  { update = false, move, dryRun, json }: UpdateWishes,
+  { sources, target, copy }: Job,
+  { update = false, dryRun }: UpdateWishes,
   parts: Omit<UpdateOptions, 'copy' | 'replaces' | 'onSkip'>,
-): Promise<void> {
+  observer: Observer,
+): Promise<Outcome> {
   const progress = progressLine(context.quiet || dryRun === true, undefined, { hasBar: true })
   const total = progress.isShown
     ? await measure(
@@ -167,13 +205,10 @@ async function perform(
         context.signal,
       )
     : undefined
-  const [skips, planned]: object[][] = [[], []]
-  const plan = async (path: Path): Promise<void> =>
-    json ? void planned.push(pathFields(path)) : writeLine(visible(path))
   const updater: Updater = new Updater({
     ...parts,
     replaces: update,
-    dryRun: dryRun ? plan : undefined,
+    dryRun: dryRun ? async (path) => observer.onPlanned?.(path) : undefined,
     copy: { ...copy, onProgress: ({ phase }) => progress.update(progressOf(phase, updater.copier.report, total)) },
     onSetAside(path, aside) {
       progress.clear()
@@ -181,12 +216,9 @@ async function perform(
         `renamed ${path.toString()} to ${aside.toString()}: it belongs to the version that is being replaced`,
       )
     },
-    onSkip(path, { reason, text }) {
-      if (json) skips.push({ ...pathFields(path), reason })
+    onSkip(path, skip) {
       progress.clear()
-      const line = `${move ? 'kept' : 'skipped'} ${path.toString()}: ${text}`
-      if (!move && (reason === 'newer' || reason === 'local')) context.notice(line)
-      else context.warn(line)
+      observer.onSkip(path, skip)
     },
   })
   try {
@@ -199,9 +231,27 @@ async function perform(
   } finally {
     progress.end()
   }
-  const { files, symlinks, bytes, unchanged, skipped } = updater.report
-  const removed = parts.remover?.removed
-  if (json) return writeJson({ ...updater.report, removed, skips, ...(dryRun && { planned }) })
+  return { ...updater.report, removed: parts.remover?.removed }
+}
+
+/** Lists the skipped and the planned files of `work`, and prints its summary. */
+async function reporting(
+  context: Context,
+  { move, dryRun, json }: UpdateWishes,
+  work: (observer: Observer) => Promise<Outcome>,
+): Promise<void> {
+  const [skips, planned]: object[][] = [[], []]
+  const outcome = await work({
+    onPlanned: async (path) => (json ? void planned.push(pathFields(path)) : writeLine(visible(path))),
+    onSkip(path, { reason, text }) {
+      if (json) skips.push({ ...pathFields(path), reason })
+      const line = `${move ? 'kept' : 'skipped'} ${path.toString()}: ${text}`
+      if (!move && (reason === 'newer' || reason === 'local')) context.notice(line)
+      else context.warn(line)
+    },
+  })
+  const { files, symlinks, bytes, unchanged, skipped, removed } = outcome
+  if (json) return writeJson({ ...outcome, skips, ...(dryRun && { planned }) })
   const counts = [
     `${dryRun ? 'Would copy' : 'Copied'} ${plural(files + symlinks, 'file')} (${formatBytes(bytes)})`,
     `${unchanged} ${dryRun && move ? 'to compare' : 'already there'}`,

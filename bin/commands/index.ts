@@ -3,7 +3,8 @@ import type { CommandEntry } from './entry.js'
 
 export const COMMANDS: readonly CommandEntry[] = [
   { name: 'mount', arguments: '<dir>', group: 'everyday', summary: 'mount the drive on a folder; creates a drive if needed', load: () => import('./mount.js') },
-  { name: 'unmount', arguments: '<dir>', group: 'everyday', summary: 'unmount the drive', load: () => import('./unmount.js') },
+  { name: 'unmount', arguments: '[dir]', group: 'everyday', summary: 'unmount the drive', load: () => import('./unmount.js') },
+  { name: 'adopt', arguments: '<folders...>', group: 'everyday', summary: 'move existing folders into the drive, and leave symlinks', load: () => import('./adopt.js') },
   { name: 'status', arguments: '[path]', group: 'everyday', summary: 'show whether your files are synced', load: () => import('./status.js') },
   { name: 'key', arguments: '', group: 'everyday', summary: 'print the key that you need to recover the drive', load: () => import('./key.js') },
   { name: 'invite', arguments: '', group: 'everyday', summary: 'print four words with which another device can join', load: () => import('./invite.js') },
@@ -60,7 +61,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   { name: 'verify', arguments: '<file> <proof>', group: 'order', summary: 'check a proof from dfs log --proof', load: () => import('./verify.js') },
   { name: 'cluster', arguments: '[action] [number]', group: 'other', summary: 'try dfs with several devices on this machine', load: () => import('./cluster.js') },
   { name: 'completion', arguments: '<shell>', group: 'other', summary: 'print a completion script for bash, zsh or fish', load: () => import('./completion.js') },
-  { name: 'umount', arguments: '<dir>', group: 'other', summary: 'same as unmount', load: () => import('./unmount.js') },
+  { name: 'umount', arguments: '[dir]', group: 'other', summary: 'same as unmount', load: () => import('./unmount.js') },
   { name: 'list', arguments: '[paths...]', group: 'other', summary: 'same as ls', load: () => import('./ls.js') },
   { name: 'upload', arguments: '<sources...>', group: 'other', summary: 'same as put', load: () => import('./put.js') },
   { name: 'download', arguments: '<sources...>', group: 'other', summary: 'same as get', load: () => import('./get.js') },

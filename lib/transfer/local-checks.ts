@@ -5,6 +5,7 @@ import type { Path } from '../api.js'
 import { fail } from '../errors.js'
 import { isWithin, mountOf, readMountTable } from '../util/mount-table.js'
 import { orElse } from '../util/processes.js'
+import { bytesOf, shown } from './latin1-paths.js'
 import { driveDataIn } from './needed-files.js'
 
 /** The names by which other sync tools mark their folders. A plain `.dropbox` is also in the home folder. */
@@ -15,9 +16,6 @@ const MARKERS: [tool: string, name: RegExp][] = [
 ]
 /** These can show the files of the drive itself, for example through WebDAV or from another device. */
 const INDIRECT = /^(fuse(\..*)?|nfs4?|cifs|smb3|9p|virtiofs|vboxsf)$/
-
-const bytesOf = (path: string): Buffer => Buffer.from(path, 'latin1')
-const shown = (path: string): string => bytesOf(path).toString()
 
 /** The absolute path without symlinks. Its end need not exist. */
 export function realPath(path: Path): Buffer {

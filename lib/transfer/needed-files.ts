@@ -1,5 +1,5 @@
 /** Recognizes the local files without which a drive cannot be opened, read or restored. A move leaves them alone. */
-import { lstatSync, readlinkSync } from 'node:fs'
+import { lstatSync, readlinkSync, type Stats } from 'node:fs'
 import { dirname, isAbsolute, join } from 'node:path'
 import { MARKER } from '../store/backends/confined-folder.js'
 import { orElse } from '../util/processes.js'
@@ -21,25 +21,28 @@ export class NeededFiles {
   readonly #inodes = new Set<string>()
 
   constructor(paths: readonly string[]) {
-    for (const path of paths) orElse(undefined, () => this.#follow(path))
+    for (const { stats } of paths.flatMap(entriesAlong)) this.#inodes.add(`${stats.dev}:${stats.ino}`)
   }
 
   /** Also true for the contents of such a folder. */
   has({ stats, parent }: Pair): boolean {
     return this.#inodes.has(`${stats.dev}:${stats.ino}`) || (parent !== undefined && this.has(parent))
   }
+}
 
-  #follow(path: string): void {
-    const names = path.split('/')
-    for (let at = '/', symlinks = 0; names.length > 0 && symlinks <= MAX_SYMLINKS;) {
-      at = join(at, names.shift()!)
-      const stats = lstatSync(at)
-      if (stats.isSymbolicLink() || names.length === 0) this.#inodes.add(`${stats.dev}:${stats.ino}`)
-      if (!stats.isSymbolicLink()) continue
-      const target = readlinkSync(at)
-      names.unshift(...target.split('/'))
-      at = isAbsolute(target) ? '/' : dirname(at)
-      symlinks++
-    }
+/** The symlinks that an absolute path leads through, and its end if that exists. No folder above them is a symlink. */
+export function entriesAlong(path: string): { path: string; stats: Stats }[] {
+  const names = path.split('/')
+  const entries = []
+  for (let at = '/'; names.length > 0 && entries.length <= MAX_SYMLINKS;) {
+    at = join(at, names.shift()!)
+    const stats = orElse(undefined, () => lstatSync(at))
+    if (!stats) break
+    if (stats.isSymbolicLink() || names.length === 0) entries.push({ path: at, stats })
+    const target = stats.isSymbolicLink() ? orElse(undefined, () => readlinkSync(at)) : undefined
+    if (target === undefined) continue
+    names.unshift(...target.split('/'))
+    at = isAbsolute(target) ? '/' : dirname(at)
   }
+  return entries
 }

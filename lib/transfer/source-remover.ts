@@ -1,7 +1,8 @@
 /** Removes the sources of a move, once their copies are durable and have been read back. */
 import { lstatSync, rmdirSync, unlinkSync } from 'node:fs'
 import type { Path } from '../api.js'
-import { codeOf, isDfsError } from '../errors.js'
+import { codeOf, fail, isDfsError } from '../errors.js'
+import { currentMounts, DFS_TYPE } from '../util/in-drive.js'
 import { orElse } from '../util/processes.js'
 import { eachPair } from './batch-copy.js'
 import type { Comparer } from './comparer.js'
@@ -32,7 +33,7 @@ export class SourceRemover {
   /** The number of files and symlinks that were removed. */
   removed = 0
   readonly #p: RemoverParts
-  readonly #folders: Path[] = []
+  readonly #folders: Pair[] = []
   /** The names of a file are removed together, so that a resumed move still sees that they belong together. */
   readonly #linked = new Map<string, Pair[]>()
   readonly #postponed: Pair[] = []
@@ -44,8 +45,15 @@ export class SourceRemover {
     this.#p = parts
   }
 
-  /** Gives up the files that must stay where they are, and those whose copies would be outdated at once. */
+  /**
+   * Gives up the files that must stay where they are, and those whose copies would be outdated at once. Throws EBUSY if
+   * a symlink or a mount has led the walk into a drive, where a source and its copy may be the same file.
+   */
   skipUnfit(pairs: readonly Pair[]): void {
+    const drives = new Set(currentMounts().flatMap(({ type, device }) => (type === DFS_TYPE ? device : [])))
+    const inDrive = pairs.find(({ stats }) => drives.has(stats.dev ?? -1))
+    if (inDrive)
+      throw fail('EBUSY', `${inDrive.source.toString()} leads into a mounted drive now; the move has stopped`)
     const open = (this.#open ??= new OpenFiles())
     const units = new Set(pairs.map(({ unit }) => unit))
     for (const pair of [...pairs, ...[...units].flatMap((unit) => unit?.main ?? [])]) {
@@ -61,7 +69,7 @@ export class SourceRemover {
     const contested = new Set<Pair>()
     await eachPair(pairs, async (pair) => (await this.#isContested(pair)) && contested.add(pair))
     const due = pairs.flatMap((pair) => {
-      if (pair.stats.type === 'directory') return (this.#folders.push(pair.source), [])
+      if (pair.stats.type === 'directory') return (this.#folders.push(pair), [])
       if (pair.unit || contested.has(pair)) return (this.#postponed.push(pair), [])
       const key = linkKey(pair.stats)
       if (key === undefined) return pair
@@ -77,9 +85,9 @@ export class SourceRemover {
   async finish(): Promise<Pair[]> {
     await eachPair(this.#postponed, async (pair) => (await this.#isContested(pair)) && (pair.skip = CONTESTED))
     const last = await this.#removeFiles([this.#postponed, ...this.#linked.values()].flat(), new Set())
-    for (const folder of this.#folders.reverse()) {
+    for (const { source, stats } of this.#folders.reverse()) {
       try {
-        if (!folder.toString().endsWith('/')) rmdirSync(folder)
+        if (!source.toString().endsWith('/') && lstatSync(source).dev === stats.dev) rmdirSync(source)
       } catch {
         // Something was left in it.
       }
@@ -161,5 +169,5 @@ export class SourceRemover {
 function hasChanged({ source, stats }: Pair, { ignoresCtime = false } = {}): boolean {
   const now = orElse(undefined, () => lstatSync(source))
   if (!now || (now.ctimeMs !== stats.ctimeMs && !ignoresCtime)) return true
-  return (['ino', 'size', 'mtimeMs'] as const).some((field) => now[field] !== stats[field])
+  return (['dev', 'ino', 'size', 'mtimeMs'] as const).some((field) => now[field] !== stats[field])
 }

@@ -61,6 +61,7 @@ const PACKAGES = {
   unshare: 'util-linux',
   vim: 'vim',
   wrk: 'wrk',
+  'xdg-user-dirs-update': 'xdg-user-dirs',
   Xvfb: 'xvfb',
   xz: 'xz-utils',
 }
