@@ -20,6 +20,7 @@ import { confirmCacheLimit } from '../history-loss.js'
 import { leaving, tellOnlyHere } from '../leave.js'
 import { cacheOption, parseCache } from '../cache-option.js'
 import { requireMountSupport } from '../mount-checks.js'
+import { explainMount } from '../mount-hints.js'
 import { addNetworkOptions } from '../network-options.js'
 import { writeJson } from '../output.js'
 import { freeFolder, freeStore } from '../recover.js'
@@ -151,6 +152,7 @@ async function tell(context: Context, { dir, options, ...request }: MountRequest
   if (created) context.say(`Created a new drive in ${store}.`)
   context.say(already ? `The drive is already mounted on ${dir}.` : `Mounted on ${dir}.`)
   if (created) context.say(`To unmount it, run \`dfs unmount ${shellWord(Buffer.from(dir))}\`.`)
+  if (!already) await explainMount(context, { dir, hidden })
   if (!already) await warnOfAcks(context, options)
   if (!already && (process.env.WAYLAND_DISPLAY || process.env.DISPLAY) && Object.keys(readSettings(store)).length === 0) {
     context.say('To be notified of conflicts and other problems, run `dfs alerts desktop on`.')
