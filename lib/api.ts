@@ -24,6 +24,7 @@ import type { MergingApi } from './api/merging.js'
 import type { LocalApi, LocalStatus } from './api/local.js'
 import type { SnapshotsApi } from './api/snapshots.js'
 import type { TrafficApi, TrafficStatus } from './api/traffic.js'
+import type { RecentChangesApi } from './api/recent-changes.js'
 import type { TrashApi } from './api/trash.js'
 import type { RestoreDetails } from './api/trash.js'
 
@@ -41,6 +42,7 @@ export type * from './api/merging.js'
 export type * from './api/local.js'
 export type * from './api/snapshots.js'
 export type * from './api/traffic.js'
+export type * from './api/recent-changes.js'
 export type * from './api/trash.js'
 export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
 
@@ -671,7 +673,7 @@ export interface RestoreOptions {
 /** `files`: written or made. `unchanged`: were as they had been. */
 export interface RestoreReport extends RestoreDetails { files: number; directories: number; bytes: number; unchanged: number }
 
-export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, InvitationsApi, KeysApi, LocalApi, MailboxesApi, MembersApi, MergingApi, SnapshotsApi, TrafficApi, TrashApi {
+export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, InvitationsApi, KeysApi, LocalApi, MailboxesApi, MembersApi, MergingApi, RecentChangesApi, SnapshotsApi, TrafficApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */
   told?(): Promise<void>
   stat(path: Path): Promise<Stats>

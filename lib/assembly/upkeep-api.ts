@@ -20,12 +20,14 @@ import type {
   OnProgress,
   Path,
 } from '../api.js'
+import type { RecentChanges, UndoReport } from '../api/recent-changes.js'
 import type { AddMailboxOptions, MailboxRecovery, MailboxReport, MailboxStatus } from '../api/mailboxes.js'
 import { PathApi } from '../vfs/path-api.js'
 import type { Parts } from './assemble.js'
 
 export class UpkeepApi extends PathApi {
   declare readonly trashCan: Parts['trashCan']
+  declare readonly changeLog: Parts['changeLog']
   declare readonly retention: Parts['retention']
   declare readonly historyBudget: Parts['historyBudget']
   declare readonly pastFolders: Parts['pastFolders']
@@ -59,6 +61,14 @@ export class UpkeepApi extends PathApi {
 
   undelete(path: Path, options?: UndeleteOptions, onProgress?: OnProgress): Promise<UndeleteReport> {
     return this.trashCan.undelete(path, options, onProgress)
+  }
+
+  recentChanges(path: Path, options?: { limit?: number; signal?: AbortSignal }): Promise<RecentChanges> {
+    return this.changeLog.recentChanges(path, options)
+  }
+
+  undoChange(id: string, options?: { signal?: AbortSignal }): Promise<UndoReport> {
+    return this.changeLog.undoChange(id, options)
   }
 
   async previewRetention(value: string): Promise<{ loss: RetentionLoss | null }> {

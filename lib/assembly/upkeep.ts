@@ -10,6 +10,7 @@ import { DownloadRoom } from '../history/download-room.js'
 import { HistoryBudget } from '../history/history-budget.js'
 import { PastFolders } from '../history/past-folders.js'
 import { Retention } from '../history/retention.js'
+import { RecentChangeLog } from '../history/recent/recent-changes.js'
 import { NamedSnapshots } from '../history/snapshots/named-snapshots.js'
 import { Trash } from '../history/trash.js'
 import { Mailboxes } from '../mailbox/mailboxes.js'
@@ -66,6 +67,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly backupJobs: Backups
   readonly mailboxJobs: Mailboxes
   readonly trashCan: Trash
+  readonly changeLog: RecentChangeLog
   readonly pastFolders: PastFolders
   readonly namedSnapshots: NamedSnapshots
   readonly gitRefs: RefKeeper
@@ -250,6 +252,7 @@ export function openUpkeep(
     backupJobs,
     mailboxJobs,
     trashCan,
+    changeLog: new RecentChangeLog(past),
     pastFolders,
     namedSnapshots,
     gitRefs,

@@ -38,6 +38,7 @@ import {
 } from './fields.js'
 import { FILLING_CALLS, paths } from './filling.js'
 import { HISTORY_CALLS } from './history.js'
+import { RECENT_CHANGES_CALLS } from './recent-changes.js'
 import { INVITATION_CALLS } from './invitations.js'
 import { KEY_CALLS } from './keys.js'
 import { LOCAL_CALLS } from './local.js'
@@ -176,6 +177,7 @@ export const DRIVE_CALLS = {
   },
   ...HISTORY_CALLS,
   ...TRASH_CALLS,
+  ...RECENT_CHANGES_CALLS,
   ...SNAPSHOT_CALLS,
   ...LOCAL_CALLS,
   ...BACKUP_CALLS,

@@ -28,8 +28,8 @@ export type Change = (NameStep | { what: 'birth' | 'content'; ino: number; op: n
 export type NameChange = Change & { what: 'name' }
 
 /** The numbers in the columns `what` and `how`. */
-const WHAT: Step['what'][] = ['birth', 'content', 'name']
-const HOW: How[] = ['other', 'create', 'link', 'unlink', 'rename']
+export const WHAT: Step['what'][] = ['birth', 'content', 'name']
+export const HOW: How[] = ['other', 'create', 'link', 'unlink', 'rename']
 const PAGE_ROWS = knob('change-feed.PAGE_ROWS', 512)
 
 /** `key` and `name` are in hex, because allocating Buffers in SQLite's driver would dominate the time. */
@@ -57,7 +57,7 @@ export async function* readChanges(host: FeedHost, wanted: Wanted): AsyncGenerat
       WHERE n >= ? AND n < ? ${filterOf(wanted)} ORDER BY n DESC`,
     )
     .raw(true)
-  const first = Math.max(firstValidRow(db), oldestRow(db))
+  const first = firstRow(db)
   for (let to = end; to > first; to -= PAGE_ROWS.value) {
     for (const [n, tMs, sinceMs, ...row] of select.all(Math.max(first, to - PAGE_ROWS.value), to) as StoredRow[]) {
       if (tMs >= history.fromMs) yield toChange(row, tMs, sinceMs, n)
@@ -71,6 +71,11 @@ export async function* readChanges(host: FeedHost, wanted: Wanted): AsyncGenerat
 export function hasExpiredChanges(db: Database): boolean {
   const oldest = oldestRow(db)
   return oldest !== Infinity && oldest > firstValidRow(db)
+}
+
+/** The number of the first row that counts; Infinity if there is none. */
+export function firstRow(db: Database): number {
+  return Math.max(firstValidRow(db), oldestRow(db))
 }
 
 /** Earlier rows are left over from before history was last turned off. */

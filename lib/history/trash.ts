@@ -7,17 +7,17 @@ import type { TrashApi, TrashEntry, TrashListing, TrashOptions, UndeleteOptions,
 import { slicer, type Clock } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
-import { encodeZ32 } from '../keys/zbase32.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { withSuffix, type Suffix } from '../tree/companions.js'
-import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { split, text, typeOf, type PathApi } from '../vfs/path-api.js'
 import type { Posix } from '../vfs/posix.js'
 import { hasExpiredChanges } from './change-feed.js'
 import { ContentCheck } from './content-check.js'
 import { BURST_GAP_MS } from './deletion.js'
+import { deviceOfOp } from './device-of-op.js'
 import type { FormerAvailability } from './former-availability.js'
 import { Folders } from './folders.js'
 import { Removals, type Removal } from './removals.js'
@@ -361,14 +361,7 @@ export class Trash implements TrashApi {
   }
 
   #authorOf(op: number): Pick<TrashEntry, 'device' | 'deviceName' | 'isThisDevice'> {
-    const { replica, device: own } = this.#host
-    const incarnation = Math.floor(op / INO_HIGH)
-    const device = incarnation > 0 ? replica.log.deviceOf(incarnation) : undefined
-    return {
-      device: device ? encodeZ32(device) : null,
-      deviceName: replica.tree.rows.author(incarnation),
-      isThisDevice: device?.equals(own.publicKey) ?? false,
-    }
+    return deviceOfOp(this.#host.replica, this.#host.device, op)
   }
 }
 

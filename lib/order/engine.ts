@@ -73,6 +73,8 @@ export interface LogFollower {
   releaseCache?(): void
   /** The entry at `index` of those that may yet change their places: its ops, each with its id and record, and its key. Undefined: there is none. */
   unsettled(index: number): { key: number; ops: { op: Op; id: number; record: UndoRecord }[] } | undefined
+  /** The same entries without their ops, whose ids begin at counter `first` of the log `inc`. */
+  readonly unsettledEntries?: readonly { key: number; inc: number; first: number; count: number }[]
   /** Between the first and the last of them. */
   readonly unsettledMs: number
   /** The first of them that has ops. */

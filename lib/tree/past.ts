@@ -131,13 +131,16 @@ export class Past {
   }
 
   /** What a file held; undefined: it was written to when that was not kept. */
-  content(ino: number, atMs: number): ContentThen | undefined {
+  content(ino: number, atMs: number): ContentThen | undefined { return this.contentAfter(ino, (steps) => countAt(steps, atMs)) }
+
+  /** Like `content`, but after as many of the file's steps as `countOf` returns. */
+  contentAfter(ino: number, countOf: (steps: ContentStep[]) => number): ContentThen | undefined {
     const inode = this.#p.tree.rows.get(ino)
     if (!inode) return undefined
     const now = inode.pending ?? inode
     const then: ContentThen = { size: now.size, mtime: { sec: now.mtime, nsec: now.mtimeNs }, extents: [] }
     const steps = this.contentsOf(ino)
-    const first = countAt(steps, atMs)
+    const first = countOf(steps)
     const extents = new Map<number, Extent>()
     for (const e of this.#p.tree.rows.allExtents(ino)) extents.set(e.off, e)
     let { version } = inode

@@ -27,6 +27,11 @@ function placeOf(i: number): string {
 /** Creates the drive in `store` and closes it. Most files are small, and no two have the same content. */
 export async function makeLargeDrive(store: string, files: number): Promise<void> {
   const drive = await Drive.create(store)
+  await fillDrive(drive, files)
+  await drive.close()
+}
+
+export async function fillDrive(drive: Drive, files: number): Promise<void> {
   const filling = Buffer.alloc(16_384, 'all work and no play makes a dull file\n')
   let folder = ''
   for (let i = 0; i < files; i++) {
@@ -43,5 +48,4 @@ export async function makeLargeDrive(store: string, files: number): Promise<void
     await file.close()
   }
   await drive.sync()
-  await drive.close()
 }

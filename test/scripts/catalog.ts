@@ -17,6 +17,7 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     backup: bench('backup', 'backup and restore, beside restic'),
     burst: bench('burst', 'a burst of small files after the mount and after a rest, beside gocryptfs'),
     chain: bench('chain', 'a drive with a chain, beside one with causal order'),
+    changes: bench('changes', 'listing recent changes after a large import'),
     far: bench('far', 'reading from a distant device, beside sshfs'),
     http: bench('http', 'the HTTP server, beside nginx and rclone'),
     idle: bench('idle', 'how often idle daemons wake the CPU'),

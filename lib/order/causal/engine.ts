@@ -605,6 +605,8 @@ export class CausalEngine implements DriveEngine, LocalOps {
     return { key: e.key, ops: this.#kept.opsOf(e).map((op, i) => ({ op, id: e.inc * INO_HIGH + e.first + i, record: records[i]! })) }
   }
 
+  get unsettledEntries(): readonly { key: number; inc: number; first: number; count: number }[] { return this.timeline.tail }
+
   mayReap(ino: number): boolean {
     // A write to a removed file that is still open delays reaping until the write is final, too. Otherwise undoing it
     // would create an inode without a name that nobody removes.
