@@ -25,7 +25,7 @@ export function addFind(app: FastifyInstance, drive: () => DriveApi): void {
       schema: {
         summary: 'Find files by name',
         description:
-          'Finds names that contain all the words, ignoring case and accents. Returns one line of JSON per match, with the fields of a listing entry and its `path`. The last line is {searched, isAll}.',
+          'Finds names that contain all the words, ignoring case and accents. A word with * is a pattern for the whole name. Returns one line of JSON per match, with the fields of a listing entry and its `path`. The last line is {searched, isAll}.',
         querystring: {
           type: 'object',
           required: ['words'],
@@ -73,7 +73,7 @@ async function* find(drive: DriveApi, top: Buffer, search: Search, signal: Abort
       const path = join(folder, entry.name)
       if (entry.type === 'directory') folders.push(path)
       const name = plain(entry.name.toString())
-      if (!words.every((word) => name.includes(word))) continue
+      if (!words.every((word) => name.includes(word) || isLike(name, word))) continue
       if (++found > limit) {
         yield `${JSON.stringify({ searched, isAll: false })}\n`
         return
@@ -82,6 +82,20 @@ async function* find(drive: DriveApi, top: Buffer, search: Search, signal: Abort
     }
   }
   yield `${JSON.stringify({ searched, isAll: true })}\n`
+}
+
+/** Each `*` stands for any text. A regular expression could take exponential time. */
+function isLike(name: string, pattern: string): boolean {
+  const [start, ...parts] = pattern.split('*')
+  const end = parts.pop()
+  if (end === undefined || !name.startsWith(start)) return false
+  let at = start.length
+  for (const part of parts) {
+    const found = name.indexOf(part, at)
+    if (found < 0) return false
+    at = found + part.length
+  }
+  return name.slice(at).endsWith(end)
 }
 
 /** Removes accents and case, which people omit when they search. */

@@ -64,7 +64,7 @@ export class Plots {
         in: 0,
         out: 0,
         rttMs: peers.length > 0 ? Math.min(...peers.map((peer) => peer.rttMs)) : null,
-        usedBytes: storage?.cache.usedBytes ?? last?.usedBytes ?? 0,
+        usedBytes: storage ? storage.cache.usedBytes + storage.chunks.inlineBytes : (last?.usedBytes ?? 0),
         freeBytes: storage?.disk.freeBytes ?? last?.freeBytes ?? 0,
       }
       for (const { device, bytesIn, bytesOut } of peers) {

@@ -1,8 +1,10 @@
-/** The trash, earlier states, backups, devices and logins, in a real browser with two devices. */
+/** Recent changes, the trash, earlier states, backups, settings, devices and logins, in a real browser with two devices. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Locator } from 'playwright-core'
+import { SETTINGS, type SettingName, type SettingRule } from '../../lib/tree/settings.js'
 import { LAN_HOST, openPage } from '../helpers/browser.js'
 import { TestDevice } from '../helpers/devices.js'
 import { ask } from '../helpers/http.js'
@@ -205,18 +207,105 @@ test('no click drops history without asking', async (t) => {
   await go(page, 'Status')
   await page.locator('li', { hasText: 'Free space' }).getByRole('button').click()
   await page.getByText(/^Freed /).waitFor()
-  const enter = async (label: RegExp, value: string, loss: RegExp): Promise<void> => {
-    await page.getByLabel(label).fill(value)
-    await page.getByLabel(label).press('Enter')
-    await page.getByRole('dialog').getByText(loss).waitFor()
-  }
-  await enter(/Cache size/, '0.0005', /drops up to 1/)
+  await go(page, 'Settings')
+  await page.getByLabel(/Cache size/).fill('0.0005')
+  await page.getByLabel(/Cache size/).press('Enter')
+  await page.getByRole('dialog').getByText('drops up to 1').waitFor()
   await button(page, 'Cancel').click()
-  await enter(/^retention/, '', /1 deleted file/)
+  const retention = page.getByLabel('History and trash')
+  await retention.selectOption('Off')
+  await page.getByRole('dialog').getByText('1 deleted file').waitFor()
   await button(page, 'Cancel').click()
+  await until('the choice shows what applies', async () => (await retention.inputValue()) === 'auto')
   t.ok((await anna.ok('trash')).includes('/photo'))
-  await enter(/^retention/, '0', /whole history/)
+  await retention.selectOption('Off')
+  await page.getByRole('dialog').getByText('whole history').waitFor()
   await button(page, 'Drop history').click()
-  await page.getByText('Set retention to 0.').waitFor()
+  await page.getByText('History and trash: Off.').waitFor()
   t.absent((await anna.status()).history)
+})
+
+test('settings are switched, chosen, typed and reset, and the rare ones are folded away', async (t) => {
+  const { anna, page, problems } = await twoWithPage(t)
+  const becomes = (name: string, value: string): Promise<boolean> =>
+    until(`${name} is ${value}`, async () => (await anna.ok('config', 'get', name)).trim() === value)
+  await go(page, 'Settings')
+  await page.getByRole('switch', { name: 'Support git' }).click()
+  await becomes('git', 'off')
+  await button(page, 'Reset to “On”').click()
+  await becomes('git', 'on')
+  await page.getByLabel('Copies of each file').selectOption('1 copy')
+  await button(page, 'Cancel').click()
+  await becomes('replication', 'all')
+
+  const keepFree = page.getByLabel('Disk space to keep free')
+  t.absent(await keepFree.isVisible())
+  await page.getByText('Advanced settings').click()
+  await keepFree.selectOption('Other…')
+  const field = page.getByLabel('A size, such as 50G')
+  await field.fill('much')
+  await field.press('Enter')
+  await page.getByText(/keep-free expects/i).waitFor()
+  t.alike(await complaints(page), [], 'the settings')
+  await field.fill('1M')
+  await field.press('Enter')
+  await becomes('keep-free', '1M')
+  await until('the choice shows it', async () => (await keepFree.inputValue()) === '1M')
+
+  for (const name of await page.locator('.settings code').allTextContents()) {
+    const row = page.locator('li', { has: page.locator(`#setting-${name}`) })
+    t.is(await row.locator('select, [role=switch]').count(), 1, `${name} has a switch or a choice`)
+    const rule: SettingRule = SETTINGS[name as SettingName]
+    for (const option of await row.locator('option:not([value=""])').all()) {
+      const value = (await option.getAttribute('value'))!
+      t.is(rule.normal(value), value)
+    }
+  }
+  t.alike(faultsIn(problems), [])
+})
+
+test('recent changes are listed by device and undone, and several items leave the trash at once', async (t) => {
+  const { anna, bert, page, problems } = await twoWithPage(t)
+  const line = (text: string): Locator => page.locator('.cards > li', { hasText: text })
+  const undo = async (text: string): Promise<void> => {
+    await line(text).getByRole('button', { name: 'Undo' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Undo' }).click()
+  }
+  mkdirSync(bert.path('<b>trip'))
+  for (const name of ['one', 'two', 'three']) writeFileSync(bert.path(`<b>trip/${name}`), name)
+  await bert.ok('sync', '--wait')
+  writeFileSync(anna.path('<b>trip/two'), 'later work')
+  await anna.ok('sync', '--wait')
+
+  await go(page, 'Changes')
+  await line('Added “<b>trip”').getByText('3 files').click()
+  t.alike(await page.locator('.recent h3').allTextContents(), ['anna (this device)', 'bert'])
+  t.alike(await complaints(page), [], 'the changes')
+  await undo('Added “<b>trip”')
+  await page.getByRole('dialog', { name: 'The change was partly undone' }).getByRole('link', { name: 'two' }).waitFor()
+  t.alike(await complaints(page), [], 'a partial undo')
+  await button(page, 'Close').click()
+  t.alike(readdirSync(anna.path('<b>trip')), ['two'])
+  t.is(readFileSync(anna.path('<b>trip/two'), 'utf8'), 'later work')
+
+  const secret = (await anna.ok('token', 'create', '--write', '--folder', '/<b>trip')).trim()
+  writeFileSync(bert.path('private'), 'text')
+  await bert.ok('sync', '--wait')
+  const origin = new URL(page.url()).origin.replace('localhost', LAN_HOST)
+  const guest = await openPage(page.context().browser()!, `${origin}/#login=${secret}`)
+  await go(guest.page, 'Changes')
+  await guest.page.locator('.recent h3', { hasText: 'bert' }).waitFor()
+  t.absent(/private|three|Undo/.test((await guest.page.locator('main').textContent())!))
+
+  rmSync(bert.path('private'))
+  await bert.ok('sync', '--wait')
+  await go(page, 'Trash')
+  await page.getByText('Deleted items stay here for 30 days.').waitFor()
+  await button(page, 'Select all').click()
+  t.alike(await complaints(page), [], 'a selection in the trash')
+  await page.getByRole('button', { name: /^Restore \d items$/ }).click()
+  await page.getByText('The trash is empty.').waitFor()
+  t.alike(readdirSync(anna.path('<b>trip')).sort(), ['one', 'three', 'two'])
+  t.ok(existsSync(anna.path('private')))
+  t.alike(faultsIn([...problems, ...guest.problems]), [])
 })

@@ -19,6 +19,7 @@ export type Checks = [
   Provides<Json<Api.Conflict>, Page.Conflict>,
   Provides<Json<Api.MergePreview>, Page.MergePreview>,
   Provides<Json<Api.SettingStatus>, Page.Setting>,
+  Provides<Json<Api.UndoReport>, Page.UndoReport>,
   Provides<Json<Api.ChainMember>, Page.Member>,
   Provides<Json<Api.RetentionLoss>, Page.RetentionLoss>,
   Provides<Json<Api.Progress>, Page.Progress>,

@@ -66,16 +66,17 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   // Pinning and evicting content.
   writeFileSync(anna.path('film.bin'), Buffer.alloc(3_000_000, 'film'))
   await anna.ok('sync')
-  await go(page, 'Status')
+  await go(page, 'Settings')
   await page.getByLabel(/Cache size/).fill('5')
   await page
     .locator('form', { has: page.getByLabel(/Cache size/) })
     .getByRole('button', { name: 'Save' })
     .click()
   await page.getByText('This device now keeps at most').waitFor()
+  await go(page, 'Status')
   await page.getByText('Traffic').waitFor({ timeout: 30_000 })
   await until('both show one figure', async () =>
-    /stores (.+?) and has.*Storage\1 used/.test((await page.locator('main').textContent())!),
+    /contents take (.+?) on this device.*Storage\1 used/.test((await page.locator('main').textContent())!),
   )
   t.pass('the storage plot agrees with the text above it')
   t.alike(await complaints(page), [], 'safety')
@@ -110,6 +111,12 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   await button(page, 'Compare').click()
   await page.getByText('berts plan').waitFor()
   t.alike(await complaints(page), [], 'a conflict')
+  const downloaded: string[] = []
+  for (const link of await page.locator('.sides').getByRole('link', { name: 'Download' }).all()) {
+    const [download] = await Promise.all([page.waitForEvent('download'), link.click()])
+    downloaded.push(readFileSync(await download.path(), 'utf8'))
+  }
+  t.alike(downloaded.sort(), ['annas plan\n', 'berts plan\n'])
   t.is(await page.locator('.conflict .primary').textContent(), 'Keep both', 'comes first')
   const keepBerts = page
     .getByRole('listitem')

@@ -160,6 +160,8 @@ test('names are found whatever their case and accents; what was is read as it wa
     lines.map(({ path }) => path),
     ['/Fotos/Sommer/Größe am Strand.jpg', undefined],
   )
+  for (const [words, isFound] of Object.entries({ '*.JPG': true, 'gr*am*.jpg': true, 'am*': false, '*.jp': false }))
+    t.is((await node.ask('GET', `/find?words=${words}`)).body.includes('Strand'), isFound, words)
   const url = '/files/Fotos/Sommer/Gr%C3%B6%C3%9Fe%20am%20Strand.jpg'
   // Writes shortly after a file is created count as part of its first version.
   await new Promise((resolve) => setTimeout(resolve, 500))

@@ -148,11 +148,19 @@ function Choice({ conflict: { aside, plain }, session, onChanged }: ChoiceProps)
               {exactly(side.mtimeMs)}
               {side.type === 'file' && `, ${bytes(side.size)}`}
             </span>
-            {session.mayWrite && plain && (
-              <button type="button" onClick={() => keepOnly(side)}>
-                Keep this version
-              </button>
-            )}
+            <span class="actions">
+              {session.mayWrite && plain && (
+                <button type="button" onClick={() => keepOnly(side)}>
+                  Keep this version
+                </button>
+              )}
+              {side.type === 'file' && (
+                <a class="button" href={urlOf(placeOfPath(side))} download={nameOf(placeOfPath(side))}>
+                  <Icon name="download" />
+                  Download
+                </a>
+              )}
+            </span>
           </li>
         ))}
       </ul>

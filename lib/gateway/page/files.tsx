@@ -14,6 +14,7 @@ import { Menu, type Action, type Point } from './menu.js'
 import { attempt } from './notices.js'
 import { PastBanner, restoreFrom, TimeDialog } from './past.js'
 import { PickFolder } from './pick-folder.js'
+import { isAlbum } from './pictures.js'
 import { below, homePlace, nameOf, parentOf, placeOfPath, snapshotOf } from './places.js'
 import { goTo, replaceWith, returnTo, type Route } from './route.js'
 import { Rows } from './rows.js'
@@ -65,7 +66,8 @@ function Folder({
   const deleted = useDeleted(place, folder, isPresent)
   const links = useLoaded<Share[]>(isPresent ? addressOf('/shares') : undefined, { everyMs: LINKS_MS })
   const [showsDeleted, setShowsDeleted] = useState(false)
-  const [isGrid, setGrid] = useState(localStorage.getItem('view') === 'grid')
+  const [view, setView] = useState(localStorage.getItem('view'))
+  const isGrid = useMemo(() => (view === null ? isAlbum(folder.items) : view === 'grid'), [view, folder.items])
   const [words, setWords] = useState('')
   const [changes, setChanges] = useState(0)
   const found = useFound(place, words, changes)
@@ -220,7 +222,7 @@ function Folder({
             order={order}
             onOrder={onOrder}
             onGrid={(grid) => {
-              setGrid(grid)
+              setView(grid ? 'grid' : 'list')
               localStorage.setItem('view', grid ? 'grid' : 'list')
             }}
           />

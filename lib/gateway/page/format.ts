@@ -43,7 +43,7 @@ export function exactly(ms: number): string {
   return WHOLE.format(new Date(ms))
 }
 
-function day(ms: number): string {
+export function day(ms: number): string {
   const days = Math.round((new Date(ms).setHours(0, 0, 0, 0) - new Date().setHours(0, 0, 0, 0)) / 86_400_000)
   return days > -7 && days <= 0 ? sentence(AGO.format(days, 'day')) : DATE.format(new Date(ms))
 }

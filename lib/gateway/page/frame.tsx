@@ -25,18 +25,22 @@ const Backups = lazy(async () => (await import('./views.js')).Backups)
 const Conflicts = lazy(async () => (await import('./views.js')).Conflicts)
 const Devices = lazy(async () => (await import('./views.js')).Devices)
 const Links = lazy(async () => (await import('./views.js')).Links)
+const Recent = lazy(async () => (await import('./views.js')).Recent)
+const Settings = lazy(async () => (await import('./views.js')).Settings)
 const StatusView = lazy(async () => (await import('./views.js')).StatusView)
 const Trash = lazy(async () => (await import('./views.js')).Trash)
 
-/** The fragment, the icon and the name. A login for one folder has only the first two views. */
+/** The fragment, the icon and the name. A login for one folder has only the first three views. */
 const VIEWS: [string, IconName, string][] = [
   ['#/', 'folder', 'Files'],
+  ['#changes', 'time', 'Changes'],
   ['#links', 'link', 'Share links'],
   ['#trash', 'trash', 'Trash'],
   ['#devices', 'here', 'Devices'],
   ['#backups', 'archive', 'Backups'],
   ['#conflicts', 'fork', 'Conflicts'],
   ['#status', 'shield', 'Status'],
+  ['#settings', 'settings', 'Settings'],
 ]
 
 export interface FrameProps {
@@ -48,7 +52,7 @@ export interface FrameProps {
 
 export function Frame({ hash, session, onEnded }: FrameProps): JSX.Element {
   const { status, devices, isAway, refresh } = useDrive(session, onEnded)
-  const views = session.folder === '/' ? VIEWS : VIEWS.slice(0, 2)
+  const views = session.folder === '/' ? VIEWS : VIEWS.slice(0, 3)
   const [current, , title] = views.find(([to]) => to === hash) ?? views[0]
   useEffect(() => {
     if (current !== '#/') document.title = `${title} – dfs`
@@ -75,12 +79,14 @@ export function Frame({ hash, session, onEnded }: FrameProps): JSX.Element {
         isAllHere={status ? keepsAll && status.chunks.owed === 0 : session.isAllHere}
       />
     ),
+    '#changes': <Recent session={session} />,
     '#links': <Links session={session} />,
     '#trash': <Trash session={session} />,
     '#devices': <Devices status={status} devices={devices} session={session} onChanged={refresh} />,
     '#backups': <Backups session={session} />,
     '#conflicts': <Conflicts session={session} count={status?.conflicts} onChanged={refresh} />,
     '#status': <StatusView status={status} session={session} />,
+    '#settings': <Settings status={status} session={session} />,
   }
   return (
     <div class="frame">

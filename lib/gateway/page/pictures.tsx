@@ -31,6 +31,11 @@ export function hasThumbnail(name: string): boolean {
   return PHOTO.test(name) || VIDEO.test(name)
 }
 
+/** Whether a folder is best shown as a grid. */
+export function isAlbum(items: readonly { name: string }[]): boolean {
+  return 2 * items.filter(({ name }) => hasThumbnail(name)).length > items.length
+}
+
 /** The browser reuses pictures without asking the server, so each version needs its own address. */
 function versionOf({ url, mtimeMs, size }: Shown): string {
   return `${url}${url.includes('?') ? '&' : '?'}v=${mtimeMs}-${size}`
@@ -50,7 +55,7 @@ export function sourcesOf(file: Shown): string[] {
 }
 
 /** A small square picture of a file, or its icon if there is none. */
-export function Thumbnail({ file }: { file: Shown }): JSX.Element {
+export function Thumbnail({ file, isLazy }: { file: Shown; isLazy?: boolean }): JSX.Element {
   const source = thumbnailOf(file, 'small')
   const [failed, fail] = useState('')
   const image = useRef<HTMLImageElement>(null)
@@ -62,7 +67,15 @@ export function Thumbnail({ file }: { file: Shown }): JSX.Element {
   if (failed === source) return <Icon name={iconOf(file.name, 'file')} size={44} />
   return (
     <>
-      <img ref={image} src={source} alt="" decoding="async" draggable={false} onError={() => fail(source)} />
+      <img
+        ref={image}
+        loading={isLazy ? 'lazy' : 'eager'}
+        src={source}
+        alt=""
+        decoding="async"
+        draggable={false}
+        onError={() => fail(source)}
+      />
       {VIDEO.test(file.name) && <Icon name="play" size={28} />}
     </>
   )

@@ -5,6 +5,7 @@ import uPlot from 'uplot'
 import { addressOf } from './api.js'
 import { bytes } from './format.js'
 import { Pending, useLoaded } from './loading.js'
+import { storedBytes } from './stored-bytes.js'
 import type { Sample, Status } from './types.js'
 
 interface Recent {
@@ -31,7 +32,7 @@ export function Plots({ status }: { status: Status }): JSX.Element {
   const { value: recent, error } = useLoaded<Recent>(addressOf('/history'), { everyMs: 10_000 })
   const [span, setSpan] = useState<'hour' | 'day'>('hour')
   // The server samples storage at most once a minute, so the last sample gets the figures of the status.
-  const now = { usedBytes: status.cache.usedBytes, freeBytes: status.disk.freeBytes }
+  const now = { usedBytes: storedBytes(status), freeBytes: status.disk.freeBytes }
   const samples = useMemo(
     () => (recent?.[span] ?? []).map((sample, i, all) => (i === all.length - 1 ? { ...sample, ...now } : sample)),
     [recent, span, now.usedBytes, now.freeBytes],

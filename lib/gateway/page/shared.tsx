@@ -10,7 +10,7 @@ import { Icon } from './icons.js'
 import { isShareable, sorted, useRoutedFolder, type Order } from './listing.js'
 import { lazy } from './loading.js'
 import { attempt } from './notices.js'
-import { hasThumbnail } from './pictures.js'
+import { isAlbum } from './pictures.js'
 import { Preview } from './preview.js'
 import { goTo, type Route } from './route.js'
 import { Rows } from './rows.js'
@@ -123,8 +123,7 @@ function Folder({
   const [wantsGrid, setGrid] = useState<boolean>()
   const [selected, select] = useState<ReadonlySet<string>>(new Set())
   const items = useMemo(() => sorted(all.filter(isShareable), order), [all, order])
-  const isAlbum = useMemo(() => 2 * all.filter(({ name }) => hasThumbnail(name)).length > all.length, [all])
-  const isGrid = wantsGrid ?? isAlbum
+  const isGrid = useMemo(() => wantsGrid ?? isAlbum(all), [wantsGrid, all])
   const chosen = items.filter((item) => selected.has(item.place))
   const name = about.name || 'Shared files'
   return (

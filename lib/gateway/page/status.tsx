@@ -1,17 +1,16 @@
-/** The status view: data safety, traffic, maintenance and settings. */
+/** The status view: data safety, traffic and maintenance. */
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import { get, queryOf, work } from './api.js'
+import { useState } from 'preact/hooks'
+import { work } from './api.js'
 import { Chain } from './chain.js'
-import { typed } from './dialog.js'
-import { ago, bytes, limitIn, number, plural, sentence } from './format.js'
-import { changeCache, changeSetting } from './history-loss.js'
+import { ago, bytes, number, plural, sentence } from './format.js'
 import { Icon } from './icons.js'
 import { lazy } from './loading.js'
 import { Mailboxes } from './mailboxes.js'
 import { attempt, notify } from './notices.js'
 import { safetyOf } from './safety.js'
-import type { Finding, Progress, Session, Setting, Status } from './types.js'
+import { storedBytes } from './stored-bytes.js'
+import type { Finding, Progress, Session, Status } from './types.js'
 import { WithCommands } from './with-commands.js'
 import { Checklist } from './checklist.js'
 
@@ -50,21 +49,16 @@ export function StatusView({ status, session }: { status: Status | undefined; se
         </p>
       ))}
       <p class="facts quiet">
-        The drive has {plural(status.files, 'file')} ({bytes(status.logicalBytes)}). This device stores{' '}
-        {bytes(status.cache.usedBytes)} and has {bytes(status.disk.freeBytes)} free.
+        The drive has {plural(status.files, 'file')} ({bytes(status.logicalBytes)}). File contents take{' '}
+        {bytes(storedBytes(status))} on this device, where identical data is stored once, and{' '}
+        {bytes(status.disk.freeBytes)} are free.
       </p>
       <Checklist items={status.checklist} />
       {status.order === 'chain' && <Chain />}
       {status.mailboxes && <Mailboxes mailboxes={status.mailboxes} mayWrite={session.mayWrite} />}
       <h2>Recent activity</h2>
       <Plots status={status} />
-      {session.mayWrite && (
-        <>
-          <Space status={status} />
-          <Maintenance status={status} />
-          <Settings />
-        </>
-      )}
+      {session.mayWrite && <Maintenance status={status} />}
     </main>
   )
 }
@@ -79,51 +73,6 @@ function Statement({ finding: { code, text, advice } }: { finding: Finding }): J
         </small>
       )}
     </span>
-  )
-}
-
-const GIB = 2 ** 30
-
-/** How much of the drive's content this device keeps. */
-function Space({ status }: { status: Status }): JSX.Element {
-  const { limitBytes } = status.cache
-  const save = (event: SubmitEvent): void => {
-    const text = typed(event, 'limit')
-    attempt(async () => {
-      const limit = limitIn(text, GIB)
-      if (!(await changeCache(limit))) return
-      notify(
-        limit === null
-          ? 'This device now keeps all files.'
-          : `This device now keeps at most ${bytes(limit)}. Other files are downloaded when you open them.`,
-        async () => void (await changeCache(limitBytes)),
-      )
-    })
-  }
-  return (
-    <>
-      <h2>Space on this device</h2>
-      <ul class="cards settings">
-        <li>
-          <form onSubmit={save}>
-            <label>
-              <strong>Cache size in GiB</strong>
-              <span class="quiet">
-                Leave this empty to keep all files. With a limit, you still see every file, and files that are not on
-                this device are downloaded when you open them.
-              </span>
-              <input
-                name="limit"
-                inputMode="decimal"
-                placeholder="no limit"
-                defaultValue={limitBytes === null ? '' : String(limitBytes / GIB)}
-              />
-            </label>
-            <button>Save</button>
-          </form>
-        </li>
-      </ul>
-    </>
   )
 }
 
@@ -216,45 +165,6 @@ function Maintenance({ status }: { status: Status }): JSX.Element {
             </li>
           )
         })}
-      </ul>
-    </>
-  )
-}
-
-function Settings(): JSX.Element {
-  const [all, set] = useState<Setting[]>([])
-  const load = async (): Promise<void> => set(await get(queryOf('config')))
-  useEffect(() => attempt(load), [])
-  const save = (event: SubmitEvent, setting: Setting): void => {
-    const value = typed(event, 'value').trim()
-    attempt(async () => {
-      if (!(await changeSetting(setting, value === '' ? null : value))) return
-      await load()
-      notify(value ? `Set ${setting.name} to ${value}.` : `Reset ${setting.name} to ${setting.default}.`, async () => {
-        await changeSetting(setting, setting.value)
-        await load()
-      })
-    })
-  }
-  return (
-    <>
-      <h2>Drive settings</h2>
-      <p class="quiet">These settings apply to all devices.</p>
-      <ul class="cards settings">
-        {all
-          .filter(({ path }) => path === undefined)
-          .map((setting) => (
-            <li key={setting.name}>
-              <form onSubmit={(event) => save(event, setting)}>
-                <label>
-                  <strong>{setting.name}</strong>
-                  <span class="quiet">{setting.about}</span>
-                  <input name="value" defaultValue={setting.value ?? ''} placeholder={setting.default} />
-                </label>
-                <button>Save</button>
-              </form>
-            </li>
-          ))}
       </ul>
     </>
   )

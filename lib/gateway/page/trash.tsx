@@ -11,8 +11,10 @@ import { Pending, useLoaded } from './loading.js'
 import { Name } from './name.js'
 import { attempt, notify } from './notices.js'
 import { HistoryOff } from './past.js'
-import { folderTextOf, nameOf, pathArg, placeOfPath } from './places.js'
-import type { FileType, Session } from './types.js'
+import { hasThumbnail, Thumbnail } from './pictures.js'
+import { folderTextOf, nameOf, pathArg, placeOfPath, urlOf } from './places.js'
+import { FORMS, labelOf } from './setting-forms.js'
+import type { FileType, Session, Setting } from './types.js'
 
 const FIRST_ENTRIES = 200
 /** The most that the server lists. */
@@ -40,19 +42,33 @@ interface Listing {
 export function Trash({ session }: { session: Session }): JSX.Element {
   const [limit, setLimit] = useState(FIRST_ENTRIES)
   const { value: trash, error, reload } = useLoaded<Listing>(queryOf('trash', { limit: String(limit) }))
+  const retention = useLoaded<Setting[]>(queryOf('config'), { dependsOn: trash?.fromMs === null }).value?.find(
+    ({ name }) => name === 'retention',
+  )
   const [restoring, setRestoring] = useState<Deleted>()
-  const restore = (entry: Deleted): void => {
-    setRestoring(entry)
-    attempt(() =>
-      undelete(placeOfPath(entry)).finally(() => {
+  const [selected, select] = useState<ReadonlySet<Deleted>>(new Set())
+  const restore = (those: readonly Deleted[]): void =>
+    attempt(async () => {
+      try {
+        const remarks = new Set<string>()
+        for (const entry of those) {
+          setRestoring(entry)
+          for (const remark of await undelete(placeOfPath(entry))) remarks.add(remark)
+        }
+        const place = placeOfPath(those[0])
+        const what = those.length === 1 ? `“${nameOf(place)}” to ${folderTextOf(place)}` : plural(those.length, 'item')
+        notify([`Restored ${what}.`, ...remarks].join(' '))
+      } finally {
         setRestoring(undefined)
+        select(new Set())
         reload()
-      }),
-    )
-  }
+      }
+    })
   const entries = trash?.entries.filter(({ path }) => !path.split('/').some(isInMaking)) ?? []
   // `undelete` undoes the latest deletion of a path, so an older folder of the same name has to wait.
   const latest = new Map([...entries].reverse().map((entry) => [placeOfPath(entry), entry]))
+  const restorable = entries.filter((entry) => session.mayWrite && latest.get(placeOfPath(entry)) === entry)
+  const chosen = restorable.filter((entry) => selected.has(entry))
   return (
     <main class="sheet" tabIndex={0}>
       <h1>Trash</h1>
@@ -67,17 +83,48 @@ export function Trash({ session }: { session: Session }): JSX.Element {
           <Nothing icon="trash" text="The trash is empty. Files that are deleted on any device appear here." />
         ) : (
           <p class="quiet">
-            Deleted items stay here until they expire from the history, which goes back to {exactly(trash.fromMs)}.
+            {retention && `Deleted items stay here for ${durationOf(retention)}. `}The history goes back to{' '}
+            {exactly(trash.fromMs)}.
           </p>
         ))}
-      <ul class="cards">
+      {typeof trash?.fromMs === 'number' && (
+        <p class="quiet">
+          To get back a version that a save or the resolution of a conflict has replaced, see{' '}
+          <a class="link" href="#changes">
+            recent changes
+          </a>
+          .
+        </p>
+      )}
+      {restorable.length > 1 && (
+        <p class="actions facts">
+          <button type="button" onClick={() => select(new Set(chosen.length === restorable.length ? [] : restorable))}>
+            {chosen.length === restorable.length ? 'Select none' : 'Select all'}
+          </button>
+          {chosen.length > 0 && (
+            <button type="button" class="primary" disabled={restoring !== undefined} onClick={() => restore(chosen)}>
+              Restore {plural(chosen.length, 'item')}
+            </button>
+          )}
+        </p>
+      )}
+      <ul class="cards deleted-items">
         {entries.map((entry) => {
           const place = placeOfPath(entry)
           const size =
             entry.type === 'directory' ? `${plural(entry.files, 'file')}, ${bytes(entry.bytes)}` : bytes(entry.bytes)
           return (
             <li key={`${place} ${entry.timeMs}`}>
-              <Icon name={iconOf(entry.path, entry.type)} />
+              {restorable.length > 1 && (
+                <input
+                  type="checkbox"
+                  aria-label={`Select ${nameOf(place)}`}
+                  disabled={latest.get(place) !== entry}
+                  checked={selected.has(entry)}
+                  onChange={() => select(new Set(restorable.filter((one) => selected.has(one) !== (one === entry))))}
+                />
+              )}
+              <Picture entry={entry} />
               <div>
                 <strong>
                   <Name text={nameOf(place)} />
@@ -92,7 +139,7 @@ export function Trash({ session }: { session: Session }): JSX.Element {
                 )}
               </div>
               {session.mayWrite && latest.get(place) === entry && (
-                <button type="button" disabled={restoring !== undefined} onClick={() => restore(entry)}>
+                <button type="button" disabled={restoring !== undefined} onClick={() => restore([entry])}>
                   {restoring === entry ? 'Restoring…' : 'Restore'}
                 </button>
               )}
@@ -111,17 +158,35 @@ export function Trash({ session }: { session: Session }): JSX.Element {
   )
 }
 
-async function undelete(place: string): Promise<void> {
+function Picture({ entry }: { entry: Deleted }): JSX.Element {
+  const { path: name, type, timeMs, bytes: size } = entry
+  const url = `${urlOf(placeOfPath(entry))}?atMs=${timeMs - 1}`
+  return (
+    <span class="picture">
+      {type === 'file' && hasThumbnail(name) ? (
+        <Thumbnail file={{ name, size, mtimeMs: timeMs, url }} isLazy />
+      ) : (
+        <Icon name={iconOf(name, type)} />
+      )}
+    </span>
+  )
+}
+
+function durationOf(retention: Setting): string {
+  return labelOf(FORMS.retention, retention.value ?? retention.default).toLowerCase()
+}
+
+/** Returns remarks for the user. */
+async function undelete(place: string): Promise<string[]> {
   const { skipped, leftAlone, mayBeIncomplete } = await work<{
     skipped: number
     leftAlone?: string[]
     mayBeIncomplete: boolean
   }>('undelete', pathArg(place))
   const remarks = [
-    `Restored “${nameOf(place)}” to ${folderTextOf(place)}.`,
     skipped > 0 && `Skipped ${plural(skipped, 'item')} whose place is taken.`,
     leftAlone && `Skipped files that a program has removed at ${leftAlone.join(', ')}.`,
-    mayBeIncomplete && 'Some of its files may have expired from the history.',
+    mayBeIncomplete && 'Some files may have expired from the history.',
   ]
-  notify(remarks.filter(Boolean).join(' '))
+  return remarks.filter((remark) => typeof remark === 'string')
 }

@@ -73,7 +73,7 @@ export interface Status {
   peers: Peer[]
   network: { problems?: { device: string; text: string; advice: string }[] } | null
   mountpoints: { dir: string }[]
-  chunks: { hereBytes: number; owed: number; owedBytes: number }
+  chunks: { hereBytes: number; inlineBytes: number; owed: number; owedBytes: number }
   cache: { limitBytes: number | null; usedBytes: number; pins: number }
   disk: { freeBytes: number }
   scrub: {
@@ -164,6 +164,36 @@ export interface Setting {
   value: string | null
   default: string
   about: string
+}
+export interface ChangedItem {
+  what: 'added' | 'changed' | 'moved' | 'deleted'
+  path: string
+  from: { path: string } | null
+  isFolder: boolean
+  exists: boolean
+}
+export interface RecentChange {
+  id: string | null
+  startMs: number
+  endMs: number
+  device: string | null
+  deviceName: string
+  isThisDevice: boolean
+  folder: { path: string }
+  counts: Record<ChangedItem['what'], number>
+  files: number
+  items: ChangedItem[]
+  isPartial: boolean
+}
+export interface RecentChanges {
+  fromMs: number | null
+  changes: RecentChange[]
+  hasMore: boolean
+}
+export interface UndoReport {
+  undone: number
+  kept: number
+  keptItems: { path: string; why: 'changed' | 'blocked' | 'managed' | 'expired' }[]
 }
 export interface Member {
   device: string

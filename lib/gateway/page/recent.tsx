@@ -1,0 +1,207 @@
+/** The recent changes of the drive, by day and device, and a way to undo each. */
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { call, queryOf } from './api.js'
+import { authorOf } from './device-names.js'
+import { Dialog } from './dialog.js'
+import { Nothing } from './folder-bars.js'
+import { day, exactly, plural, sentence, time } from './format.js'
+import { Icon } from './icons.js'
+import { Pending, useLoaded } from './loading.js'
+import { attempt, notify } from './notices.js'
+import { HistoryOff } from './past.js'
+import { homePlace, nameOf, parentOf, pathArg, placeOfPath, textOf } from './places.js'
+import { choose } from './questions.js'
+import { countOf, headlineOf, iconFor, KEPT, undoText, verbOf, whereOf } from './recent-text.js'
+import { hashOf } from './route.js'
+import type { ChangedItem, RecentChange, RecentChanges, Session, UndoReport } from './types.js'
+
+const FIRST_CHANGES = 50
+/** The most that the server lists. */
+const MAX_CHANGES = 1000
+const RELOAD_MS = 10_000
+
+export function Recent({ session }: { session: Session }): JSX.Element {
+  const [limit, setLimit] = useState(FIRST_CHANGES)
+  const url = queryOf('recentChanges', { ...pathArg(homePlace()), limit: String(limit) })
+  const { value, error, reload } = useLoaded<RecentChanges>(url, { everyMs: RELOAD_MS })
+  // The shorter list stays while a longer one loads, so that the page does not scroll.
+  const [shorter, setShorter] = useState<RecentChanges>()
+  const listing = value ?? (error ? undefined : shorter)
+  const [undoing, setUndoing] = useState<string | null>()
+  const [report, setReport] = useState<UndoReport>()
+  const mayChange = session.mayWrite && homePlace() === ''
+  const undo = (change: RecentChange): void =>
+    attempt(async () => {
+      if (!(await choose('Undo this change?', undoText(change), ['Undo']))) return
+      setUndoing(change.id)
+      try {
+        const outcome = await call<UndoReport>('undoChange', { id: change.id })
+        if (outcome.kept > 0) setReport(outcome)
+        else notify(outcome.undone > 0 ? 'Undone.' : 'These items are already as they were before that change.')
+      } finally {
+        setUndoing(undefined)
+        reload()
+      }
+    })
+  return (
+    <main class="sheet recent" tabIndex={0}>
+      <h1>Recent changes</h1>
+      {!listing && <Pending error={error} />}
+      {listing?.fromMs === null && (
+        <section class="card">
+          <HistoryOff onChanged={mayChange ? reload : undefined} />
+        </section>
+      )}
+      {typeof listing?.fromMs === 'number' && listing.changes.length === 0 && (
+        <Nothing icon="time" text={`Nothing has changed since ${exactly(listing.fromMs)}.`} />
+      )}
+      {grouped(listing?.changes ?? [], ({ endMs }) => day(endMs)).map(([title, ofDay]) => (
+        <section key={title}>
+          <h2>{title}</h2>
+          {grouped(ofDay, deviceTitle).map(([device, changes]) => (
+            <section key={device}>
+              <h3>
+                <Icon name="here" />
+                {device}
+              </h3>
+              <ul class="cards">
+                {changes.map((change) => (
+                  <li key={change.id?.split('-')[0] ?? change.startMs}>
+                    <Line change={change} />
+                    {mayChange && change.id !== null && (
+                      <button type="button" disabled={undoing !== undefined} onClick={() => undo(change)}>
+                        {undoing === change.id ? 'Undoing…' : 'Undo'}
+                      </button>
+                    )}
+                    {mayChange && change.id === null && (
+                      <a class="button" href={hashBefore(change)}>
+                        Go back
+                      </a>
+                    )}
+                  </li>
+                ))}
+              </ul>
+            </section>
+          ))}
+        </section>
+      ))}
+      {listing?.hasMore && limit < MAX_CHANGES && (
+        <p class="actions facts">
+          <button
+            type="button"
+            disabled={!value}
+            onClick={() => {
+              setShorter(listing)
+              setLimit(Math.min(MAX_CHANGES, 3 * limit))
+            }}
+          >
+            Show older changes
+          </button>
+        </p>
+      )}
+      {value?.hasMore && limit === MAX_CHANGES && (
+        <p class="quiet facts">These are the latest {plural(MAX_CHANGES, 'change')}.</p>
+      )}
+      {report && <KeptDialog report={report} onClose={() => setReport(undefined)} />}
+    </main>
+  )
+}
+
+function Line({ change }: { change: RecentChange }): JSX.Element {
+  const { items, endMs, isPartial } = change
+  const others = countOf(change) - items.length
+  return (
+    <details>
+      <summary>
+        <Icon name={iconFor(change)} />
+        <span>
+          <strong>{headlineOf(change)}</strong>
+          <span class="quiet" title={exactly(endMs)}>
+            {time(endMs)} · {whereOf(change)}
+          </span>
+        </span>
+        <Icon name="next" size={16} />
+      </summary>
+      <ul class="items">
+        {items.map((item) => (
+          <li key={`${item.what} ${item.path}`}>
+            {verbOf(item)} <ItemPath item={item} />
+            {item.from && <span class="quiet"> from /{textOf(placeOfPath(item.from))}</span>}
+          </li>
+        ))}
+        {(others > 0 || isPartial) && (
+          <li class="quiet">
+            {homePlace() === '' || items.length > 0
+              ? `and ${isPartial ? 'more' : plural(others, 'other item')}`
+              : 'A login for one folder shows only the names that exist now.'}
+          </li>
+        )}
+        {homePlace() === '' && (
+          <li>
+            <a class="link" href={hashBefore(change)}>
+              Show the folder as it was before
+            </a>
+          </li>
+        )}
+      </ul>
+    </details>
+  )
+}
+
+function ItemPath({ item }: { item: Pick<ChangedItem, 'path' | 'exists' | 'isFolder'> }): JSX.Element {
+  const place = placeOfPath(item)
+  if (!item.exists) return <bdi>/{textOf(place)}</bdi>
+  return (
+    <a class="link" href={hashOf(item.isFolder ? { place } : { place: parentOf(place), details: place })}>
+      <bdi>/{textOf(place)}</bdi>
+    </a>
+  )
+}
+
+function KeptDialog({ report, onClose }: { report: UndoReport; onClose(): void }): JSX.Element {
+  const { undone, kept, keptItems } = report
+  return (
+    <Dialog title={undone > 0 ? 'The change was partly undone' : 'Nothing was undone'} onClose={onClose}>
+      <p>
+        {plural(kept, 'item was', 'items were')} left as {kept === 1 ? 'it is' : 'they are'}. To get an earlier state
+        anyway, use the versions of a file, the history of its folder, or the trash.
+      </p>
+      <ul class="cards kept" tabIndex={0} aria-label="Items that were left">
+        {keptItems.map((item) => (
+          <li key={item.path}>
+            <div>
+              <a class="link" href={hashOf({ place: parentOf(placeOfPath(item)), details: placeOfPath(item) })}>
+                <bdi>{nameOf(placeOfPath(item))}</bdi>
+              </a>
+              <span class="quiet">{KEPT[item.why]}</span>
+            </div>
+          </li>
+        ))}
+        {kept > keptItems.length && <li class="quiet">and {plural(kept - keptItems.length, 'other item')}</li>}
+      </ul>
+      <footer>
+        <button type="button" class="primary" onClick={onClose}>
+          Close
+        </button>
+      </footer>
+    </Dialog>
+  )
+}
+
+function hashBefore({ folder, startMs }: RecentChange): string {
+  return hashOf({ place: placeOfPath(folder), atMs: startMs - 1 })
+}
+
+function deviceTitle(change: RecentChange): string {
+  const name = authorOf({ ...change, isThisDevice: false })
+  if (!change.isThisDevice) return name
+  return change.deviceName ? `${name} (this device)` : sentence(authorOf(change))
+}
+
+/** The groups are in the order of their first members. */
+function grouped<T>(list: readonly T[], keyOf: (one: T) => string): [string, T[]][] {
+  const groups = new Map<string, T[]>()
+  for (const one of list) groups.set(keyOf(one), [...(groups.get(keyOf(one)) ?? []), one])
+  return [...groups]
+}
