@@ -118,6 +118,24 @@ test('a bulk change is one line, and its undo brings back the former state', asy
   t.is((await drive.stat('/a/1')).nlink, 2)
 })
 
+test('an identical file stands for a deleted one only if the undo leaves it there', async (t) => {
+  const { drive, change } = await openDrive(t, ['/a/1', '/a/2', '/b/'])
+  await change(() => put(drive, '/b/1', '/a/1'))
+  const before = await stateOf(drive)
+  const { id } = await change(() => drive.rm('/a', { recursive: true }).then(() => drive.rename('/b', '/a')))
+  t.alike(keptOf(await drive.undoChange(id!)), [])
+  t.alike(await stateOf(drive), before)
+  for (const work of [
+    () => drive.rm('/a', { recursive: true }),
+    () => drive.rename('/a/2', '/a/3').then(() => put(drive, '/a/2', '/a/2')),
+  ]) {
+    const { id } = await change(work)
+    await drive.undoChange(id!)
+    t.alike(await drive.undoChange(id!), { undone: 0, kept: 0, keptItems: [] }, 'a second undo changes nothing')
+    t.alike(await stateOf(drive), before)
+  }
+})
+
 test('an undo leaves later work alone, and names it', async (t) => {
   const { drive, change } = await openDrive(t, ['/edited', '/deleted', '/moved', '/open'])
   const made = await change(async () => {

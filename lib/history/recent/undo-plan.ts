@@ -29,6 +29,8 @@ export interface Task extends Effect {
   found?: { ino: number; version: number }
   /** For a deleted database, the journals that come back with it. */
   journals?: Effect[]
+  /** For a deleted file, an identical one at its path. It needs no restoring unless the undo takes that one away. */
+  duplicate?: number
 }
 
 export interface UndoPlan {
@@ -57,8 +59,9 @@ export async function planUndo(host: UndoHost, range: OpRange, check: () => void
 class Planner {
   readonly #units: TreeUnits
   readonly #keptUnits = new Set<number>()
-  /** The inodes that the change has added, and those that it has deleted. */
+  /** The inodes that the change has added, moved and deleted. */
   readonly #added: Set<number>
+  readonly #moved: Set<number>
   readonly #deleted: Set<number>
   /** The effects on files that existed before the change, by `idOf` their place. */
   readonly #former: Map<string, Effect>
@@ -74,6 +77,7 @@ class Planner {
       new Set(effects.filter(({ what }) => what === wanted).map(({ ino }) => ino))
     this.#units = new TreeUnits(host.tree)
     this.#added = inos('added')
+    this.#moved = inos('moved')
     this.#deleted = inos('deleted')
     this.#former = new Map(effects.filter(({ what }) => what !== 'added').map((one) => [idOf(one.at), one]))
   }
@@ -115,17 +119,21 @@ class Planner {
     const { tree } = this.host
     const there = this.folders.occupant(at.folder, at.name)
     const isFormer = what !== 'added' && what !== 'moved' && (await this.#isState(there, formerIno, 'before'))
-    if (isFormer && !there?.isDir) return 'done'
-    if (this.#isManaged(effect, there)) return 'managed'
+    const duplicate = isFormer && !there?.isDir ? there?.ino : undefined
+    if (duplicate !== undefined && what === 'changed') return 'done'
+    if (this.#isManaged(effect, there)) return duplicate === undefined ? 'managed' : 'done'
     if (what === 'deleted') {
       const inode = tree.get(ino)
       if (!inode || (inode.isFile && !this.contents.before(ino))) return 'expired'
       // A merge has revived it, for the work of a device that had not seen the deletion.
       if (inode.isDir && inode.nlink > 0 && there?.ino !== inode.ino) return 'changed'
-      return { ...effect, journals: this.#journalsOf(at).filter((journal) => journal.what === 'deleted') }
+      const journals = this.#journalsOf(at).filter((journal) => journal.what === 'deleted')
+      return { ...effect, journals, duplicate }
     }
     if (from && this.folders.occupant(from.folder, from.name)?.ino === ino) return 'done'
-    if (!there) return what === 'added' && !tree.get(ino)?.nlink ? 'done' : 'changed'
+    // An earlier undo may have moved a file back to this name whose bytes equal those of the added one.
+    const isMovedBack = what === 'added' && there !== undefined && there.ino !== ino && this.#moved.has(there.ino)
+    if (!there || isMovedBack) return what === 'added' && !tree.get(ino)?.nlink ? 'done' : 'changed'
     const found = { ino: there.ino, version: there.version }
     // Moving a file back keeps whatever was written to it since.
     const isResult = (what === 'moved' && there.ino === ino) || (await this.#isState(there, ino, 'after'))

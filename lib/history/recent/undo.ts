@@ -62,8 +62,11 @@ export class Undo {
     let blocked = ORDER.flatMap((what) => tasks.filter((task) => task.what === what && !isRecord(task)))
     blocked = await this.#runAll(blocked)
     this.#mayMerge = true
-    for (const effect of await this.#runAll(blocked))
-      kept.push({ effect, why: effect.what === 'added' ? 'changed' : 'blocked' })
+    for (const task of await this.#runAll(blocked)) {
+      await this.#pause()
+      if (task.duplicate !== undefined && this.#find(task.at)?.there?.ino === task.duplicate) continue
+      kept.push({ effect: task, why: task.what === 'added' ? 'changed' : 'blocked' })
+    }
     if (kept.length === 0) await this.#runAll(tasks.filter(isRecord))
     return this.#report()
   }
