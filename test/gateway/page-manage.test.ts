@@ -230,10 +230,10 @@ test('settings are switched, chosen, typed and reset, and the rare ones are fold
   const becomes = (name: string, value: string): Promise<boolean> =>
     until(`${name} is ${value}`, async () => (await anna.ok('config', 'get', name)).trim() === value)
   await go(page, 'Settings')
-  await page.getByRole('switch', { name: 'Support git' }).click()
-  await becomes('git', 'off')
+  await page.getByRole('switch', { name: 'Lock files across devices' }).click()
+  await becomes('locks', 'local')
   await button(page, 'Reset to “On”').click()
-  await becomes('git', 'on')
+  await becomes('locks', 'connected')
   await page.getByLabel('Copies of each file').selectOption('1 copy')
   await button(page, 'Cancel').click()
   await becomes('replication', 'all')
@@ -257,7 +257,7 @@ test('settings are switched, chosen, typed and reset, and the rare ones are fold
     t.is(await row.locator('select, [role=switch]').count(), 1, `${name} has a switch or a choice`)
     const rule: SettingRule = SETTINGS[name as SettingName]
     for (const option of await row.locator('option:not([value=""])').all()) {
-      const value = (await option.getAttribute('value'))!
+      const value = await option.evaluate((element: { value: string }) => element.value)
       t.is(rule.normal(value), value)
     }
   }

@@ -42,11 +42,10 @@ test('an album is browsed through thumbnails, shared, and added to', async (t) =
   utimesSync(bert.path('album', longName), new Date('2019-05-01T12:00'), new Date('2019-05-01T12:00'))
   await bert.ok('sync', '--wait')
 
-  // The grid and the viewer.
+  // The viewer, and the grid as which a folder of photos opens.
   const requested: string[] = []
   page.on('request', (request) => requested.push(request.url()))
   await rowOf(page, 'album').getByText('album').click()
-  await button(page, 'Show as pictures').click()
   t.is(await sizeOf(tileOf(page, '1.jpg').locator('img')), '320x320')
   await tileOf(page, '0 broken.jpg').locator('.icon-image').waitFor()
   t.alike(await complaints(page), [], 'the grid')
@@ -81,6 +80,8 @@ test('an album is browsed through thumbnails, shared, and added to', async (t) =
   const phone = await openPage(page.context().browser()!, `${origin}/#login=${token}`, PHONE)
   t.is(await phone.page.evaluate('isSecureContext'), false)
   await rowOf(phone.page, 'album').getByText('album').tap()
+  await tileOf(phone.page, '1.jpg').waitFor()
+  await button(phone.page, 'Show as list').tap()
   await button(phone.page, 'Sort').tap()
   t.alike(await complaints(phone.page), [], 'a menu on a phone')
   await phone.page.getByRole('menuitem', { name: 'Oldest first' }).tap()
@@ -126,6 +127,8 @@ test('an album is browsed through thumbnails, shared, and added to', async (t) =
 
   // A visitor who adds photos.
   await go(page, 'Files')
+  await button(page, 'Show as pictures').click()
+  await tileOf(page, 'album').waitFor()
   await button(page, 'Show as list').click()
   await act(page, 'album', 'Share')
   await page.getByLabel('Upload files').check()
