@@ -1,6 +1,5 @@
 /** Reads one change from the history, with all of its files. */
 import { fail } from '../../errors.js'
-import type { Tree } from '../../tree/tree.js'
 import type { OpRange } from './change-id.js'
 import { authorOf, readOps, type Batch, type OpsHost, type PastOp } from './read-ops.js'
 import { Trails } from './trails.js'
@@ -11,7 +10,7 @@ const MAX_FILES = 200_000
 
 /** Throws ENOENT if the history no longer has the start of the change, and E2BIG. `check` may throw. */
 export async function readChange(
-  host: OpsHost & { tree: Tree },
+  host: OpsHost,
   range: OpRange,
   check: () => void,
 ): Promise<{ trails: Trails; startMs: number }> {

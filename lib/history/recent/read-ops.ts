@@ -7,9 +7,11 @@ import { knob } from '../../knobs.js'
 import type { LogFollower } from '../../order/engine.js'
 import { INO_HIGH } from '../../tree/inode.js'
 import { stepsOf, type How } from '../../tree/steps.js'
+import type { Tree } from '../../tree/tree.js'
 import { firstRow, HOW, WHAT, type FeedHost } from '../change-feed.js'
 
 export interface OpsHost extends FeedHost {
+  tree: Tree
   engine: FeedHost['engine'] & Pick<LogFollower, 'unsettledEntries'>
 }
 
@@ -45,15 +47,15 @@ export interface Batch {
   maxId: number
   minMs: number
   maxMs: number
-  /** Every second between these times has an op. */
-  isSteady: boolean
+  /** Whether every second between these times has an op. */
+  isSteady(): boolean
   /** Undefined if the history has changed too much since. */
   oldest(): PastOp | undefined
-  /** The folders that they have changed. Undefined if finding them takes as long as reading the ops. */
-  folders: (() => number[]) | undefined
+  /** The folders that they have changed, and the present folders of the files that they have written. */
+  folders(): number[]
 }
 
-type Summary = Record<'minId' | 'maxId' | 'minMs' | 'maxMs' | 'isSteady', number>
+type Summary = Record<'minId' | 'maxId' | 'minMs' | 'maxMs', number>
 type Row = [number, number, number, number, number, number, number, number, number, string, string]
 
 const PAGE_ROWS = knob('read-ops.PAGE_ROWS', 512)
@@ -83,10 +85,21 @@ export async function* readOps(host: OpsHost, skips: (batch: Batch) => boolean):
     const [at, entry] = [index, entries[index]]
     const oldest = () => (engine.unsettledEntries?.[at] === entry ? unsettledOps(host, at).at(0) : undefined)
     const maxId = minId + count - 1
-    if (skips({ minId, maxId, minMs: key, maxMs: key, isSteady: true, oldest, folders: undefined })) continue
+    const folders = () => unsettledFolders(host, at)
+    if (skips({ minId, maxId, minMs: key, maxMs: key, isSteady: () => true, oldest, folders })) continue
     for (const op of unsettledOps(host, index).reverse()) if (op.tMs >= history.fromMs) yield op
   }
   for await (const op of finalOps(host, skips)) if (op.tMs >= history.fromMs && isFresh(op.id)) yield op
+}
+
+function unsettledFolders({ engine, tree }: OpsHost, index: number): number[] {
+  const [folders, created] = [new Set<number>(), new Set<number>()]
+  for (const { op, record } of engine.unsettled(index)!.ops) {
+    if (op.type === 'create') created.add(op.ino)
+    if (op.type === 'content' && !created.has(op.ino)) folders.add(tree.rows.get(op.ino)?.parent ?? 0)
+    for (const image of record) if (image.t === 'dentry') folders.add(image.parent)
+  }
+  return [...folders]
 }
 
 function unsettledOps({ engine, history }: OpsHost, index: number): PastOp[] {
@@ -112,8 +125,8 @@ async function* finalOps({ db, history }: OpsHost, skips: (batch: Batch) => bool
   const pause = slicer()
   const query = (columns: string, join = '', order = '') =>
     db.sql.prepare(`SELECT ${columns} FROM history h ${join} WHERE n >= ? AND n < ? ${order}`)
-  const summary = query(`min(op) AS minId, max(op) AS maxId, min(t) AS minMs, max(t) AS maxMs,
-    count(DISTINCT t / 1000) > max(t) / 1000 - min(t) / 1000 AS isSteady`)
+  const summary = query('min(op) AS minId, max(op) AS maxId, min(t) AS minMs, max(t) AS maxMs')
+  const steady = query('count(DISTINCT t / 1000) > max(t) / 1000 - min(t) / 1000').pluck()
   const folders = query(
     `DISTINCT iif(what = ${WHAT.indexOf('name')}, h.ino, ifnull(i.parent, 0))`,
     'LEFT JOIN inode i ON i.ino = h.ino',
@@ -137,7 +150,7 @@ async function* finalOps({ db, history }: OpsHost, skips: (batch: Batch) => bool
     if (found.minId === null) continue
     const batch: Batch = {
       ...found,
-      isSteady: found.isSteady === 1,
+      isSteady: () => found.maxMs - found.minMs <= 1000 || steady.get(page) === 1,
       oldest: () => opsOf(rows.all(page) as Row[]).at(-1),
       folders: () => folders.all(page) as number[],
     }

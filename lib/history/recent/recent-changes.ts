@@ -3,7 +3,6 @@ import type { Path } from '../../api/basics.js'
 import type { RecentChange, RecentChanges, RecentChangesApi, UndoReport } from '../../api/recent-changes.js'
 import { slicer } from '../../clock.js'
 import { fail } from '../../errors.js'
-import type { Tree } from '../../tree/tree.js'
 import { text } from '../../vfs/path-api.js'
 import { deviceOfOp } from '../device-of-op.js'
 import { Folders } from '../folders.js'
@@ -59,7 +58,7 @@ export class RecentChangeLog implements RecentChangesApi {
     return report
   }
 
-  #feed(): OpsHost & { tree: Tree } {
+  #feed(): OpsHost {
     const { tree, history, engine, journal } = this.#host.replica
     return { db: this.#host.db, tree, history, engine, journal }
   }

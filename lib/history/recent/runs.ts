@@ -1,6 +1,5 @@
 /** Divides the history into runs: the ops that one device has made without a pause. */
 import { knob } from '../../knobs.js'
-import type { Tree } from '../../tree/tree.js'
 import type { Folders } from '../folders.js'
 import type { OpRange } from './change-id.js'
 import { spotOf } from './effects.js'
@@ -31,13 +30,13 @@ interface OpenRun extends Run {
 }
 
 export class Runs {
-  readonly #host: OpsHost & { tree: Tree }
+  readonly #host: OpsHost
   readonly #folders: Folders
   readonly #after: Whereabouts
   readonly #open = new Map<number, OpenRun>()
   #followed = 0
 
-  constructor(host: OpsHost & { tree: Tree }, folders: Folders) {
+  constructor(host: OpsHost, folders: Folders) {
     this.#host = host
     this.#folders = folders
     this.#after = new Whereabouts(host.tree, REMEMBERED_FILES)
@@ -72,9 +71,11 @@ export class Runs {
   #skips(batch: Batch): boolean {
     const { minId, maxId, minMs, maxMs, isSteady, folders } = batch
     const run = authorOf(minId) === authorOf(maxId) ? this.#open.get(authorOf(minId)) : undefined
-    if (!run?.isPartial || !isSteady || Math.abs(run.startMs - maxMs) > PAUSE_MS || minId > run.first)
-      return folders?.().every((dir) => !this.#has(dir)) ?? false
-    if (this.#folders.names.length > 0 && !folders?.().every((dir) => this.#has(dir))) return false
+    const isConfined = this.#folders.names.length > 0
+    const isOutside = (): boolean => folders().every((dir) => !this.#has(dir))
+    if (!run?.isPartial || Math.abs(run.startMs - maxMs) > PAUSE_MS || minId > run.first || !isSteady())
+      return isOutside()
+    if (isConfined && isOutside()) return true
     run.first = minId
     run.startMs = Math.min(run.startMs, minMs)
     run.earliest = () => {

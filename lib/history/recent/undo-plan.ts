@@ -9,7 +9,6 @@ import { JOURNALS, splitSuffix, withSuffix } from '../../tree/companions.js'
 import type { Inode } from '../../tree/inode.js'
 import { Past } from '../../tree/past.js'
 import { fileUnit, TreeUnits } from '../../tree/tree-units.js'
-import type { Tree } from '../../tree/tree.js'
 import { entriesOf } from '../../tree/walk.js'
 import { ContentCheck } from '../content-check.js'
 import { Folders } from '../folders.js'
@@ -22,7 +21,7 @@ import { effectsOf, upFrom, type Effect, type Spot } from './effects.js'
 import { readChange } from './read-change.js'
 import type { OpsHost } from './read-ops.js'
 
-export type UndoHost = TrashHost & OpsHost & { tree: Tree }
+export type UndoHost = TrashHost & OpsHost
 
 export interface Task extends Effect {
   /** What was at its place when the plan was made. The undo touches nothing else. Absent for a deleted item. */
