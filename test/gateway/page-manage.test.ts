@@ -284,7 +284,7 @@ test('recent changes are listed by device and undone, and several items leave th
   await undo('Added “<b>trip”')
   await page.getByRole('dialog', { name: 'The change was partly undone' }).getByRole('link', { name: 'two' }).waitFor()
   t.alike(await complaints(page), [], 'a partial undo')
-  await button(page, 'Close').click()
+  await button(page, 'OK').click()
   t.alike(readdirSync(anna.path('<b>trip')), ['two'])
   t.is(readFileSync(anna.path('<b>trip/two'), 'utf8'), 'later work')
 

@@ -182,7 +182,7 @@ function KeptDialog({ report, onClose }: { report: UndoReport; onClose(): void }
       </ul>
       <footer>
         <button type="button" class="primary" onClick={onClose}>
-          Close
+          OK
         </button>
       </footer>
     </Dialog>
