@@ -307,5 +307,7 @@ test('recent changes are listed by device and undone, and several items leave th
   await page.getByText('The trash is empty.').waitFor()
   t.alike(readdirSync(anna.path('<b>trip')).sort(), ['one', 'three', 'two'])
   t.ok(existsSync(anna.path('private')))
-  t.alike(faultsIn([...problems, ...guest.problems]), [])
+  // Over plain HTTP, the browser reports that it ignores this header.
+  const ofGuest = guest.problems.filter((text) => !text.includes('Cross-Origin-Opener-Policy'))
+  t.alike(faultsIn([...problems, ...ofGuest]), [])
 })
