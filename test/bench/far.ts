@@ -8,7 +8,8 @@
  *   --rounds N      of which the median counts (default: 1)
  *   --json          one object
  *
- * The link carries 100 Mbit/s. Each round of a target gets a new link, and for dfs two new devices.
+ * The link carries 100 Mbit/s. Each round of a target gets a new link, and for dfs two new devices. sshfs runs without
+ * SSH. UDP, which dfs uses through NATs, suffers more than TCP from busy processors.
  */
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'

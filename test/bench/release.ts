@@ -1,6 +1,7 @@
 /**
  * npm run bench -- release: compares the CPU time that the daemons of two builds need for small operations. Each build has
  * a drive for each situation. The two take short turns, because the speed of a machine varies from one second to the next.
+ * The CPU time includes the work that a daemon defers. paired.ts decides which rows are marked as slower or faster.
  *
  *   --release NAME   the reference: a folder of test/fixtures from release 1.0 on, or `this` (the last release)
  *   --build NAME     the build that is compared with it (this)
