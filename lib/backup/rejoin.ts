@@ -1,4 +1,7 @@
-/** Ends the isolation of a restored store in favor of the devices that the backup knew. */
+/**
+ * Ends the isolation of a restored store in favor of the devices that the backup knew. If dfs stops before it has
+ * rejoined, it is isolated again. Files that were deleted since the restore can come back.
+ */
 import type { OnProgress } from '../api/basics.js'
 import type { SnapshotsApi } from '../api/snapshots.js'
 import type { Clock } from '../clock.js'

@@ -1,4 +1,4 @@
-/** Limits on what dfs reads from a git directory. They are listed in docs/reference/git.md. */
+/** Limits on what dfs reads from a git directory. It skips a file that exceeds one (docs/reference/git.md). */
 
 /** A loose ref, or a file that holds one path, such as `.git` or `gitdir`. */
 export const MAX_LINE_FILE_BYTES = 4096

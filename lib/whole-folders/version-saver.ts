@@ -2,6 +2,10 @@
  * Saves this device's version of a whole folder, just before a concurrent change is merged into it
  * (docs/internals/merging.md, "Whole folders"). The change waits in the inbox until the copy is complete, so a crash
  * only repeats the copying.
+ *
+ * No version is saved if this device has deleted the folder or does not have its marker yet, or if a move has left the
+ * changes of either side outside the folder. A write through a hard link from outside may not count as a change.
+ * Looking does count in a resync, with Mercurial's `dirstate-v2`, and if `jj st` finds edits, which it commits.
  */
 import type { Timers } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'

@@ -3,6 +3,10 @@
  *
  * Each name is an *item*: its key in the index, which is the same on all devices, and a keyed hash of the file behind
  * it. Items are sorted by key, and grouped into buckets by its first bits.
+ *
+ * The digest covers names, types, permissions, owners, sizes, link targets, extended attributes, the modification times
+ * of files and the chunks that they consist of, also in named snapshots. The drive's settings appear as the path `/`.
+ * It leaves out access and change times, the times of folders, the history, local folders and stand-ins.
  */
 import { createHash, createHmac, type Hmac } from 'node:crypto'
 import { activity } from '../../faults/activity.js'

@@ -1,7 +1,8 @@
 /**
  * Whether a file system overwrites blocks in place. A copy-on-write file system (btrfs, ZFS, bcachefs, f2fs; XFS after
  * `cp --reflink`) needs free space to overwrite a file, so blocks reserved for a full disk (docs/reference/storage.md) are
- * useless there. On btrfs, copy-on-write can be turned off.
+ * useless there. On btrfs, copy-on-write can be turned off. Except on ext4 and tmpfs, no other process can read the
+ * index while the daemon runs.
  */
 import { existsSync, statfsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
