@@ -164,6 +164,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
   // From the moment on at which it has a socket, which it would leave behind.
   let signalled: string | undefined
   let stop = (signal: string): void => { signalled ??= signal }
+  // SIGHUP arrives even under nohup, because Node resets its handling at startup.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => stop(signal))
   const daemon = await Daemon.start({
     drive, mounter: mounterFor(drive), socket: socketPath(order.store), log, onFault, lifetime: order.lifetime, network: order.network,

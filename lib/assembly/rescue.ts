@@ -1,6 +1,7 @@
 /**
  * Reads a store whose key file is lost, damaged, or has a forgotten passphrase. The drive's key decrypts the data, but the
  * device's identity is gone. The result is therefore a read-only copy, like that of a backup, and the source is not changed.
+ * If the device had crashed, fsck may report a bad signature on its last change, which does not affect the files.
  */
 import { constants, existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
