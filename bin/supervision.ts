@@ -1,4 +1,4 @@
-/** The settings of a daemon's supervision, and ending it while the daemon is down (docs/reference/faults.md). */
+/** The settings of a daemon's supervision, and ending it while the daemon is down (docs/reference/recovery.md#crashes). */
 import { existsSync } from 'node:fs'
 import { fail } from '../lib/errors.js'
 import { StateFile, type DaemonState } from '../lib/client/daemon-state.js'

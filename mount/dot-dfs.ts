@@ -1,5 +1,5 @@
 /**
- * The folder `.dfs` in the root of a mount, unless the drive has its own (docs/reference/snapshots.md). router.ts passes
+ * The folder `.dfs` in the root of a mount, unless the drive has its own (docs/reference/history.md#past-folders). router.ts passes
  * it the requests for its nodes, which are not inodes of the tree.
  *
  *   .dfs             exists only in the mount; only the daemon's user may enter, since modes have no history

@@ -1,5 +1,5 @@
 /**
- * The read-only operations on the folders in `.dfs/at` (docs/reference/snapshots.md).
+ * The read-only operations on the folders in `.dfs/at` (docs/reference/history.md#past-folders).
  *
  * The past changes when a device that was away brings older changes. The kernel therefore keeps names, attributes and
  * listings for only a second, and pages only while a file is open.

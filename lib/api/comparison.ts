@@ -1,4 +1,4 @@
-/** The results of comparing the trees of two devices (docs/reference/comparing.md). */
+/** The results of comparing the trees of two devices (docs/reference/recovery.md#comparing-devices). */
 
 /** Another device that has a different tree, although both have applied the same changes. */
 export interface TreeDifference {

@@ -1,4 +1,4 @@
-/** Internal errors and crashes, as `status` reports them (docs/reference/faults.md). */
+/** Internal errors and crashes, as `status` reports them (docs/reference/recovery.md#crashes). */
 
 /** Work that a drive can do without for a while. Later versions may add tasks. */
 export type Task =

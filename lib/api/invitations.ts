@@ -1,4 +1,4 @@
-/** The API for invitations (docs/reference/invitations.md). */
+/** The API for invitations (docs/reference/devices.md#invitations). */
 
 export type InvitedRole = 'full' | 'read-only' | 'storage'
 

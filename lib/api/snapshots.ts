@@ -1,4 +1,4 @@
-/** The API for named snapshots (docs/reference/snapshots.md). */
+/** The API for named snapshots (docs/reference/history.md#named-snapshots). */
 import type { OnProgress, Path } from './basics.js'
 
 export interface Snapshot {

@@ -1,5 +1,5 @@
 /**
- * Contains the failures of a drive's background tasks and requests (docs/reference/faults.md). If the work may have
+ * Contains the failures of a drive's background tasks and requests (docs/reference/recovery.md#crashes). If the work may have
  * changed the drive, the store stops, and its owner reopens it from the durable state. A task that keeps failing is
  * suspended, so that the reopened drive stays usable.
  */

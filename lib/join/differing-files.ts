@@ -1,5 +1,5 @@
 /**
- * Keeps this device's versions when a repair replaces its tree (docs/reference/comparing.md). They are copied into the
+ * Keeps this device's versions when a repair replaces its tree (docs/reference/recovery.md#comparing-devices). They are copied into the
  * same folder as doubtful files. The versions of the other device stay at their paths.
  */
 import {

@@ -1,5 +1,5 @@
 /**
- * The folder `/.dfs`, which holds the named snapshots (docs/reference/snapshots.md). It is an ordinary directory with a
+ * The folder `/.dfs`, which holds the named snapshots (docs/reference/history.md#named-snapshots). It is an ordinary directory with a
  * reserved attribute, created with the first snapshot. A `/.dfs` without that attribute belongs to the user.
  *
  *   /.dfs                  frozen; found by name, but never listed

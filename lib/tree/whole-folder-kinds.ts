@@ -1,5 +1,5 @@
 /**
- * The folders whose files make sense only together (docs/reference/whole-folders.md). `unitOf` recognizes them by
+ * The folders whose files make sense only together (docs/reference/git.md#whole-folders). `unitOf` recognizes them by
  * this table.
  */
 export interface WholeFolderKind {

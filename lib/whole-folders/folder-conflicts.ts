@@ -1,4 +1,4 @@
-/** Lists the whole folders that have saved versions beside them (docs/reference/whole-folders.md). */
+/** Lists the whole folders that have saved versions beside them (docs/reference/git.md#whole-folders). */
 import type { Conflict, FolderVersion } from '../api.js'
 import { slicer } from '../clock.js'
 import { FormerAvailability, type FormerAvailabilityHost } from '../history/former-availability.js'

@@ -1,4 +1,4 @@
-/** Devices notice that their trees differ, and a repair keeps both versions (docs/reference/comparing.md). */
+/** Devices notice that their trees differ, and a repair keeps both versions (docs/reference/recovery.md#comparing-devices). */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type Assert } from 'brittle'

@@ -1,4 +1,4 @@
-/** Caches, locks and transactions in whole folders (docs/reference/whole-folders.md, "Looking is not changing"). */
+/** Caches, locks and transactions in whole folders (docs/reference/git.md#whole-folders). */
 import test, { type Assert } from 'brittle'
 import { systemTimers } from '../../lib/clock.js'
 import type { Drive } from '../../lib/drive.js'

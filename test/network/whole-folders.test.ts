@@ -1,4 +1,4 @@
-/** Each device's version of a whole folder stays available (docs/reference/whole-folders.md). */
+/** Each device's version of a whole folder stays available (docs/reference/git.md#whole-folders). */
 import test, { type Assert } from 'brittle'
 import { dirname } from 'node:path'
 import { conditionsOf } from '../../lib/alerts/conditions.js'

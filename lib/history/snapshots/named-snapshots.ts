@@ -1,5 +1,5 @@
 /**
- * Creates, lists and removes named snapshots (docs/reference/snapshots.md).
+ * Creates, lists and removes named snapshots (docs/reference/history.md#named-snapshots).
  *
  * A snapshot is built under a temporary name in `/.dfs`, and renamed into `/.dfs/snapshots` when it is complete. A
  * removal takes the same way back. The temporary name is noted on disk first, so the next session deletes whatever a

@@ -1,5 +1,5 @@
 /**
- * Summarizes a tree, so that two devices can find the names in which they differ (docs/reference/comparing.md).
+ * Summarizes a tree, so that two devices can find the names in which they differ (docs/reference/recovery.md#comparing-devices).
  *
  * Each name is an *item*: its key in the index, which is the same on all devices, and a keyed hash of the file behind
  * it. Items are sorted by key, and grouped into buckets by its first bits.
