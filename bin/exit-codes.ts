@@ -23,7 +23,7 @@ Exit codes:
   3    not found: a file, store, mount point, mount or service
   4    busy: another program is using the store or the mount, or transfers are paused
   5    the store is damaged, or no device could supply some data
-  6    the key or passphrase is missing or wrong
+  6    the key or passphrase is missing or wrong, or the key does not permit this command
   7    this device has joined a drive, but has not connected to another device yet
   130  interrupted by Ctrl-C (143: terminated by a signal); nothing is left half done
   141  the program reading the output has exited`

@@ -4,6 +4,8 @@ import type { Block, CommandDoc, Manual } from './command-model.js'
 const WIDTH = 120
 
 export function toMarkdown({ program, groups }: Manual): string {
+  // The help ends with exit codes and environment variables, whose tables are on other pages.
+  const notesEnd = program.notes.findIndex((block) => block.kind !== 'verbatim' && block.text === 'Exit codes:')
   const parts = [
     '# Commands',
     '<!-- Generated from the definitions in bin/commands by `npm run docs`. Do not edit. -->',
@@ -16,7 +18,8 @@ export function toMarkdown({ program, groups }: Manual): string {
       groups.map(({ title, commands }) => [title, commands.map(({ name }) => link(name)).join(', ')]),
     ),
     '## Global options',
-    ...markdownBody({ ...program, description: [] }),
+    ...markdownBody({ ...program, description: [], notes: program.notes.slice(0, notesEnd) }),
+    'See also the [exit codes](command-line.md#exit-codes) and the [environment variables](settings.md#environment).',
     ...groups.flatMap(({ title, commands }) => [`## ${title}`, ...commands.flatMap((one) => markdownOf(one, '###'))]),
   ]
   return `${parts.join('\n\n')}\n`

@@ -6,7 +6,6 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { DEFAULTS, MERGED_DEFAULTS } from '../../bin/drive-defaults.js'
 import { SETTINGS } from '../../lib/tree/settings.js'
-import { mountOptionTable } from '../../mount/options.js'
 
 export const SETTINGS_PAGE = fileURLToPath(new URL('../../../docs/reference/settings.md', import.meta.url))
 
@@ -21,10 +20,6 @@ const TABLES: Record<string, string[][]> = {
       code(OF_NEW_DRIVE[name] ?? rule.default),
       rule.about,
     ]),
-  ],
-  'mount-options': [
-    ['option', 'default', 'effect'],
-    ...mountOptionTable.map((option) => [code(option.name), option.default, option.meaning]),
   ],
 }
 

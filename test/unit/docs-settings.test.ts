@@ -1,4 +1,4 @@
-/** Checks that the manual lists the settings, mount options, environment variables and exit codes of the code. */
+/** Checks that the manual lists the settings, environment variables and exit codes of the code. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'brittle'
