@@ -6,7 +6,6 @@ import { codeOf, fail } from '../../lib/errors.js'
 import { unitOfStore } from '../../lib/service/systemd/install.js'
 import { plural } from '../../lib/status/wording.js'
 import { bytesOf, shown } from '../../lib/transfer/latin1-paths.js'
-import type { Skip } from '../../lib/transfer/pairs.js'
 import { askYesOrNo } from '../ask.js'
 import { shouldAsk, type ConfirmOptions } from '../confirm-loss.js'
 import type { Context } from '../context.js'
@@ -58,10 +57,13 @@ function tellPlan(context: Context, plan: Plan, say: (line: string) => void): vo
   const [path, target] = [shown(plan.path), shown(plan.target)]
   if (plan.step === 'none') return say(`${path} already leads to ${target}.`)
   if (plan.step === 'link') return say(`Will create ${path} as a symlink to ${target}.`)
-  const { size, isJoining, lowerMode, kept, warnings } = plan
+  const { size, isJoining, lowerMode, kept, replaced, warnings } = plan
   const verb = isJoining ? `join ${path} (${sizeText(size)}) with the existing` : `move ${path} (${sizeText(size)}) to`
   say(`Will ${verb} ${target}, and leave a symlink.`)
   if (lowerMode !== undefined) say(`  It gets the mode ${lowerMode.toString(8)}, to stay as private as it is now.`)
+  for (const one of replaced.slice(0, MAX_FORESEEN))
+    say(`  ${shown(one)} is newer, and will replace the drive's version.`)
+  if (replaced.length > MAX_FORESEEN) say(`  So will ${replaced.length - MAX_FORESEEN} more.`)
   for (const one of kept.slice(0, MAX_FORESEEN)) say(`  ${shown(one.path)} will stay: ${one.text}.`)
   if (kept.length > MAX_FORESEEN) say(`  ${kept.length - MAX_FORESEEN} more will stay.`)
   if (kept.length > 0) say('  The symlink has to wait until the folder is empty.')
@@ -93,11 +95,12 @@ async function carryOut(
   if (plan.step === 'move') {
     // The move gives the source's mode to the copy before it has any contents.
     if (plan.lowerMode !== undefined) chmodSync(bytesOf(plan.path), plan.lowerMode)
-    const { removed, kept } = await moveFolder(context, plan, options, isHeld)
+    const { removed, replaced, kept } = await moveFolder(context, plan, options, isHeld)
+    for (const one of replaced) say(`${shown(one)} has replaced the drive's version.`)
     if (kept.length > 0) {
       for (const one of kept) context.warn(`kept ${shown(one.path)}: ${one.text}`)
       say(`Moved ${plural(removed, 'file')} to ${target}. ${path} is not empty, so it is not a symlink yet.`)
-      for (const reason of new Set(kept.map((one) => one.reason))) say(`  ${adviceOn(reason, plan, options)}`)
+      for (const advice of new Set(kept.map((one) => adviceOn(one, plan, options)))) say(`  ${advice}`)
       say('  Then run the same command again.')
       return kept
     }
@@ -108,8 +111,22 @@ async function carryOut(
   return []
 }
 
-function adviceOn(reason: Skip['reason'], { target }: Plan, { update }: AdoptOptions): string {
-  const compare = `Compare what differs with its version in ${shown(target)}. Delete yours, or rename it to keep both.`
+/** Deleting a repository would lose its own commits and stashes, which the drive never had. */
+function adviceOnRepository(gitDir: string, { path, target }: Plan): string {
+  const inside = posix.relative(path, posix.dirname(gitDir))
+  const saved = word(`${[path, ...inside.split('/')].filter(Boolean).join('-')}.git`)
+  const fetch = `git -C ${word(posix.join(target, inside))} fetch ${saved} 'refs/heads/*:refs/remotes/adopted/*'`
+  return (
+    `Do not delete ${shown(gitDir)}, which may have the only copy of commits and stashes. Move it out and fetch its branches: ` +
+    `\`mv -nT ${word(gitDir)} ${saved} && ${fetch}\`. The working files of both copies are mixed, so read \`git status\` before you commit.`
+  )
+}
+
+function adviceOn({ path, reason }: Kept, plan: Plan, { update }: AdoptOptions): string {
+  const { target } = plan
+  const isDifferent = reason === 'differs' || reason === 'newer'
+  if (isDifferent && posix.basename(path) === '.git') return adviceOnRepository(path, plan)
+  const compare = `Compare what differs with its version in ${shown(target)}. Rename yours to keep both, or delete it if you are sure that you do not need it.`
   switch (reason) {
     case 'differs':
     case 'newer':

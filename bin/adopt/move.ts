@@ -71,23 +71,37 @@ export async function moveFolder(
   adoption: Adoption,
   wishes: AdoptWishes,
   isHeld: boolean,
-): Promise<{ removed: number; kept: Kept[] }> {
+): Promise<{ removed: number; replaced: string[]; kept: Kept[] }> {
   const { path } = adoption
+  const replaced: string[] = []
   let removed = 0
   for (let moves = 0; moves < MAX_MOVES; moves++) {
     // The move would follow a symlink, such as that of a second `dfs adopt`, and take the drive's files for its sources.
     if (!entryAt(path)?.isDirectory())
       throw fail('EBUSY', `another program has replaced ${shown(path)}; run the same command again`)
-    const moved = await moveContents(context, adoption, wishes, isHeld)
+    // An update would also give equal files the times of this copy, which are often only those of copying it.
+    let moved = await moveContents(context, adoption, { ...wishes, update: false }, isHeld)
     removed += moved.removed
-    if (moved.kept.length > 0) return { removed, kept: moved.kept }
+    if (wishes.update && moved.kept.length > 0) {
+      const differing = moved.kept
+      moved = await moveContents(context, adoption, wishes, isHeld)
+      removed += moved.removed
+      replaced.push(...replacedAmong(differing, moved.kept))
+    }
+    if (moved.kept.length > 0) return { removed, replaced, kept: moved.kept }
     await requireShown(context, adoption)
-    if (removeIfEmpty(path)) return { removed, kept: [] }
+    if (removeIfEmpty(path)) return { removed, replaced, kept: [] }
   }
   const text = 'it is new, temporary, or in a folder that you may not write to'
   const names = readdirSync(bytesOf(path), 'latin1')
   const left = names.length > 0 ? names.map((name) => `${path}/${name}`) : [path]
-  return { removed, kept: left.map((one) => ({ path: one, reason: 'in-use', text })) }
+  return { removed, replaced, kept: left.map((one) => ({ path: one, reason: 'in-use', text })) }
+}
+
+/** The files that replace the drive's versions, given those that a move keeps without `--update` and with it. */
+export function replacedAmong(differing: readonly Kept[], kept: readonly Kept[]): string[] {
+  const stay = new Set(kept.map(({ path }) => path))
+  return differing.filter(({ path, reason }) => reason === 'differs' && !stay.has(path)).map(({ path }) => path)
 }
 
 function removeIfEmpty(path: string): boolean {

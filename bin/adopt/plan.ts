@@ -14,7 +14,7 @@ import { usage, type Context } from '../context.js'
 import { formatBytes } from '../output.js'
 import { checkSource } from '../update.js'
 import { whyNeededEarly } from './login-paths.js'
-import { moveContents, requireShown, type Adoption, type AdoptWishes, type Kept } from './move.js'
+import { moveContents, replacedAmong, requireShown, type Adoption, type AdoptWishes, type Kept } from './move.js'
 import { readOrigins } from './origins.js'
 import { allows, entryAt, entryPath, linkedFolder, privateMode, word } from './places.js'
 import { survey, type Survey } from './survey.js'
@@ -33,6 +33,8 @@ export type Plan = Adoption &
         lowerMode: number | undefined
         /** The files that are already known to stay. */
         kept: Kept[]
+        /** Those that are known to replace the drive's versions. */
+        replaced: string[]
         warnings: string[]
       }
   )
@@ -77,12 +79,14 @@ export async function planAdoptions(
       continue
     }
     const kept = await rehearse(context, adoption, wishes)
+    const differing = wishes.update && isJoining ? await rehearse(context, adoption, { ...wishes, update: false }) : []
+    const replaced = replacedAmong(differing, kept)
     const found = await survey(path, await neighborsOf(context, adoption, all, mounts), context.signal)
     const targets = mounts.map((one) => posix.join(one.path, name))
     const mode = await privateMode(path, targets)
     const warnings = [...risksOf(found, wishes), ...(await warningsOf(context, path, found))]
     const lowerMode = mode === (stats.mode & 0o7777) ? undefined : mode
-    plans.push({ ...adoption, step: 'move', isJoining, size: found, lowerMode, kept, warnings })
+    plans.push({ ...adoption, step: 'move', isJoining, size: found, lowerMode, kept, replaced, warnings })
   }
   return plans
 }

@@ -80,13 +80,31 @@ test('dfs adopt', async (t) => {
     const { code, stdout, stderr } = await dfs(['adopt', 'joined'])
     t.is(code, 1)
     matches(t, stderr, /^dfs: kept \S+\/joined\/note: the drive has a different version\n$/)
-    matches(t, stdout, /rename it to keep both.*--update/)
+    matches(t, stdout, /Rename yours to keep both.*--update/)
     t.is(await sh('ls joined; cat joined/note drive/joined/note drive/joined/new'), 'note\nours\nyour\nnew\n')
     await dfs(['adopt', '--undo', 'joined'])
     t.is(await sh('cat joined/new joined/note joined/same'), 'new\nours\nsame\n', 'an undo brings the others back')
     await ok('adopt', '--update', 'joined')
     t.ok(isAdopted('joined'))
     t.is(await sh('cat joined/note'), 'ours\n')
+  })
+
+  await t.test('an update names what it replaces, and leaves the times of equal files', async (t) => {
+    await sh(`mkdir copy drive/copy; echo same | tee copy/photo > drive/copy/photo; echo newer > copy/note
+      echo old > drive/copy/note; touch -d 2015-06-01 drive/copy/*`)
+    const said = await ok('adopt', '--update', 'copy')
+    matches(t, said, /copy\/note is newer, and will replace[^]*copy\/note has replaced/)
+    t.is(await sh('cat copy/note; date -r copy/photo +%Y'), 'newer\n2015\n')
+  })
+
+  await t.test('the advice for a repository that differs keeps its commits', async (t) => {
+    const commit = 'git -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m'
+    await sh(
+      `git init -q work/app; cd work/app; ${commit} one; cp -a ../../work ../../drive/; git switch -qc idea; ${commit} two`,
+    )
+    await sh(/`(mv .*?)`/.exec((await dfs(['adopt', 'work'])).stdout)![1])
+    await ok('adopt', 'work')
+    t.is(await sh('git -C work/app log --format=%s adopted/idea'), 'two\none\n')
   })
 
   await t.test(
