@@ -14,7 +14,7 @@ interface Fork {
   from: Name
   there: Inode
   to: Name
-  /** What the saving device has done to the names of the old inode. */
+  /** What the saving device has done to the names of the old inode. Empty if it never saw that inode. */
   bySaver: NameChange[]
 }
 
@@ -30,7 +30,7 @@ export function isAboutToFollow(scene: Scene, ino: number, save: Inode): boolean
 
 function* forksOf(scene: Scene, ino: number): Generator<Fork> {
   const changes = scene.ops.changesOf(ino)
-  for (const move of changes.length < 2 ? [] : changes.filter(isMove)) {
+  for (const move of changes.filter(isMove)) {
     const fork = forkOf(scene, ino, move, changes)
     if (fork) yield fork
   }
@@ -44,7 +44,8 @@ function forkOf(scene: Scene, ino: number, move: Move, changes: NameChange[]): F
   // If the moving device has put a file there too, the merge has made a conflict of the two.
   if (ops.isFilledAfter(from, move.id)) return undefined
   const bySaver = changes.filter(({ id }) => ops.areConcurrent(id, move.id))
-  if (!bySaver.some(({ id, lost }) => ops.isSame(lost, from) && ops.hasSeen(saved.op, id))) return undefined
+  const isReplaced = bySaver.some(({ id, lost }) => ops.isSame(lost, from) && ops.hasSeen(saved.op, id))
+  if (!isReplaced && !haveBothSaved(scene, move, saved.inode, saved.op)) return undefined
 
   // The moving device may have moved the document again, or replaced it by a save of its own.
   const last = changes.findLast(({ id }) => ops.hasSeen(id, move.id))!
@@ -53,13 +54,27 @@ function forkOf(scene: Scene, ino: number, move: Move, changes: NameChange[]): F
   const to = last.gained ?? last.lost!
   const [edit, there] = [saved.inode, places.at(to)?.inode]
   if (!there?.isFile || !edit.isFile || there === edit || edit.nlink > 1 || isInConflict(scene, edit)) return undefined
-  return places.isOrdinary(edit, from) && places.isOrdinary(there, to) ? { edit, from, there, to, bySaver } : undefined
+  return places.isOrdinary(edit, from) && places.isOrdinary(there, to)
+    ? { edit, from, there, to, bySaver: isReplaced ? bySaver : [] }
+    : undefined
+}
+
+/**
+ * Whether the moved file is itself a save. It has replaced a document that the other device has replaced too, or has
+ * written to. That device's version `edit` got the name from the op `save`.
+ */
+function haveBothSaved({ ops }: Scene, move: Move, edit: Inode, save: number): boolean {
+  const losses = ops.lossesAt(move.lost).filter(({ ino }) => ino !== move.ino)
+  const by = (own: number, other: number): number[] =>
+    losses.filter(({ id }) => ops.hasSeen(own, id) && !ops.hasSeen(other, id)).map(({ ino }) => ino)
+  const edited = new Set([edit.ino, ...by(save, move.id)])
+  return by(move.id, save).some((ino) => edited.has(ino))
 }
 
 function follow(scene: Scene, ino: number, { edit, from, there, to, bySaver }: Fork): void {
   const { tree, edits } = scene
   const left = foldersFrom(tree, from.dir)
-  const isOnlyFiled = there.ino === ino && to.name === from.name && !isInConflict(scene, there)
+  const isOnlyFiled = bySaver.length > 0 && there.ino === ino && to.name === from.name && !isInConflict(scene, there)
   const fate = isOnlyFiled ? fateOf(scene, there, bySaver, from, to) : 'unclear'
   if (fate === 'unclear') edits.move(edit, from, edits.conflictNameAt(to, edit), left)
   else if (fate === 'replaced') edits.move(edit, from, to, left, there)

@@ -22,6 +22,8 @@ export class RecentOps {
   readonly #changes = new Map<number, NameChange[]>()
   /** By folder and name, the ops that have given a file that name, or the name of a conflict copy of it. */
   readonly #fillings = new Map<string, number[]>()
+  /** By folder and name, the changes that have taken the name from a file. */
+  readonly #losses = new Map<string, NameChange[]>()
 
   /** It reads from the start of the `window` to the end of the logs. */
   constructor(order: Order, tree: Tree, window: Vector) {
@@ -90,6 +92,11 @@ export class RecentOps {
     return this.#fillings.get(this.#keyOf(place))?.some((filling) => this.hasSeen(filling, id)) ?? false
   }
 
+  /** The changes that have taken this name from a file. */
+  lossesAt(place: Name): NameChange[] {
+    return this.#losses.get(this.#keyOf(place))?.filter(({ lost }) => this.isSame(lost, place)) ?? []
+  }
+
   isSame(a: Name | undefined, b: Name): boolean {
     return a?.name === b.name && this.#tree.rows.resolve(a.dir) === this.#tree.rows.resolve(b.dir)
   }
@@ -98,6 +105,7 @@ export class RecentOps {
     for (const change of nameChangesOf(op, id)) {
       if (!change.lost && !change.gained) continue
       add(this.#changes, this.#tree.rows.resolve(change.ino), change)
+      if (change.lost) add(this.#losses, this.#keyOf(change.lost), change)
       if (change.gained) this.#named(change.ino, change.gained, id)
     }
     if (op.type === 'create') this.#named(op.ino, { dir: op.parent, name: op.name.toString('latin1') }, id)

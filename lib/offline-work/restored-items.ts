@@ -3,8 +3,10 @@
  * programs do that delete in the background, the writer has never seen that name. The item goes back to the one it knew.
  */
 import { foldersUpFrom } from '../git/directories.js'
+import { isConflictName } from '../tree/conflict-name.js'
 import { foldersFrom } from '../tree/inode-permissions.js'
 import { placeBefore } from './replaced-paths.js'
+import { bytesOf, type NameChange } from './recent-ops.js'
 import type { Scene } from './scene.js'
 
 /** Call it for each file and folder that has been written. */
@@ -21,6 +23,10 @@ export function moveBackRestored(scene: Scene, ino: number): void {
     const write = ops.writesTo(ino).findLast((one) => ops.areConcurrent(one, removal) && !ops.isNaming(item.ino, one))
     const to = write && placeBefore(scene, item, write)
     if (!to || !tree.get(to.dir)?.nlink || places.at(to)) continue
+    // The name is free only because a save has followed the item, as its conflict copy.
+    const hasFollowed = ({ gained }: NameChange): boolean =>
+      gained?.dir === item.parent && isConflictName(bytesOf(gained.name))
+    if (ops.lossesAt(to).some(hasFollowed)) continue
     const from = places.of(item)
     if (places.isOrdinary(item, from) && places.isOrdinary(item, to))
       edits.move(item, from, to, foldersFrom(tree, item.parent))

@@ -51,6 +51,12 @@ test('a save becomes a conflict copy of a document that was renamed, or changed 
   t.alike(resultsOf('by rename', 'file and edit'), ['e/f*=2 e/f=3'])
 })
 
+test('two saves of a document are in conflict although one device has then moved its own', (t) => {
+  for (const save of BY_RENAME)
+    for (const result of resultsOf(save, 'save and file'))
+      t.ok(/^[de]\/f\*=2 e\/f=3$/.test(result), `${save}: ${result}`)
+})
+
 test('a save follows nothing into the trash, or among files that belong together', (t) => {
   for (const save of BY_RENAME) t.alike(resultsOf(save, 'trash'), ['d/f=2'], save)
   for (const folder of ['.hg', 'x.git']) {
@@ -154,6 +160,7 @@ test('the rules do not work against each other if three devices act on one docum
     )
   t.is(resultOf(SAVES['in place'], SAVES['with a passing backup'], CHANGES.file), 'e/f*=3 e/f=2')
   t.is(resultOf(CHANGES.rename, SAVES['by removing'], SAVES.appending), 'd/g*=3 d/g=1+4')
+  t.is(resultOf(SAVES['by removing'], CHANGES['file and remove'], SAVES.appending), 'e/f*=2 e/f=1+4')
   t.is(resultOf(`${CHANGES['file twice']}, ${SAVES['by rename']}`, CHANGES.trash), 'd/f=2 e/f=1')
 })
 

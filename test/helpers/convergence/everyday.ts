@@ -37,6 +37,7 @@ export const CHANGES: Record<string, string> = {
   'file privately': 'mv d/f p/f',
   'file and edit': 'mv d/f e/f, write e/f T',
   'file and save': `mv d/f e/f, ${saving('e/f', 'e')}`,
+  'save and file': `${saving('d/f')}, mv d/f e/f`,
   'file and remove': 'mv d/f e/f, rm e/f',
   'replace at once': 'mv d/f e/f, create d/f, write d/f T',
   'replace later': 'mv d/f e/f, forget, create d/f, write d/f T',
