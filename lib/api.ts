@@ -411,6 +411,8 @@ export interface Conflict {
   folder?: { kind: string; isMixed: boolean; versions: FolderVersion[]; missing: string[] }
   /** Present if `aside` is a ref of the git directory `plain`. Only git can resolve it. */
   branch?: { name: string }
+  /** Present if this device wrote both sides, and `aside` is its later save, which therefore counts as 'mine'. */
+  isLaterSave?: true
 }
 /** `mtimeMs` is when it was saved. It is complete if this device or a connected one has all its contents. */
 export interface FolderVersion extends ConflictSide { isComplete: boolean }
@@ -744,7 +746,7 @@ export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, Invitation
   conflicts(): Promise<Conflict[]>
   /**
    * Chooses between the two sides, of which `path` is one (a folder: in all conflicts below it), and gives the paths that are left. 'mine': what this device wrote, or
-   * where that does not tell them apart what has the plain name. 'both': what was put aside gets a name like any other.
+   * where that does not tell them apart what has the plain name, unless `isLaterSave`. 'both': what was put aside gets a name like any other.
    * ENOENT, EEXIST (several stand aside: name one), EISDIR, EROFS, EINVAL ('current' for anything but a whole folder).
    */
   resolveConflict(path: Path, keep: Keep): Promise<Buffer[]>

@@ -17,8 +17,8 @@ can also leave them, or rename or delete one yourself.
 
 \`dfs conflicts resolve PATH --keep SIDE\` resolves a conflict on all devices. PATH is either of the
 two files, or a folder for all conflicts below it. \`--keep mine\` keeps the version that this device
-wrote; if it wrote both or neither, that is the file with the original name. \`--keep theirs\` keeps
-the other version. Both are refused if later writes may have swapped their meaning.
+wrote. If it wrote both or neither, that is the file with the original name, unless the copy has
+this device's later save of it. \`--keep theirs\` keeps the other version. Both are refused if later writes may have swapped their meaning.
 The version that you keep gets the original name, and the other is deleted.
 \`--keep both\` renames the conflict copy to \`name (2).ext\`.
 

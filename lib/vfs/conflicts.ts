@@ -10,6 +10,7 @@ import { GitFolders, inodeBelow } from '../git/directories.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Log } from '../log/log.js'
 import { journalsAt, moveWithJournals, removeWithJournals, typeAt } from './conflict-journals.js'
+import { isLaterSave } from './later-save.js'
 import type { PathApi } from './path-api.js'
 import { beside, text, typeOf } from './path-api.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
@@ -55,7 +56,8 @@ export function listConflicts(p: ConflictParts, { isAll = false, except }: { isA
     // A save by rename gives the name to another inode, and may keep the former one as a backup.
     const plain = atPlainName(p, aside, side.path)
     const original = plain ? undefined : rows.get(of)
-    out.push({ aside: side, plain: plain ?? (original && sideOf(p, original)) ?? null })
+    const other = plain ?? (original && sideOf(p, original)) ?? null
+    out.push({ aside: side, plain: other, ...(isLaterSave(p.tree, aside, side, other) && { isLaterSave: true }) })
   }
   return out.sort((a, b) => Buffer.compare(a.aside.path, b.aside.path))
 }
@@ -133,7 +135,7 @@ const MAX_DEPTH = 2 * 8192
 
 /**
  * `path` is either side, or a folder, which stands for all conflicts below it. 'mine' is the version that this device wrote; where that
- * does not tell them apart (both or neither are its own), the one at the plain name. Gives the paths that are left.
+ * does not tell them apart (both or neither are its own), the one at the plain name, unless `isLaterSave`. Gives the paths that are left.
  * ENOENT: no conflict is there, or its other side is gone; EEXIST: several versions stand aside, and one has to be named, or `isAmbiguous`;
  * EISDIR: a directory would have to go. Nothing has changed then.
  */
@@ -195,7 +197,7 @@ function ofItsDatabase({ tree }: ConflictParts, { aside }: Conflict, all: readon
 function checkChoice(p: ConflictParts, group: readonly Conflict[], keep: 'mine' | 'theirs'): void {
   for (const c of group) {
     if (!c.plain) throw fail('ENOENT', `the file that ${text(c.aside.path)} conflicted with no longer exists; keep the conflict copy with --keep both, or remove it`)
-    if (p.isAmbiguous?.(c)) throw fail('EEXIST', `cannot tell which version of ${text(c.plain.path)} is yours, because a device has since written to the other's version; delete ${text(c.aside.path)} if you do not need it, or use --keep both`)
+    if (!c.isLaterSave && p.isAmbiguous?.(c)) throw fail('EEXIST', `cannot tell which version of ${text(c.plain.path)} is yours, because a device has since written to the other's version; compare it with ${text(c.aside.path)} and delete the one that you do not need, or use --keep both`)
     if (!keepsAside(c, keep)) {
       if (c.aside.type === 'directory') throw fail('EISDIR', `${text(c.aside.path)} is a folder, and resolving a conflict never removes a folder; use --keep both, then move or remove its contents`)
       continue
@@ -220,8 +222,8 @@ async function withoutJournals(api: PathApi, groups: Conflict[][]): Promise<Conf
   return groups.map((group) => group.filter(({ aside }) => copies.has(key(aside.path)))).filter((group) => group.length > 0)
 }
 
-export function keepsAside({ aside, plain }: Conflict, keep: 'mine' | 'theirs'): boolean {
-  const isAsideMine = aside.isThisDevice && !plain!.isThisDevice
+export function keepsAside(conflict: Conflict, keep: 'mine' | 'theirs'): boolean {
+  const isAsideMine = conflict.isLaterSave ?? (conflict.aside.isThisDevice && !conflict.plain!.isThisDevice)
   return (keep === 'mine') === isAsideMine
 }
 

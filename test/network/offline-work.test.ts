@@ -153,3 +153,21 @@ test("a folder's time changes when a merge adds a file before its last change", 
   )
   for (const { fs } of group.drives) t.ok((await fs.stat('/sent')).mtimeMs > before)
 })
+
+for (const [author, other] of [
+  [0, 1],
+  [1, 0],
+]) {
+  test(`mine is the save of a renamed file, although device ${author} also wrote the old text`, async (t) => {
+    const group = await pair(t, {})
+    await group.drives[author].fs.writeFile('/note', 'draft')
+    await group.settled()
+    const work = []
+    work[author] = (drive: Drive) => saveByRename(drive, '/note', 'work')
+    work[other] = (drive: Drive) => drive.fs.rename('/note', '/plan')
+    await group.write(...work)
+    await expectFiles(t, group, [`/plan (conflict, ${['desk', 'laptop'][author]})=work`, '/plan=draft'])
+    await group.drives[author].resolveConflict('/plan', 'mine')
+    await expectFiles(t, group, ['/plan=work'])
+  })
+}

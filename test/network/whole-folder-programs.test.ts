@@ -137,9 +137,7 @@ for (const keep of ['mine', 'theirs', 'both'] as const) {
     const git = (script: string) => lap.sh(`${GIT}; cd repo; ${script}`)
     t.is(await git('git log --format=%s'), `${kept}\nfirst`)
     t.is((await lap.drive.conflicts()).length, keep === 'both' ? 0 : 1)
-    await git(
-      /```sh\n(other=[^`]*)```/.exec(readFileSync(join(REPOSITORY, 'docs/reference/git.md'), 'utf8'))![1],
-    )
+    await git(/```sh\n(other=[^`]*)```/.exec(readFileSync(join(REPOSITORY, 'docs/reference/git.md'), 'utf8'))![1])
     t.is(
       await git('git gc -q --prune=now; git fsck --no-dangling; git log --all --format=%s | grep -v : | sort'),
       'desk\nfirst\nlap',

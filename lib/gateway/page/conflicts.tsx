@@ -98,7 +98,7 @@ async function etagAt(place: string): Promise<string | undefined> {
   return answer?.headers.get('etag') ?? undefined
 }
 
-function Choice({ conflict: { aside, plain }, session, onChanged }: ChoiceProps): JSX.Element {
+function Choice({ conflict: { aside, plain, isLaterSave }, session, onChanged }: ChoiceProps): JSX.Element {
   const [isOpen, open] = useState(false)
   const [isMerging, setMerging] = useState(false)
   const place = placeOfPath(plain ?? aside)
@@ -129,8 +129,8 @@ function Choice({ conflict: { aside, plain }, session, onChanged }: ChoiceProps)
         onChanged()
       })
     })
-  // "Mine" is the side that this device wrote, or else the side with the plain name.
-  const mine = plain && aside.isThisDevice && !plain.isThisDevice ? aside : (plain ?? aside)
+  // "Mine" is the side that this device wrote or saved last, or else the side with the plain name.
+  const mine = plain && aside.isThisDevice && (isLaterSave || !plain.isThisDevice) ? aside : (plain ?? aside)
   const keepOnly = (side: Side): void =>
     settle({ keep: side === mine ? 'mine' : 'theirs' }, `Kept the version of “${name}” from ${authorOf(side)}.`)
   const half = (side: Side): Half => ({
