@@ -51,12 +51,19 @@ function forkOf(scene: Scene, ino: number, move: Move, changes: NameChange[]): F
   const last = changes.findLast(({ id }) => ops.hasSeen(id, move.id))!
   // A device that has moved it with knowledge of the save has treated them as two documents.
   if (ops.hasSeen(last.id, saved.op)) return undefined
-  const to = last.gained ?? last.lost!
+  const backup = changes.find((one) => one !== move && ops.hasSeen(one.id, move.id) && isBackup(scene, one))
+  const to = backup?.lost ?? last.gained ?? last.lost!
   const [edit, there] = [saved.inode, places.at(to)?.inode]
   if (!there?.isFile || !edit.isFile || there === edit || edit.nlink > 1 || isInConflict(scene, edit)) return undefined
   return places.isOrdinary(edit, from) && places.isOrdinary(there, to)
     ? { edit, from, there, to, bySaver: isReplaced ? bySaver : [] }
     : undefined
+}
+
+/** Whether a change is the first step of a save that keeps a backup. The document then keeps the name that the file loses. */
+function isBackup({ ops }: Scene, { id, lost, gained }: NameChange): boolean {
+  if (!lost || !gained?.name.startsWith(lost.name)) return false
+  return ops.isSame({ dir: gained.dir, name: lost.name }, lost) && ops.isFilledAfter(lost, id)
 }
 
 /**
@@ -93,8 +100,8 @@ function fateOf(scene: Scene, old: Inode, bySaver: NameChange[], from: Name, to:
   if (old.nlink > 1) return 'replaced'
   if (last.discarded) return isAsDescribed(tree.rows, old, last.discarded) ? 'replaced' : 'unclear'
   const kept = bySaver.findLast(({ gained }) => gained)?.gained
-  const isBackup = kept?.name.startsWith(from.name) && ops.isSame({ dir: kept.dir, name: from.name }, from)
-  const backup = kept && isBackup ? { dir: to.dir, name: kept.name } : undefined
+  const isBeside = kept?.name.startsWith(from.name) && ops.isSame({ dir: kept.dir, name: from.name }, from)
+  const backup = kept && isBeside ? { dir: to.dir, name: kept.name } : undefined
   return backup && !places.at(backup) ? backup : 'unclear'
 }
 
