@@ -14,6 +14,10 @@ export type Move = NameChange & { lost: Name; gained: Name }
 export class RecentOps {
   /** By inode, the last op that has removed one of its names. */
   readonly removals = new Map<number, number>()
+  /** By inode, the op that has created it. */
+  readonly creations = new Map<number, number>()
+  /** The names that were removed, or that another file has been renamed over. */
+  readonly discards: { id: number; ino: number; lost: Name }[] = []
   readonly #order: Order
   readonly #tree: Tree
   /** For each log, the first entry that has not been read. */
@@ -108,9 +112,16 @@ export class RecentOps {
       if (change.lost) add(this.#losses, this.#keyOf(change.lost), change)
       if (change.gained) this.#named(change.ino, change.gained, id)
     }
+    if (op.type === 'create') this.creations.set(op.ino, id)
+    else if (op.type === 'unlink') this.#discarded(op.ino, op.parent, op.name, id)
+    else if (op.type === 'rename' && op.over && !op.exchange) this.#discarded(op.over, op.newParent, op.newName, id)
     if (op.type === 'create') this.#named(op.ino, { dir: op.parent, name: op.name.toString('latin1') }, id)
     else if (op.type === 'unlink') this.removals.set(this.#tree.rows.resolve(op.ino), id)
     else if (op.type === 'content' && !op.unnamed) add(this.#writes, op.ino, id)
+  }
+
+  #discarded(ino: number, dir: number, name: Buffer, id: number): void {
+    this.discards.push({ id, ino, lost: { dir, name: name.toString('latin1') } })
   }
 
   #named(ino: number, place: Name, id: number): void {

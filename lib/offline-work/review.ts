@@ -6,6 +6,7 @@
 import type { Vector } from '../log/version-vector.js'
 import type { Order } from '../replica/concurrency.js'
 import { closeDisplaced } from './displaced-versions.js'
+import { EmptiedFolders } from './emptied-folders.js'
 import { followMoves } from './moved-saves.js'
 import { Places } from './places.js'
 import { RecentOps } from './recent-ops.js'
@@ -56,6 +57,8 @@ function* stepsIn(scene: Scene): Generator<() => void, undefined> {
   for (const ino of renamed) yield () => trash.note(ino)
   for (const ino of trash.isEmpty ? [] : ops.written) yield () => trash.check(ino)
   for (const ino of trash.due) yield () => trash.bringBack(ino)
+  const emptied = new EmptiedFolders(scene)
+  for (const ino of renamed) yield* emptied.refill(ino)
   for (const ino of ops.written) yield () => moveBackRestored(scene, ino)
   for (const ino of ops.written) yield () => copyToFormerPath(scene, ino)
   for (const ino of renamed) yield () => followMoves(scene, ino)

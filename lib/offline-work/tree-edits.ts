@@ -6,7 +6,7 @@ import { ACL_ACCESS, ACL_DEFAULT } from '../tree/acl.js'
 import { wholeContent } from '../tree/clone-content.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { closingOp, foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
-import type { Inode } from '../tree/inode.js'
+import { S_IFLNK, S_IFMT, type Inode } from '../tree/inode.js'
 import { closedBy, closedByFolders, type Permissions } from '../tree/permissions.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 import { bytesOf, type Name } from './recent-ops.js'
@@ -78,7 +78,7 @@ export class TreeEdits {
       this.#host.submit(op)
   }
 
-  /** Creates an empty file or folder with the owner and the permissions of `like`. Throws ENOSPC. */
+  /** Creates a symlink, or an empty file or folder, with the owner and the permissions of `like`. Throws ENOSPC. */
   createLike(like: Inode, { dir, name }: Name): Inode | undefined {
     this.#host.reserve()
     const [tree, ino] = [this.#tree, this.#host.newIno()]
@@ -87,8 +87,9 @@ export class TreeEdits {
       return value ? [[acl, value]] : []
     })
     const { mode, uid, gid } = like
+    const target = (mode & S_IFMT) === S_IFLNK && { target: tree.readlink(like) }
     const attributes = { ino, mode, uid, gid, rdev: 0, time: this.#host.now(), ...(xattrs.length > 0 && { xattrs }) }
-    this.#host.submit({ type: 'create', parent: tree.rows.resolve(dir), name: bytesOf(name), ...attributes })
+    this.#host.submit({ type: 'create', parent: tree.rows.resolve(dir), name: bytesOf(name), ...attributes, ...target })
     return tree.get(ino)
   }
 

@@ -171,3 +171,17 @@ for (const [author, other] of [
     await expectFiles(t, group, ['/plan=work'])
   })
 }
+
+test('a folder that is taken out of the trash keeps its files although another device has emptied the trash', async (t) => {
+  const group = await pair(t, { '/taxes/2026/return': 'return', '/taxes/blank': '' })
+  await group.drives[0].fs.mkdir('/taxes/empty')
+  await group.drives[0].fs.symlink('2026/return', '/taxes/latest')
+  await trash(group.drives[0], 'taxes')
+  await group.settled()
+  await group.write(
+    (desk) => desk.fs.rm('/.Trash-1000', { recursive: true }),
+    (laptop) => laptop.fs.rename('/.Trash-1000/files/taxes', '/taxes'),
+  )
+  await expectFiles(t, group, ['/taxes/2026/return=return', '/taxes/blank=', '/taxes/latest=return'])
+  for (const { fs } of group.drives) t.alike((await fs.readdir('/taxes')).sort(), ['2026', 'blank', 'empty', 'latest'])
+})

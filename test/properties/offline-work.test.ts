@@ -48,6 +48,7 @@ test('a save becomes a conflict copy of a document that was renamed, or changed 
     t.alike(resultsOf(save, 'rename'), ['d/g*=2 d/g=1'], save)
     t.alike(resultsOf(save, 'file and save'), ['e/f*=2 e/f=3'], save)
   }
+  t.alike(resultsOf('by rename', 'file and save with a backup'), ['e/f*=2 e/f=3 e/f~=1'])
   t.alike(resultsOf('by rename', 'file and edit'), ['e/f*=2 e/f=3'])
 })
 
@@ -102,6 +103,21 @@ test('an edit comes back from the trash although an equal file was trashed under
 test('an item that was moved and then removed comes back where its writer had it', (t) => {
   t.alike(resultsOf('in place', 'move the folder and remove it'), ['d/f=2'])
   t.alike(resultsOf('in place', 'file and remove'), ['d/f=2'])
+})
+
+test('a folder that was moved and removed at once has what the moving device had in it', (t) => {
+  const start = parse('1 mkdir d/s, 1 create d/s/n, 1 write d/s/n 5, 1 sync, 1 rest')
+  const removal = 'rm d/s/n, rm d/s, rm d/f, rm d'
+  const expect = (move: string, change: string, files: string, then: Script = []) => {
+    for (const steps of bothOrders(move, change)) t.is(restingAfter([...start, ...steps, ...then]), files, change)
+  }
+  expect('mv d e/d', removal, 'e/d/f=1 e/d/s/n=5')
+  expect('mv d e/d', `create d/lock, rm d/lock, ${SAVES['by rename']}, ${removal}`, 'e/d/f=1 e/d/s/n=5')
+  expect('mv d/s e/s', removal, 'e/s/n=5')
+  expect('mv d e/d', 'rm d/s/n, rm d/s', 'e/d/f=1')
+  expect('rm d/f, mv d e/d, rm e/d/s/n', removal, '')
+  expect(`mv d ${CAN}/d`, removal, '')
+  expect('mv d e/d', removal, '', parse('1 rest, 1 rm e/d/f, 1 rm e/d/s/n, 1 rm e/d/s'))
 })
 
 test('a conflict copy is made as private as the folder in which it was written', (t) => {

@@ -38,6 +38,7 @@ export const CHANGES: Record<string, string> = {
   'file and edit': 'mv d/f e/f, write e/f T',
   'file and save': `mv d/f e/f, ${saving('e/f', 'e')}`,
   'save and file': `${saving('d/f')}, mv d/f e/f`,
+  'file and save with a backup': 'mv d/f e/f, mv e/f e/f~, create e/f, write e/f T',
   'file and remove': 'mv d/f e/f, rm e/f',
   'replace at once': 'mv d/f e/f, create d/f, write d/f T',
   'replace later': 'mv d/f e/f, forget, create d/f, write d/f T',
