@@ -13,6 +13,7 @@ function lossText(loss: RetentionLoss): string {
     loss.retentionMs === 0 ? 'the whole history' : `the history from before ${exactly(Date.now() - loss.retentionMs)}`
   const amount = `${plural(loss.versions, 'previous version')} and ${plural(loss.deletedFiles, 'deleted file')}`
   const rest = loss.becomesAuto ? ' Newer history is dropped too when space is short.' : ''
+  if (loss.versions + loss.deletedFiles === 0) return `This drops ${part} on all devices.${rest}`
   return `This drops ${part} on all devices: at least ${amount} (${bytes(loss.bytes)}).${rest}`
 }
 

@@ -62,7 +62,7 @@ export function whereOf(change: RecentChange): string {
   const place = placeOfPath(change.folder)
   const isMove = items.length > 0 && items.every((item) => item.from !== null && !isRename(item))
   const folder = `${isMove ? 'to' : 'in'} ${place === '' ? 'All files' : `/${textOf(place)}`}`
-  if (isPartial) return `more than ${plural(files, 'file')}, some of them ${folder}`
+  if (isPartial) return `${files > 0 ? `more than ${plural(files, 'file')}` : 'many files'}, some of them ${folder}`
   return files > countOf(change) ? `${plural(files, 'file')} · ${folder}` : folder
 }
 
