@@ -136,6 +136,7 @@ export interface Side {
 export interface Conflict {
   aside: Side
   plain: Side | null
+  isLaterSave?: true
   folder?: { kind: string; isMixed: boolean; versions: (Side & { isComplete: boolean })[]; missing: string[] }
   branch?: { name: string }
 }
