@@ -8,7 +8,7 @@ import { gatewayRequest, httpRequest, serverSettings, type ServerOptions } from 
 export type Options = GlobalOptions & ServerOptions
 
 const CREDENTIALS: Record<ServerKind, string> = {
-  http: 'tokens, links or logins',
+  http: 'tokens, links or logins from other machines',
   s3: 'access keys',
   webdav: 'tokens',
 }
