@@ -1,4 +1,5 @@
 /** Locks and views of open files, for a drive whose changes are merged (docs/reference/locks.md). */
+import { Places } from '../offline-work/places.js'
 import type { Inode } from '../tree/inode.js'
 import { DeviceLocks } from '../vfs/locks/device-locks.js'
 import type { Delegations } from '../vfs/locks/delegations.js'
@@ -19,7 +20,9 @@ export class CausalServices extends OrderServices {
     this.#locks = new DeviceLocks(host, this.views)
     this.delegations = this.#locks.delegations
     host.posix.views.bind(this.views)
-    host.posix.redundant.bind(new RedundantCopies(host))
+    // Equal items that were trashed under one name came from different paths.
+    const isNamesake = (copy: Inode): boolean => new Places(host.replica.tree).isNamesakeInCan(copy)
+    host.posix.redundant.bind(new RedundantCopies(host, isNamesake))
   }
 
   override start(): void {

@@ -38,13 +38,16 @@ export interface RedundantCopiesHost extends TidyingHost {
 
 export class RedundantCopies {
   readonly #host: RedundantCopiesHost
+  readonly #isNeeded: (copy: Inode) => boolean
   /** For each joined log that is still open, the number of bytes that the other file has taken over. */
   readonly #joined = new Map<number, number>()
   readonly #due = new Set<number>()
   #isWorking = false
 
-  constructor(host: RedundantCopiesHost) {
+  /** `isNeeded` selects the copies that stay although they are equal. */
+  constructor(host: RedundantCopiesHost, isNeeded: (copy: Inode) => boolean) {
     this.#host = host
+    this.#isNeeded = isNeeded
   }
 
   /** Call this when ops of other devices were applied, before open copies get their names back. */
@@ -119,6 +122,7 @@ export class RedundantCopies {
     this.#joined.delete(ino)
     const [copy, file] = [tree.get(ino), tree.get(tree.rows.conflicts.get(ino)?.of ?? 0)]
     if (!copy?.isFile || !file?.isFile || !log.deviceOf(authorOf(copy)).equals(device.publicKey)) return
+    if (this.#isNeeded(copy)) return
     const isSteady = this.#watch(copy)
     if (!isSteady() || file.nlink === 0) return
     const isRedundant =

@@ -92,6 +92,9 @@ test('items that are trashed under one name can each be restored to their own pa
     }
   }
   for (const [path, text] of Object.entries(files)) await put(desk, path, text)
+  // The same bytes in other chunks, which the merge cannot compare.
+  await put(desk, '/work/1equal', 'sa')
+  await desk.fs.appendFile('/work/1equal', 'me')
   await apart(group, turns)
   for (const drive of group.drives) {
     t.alike(
