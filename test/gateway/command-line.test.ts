@@ -38,6 +38,7 @@ test('the commands on files work on the drive of a node, with a token', async (t
 test('commands about this machine refuse a node, and all others take one', async (t) => {
   const cli = makeCli(t)
   const args: Record<string, string[]> = {
+    adopt: ['x'],
     join: ['dfs1-x'],
     mount: ['x'],
     unmount: ['x'],
@@ -75,6 +76,7 @@ test('commands about this machine refuse a node, and all others take one', async
     'invite',
     'discard',
     'passphrase',
+    'adopt',
   ]
   for (const name of refusing) {
     const [code, message] = await cli.fails('--node', 'http://127.0.0.1:1', name, ...(args[name] ?? []))
