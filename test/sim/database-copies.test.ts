@@ -159,6 +159,36 @@ test('a database that has lost its name is read with the log that its writer has
   t.is(seen, 'ada with ada')
 })
 
+test('a database is read with its displaced log, also if another device has continued that log', async (t) => {
+  const { devices, wait, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd', 'dan', 'eve'])
+  const [ada, bob, cyd, dan, eve] = devices
+  // Ada is killed during a checkpoint, so its version of the database is useless without the log.
+  for (const suffix of ['-wal', ''] as const) await writeAlone(ada, suffix)
+  await meet(ada, bob)
+  await writeAlone(bob, '-wal')
+  await writeAlone(cyd, '-wal')
+  // Dan and Eve carry the news, so that no writer can put its log back.
+  await meet(bob, dan)
+  await meet(cyd, eve)
+  await meet(dan, eve)
+  t.alike(await versionsOn(dan), ['ada with cyd'], 'the merge has parted them')
+  const [seen] = await Promise.all([(await openUnlocked(dan))(), wait(5000)])
+  t.is(seen, 'ada with bob')
+})
+
+test('a database that is open but not locked yet keeps its log when its writer gives both new inodes', async (t) => {
+  const { devices, wait, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
+  const [ada, bob, cyd] = devices
+  for (const suffix of ['-wal', ''] as const) await writeAlone(ada, suffix)
+  await meet(ada, bob)
+  const read = await openUnlocked(bob)
+  await writeAlone(cyd, '-wal')
+  await meet(ada, cyd)
+  await meet(ada, bob)
+  const [seen] = await Promise.all([read(), wait(5000)])
+  t.is(seen, 'ada with ada')
+})
+
 test('an open database follows the writes of two devices that took turns', async (t) => {
   const { devices, wait, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
   const [ada, bob, cyd] = devices

@@ -1,9 +1,9 @@
 /**
  * Keeps files stable for the programs that have them open, on a drive whose changes are merged (docs/reference/locks.md).
  *
- * A file has a view from its first lock, or from the first conflict while it is open for writing, until it is closed. A
- * database that was closed with a journal of this device beside it, as after a crash, keeps its view, even across a
- * restart: the table `guarded` lists the candidates.
+ * A file has a view from its first lock, or from the first conflict or removal while it is open for writing, until it is
+ * closed. A database that was closed with a journal of this device beside it, as after a crash, keeps its view, even
+ * across a restart: the table `guarded` lists the candidates.
  *
  * Views change the tree by ordinary ops only, so the merge still depends on log entries alone.
  */
@@ -222,9 +222,9 @@ export class FileViews {
     const views = new Set(this.#byNode.values())
     for (const { ops } of slice) {
       for (const op of ops) {
-        if (op.type === 'content' && files.find(op.ino)?.writers) views.add(this.#viewOf(this.nodes.nodeOf(op.ino)))
-        else if (op.type === 'unlink' || op.type === 'rename')
-          this.#noteRemoval(op.type === 'unlink' ? op.ino : op.over)
+        const ino = op.type === 'content' || op.type === 'unlink' ? op.ino : op.type === 'rename' ? op.over : 0
+        if (!files.find(ino)?.writers) continue
+        if (op.type === 'content' || this.#noteRemoval(ino)) views.add(this.#viewOf(this.nodes.nodeOf(ino)))
       }
     }
     const regained = this.#replays.ownJournalsIn(slice)
@@ -311,12 +311,14 @@ export class FileViews {
     })
   }
 
-  #noteRemoval(ino: number): void {
-    const inode = this.#host.files.find(ino)?.writers ? this.#host.replica.tree.get(ino) : undefined
+  /** Remembers the name of an open file that is about to lose it. Returns whether the file could come back there. */
+  #noteRemoval(ino: number): boolean {
+    const inode = this.#host.replica.tree.get(ino)
     const place = inode?.nlink === 1 ? this.#tree.placeOf(inode) : undefined
     // A journal belongs to the view of its database, and must not come back by itself.
-    if (place && this.#host.replica.tree.companions.isOrdinary(inode!, place.dir, place.name))
-      this.#removedFrom.set(ino, place)
+    if (!place || !this.#host.replica.tree.companions.isOrdinary(inode!, place.dir, place.name)) return false
+    this.#removedFrom.set(ino, place)
+    return true
   }
 
   /** The other device had not seen this write, so the file comes back with it, as after a concurrent removal. */

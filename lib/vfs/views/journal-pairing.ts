@@ -37,14 +37,17 @@ export function repaired(view: FileView, tree: ViewTree, { replica }: PairingHos
           .map((ino) => rows.get(ino))
           .concat(plain === home ? [] : JOURNALS.map((suffix) => tree.fileAt(plain, suffix)))
           .flatMap((file) => (file?.parent === home.dir && file.nlink > 0 && file.size > 0 ? file : []))
-          .filter((file) => !tree.isFinal(file.version) && tree.wereUsedTogether(main, file))
+          .filter((file) => !tree.isFinal(file.version))
   let isRepaired = false
   for (const suffix of JOURNALS) {
     const there = members.get(suffix)
     const isForeign = there && (tree.areConcurrent(there.version, main.version) || tree.isBesideOlderCopy(there, main))
     if (there && there.size > 0 && !isForeign) continue
     const name = withSuffix(plain.name, suffix)
-    const right = displaced.find((copy) => plainName(tree.placeOf(copy)?.name ?? Buffer.alloc(0)).equals(name))
+    const right = displaced.find(
+      (copy) =>
+        plainName(tree.placeOf(copy)?.name ?? Buffer.alloc(0)).equals(name) && tree.wereUsedTogether(main, copy),
+    )
     if (right) members.set(suffix, right)
     else if (there && there.size > 0) members.delete(suffix)
     else continue

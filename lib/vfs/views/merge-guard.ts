@@ -74,7 +74,9 @@ export function guard(
       })
     const isDisturbed = isChanged || isRemoved || isParted
     const isTorn = isDisturbed && hasOwnJournal && (hasOwnUnseen || mayCommit)
-    const freezes = view.isLocked ? isDisturbed : isTorn || (mayWrite && (isReplaced || (isRemoved && view.isDatabase)))
+    // Before SQLite's first lock, only a journal shows that the file is a database.
+    const isDatabase = view.isDatabase || JOURNALS.some((suffix) => kept.get(suffix)?.size)
+    const freezes = view.isLocked ? isDisturbed : isTorn || (mayWrite && (isReplaced || (isRemoved && isDatabase)))
     const memory = before.get(SHARED_MEMORY)
     if (memory && !files.find(memory.inode.ino)) kept.delete(SHARED_MEMORY)
     else if (memory && !freezes && (tree.hasChanged(memory) || !view.isAtHome(SHARED_MEMORY, memory.inode)))

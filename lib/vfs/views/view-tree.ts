@@ -3,7 +3,7 @@ import type { Clock, Time } from '../../clock.js'
 import { fail } from '../../errors.js'
 import type { Files } from '../../file/files.js'
 import { MAX_NAME_BYTES } from '../../limits.js'
-import type { Op, UnlinkOp } from '../../log/ops.js'
+import { INO_HIGH, type Op, type UnlinkOp } from '../../log/ops.js'
 import type { CausalEngine } from '../../order/causal/engine.js'
 import type { Replica } from '../../replica/replica.js'
 import { cloneUnlinked } from '../../tree/clone.js'
@@ -103,13 +103,29 @@ export class ViewTree {
     return !entry || timeline.view(entry.inc, this.#engine.contextAt(entry.inc, entry.seq)).sees(other)
   }
 
-  /** Whether one device wrote both files, and wrote neither after it knew that the other had lost its name. */
+  /**
+   * Whether one device wrote both files, and wrote neither after it knew that the other had lost its name. Other devices
+   * may have continued the journal for that version of the database.
+   */
   wereUsedTogether(database: Inode, journal: Inode): boolean {
     const { conflicts } = this.#host.replica.tree.rows
     const isLater = (file: Inode, other: Inode): boolean =>
       conflicts.has(other.ino) && this.hadSeen(file.version, conflicts.get(other.ino)!.op)
-    const hasOneAuthor = this.authorOf(database).equals(this.authorOf(journal))
-    return hasOneAuthor && !isLater(database, journal) && !isLater(journal, database)
+    return this.#hasWritten(database, journal) && !isLater(database, journal) && !isLater(journal, database)
+  }
+
+  /** Whether the author of the database wrote the journal last, apart from writes that had seen this version. */
+  #hasWritten(database: Inode, journal: Inode): boolean {
+    const { log, applier } = this.#host.replica
+    const author = this.authorOf(database)
+    if (author.equals(this.authorOf(journal))) return true
+    for (let version = journal.version; this.hadSeen(version, database.version);) {
+      const op = applier.order.to.unsettled.opOf(version)
+      if (op?.type !== 'content' || op.base === 0) return false
+      version = op.base
+      if (author.equals(log.deviceOf(Math.floor(version / INO_HIGH)))) return true
+    }
+    return false
   }
 
   /** Whether a merge has given a journal the name of a conflict copy from an earlier conflict, which its writer knew. */
