@@ -41,8 +41,11 @@ test('a repair heals devices that release 9a4394ee has merged differently', { sk
   const notes = () => devices.map((device) => readdirSync(device.path('notes')).join())
   const [kept, other] = notes()
   t.not(kept, other, 'they have diverged')
-  const { comparisons } = await devices[0].json<FsckReport>('fsck', '--compare', '--repair')
-  t.is(comparisons![0].result, 'repaired')
+  const { comparisons } = JSON.parse(
+    (await devices[0].dfs(['fsck', '--compare', '--repair', '--json'])).stdout,
+  ) as FsckReport
+  t.is(comparisons![0].result, 'different')
+  await devices[1].ok('fsck', '--accept-repair', 'desk')
   await until('both show the same name', () => notes().every((name) => name === kept))
   const saved = await until('the other version arrives', () =>
     readdirSync(desk.dir).find((name) => name.startsWith('recovered')),
