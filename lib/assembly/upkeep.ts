@@ -8,6 +8,7 @@ import { FormerAvailability } from '../history/former-availability.js'
 import { FormerContent } from '../stand-ins/former-content.js'
 import { DownloadRoom } from '../history/download-room.js'
 import { HistoryBudget } from '../history/history-budget.js'
+import { LostHistory } from '../history/lost-history.js'
 import { PastFolders } from '../history/past-folders.js'
 import { Retention } from '../history/retention.js'
 import { RecentChangeLog } from '../history/recent/recent-changes.js'
@@ -171,6 +172,7 @@ export function openUpkeep(
   const pastFolders = life.own('intake', new PastFolders(below))
   const namedSnapshots = life.own('intake', new NamedSnapshots({ ...below, paths }))
   const historyBudget = life.own('intake', new HistoryBudget({ ...below, collector, cache }))
+  life.own('intake', new LostHistory({ ...below, ownShare, copies: placement.copies }))
   life.own('intake', new DownloadRoom({ ...below, collector, cache, tiering, repair, historyBudget }))
   const gitRefs = life.own('intake', new RefKeeper(below))
   const arrivingPacks = life.own('intake', new ArrivingPacks({ ...below, cache }))

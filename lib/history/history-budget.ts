@@ -98,8 +98,8 @@ export class HistoryBudget {
 
   /** Bytes on the local disk that a write may take from the history. */
   get spareBytes(): number {
-    const { chunks, cache } = this.#host
-    return chunks.spare.isInUse ? Math.min(chunks.spare.totals.bytes, cache.usedBytes) : 0
+    const { chunks, cache, replica } = this.#host
+    return replica.history.isAuto ? Math.min(chunks.spare.totals.bytes, cache.usedBytes) : 0
   }
 
   status(): HistoryStatus | undefined {

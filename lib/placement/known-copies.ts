@@ -180,24 +180,33 @@ export class KnownCopies {
     return nums
   }
 
-  /**
-   * The content that is not here and that every other device has said it lacks. Nothing counts as lost while a device
-   * that may have it is disconnected, unless that device is set aside, drained, declared lost or read-only.
-   */
-  async lost(): Promise<Lost> {
+  /** Whether all devices are connected, except those that are set aside, drained, declared lost or read-only. */
+  get canAskAll(): boolean {
     const { members } = this.#host.replica
-    const peers = this.#host.receipts.peers
-    const isAbsent = (d: FleetDevice): boolean => !this.#isSelf(d) && !peers.includes(hexOf(d))
-    if (this.staying().some((d) => isAbsent(d) && members.get(d.key)?.role !== 'read-only')) return NOTHING_LOST
+    return !this.staying().some((d) => this.#isAbsent(d) && members.get(d.key)?.role !== 'read-only')
+  }
+
+  /** Those of these chunks that are needed, and that no device has. Undefined if some device has not answered. */
+  async lackedByAll<T extends Chunk>(chunks: readonly T[]): Promise<readonly T[] | undefined> {
+    // Ask twice: a chunk may move from one device to another between their answers.
+    for (let round = 0; round < 2; round++) {
+      if (!this.canAskAll) return undefined
+      const { held, lacked } = await this.#poll(this.#host.receipts.peers, chunks)
+      if (chunks.some(({ id }) => !held.has(id.toString('latin1')) && !lacked.has(id.toString('latin1'))))
+        return undefined
+      chunks = chunks.filter(({ num, id }) => lacked.has(id.toString('latin1')) && this.#isLacked(num))
+    }
+    return chunks
+  }
+
+  /** The content that is not here and that every other device has said it lacks. Nothing counts as lost unless `canAskAll`. */
+  async lost(): Promise<Lost> {
+    if (!this.canAskAll) return NOTHING_LOST
     const nums = new Bits()
     const byGroup = new Map<number, number>()
-    for await (let chunks of this.#unreported(this.remaining().filter((d) => !(d.isLeaving && isAbsent(d))))) {
-      // Ask twice: a chunk may move from one device to another between their answers.
-      for (let round = 0; round < 2; round++) {
-        const { held, lacked } = await this.#poll(peers, chunks)
-        if (held.size + lacked.size < chunks.length) return NOTHING_LOST
-        chunks = chunks.filter(({ num, id }) => lacked.has(id.toString('latin1')) && this.#isLacked(num))
-      }
+    for await (const batch of this.#unreported(this.remaining().filter((d) => !(d.isLeaving && this.#isAbsent(d))))) {
+      const chunks = await this.lackedByAll(batch)
+      if (!chunks) return NOTHING_LOST
       for (const { num, id } of chunks) {
         const group = groupIn(this.#placement.ownShare.plan, id)
         if (nums.add(num)) byGroup.set(group, (byGroup.get(group) ?? 0) + 1)
@@ -208,6 +217,10 @@ export class KnownCopies {
 
   #isSelf(device: FleetDevice): boolean {
     return device.key.equals(this.#host.device.publicKey)
+  }
+
+  #isAbsent(device: FleetDevice): boolean {
+    return !this.#isSelf(device) && !this.#host.receipts.peers.includes(hexOf(device))
   }
 
   #isLacked(num: number): boolean {

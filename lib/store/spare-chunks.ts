@@ -1,6 +1,7 @@
 /**
  * Tracks the chunks that only the automatic history (`retention auto`) refers to. Such a *spare* chunk stays on the
- * devices that have it, but no device fetches it, waits for it, or reports it as lost.
+ * devices that have it, but no device fetches it, waits for it, or reports it as lost. The same applies to the parts of a
+ * fixed history that no device has completely (lib/history/lost-history.ts).
  *
  * The column `past` of a chunk counts those of its `refs` that come from that history. A chunk is needed while
  * `refs > past`. Garbage collection looks only at `refs`, so a wrong `past` cannot make it delete anything.

@@ -89,14 +89,13 @@ export function checkTree(db: Database): Finding[] {
       mend: run('UPDATE chunk SET refs = ? WHERE num = ?', r['n']!, r['num']!),
     })
   }
-  const kept = `SELECT chunk FROM (${HISTORY_REFERENCES}) WHERE EXISTS (SELECT 1 FROM retired WHERE ino = 0)`
-  for (const r of rows(`SELECT c.num, c.past, count(e.chunk) AS n FROM chunk c LEFT JOIN (${kept}) e ON e.chunk = c.num GROUP BY c.num HAVING c.past != n`)) {
+  for (const r of rows(`SELECT c.num, c.past, count(e.chunk) AS n FROM chunk c LEFT JOIN (${HISTORY_REFERENCES}) e ON e.chunk = c.num GROUP BY c.num HAVING c.past != n`)) {
     out.push({
       kind: 'refs', ino: 0, detail: `chunk ${r['num']} has ${r['past']} references from the history, but it should have ${r['n']}`,
       mend: run('UPDATE chunk SET past = ? WHERE num = ?', r['n']!, r['num']!),
     })
   }
-  for (const r of rows('SELECT r.ino FROM retired r LEFT JOIN inode i ON i.ino = r.ino WHERE r.ino != 0 AND (i.ino IS NULL OR i.nlink > 0)')) {
+  for (const r of rows('SELECT r.ino FROM retired r LEFT JOIN inode i ON i.ino = r.ino WHERE r.ino > 0 AND (i.ino IS NULL OR i.nlink > 0)')) {
     out.push({ kind: 'history', ino: r['ino']!, detail: `inode ${r['ino']} is listed as deleted in the history, but it is not a deleted file` })
   }
   for (const r of rows('SELECT c.num FROM chunk c LEFT JOIN chunk_inline i ON i.num = c.num WHERE c.seg = 0 AND i.num IS NULL')) {

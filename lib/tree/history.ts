@@ -374,7 +374,7 @@ export class History {
     for (const [off, old] of extents) {
       if (off < row.size && this.#insertExtent.run(row.n, off, old?.len ?? 0, old?.chunk ?? 0, old?.coff ?? 0).changes > 0) taken.push([off, old])
     }
-    for (const [, old] of taken) if (old) this.#p.chunks.spare.count(old.chunk, 1)
+    if (this.#p.rows.retired.hasVersion(row.n)) for (const [, old] of taken) if (old) this.#p.chunks.spare.count(old.chunk, 1)
     return taken
   }
 
@@ -495,11 +495,12 @@ export class History {
   }
 
   #removeExtents(n: number): void {
-    const { chunks } = this.#p
+    const { chunks, rows } = this.#p
+    const isSpare = rows.retired.removeVersion(n)
     for (const [, len, chunk] of this.#extents.all(n) as [number, number, number, number][]) {
       if (len === 0) continue
       chunks.ref(chunk, -1)
-      chunks.spare.count(chunk, -1)
+      if (isSpare) chunks.spare.count(chunk, -1)
     }
     this.#deleteExtents.run(n)
   }

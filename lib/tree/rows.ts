@@ -431,7 +431,7 @@ export class Rows {
 
   #extentsChange(ino: number): void {
     if (this.#reaped.has(ino)) this.#reaped.flush()
-    if (this.retired.isOn && this.#inodes.get(ino)?.nlink === 0) this.retired.changing(ino)
+    if (this.chunks.spare.isInUse && this.#inodes.get(ino)?.nlink === 0) this.retired.changing(ino)
     this.extentsChanged.emit(ino)
     this.contentChanges(ino)
   }

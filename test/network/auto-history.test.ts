@@ -87,6 +87,42 @@ test('history that no device has any more is not lost data, and is not restored'
   t.is(await codeOf(() => laptop.drive.stat('/photo')), 'ENOENT')
 })
 
+for (const replication of ['all', '2']) {
+  test(`replication ${replication}: a fixed retention does not wait for history that no device has`, async (t) => {
+    const desk = await withHistory(t)
+    await desk.drive.setConfig('replication', replication)
+    for (const path of ['/photo', '/letter', '/letter']) {
+      await write(desk.drive, path, randomBytes(BYTES))
+      // Quicker writes count as one version.
+      await sleep(600)
+    }
+    const atMs = await remove('/photo', desk)
+    const laptop = await joined(t, desk)
+    await desk.drive.gc()
+    await desk.drive.setConfig('retention', '90d')
+    const owedBytes = async (): Promise<number> => (await laptop.drive.status()).chunks.owedBytes
+    await until('the laptop waits for the history', async () => (await owedBytes()) === 2 * BYTES)
+    await until('it has given up', async () => (await owedBytes()) === 0)
+    for (const { drive } of [desk, laptop]) {
+      await drive.waitPlaced()
+      await until('all is known to be on both', async () => (await drive.status()).copies === 2)
+    }
+    t.is(await codeOf(() => laptop.drive.restore('/photo', { atMs })), 'EIO')
+
+    await laptop.stop()
+    await write(desk.drive, '/later', randomBytes(BYTES))
+    await desk.drive.rm('/later')
+    await laptop.start()
+    await laptop.drive.waitPlaced()
+    await until('later history is replicated', async () => (await storedBytes(laptop.drive)) === 2 * BYTES)
+    t.is(await owedBytes(), 0)
+    t.alike((await laptop.drive.fsck()).problems, [])
+    await laptop.drive.gc(undefined, { purgeHistory: true })
+    t.alike((await laptop.drive.fsck()).problems, [])
+    t.is(laptop.drive.db.sql.prepare('SELECT count(*) FROM retired').pluck().get(), 0)
+  })
+}
+
 test('a storage device keeps history until the device with the longest has given it up', async (t) => {
   const desk = await withHistory(t)
   const laptop = await joined(t, desk)

@@ -99,7 +99,21 @@ export class MailboxShifts {
     }
     for (const d of world.honest) d.boot()
     this.#checkMailbox()
+    if (world.hadAutoHistory && this.#isWaitingInVain()) {
+      // A fixed retention gives up history that was freed earlier only when all devices are connected.
+      world.count('linked to give up lost history')
+      await this.#link(world.honest, () => this.#pass(SHIFT_MS))
+      for (const d of world.honest) d.boot()
+    }
     await settle(world)
+  }
+
+  /** Whether a device needs a chunk that none of them has. */
+  #isWaitingInVain(): boolean {
+    const tables = this.#world.honest.map(({ s }) => s.chunks)
+    const isHeld = (id: Buffer) =>
+      tables.some((chunks) => (chunks.placeOf(chunks.findById(id))?.seg ?? ELSEWHERE) !== ELSEWHERE)
+    return tables.some((chunks) => chunks.lacking(1 << 20).some(({ id }) => !isHeld(id)))
   }
 
   /** Deletes the folders that a status has named, as the user does when their changes cannot be merged. */
