@@ -59,6 +59,7 @@ export const FEATURES = {
   /** Each release adds such a name, by which others recognize it. */
   'release-1-0': 'release 1.0',
   'release-1-1': 'release 1.1',
+  'release-1-2': 'release 1.2',
 } as const
 
 export type Feature = keyof typeof FEATURES
@@ -83,6 +84,7 @@ const ON_DEMAND: readonly Feature[] = [
   'turns',
   'release-1-0',
   'release-1-1',
+  'release-1-2',
 ]
 
 /** Interval between checks of the membership. */
