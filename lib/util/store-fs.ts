@@ -1,15 +1,15 @@
 /**
  * The functions of node:fs for files in a store. They differ only for root in another user's store: whatever it creates
  * belongs to the owner of the folder, and it follows none of that user's links (held-path.ts). The owner is changed only
- * through the descriptor of a file or folder that has just been created. The test unit/store-fs keeps other code from
- * using the originals.
+ * for a file or folder that has just been created or copied, by a path that the user cannot redirect. The test
+ * unit/store-fs keeps other code from using the originals.
  */
 import * as fs from 'node:fs'
 import * as promises from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { codeOf } from '../errors.js'
-import { Held, holdFolder, linkRefused, type Owner } from './held-path.js'
+import { Held, holdFolder, isRoot, linkRefused, type Owner } from './held-path.js'
 
 const { O_CREAT, O_DIRECTORY, O_EXCL, O_NOFOLLOW, O_RDONLY, O_WRONLY } = fs.constants
 const PRIVATE = 0o600
@@ -177,11 +177,30 @@ export function writeFile(
 }
 
 export function copyFileSync(from: string, to: string): void {
-  accessing((access) => fs.copyFileSync(access.file(from, 'r')[0], access.file(to, 'w')[0]))
+  accessing((access) => {
+    const [source] = access.file(from, 'r')
+    const [target] = access.file(to, 'w')
+    const restoreOwner = rememberOwner(target)
+    fs.copyFileSync(source, target)
+    restoreOwner()
+  })
 }
 
 export function copyFile(from: string, to: string, mode?: number): Promise<void> {
-  return accessingAsync((access) => promises.copyFile(access.file(from, 'r')[0], access.file(to, 'w')[0], mode))
+  return accessingAsync(async (access) => {
+    const [source] = access.file(from, 'r')
+    const [target] = access.file(to, 'w')
+    const restoreOwner = rememberOwner(target)
+    await promises.copyFile(source, target, mode)
+    restoreOwner()
+  })
+}
+
+/** Recent versions of Node give a copy the owner of its source. Returns a function that undoes this. */
+function rememberOwner(target: string): () => void {
+  if (!isRoot()) return () => {}
+  const { uid, gid } = fs.statSync(target, { throwIfNoEntry: false }) ?? { uid: 0, gid: process.getegid!() }
+  return () => give(() => fs.chownSync(target, uid, gid))
 }
 
 export function utimes(path: string, atime: Date | number, mtime: Date | number): Promise<void> {

@@ -67,6 +67,15 @@ test('root neither follows nor gives away a link that the owner has planted', { 
   t.alike([fs.readFileSync(secret, 'utf8'), fs.statSync(secret).uid], ['secret', 0])
 })
 
+test('a copy does not get the owner of its source', { skip }, async (t) => {
+  const { own, roots, secret } = folders(t)
+  await store.copyFile(secret, join(own, 'copy'))
+  t.is(fs.statSync(join(own, 'copy')).uid, NOBODY)
+  await store.copyFile(join(own, 'copy'), join(roots, 'async'))
+  store.copyFileSync(join(own, 'copy'), join(roots, 'sync'))
+  for (const name of ['async', 'sync']) t.is(fs.statSync(join(roots, name)).uid, 0, name)
+})
+
 test("a file of root's that exists already keeps its owner", { skip }, (t) => {
   const { own, secret } = folders(t)
   fs.renameSync(secret, join(own, 'moved'))
