@@ -1,5 +1,6 @@
 /** Makes random changes in a folder: `random-changes-child.js FOLDER SEED COUNT`. Calls that fail are skipped. */
 import * as fs from 'node:fs'
+import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const [top, seed, count] = process.argv.slice(2)
@@ -47,7 +48,9 @@ for (let i = 0; i < Number(count); i++) {
   try {
     CHANGES[below(CHANGES.length)]()
   } catch (error) {
-    const { code } = error as { code: string }
+    const { code, errno } = error as { code: string; errno: number }
+    // Another device has just moved a folder on the path (mount/moved-directories.ts). Node has no code for this error.
+    if (errno === -constants.errno.ESTALE) continue
     if (!['ENOENT', 'EEXIST', 'ENOTEMPTY', 'EINVAL', 'ENOTDIR', 'EISDIR'].includes(code)) throw error
   }
   // Some changes travel alone, and others in batches.
