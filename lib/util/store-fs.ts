@@ -181,8 +181,11 @@ export function copyFileSync(from: string, to: string): void {
     const [source] = access.file(from, 'r')
     const [target] = access.file(to, 'w')
     const restoreOwner = rememberOwner(target)
-    fs.copyFileSync(source, target)
-    restoreOwner()
+    try {
+      fs.copyFileSync(source, target)
+    } finally {
+      restoreOwner()
+    }
   })
 }
 
@@ -191,8 +194,11 @@ export function copyFile(from: string, to: string, mode?: number): Promise<void>
     const [source] = access.file(from, 'r')
     const [target] = access.file(to, 'w')
     const restoreOwner = rememberOwner(target)
-    await promises.copyFile(source, target, mode)
-    restoreOwner()
+    try {
+      await promises.copyFile(source, target, mode)
+    } finally {
+      restoreOwner()
+    }
   })
 }
 
@@ -200,7 +206,10 @@ export function copyFile(from: string, to: string, mode?: number): Promise<void>
 function rememberOwner(target: string): () => void {
   if (!isRoot()) return () => {}
   const { uid, gid } = fs.statSync(target, { throwIfNoEntry: false }) ?? { uid: 0, gid: process.getegid!() }
-  return () => give(() => fs.chownSync(target, uid, gid))
+  return () => {
+    // A failed copy may have removed its target.
+    if (fs.existsSync(target)) give(() => fs.chownSync(target, uid, gid))
+  }
 }
 
 export function utimes(path: string, atime: Date | number, mtime: Date | number): Promise<void> {
