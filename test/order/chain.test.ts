@@ -207,6 +207,27 @@ test('what is deep enough for all devices is final: it goes from the tables, and
   t.is(a.engine.chain.tip.height, FINAL_DEPTH + 21)
 })
 
+test('an entry keeps its block when a later block places only an acknowledgement of its device, also after a restart', (t) => {
+  const [a, b] = devices(t, 2, `${ORDER}&NumCoinsPerFileCreate=0`) as [ChainDevice, ChainDevice]
+  a.make('first')
+  a.commit()
+  exchangeAll([a, b])
+  b.mine()
+  b.make('second')
+  exchangeAll([a, b])
+  a.commit(true)
+  exchangeAll([a, b])
+  b.mine()
+  agree(t, [a, b])
+  const heights = (d: ChainDevice) => d.engine.timeline.tail.map((e) => `${e.inc}/${e.seq} in ${e.height}`)
+  const before = heights(b)
+  t.alike(before.slice(0, 1), ['1/1 in 1'])
+  t.ok(before.includes('1/2 in 2'))
+  b.engine.reload()
+  t.alike(heights(b), before)
+  t.is(b.engine.tables.heightOfOp(a.inc, 1), 1, 'confirmations count from that block')
+})
+
 test('records: a name is made once, whoever asks; none is lost or doubled when branches meet', (t) => {
   const [a, b] = devices(t, 2) as [ChainDevice, ChainDevice]
   const record = (d: ChainDevice, action: 'create' | 'append' | 'delete', text = '') =>

@@ -19,7 +19,7 @@ import type { Op, StampOp } from '../../log/ops.js'
 import type { Vector } from '../../log/version-vector.js'
 import { firstIndex } from '../../util/search.js'
 import { type Block, type Head, openBlock } from './block.js'
-import { fork, heaviest, keyOf, type ChainState, type Node } from './node.js'
+import { branch, fork, heaviest, keyOf, type ChainState, type Node } from './node.js'
 import { costOf, firstPace, genesisOf, isChange, paceWith, parseChain, workAfter, type ChainSettings } from './rules.js'
 import { rootOf } from './stamps.js'
 import type { ChainTables } from './tables.js'
@@ -136,7 +136,7 @@ export class Chain {
     }
     if (this.#base.block === undefined) this.#nodes.set(keyOf(genesis.hash), genesis)
     if (this.#tip === genesis) this.#tip = this.#base
-    for (const { inc, seq, height } of this.#tables.places(this.#base.height)) this.#placesOf(inc).push({ seq, height })
+    for (const node of branch(this.#base, this.#tip)) this.#addPlaces(node)
   }
 
   get tip(): Node {
@@ -153,6 +153,10 @@ export class Chain {
     let list = this.#places.get(inc)
     if (!list) this.#places.set(inc, (list = []))
     return list
+  }
+
+  #addPlaces({ covered, parent, height }: Node): void {
+    for (const [inc, seq] of covered) if (seq !== parent!.covered.get(inc)) this.#placesOf(inc).push({ seq, height })
   }
 
   /** The height of an entry that may still be reordered, or undefined if it is in no block. */
@@ -372,9 +376,7 @@ export class Chain {
       this.deepest = Math.max(this.deepest, depth)
       this.#cut(from.height)
     }
-    const added: Node[] = []
-    for (let n = best; n !== from; n = n.parent!) added.push(n)
-    for (const node of added.reverse()) this.#connect(node)
+    for (const node of branch(from, best)) this.#connect(node)
     this.#tip = best
     return from.height
   }
@@ -390,12 +392,12 @@ export class Chain {
   #connect(node: Node): void {
     const { height, block } = node
     this.#tables.connect(node)
+    this.#addPlaces(node)
     const heads: Vector = new Map(block!.heads.map((h) => [this.#p.find(h.incarnation), h.seq]))
     let stamps = 0
     for (const inc of this.sorted(heads)) {
       const seq = heads.get(inc)!
       const from = (node.parent!.covered.get(inc) ?? 0) + 1
-      this.#placesOf(inc).push({ seq, height })
       this.#tables.place(inc, this.#p.firstOp(inc, seq) + this.#infoOf(inc, seq).end, seq, height)
       for (let at = from; at <= seq; at++) {
         const info = this.#infoOf(inc, at)

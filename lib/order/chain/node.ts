@@ -53,3 +53,10 @@ export function fork(a: Node, b: Node): Node {
   }
   return a
 }
+
+/** The nodes after `ancestor`, up to and including `tip`. */
+export function branch(ancestor: Node, tip: Node): Node[] {
+  const nodes: Node[] = []
+  for (let node = tip; node !== ancestor; node = node.parent!) nodes.push(node)
+  return nodes.reverse()
+}

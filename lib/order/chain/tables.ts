@@ -16,11 +16,6 @@ export interface NodeRow extends ChainState {
   context: Vector
   isMain: boolean
 }
-export interface PlaceRow {
-  inc: number
-  seq: number
-  height: number
-}
 
 export class ChainTables {
   readonly records: Records
@@ -39,7 +34,7 @@ export class ChainTables {
     this.#connect = db.sql.prepare('UPDATE block SET main = 1 WHERE hash = ?')
     this.#finish = db.sql.prepare("UPDATE block SET state = NULL, context = x'' WHERE hash = ?")
     this.#forget = db.sql.prepare('DELETE FROM block WHERE hash = ?')
-    this.#place = db.sql.prepare('INSERT OR REPLACE INTO block_place VALUES (?,?,?,?)')
+    this.#place = db.sql.prepare('INSERT OR IGNORE INTO block_place VALUES (?,?,?,?)')
     this.#stamp = db.sql.prepare('INSERT OR REPLACE INTO stamp VALUES (?,?,?,?,?)')
   }
 
@@ -56,13 +51,6 @@ export class ChainTables {
       rows.push({ bytes, inc, seq, context: decodeVector(context), isMain: main === 1, ...decodeState(state) })
     }
     return rows.reverse()
-  }
-
-  /** The places of the entries in blocks at or above `height`. */
-  places(height: number): PlaceRow[] {
-    return this.#db.sql
-      .prepare('SELECT inc,seq,height FROM block_place WHERE height >= ? ORDER BY height')
-      .all(height) as PlaceRow[]
   }
 
   add(n: Node, bytes: Buffer): void {
@@ -82,7 +70,10 @@ export class ChainTables {
     this.#connect.run(n.hash)
   }
 
-  /** Records that a log's ops below `op`, and its entries up to `seq`, are placed at or below `height`. */
+  /**
+   * Records that a log's ops below `op`, and its entries up to `seq`, are placed at or below `height`. Entries without
+   * ops end at the same `op`, so a later block that places only those must not replace the row.
+   */
   place(inc: number, op: number, seq: number, height: number): void {
     this.#place.run(inc, op, seq, height)
   }
