@@ -1,6 +1,7 @@
 /** Finds out whether programs have gone on working in a mixture. */
 import { slicer } from '../clock.js'
 import { GitFolders } from '../git/directories.js'
+import { isObject } from '../git/pruned-objects.js'
 import { plainName } from '../tree/conflict-name.js'
 import { INO_HIGH, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
@@ -13,7 +14,7 @@ const logOf = (id: number): number => Math.floor(id / INO_HIGH)
 /**
  * Whether the mixture has a name or contents that the saved versions do not account for. A version accounts for what it
  * has at the same path, and for all that its log did before the copying began. Caches and locks do not count, and
- * neither do the branches and copies that dfs has made in a git directory.
+ * neither does what dfs may have made in a git directory.
  */
 export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonly Inode[]): Promise<boolean> {
   const nameOp = (dir: number, name: Buffer): number => Math.abs(tree.rows.named(dir, tree.keyOf(dir, name)!)?.op ?? 0)
@@ -29,12 +30,12 @@ export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonl
       await pause()
       const [inode, role] = [tree.get(ino), minor.roleAt(dir, name)]
       if (!inode || role === 'cache' || role === 'lock') continue
-      if (inode.isFile && isTidyingName(name) && new GitFolders(tree).of(dir)) continue
       const namesakes = copies
         .flatMap((copy) => tree.get(copy) ?? [])
         .flatMap((copy) => tree.get(tree.lookup(copy, name) || tree.lookup(copy, plainName(name))) ?? [])
         .filter((one) => one.isDir === inode.isDir)
       if (inode.isDir) folders.push({ dir: ino, copies: namesakes.map((one) => one.ino) })
+      if (mayBeTidying(tree, dir, name, inode)) continue
       if (inode.pending) return true
       if (namesakes.some((one) => hasSameContents(tree, one, inode))) continue
       const isWritten = inode.isFile && inode.version !== 0
@@ -43,6 +44,15 @@ export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonl
     }
   }
   return false
+}
+
+/**
+ * Besides making branches and copies, dfs brings back objects and creates folders. A program could do the latter too, but
+ * an object is of use only once a ref or the index has changed.
+ */
+function mayBeTidying(tree: Tree, dir: number, name: Buffer, inode: Inode): boolean {
+  const folder = new GitFolders(tree).of(dir)
+  return folder !== undefined && (inode.isDir || isTidyingName(name) || isObject(folder.path + name.toString('latin1')))
 }
 
 function hasSameContents(tree: Tree, a: Inode, b: Inode): boolean {

@@ -40,6 +40,8 @@ for (const work of LAPTOP_WORK.slice(0, IS_LONG ? undefined : 1)) {
     for (const { drive } of devices.all) await drive.afterMerge.flush()
     await devices.settle()
     t.alike(await driveFiles(desk.drive, version), { ...before[1], [copy]: 'a'.repeat(40) }, 'it is not tidied')
+    // After a git gc, whether dfs brings an object back depends on the timing.
+    await desk.sh('cd p; echo unreferenced | git hash-object -w --stdin')
     t.alike((await desk.drive.resolveConflict('/p', 'mine')).map(String), ['/p'], 'the mixture has no later work')
     t.alike(await driveFiles(desk.drive, '/p'), before[0])
   })
