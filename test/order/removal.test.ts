@@ -194,8 +194,12 @@ test('chain: proofs from before and after a removal verify', { skip: !IS_LONG },
   await anna.mount()
   writeFileSync(anna.path('new'), 'secret')
   await Promise.all([shows(anna, 'work'), shows(bert, 'new')])
+  const recovered = await until('bert has put the late file aside', () =>
+    readdirSync(bert.dir).find((name) => name.startsWith('recovered (conflict, bert')),
+  )
   await sameTree(anna, bert)
-  t.alike(readdirSync(bert.dir).sort(), ['new', 'old', 'work'])
+  t.alike(readdirSync(bert.dir).sort(), ['new', 'old', recovered, 'work'])
+  t.alike(readdirSync(anna.path(recovered)), ['forged'])
   t.ok(/thief wrote the file/.test(await earlier()))
   t.ok(/thief wrote the file/.test(await (await proved(bert, 'old'))()))
   t.ok(/anna wrote the file/.test(await (await proved(bert, 'new'))()))
