@@ -90,9 +90,11 @@ async function mirror(t: Assert, dir: string): Promise<string> {
 
 async function expectSame(t: Assert, devices: MountedDevices, copy: string, dir: string): Promise<void> {
   await devices.settle()
-  const isSame = async (): Promise<boolean> => (await listing(copy)) === (await listing(dir))
+  // A late event makes the mirror copy a folder again, so a second listing could catch it halfway.
+  let [copied, wanted] = ['', '']
+  const isSame = async (): Promise<boolean> => (copied = await listing(copy)) === (wanted = await listing(dir))
   await until('the copy is complete', isSame, { limitMs: 30_000, everyMs: 200 }).catch(() => {})
-  t.is(await listing(copy), await listing(dir), 'the copy equals the tree')
+  t.is(copied, wanted, 'the copy equals the tree')
 }
 
 test('programs that watch a mount are told of changes from elsewhere', async (t) => {
