@@ -21,8 +21,6 @@ export interface FileFlush {
   readonly size: number
   /** All its bytes were appended, and begin here: they go to where the tree ends. */
   appendedAt?: number | undefined
-  /** The `again` of its op. */
-  again?: number | undefined
   /** It has what the redo file has of the file up to this record. */
   readonly journaledTo?: number
   /** Its op is on its way to the quorum, before all that comes from here on. */

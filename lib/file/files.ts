@@ -223,16 +223,6 @@ export class Files {
     return this.#write(inode, undefined, data)
   }
 
-  /** Appends and flushes `lines`. If the op contains nothing else, it gets the origin `again`. */
-  async appendAgain(file: OpenFile, lines: Uint8Array, again: number | undefined): Promise<void> {
-    if (file.isFresh) this.#flusher.start([file])
-    const waiting = this.append(file.inode, lines)
-    if (waiting) await waiting
-    else if (file.dirty.freshBytes === lines.length)
-      for (const flush of this.#flusher.start([file])) flush.again = again
-    await this.flush(file)
-  }
-
   /** `at` undefined: the end. */
   #write(inode: Inode, at: number | undefined, data: Uint8Array, answer?: () => void): void | Promise<void> {
     if (data.length === 0) return

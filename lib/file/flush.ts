@@ -417,7 +417,6 @@ export class FlushEngine implements Flusher {
     const { inode } = flush.file
     const end = (inode.pending ?? inode).size
     op.appends = true
-    if (flush.again) op.again = flush.again
     // A quorum orders all appends as one file system would.
     if (!engine.rules.mergesContent || this.#lines.areIn(flush, end)) return op
     // While the log is held, the end is not known yet (replica/local-log.ts).

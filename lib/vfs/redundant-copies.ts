@@ -10,16 +10,17 @@ import { slicer, type Clock } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
-import { movedOrigin } from '../log/ops.js'
+import { movedOrigin, type LocalChunk } from '../log/ops.js'
 import { tidyingOf, type TidyingHost } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
+import { writing } from '../tree/clone-content.js'
 import { isUnchanged, markContent } from '../tree/content-mark.js'
 import { authorOf, INO_HIGH, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { isCopyNumber } from '../tree/merge/numbers.js'
 import { rootOf, sizeOf, slice } from '../tree/seen-file.js'
 import { fileUnit } from '../tree/tree-units.js'
-import type { Watchers } from './watchers.js'
+import type { Posix } from './posix.js'
 
 const COMPARED_BYTES = 1 << 20
 /** The lines of a log move in a single append, so that those of other devices cannot come between them. */
@@ -32,7 +33,7 @@ export interface RedundantCopiesHost extends TidyingHost {
   readonly files: Files
   readonly reader: Pick<ReadEngine, 'read'>
   readonly replica: Replica
-  readonly posix: { readonly watchers: Watchers }
+  readonly posix: Pick<Posix, 'content' | 'watchers'>
   readonly life: { readonly isClosing: boolean }
 }
 
@@ -62,19 +63,25 @@ export class RedundantCopies {
     for (const ino of changes.inodes.keys()) {
       const log = rows.conflicts.has(ino) && !isCopyNumber(ino) ? files.find(ino)?.inode : undefined
       if (log && tree.isPutAway(log) && rootOf(rows, log) === 0) this.#joined.set(ino, sizeOf(log))
-      else if (log && this.#joined.has(ino)) this.#recount(ino)
+      else if (log && this.#joined.has(ino)) this.#recount(log)
       this.#check([ino, ...(rows.conflictsOf(ino) ?? [])])
     }
   }
 
   /** Late entries of a third device can add lines to the part of a log that the other file has taken over. */
-  #recount(ino: number): void {
-    const { appended, conflicts } = this.#host.replica.tree.rows
-    const taken = new Set(appended.of(conflicts.get(ino)!.of).map(({ op }) => op))
-    for (const { op, off, len } of appended.of(ino)) {
-      if (!taken.has(op)) return
-      this.#joined.set(ino, off + len)
+  #recount(log: Inode): void {
+    const { tree } = this.#host.replica
+    const { appended, conflicts } = tree.rows
+    const file = tree.get(conflicts.get(log.ino)!.of)
+    const taken = new Set(file ? appended.of(file.ino).map(({ op }) => op) : [])
+    let from = this.#joined.get(log.ino)!
+    for (const { op, off, len } of appended.of(log.ino)) {
+      if (!taken.has(op)) break
+      from = off + len
     }
+    // This cannot wait until the log is closed, because the tree forgets who appended a line once it is final.
+    if (file && this.#areOwnLines(log, from, file)) this.#joined.set(log.ino, from)
+    else this.#joined.delete(log.ino)
   }
 
   /** The last program that could write to the file has closed it. */
@@ -172,6 +179,7 @@ export class RedundantCopies {
   /** Appends the bytes of `log` after offset `from` to `file`. Returns whether `file` then contains all of `log`. */
   async #moveLines(log: Inode, from: number, file: Inode, isSteady: () => boolean): Promise<boolean> {
     const {
+      clock,
       files,
       posix,
       replica: { tree },
@@ -179,20 +187,32 @@ export class RedundantCopies {
     const bytes = log.size - from
     if (!(log.flags & file.flags & WAS_APPENDED_TO) || bytes < 0 || bytes > MAX_MOVED_BYTES) return false
     const lines = await this.#read(log, from, log.size)
-    if (lines.includes(0) || (lines.at(-1) ?? NEWLINE) !== NEWLINE || !isSteady() || file.nlink === 0) return false
+    if (lines.includes(0) || (lines.at(-1) ?? NEWLINE) !== NEWLINE) return false
+    const open = files.find(file.ino)
+    if (open?.isDirty) await files.flush(open)
+    if (!isSteady() || file.nlink === 0 || file.pending) return false
     // The join may have been undone, or the file emptied.
     const chunks = new Set(tree.rows.allExtents(file.ino).map((e) => e.chunk))
     if (!slice(tree.rows.allExtents(log.ino), 0, from).every((e) => chunks.has(e.chunk))) return false
     if (!this.#areOwnLines(log, from, file)) return false
-    const open = files.open(file, true)
-    try {
-      const end = file.size
-      await files.appendAgain(open, lines, this.#originOfMove(log, from))
-      posix.watchers.tell(null, (w) => w.inodeChanged(file.ino, end, 0))
-      posix.watchers.events.written(file.ino)
-    } finally {
-      files.release(open, true)
-    }
+    // The op refers to the chunks of the log. A new chunk would be on this device alone when the log is removed.
+    const time = clock.now()
+    const ops = [
+      ...writing({
+        ino: file.ino,
+        base: () => file.version,
+        size: bytes,
+        extents: slice(tree.rows.allExtents(log.ino), from, log.size, 0),
+        chunk: (num): LocalChunk => ({ ...tree.rows.chunks.identity(num)!, num, seg: 0, off: 0 }),
+        mtime: time,
+        ctime: time,
+      }),
+    ]
+    if (ops.length !== 1) return ops.length === 0
+    const [end, again] = [file.size, this.#originOfMove(log, from)]
+    if ((await posix.content({ ...ops[0], appends: true, ...(again && { again }) })) !== '') return false
+    posix.watchers.tell(null, (w) => w.inodeChanged(file.ino, end, 0))
+    posix.watchers.events.written(file.ino)
     return file.nlink > 0
   }
 

@@ -25,6 +25,8 @@ const LOST = '?'
 const USUAL = ['ENOENT', 'EEXIST', 'ENOTDIR', 'EISDIR', 'EBUSY'] as const
 const HEAL_MS = 300_000
 
+type OpenFile = Awaited<ReturnType<SimDrive['open']>>
+
 export async function runLines(seed: number, options: Options = {}): Promise<Result> {
   const world = worldOf(seed, options, { isWhole: true })
   world.keepLogBytes = 1 << 20
@@ -48,7 +50,10 @@ class Lines {
   readonly #written = new Map<string, string[]>()
   /** Those of them that have gone to a conflict copy at once. */
   readonly #inCopies = new Set<string>()
+  /** With odd seeds, some programs keep their log open for the next line. */
+  readonly #open = new Map<SimDrive, Map<string, OpenFile>>()
   #lines = 0
+  #isHealing = false
 
   constructor(world: World) {
     this.#world = world
@@ -66,13 +71,12 @@ class Lines {
     })
     world.net.connectAll()
     await world.run(20_000, () => world.devices.every((d) => d.live))
-    let isHealing = false
     const copies = new Copies(world, world.below(3))
     const copying = world.between(15, 100)
     const crashes = world.chance(0.5) ? world.between(30, 300) : Infinity
     const cuts = world.between(10, 60)
     const act = () => {
-      if (isHealing) return
+      if (this.#isHealing) return
       world.net.after(world.between(1, 200), act)
       const d = world.pick(world.devices)
       if (world.below(copying) === 0) return this.#copy(copies, d)
@@ -83,7 +87,8 @@ class Lines {
     }
     act()
     await world.run(world.net.nowMs + world.between(5_000, 30_000))
-    isHealing = true
+    this.#isHealing = true
+    this.#closeLogs()
     world.net.heal()
     for (const d of world.devices) if (!d.isOn) d.boot()
     await this.#flushed()
@@ -129,7 +134,11 @@ class Lines {
     const path = world.pick(LOGS)
     if (world.chance(0.04)) return drive.rename(path, `${path}.${d.name}${++this.#lines}`)
     if (path.startsWith('/jobs/')) await drive.mkdir('/jobs', { recursive: true })
-    const file = await drive.open(path, 'a')
+    const open = this.#open.get(drive) ?? new Map<string, OpenFile>()
+    this.#open.set(drive, open)
+    const kept = open.get(path)
+    open.delete(path)
+    const file = kept ?? (await drive.open(path, 'a'))
     const inode = drive.tree.get((await file.stat()).ino)!
     const lines = Array.from({ length: world.chance(0.1) ? 5 : 1 }, () => `${d.name} ${++this.#lines}`)
     for (const line of lines) {
@@ -146,7 +155,16 @@ class Lines {
       if (d.live?.drive === drive) for (const line of lines) this.#written.set(line, chunks)
       if (holders.size > 1) for (const line of lines) this.#inCopies.add(line)
     }
-    await file.close()
+    if (world.seed % 2 === 1 && !this.#isHealing && !open.has(path) && world.chance(0.5)) open.set(path, file)
+    else await file.close()
+  }
+
+  #closeLogs(): void {
+    for (const d of this.#world.devices) {
+      const drive = d.live?.drive
+      for (const file of (drive && this.#open.get(drive)?.values()) ?? [])
+        file.close().catch((e: Error) => d.live?.drive === drive && this.#world.broken(d, e))
+    }
   }
 
   async #flushed(): Promise<void> {
