@@ -1,7 +1,7 @@
 /** Chooses permissions, so that tidying makes nothing readable to more people than before. */
 import { fail } from '../errors.js'
 import { chmodAcl } from '../tree/acl.js'
-import { foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
+import { foldersAbove, foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
 import { closedBy, closedByFolders, closing, letsOwnerIn } from '../tree/permissions.js'
 import type { Tree } from '../tree/tree.js'
@@ -19,8 +19,7 @@ export function accessFor(tree: Tree, sources: readonly Inode[], dir: Inode): Ac
   if (!model) throw fail('EPERM', 'the versions of a file in a git directory have different owners')
   const entered = foldersFrom(tree, dir.ino)
   const closed = sources.reduce(
-    (bits, { parent }, i) =>
-      bits | closedBy(model, all[i]) | closedByFolders(model, foldersFrom(tree, parent), entered),
+    (bits, source, i) => bits | closedBy(model, all[i]) | closedByFolders(model, foldersAbove(tree, source), entered),
     0,
   )
   const mode = closing(model.mode, closed) & READ_WRITE

@@ -3,7 +3,7 @@
  * the path, the author would find that one and miss the edit. The edit then also appears there as a conflict copy.
  */
 import { foldersUpFrom } from '../git/directories.js'
-import { foldersFrom } from '../tree/inode-permissions.js'
+import { foldersAbove, foldersFrom } from '../tree/inode-permissions.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import type { Permissions } from '../tree/permissions.js'
 import { hasSameContent, rootOf } from '../tree/seen-file.js'
@@ -20,7 +20,7 @@ export function copyToFormerPath(scene: Scene, ino: number): void {
   const around = [file, ...foldersUpFrom(tree, file.parent)]
   if (!around.some((inode) => placeBefore(scene, inode, write))) return
 
-  const left = foldersFrom(tree, file.parent)
+  const left = foldersAbove(tree, file)
   const place = pathOf(scene, file, write, left, new Set())
   const there = place && places.at(place)
   if (

@@ -4,7 +4,7 @@
  */
 import { foldersUpFrom } from '../git/directories.js'
 import { isConflictName } from '../tree/conflict-name.js'
-import { foldersFrom } from '../tree/inode-permissions.js'
+import { foldersAbove } from '../tree/inode-permissions.js'
 import { placeBefore } from './replaced-paths.js'
 import { bytesOf, type NameChange } from './recent-ops.js'
 import type { Scene } from './scene.js'
@@ -29,6 +29,6 @@ export function moveBackRestored(scene: Scene, ino: number): void {
     if (ops.lossesAt(to).some(hasFollowed)) continue
     const from = places.of(item)
     if (places.isOrdinary(item, from) && places.isOrdinary(item, to))
-      edits.move(item, from, to, foldersFrom(tree, item.parent))
+      edits.move(item, from, to, foldersAbove(tree, item))
   }
 }

@@ -32,12 +32,18 @@ interface NamedTree extends PermissionsTree {
   readonly rows: { namesOf(inode: Inode): readonly { parent: number }[] }
 }
 
+/** The permissions of the folders above an inode. The `parent` of a file may be that of a hard link that is gone. */
+export function foldersAbove(tree: NamedTree, inode: Inode): Permissions[] {
+  const name = inode.isDir || inode.nlink !== 1 ? undefined : tree.rows.namesOf(inode).at(0)
+  return foldersFrom(tree, (name ?? inode).parent)
+}
+
 /** The bits that `subject` must lose, so that none of its names admits a user whom all names of `source` keep out. */
 export function closedLike(sourceTree: NamedTree, source: Inode, tree: NamedTree, subject: Inode): number {
   const waysTo = (within: NamedTree, inode: Inode): Permissions[][] =>
-    (inode.isDir || inode.nlink < 2 ? [inode] : within.rows.namesOf(inode)).map(({ parent }) =>
-      foldersFrom(within, parent),
-    )
+    inode.isDir || inode.nlink < 2
+      ? [foldersAbove(within, inode)]
+      : within.rows.namesOf(inode).map(({ parent }) => foldersFrom(within, parent))
   const [permissions, formerWays] = [permissionsOf(tree, subject), waysTo(sourceTree, source)]
   let closed = closedBy(permissions, permissionsOf(sourceTree, source))
   for (const way of waysTo(tree, subject))

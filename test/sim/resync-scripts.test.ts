@@ -146,6 +146,14 @@ for (const part of range(IS_LONG ? PARTS : 1))
       PAIRS.filter((_, i) => i % PARTS === part),
     ))
 
+test('the folder of a hard link that was removed has no effect on the permissions of the file', (t) =>
+  checkCases(t, [
+    ['', '', 'write d/f T, ln d/f p/f, rm p/f'],
+    ['mv d/f p/f', 'write p/f T', 'ln p/f e/f, rm e/f, write p/f T'],
+    ['mv d/f p/f', 'mv p/f e/f', 'ln p/f d/f, rm d/f, write p/f T'],
+    ['', 'mv d/f e/f', 'mv d/f f'],
+  ]))
+
 for (const batch of range(IS_LONG ? 10 : 1))
   test(`random scripts, batch ${batch + 1}`, (t) =>
     checkCases(

@@ -11,7 +11,7 @@ import { withSuffix, type Suffix } from '../../tree/companions.js'
 import { conflictName } from '../../tree/conflict-name.js'
 import { isUnchanged, markContent, type ContentMark } from '../../tree/content-mark.js'
 import { authorOf, S_IFREG, type Inode } from '../../tree/inode.js'
-import { closingOp, foldersFrom, permissionsOf } from '../../tree/inode-permissions.js'
+import { closingOp, foldersAbove, foldersFrom, permissionsOf } from '../../tree/inode-permissions.js'
 import { closedBy, closedByFolders } from '../../tree/permissions.js'
 import type { Extent } from '../../tree/rows.js'
 import { describe, sizeOf, slice } from '../../tree/seen-file.js'
@@ -210,7 +210,7 @@ export class ViewTree {
     if (original && dir !== undefined)
       closed =
         closedBy(own, permissionsOf(tree, original)) |
-        closedByFolders(own, foldersFrom(tree, original.parent), foldersFrom(tree, dir))
+        closedByFolders(own, foldersAbove(tree, original), foldersFrom(tree, dir))
     const op = closingOp(tree, clone, closed, clock.now())
     if (!op) return
     check(replica.applyLocal(op))
