@@ -76,6 +76,13 @@ test('a copy does not get the owner of its source', { skip }, async (t) => {
   for (const name of ['async', 'sync']) t.is(fs.statSync(join(roots, name)).uid, 0, name)
 })
 
+test('neither does a copy that fails', { skip }, async (t) => {
+  const { own, roots } = folders(t)
+  t.is(await codeOf(() => store.copyFile(roots, join(own, 'async'))), 'EISDIR')
+  t.is(await codeOf(() => store.copyFileSync(roots, join(own, 'sync'))), 'EISDIR')
+  for (const name of ['async', 'sync']) t.is(fs.statSync(join(own, name)).uid, NOBODY, name)
+})
+
 test("a file of root's that exists already keeps its owner", { skip }, (t) => {
   const { own, secret } = folders(t)
   fs.renameSync(secret, join(own, 'moved'))
