@@ -7,7 +7,7 @@ import { MissingProgram } from './programs.js'
 export const LAN_HOST = 'nas.test'
 
 /** Turns off Chromium's background connections, which would fail in bulk on a closed network. */
-export const FLAGS = [
+const FLAGS = [
   '--disable-gpu',
   '--disable-quic',
   '--no-first-run',
@@ -19,22 +19,32 @@ export const FLAGS = [
   '--no-proxy-server',
 ]
 
-function chromiumPath(): string | undefined {
-  return (
+function chromiumPath(): string {
+  const path =
     process.env.CHROMIUM ??
-    (spawnSync('sh', ['-c', 'command -v chromium || command -v chromium-browser || command -v google-chrome'], {
+    spawnSync('sh', ['-c', 'command -v chromium || command -v chromium-browser || command -v google-chrome'], {
       encoding: 'utf8',
-    }).stdout.trim() ||
-      undefined)
-  )
+    }).stdout.trim()
+  if (!path) throw new MissingProgram(['chromium'])
+  return path
 }
 
 export async function browser(t: Pick<Assert, 'teardown'>): Promise<Browser> {
-  const executablePath = chromiumPath()
-  if (!executablePath) throw new MissingProgram(['chromium'])
-  const opened = await chromium.launch({ executablePath, args: FLAGS })
+  const opened = await chromium.launch({ executablePath: chromiumPath(), args: FLAGS })
   t.teardown(() => opened.close(), { order: 0 })
   return opened
+}
+
+/** Returns the text of a page. Unlike `chromium --dump-dom`, it lets the browser save its profile before it exits. */
+export async function visit(profile: string, url: string): Promise<string> {
+  const context = await chromium.launchPersistentContext(profile, { executablePath: chromiumPath(), args: FLAGS })
+  try {
+    const page = await context.newPage()
+    await page.goto(url)
+    return await page.innerText('body')
+  } finally {
+    await context.close()
+  }
 }
 
 /** `problems` collects the page's console errors and uncaught exceptions. */

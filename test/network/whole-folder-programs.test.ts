@@ -4,11 +4,11 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Keep } from '../../lib/api.js'
-import { FLAGS } from '../helpers/browser.js'
+import { visit } from '../helpers/browser.js'
 import { longTest } from '../helpers/long-test.js'
 import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
 import { hasProgram, need } from '../helpers/programs.js'
-import { must, REPOSITORY } from '../helpers/run.js'
+import { REPOSITORY } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { Skipped } from '../helpers/skipped.js'
 import { until } from '../helpers/until.js'
@@ -155,15 +155,8 @@ for (const keep of ['mine', 'theirs', 'both'] as const) {
       page,
       '<body><script>document.write(localStorage.seen = (localStorage.seen ?? "") + location.hash)</script>',
     )
-    const browse = async (device: MountedDevice, mark: string, profile = 'profile') => {
-      const flags = [...FLAGS, '--host-resolver-rules=MAP * ~NOTFOUND', '--headless', '--no-sandbox', '--dump-dom']
-      const html = await must('chromium', [
-        ...flags,
-        `--user-data-dir=${device.path(profile)}`,
-        `file://${page}#${mark}`,
-      ])
-      return /<\/script>([^<]*)/.exec(html)![1]
-    }
+    const browse = (device: MountedDevice, mark: string, profile = 'profile') =>
+      visit(device.path(profile), `file://${page}#${mark}`)
     const lap = await resolved(t, '/profile', keep, browse)
     t.is(await browse(lap, 'last'), `#first#${kept}#last`)
     if (keep === 'both') t.is(await browse(lap, 'last', 'profile (lap)'), '#first#lap#last')
