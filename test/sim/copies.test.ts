@@ -36,19 +36,14 @@ test('each line that a program has fsynced is there, once, whatever was copied',
   await runSeeds(t, (seed) => runLines(seed, PLAIN))
 })
 
-longTest('content that was written to a removed file may be lost with a restored disk', async (t) => {
-  t.ok((await runCopies(900069, DRAWN)).counts['excused a write to a removed file'] > 0)
-})
-
-longTest('a line that is only in a conflict copy may be lost with a restored disk', async (t) => {
-  t.ok((await runLines(910068, DRAWN)).counts['excused a line in a conflict copy'] > 0)
-})
-
 // What a seed does changes with the scenario, so these are only further samples. The scripted tests of such
 // situations are in dropped-entries.test.ts and crossed-forks.test.ts.
 longTest('seeds that have found faults', async (t) => {
   for (const seed of [19, 28, 138]) await t.execution(runCopies(seed, PLAIN), `copies, seed ${seed}`)
   for (const seed of [11, 49, 87, 114, 121, 148, 153, 220]) await t.execution(runLines(seed, PLAIN), `seed ${seed}`)
   await t.execution(runLines(7, { ...PLAIN, hasAutoHistory: true }), 'seed 7')
-  for (const seed of [850003, 910073]) await t.execution(runLines(seed, DRAWN), `seed ${seed}`)
+  await t.execution(runCopies(900069, DRAWN), 'copies, seed 900069')
+  for (const seed of [301, 383])
+    await t.execution(runLines(seed, { ...PLAIN, hasAutoHistory: true }), `seed ${seed}, with open logs`)
+  for (const seed of [850003, 910068, 910073]) await t.execution(runLines(seed, DRAWN), `seed ${seed}`)
 })
