@@ -78,8 +78,8 @@ test('a copy does not get the owner of its source', { skip }, async (t) => {
 
 test('neither does a copy that fails', { skip }, async (t) => {
   const { own, roots } = folders(t)
-  t.is(await codeOf(() => store.copyFile(roots, join(own, 'async'))), 'EISDIR')
-  t.is(await codeOf(() => store.copyFileSync(roots, join(own, 'sync'))), 'EISDIR')
+  await t.exception(store.copyFile(roots, join(own, 'async')), /EISDIR/)
+  await t.exception(() => store.copyFileSync(roots, join(own, 'sync')), /EISDIR/)
   for (const name of ['async', 'sync']) t.is(fs.statSync(join(own, name)).uid, NOBODY, name)
 })
 
