@@ -240,5 +240,6 @@ test('writes in a row are one step, at once or when they are old, and what was b
 })
 
 function countRows(d: TestDevice): number {
+  d.history.flush()
   return (d.t.db.sql.prepare('SELECT count(*) AS n FROM history').get() as { n: number }).n
 }
