@@ -67,6 +67,8 @@ export interface LogFollower {
   settle(members: number[][], maxOps?: number): number
   /** Whether `settle` has to be called again before the tables are fit for a merge or a snapshot. */
   readonly isSettling?: boolean
+  /** Whether the order will change even if no entry arrives, so that other devices may have another tree. */
+  readonly awaitsReordering?: boolean
   /** Does a slice of the work that `receive` would need for an entry. Returns true if there is more. */
   prepareFor?(next: Arrived): boolean
   /** Forgets what it can read from the tables again. */

@@ -105,8 +105,10 @@ test('a backdated block is refused, and one from the future counts when its time
   b.say(b.find((header) => changed(header, { timeMs: a.clockMs + 600_000 })))
   exchangeAll([a, b])
   t.is(a.engine.chain.tip.height, 1, 'not yet')
+  t.ok(a.engine.awaitsReordering, 'a device with another clock may have another tree')
   for (const d of [a, b]) d.clockMs += 500_000
   agree(t, [a, b])
+  t.absent(a.engine.awaitsReordering)
   t.is(a.engine.chain.tip.height, 2)
 })
 

@@ -44,6 +44,7 @@ interface Result {
 export function isComparable(replica: Replica): boolean {
   const { db, journal, localLog, removedLogs } = replica
   const isResyncing = replica.isGivenUp || replica.mustBeginAnew !== undefined || db.getMeta('anew') === 1
+  if (replica.engine.awaitsReordering) return false
   return replica.isShared && !isResyncing && !journal.stopped && !localLog.isHeld && !removedLogs.hasRejected
 }
 

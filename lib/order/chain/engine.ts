@@ -53,6 +53,11 @@ export class ChainEngine extends CausalEngine {
     this.#logs = logs
   }
 
+  /** A block that has just been mined, or whose time has not come, is on the best branch but not followed yet. */
+  get awaitsReordering(): boolean {
+    return this.chain.best(Infinity) !== this.chain.tip
+  }
+
   /** Emitted when an op of this device was applied. */
   readonly submitted = new Signal<[op: Op]>()
 
