@@ -62,9 +62,9 @@ export function stepsOf(op: Op, id: number, record: UndoRecord, tMs: number): St
       if (known.has(im.ino)) continue
       known.add(im.ino)
       if (isBirth(im, record)) out.push({ what: 'birth', ino: im.ino, op: id, tMs, how, after: written.includes(im.ino) ? id : 0 })
-      else if (written.includes(im.ino) && im.row && !(im.row[FLAGS]! & NEVER_LINKED)) {
+      else if ((written.includes(im.ino) || isEmptiedBy(op, im)) && im.row && !(im.row[FLAGS]! & NEVER_LINKED)) {
         const row = im.row
-        contents.set(im.ino, { what: 'content', ino: im.ino, op: id, tMs, version: row[VERSION]!, after: id, size: row[SIZE]!, mtime: row[MTIME]!, mtimeNs: row[MTIME_NS]!, extents: new Map() })
+        contents.set(im.ino, { what: 'content', ino: im.ino, op: id, tMs, version: row[VERSION]!, after: op.type === 'create' ? 0 : id, size: row[SIZE]!, mtime: row[MTIME]!, mtimeNs: row[MTIME_NS]!, extents: new Map() })
       }
     } else if (im.t === 'dentry') {
       // An op may come to a name twice: what it found first is what was there.
@@ -92,6 +92,11 @@ function writtenBy(op: Op, id: number, record: UndoRecord): number[] {
   if (op.type !== 'content') return []
   const appended = op.appends ? record.flatMap((im) => (im.t === 'run' && im.op === id && !im.old ? im.ino : [])) : []
   return appended.length > 0 ? appended : [op.ino]
+}
+
+/** A removed file that comes back too late is created again under its number, and starts without content. */
+function isEmptiedBy(op: Op, im: Image & { t: 'inode' }): boolean {
+  return op.type === 'create' && im.ino === op.ino && im.row !== null && im.row[VERSION] !== 0
 }
 
 function inOrder(a: NameStep, b: NameStep): number { return a.ino - b.ino || Buffer.compare(a.key, b.key) }

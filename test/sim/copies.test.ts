@@ -45,5 +45,5 @@ longTest('seeds that have found faults', async (t) => {
   await t.execution(runCopies(900069, DRAWN), 'copies, seed 900069')
   for (const seed of [301, 383])
     await t.execution(runLines(seed, { ...PLAIN, hasAutoHistory: true }), `seed ${seed}, with open logs`)
-  for (const seed of [850003, 910068, 910073]) await t.execution(runLines(seed, DRAWN), `seed ${seed}`)
+  for (const seed of [101027, 101035, 850003, 910068, 910073]) await t.execution(runLines(seed, DRAWN), `seed ${seed}`)
 })
