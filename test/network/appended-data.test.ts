@@ -3,7 +3,7 @@ import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import type { Drive } from '../../lib/drive.js'
 import { MAX_TAIL_EXTENTS } from '../../lib/log/basis.js'
-import { Group } from '../helpers/group.js'
+import { Group, names } from '../helpers/group.js'
 import { sleep } from '../helpers/run.js'
 import { bytesOf, filesIn, get, put } from '../helpers/saving.js'
 import { until } from '../helpers/until.js'
@@ -194,45 +194,32 @@ test('moved lines keep the chunks that other devices have stored', async (t) => 
   t.alike(chunksOf((await bert.stat('/log')).ino).slice(2), later)
 })
 
-test('a device does not move the lines of another one that had the joined log open too', async (t) => {
-  const group = await Group.of(t, ['anna', 'bert', 'cleo'])
-  const [anna, bert, cleo] = group.drives
-  await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('merge-3')))
+test('a device does not move lines that another one has added to the joined log', async (t) => {
+  const group = await pair(t)
+  const [anna, bert] = group.drives
   await group.apart()
+  const log = await bert.open('/log', 'a')
+  await log.write(0, Buffer.from('bert 1\n'))
+  await group.endEntry(bert)
   await anna.fs.appendFile('/log', 'anna 1\n')
   await group.endEntry(anna)
-  for (const drive of [anna, bert]) await group.connect(drive)
-  await until('bert has the log', () => get(bert, '/log'))
-  const logs = new Map([anna, bert].map((drive) => [drive, drive.open('/log', 'a')]))
-  const append = async (drive: Drive, line: string) => {
-    await (await logs.get(drive)!).write(0, Buffer.from(`${line}\n`))
-    await group.endEntry(drive)
-  }
-  await cleo.fs.appendFile('/log', 'cleo 1\n')
-  await group.endEntry(cleo)
-  await group.connect(cleo)
-  await group.settled()
-  await group.apart()
-  await append(anna, 'anna 2')
-  await append(bert, 'bert 2')
-  await (await logs.get(bert)!).close()
-  await until('bert has moved his line', async () => (await get(bert, '/log')).includes('bert 2'))
-  await group.endEntry(bert)
   await group.together()
-  const log = await logs.get(anna)!
+  const copy = await until('the log has a name', async () => (await names(anna)).find((name) => name !== 'log'))
+  // This is the result if a program there had the log open too, and the device has moved its line.
+  for (const path of [`/${copy}`, '/log']) await anna.fs.appendFile(path, 'anna 2\n')
+  await group.endEntry(anna)
+  await group.settled()
   const { ino } = await log.stat()
   await until('the lines are final', async () => {
     // An entry acknowledges what its device has received.
     for (const drive of group.drives) await drive.chmod('/', 0o755).then(() => group.endEntry(drive))
-    return anna.tree.rows.appended.of(ino).length === 0
+    return bert.tree.rows.appended.of(ino).length === 0
   })
-  await append(anna, 'anna 3')
+  await log.write(0, Buffer.from('bert 2\n'))
   await log.close()
-  await group.endEntry(anna)
+  await group.endEntry(bert)
   await group.settled()
-  const files = Object.values(await filesIn(cleo, '/')).map((text) => text.trim().split('\n'))
-  for (const lines of files) t.is(new Set(lines).size, lines.length, lines.join())
-  t.alike([...new Set(files.flat())].sort(), ['anna 1', 'anna 2', 'anna 3', 'bert 2', 'cleo 1'])
+  t.alike(await filesIn(anna, '/'), { log: 'bert 1\nanna 1\nanna 2\n', [copy]: 'bert 1\nanna 2\nbert 2\n' })
 })
 
 test('an open log is not mistaken for the shorter log that was joined with it', async (t) => {
