@@ -1,6 +1,6 @@
 /** Finds out whether programs have gone on working in a mixture. */
 import { slicer } from '../clock.js'
-import { GitFolders } from '../git/directories.js'
+import { GitFolders, type GitFolder } from '../git/directories.js'
 import { isObject } from '../git/pruned-objects.js'
 import { plainName } from '../tree/conflict-name.js'
 import { INO_HIGH, type Inode } from '../tree/inode.js'
@@ -26,6 +26,7 @@ export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonl
   const [minor, pause] = [new MinorFiles(tree), slicer()]
   const folders = [{ dir: mixture.ino, copies: versions.map(({ ino }) => ino) }]
   for (const { dir, copies } of folders) {
+    const gitFolder = new GitFolders(tree).of(dir)
     for (const { name, ino } of entriesOf(tree, dir)) {
       await pause()
       const [inode, role] = [tree.get(ino), minor.roleAt(dir, name)]
@@ -35,7 +36,7 @@ export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonl
         .flatMap((copy) => tree.get(tree.lookup(copy, name) || tree.lookup(copy, plainName(name))) ?? [])
         .filter((one) => one.isDir === inode.isDir)
       if (inode.isDir) folders.push({ dir: ino, copies: namesakes.map((one) => one.ino) })
-      if (mayBeTidying(tree, dir, name, inode)) continue
+      if (gitFolder && mayBeTidying(gitFolder, name, inode)) continue
       if (inode.pending) return true
       if (namesakes.some((one) => hasSameContents(tree, one, inode))) continue
       const isWritten = inode.isFile && inode.version !== 0
@@ -50,9 +51,8 @@ export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonl
  * Besides making branches and copies, dfs brings back objects and creates folders. A program could do the latter too, but
  * an object is of use only once a ref or the index has changed.
  */
-function mayBeTidying(tree: Tree, dir: number, name: Buffer, inode: Inode): boolean {
-  const folder = new GitFolders(tree).of(dir)
-  return folder !== undefined && (inode.isDir || isTidyingName(name) || isObject(folder.path + name.toString('latin1')))
+function mayBeTidying({ path }: GitFolder, name: Buffer, inode: Inode): boolean {
+  return inode.isDir || (inode.isFile && (isTidyingName(name) || isObject(path + name.toString('latin1'))))
 }
 
 function hasSameContents(tree: Tree, a: Inode, b: Inode): boolean {
