@@ -18,6 +18,7 @@ export const FIXTURE_TIMES = {
   '9a4394ee': '2026-12-31T00:00Z',
   dfdd1394: '2027-01-02T00:00Z',
   '02e6595a': '2027-01-04T12:00Z',
+  a25054bb: '2027-01-05T19:00Z',
 }
 export type Release = keyof typeof FIXTURE_TIMES
 export const RELEASES = Object.keys(FIXTURE_TIMES) as Release[]
@@ -41,15 +42,15 @@ export async function unpacked(t: Assert, release: string, name: string): Promis
  * Unpacks a release and returns the path of its executable. The release has its own addon, but uses the current
  * node_modules. yazl is a development dependency for this reason.
  */
-export async function releasedDfs(t: Assert, release = 'c1b247c'): Promise<string> {
+export async function releasedDfs(t: Assert, release: string = LAST_RELEASE): Promise<string> {
   const dir = await unpacked(t, release, 'dfs.tar.xz')
   linkModules(dir)
   return join(dir, 'dist/bin/dfs.js')
 }
 
 /**
- * A device whose commands and daemon are those of a release: '02e6595a' for 1.1, or 'dfdd1394' for 1.0. Use it like any
- * other TestDevice. To upgrade it, stop its daemon and continue with `device.with(DFS)`.
+ * A device whose commands and daemon are those of a release. Use it like any other TestDevice.
+ * To upgrade it, stop its daemon and continue with `device.with(DFS)`.
  */
 export async function releasedDevice(t: Assert, name: string, release: Release = LAST_RELEASE): Promise<TestDevice> {
   return new TestDevice(t, name, {}, await releasedDfs(t, release))
