@@ -8,6 +8,7 @@ const FLOORS = [
   'knobs',
   'clock',
   'util',
+  'migrations',
   'api',
   'faults',
   'calls',

@@ -15,8 +15,6 @@ export async function openAccess(context: Context): Promise<AccessFile> {
   if (!existsSync(keyFile)) throw storeMissing(store)
   process.umask(0o077)
   const daemon = await context.daemon()
-  // An older daemon does not read the sealed file, so it would miss that a token has been revoked.
-  if (daemon && !daemon.sealsAccess) return new AccessFile(store, undefined)
   const keys = daemon
     ? DriveKeys.fromCapability(await originalKey(daemon))
     : (await openKeyFile(keyFile, { passphrase: () => context.passphrase() })).keys

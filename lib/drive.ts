@@ -36,7 +36,6 @@ import { driveStatus, fileCopies, keepersOf, listDevices, placedDevices } from '
 import { comparedDevices } from './status/compared-devices.js'
 import { unreadable } from './storage-peer/unreadable.js'
 import { Database } from './store/index/database.js'
-import { keepNearestTimes } from './store/index/times.js'
 import { type OpenDirectoryOptions, type StoreDirectory, isStore, openDirectory } from './store/segments/directory.js'
 import type { SwarmHost } from './swarm/host.js'
 import type { MergePreview } from './api/merging.js'
@@ -102,8 +101,6 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     const life = lifetimeOf(opened)
     return life.open(async () => {
       if (!opened.keys.canRead) throw unreadable()
-      // Nothing is written until all of the store is known to be for this dfs.
-      keepNearestTimes(opened.db)
       const parts = assemble(openDisk(systemPlatform(opened.dir, options.clock, options.faultLog), opened, life), options)
       start(parts)
       // After a crash in the last step of `create`. Without this mark, clearUnfinished deletes a store that has lost its key file.

@@ -9,6 +9,7 @@
  */
 import type { Timers } from '../clock.js'
 import type { DriveKeys } from '../keys/derive.js'
+import { convertInodePins } from '../migrations/inode-pins.js'
 import { ValueSealer } from '../seal/value.js'
 import type { Database } from '../store/index/database.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
@@ -61,7 +62,7 @@ export class PinnedNames {
       const path = this.#open(sealed)
       if (path !== undefined) this.#pins.set(path, { id, path, ino })
     }
-    this.#migrate()
+    if (convertInodePins(sql, (ino) => this.#pinLastPath(ino))) host.journal.touched('derived')
     this.#collectInodes()
     // An inode that was moved and then replaced records where it went, so it must not be reaped before `refresh`.
     host.posix.holders.add((ino) => this.#inodes.has(ino))
@@ -134,16 +135,9 @@ export class PinnedNames {
     pin.moved = { to: this.#insert(path), atMs: this.#host.timers.nowMs() }
   }
 
-  #migrate(): void {
-    const { db, journal } = this.#host
-    const inos = db.sql.prepare('SELECT ino FROM pin').pluck().all() as number[]
-    if (inos.length === 0) return
-    for (const ino of inos) {
-      const path = this.#lastPathOf(ino)
-      if (path !== undefined && !this.#pins.has(path)) this.#insert(path)
-    }
-    db.sql.exec('DELETE FROM pin')
-    journal.touched('derived')
+  #pinLastPath(ino: number): void {
+    const path = this.#lastPathOf(ino)
+    if (path !== undefined && !this.#pins.has(path)) this.#insert(path)
   }
 
   #insert(path: string): Pin {

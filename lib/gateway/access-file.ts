@@ -6,6 +6,7 @@ import { createHmac } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fail, isDfsError } from '../errors.js'
+import { PLAIN_ACCESS_FILES, readPlainAccess } from '../migrations/plain-access.js'
 import { openRandom, sealRandom } from '../seal/random-nonce.js'
 import { withFileLockSync } from '../util/file-lock.js'
 import { fsyncPath } from '../util/fsync-path.js'
@@ -17,18 +18,16 @@ const VERSION = 1
 const LABEL = Buffer.from('dfs access file')
 /** A lock on this file serializes writers. */
 const LOCK = 'access-lock.db'
-/** Release 2c43fe2 kept the two lists in the clear. */
-const PLAIN = { tokens: 'tokens.json', shares: 'shares.json' } as const
 const ADVICE = 'delete the file, then create your tokens and share links again'
 
 export class AccessFile {
   readonly store: string
-  readonly #key: Buffer | undefined
+  readonly #key: Buffer
   #records: AccessRecords = { tokens: [], shares: [] }
   #stamp: string | undefined
 
-  /** `key` is `DriveKeys.accessKey`. Without one, the plain files are used, as a daemon of release 2c43fe2 expects. */
-  constructor(store: string, key: Buffer | undefined) {
+  /** `key` is `DriveKeys.accessKey`. */
+  constructor(store: string, key: Buffer) {
     this.store = store
     this.#key = key
   }
@@ -54,45 +53,32 @@ export class AccessFile {
     })
   }
 
-  /** A key for another file of the servers. Undefined if the plain files are in use. */
-  subkey(purpose: string): Buffer | undefined {
-    return this.#key && createHmac('sha256', this.#key).update(`dfs ${purpose}`).digest()
+  /** A key for another file of the servers. */
+  subkey(purpose: string): Buffer {
+    return createHmac('sha256', this.#key).update(`dfs ${purpose}`).digest()
   }
 
   /** Seals the plain files of release 2c43fe2, if there are any. */
   migrate(): void {
-    if (this.#key && Object.values(PLAIN).some((name) => this.#stampOf(name) !== '')) this.update(() => {})
+    if (PLAIN_ACCESS_FILES.some((name) => this.#stampOf(name) !== '')) this.update(() => {})
   }
 
   #load(): AccessRecords {
     // Plain files beside a sealed one are left over from the migration, or were planted.
-    return (
-      this.#loadSealed() ?? {
-        tokens: withMakers(this.#loadPlain<TokenRecord>(PLAIN.tokens)),
-        shares: this.#loadPlain<Share>(PLAIN.shares),
-      }
-    )
+    return this.#loadSealed() ?? readPlainAccess<TokenRecord, Share>((name, parse) => this.#parse(name, parse))
   }
 
   #loadSealed(): AccessRecords | undefined {
-    const key = this.#key
-    return (
-      key &&
-      this.#parse(FILE, (bytes) => {
-        if (bytes[0] > VERSION)
-          throw fail(
-            'STORE_NEWER',
-            `the file ${FILE} in the store was written by a newer version of dfs; upgrade dfs on this device`,
-          )
-        return JSON.parse(
-          openRandom(key, bytes.subarray(1), Buffer.concat([LABEL, bytes.subarray(0, 1)])).toString(),
-        ) as AccessRecords
-      })
-    )
-  }
-
-  #loadPlain<T>(name: string): T[] {
-    return this.#parse(name, (bytes) => [...(JSON.parse(bytes.toString()) as T[])]) ?? []
+    return this.#parse(FILE, (bytes) => {
+      if (bytes[0] > VERSION)
+        throw fail(
+          'STORE_NEWER',
+          `the file ${FILE} in the store was written by a newer version of dfs; upgrade dfs on this device`,
+        )
+      return JSON.parse(
+        openRandom(this.#key, bytes.subarray(1), Buffer.concat([LABEL, bytes.subarray(0, 1)])).toString(),
+      ) as AccessRecords
+    })
   }
 
   #parse<T>(name: string, parse: (bytes: Buffer) => T): T | undefined {
@@ -106,15 +92,10 @@ export class AccessFile {
   }
 
   #save(records: AccessRecords): void {
-    if (!this.#key) {
-      for (const list of ['tokens', 'shares'] as const)
-        this.#replace(PLAIN[list], Buffer.from(JSON.stringify(records[list])))
-      return
-    }
     const version = Buffer.of(VERSION)
     const sealed = sealRandom(this.#key, Buffer.from(JSON.stringify(records)), Buffer.concat([LABEL, version]))
     this.#replace(FILE, Buffer.concat([version, sealed]))
-    for (const name of Object.values(PLAIN)) {
+    for (const name of PLAIN_ACCESS_FILES) {
       if (this.#stampOf(name) === '') continue
       for (const file of [name, `${name}.new`]) rmSync(join(this.store, file), { force: true })
       // If the plain file came back after a power cut, so would tokens that have been revoked since.
@@ -135,15 +116,4 @@ export class AccessFile {
     const stats = statSync(join(this.store, name), { throwIfNoEntry: false })
     return stats ? `${stats.ctimeMs} ${stats.ino} ${stats.size}` : ''
   }
-}
-
-/** Derives `makers` and `limitMs`. Release 2c43fe2 recorded only the token that a session was started with. */
-function withMakers(tokens: TokenRecord[]): TokenRecord[] {
-  const originOf = ({ from, makers, limitMs }: TokenRecord): Pick<TokenRecord, 'makers' | 'limitMs'> => {
-    const maker = tokens.find(({ id }) => id === from)
-    if (makers || !maker) return { ...(makers && { makers }), ...(limitMs !== undefined && { limitMs }) }
-    const above = maker.kind ? originOf(maker) : { limitMs: maker.expiresMs }
-    return { ...above, makers: [...(above.makers ?? []), maker.id] }
-  }
-  return tokens.map((token) => ({ ...token, ...originOf(token) }))
 }

@@ -14,6 +14,7 @@ import { fail, isDfsError } from '../errors.js'
 import {
   ARGON2_MEMORY_BYTES, ARGON2_PASSES, MAX_ARGON2_MEMORY_BYTES, MAX_ARGON2_PASSES, MAX_KEY_FILE_BYTES
 } from '../limits.js'
+import { needsSealedSalts, withSealedSalts } from '../migrations/plain-salts.js'
 import { withFileLock } from '../util/file-lock.js'
 import { DriveKeys } from './derive.js'
 import { anotherDevice, deviceFromSeed, deviceSeed, type Device } from './device.js'
@@ -94,19 +95,14 @@ export async function openKeyFile(path: string, options: { passphrase?: () => Pr
     for (const salt of saltsIn(file, path, opener)) device = anotherDevice(device, hex(salt, SALT_BYTES, path), incarnation)
     const keys = keysOf(secrets, path)
     // A full or read-only disk must not keep the store from opening. The next opening tries again.
-    if (opener && (file.another || file.kdf!.publicKey !== opener.publicKey)) await sealSalts(path, file, opener).catch(() => {})
+    if (opener && needsSealedSalts(file, opener.publicKey)) {
+      await rewrite(path, (now) => now.sealed === file.sealed ? withSealedSalts(now, opener.publicKey, sealSalt) : now).catch(() => {})
+    }
     return { keys, device, isSealed: file.sealed !== undefined }
   } finally {
     sodium.sodium_memzero(seed)
     opener?.secretKey.fill(0)
   }
-}
-
-/** Adds the public key to a file that an older dfs has sealed, and seals the salts that it has left readable. */
-async function sealSalts(path: string, opened: KeyFile, opener: SaltKeys): Promise<void> {
-  await rewrite(path, (file) => file.sealed !== opened.sealed
-    ? file
-    : withSalts({ ...file, kdf: { ...file.kdf!, publicKey: opener.publicKey } }, saltsIn(file, path, opener)))
 }
 
 /** In hex, oldest first. */

@@ -26,7 +26,6 @@ import { MAX_FACTORS } from '../limits.js'
 import { isSetting, ownMeta, SETTINGS, Settings, type DeviceField, type SettingName } from '../tree/settings.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
-import { dropCarriedKeys } from '../store/index/scopes.js'
 import { FactorTable } from './factor-table.js'
 import { Lacking } from './fetch-queue.js'
 import { ReportTable } from './report-table.js'
@@ -88,7 +87,6 @@ export class DrivePlacement {
     const self = device.publicKey
     const touched = () => journal.touched('derived')
     const settings = this.settings = replica.settings
-    dropCarriedKeys(db)
     const ownShare: OwnShare = this.ownShare = new OwnShare({
       lacking: new Lacking(db), chunks, timers, touched, rate: () => settings.repairRate, copiesElsewhere: (group) => this.reports.copiesElsewhere(group, ownShare.plan!),
     })

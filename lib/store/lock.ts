@@ -83,6 +83,9 @@ function tryLock(dir: string): Sqlite | undefined {
     db.close()
     const code = (e as { code?: string }).code ?? ''
     if (code.startsWith('SQLITE_BUSY') || code.startsWith('SQLITE_LOCKED')) return undefined
+    if (code === 'SQLITE_FULL') {
+      throw fail('ENOSPC', `cannot lock the store ${dir}, because its disk is full; free some space there`, e)
+    }
     throw fail('STORE_DAMAGED', `cannot lock the store ${dir} (${code || String(e)})`, e)
   }
 }

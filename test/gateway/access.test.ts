@@ -1,10 +1,7 @@
 /** Access is never granted by accident: proxies, credentials created with a token, and secrets at rest. */
 import test from 'brittle'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { copyFileSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Client } from '../../lib/client/client.js'
 import { connect } from '../../lib/client/connect.js'
 import { writeFile } from '../../lib/client/whole-file.js'
 import { AccessFile } from '../../lib/gateway/access-file.js'
@@ -12,10 +9,8 @@ import { createToken, listTokens, revokeToken } from '../../lib/gateway/tokens.j
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
 import { makeCli } from '../helpers/cli.js'
 import { ask, httpNode, served, type Node } from '../helpers/http.js'
-import { fixtureOf, releasedDfs } from '../helpers/released.js'
-import { must } from '../helpers/run.js'
+import { fixtureOf } from '../helpers/released.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
-import { until } from '../helpers/until.js'
 import { createDevice } from '../../lib/keys/device.js'
 import { encodeZ32 } from '../../lib/keys/zbase32.js'
 
@@ -158,7 +153,9 @@ test('the cookie of a browser on this machine is of no use to others', async (t)
 test('a plain token file beside the sealed one is ignored', async (t) => {
   const node = await httpNode(t)
   createToken(node.access, {})
-  const { secret } = createToken(new AccessFile(node.store, undefined), {})
+  const other = new AccessFile(scratchDir(t), Buffer.alloc(32))
+  const { secret } = createToken(other, {})
+  writeFileSync(join(node.store, 'tokens.json'), JSON.stringify(other.read().tokens))
   node.access.migrate()
   t.is(await statusOf(node, '/api/status', bearer(secret)), 401)
 })
@@ -191,34 +188,6 @@ test('an access file of version 1 opens', (t) => {
     access.read().shares.map(({ path }) => path),
     ['/photos/summer'],
   )
-})
-
-test('commands revoke a token of a daemon of 2c43fe2 that still runs', async (t) => {
-  const cli = makeCli(t)
-  const program = await releasedDfs(t, '2c43fe2')
-  const store = join(cli.dir, 'released')
-  const env = { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: store, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1' }
-  await must(process.execPath, [program, 'create'], { env })
-  const daemon = spawn(process.execPath, [program, 'serve'], { env, stdio: 'ignore' })
-  const ended = once(daemon, 'exit')
-  t.teardown(
-    () => {
-      daemon.kill()
-      return ended
-    },
-    { force: true, order: -1 },
-  )
-  await until('the daemon runs', async () =>
-    Boolean(await Client.connect(store).then((client) => client?.close().then(() => true))),
-  )
-  const address = /http:\/\/([^\s/]+)/.exec(await cli.ok('--store', store, 'http', 'on', '127.0.0.1:0'))![1]
-  const secret = (await cli.ok('--store', store, 'token', 'create', 'phone')).trim()
-  const node = {
-    ask: (method: string, path: string, question?: { headers?: Headers }) => ask(address, method, path, question),
-  }
-  t.is(await statusOf(node, '/files/', bearer(secret)), 200)
-  await cli.ok('--store', store, 'token', 'revoke', 'phone')
-  t.is(await statusOf(node, '/files/', bearer(secret)), 401)
 })
 
 test('no secret and no name is readable in a store with a passphrase', async (t) => {

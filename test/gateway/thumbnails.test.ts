@@ -275,7 +275,7 @@ test('the cache drops the least recently used thumbnails, also after a restart',
 
 test('after a removal, the keys of the first epoch open no new thumbnail', async (t) => {
   const node = await httpNode(t)
-  const old = new ThumbnailCache(join(node.store, 'thumbnails'), node.access.subkey('thumbnails')!)
+  const old = new ThumbnailCache(join(node.store, 'thumbnails'), node.access.subkey('thumbnails'))
   const opens = async (path: string, width: number) => {
     await writeFile(node.drive, path, await redAndBlue({ width }))
     await shown(node, `/files${path}`)

@@ -247,7 +247,9 @@ test('ranges: a store with times beyond all that a log entry holds opens, and it
   await drive.mkdir('/a')
   await drive.close()
   const db = Database.open(join(dir, 'index.db'))
-  db.sql.exec(`UPDATE inode SET mtime = 1 << 60, ctime = -(1 << 60); DELETE FROM meta WHERE key = 'nearest_times'`)
+  db.sql.exec(
+    `UPDATE inode SET mtime = 1 << 60, ctime = -(1 << 60); UPDATE meta SET value = 4 WHERE key = 'index_version'`,
+  )
   db.close()
   const again = await Drive.open(dir)
   t.teardown(() => again.close())

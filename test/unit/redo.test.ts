@@ -5,9 +5,7 @@ import { copyFileSync, openSync, readFileSync, rmSync, writeSync, closeSync } fr
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
 import { REDO_HALF_BYTES } from '../../lib/limits.js'
-import { INDEX_VERSION } from '../../lib/store/index/database.js'
 import { S_IFREG } from '../../lib/tree/inode.js'
-import { Sqlite } from '../../lib/util/sqlite.js'
 import { append, contentOf, drive, make, OWNER } from '../helpers/cut-store.js'
 
 async function namesIn(d: Drive): Promise<string[]> {
@@ -126,25 +124,6 @@ test('a torn record ends the file; records of another session are not taken', as
   await d2.close()
   copyFileSync(join(store, 'redo'), join(other, 'redo'))
   t.is((await contentOf(await open(other), '/f')).toString(), '0x')
-})
-
-test('an index of version 1 is taken over; one of a later version is refused', async (t) => {
-  const { open, store } = await drive(t)
-  const d = await open()
-  await append(d, make(d, 'f'), Buffer.from('content'))
-  await d.close()
-  // As version 1 was.
-  const sql = new Sqlite(join(store, 'index.db'))
-  sql.exec(`ALTER TABLE dentry DROP COLUMN op; DROP TABLE orphan; CREATE TABLE orphan(ino INTEGER PRIMARY KEY);
-    ${['alias', 'conflict', 'author', 'placed', 'seen', 'device'].map((t) => `DROP TABLE ${t};`).join(' ')} UPDATE meta SET value = 1 WHERE key = 'index_version'`)
-  sql.close()
-  const again = await open()
-  t.is((await contentOf(again, '/f')).toString(), 'content')
-  t.is(again.db.getMeta('index_version'), INDEX_VERSION)
-  again.db.setMeta('index_version', INDEX_VERSION + 1)
-  again.journal.touched()
-  await again.close()
-  await t.exception(async () => { await Drive.open(store) }, /upgrade dfs/)
 })
 
 test('nothing in the redo file is readable', async (t) => {

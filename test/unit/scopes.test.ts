@@ -66,6 +66,7 @@ test('a store that an older version has resynced gets its folder factors back', 
   await before.setConfig('replication', '2', '/precious')
   before.db.sql.prepare('DELETE FROM factor_dir').run()
   before.db.setMeta('anew_at', 1)
+  before.db.setMeta('index_version', 5)
   await before.close()
   const drive = await Drive.open(dir)
   t.teardown(() => drive.close(), { force: true, order: -1 })

@@ -180,22 +180,6 @@ test('a file system that refuses a direct write gets a plain one', async (t) => 
   t.ok([...store.scan(place!.segment, { verify: true })].every((r) => r.ok))
 })
 
-test('segments of version 1 are read, and not appended to', async (t) => {
-  const dir = scratchDir(t)
-  const store = openStore(t, dir)
-  const r = record(1000)
-  const [place] = await store.append([r])
-  await store.close()
-  const header = readFileSync(store.pathOf(1)).subarray(0, HEADER_BYTES)
-  header.writeUInt32LE(1, 8)
-  chunkId(header.subarray(0, 56)).copy(header, 56, 0, 8)
-  patch(store.pathOf(1), 0, header)
-  const again = openStore(t, dir)
-  t.ok(readBack(again, place!, 1000).equals(r.sealed))
-  t.is((await again.append([r]))[0]!.segment, 2)
-  t.alike(again.damaged, [])
-})
-
 test('a batch of more buffers than one writev takes', async (t) => {
   const store = openStore(t, scratchDir(t))
   const records = Array.from({ length: 3000 }, () => record(40))

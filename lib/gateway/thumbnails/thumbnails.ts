@@ -3,7 +3,7 @@
  * gets thumbnails only of the files that it may read.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import { createHash, randomBytes } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import type { DriveApi, FileHandle } from '../../api.js'
@@ -77,7 +77,7 @@ export class Thumbnails {
 
   constructor(access: AccessFile, tasks: () => Tasks, epochs: () => Epochs | undefined) {
     this.#tasks = tasks
-    const first = access.subkey('thumbnails') ?? randomBytes(32)
+    const first = access.subkey('thumbnails')
     const secret = (): Buffer => epochs()?.later.at(-1)?.key('thumbnail') ?? first
     this.#cache = new ThumbnailCache(join(access.store, 'thumbnails'), secret)
   }

@@ -11,7 +11,8 @@
  */
 import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, readSync, statfsSync, statSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { fail, isDfsError } from '../../errors.js'
+import { codeOf, fail, isDfsError } from '../../errors.js'
+import { migrateIndex, OLDEST_INDEX_VERSION } from '../../migrations/index-versions.js'
 import { Signal } from '../../util/signal.js'
 import { trimHeap } from '../../util/idle-memory.js'
 import { fsyncPath } from '../../util/fsync-path.js'
@@ -31,8 +32,9 @@ export type Statement = SqliteStatement
  * Bumped when an older dfs could misread the index. 2: what was made durable last may be in the redo file beside it.
  * 3: names and removals are marked with their ops, so that other devices' can be merged. 4: what was is kept for a while.
  * 5: logs may have ops that append. 6: ops may state their basis, pins belong to paths, and history may be automatic.
+ * 7: an absent setting means the safe default, and logs may have ops that release 1.2 does not know.
  */
-export const INDEX_VERSION = 6
+export const INDEX_VERSION = 7
 /** Added to the version while segments may lie in a back end (object-table.ts): an older dfs would take them for lost. */
 export const WITH_BACKEND = 100
 
@@ -214,9 +216,10 @@ export class Database {
     }
   }
 
-  /** Opens an existing index. STORE_NEWER if a later dfs wrote it, STORE_DAMAGED if SQLite cannot read it. */
+  /** Opens an existing index. STORE_NEWER if a later dfs wrote it, STORE_DAMAGED if SQLite cannot read it, ENOSPC if there is no room for its log or its upgrade. */
   static open(path: string): Database {
     let sql: Db | undefined
+    let db: Database | undefined
     try {
       overwriteInPlace(dirname(path))
       sql = connect(path, { fileMustExist: true })
@@ -227,16 +230,19 @@ export class Database {
       if (version > INDEX_VERSION) {
         throw fail('STORE_NEWER', `the index has format ${row.value}, but this version of dfs supports only up to ${INDEX_VERSION}; upgrade dfs`)
       }
-      const db = new Database(sql, path)
+      if (version < OLDEST_INDEX_VERSION) throw fail('STORE_DAMAGED', `the index has format ${row.value}, which no release of dfs has written; restore the store from a backup`)
+      db = new Database(sql, path)
       db.#openWal()
-      if (version < INDEX_VERSION || !hasTable(sql, 'retired')) db.#upgrade(version, row.value - version)
+      if (version < INDEX_VERSION) db.#upgrade(version, row.value - version)
       db.#add(CHAIN)
       db.#add(REPACKS)
       db.#add(NAMES_BY_INODE)
       return db
     } catch (e) {
-      sql?.close()
+      if (db) db.close()
+      else sql?.close()
       if (isDfsError(e)) throw e
+      if (NO_ROOM.includes(codeOf(e))) throw fail('ENOSPC', `cannot open the index ${path}, because its disk is full; free some space there and try again`, e)
       const what = e instanceof Error ? e.message : String(e)
       throw fail('STORE_DAMAGED', `cannot read the index ${path} (${what}); restore the store from a backup`, e)
     }
@@ -258,19 +264,13 @@ export class Database {
     }
   }
 
-  /** One transaction: a crash leaves the older version. */
+  /** One transaction: a crash leaves the older version. It is durable before anything is written that an older dfs would misread. */
   #upgrade(from: number, kept: number): void {
     this.sql.exec('BEGIN')
-    if (from < 3) {
-      this.sql.exec('ALTER TABLE dentry ADD COLUMN op INTEGER NOT NULL DEFAULT 0; ALTER TABLE orphan RENAME TO orphan_2')
-      this.sql.exec(SHARED)
-      this.sql.exec("INSERT INTO orphan SELECT ino, 0, x'', x'', 0 FROM orphan_2; DROP TABLE orphan_2")
-    }
-    if (from < 4) this.sql.exec(HISTORY)
-    if (from < 5) this.sql.exec(APPENDED)
-    if (!hasTable(this.sql, 'retired')) this.sql.exec(SPARE)
+    migrateIndex(this.sql, from)
     this.setMeta('index_version', INDEX_VERSION + kept)
     this.sql.exec('COMMIT')
+    this.syncWalNow()
   }
 
   /** Adds parts of the schema that an older store can do without. If the disk is full, the next open tries again. */
@@ -388,6 +388,8 @@ export class Database {
   }
 }
 
+/** The errors of a full disk. SQLite reports the second when it cannot extend the WAL-index. */
+const NO_ROOM = ['SQLITE_FULL', 'SQLITE_IOERR_SHMSIZE', 'ENOSPC']
 /** A value of the pragma auto_vacuum. */
 const INCREMENTAL = 2
 /** The log is kept at least this long; on a small disk, this share of it. */
@@ -403,10 +405,6 @@ const SHM_BLOCK_FRAMES = 4096
 function extend(fd: number, bytes: number): void {
   const zeros = Buffer.alloc(1 << 20)
   for (let at = fstatSync(fd).size; at < bytes;) at += writeSync(fd, zeros, 0, Math.min(zeros.length, bytes - at), at)
-}
-
-function hasTable(sql: Db, name: string): boolean {
-  return sql.prepare('SELECT 1 FROM sqlite_master WHERE name = ?').get(name) !== undefined
 }
 
 function fill(sql: Db): void {

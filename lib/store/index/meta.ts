@@ -146,7 +146,7 @@ export interface Meta {
   anew: number
   anew_at: number
   anew_times: number
-  /** The value of `anew_at` when `dropCarriedKeys` last ran. */
+  /** Up to release 1.2: the value of `anew_at` when `dropCarriedKeys` last ran. */
   checked_anew_at: number
   /** In a copied store: its former device keys. `another` is 1 until it has met other devices. */
   formerly: Buffer
@@ -154,7 +154,7 @@ export interface Meta {
   /** The device that this store was copied from, and when the copy began to run on its own, ms. */
   copy_of: Buffer
   copy_ms: number
-  /** 1: timestamps that were out of range have been replaced. */
+  /** Up to release 1.2, 1: timestamps that were out of range have been replaced. */
   nearest_times: number
   /** JSON: the tips that lib/git/ref-keeper.ts still has to look at. */
   git_tips: string

@@ -8,7 +8,6 @@
  *
  * A key that says something about a table, such as that it is complete, must have the scope of that table.
  */
-import type { Database } from './database.js'
 import type { Meta } from './meta.js'
 
 export type Scope = 'drive' | 'device' | 'index'
@@ -118,15 +117,4 @@ function all<S extends Scope, Name extends string>(scope: S, ...names: Name[]): 
 export function scopeOf(key: string): Scope {
   if (Object.hasOwn(META_SCOPE, key)) return META_SCOPE[key as keyof Meta]
   return key.startsWith('building:') ? 'index' : 'device'
-}
-
-/**
- * Older versions carried two `index` keys through a resync, which then declared empty tables complete. Removes them
- * once after each resync, so that the tables are rebuilt.
- */
-export function dropCarriedKeys(db: Database): void {
-  const resyncedAtMs = db.getMeta('anew_at')
-  if (resyncedAtMs === undefined || resyncedAtMs === db.getMeta('checked_anew_at')) return
-  db.sql.prepare("DELETE FROM meta WHERE key IN ('factor_dirs', 'lacking_plan')").run()
-  db.setMeta('checked_anew_at', resyncedAtMs)
 }

@@ -39,7 +39,7 @@ export interface OpenDirectoryOptions {
 /** Whether a drive was made in `dir`, to its end. */
 export function isStore(dir: string): boolean { return existsSync(join(dir, 'keys')) }
 
-/** STORE_MISSING, STORE_LOCKED, STORE_NEWER, STORE_DAMAGED, STORE_JOINING, PASSPHRASE_NEEDED, PASSPHRASE_WRONG. Nothing is written. */
+/** STORE_MISSING, STORE_LOCKED, STORE_NEWER, STORE_DAMAGED, STORE_JOINING, PASSPHRASE_NEEDED, PASSPHRASE_WRONG, ENOSPC. Only migrations write. */
 export async function openDirectory(storeDir: string, { passphrase, unlocked }: OpenDirectoryOptions = {}): Promise<StoreDirectory> {
   const dir = resolve(storeDir)
   if (!isStore(dir)) throw fail('STORE_MISSING', `there is no drive in ${dir}; create one with dfs create or dfs mount DIR, or join one with dfs join WORDS${lostKeyHint(dir)}`)

@@ -50,7 +50,6 @@ export function openSegmentFiles({ dir, driveId, pathOf, limitBytes, stored }: S
   // Appends go to at most the last two segments that are not full (two heads). Earlier segments were synced, or nothing
   // refers to their tails.
   const recent = new Set(numbers.slice(-4))
-  const old = new Set<number>()
   const segments: Segment[] = []
   const cut: CutTail[] = []
   const damaged: number[] = []
@@ -69,7 +68,6 @@ export function openSegmentFiles({ dir, driveId, pathOf, limitBytes, stored }: S
       continue
     }
     if (state === 'damaged') damaged.push(number)
-    if (state === 'old') old.add(number)
     const end =
       !stored.has(number) && ((recent.has(number) && mark?.get(number) !== size) || endsInZeros)
         ? trueEnd(path, number, size)
@@ -82,9 +80,7 @@ export function openSegmentFiles({ dir, driveId, pathOf, limitBytes, stored }: S
   }
   const appendable = segments
     .slice(-2)
-    .filter(
-      (s) => s.size < limitBytes / 2 && !damaged.includes(s.number) && !old.has(s.number) && !stored.has(s.number),
-    )
+    .filter((s) => s.size < limitBytes / 2 && !damaged.includes(s.number) && !stored.has(s.number))
   const here = new Set(segments.map((s) => s.number))
   // A segment that has gone missing since the store was closed may come back, so its number is not reused.
   let last = Math.max(numbers.at(-1) ?? 0, ...(mark?.keys() ?? []))

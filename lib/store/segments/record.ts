@@ -32,11 +32,6 @@ export function segmentHeader(number: number, driveId: Buffer): Buffer {
   return out
 }
 
-/** The version that a header tells, for one that is judged 'ok'. */
-export function segmentVersion(header: Buffer): number {
-  return header.readUInt32LE(8)
-}
-
 export type HeaderVerdict = 'ok' | 'newer' | 'foreign' | 'damaged'
 
 export function judgeSegmentHeader(header: Buffer, number: number, driveId: Buffer): HeaderVerdict {

@@ -6,7 +6,7 @@ import blakeHash from '@napi-rs/blake-hash'
 import { closeSync, fstatSync, readSync } from 'node:fs'
 import { fail } from '../../errors.js'
 import { PAGE_BYTES, pageEnd } from '../../util/block-pool.js'
-import { HEADER_BYTES, RECORD_BYTES, judgeSegmentHeader, parseRecordHeader, segmentVersion, SEGMENT_VERSION } from './record.js'
+import { HEADER_BYTES, RECORD_BYTES, judgeSegmentHeader, parseRecordHeader } from './record.js'
 import { openSync } from '../../util/store-fs.js'
 
 export interface ScannedRecord {
@@ -24,10 +24,10 @@ const SEARCH_BYTES = 1024 * 1024
 
 /**
  * Size and state of a segment file, and whether its last page is empty (it was made of blocks that were kept back, and not used up when it was left): 'empty' if neither its header nor any record is there (a crash when it was
- * made), 'damaged' if records are intact but the header is not, 'old' for an earlier version (read, and not appended to). STORE_NEWER, or STORE_DAMAGED for a
+ * made), 'damaged' if records are intact but the header is not. STORE_NEWER, or STORE_DAMAGED for a
  * segment of another drive or place and for a file that is no segment.
  */
-export function checkHeader(path: string, number: number, driveId: Buffer): { size: number; state: 'ok' | 'old' | 'empty' | 'damaged'; endsInZeros: boolean } {
+export function checkHeader(path: string, number: number, driveId: Buffer): { size: number; state: 'ok' | 'empty' | 'damaged'; endsInZeros: boolean } {
   const header = Buffer.alloc(HEADER_BYTES)
   const fd = openSync(path, 'r')
   let size: number
@@ -41,7 +41,7 @@ export function checkHeader(path: string, number: number, driveId: Buffer): { si
     closeSync(fd)
   }
   switch (judgeSegmentHeader(header, number, driveId)) {
-    case 'ok': return { size, state: segmentVersion(header) < SEGMENT_VERSION ? 'old' : 'ok', endsInZeros }
+    case 'ok': return { size, state: 'ok', endsInZeros }
     case 'newer': throw fail('STORE_NEWER', `segment ${path} has a newer format; upgrade dfs`)
     case 'foreign': throw fail('STORE_DAMAGED', `segment ${path} belongs to a different drive or has been renamed; move it out of the store`)
     case 'damaged':
