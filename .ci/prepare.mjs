@@ -50,8 +50,8 @@ function installBuildTools() {
  * Because of the same -g, the inner npm replaces the package's global folder by a link to the temporary clone, which
  * is deleted afterwards. Restores the folder once the inner npm has finished.
  *
- * The dependencies must not be unpacked through that link meanwhile. This is why package.json bundles one small
- * dependency: npm unpacks a package that has a bundle before it starts on the others.
+ * The dependencies must not be unpacked through that link meanwhile. That relies on `bundleDependencies` in
+ * package.json: npm unpacks a package that has a bundle before it starts on the others.
  */
 function restoreGlobalFolder() {
   const isInnerNpm = Boolean(process.env._PACOTE_NO_PREPARE_)
@@ -88,7 +88,9 @@ function build() {
   return succeeds(process.execPath, ...tsc) && succeeds('npm', 'run', 'build:bundles')
 }
 
-if (process.env.npm_command === 'exec' && existsSync('dist/bin/dfs.js')) process.exit(0)
+// npm 10 runs this script for `npm pack` even with --ignore-scripts.
+const isUnwanted = process.env.npm_command === 'pack' && process.env.npm_config_ignore_scripts === 'true'
+if ((process.env.npm_command === 'exec' || isUnwanted) && existsSync('dist/bin/dfs.js')) process.exit(0)
 // npm accepts --allow-scripts only together with -g, and the commands below run in the clone.
 delete process.env.npm_config_allow_scripts
 if (!existsSync('node_modules/typescript')) installBuildTools()

@@ -2,7 +2,9 @@
 import test from 'brittle'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { must, REPOSITORY, run } from '../helpers/run.js'
+import { nativeModulesOf, untested } from '../helpers/native-modules.js'
+import { npm } from '../helpers/npm.js'
+import { must, REPOSITORY } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 test(
@@ -12,20 +14,14 @@ test(
     const dir = scratchDir(t)
     const commit = (await must('git', ['rev-parse', 'HEAD'], { cwd: REPOSITORY })).trim()
     const url = `git+${pathToFileURL(REPOSITORY).href}#${commit}`
-    // Without the variables that `npm run` sets for this clone.
-    const env = Object.fromEntries(
-      Object.entries(process.env).filter(([name]) => !/^npm_(?!config_(nodedir|registry))/.test(name)),
-    )
-    const { code, stderr } = await run('npm', ['install', '-g', '--allow-git=root', '--prefix', dir, url], {
-      cwd: dir,
-      env,
-    })
+    const { code, stderr } = await npm(['install', '-g', '--allow-git=root', '--prefix', dir, url], dir)
     t.is(code, 0, stderr)
     // A global package cannot approve its own install scripts, so that warning cannot be prevented.
     t.alike(
       stderr.split('\n').filter((line) => /^npm warn (?!install-scripts)/i.test(line)),
       [],
     )
+    t.alike(untested(nativeModulesOf(join(dir, 'lib/node_modules/dfs'))), [])
 
     const options = {
       cwd: dir,

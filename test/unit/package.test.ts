@@ -141,15 +141,19 @@ test('no dependency warns about its Node version on Node 20', (t) => {
   )
 })
 
-test('npx does not build a clone that is already built', async (t) => {
-  const dir = scratchDir(t)
-  const prepare = (): Promise<Ran> =>
-    run(process.execPath, [join(ROOT, '.ci/prepare.mjs')], { cwd: dir, env: { npm_command: 'exec' } })
-  t.ok((await prepare()).stderr.includes('run npm ci'), 'without a build, it tries to build')
-  mkdirSync(join(dir, 'dist/bin'), { recursive: true })
-  writeFileSync(join(dir, 'dist/bin/dfs.js'), '')
-  t.alike(await prepare(), { code: 0, signal: null, stdout: '', stderr: '' })
-})
+for (const [command, env] of [
+  ['npx', { npm_command: 'exec' }],
+  ['npm pack --ignore-scripts', { npm_command: 'pack', npm_config_ignore_scripts: 'true' }],
+] as const) {
+  test(`${command} does not build a clone that is already built`, async (t) => {
+    const dir = scratchDir(t)
+    const prepare = (): Promise<Ran> => run(process.execPath, [join(ROOT, '.ci/prepare.mjs')], { cwd: dir, env })
+    t.ok((await prepare()).stderr.includes('run npm ci'), 'without a build, it tries to build')
+    mkdirSync(join(dir, 'dist/bin'), { recursive: true })
+    writeFileSync(join(dir, 'dist/bin/dfs.js'), '')
+    t.alike(await prepare(), { code: 0, signal: null, stdout: '', stderr: '' })
+  })
+}
 
 test('a build removes what was compiled from a source that is gone', async (t) => {
   const dir = scratchDir(t)
