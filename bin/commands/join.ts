@@ -14,7 +14,7 @@ import { ALERTS_ARE_ON, startDesktopAlerts, wantsDesktopAlerts } from '../../lib
 import { rememberStore } from '../known-stores.js'
 import { fail } from '../../lib/errors.js'
 
-interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; from?: string; fromStore?: string; at?: string; set?: string; writable?: boolean; isolate: boolean; trustRemoved?: boolean; json?: boolean }
+interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; from?: string; fromStore?: string; at?: string; set?: string; writable?: boolean; trustRemoved?: boolean; json?: boolean }
 
 const MEANING = {
   full: 'This device can read and write it.',
@@ -49,9 +49,8 @@ uses the network, or with --writable as a device.`)
     .option('--at <time>', 'with --from: a read-only copy of the last backup before this time, such as 2026-05-01 or 3d')
     .option('--set <id>', 'with --from: a read-only copy of this set; dfs backup list --from TARGET shows the ids')
     .option('--writable', 'with --at or --set: restore that backup as a device, instead of a read-only copy')
-    .option('--no-isolate', 'with --from: sync with the earlier devices as soon as they connect, which makes one side resync')
     .addOption(new Option('--from-store <dir>', 'make a read-only copy of a store whose passphrase or key file you have lost')
-      .conflicts(['peer', 'discovery', 'bootstrap', 'cache', 'backend', 'capacity', 'zone', 'from', 'at', 'set', 'writable', 'isolate', 'trustRemoved']))
+      .conflicts(['peer', 'discovery', 'bootstrap', 'cache', 'backend', 'capacity', 'zone', 'from', 'at', 'set', 'writable', 'trustRemoved']))
     .option('--trust-removed', 'if only a storage device is left: accept its metadata even if a removed device wrote it')
     .option('--passphrase', 'encrypt the key on this device with a passphrase, which you type twice')
     .option('--json', 'print one JSON object')
@@ -78,10 +77,9 @@ Examples:
       const copyOption = (['at', 'set'] as const).find((name) => options[name] !== undefined)
       if (copyOption && options.from === undefined) throw usage(`--${copyOption} requires --from TARGET`)
       if (options.writable && !copyOption) throw usage('--writable requires --from TARGET with --at or --set')
-      if (!options.isolate && options.from === undefined) throw usage('--no-isolate requires --from TARGET')
       if (options.trustRemoved && options.from !== undefined) throw usage('--trust-removed cannot be combined with --from; choose a set with --set')
       const isCopy = copyOption !== undefined && !options.writable
-      const unused = isCopy && !options.isolate ? 'no-isolate' : (['peer', 'cache', 'capacity', 'zone'] as const).find((name) => isCopy && [options[name] ?? []].flat().length > 0)
+      const unused = (['peer', 'cache', 'capacity', 'zone'] as const).find((name) => isCopy && [options[name] ?? []].flat().length > 0)
       if (unused) throw usage(`--${copyOption} cannot be combined with --${unused}, because the store never connects to other devices`)
       const from = options.from === undefined ? undefined : await readAddress(options.from, { isBackup: true })
       const wantsAlerts = wantsDesktopAlerts() && !isCopy
@@ -116,7 +114,7 @@ Examples:
       }
       const restored = from && await context.working(async (onProgress) => {
         const { restoreBackup } = await import('../../lib/backup/restore.js')
-        return restoreBackup(store, text.trim(), { ...wishes, ...from, atMs, setId: options.set, isWritable: options.writable, isIsolated: options.isolate, onProgress, signal: context.signal })
+        return restoreBackup(store, text.trim(), { ...wishes, ...from, atMs, setId: options.set, isWritable: options.writable, onProgress, signal: context.signal })
       }).catch(undo)
       const invited = invitation && await (await import('../../lib/invite/joiner.js')).joinByInvitation(store, invitation, {
         ...wishes, signal: context.signal,

@@ -48,8 +48,6 @@ export interface RestoreBackupOptions extends JoinOptions {
   setId?: string
   /** With `atMs` or `setId`: creates a device like any other restore, instead of a read-only copy. */
   isWritable?: boolean
-  /** False: the new device syncs with the devices that the backup knew as soon as it meets them. */
-  isIsolated?: boolean
   onProgress?: OnProgress
   /** Once it is aborted, the restore removes what it has written and throws the signal's reason. */
   signal?: AbortSignal
@@ -106,8 +104,7 @@ export async function restoreBackup(
       if (!isCopy) noteLostDevices(db, restored.set.timeMs)
       else db.setMeta('backup_copy_ms', restored.set.timeMs)
       // An etcd cluster delivers its changes without any other device.
-      if (!isCopy && options.isIsolated !== false && !restored.order.startsWith('etcd'))
-        membership.isolation.begin(device.publicKey)
+      if (!isCopy && !restored.order.startsWith('etcd')) membership.isolation.begin(device.publicKey)
       restored.isIsolated = membership.isolation.isActive
     })
     return { ...joined, ...restored }

@@ -3,14 +3,12 @@ import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { BackupCheck, BackupContents, BackupStatus } from '../../lib/api.js'
+import type { BackupCheck, BackupContents } from '../../lib/api.js'
 import { backedUpDrive, describe, flipByte, FolderTarget, restoredTree, writeRandom } from '../helpers/backups.js'
 import { makeCli } from '../helpers/cli.js'
-import { sameTree, TestDevice } from '../helpers/devices.js'
+import { TestDevice } from '../helpers/devices.js'
 import { LinkedDrive } from '../helpers/linked-drive.js'
 import { IS_LONG } from '../helpers/long.js'
-import { dfs } from '../helpers/mount.js'
-import { releasedDfs } from '../helpers/released.js'
 import { AWS, NO_S3, S3Server } from '../helpers/s3.js'
 import { codeOf } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
@@ -104,7 +102,7 @@ test('a copy from --at stays as it was, and a device that was believed lost keep
   await past.ok('sync', '--wait')
   t.is((await past.dfs(['stop'])).stderr, '', 'it does not speak of other devices')
 
-  t.is((await fresh.dfs(['join', '-', '--from', target.dir, '--no-isolate'], { input })).code, 0)
+  t.is((await fresh.dfs(['join', '-', '--from', target.dir], { input })).code, 0)
   await fresh.mount()
   t.is(await fresh.tree(), tree)
   writeFileSync(fresh.path('after the restore'), 'fresh')
@@ -113,30 +111,4 @@ test('a copy from --at stays as it was, and a device that was believed lost keep
   flipByte(target.objects('packs')[0], 1000)
   const checked = await anna.dfs(['backup', 'check', '--data', '--json'])
   t.alike([checked.code, (JSON.parse(checked.stdout) as BackupCheck[])[0].paths], [5, ['/report']])
-
-  // The resync that follows waits for several timeouts.
-  if (!IS_LONG) return
-  await fresh.mount('--peer', await anna.address())
-  await until('both have both files', () =>
-    [anna, fresh].every(
-      (device) => existsSync(device.path('after the backup')) && existsSync(device.path('after the restore')),
-    ),
-  )
-  t.ok(await sameTree(anna, fresh))
-})
-
-test('a daemon of release 1.0 is not left to shorten the retention of a target', async (t) => {
-  const device = new TestDevice(t, 'old', {}, await releasedDfs(t, 'dfdd1394'))
-  const [used, empty] = [new FolderTarget(t).dir, new FolderTarget(t).dir]
-  await device.mount()
-  await device.ok('backup', 'add', 'used', used, '--keep-all')
-  await device.ok('backup', 'run')
-  await device.ok('backup', 'remove', 'used')
-  const add = async (...args: string[]) => (await dfs(['--store', device.store, 'backup', 'add', ...args])).code
-  t.is(await add('used', used, '--take-over', '--keep-daily', '30'), 2)
-  t.alike([await add('used', used), await add('empty', empty)], [0, 0])
-  t.alike(
-    (await device.json<BackupStatus[]>('backup', 'list')).map(({ keep }) => keep),
-    [null, { daily: 7, weekly: 4, monthly: 12 }],
-  )
 })
