@@ -52,10 +52,7 @@ import { isHistoryNoRemedy } from './status/room-shortage.js'
 import type { MountedOn } from './status/stray-files.js'
 
 export type { CreateOptions }
-export { ENGINES } from './order/engines.js'
-export { clearUnfinished, openSegments } from './store/segments/directory.js'
 export type { DriveNetwork } from './swarm/host.js'
-export { treeSealer } from './tree/sealer.js'
 
 export interface OpenOptions extends OpenDirectoryOptions, Pick<CreateOptions, 'faultLog'>, Pick<AssemblyOptions, 'source' | 'readDeadlineMs' | 'aside' | 'graceMs' | 'sequencer'> {
   clock?: Clock

@@ -16,7 +16,7 @@ export { readFile, writeFile } from './whole-file.js'
 export interface CreateOptions {
   /** Shown by `dfs status`. */
   name?: string
-  /** The engine that orders changes: a name from ENGINES, fixed for the life of the drive. Default 'causal'. */
+  /** The ordering mode, as for `dfs create --order`. It is fixed for the life of the drive. Default 'causal'. */
   order?: string
   /** Required whenever the store is opened. */
   passphrase?: Buffer
@@ -55,11 +55,3 @@ export const Drive: {
    */
   open(storeDir: string, options?: OpenOptions): Promise<Drive>
 } = store.Drive
-
-/** The orders that a drive can have. */
-export const ENGINES: Readonly<Record<string, unknown>> = store.ENGINES
-
-// For programs that were written against earlier versions.
-export const openSegments: (dir: string, driveId: Buffer) => unknown = store.openSegments
-export const clearUnfinished: (dir: string) => void = store.clearUnfinished
-export const treeSealer: (keys: never) => unknown = store.treeSealer

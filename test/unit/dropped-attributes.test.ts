@@ -1,7 +1,8 @@
 /** The record of the attributes that dropped log entries have changed. sim/dropped-entries tests its use in a resync. */
 import test, { type Assert } from 'brittle'
 import { once } from 'node:events'
-import { Drive, treeSealer } from '../../lib/drive.js'
+import { Drive } from '../../lib/drive.js'
+import { treeSealer } from '../../lib/tree/sealer.js'
 import { DroppedAttributes } from '../../lib/replica/dropped-attributes.js'
 import { scratchDir } from '../helpers/scratch.js'
 
