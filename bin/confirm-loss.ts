@@ -1,5 +1,5 @@
 /** Asks before a command drops backup sets, snapshots or history. */
-import { fail, isDfsError } from '../lib/errors.js'
+import { fail } from '../lib/errors.js'
 import { askYesOrNo, canAsk } from './ask.js'
 
 export interface ConfirmOptions {
@@ -17,14 +17,4 @@ export async function confirmLoss(loss: string | undefined, question: string): P
   if (loss === undefined) return
   process.stderr.write(`${loss}\n`)
   if (!(await askYesOrNo(question))) throw fail('EINTR', 'canceled; nothing was changed')
-}
-
-/** Resolves to undefined if the daemon is too old for the call. */
-export async function ifSupported<T>(call: Promise<T>): Promise<T | undefined> {
-  try {
-    return await call
-  } catch (error) {
-    if (isDfsError(error, 'EOPNOTSUPP')) return undefined
-    throw error
-  }
 }

@@ -1,6 +1,6 @@
 /** `dfs devices follow`: says who would leave the drive and who would get into it, and asks. */
 import type { FollowPlan } from '../lib/api.js'
-import { confirmLoss, ifSupported, shouldAsk, type ConfirmOptions } from './confirm-loss.js'
+import { confirmLoss, shouldAsk, type ConfirmOptions } from './confirm-loss.js'
 import { usage, type Context } from './context.js'
 import { visible, writeJson } from './output.js'
 
@@ -9,19 +9,15 @@ const ID_CHARS = 12
 
 export async function followDevice(context: Context, given: string, options: ConfirmOptions): Promise<void> {
   const drive = await context.drive()
-  const plan = await ifSupported(drive.planFollow(given.toLowerCase()))
-  if (!plan && !options.yes)
-    throw usage(
-      'the daemon runs an older version of dfs, and cannot say who would leave or return; restart it, or add --yes',
-    )
-  const text = plan && describe(plan)
+  const plan = await drive.planFollow(given.toLowerCase())
+  const text = describe(plan)
   if (shouldAsk(options)) await confirmLoss(text, 'Follow that device?')
-  else if (text && !(options.yes && options.json)) process.stderr.write(`${text}\n`)
-  if (plan?.toConfirm.length && !options.yes && !shouldAsk(options))
+  else if (!(options.yes && options.json)) process.stderr.write(`${text}\n`)
+  if (plan.toConfirm.length > 0 && !options.yes && !shouldAsk(options))
     throw usage('this gives the drive to removed or unknown members; check the ids, and add --yes to confirm')
-  await drive.followDevice(plan?.device.id ?? given.toLowerCase(), plan && { confirmed: plan.toConfirm })
+  await drive.followDevice(plan.device.id, { confirmed: plan.toConfirm })
   if (options.json)
-    return writeJson({ device: given, leaving: plan?.leaving, returning: plan?.returning, joining: plan?.joining })
+    return writeJson({ device: given, leaving: plan.leaving, returning: plan.returning, joining: plan.joining })
   context.say('This device now has the same members as that one.')
 }
 

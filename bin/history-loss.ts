@@ -8,19 +8,14 @@ import { isDfsError } from '../lib/errors.js'
 import { plural } from '../lib/status/wording.js'
 import { shortSpan } from '../lib/util/amounts.js'
 import { canAsk } from './ask.js'
-import { confirmLoss, ifSupported } from './confirm-loss.js'
+import { confirmLoss } from './confirm-loss.js'
 import type { Context } from './context.js'
-import { historyText } from './history-text.js'
 import { formatBytes, visible } from './output.js'
 
 /** Undefined if this value of `retention` drops nothing. */
 export async function retentionLossText(drive: DriveApi, value: string): Promise<string | undefined> {
-  const loss = (await ifSupported(drive.previewRetention(value)))?.loss
+  const { loss } = await drive.previewRetention(value)
   if (loss === null) return undefined
-  if (loss === undefined) {
-    const { history } = await drive.status()
-    return history && `This may drop history on all devices. The history of this device ${historyText(history)}.`
-  }
   const { retentionMs, becomesAuto, versions, deletedFiles, bytes } = loss
   const part = retentionMs === 0 ? 'the whole history' : `the history that is older than ${shortSpan(retentionMs)}`
   const amount = `${plural(versions, 'previous version')} and ${plural(deletedFiles, 'deleted file')}`
@@ -40,7 +35,7 @@ export async function capacityLossText(
   if (capacityBytes >= (device.placement?.capacityBytes ?? Infinity)) return undefined
   if (!device.isThisDevice)
     return `${visible(device.name)} drops the previous versions and deleted files that no longer fit. dfs status there shows their size.`
-  const bytes = (await ifSupported(drive.previewCache(capacityBytes)))?.historyBytes ?? history.bytes
+  const bytes = (await drive.previewCache(capacityBytes)).historyBytes
   return bytes ? `This device drops up to ${formatBytes(bytes)} of previous versions and deleted files.` : undefined
 }
 
@@ -62,8 +57,7 @@ async function historyBeyond(context: Context, limitBytes: number): Promise<numb
     const isOwn = statSync(store).uid === process.geteuid?.()
     drive = await (isOwn ? connect(store, { passphrase: () => context.passphrase() }) : Client.connect(store))
     if (!drive) return 0
-    const preview = await ifSupported(drive.previewCache(limitBytes))
-    return preview?.historyBytes ?? (await drive.status()).history?.bytes ?? 0
+    return (await drive.previewCache(limitBytes)).historyBytes
   } catch (error) {
     // A store that has not synced yet and a storage device have no history of their own.
     if (isDfsError(error, 'STORE_JOINING') || isDfsError(error, 'KEY_KIND')) return 0

@@ -93,7 +93,7 @@ export async function serveHere(context: Context, wishes: Pick<Wishes, 'create' 
   const { serve } = await import('./serving.js')
   for (let deadlineMs = performance.now() + LOCKED_TIMEOUT_MS; ;) {
     try {
-      const client = await Client.connect(store)
+      const client = await Client.connectAny(store)
       await client?.close()
       if (client) throw runsAlready(store, client.pid)
       const { order, passphrase } = await orderOf({

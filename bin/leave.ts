@@ -20,7 +20,7 @@ export interface LeaveFlags {
 
 /** Enough to transfer a film on a local network. Users with more data can pass --wait. */
 const WAIT_S = 60
-/** How long to wait for the daemon's answer after Ctrl-C. An older daemon does not support cancelling the wait. */
+/** How long to wait for the daemon's answer after Ctrl-C. The daemon may still be flushing. */
 const ANSWER_MS = 3000
 
 export function addLeaveOptions(command: Command): Command {

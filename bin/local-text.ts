@@ -39,13 +39,7 @@ export async function whyUnseen(
   path: Path,
 ): Promise<string | undefined> {
   if (config.node || !existsSync(join(config.store, LOCAL_STORE))) return undefined
-  const folder = await drive.localFolderAt(path).catch(() => listedFolderAt(drive, path))
+  // The store of the local folders may be damaged, which must not keep a command from the shared drive.
+  const folder = await drive.localFolderAt(path).catch(() => undefined)
   return folder && `${folder} is a local folder, which only this device's mounts show; see dfs local`
-}
-
-/** For an older daemon. It shows no local folders if it cannot list them. */
-async function listedFolderAt(drive: DriveApi, path: Path): Promise<string | undefined> {
-  const { folders } = await drive.localFolders().catch(() => ({ folders: [] }))
-  const folder = folders.find((one) => !one.isOrphaned && `${comparable(path)}/`.startsWith(`${comparable(one.path)}/`))
-  return folder?.path.toString()
 }

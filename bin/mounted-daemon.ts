@@ -34,13 +34,13 @@ export class MountedDaemon implements Predecessor {
     const { store } = context.config
     const client = await Client.connect(store).catch(() => undefined)
     if (!client) return undefined
-    let setup: DaemonSetup | undefined
+    let setup: DaemonSetup
     try {
       setup = await client.setup()
     } finally {
       await client.close()
     }
-    if (!setup?.isForMounts || setup.mounts.length === 0) return undefined
+    if (!setup.isForMounts || setup.mounts.length === 0) return undefined
     const isOwn = [setup.uid, statSync(store).uid].every((uid) => uid === process.geteuid!())
     return isOwn ? new MountedDaemon(context, client.pid, setup) : undefined
   }
@@ -116,7 +116,7 @@ export class MountedDaemon implements Predecessor {
   }
 
   async #startServers(daemon: Client): Promise<void> {
-    const running = (await daemon.setup())?.servers ?? []
+    const running = (await daemon.setup()).servers
     for (const request of this.setup.servers)
       if (!running.some(({ kind }) => kind === request.kind)) await daemon.http(request)
   }

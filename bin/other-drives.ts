@@ -41,7 +41,7 @@ export async function mountedDrives(ownPid?: number): Promise<MountedDrive[]> {
       .map((path) => Buffer.from(posix.dirname(path), 'latin1').toString())
   })
   const ask = async (store: string): Promise<MountedDrive> => {
-    const answer = Client.connect(store).then((client) => client?.mountpoints().finally(() => void client.close()))
+    const answer = Client.connectAny(store).then((client) => client?.mountpoints().finally(() => void client.close()))
     const dirs =
       (await within(
         ANSWER_MS,

@@ -29,7 +29,7 @@ export async function clearDeadMount(dir: string): Promise<boolean> {
   }
 }
 
-/** Threads of the daemon that was killed last may hold its socket and the lock of its store: one that is of an older version than this. */
+/** Threads of the daemon that was killed last may hold its socket and the lock of its store, if the system denied them unshare(2). */
 export async function freeStore(store: string): Promise<void> {
   if (process.platform !== 'linux') return
   const pid = Number(await readFile(join(store, 'lock.pid'), 'utf8').catch(() => ''))

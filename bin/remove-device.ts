@@ -63,7 +63,6 @@ async function planOf(drive: DriveApi, id: string, { force, keep, only }: Remove
   const isForced = force === true
   if (keep && only) throw usage('--keep cannot be combined with --only')
   const proposed = await drive.planRemoval(id, { isForced, ...(only && { keep: [] }) })
-  if (!proposed.staying) throw usage('the daemon runs an older version of dfs; restart it with dfs stop and dfs mount')
   if (!keep && !only) return proposed
   const all = [...proposed.staying, ...proposed.removed].map(asDevice)
   const ids = proposed.staying.map((member) => member.id)

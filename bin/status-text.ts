@@ -5,7 +5,6 @@ import type {
   DeviceStatus,
   DriveStatus,
   FileCopies,
-  FileType,
   Finding,
   Locality,
   QuorumStatus,
@@ -79,20 +78,18 @@ export function formatStatus(
   return blocks.join('\n\n')
 }
 
-/** `copies` is undefined for a folder, and if the daemon is too old to count them. */
-export function formatPath(type: FileType, locality: Locality, copies: FileCopies | undefined, nameOf: NameOf): string {
+/** `copies` is undefined for a folder. */
+export function formatPath(locality: Locality, copies: FileCopies | undefined, nameOf: NameOf): string {
   const { files, bytesHere, bytesElsewhere, pinned } = locality
   return formatRows([
-    type === 'file' ? ['Copies', copiesText(copies, nameOf)] : ['Files', String(files)],
+    copies ? ['Copies', copiesText(copies, nameOf)] : ['Files', String(files)],
     ['Stored here', formatBytes(bytesHere)],
     ['Not here', formatBytes(bytesElsewhere)],
     ['Pinned', PINNED[pinned]],
   ])
 }
 
-function copiesText(found: FileCopies | undefined, nameOf: NameOf): string {
-  if (!found) return 'unknown, because the daemon runs an older version of dfs'
-  const { copies, isOnlyHere, devices } = found
+function copiesText({ copies, isOnlyHere, devices }: FileCopies, nameOf: NameOf): string {
   if (copies === null) return 'none needed: the file holds no data'
   if (copies === 0) return '0: part of this file is not known to be on any device; run `dfs repair`'
   if (isOnlyHere) return '1: this device has the only copy of all or part of this file'

@@ -164,14 +164,9 @@ export async function holdingDownloads<T>(
   }
 }
 
-/** Returns the function that ends the hold, or undefined if the daemon is too old. */
-async function holdDownloads(drive: DriveApi): Promise<(() => Promise<void>) | undefined> {
-  try {
-    await drive.holdDownloads(HOLD_MS)
-  } catch (error) {
-    if (isDfsError(error, 'EOPNOTSUPP')) return undefined
-    throw error
-  }
+/** Returns the function that ends the hold. */
+async function holdDownloads(drive: DriveApi): Promise<() => Promise<void>> {
+  await drive.holdDownloads(HOLD_MS)
   const renewal = setInterval(() => void drive.holdDownloads(HOLD_MS).catch(() => {}), HOLD_MS / 4)
   return () => {
     clearInterval(renewal)
@@ -184,7 +179,7 @@ async function localFolders(
   drive: DriveApi,
 ): Promise<{ patterns: string[]; folders: Set<string> }> {
   const { patterns, folders } = await drive.localFolders().catch((error: unknown) => {
-    if (config.node || isDfsError(error, 'EOPNOTSUPP')) return { patterns: [], folders: [] }
+    if (config.node) return { patterns: [], folders: [] }
     throw error
   })
   return { patterns, folders: new Set(folders.filter((one) => !one.isOrphaned).map(({ path }) => comparable(path))) }

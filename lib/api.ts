@@ -172,7 +172,7 @@ export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
   /** Later versions may add codes. */
   code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
-    | 'resyncing' | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'no-spare-voter' | 'other-drive' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'mailbox' | 'removed' | 'paused' | 'diverged' | 'suspended' | 'trees-differ' | 'late-files' | 'below-mount' | 'not-receiving'
+    | 'resyncing' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'no-spare-voter' | 'other-drive' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'mailbox' | 'removed' | 'paused' | 'diverged' | 'suspended' | 'trees-differ' | 'late-files' | 'below-mount' | 'not-receiving'
   /** A few words. */
   title: string
   text: string
@@ -191,11 +191,11 @@ export interface DriveStatus {
   checklist?: ChecklistItem[]
   /** How often each thumbnailer or desktop search was kept from downloading a file, since the drive was opened. */
   refusedPreviews?: Record<string, number>
-  /** Whether the files are safe and up to date, and what to do if not. Absent from an older daemon. */
+  /** Whether the files are safe and up to date, and what to do if not. */
   verdict?: Verdict
-  /** Restarts, internal errors and suspended work. Absent from an older daemon. */
+  /** Restarts, internal errors and suspended work. */
   faults?: FaultStatus
-  /** The number of conflict copies. Absent on a storage device, and from an older daemon. */
+  /** The number of conflict copies. Absent on a storage device. */
   conflicts?: number
   /** The devices whose trees differed from this one's when they were last compared. Absent if there are none. */
   treeDifferences?: TreeDifference[]
@@ -210,7 +210,7 @@ export interface DriveStatus {
   store: string
   order: string
   keyKind: 'full' | 'read-only' | 'storage'
-  /** Whether a copy of a full key has been checked. Absent on a storage device, and from an older daemon. */
+  /** Whether a copy of a full key has been checked. Absent on a storage device. */
   isKeyChecked?: boolean
   mountpoints: { dir: string; driver: string }[]
   /** HOST:PORT where the daemon serves HTTP; null: it does not. */
@@ -275,12 +275,12 @@ export interface DriveStatus {
   local?: LocalStatus
   /** The store is a read-only copy of the backup from this time. */
   backupCopyMs?: number | undefined
-  /** The pause and the bandwidth limits. Absent from an older daemon. */
+  /** The pause and the bandwidth limits. */
   traffic?: TrafficStatus
   /** Absent while history is off. */
   history?: HistoryStatus | undefined
   rssBytes: number
-  /** What a person should know and do something about, a sentence each; absent from a daemon that is older than this. */
+  /** What a person should know and do something about, a sentence each. */
   warnings?: string[]
   /** Settings that are worth changing, a sentence each. */
   suggestions?: string[]
@@ -328,7 +328,7 @@ export interface PeerStatus {
   /** 'guest': it holds a key of the drive, and no full device has enrolled it. */
   role: 'full' | 'read-only' | 'storage' | 'guest'
   /** The kind of key that it says it holds, and the features that its dfs knows. Both are absent from an older daemon. */
-  keyKind?: DriveStatus['keyKind']
+  keyKind: DriveStatus['keyKind']
   features?: string[]
   via: 'lan' | 'tcp' | 'holepunched' | 'relayed'
   /** 'HOST:PORT' of its end. */
@@ -431,7 +431,7 @@ export interface ConnectionProblem {
 }
 
 export interface NetworkStatus {
-  /** One for each enrolled device that is neither connected nor set aside. Absent from an older daemon. */
+  /** One for each enrolled device that is neither connected nor set aside. */
   problems?: ConnectionProblem[]
   /** Where this device listens for TCP, and the addresses it tells others. */
   port: number
@@ -445,7 +445,7 @@ export interface NetworkStatus {
   refused: Record<string, number>
   /** Chunks that are wanted now, and by whom: programs that wait, read-ahead, pins, the background; those that nobody who is connected has; bytes asked for, and not taken over yet. */
   wanted: { readers: number; ahead: number; pins: number; background: number; nowhere: number; askedBytes: number; heldBytes: number }
-  /** The messages that this device has sent since its network started, by type. Absent from an older daemon. */
+  /** The messages that this device has sent since its network started, by type. */
   sent?: Record<string, { messages: number; bytes: number }>
 }
 
@@ -762,8 +762,8 @@ export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, Invitation
   opendirThen?(path: Path, atMs: number, options?: { after?: number }): AsyncIterable<Dirent>
   /** Calls back after names, attributes or content of what is in a directory have changed, until the function that it gives is called. Absent: through a daemon. */
   onChange?(dir: Path, changed: () => void): () => void
-  /** Reports changes to a file, or in a folder, wherever they are made. ENOENT; EOPNOTSUPP if the daemon is too old. */
-  watch?(path: Path, options?: { recursive?: boolean }): Promise<Watch>
+  /** Reports changes to a file, or in a folder, wherever they are made. ENOENT. */
+  watch(path: Path, options?: { recursive?: boolean }): Promise<Watch>
   /**
    * Brings a file back as it was, or a directory with all that was in it; what is there besides stays. A file that is there gets
    * the content that it had as its next version. ENOENT if there was nothing, or nothing is known of that time; EEXIST if something else

@@ -54,7 +54,7 @@ export async function startNode(
  */
 export async function stopNode(node: Node, { lazy, waitMs }: { lazy: boolean; waitMs: number }): Promise<boolean> {
   leaveCurrentFolder()
-  const client = await Client.connect(node.store)
+  const client = await Client.connectAny(node.store)
   try {
     await client?.stop({ lazy, waitMs })
     if (client) await ended(client)
@@ -67,7 +67,7 @@ export async function stopNode(node: Node, { lazy, waitMs }: { lazy: boolean; wa
 
 /** Simulates a crash or a power cut with kill -9. Returns false if the node was not running. */
 export async function killNode(node: Node): Promise<boolean> {
-  const client = await Client.connect(node.store)
+  const client = await Client.connectAny(node.store)
   if (!client) return false
   process.kill(client.pid, 'SIGKILL')
   await ended(client)

@@ -140,7 +140,8 @@ async function add({ context, name, target, options }: Request): Promise<void> {
     ...(await readAddress(target, { isBackup: true })),
   }
   const drive = await context.drive()
-  const { notices } = await drive.addBackup(name, await confirmRetention(context, name, wanted, options))
+  await confirmRetention(context, name, wanted, options)
+  const { notices } = await drive.addBackup(name, wanted)
   if (!context.quiet) for (const notice of notices) context.notice(notice)
   const { everyMs } = (await drive.backups()).find((backup) => backup.name === name)!
   const schedule =

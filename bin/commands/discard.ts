@@ -198,8 +198,8 @@ async function soleFilesText(drive: DriveApi): Promise<string> {
     const sole = await drive.soleFiles()
     return sole.files > 0 ? `, and only this device has ${listFiles(sole)}` : ''
   } catch (error) {
-    // A storage device knows no files, and an older daemon lacks the call.
-    if (isDfsError(error, 'KEY_KIND') || isDfsError(error, 'EOPNOTSUPP')) return ''
+    // A storage device knows no files.
+    if (isDfsError(error, 'KEY_KIND')) return ''
     throw error
   }
 }
@@ -208,8 +208,8 @@ async function localFoldersOf(drive: DriveApi): Promise<LocalFolder[] | undefine
   try {
     return (await drive.localFolders()).folders
   } catch (error) {
-    // Their store may be damaged, a storage device has none, and an older daemon lacks the call.
-    if (isDfsError(error, 'EIO') || isDfsError(error, 'KEY_KIND') || isDfsError(error, 'EOPNOTSUPP')) return undefined
+    // Their store may be damaged, and a storage device has none.
+    if (isDfsError(error, 'EIO') || isDfsError(error, 'KEY_KIND')) return undefined
     throw error
   }
 }

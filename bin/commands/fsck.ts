@@ -59,7 +59,6 @@ Examples:
         progress.end()
       }
       const { comparisons = [] } = report
-      if (compare && !report.comparisons) throw fail('EOPNOTSUPP', 'the daemon runs an older version of dfs, which cannot compare trees; restart it')
       const left = report.problems.filter((p) => !p.mended).length
       if (json) await writeJson(report)
       else {

@@ -120,10 +120,7 @@ async function look(context: Context, request: MountRequest, reached: Reached): 
   if (process.platform === 'linux' && !(await isSeen(dir, answer?.device))) {
     const client = await context.daemon()
     if (client && !already) await client.unmount(dir, { waitMs: 0 })
-    throw fail('MOUNT_FAILED', `the daemon${client ? ` (process ${client.pid})` : ''} mounted the drive on ${dir}, but the mount is not visible here: the daemon runs in a separate mount namespace (a container or a service), or is an older version; run dfs stop, then mount again`)
-  }
-  if (already && request.options.length > 0 && answer?.device === undefined && process.platform === 'linux') {
-    throw fail('MOUNTPOINT_BUSY', `the drive is already mounted on ${dir} by an older version of the daemon, which cannot report its mount options; run dfs unmount ${dir} first`)
+    throw fail('MOUNT_FAILED', `the daemon${client ? ` (process ${client.pid})` : ''} mounted the drive on ${dir}, but the mount is not visible here: the daemon runs in a separate mount namespace (a container or a service); run dfs stop, then mount again`)
   }
   return { dir, ...answer, already }
 }

@@ -45,7 +45,7 @@ Examples:
 async function serve(context: Context, options: Options): Promise<number> {
   const { config } = context
   if (config.isDefaultKept) context.notice(`serving the existing drive in ${config.store}; to give this folder its own drive, add DFS_STORE=.dfs to .env`)
-  const running = await Client.connect(config.store).catch(() => undefined)
+  const running = await Client.connectAny(config.store).catch(() => undefined)
   await running?.close()
   if (running) throw runsAlready(config.store, running.pid)
   const servers = serversOf(options, config)

@@ -1,5 +1,4 @@
 import type { Command } from 'commander'
-import { tooOld } from '../../lib/client/other-version.js'
 import { fail, isDfsError } from '../../lib/errors.js'
 import type { AccessFile } from '../../lib/gateway/access-file.js'
 import { checkShareable, DEFAULT_UPLOAD_BYTES, idOf, Shares, type Share } from '../../lib/gateway/shares.js'
@@ -76,7 +75,6 @@ Examples:
         const daemon = await runningDaemon(context)
         const meant = rooted(await context.path(path!, 'followed'))
         await checkShareable(daemon, meant, { shown: path!, isUpload: options.upload === true })
-        if (options.upload && !daemon.servesUploadLinks) throw tooOld((await daemon.status()).pid, undefined)
         const expiresMs = parseExpiry(context, options.expires)
         const password = await passwordOf(options)
         const share = await shares.create(meant, {

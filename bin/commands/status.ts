@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
-import type { DriveApi, DriveStatus, FileCopies, Path, Verdict } from '../../lib/api.js'
+import type { DriveApi, Path } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
 import { fail, isDfsError } from '../../lib/errors.js'
-import { verdictAfterDeath, verdictOf } from '../../lib/status/verdict.js'
+import { verdictAfterDeath } from '../../lib/status/verdict.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { writeChunks, writeChunksJson, type NextPage } from '../chunk-listing.js'
 import { namesIn } from '../device-names.js'
@@ -40,7 +40,7 @@ Examples:
       if (path !== undefined) return showPath(context, drive, await context.onePath(path), options)
       const [status, devices] = await Promise.all([drive.status(), drive.devices()])
       const isRunning = drive instanceof Client
-      const found = status.verdict ?? await verdictOfOlder(drive, status)
+      const found = status.verdict!
       const { store, storeFrom, node } = context.config
       const verdict = !isRunning && new StateFile(store).exists ? verdictAfterDeath(found) : found
       const otherDrives = storeFrom === 'default' && !node ? await mountedDrives(status.pid) : undefined
@@ -65,32 +65,17 @@ async function open(context: Context): Promise<DriveApi> {
   }
 }
 
-async function verdictOfOlder(drive: DriveApi, status: DriveStatus): Promise<Verdict> {
-  const conflicts = status.keyKind === 'storage' ? [] : await drive.conflicts()
-  return verdictOf({ status: { ...status, conflicts: conflicts.length }, devices: await drive.devices(), nowMs: Date.now(), daemon: 'older' })
-}
-
 async function showPath(context: Context, drive: DriveApi, path: Path, options: Options): Promise<void> {
   const unseen = await whyUnseen(context, drive, path)
   if (unseen !== undefined) throw fail('ENOENT', unseen)
   const stats = await drive.lstat(path)
-  const copies = stats.type === 'file' ? await copiesOf(drive, path) : undefined
+  const copies = stats.type === 'file' ? await drive.copiesOf(path) : undefined
   const locality = stats.type === 'file' || stats.type === 'directory' ? await drive.locality(path) : undefined
   const fields = { ...pathFields(path), ...statsFields(stats), ...locality, ...copies }
   const page: NextPage = (from) => context.working((onProgress) => drive.chunksOf(path, { from, fetch: options.fetch ?? false }, onProgress))
   if (options.json) return options.chunks ? writeChunksJson(fields, page) : writeJson(fields)
   const nameOf = await namesIn(drive)
   await writeLine(`${formatStats(stats)} ${visible(path)}`)
-  if (locality) await writeLine(formatPath(stats.type, locality, copies, nameOf))
+  if (locality) await writeLine(formatPath(locality, copies, nameOf))
   if (options.chunks) await writeChunks(page, nameOf)
-}
-
-/** Undefined if the daemon is too old to know. */
-async function copiesOf(drive: DriveApi, path: Path): Promise<FileCopies | undefined> {
-  try {
-    return await drive.copiesOf(path)
-  } catch (error) {
-    if (isDfsError(error, 'EOPNOTSUPP')) return undefined
-    throw error
-  }
 }

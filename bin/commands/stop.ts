@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { Client } from '../../lib/client/client.js'
 import { OtherProtocol } from '../../lib/client/other-version.js'
 import { fail, isDfsError } from '../../lib/errors.js'
 import { serviceOf } from '../../lib/service/systemd/units.js'
@@ -25,7 +26,7 @@ Examples:
       const { store } = context.config
       const stopped = () => (options.json ? writeJson({ store }) : context.say('Stopped.'))
       continueDaemon(store)
-      const daemon = await context.daemon().catch(async (error: unknown) => {
+      const daemon = await Client.connectAny(store).catch(async (error: unknown) => {
         if (error instanceof OtherProtocol) return error
         // A frozen daemon does not answer. Its supervisor waits until it has ended.
         if (isDfsError(error, 'DAEMON_UNREACHABLE') && await cancelRestart(store, context.signal)) return 'ended'
@@ -42,6 +43,10 @@ Examples:
       const state = new StateFile(store).read()
       const end = ended(daemon, REAP_MS)
       const { onlyHere } = await leaving(context, options, (leave) => daemon.stop({ lazy: options.lazy ?? false, ...leave }))
+        .catch(async (error: unknown) => {
+          await daemon.close()
+          throw error
+        })
       await end
       await clearDeadMounts(state)
       if (options.json) return writeJson({ store, ...(service !== undefined && { service }), ...onlyHereFields(onlyHere) })

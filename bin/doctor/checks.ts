@@ -1,7 +1,7 @@
 /** Runs the checks of `dfs doctor`. It never opens the store, because that needs the passphrase and writes to it. */
 import type { ChecklistItem, DeviceStatus, DriveStatus, SettingStatus } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
-import { OtherProtocol } from '../../lib/client/other-version.js'
+import { OlderDaemon, OtherProtocol } from '../../lib/client/other-version.js'
 import type { Config } from '../../lib/config.js'
 import { within } from '../../lib/util/wait.js'
 import { codeOf, failed, ok, skipped, WAIT_MS, warning, type Outcome } from './check.js'
@@ -123,6 +123,7 @@ async function askDaemon(store: string): Promise<Daemon> {
       )
     )
   } catch (error) {
+    if (error instanceof OlderDaemon) return broken('The daemon runs an older version of dfs.', RESTART)
     if (error instanceof OtherProtocol) return broken('The daemon runs an incompatible version of dfs.', RESTART)
     return ['EACCES', 'EPERM'].includes(codeOf((error as Error).cause))
       ? broken(
@@ -134,8 +135,7 @@ async function askDaemon(store: string): Promise<Daemon> {
 }
 
 /** The texts of the daemon's warnings may name files, so they are only counted. */
-function checkRunning({ verdict, warnings = [] }: DriveStatus): Outcome {
-  if (!verdict) return warning('The daemon runs an older version of dfs than this command.', RESTART)
+function checkRunning({ warnings = [] }: DriveStatus): Outcome {
   if (warnings.length === 0) return ok('The daemon is running.')
   const count = warnings.length === 1 ? 'a warning' : `${warnings.length} warnings`
   return warning(`The daemon is running, and reports ${count}.`, 'Run `dfs status` for the details.')

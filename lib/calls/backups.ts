@@ -1,7 +1,7 @@
 /** The rows of the call table for backups. */
 import type { BackupsApi } from '../api/backups.js'
 import { arg, options, type CallOf } from './call.js'
-import { boolean, count, described, flag, nullable, optional, since, text, textMap, texts } from './fields.js'
+import { boolean, count, described, flag, nullable, optional, text, textMap, texts } from './fields.js'
 import { abortSignal, progress } from './params.js'
 
 const name = arg('name', text)
@@ -9,7 +9,7 @@ const addOptions = options({
   address: text,
   credentials: optional(textMap),
   everyMs: optional(nullable(count)),
-  checkEveryMs: since(6, optional(nullable(count))),
+  checkEveryMs: optional(nullable(count)),
   keepDaily: optional(count),
   keepWeekly: optional(count),
   keepMonthly: optional(count),

@@ -40,8 +40,6 @@ export interface Field<T> {
   isOptional?: boolean
   /** Present if the value is a path in the drive. */
   path?: PathRule
-  /** The CALLS_VERSION that introduced the field. Older daemons would ignore it, so it is not sent to them. */
-  since?: number
 }
 
 function checked<T>(expected: string, isValid: (value: unknown) => value is T, schema?: object): Field<T> {
@@ -118,10 +116,6 @@ export function capped(max: number): Field<number> {
 /** Adds keywords to the schema. They apply to REST only. */
 export function described<T>(field: Field<T>, keywords: object): Field<T> {
   return { ...field, schema: { ...field.schema, ...keywords } }
-}
-
-export function since<T>(version: number, field: Field<T>): Field<T> {
-  return { ...field, since: version }
 }
 
 /** Names are bytes, and JSON is text. Latin-1 holds every byte, and leaves ASCII readable. */

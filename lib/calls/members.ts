@@ -1,9 +1,9 @@
 /** The rows of the call table for removing devices. A removal cannot be undone, so no token may request one. */
 import { arg, options, type Call } from './call.js'
-import { boolean, optional, since, text, texts } from './fields.js'
+import { boolean, optional, text, texts } from './fields.js'
 import { progress } from './params.js'
 
-const removal = [arg('id', text), options({ isForced: optional(boolean), keep: since(6, optional(texts())) })] as const
+const removal = [arg('id', text), options({ isForced: optional(boolean), keep: optional(texts()) })] as const
 
 export const MEMBER_CALLS = {
   memberKeys: { access: 'owner', isKeyless: true, survivesReopen: true, params: [] },
@@ -14,7 +14,7 @@ export const MEMBER_CALLS = {
   followDevice: {
     access: 'owner',
     isKeyless: true,
-    params: [arg('id', text), options({ confirmed: since(7, optional(texts())) })],
+    params: [arg('id', text), options({ confirmed: optional(texts()) })],
   },
   rejoinDevices: { access: 'owner', changesTree: true, params: [progress] },
 } satisfies Record<string, Call>

@@ -88,7 +88,7 @@ function withPaths<From, To>(answer: { onlyHere?: { paths: From[] } }, convert: 
   return onlyHere ? { ...answer, onlyHere: { ...onlyHere, paths: onlyHere.paths.map(convert) } } : answer
 }
 
-/** The answer of a daemon that may be about to end. Older daemons answer null. */
+/** The answer of a daemon that may be about to end. `dfs stop` also reaches daemons that answer null. */
 export const departure = converted<{ onlyHere?: OnlyHere }, object | null>(
   (answer) => withPaths(answer, packPath),
   (answer) => withPaths(answer ?? {}, unpackPath),

@@ -26,7 +26,6 @@ import {
   optional,
   payload,
   signal,
-  since,
   text,
   textMap,
   textOrEmpty,
@@ -90,7 +89,7 @@ export const DRIVE_CALLS = {
     params: [arg('path', drivePath('allowed', 'above'))],
     rest: { name: 'stat', summary: 'Get the type and attributes of a path' },
   },
-  opendir: { access: 'read-folder', params: [path, options({ after: since(1, withDefault(count, 0)) })] },
+  opendir: { access: 'read-folder', params: [path, options({ after: withDefault(count, 0) })] },
   watch: { access: 'read-folder', params: [path, options({ recursive: flag })] },
   open: {
     access: 'read-folder',
@@ -106,18 +105,14 @@ export const DRIVE_CALLS = {
   rm: {
     access: 'write-folder',
     changesTree: true,
-    params: [entry, options({ recursive: flag, force: flag, isEmptyDirectory: since(1, flag) })],
+    params: [entry, options({ recursive: flag, force: flag, isEmptyDirectory: flag })],
     rest: { name: 'remove', summary: 'Remove a file or folder', omits: ['force', 'isEmptyDirectory'] },
   },
   // A symlink that is created, moved or linked could lead out of the token's folder.
   rename: {
     access: 'write-folder',
     changesTree: true,
-    params: [
-      arg('from', notSymlink),
-      arg('to', drivePath('allowed')),
-      options({ noReplace: since(7, optional(boolean)) }),
-    ],
+    params: [arg('from', notSymlink), arg('to', drivePath('allowed')), options({ noReplace: optional(boolean) })],
     rest: { summary: 'Rename or move a file or folder, replacing an existing file', omits: ['noReplace'] },
   },
   link: { access: 'write-folder', changesTree: true, params: [arg('existing', notSymlink), arg('path', notSymlink)] },
@@ -152,7 +147,7 @@ export const DRIVE_CALLS = {
   // History and conflicts. They need the whole drive, because a file may have moved into or out of a token's folder.
   versions: {
     access: 'read-drive',
-    params: [path, options({ limit: optional(count), recursive: since(3, optional(boolean)) })],
+    params: [path, options({ limit: optional(count), recursive: optional(boolean) })],
     result: results.versionLog,
     rest: { summary: 'List the history of a file or folder' },
   },
@@ -164,7 +159,7 @@ export const DRIVE_CALLS = {
       options({
         to: optional(followed),
         atMs: optional(number),
-        snapshot: since(6, optional(text)),
+        snapshot: optional(text),
         force: flag,
         dryRun,
         signal,
@@ -262,7 +257,7 @@ export const DRIVE_CALLS = {
   key: {
     access: 'owner',
     isKeyless: true,
-    params: [arg('kind', oneOf('full', 'read-only', 'storage')), options({ isOriginal: since(3, optional(boolean)) })],
+    params: [arg('kind', oneOf('full', 'read-only', 'storage')), options({ isOriginal: optional(boolean) })],
   },
   ...KEY_CALLS,
   ...MEMBER_CALLS,
@@ -307,7 +302,7 @@ export const DRIVE_CALLS = {
     params: [
       arg('device', text),
       options({
-        name: since(1, optional(text)),
+        name: optional(text),
         capacity: optional(nullable(textOrEmpty)),
         zone: optional(textOrEmpty),
         isDrained: optional(boolean),
@@ -369,7 +364,7 @@ export const DRIVE_CALLS = {
   gc: {
     access: 'write-drive',
     isKeyless: true,
-    params: [progress, options({ keepHistory: since(3, flag), purgeHistory: since(3, flag) })],
+    params: [progress, options({ keepHistory: flag, purgeHistory: flag })],
     rest: { summary: 'Free the space of deleted data now, including the automatic history of this device' },
   },
 
@@ -434,8 +429,8 @@ const tls: Field<'own' | { cert: string; key: string } | undefined> = {
 const server = {
   address: nullable(text),
   allowHosts: addresses,
-  publicUrl: since(2, optional(text)),
-  tls: since(2, tls),
+  publicUrl: optional(text),
+  tls: tls,
   corsOrigins: optional(addresses),
 }
 
@@ -476,7 +471,7 @@ export const OTHER_CALLS = {
         driver: text,
         options: texts(),
         isDriverMeant: trueOrAbsent,
-        via: since(5, optional(text)),
+        via: optional(text),
       }),
     ],
   },
@@ -493,11 +488,10 @@ export const OTHER_CALLS = {
   setup: { access: 'owner', survivesReopen: true, params: [] },
   vacate: { access: 'owner', survivesReopen: true, params: [] },
   http: { access: 'owner', survivesReopen: true, params: [options(server)] },
-  // A separate call, so that an older daemon does not mistake it for `http`.
   gateway: {
     access: 'owner',
     survivesReopen: true,
-    params: [options({ ...server, kind: text, corsOrigins: since(2, server.corsOrigins) })],
+    params: [options({ ...server, kind: text })],
   },
 } satisfies Record<string, Call>
 

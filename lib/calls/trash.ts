@@ -1,7 +1,7 @@
 /** The rows of the call table for the trash. */
 import type { TrashApi, TrashEntry, TrashListing, UndeleteReport } from '../api/trash.js'
 import { arg, options, type CallOf } from './call.js'
-import { boolean, count, flag, number, optional, signal, since } from './fields.js'
+import { boolean, count, flag, number, optional, signal } from './fields.js'
 import { followed, path, progress } from './params.js'
 import type { Result } from './results.js'
 
@@ -27,7 +27,7 @@ const report: Result<UndeleteReport> = {
   },
 }
 
-export const dryRun = since(6, optional(boolean))
+export const dryRun = optional(boolean)
 
 export const TRASH_CALLS = {
   trash: {

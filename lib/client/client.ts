@@ -13,14 +13,14 @@ import type { Outgoing } from '../calls/fields.js'
 import { plain, type DirectoryBatch } from '../calls/results.js'
 import { CALLS, CONTROL_CALLS, DRIVE_CALLS, type CallName, type MethodsWith } from '../calls/table.js'
 import { socketPath } from '../config.js'
-import { type DfsError, fail, isDfsError } from '../errors.js'
+import { type DfsError, fail } from '../errors.js'
 import { knob } from '../knobs.js'
 import type { LeaveOptions, MountRequest, UnmountAnswer } from './mounting.js'
 import { connect, type Connection } from './connection.js'
 import {
   encodeFrame, FrameReader, MAX_BATCH_ENTRIES, MAX_CALLS, MAX_VALUE_BYTES, unpackError, type Frame, packFile,
 } from './protocol.js'
-import { isUnderstood, isUnknownCall, tooOld } from './other-version.js'
+import { CALLS_VERSION, OlderDaemon } from './other-version.js'
 import type { HttpAnswer, HttpRequest } from './http-request.js'
 import type { MountAnswer } from './mounting.js'
 import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
@@ -49,6 +49,9 @@ interface Waiting {
 type Forwarded = Exclude<MethodsWith<Call>, MethodsWith<{ access: 'process' }> | 'opendir' | 'open' | 'status' | 'watch'>
 export interface Client extends Pick<Required<DriveApi>, Forwarded> {}
 
+/** What a client may do with a daemon of any version. These calls must never gain an argument. */
+export type AnyDaemon = Pick<Client, 'pid' | 'closed' | 'close' | 'stop' | 'mountpoints'>
+
 export class Client implements DriveApi, TakesFiles, DigestsFiles {
   /** The daemon's process id. */
   readonly pid: number
@@ -67,26 +70,36 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
   })
   #end: DfsError | undefined
   readonly #node: string | undefined
-  /** CALLS_VERSION of the daemon. */
-  readonly #calls: number
 
   /**
    * Connects to the daemon of the store in `storeDir`; undefined if none runs.
-   * DAEMON_UNREACHABLE if one is there but does not answer or is of another version.
+   * DAEMON_UNREACHABLE if one is there but does not answer or is of an older version.
    */
   static async connect(storeDir: string): Promise<Client | undefined> {
+    const connection = await connect(socketPath(storeDir))
+    return connection && Client.#ofCurrent(connection)
+  }
+
+  /** As `connect`, but also reaches an older daemon, so that it can be found and stopped. */
+  static async connectAny(storeDir: string): Promise<AnyDaemon | undefined> {
     const connection = await connect(socketPath(storeDir))
     return connection && new Client(connection)
   }
 
   /** The node of another machine, which serves the drive as far as the token allows, and nothing about its daemon. */
   static async connectNode(address: NodeAddress): Promise<Client> {
-    return new Client(await connectNode(address))
+    return Client.#ofCurrent(await connectNode(address))
   }
 
-  private constructor({ socket, pid, calls, node }: Connection) {
+  /** Invariant: the daemon of a Client knows all of its calls and arguments. */
+  static #ofCurrent(connection: Connection): Client {
+    if (connection.calls >= CALLS_VERSION) return new Client(connection)
+    connection.socket.destroy()
+    throw new OlderDaemon(connection.pid, connection.node)
+  }
+
+  private constructor({ socket, pid, node }: Connection) {
     this.#socket = socket
-    this.#calls = calls
     this.#node = node
     this.pid = pid
     socket.on('data', (bytes) => this.#receive(bytes))
@@ -138,18 +151,18 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
   }
 
   async makeFiles(directory: Path, files: readonly SmallFile[]): Promise<boolean> {
-    // A node elsewhere lets tokens make files one by one, and older daemons know no other way.
-    if (this.#node !== undefined || this.#calls < 1) return false
+    // A node elsewhere lets tokens make files one by one.
+    if (this.#node !== undefined) return false
     await this.#invoke('makeFiles', directory, files.map(packFile), Buffer.concat(files.map(({ data }) => data)))
     return true
   }
 
   async renewFiles(paths: Path[]): Promise<Renewal[] | undefined> {
-    return this.#node === undefined ? this.#ifKnown('renewFiles', paths) : undefined
+    return this.#node === undefined ? this.#invoke('renewFiles', paths) : undefined
   }
 
   async digestFiles(paths: Path[], signal: AbortSignal): Promise<Digest[] | undefined> {
-    return this.#node === undefined ? this.#ifKnown('digestFiles', paths, signal) : undefined
+    return this.#node === undefined ? this.#invoke('digestFiles', paths, signal) : undefined
   }
 
   async status(): Promise<DriveStatus> {
@@ -181,7 +194,7 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
   }
 
   async mountpoints(): Promise<string[]> {
-    return await this.#ifKnown<string[]>('mountpoints') ?? (await this.status()).mountpoints.map(({ dir }) => dir)
+    return this.#invoke('mountpoints')
   }
 
   /** Makes the daemon read the settings of its alerts again. With `isTest`, it sends one. */
@@ -199,9 +212,8 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
     return this.#invoke('stop', { ...options, notices: options.onNotice !== undefined })
   }
 
-  /** Undefined if the daemon is too old to tell, and to `vacate`. */
-  setup(): Promise<DaemonSetup | undefined> {
-    return this.#ifKnown('setup')
+  setup(): Promise<DaemonSetup> {
+    return this.#invoke('setup')
   }
 
   /** As `stop`, for a successor that starts at once: it waits for no other device, and the mount points stay write-protected. */
@@ -215,22 +227,7 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
     await this.closed
   }
 
-  /** Whether the daemon keeps tokens and links in the sealed file. */
-  get sealsAccess(): boolean { return this.#calls >= 2 }
-  /** An older daemon would serve an upload link as a link for reading. */
-  get servesUploadLinks(): boolean { return this.#calls >= 4 }
-
   // --- calls ----------------------------------------------------------------
-
-  /** Undefined if the daemon is too old for the call. */
-  async #ifKnown<T>(name: CallName, ...params: unknown[]): Promise<T | undefined> {
-    try {
-      return await this.#invoke<T>(name, ...params)
-    } catch (error) {
-      if (isDfsError(error, 'EOPNOTSUPP')) return undefined
-      throw error
-    }
-  }
 
   /** Makes a call with the parameters of its row in the call table. */
   async #invoke<T>(name: CallName, ...params: unknown[]): Promise<T> {
@@ -243,7 +240,6 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
     while (this.#waiting.size >= MAX_CALLS && !this.#end) await new Promise<void>((resolve) => this.#queue.push(resolve))
     if (this.#end) throw this.#end
     if (signal?.aborted) throw fail('EINTR', 'interrupted before the operation started')
-    if (!isUnderstood(call, args, this.#calls)) throw tooOld(this.pid, this.#node)
     const id = this.#nextId++
     const answer = new Promise<{ value: unknown; payload: Buffer }>((resolve, reject) => {
       const parts = encodeFrame({ id, call, args }, payload)
@@ -287,7 +283,7 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
     }
     this.#settle(id, () => {
       const error = typeof header.code === 'string' && unpackError(header.code, String(header.message))
-      if (error) waiting.reject(isUnknownCall(error) ? tooOld(this.pid, this.#node) : error)
+      if (error) waiting.reject(error)
       else waiting.resolve({ value: header.value, payload })
     })
   }

@@ -31,7 +31,7 @@ export interface ConnectOptions {
 /**
  * Connects to the drive at `where`: a store directory, or a remote node as `http://HOST:PORT`. The default is the same
  * as on the command line. Close the drive when you are done: a store that was opened here stays locked until then.
- * Throws the errors of Drive.open, and for a node EACCES or DAEMON_UNREACHABLE.
+ * Throws the errors of Drive.open, EACCES for a node, and DAEMON_UNREACHABLE, also for a daemon of an older version.
  */
 export async function connect(
   where?: string,

@@ -21,7 +21,7 @@ export interface MountRequest {
 export interface MountAnswer {
   dir: string
   already: boolean
-  /** The rest is absent from a daemon that is older than this. As it is mounted, which may be another than was asked for. */
+  /** As it is mounted, which may be another than was asked for. */
   driver?: string
   device?: string
   hidden?: Hidden

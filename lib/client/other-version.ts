@@ -1,37 +1,25 @@
 /**
- * A daemon keeps running while dfs is upgraded, so a command may talk to an older or a newer one. The frames stay the
- * same, but calls gain arguments. A daemon silently ignores unknown arguments, so a client must not send them.
+ * A daemon keeps running while dfs is upgraded, so a client may meet an older or a newer one. A daemon serves older
+ * clients. A client refuses an older daemon, which would silently ignore the arguments that it does not know.
  */
-import type { Args } from '../calls/fields.js'
-import { CALLS, type CallName } from '../calls/table.js'
-import { DfsError, fail } from '../errors.js'
+import { DfsError } from '../errors.js'
 
-/** Sent in the greeting; released daemons that omit it have version 0. Raise it for a new field with `since`. */
-export const CALLS_VERSION = 7
+/**
+ * Sent in the greeting; daemons that omit it have version 0. Raise it for a new call, a new argument, or a new field
+ * of a result that a client relies on.
+ */
+export const CALLS_VERSION = 8
 
-/** Whether a daemon with this calls `version` supports all of `args`. */
-export function isUnderstood(call: CallName, args: Args, version: number): boolean {
-  return CALLS[call].params.every(({ fields }) =>
-    fields.every(([name, { since = 0 }]) => version >= since || !args[name]),
-  )
-}
-
-/** Whether this is a daemon's answer to an unknown call. */
-export function isUnknownCall({ code, message }: DfsError): boolean {
-  return code === 'EINVAL' && message.startsWith('the daemon knows no call')
-}
-
-/** `node`: the address, if the daemon is a remote node. */
-export function tooOld(pid: number, node: string | undefined): DfsError {
-  if (node !== undefined)
-    return fail(
-      'EOPNOTSUPP',
-      `the device at ${node} runs an older version of dfs that does not support this; upgrade dfs there`,
+/** The daemon's calls version is lower than this client's. `node` is the address of a remote node. */
+export class OlderDaemon extends DfsError {
+  constructor(pid: number, node: string | undefined) {
+    super(
+      'DAEMON_UNREACHABLE',
+      node === undefined
+        ? `the daemon (process ${pid}) runs an older version of dfs; restart it with dfs stop and dfs mount, or with dfs service restart`
+        : `the device at ${node} runs an older version of dfs; upgrade dfs there, and restart its daemon`,
     )
-  return fail(
-    'EOPNOTSUPP',
-    `the daemon (process ${pid}) runs an older version of dfs that does not support this; restart it with dfs stop and dfs mount, or with dfs service restart`,
-  )
+  }
 }
 
 /** The daemon uses frames that this command does not understand. It can still be stopped with a signal. */

@@ -1,8 +1,7 @@
 /** An open file of the daemon. */
 import type { DataRange, FileHandle, Stats, SyncOptions } from '../api.js'
 import type { CallName } from '../calls/table.js'
-import { isDfsError } from '../errors.js'
-import { allDataFrom, MAX_PAYLOAD_BYTES } from './protocol.js'
+import { MAX_PAYLOAD_BYTES } from './protocol.js'
 
 /** Pieces of one large read or write under way at once: hides the round trip, holds 2 MiB. */
 const PIECES = 8
@@ -41,13 +40,7 @@ export class RemoteFile implements FileHandle {
   }
 
   async nextData(offset: number): Promise<DataRange> {
-    try {
-      return (await this.#call('nextData', { offset })).value as DataRange
-    } catch (error) {
-      // An older daemon does not know the call.
-      if (isDfsError(error, 'EOPNOTSUPP')) return allDataFrom(offset)
-      throw error
-    }
+    return (await this.#call('nextData', { offset })).value as DataRange
   }
 
   async write(offset: number, data: Buffer): Promise<void> {

@@ -83,15 +83,15 @@ interface Writing {
 
 export function fsOf(drive: DriveApi): DriveFs {
   /** The watches that are starting. Calls wait for them, so that their changes are reported. */
-  const scans = new Set<Promise<unknown>>()
-  const holdCallsFor = (scan: Promise<unknown>): void => {
-    scans.add(scan)
-    const release = (): boolean => scans.delete(scan)
-    scan.then(release, release)
+  const starting = new Set<Promise<unknown>>()
+  const holdCallsFor = (start: Promise<unknown>): void => {
+    starting.add(start)
+    const release = (): boolean => starting.delete(start)
+    start.then(release, release)
   }
 
   const open = async (path: PathLike, flags?: string | number, mode?: Mode): Promise<OpenFile> => {
-    if (scans.size > 0) await Promise.allSettled(scans)
+    if (starting.size > 0) await Promise.allSettled(starting)
     try {
       return await openFile(drive, pathOf(path), flags, modeOf(mode))
     } catch (error) {
@@ -140,7 +140,7 @@ export function fsOf(drive: DriveApi): DriveFs {
   }
 
   const mkdtemp = async (prefix: string, options?: Options<object>): Promise<Buffer | string> => {
-    if (scans.size > 0) await Promise.allSettled(scans)
+    if (starting.size > 0) await Promise.allSettled(starting)
     for (let n = 0; ; n++) {
       const path =
         prefix + Array.from({ length: 6 }, () => LETTERS[Math.floor(Math.random() * LETTERS.length)]).join('')
@@ -241,7 +241,7 @@ export function fsOf(drive: DriveApi): DriveFs {
     },
   }
   const functions = {
-    ...describing(calls, scans),
+    ...describing(calls, starting),
     constants,
     writeFile: put('w'),
     appendFile: put('a'),
@@ -280,16 +280,16 @@ const SYSCALLS: Record<string, string> = {
 }
 const OF_TWO_PATHS = ['rename', 'link', 'symlink', 'copyFile']
 
-/** Wraps the functions so that they wait for `scans`, and their errors have the same fields as Node's. */
+/** Wraps the functions so that they wait for `starting`, and their errors have the same fields as Node's. */
 function describing<T extends Record<string, (...args: never[]) => Promise<unknown>>>(
   calls: T,
-  scans: ReadonlySet<Promise<unknown>>,
+  starting: ReadonlySet<Promise<unknown>>,
 ): T {
   return Object.fromEntries(
     Object.entries(calls).map(([name, call]) => [
       name,
       async (...args: never[]) => {
-        if (scans.size > 0) await Promise.allSettled(scans)
+        if (starting.size > 0) await Promise.allSettled(starting)
         try {
           return await call(...args)
         } catch (error) {

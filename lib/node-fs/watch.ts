@@ -1,9 +1,18 @@
 /** `watch` of node:fs/promises. */
 import type { DriveApi, Watch } from '../api.js'
-import { isDfsError } from '../errors.js'
 import { encoded } from './arguments.js'
 import { abortError, checkAborted, described } from './errors.js'
-import { pollPath, type WatchEvent, type WatchOptions } from './poll.js'
+
+export interface WatchOptions {
+  recursive?: boolean
+  persistent?: boolean
+  encoding?: BufferEncoding | 'buffer' | null
+  signal?: AbortSignal
+}
+export interface WatchEvent {
+  eventType: 'rename' | 'change'
+  filename: string | Buffer | null
+}
 
 /** The longest delay that Node's timers accept. */
 const FOREVER_MS = 2 ** 31 - 1
@@ -21,11 +30,8 @@ export async function* watchPath(
   const { recursive = false, persistent = true, encoding, signal } = options
   checkAborted(signal)
   const start = startWatch(drive, path, recursive)
-  let scanned!: (scan?: Promise<unknown>) => void
-  const scan = new Promise<unknown>((resolve) => (scanned = resolve))
-  onStart(start.then((watch) => watch ?? scan))
+  onStart(start)
   const watch = await start
-  if (!watch) return void (yield* pollPath(drive, path, options, scanned))
   const stop = (): void => void watch.close().catch(() => {})
   const keepAlive = persistent ? setInterval(() => {}, FOREVER_MS) : undefined
   signal?.addEventListener('abort', stop)
@@ -44,12 +50,10 @@ export async function* watchPath(
   }
 }
 
-/** Returns undefined if the drive is served by an older version of dfs, which cannot report changes. */
-async function startWatch(drive: DriveApi, path: Buffer, recursive: boolean): Promise<Watch | undefined> {
+async function startWatch(drive: DriveApi, path: Buffer, recursive: boolean): Promise<Watch> {
   try {
-    return await drive.watch?.(path, { recursive })
+    return await drive.watch(path, { recursive })
   } catch (error) {
-    if (isDfsError(error, 'EOPNOTSUPP')) return undefined
     throw described(error, 'watch', path)
   }
 }

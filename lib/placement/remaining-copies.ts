@@ -7,12 +7,7 @@ export interface RemainingCopies {
   holders: string[]
 }
 
-/** Undefined if the devices were listed by an older daemon. */
-export function remainingCopies(
-  { placement }: DriveStatus,
-  devices: readonly DeviceStatus[],
-): RemainingCopies | undefined {
-  if (devices.some(({ keepsData }) => keepsData === undefined)) return undefined
+export function remainingCopies({ placement }: DriveStatus, devices: readonly DeviceStatus[]): RemainingCopies {
   const holders = devices.filter((d) => !d.isThisDevice && !d.isAway && d.keepsData).map(({ name }) => name)
   return { copies: Math.min(holders.length, placement?.wanted ?? Infinity), holders }
 }

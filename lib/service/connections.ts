@@ -204,7 +204,6 @@ class Connection {
           reportedMs = nowMs
           this.#send({ id, progress })
         },
-        // An older client would mistake an unknown kind of frame for the answer.
         onNotice: (notice) => {
           if (args.notices === true) this.#send({ id, notice })
         },

@@ -23,8 +23,7 @@ export interface VerdictFacts extends ResyncFacts {
   status: DriveStatus
   devices: readonly DeviceStatus[]
   nowMs: number
-  /** 'older': the status comes from a daemon that gives no verdict, and whose figures may be incomplete. */
-  daemon: 'running' | 'stopped' | 'older'
+  daemon: 'running' | 'stopped'
   /** Ids of the devices that are meant to keep file contents, as opposed to a cache. By default, all that could. */
   keepers?: ReadonlySet<string>
   /** By default, all conflicts of the status count as files. */
@@ -251,7 +250,7 @@ function* faults(situation: Situation): Generator<Finding> {
 
 /** Whether the data of the drive would survive the loss of a device. */
 function redundancy(situation: Situation): Finding {
-  const { status, others, holders, nowMs, daemon } = situation
+  const { status, others, holders, nowMs } = situation
   const { files, onlyHere, placement, copies, dirtyBytes } = status
   if (others.length === 0) return lone(situation)
   if (onlyHere && onlyHere.files > 0) {
@@ -270,14 +269,6 @@ function redundancy(situation: Situation): Finding {
           connectAdvice(situation, others),
         )
   }
-  if (daemon === 'older')
-    return finding(
-      'warning',
-      'older-daemon',
-      'Restart dfs',
-      'The daemon runs an older version of dfs, which cannot tell whether all files are on other devices.',
-      'Run `dfs stop` and mount the drive again, or run `dfs service restart` for a service.',
-    )
   if (dirtyBytes > 0) return finding('busy', 'saving', 'Saving', 'Saving. The latest changes are not on disk yet.')
   const known = copies ?? 0
   if (known < 2) {
@@ -506,8 +497,6 @@ function storing(situation: Situation): Finding[] {
   if (!snapshot || isReceiving || peers.some((p) => p.role !== 'guest' && p.owedFromPeer > 0))
     return [receiving(situation, 'Some metadata')]
   const held = `This storage device holds ${formatSize(chunks.hereBytes)} of encrypted data`
-  if (daemon === 'older')
-    return [finding('warning', 'older-daemon', 'Restart dfs', `${held}. The daemon runs an older version of dfs.`)]
   return [
     finding(
       'safe',
@@ -529,15 +518,14 @@ function* chores({ status, daemon, others, unrecovered = [], conflictCounts }: S
       'Not syncing: the daemon is not running.',
       `Run ${keyKind === 'storage' ? '' : '`dfs mount DIR` or '}\`dfs serve\` to start it.`,
     )
-  // An older daemon does not say which key a guest holds.
-  const guests = peers.filter((p) => p.role === 'guest' && (p.keyKind ?? 'storage') === 'storage')
-  for (const { name, device, keyKind: kind } of guests.slice(0, MAX_NAMED_GUESTS))
+  const guests = peers.filter((p) => p.role === 'guest' && p.keyKind === 'storage')
+  for (const { name, device } of guests.slice(0, MAX_NAMED_GUESTS))
     yield finding(
       'warning',
       'not-enrolled',
       'Device not enrolled',
-      `The ${kind ? 'storage device' : 'device'} ${name} has joined but is not enrolled, so its copies do not count.`,
-      `${keyKind === 'full' ? 'If it is yours, run' : 'On a device with the full key run'} ${enrollCommand(device, kind ?? 'storage|read-only')}.`,
+      `The storage device ${name} has joined but is not enrolled, so its copies do not count.`,
+      `${keyKind === 'full' ? 'If it is yours, run' : 'On a device with the full key run'} ${enrollCommand(device, 'storage')}.`,
     )
   for (const { name, device, isAside, mailbox } of unrecovered) {
     const command = mailbox ? `dfs mailbox recover ${mailbox}` : `dfs devices recover ${device.slice(0, ID_CHARS)}`

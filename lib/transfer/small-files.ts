@@ -25,7 +25,7 @@ export interface SmallFile {
   data: Buffer
 }
 
-/** A target that accepts batches of small files. A daemon that is older than this command may not. */
+/** A target that accepts batches of small files. A remote node does not. */
 export interface TakesFiles {
   /** Returns false, without creating anything, if the target does not support the call. */
   makeFiles(directory: Path, files: readonly SmallFile[]): Promise<boolean>

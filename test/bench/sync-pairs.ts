@@ -2,7 +2,8 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Client } from '../../lib/client/client.js'
+import type { Client } from '../../lib/client/client.js'
+import { clientOf } from '../helpers/client.js'
 import { DFS, kill } from '../helpers/mount.js'
 import { freePort } from '../helpers/ports.js'
 import { must, run, sleep } from '../helpers/run.js'
@@ -46,7 +47,7 @@ export class DfsNode {
   }
 
   async status(): Promise<Awaited<ReturnType<Client['status']>>> {
-    this.#client ??= await Client.connect(this.store)
+    this.#client ??= await clientOf(this.store)
     return this.#client!.status()
   }
 

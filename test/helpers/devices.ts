@@ -10,8 +10,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Assert } from 'brittle'
 import type { DeviceStatus, DriveStatus } from '../../lib/api.js'
-import { Client } from '../../lib/client/client.js'
 import { assertSameTrees, checkAgreement } from './agreement.js'
+import { clientOf } from './client.js'
 import { dialled } from './dialled.js'
 import { DFS, dfs, isAlive, isMounted, kill, processesOf } from './mount.js'
 import { must, run, type Ran, type RunOptions } from './run.js'
@@ -70,7 +70,7 @@ export class TestDevice {
 
   /** As `dfs status --json` has it; from a daemon that runs without a process of its own, for it is asked often. */
   async status(): Promise<DriveStatus & { daemon: boolean }> {
-    const client = await Client.connect(this.store)
+    const client = await clientOf(this.store)
     if (!client) return this.json('status')
     try {
       return { ...await client.status(), daemon: true }
@@ -81,7 +81,7 @@ export class TestDevice {
 
   /** As `dfs devices --json` has it, of a daemon that runs. */
   async devices(): Promise<DeviceStatus[]> {
-    const client = await Client.connect(this.store)
+    const client = await clientOf(this.store)
     if (!client) throw new Error(`${this.name}: no daemon`)
     try {
       return await client.devices()
@@ -133,7 +133,7 @@ export class TestDevice {
 
 /** `to` joins the drive of `from`, whose daemon runs, with its key of that kind; not mounted yet. */
 export async function joinDrive(from: TestDevice, to: TestDevice, kind?: 'read-only' | 'storage'): Promise<void> {
-  const client = (await Client.connect(from.store))!
+  const client = (await clientOf(from.store))!
   const key = await client.key(kind ?? 'full').finally(() => client.close())
   const { code, stderr } = await to.dfs(['join', '-', '--peer', await from.address()], { input: key })
   if (code !== 0) throw new Error(`dfs join: ${stderr}`)

@@ -7,7 +7,8 @@ import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Client } from '../../lib/client/client.js'
+import type { Client } from '../../lib/client/client.js'
+import { clientOf } from './client.js'
 import { checkAgreement } from './agreement.js'
 import { runDfs } from './commands.js'
 import { DFS, isAlive, isMounted, kill, memoryOf, processesOf } from './mount.js'
@@ -81,7 +82,7 @@ export class Member {
     child.once('exit', (code) => { failure = `dfs serve ended with ${code}` })
     await until(`${this.name} is served`, async () => {
       if (failure) return true
-      const client = await Client.connect(this.store).catch(() => undefined)
+      const client = await clientOf(this.store).catch(() => undefined)
       await client?.close()
       return client !== undefined
     })
@@ -98,7 +99,7 @@ export class Member {
   }
 
   async status(): Promise<Awaited<ReturnType<Client['status']>>> {
-    const client = await Client.connect(this.store)
+    const client = await clientOf(this.store)
     if (!client) throw new Error(`${this.name}: no daemon`)
     try {
       return await client.status()

@@ -11,7 +11,7 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Assert } from 'brittle'
-import { Client } from '../../lib/client/client.js'
+import { clientOf } from './client.js'
 import { DFS, runDfs } from './commands.js'
 import { mountpoints } from './mounts.js'
 import { run, sleep, type Ran, type RunOptions } from './run.js'
@@ -210,7 +210,7 @@ export function keepingOnly(dir: string, ...command: string[]): string[] {
 
 /** Process id of the daemon that has this store. */
 export async function daemonOf(store: string): Promise<number> {
-  const client = await Client.connect(store)
+  const client = await clientOf(store)
   if (!client) throw new Error(`no daemon has ${store}`)
   try {
     return (await client.status()).pid

@@ -3,9 +3,9 @@
  * meanwhile, so call `settled` before you separate devices.
  */
 import type { DriveApi, DriveStatus } from '../../lib/api.js'
-import { Client } from '../../lib/client/client.js'
 import { isDfsError } from '../../lib/errors.js'
 import { entriesOf } from './agreement.js'
+import { clientOf } from './client.js'
 import { until, type UntilOptions } from './until.js'
 
 type Api = Pick<DriveApi, 'status' | 'sync' | 'pinnedPaths' | 'locality'>
@@ -41,7 +41,7 @@ function storeOf(device: Settling): string {
 
 async function ask<T>(device: Settling, question: (api: Api) => Promise<T>): Promise<T> {
   if ('sync' in device) return question(device)
-  const client = await Client.connect(device.store)
+  const client = await clientOf(device.store)
   if (!client) throw new Error(`${device.store} has no daemon`)
   return question(client).finally(() => client.close())
 }

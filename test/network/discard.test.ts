@@ -119,7 +119,7 @@ test('the copies that remain do not include caches', async (t) => {
   await write(a.drive, '/thesis', content)
   for (const { drive } of [a, box]) {
     const remaining = async () => remainingCopies(await drive.status(), await drive.devices())
-    await t.execution(until('one copy remains', async () => (await remaining())?.copies === 1))
+    await t.execution(until('one copy remains', async () => (await remaining()).copies === 1))
   }
 })
 

@@ -9,6 +9,7 @@ import { execWords, word } from '../../lib/service/systemd/unit-file.js'
 import { DFS } from '../helpers/cli.js'
 import { longTest } from '../helpers/long-test.js'
 import { hasProgram } from '../helpers/programs.js'
+import { releasedDfs } from '../helpers/released.js'
 import { sleep, type Ran } from '../helpers/run.js'
 import { Machine, USER, whyNoMachine } from '../helpers/systemd.js'
 import { until } from '../helpers/until.js'
@@ -114,6 +115,21 @@ test('a service with a mount runs, comes back after kill -9 and after a reboot, 
   t.absent(await machine.run(['systemctl', 'is-enabled', 'dfs-box']).then(({ code }) => code === 0))
   t.is((await dfs('service', 'status')).code, 3)
   t.ok(existsSync(join(store, 'keys')), 'the store stays')
+})
+
+longTest('a service that runs release 1.2 can be restarted, and installed again with this version', OPTIONS, async (t) => {
+  const { machine, store, mnt, dfs, ok, state } = await makeBox(t)
+  const program = await releasedDfs(t, 'a25054bb')
+  const install = ['service', 'install', '--name', 'box', '--mount', mnt]
+  for (const args of [['create'], install]) await machine.must([process.execPath, program, ...args], { env: { DFS_STORE: store, DFS_DISCOVERY: 'none' } })
+  t.ok((await dfs('ls')).stderr.includes('runs an older version of dfs'))
+  const { pid } = await state()
+  await machine.must(['sh', '-c', 'echo first > "$1/f"', 'sh', mnt])
+  await ok('service', 'restart')
+  t.not((await state()).pid, pid)
+  await machine.must(['sh', '-c', 'echo second >> "$1/f"', 'sh', mnt])
+  await ok(...install)
+  t.is(await ok('cat', '/f'), 'first\nsecond\n')
 })
 
 test('a service takes over a mounted drive, and a takeover that fails leaves it mounted', OPTIONS, async (t) => {

@@ -1,7 +1,7 @@
 /** `dfs status` and `dfs doctor` with real daemons. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Verdict } from '../../lib/api.js'
 import { fromMs } from '../../lib/clock.js'
@@ -9,8 +9,6 @@ import { Drive } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { Household } from '../helpers/household.js'
-import { longTest } from '../helpers/long-test.js'
-import { releasedDfs } from '../helpers/released.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { Device, LOCAL, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
@@ -64,26 +62,6 @@ test('from a lone device to three, and back to an only copy', async (t) => {
   t.alike([copies, isOnlyHere], [1, true], 'also right after the write')
   t.is((await reaches(laptop, 'only-here', '1 file (2.0 KiB) exists only on this device; ')).level, 'danger')
   t.ok((await desk.ok('status')).startsWith('The daemon has died.'))
-})
-
-longTest('a daemon of an older release is never called safe, and other devices notice its version', async (t) => {
-  const [laptop, desk] = ['laptop', 'desk'].map((name) => new TestDevice(t, name, ENV))
-  const old = laptop.with(await releasedDfs(t))
-  await old.mount()
-  writeFileSync(laptop.path('a'), 'a')
-  await joinDrive(old, desk)
-  await desk.mount()
-  await until('desk has the file', () => readFileSync(desk.path('a'), 'utf8') === 'a')
-  const [{ verdict }, file, own, other] = await Promise.all([
-    laptop.json<{ verdict: Verdict }>('status'),
-    laptop.ok('status', '/a'),
-    laptop.ok('doctor'),
-    desk.ok('doctor'),
-  ])
-  t.not(verdict.level, 'safe')
-  t.ok(/^Copies: +unknown/m.test(file), JSON.stringify(file))
-  t.ok(/^warning +Daemon +.*older version/m.test(own), JSON.stringify(own))
-  t.ok(/^warning +Versions +An older version of dfs runs on laptop/m.test(other), JSON.stringify(other))
 })
 
 test('a cached copy counts only while it is the only one, and a write counts at once', async (t) => {

@@ -1,7 +1,7 @@
 /** Devices of a drive with a replication factor, as real daemons of this machine that come, are killed, and leave. */
 import { mkdirSync, mkdtempSync } from 'node:fs'
 import type { DeviceStatus, DriveApi, DriveStatus } from '../../lib/api.js'
-import { Client } from '../../lib/client/client.js'
+import { clientOf } from '../helpers/client.js'
 import { bytesOf, copiesOf, holdingsOf } from '../helpers/copies.js'
 import { closeMembers, Member, removeAll } from '../helpers/member.js'
 import { closeNetworks, type Lan } from '../helpers/namespaces.js'
@@ -96,7 +96,7 @@ export class SoakFleet {
   id(member: Member): string { return this.#ids.get(member)! }
 
   async ask<T>(member: Member, what: (drive: DriveApi) => Promise<T>): Promise<T> {
-    const client = await Client.connect(member.store)
+    const client = await clientOf(member.store)
     if (!client) throw new Error(`${member.name}: no daemon\n${member.log.slice(-2000)}`)
     try {
       return await what(client)

@@ -91,7 +91,7 @@ test('many small files go in together, each as it was', async (t) => {
   }
   t.alike(await readFile(drive, `/all/19${'n'.repeat(240)}`), readFileSync(join(from, `19${'n'.repeat(240)}`)))
 
-  // A daemon that is older than this command takes them one by one.
+  // A remote node takes them one by one.
   let asked = 0
   const older = new Proxy(drive, {
     get(target, name) {

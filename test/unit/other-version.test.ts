@@ -4,7 +4,10 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { CALLS, type CallName } from '../../lib/calls/table.js'
 import { Client } from '../../lib/client/client.js'
+import { connect } from '../../lib/client/connect.js'
+import { CALLS_VERSION } from '../../lib/client/other-version.js'
 import { encodeFrame } from '../../lib/client/protocol.js'
 import { socketPath } from '../../lib/config.js'
 import type { DfsError } from '../../lib/errors.js'
@@ -65,31 +68,27 @@ test('a daemon that a command cannot talk to can be stopped by dfs stop, and eac
   t.alike(await over, [0, null])
 })
 
-test('an older daemon is not asked for what it would pass over in silence', async (t) => {
-  const { store } = await daemonThatSays(t, { hello: 1 }, { value: null })
+test('a client refuses a daemon with a lower calls version, and accepts a higher one', async (t) => {
+  for (const calls of [undefined, CALLS_VERSION - 1]) {
+    const { store, child } = await daemonThatSays(t, { hello: 1, calls })
+    const { code, message } = await failure(connect(store))
+    t.is(code, 'DAEMON_UNREACHABLE')
+    t.is(
+      message,
+      `the daemon (process ${child.pid}) runs an older version of dfs; restart it with dfs stop and dfs mount, or with dfs service restart`,
+    )
+  }
+  const { store } = await daemonThatSays(t, { hello: 1, calls: CALLS_VERSION + 1 }, { value: ['/mnt'] })
   const client = (await Client.connect(store))!
   t.teardown(() => client.close(), { force: true })
-  for (const work of [client.setDevice('x', { name: 'laptop' }), client.rm('/folder', { isEmptyDirectory: true })]) {
-    const { code, message } = await failure(work)
-    t.is(code, 'EOPNOTSUPP')
-    t.ok(/runs an older version of dfs .*; restart it with dfs stop and dfs mount/.test(message), message)
-  }
-  t.is(await client.makeFiles('/', []), false, 'files are made one by one')
-  t.is(await client.rm('/file', { force: true }), undefined)
+  t.alike(await client.mountpoints(), ['/mnt'])
 })
 
-test('a call that a daemon does not know is explained', async (t) => {
-  const { store } = await daemonThatSays(
-    t,
-    { hello: 1 },
-    {
-      code: 'EINVAL',
-      message: "the daemon knows no call 'http'; it may be older than this command: restart it with `dfs stop`",
-    },
-  )
-  const client = (await Client.connect(store))!
-  t.teardown(() => client.close(), { force: true })
-  t.ok(/restart it with dfs stop and dfs mount/.test((await failure(client.http({ address: null }))).message))
+test('the calls that reach a daemon of any version have only the arguments that release 1.2 knows', (t) => {
+  const argumentsOf = (call: CallName): string[] =>
+    CALLS[call].params.flatMap(({ fields }) => fields.map(([name]) => name))
+  t.alike(argumentsOf('stop'), ['lazy', 'waitMs', 'notices', 'signal', 'onProgress', 'onNotice'])
+  t.alike(argumentsOf('mountpoints'), [])
 })
 
 test('what is no daemon at all is refused at once', async (t) => {

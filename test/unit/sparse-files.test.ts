@@ -3,8 +3,6 @@ import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import type { FileHandle } from '../../lib/api.js'
-import { RemoteFile } from '../../lib/client/remote-file.js'
-import { tooOld } from '../../lib/client/other-version.js'
 import { Drive } from '../../lib/drive.js'
 import { HostFiles } from '../../lib/transfer/host.js'
 import { copyContent } from '../../lib/transfer/sparse.js'
@@ -63,19 +61,6 @@ for (const [name, { size, pieces }] of Object.entries(LAYOUTS)) {
     t.ok((await Promise.all(pieces.map(isEqual))).every(Boolean))
   })
 }
-
-test('an older daemon, which cannot find holes, still gives the whole file', async (t) => {
-  const drive = await newDrive(t)
-  const [original, copy] = [await open(t, drive.open('/original', 'w')), await open(t, drive.open('/copy', 'w'))]
-  await original.write(3 * MIB, Buffer.from('end'))
-  const remote = new RemoteFile(async (call, args) => {
-    if (call !== 'read') throw tooOld(1, undefined)
-    const { offset, length } = args as { offset: number; length: number }
-    return { value: undefined, payload: await original.read(offset, length) }
-  })
-  await copyContent(remote, copy, 3 * MIB, () => {})
-  t.ok((await copy.read(0, 4 * MIB)).equals(await original.read(0, 4 * MIB)))
-})
 
 test('a conflict copy is compared with its sparse file, and removed if they are equal', async (t) => {
   const group = await Group.of(t, ['ada', 'bob'])

@@ -9,7 +9,7 @@ const UNKNOWN: Verdict = {
   others: [],
 }
 
-/** There is no verdict if the last poll failed, or if the daemon is older than this page. */
+/** There is no verdict if the last poll failed. */
 export function safetyOf(status: Pick<Status, 'verdict'>): Verdict {
   return status.verdict ?? UNKNOWN
 }

@@ -149,7 +149,7 @@ export async function install({ scope, store, name, text }: Plan, predecessor?: 
   const present = units.find((u) => u.scope === scope && u.name === name)
   if (present && present.store !== store) throw fail('USAGE', `${present.path} already exists and ${present.store === undefined ? 'was not written by dfs' : `belongs to the store ${present.store}`}; choose a different --name`)
   const before = await systemd.state(name)
-  const client = await Client.connect(store).catch(() => undefined)
+  const client = await Client.connectAny(store).catch(() => undefined)
   await client?.close()
   if (client && client.pid !== before.pid && client.pid !== predecessor?.pid) throw fail('STORE_LOCKED', `a daemon for ${store} is already running outside this service (process ${client.pid}); run dfs stop, then install the service again`)
   const change = !present ? 'written' : present.text !== text ? 'replaced' : 'none'
