@@ -189,9 +189,10 @@ export class Context {
 
   /** Taking only the first line of a file would make a key in PEM form worthless, so all of it counts. */
   async checkNewPassphrase(passphrase: Buffer): Promise<Buffer> {
-    const { hasSeveralLines, normalPassphrase } = await import('../lib/keys/passphrase-forms.js')
+    const { hasSeveralLines, normalPassphrase, passphraseText } = await import('../lib/keys/passphrase-forms.js')
     const normal = normalPassphrase(passphrase)
-    if (hasSeveralLines(normal)) this.notice('the file has several lines, and all of them count, so this passphrase cannot be typed or come from a command; to use only the first line, pass the file to dfs passphrase --new-passphrase-file - on standard input')
+    if (passphraseText(passphrase) === undefined) this.notice('the passphrase is not UTF-8 text, so dfs uses its exact bytes and you cannot type it; keep its file unchanged')
+    else if (hasSeveralLines(normal)) this.notice('the file has several lines, and all of them count, so this passphrase cannot be typed or come from a command; to use only the first line, pass the file to dfs passphrase --new-passphrase-file - on standard input')
     normal.fill(0)
     return passphrase
   }

@@ -2,8 +2,10 @@ import type { Command } from 'commander'
 import { fail, isDfsError } from '../../lib/errors.js'
 import type { AccessFile } from '../../lib/gateway/access-file.js'
 import { checkShareable, DEFAULT_UPLOAD_BYTES, idOf, Shares, type Share } from '../../lib/gateway/shares.js'
+import { passphraseText } from '../../lib/keys/passphrase-forms.js'
 import { readPassphrase } from '../../lib/keys/passphrase.js'
 import { rooted } from '../../lib/node-fs/paths.js'
+import { NOT_UTF8 } from '../../lib/util/text.js'
 import { openAccess } from '../access.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { parseExpiry, parseSize } from '../amounts.js'
@@ -130,14 +132,20 @@ function addressOf({ secret }: Share, base: string): string {
   return `${base}/s/${secret}`
 }
 
+/** Visitors type the password, so it must be text. */
+function textOf(password: Buffer): string {
+  const text = passphraseText(password)
+  if (text === undefined) throw usage(`the password ${NOT_UTF8}`)
+  // readPassphrase leaves the end of a line in UTF-16.
+  return text.replace(/\n$/, '')
+}
+
 async function passwordOf({ password, passwordFile }: Options): Promise<string | undefined> {
   if (passwordFile !== undefined)
-    return (
-      await readPassphrase(passwordFile === '-' ? { from: 'stdin' } : { from: 'file', path: passwordFile })
-    ).toString()
+    return textOf(await readPassphrase(passwordFile === '-' ? { from: 'stdin' } : { from: 'file', path: passwordFile }))
   if (!password) return undefined
   try {
-    return (await readPassphrase({ from: 'prompt', prompt: 'Password for the link: ', confirm: true })).toString()
+    return textOf(await readPassphrase({ from: 'prompt', prompt: 'Password for the link: ', confirm: true }))
   } catch (error) {
     if (!isDfsError(error, 'PASSPHRASE_NEEDED') || process.stdin.isTTY) throw error
     throw fail('PASSPHRASE_NEEDED', 'cannot ask for the password without a terminal; use --password-file FILE', error)

@@ -14,6 +14,7 @@ import type { Device } from '../keys/device.js'
 import { decodeZ32, encodeZ32 } from '../keys/zbase32.js'
 import { openHeader } from '../order/chain/block.js'
 import { climb, stampOf, type Step } from '../order/chain/stamps.js'
+import { isMisread, NOT_UTF8 } from '../util/text.js'
 
 const PROOF_FORMAT = 'dfs-proof'
 const VERSION = 1
@@ -180,7 +181,7 @@ function parse(text: string): Proof {
   try {
     proof = JSON.parse(text) as Partial<Proof> | null
   } catch {
-    throw wrong('it is not valid JSON')
+    throw wrong(isMisread(text) ? `it ${NOT_UTF8}` : 'it is not valid JSON')
   }
   if (proof?.format !== PROOF_FORMAT) throw wrong('it is not a dfs proof; create one with dfs log PATH --proof FILE')
   if (proof.version !== VERSION) {

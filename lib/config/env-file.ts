@@ -5,7 +5,7 @@
  */
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs'
 import { hostname, homedir, userInfo } from 'node:os'
-import { decodeText, INVISIBLE } from '../util/text.js'
+import { decodeText, INVISIBLE, isMisread, NOT_UTF8 } from '../util/text.js'
 
 /** Settings take a few lines. A larger file is something else with the same name. */
 const MAX_FILE_BYTES = 1024 * 1024
@@ -93,10 +93,12 @@ export function parseEnvLines(text: string, names: readonly string[], env: NodeJ
   const entries = new Map<string, Entry>()
   const notices: string[] = []
   const set: NodeJS.ProcessEnv = {}
-  for (const [i, line] of text
+  for (const [i, whole] of text
     .replace(INVISIBLE, '')
-    .split(/\r\n|\r|\n/)
+    .split(/\r\0?\n|\r|\n/)
     .entries()) {
+    // A setting in UTF-16 without a byte-order mark must be reported. Ignoring it could select another store.
+    const line = whole.replaceAll('\0', '')
     if (COMMENT.test(line)) continue
     const [, , given, raw] = LINE.exec(line) ?? []
     const name = given === undefined ? undefined : nameOf(given, names)
@@ -107,6 +109,7 @@ export function parseEnvLines(text: string, names: readonly string[], env: NodeJ
       continue
     }
     const read = valueOf(raw, { ...env, ...set })
+    if (line !== whole || isMisread(read.value)) read.problem = `the value ${NOT_UTF8}`
     if (read.problem !== undefined) read.problem = `line ${i + 1}: ${read.problem}`
     entries.set(name, { ...read, literal: literalOf(raw) })
     set[name] = read.value

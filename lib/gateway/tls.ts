@@ -9,7 +9,7 @@ import type { TlsSettings } from '../client/http-request.js'
 import { fail } from '../errors.js'
 import { ownAddresses } from '../swarm/net/address.js'
 import type { AccessFile } from './access-file.js'
-import { decodeText } from '../util/text.js'
+import { decodeText, isMisread } from '../util/text.js'
 import { outsideOwnMounts, readLocalFile } from '../util/own-mounts.js'
 import { writeFileSync } from '../util/store-fs.js'
 
@@ -112,9 +112,16 @@ function stampOf({ cert, key }: Pem): string {
     .join()
 }
 
+/** The text around the blocks of a PEM file is commentary, and may be in any encoding. */
+function pemIn(path: string): string {
+  const text = decodeText(readLocalFile(path))
+  if (isMisread(text) && !text.includes('-----BEGIN ')) throw new Error(`${path} is not UTF-8 text`)
+  return text
+}
+
 function readPem(files: Pem): Pem {
   try {
-    const pem = { cert: decodeText(readLocalFile(files.cert)), key: decodeText(readLocalFile(files.key)) }
+    const pem = { cert: pemIn(files.cert), key: pemIn(files.key) }
     createSecureContext(pem)
     // An empty file passes the check above.
     new X509Certificate(pem.cert)

@@ -10,6 +10,7 @@
 import sodium from 'sodium-native'
 import { fail } from '../errors.js'
 import { MAX_KEY_TEXT_CHARS } from '../limits.js'
+import { isMisread, NOT_UTF8 } from '../util/text.js'
 import { EPOCH_ID_BYTES } from './epochs.js'
 import { bareKey, keysIn, withoutInvisible } from './key-text.js'
 import { ALPHABET, decodeZ32, encodeZ32 } from './zbase32.js'
@@ -72,6 +73,7 @@ export function parseKey(text: string): Capability {
   const visible = withoutInvisible(text)
   const found = keysIn(visible, LENGTHS, hasChecksum)
   if (found.length > 1) throw fail('KEY_INVALID', `the text contains ${found.length} different keys; enter only one`)
+  if (found.length === 0 && isMisread(bareKey(visible).split('\n', 1)[0]!)) throw fail('KEY_INVALID', `the key ${NOT_UTF8}`)
   if (found.length === 0 && text.length > MAX_KEY_TEXT_CHARS) throw fail('KEY_INVALID', 'the text is too long to be a key, and contains no complete key')
   return parseCharacters(charactersOf(found[0] ?? bareKey(visible)))
 }

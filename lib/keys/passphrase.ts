@@ -10,8 +10,7 @@ import { isatty, ReadStream } from 'node:tty'
 import { codeOf, fail } from '../errors.js'
 import { MAX_PASSPHRASE_BYTES } from '../limits.js'
 import { standardInput } from '../util/standard-input.js'
-import { decodeText } from '../util/text.js'
-import { normalPassphrase } from './passphrase-forms.js'
+import { normalPassphrase, passphraseText } from './passphrase-forms.js'
 
 export type PassphraseSource =
   /** Asks on the controlling terminal; `confirm` asks twice and compares. `option` is suggested if there is no terminal. */
@@ -157,7 +156,7 @@ function withoutNewline(bytes: Buffer): Buffer {
 
 function check(bytes: Buffer): Buffer {
   // A file that was saved empty may have a byte-order mark.
-  if (bytes.length < 8 && decodeText(bytes).trim() === '' && !bytes.includes(0x20)) throw fail('PASSPHRASE_NEEDED', 'the passphrase is empty')
+  if (bytes.length < 8 && passphraseText(bytes)?.trim() === '' && !bytes.includes(0x20)) throw fail('PASSPHRASE_NEEDED', 'the passphrase is empty')
   if (bytes.length > MAX_PASSPHRASE_BYTES) throw fail('PASSPHRASE_WRONG', `a passphrase can be at most ${MAX_PASSPHRASE_BYTES} bytes long`)
   return bytes
 }

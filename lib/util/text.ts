@@ -1,29 +1,23 @@
-/**
- * Decodes text files in the encodings that people save them in. Windows and PowerShell write UTF-16 and byte-order
- * marks, and older editors write Windows-1252.
- */
-import { isUtf8 } from 'node:buffer'
+/** Turns the files and the input that people write into text. */
+import { legacyHookDecode } from '@exodus/bytes/encoding-lite.js'
 
 /**
  * Invisible characters that come along when text is copied: zero-width characters, direction marks and soft hyphens.
  */
 export const INVISIBLE = /[\u00ad\u061c\u200b-\u200f\u202a-\u202e\u2060-\u2064\u2066-\u2069\ufeff]/g
 
-/** Returns the text without its byte-order mark. UTF-16 is detected by that mark, or by a zero in every other byte. */
+/** Completes a message about a value for which `isMisread` holds. */
+export const NOT_UTF8 = 'is not valid UTF-8 text; save the file as UTF-8'
+
+/**
+ * "Decode" of the WHATWG Encoding Standard: a byte-order mark selects UTF-8 or UTF-16 and is removed, and all else is
+ * UTF-8. Invalid bytes become U+FFFD, so check the values that you use with `isMisread`.
+ */
 export function decodeText(bytes: Uint8Array): string {
-  const [first, second] = bytes
-  if (first === 0xff && second === 0xfe) return decode('utf-16le', bytes)
-  if (first === 0xfe && second === 0xff) return decode('utf-16be', bytes)
-  const pairs = bytes.length >> 1
-  const zeros = [0, 0]
-  for (let i = 0; i < 2 * pairs; i++) if (bytes[i] === 0) zeros[i & 1]++
-  if (pairs > 0 && zeros[0] === 0 && zeros[1] > pairs / 2) return decode('utf-16le', bytes)
-  if (pairs > 0 && zeros[1] === 0 && zeros[0] > pairs / 2) return decode('utf-16be', bytes)
-  return decode(isUtf8(bytes) ? 'utf-8' : 'windows-1252', bytes)
+  return legacyHookDecode(bytes)
 }
 
-function decode(encoding: string, bytes: Uint8Array): string {
-  // A UTF-16 line that was cut at its line feed has only one byte of that character.
-  const whole = encoding.startsWith('utf-16') ? bytes.subarray(0, bytes.length & ~1) : bytes
-  return new TextDecoder(encoding).decode(whole)
+/** Whether decoded text comes from invalid bytes, or has a NUL, as UTF-16 without a byte-order mark does. */
+export function isMisread(text: string): boolean {
+  return text.includes('\ufffd') || text.includes('\0')
 }

@@ -60,8 +60,7 @@ test('text files are shown and edited, and no file runs a script', async (t) => 
 
   for (const [name, text] of Object.entries({
     'windows.txt': 'Grüße 世界',
-    'unmarked.txt': 'Grüße ohne Marke',
-    'latin.txt': 'Grüße',
+    'unmarked.txt': 'No preview is available for this file.',
     'binary.dat': 'No preview is available for this file.',
     'page.html': files['page.html'],
   })) {
@@ -69,12 +68,12 @@ test('text files are shown and edited, and no file runs a script', async (t) => 
     await viewer.getByText(text, { exact: true }).waitFor()
     t.pass(name)
   }
+  await open('latin.txt')
+  await viewer.getByText('This file is not valid UTF-8').waitFor()
+  t.is(await button(page, 'Edit').count(), 0, 'saving would replace its invalid bytes')
   await open('large.txt')
   await viewer.getByText('The file is too large to edit here.').waitFor()
-  t.ok(
-    /^xü+$/.test((await viewer.locator('pre').textContent())!),
-    'a character that is cut in half does not change the encoding',
-  )
+  t.ok(/^xü+$/.test((await viewer.locator('pre').textContent())!), 'a character that is cut in half is left out')
   t.is(await button(page, 'Edit').count(), 0)
   await open('prices.csv')
   await viewer.getByRole('columnheader', { name: 'Price' }).waitFor()
@@ -106,13 +105,6 @@ test('text files are shown and edited, and no file runs a script', async (t) => 
   await edit('empty.txt', 'first')
   await button(page, 'Save').click()
   await bertHas('empty.txt', 'first')
-  await edit('latin.txt', 'Süß\n')
-  await button(page, 'Save').click()
-  await bertHas('latin.txt', Buffer.from('Süß\n', 'latin1'))
-  await editor.fill('Süß 月\n')
-  await button(page, 'Save').click()
-  await button(page, 'Save as UTF-8').click()
-  await bertHas('latin.txt', 'Süß 月\n')
 
   // Neither the Back button nor another device loses a change.
   await edit('notes.txt', 'from the page\n')

@@ -13,9 +13,16 @@ interface Element {
   props: { children?: unknown; href?: string; src?: string }
 }
 
+interface Decoded {
+  text: string
+  isValid: boolean
+  hasMixedNewlines: boolean
+}
+
 interface Parsers {
   rendered(text: string, url: string): Element
-  decode(bytes: Uint8Array, isCut: boolean): { text: string } | undefined
+  decode(bytes: Uint8Array, isCut: boolean): Decoded | undefined
+  encode(decoded: Decoded): Uint8Array
 }
 
 const FILE = '/files/notes/a.md'
@@ -24,7 +31,7 @@ async function load(t: Assert): Promise<Parsers> {
   const outfile = join(scratchDir(t), 'parsers.mjs')
   await build({
     stdin: {
-      contents: `export { rendered } from './markdown.tsx'; export { decode } from './encoding.ts'`,
+      contents: `export { rendered } from './markdown.tsx'; export { decode, encode } from './encoding.ts'`,
       resolveDir: join(REPOSITORY, 'lib/gateway/page/text'),
     },
     banner: { js: `const location = new URL('http://drive.invalid/'), addEventListener = () => {};` },
@@ -61,6 +68,22 @@ test('any Markdown yields only harmless elements, and any bytes can be decoded',
   })
   fc.assert(decoding, { numRuns: 1000 })
   t.pass()
+})
+
+test('a file that may be edited is saved with the same bytes', async (t) => {
+  const { decode, encode } = await load(t)
+  const marks = fc.constantFrom([], [0xef, 0xbb, 0xbf], [0xff, 0xfe], [0xfe, 0xff])
+  const pieces = fc.constantFrom([10], [13, 10], [0x61], [0x61, 0], [0xc3, 0xa4], [0xe4], [0xd8], [0xef, 0xbf, 0xbd])
+  const met = new Set<string>()
+  const saving = fc.property(fc.array(marks, { maxLength: 2 }), fc.array(pieces, { maxLength: 6 }), (start, rest) => {
+    const bytes = Buffer.from([...start, ...rest].flat())
+    const decoded = decode(bytes, false)
+    if (!decoded || decoded.hasMixedNewlines) return true
+    met.add(decoded.isValid ? 'valid' : 'invalid')
+    return decoded.isValid === bytes.equals(encode(decoded))
+  })
+  fc.assert(saving, { numRuns: 2000 })
+  t.is(met.size, 2)
 })
 
 test('Markdown cannot multiply the work or the memory', async (t) => {

@@ -76,6 +76,26 @@ test('what cannot be obeyed is named, and only where it matters', async (t) => {
   t.is(at('', { DFS_STROE: '/x' }).notices.length, 1)
 })
 
+test('invalid bytes matter only in a value that dfs uses', async (t) => {
+  const cwd = scratchDir(t)
+  const at = (text: string, encoding: BufferEncoding, env: NodeJS.ProcessEnv = {}): ReturnType<typeof loadConfig> => {
+    writeFileSync(join(cwd, '.env'), text, encoding)
+    return loadConfig({ env: { ...ENV, ...env }, cwd })
+  }
+  // The value is UTF-8, and the rest Latin-1.
+  const { store, notices } = at('# B\xfcro\nGREETING=Gr\xfc\xdfe\nDFS_STORE=/srv/B\xc3\xbcro # \xe4', 'latin1')
+  t.alike([store, notices], ['/srv/Büro', []])
+  t.alike(at('OTHER=1\r\n', 'utf16le').notices, [])
+  for (const [text, encoding] of [
+    ['\nDFS_STORE=/srv/Büro', 'latin1'],
+    ['BASE=/srv/Büro\nDFS_STORE=$BASE/drive', 'latin1'],
+    ['OTHER=1\r\nDFS_STORE=/srv/drive\r\n', 'utf16le'],
+  ] as const) {
+    await t.exception(() => at(text, encoding), /DFS_STORE in .*\.env, line 2: the value is not valid UTF-8/)
+    t.is(at(text, encoding, { DFS_STORE: '/other' }).store, '/other')
+  }
+})
+
 test('a file in UTF-16, a long one, a named pipe, a folder', async (t) => {
   const cwd = scratchDir(t)
   const path = join(cwd, '.env')

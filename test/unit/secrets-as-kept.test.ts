@@ -8,7 +8,7 @@ import { createDevice } from '../../lib/keys/device.js'
 import { createKeyFile, openKeyFile } from '../../lib/keys/keyfile.js'
 import { normalPassphrase, passphraseForms } from '../../lib/keys/passphrase-forms.js'
 import { readPassphrase } from '../../lib/keys/passphrase.js'
-import { decodeText } from '../../lib/util/text.js'
+import { decodeText, isMisread } from '../../lib/util/text.js'
 import { REPOSITORY } from '../helpers/run.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
@@ -67,14 +67,22 @@ test('what is no whole key is refused, and so are two', async (t) => {
   await t.exception(() => parseKey(`Key: "${FULL.slice(0, -1)}"`), /63 characters/)
 })
 
-test('text files of Windows and of old editors are read', (t) => {
+test('invalid bytes matter only inside a key', async (t) => {
+  const parse = (bytes: Buffer): unknown => parseKey(decodeText(bytes))
+  t.alike(parse(Buffer.from(`Schlüssel: ${FULL}\nGrüße`, 'latin1')), parseKey(FULL))
+  await t.exception(() => parse(Buffer.from(`Schlüssel: ${FULL.slice(0, -1)}`, 'latin1')), /63 characters/)
+  await t.exception(() => parse(Buffer.from(FULL.replace('-', '\x96'), 'latin1')), /not valid UTF-8/)
+  await t.exception(() => parse(utf16(`${FULL}\r\n`)), /not valid UTF-8/)
+})
+
+test('a byte-order mark selects the encoding, and nothing is guessed', (t) => {
   const text = 'Schlüssel = ä\r\n'
   t.is(decodeText(Buffer.from(text)), text)
   t.is(decodeText(Buffer.from(`\ufeff${text}`)), text)
   t.is(decodeText(utf16(`\ufeff${text}`)), text)
-  t.is(decodeText(utf16(text)), text)
   t.is(decodeText(utf16(`\ufeff${text}`).swap16()), text)
-  t.is(decodeText(Buffer.from(text, 'latin1')), text)
+  t.ok(isMisread(decodeText(Buffer.from(text, 'latin1'))))
+  t.ok(isMisread(decodeText(utf16('plain'))))
   t.is(decodeText(Buffer.alloc(0)), '')
 })
 
@@ -97,13 +105,15 @@ test('a passphrase is the same however it was saved', async (t) => {
       'a space behind it': `${composed} \n`,
       'a non-breaking space': composed.replace(' ', '\u00a0'),
       'a zero-width space': `\u200b${composed}`,
-      ...(words.startsWith('s') && { 'Windows-1252': Buffer.from(composed, 'latin1') }),
     }
     for (const [name, bytes] of Object.entries(files))
       t.alike(normalPassphrase(await read(bytes)), plain, `${words}: ${name}`)
   }
-  const random = Buffer.from('00fffe0a7f', 'hex')
-  t.alike(normalPassphrase(random), random, 'a random key is no text')
+  for (const hex of ['00fffe0a7f', 'c451937a', '20a0e4ad41a020', 'fffe00d84100', 'fffe410042', '61006200']) {
+    const bytes = Buffer.from(hex, 'hex')
+    t.alike(normalPassphrase(await read(bytes)), bytes, `${hex} is not text, and every byte counts`)
+  }
+  t.is(await codeOf(() => read(utf16('\ufeff\r\n').swap16())), 'PASSPHRASE_NEEDED', 'an empty file in UTF-16')
   t.is(await codeOf(() => read('\ufeff\r\n')), 'PASSPHRASE_NEEDED', 'an empty file with a byte-order mark')
 })
 
@@ -127,6 +137,21 @@ test('one passphrase opens a key file, typed or from any file; earlier key files
     writeFileSync(old, JSON.stringify(file), { mode: 0o600 })
     t.is(await opens(old, Buffer.from(passphrase, 'base64')), 'none', `${name}, by its bytes`)
     if (name !== 'utf-16') t.is(await opens(old, typed), 'none', `${name}, typed`)
+  }
+})
+
+test('a key file of release 1.2 opens with the same passphrase file, whichever Node sealed it', async (t) => {
+  const dir = scratchDir(t)
+  const { sealed } = JSON.parse(readFileSync(join(REPOSITORY, 'test/fixtures/passphrases/key-files.json'), 'utf8')) as {
+    sealed: { name: string; node: string; passphrase: string; file: object }[]
+  }
+  const [path, passphraseFile] = [join(dir, 'keys'), join(dir, 'passphrase')]
+  const open = (): Promise<string> =>
+    codeOf(() => openKeyFile(path, { passphrase: () => readPassphrase({ from: 'file', path: passphraseFile }) }))
+  for (const { name, node, passphrase, file } of sealed) {
+    writeFileSync(path, JSON.stringify(file), { mode: 0o600 })
+    writeFileSync(passphraseFile, Buffer.from(passphrase, 'base64'))
+    t.is(await open(), 'none', `${name}, sealed with Node ${node}`)
   }
 })
 

@@ -64,7 +64,8 @@ export function Pair({ left, right }: { left: Half; right?: Half }): JSX.Element
     if (!right || hasThumbnail(left.file.name) || /\.(bmp|pdf|mp3|wav)$/i.test(left.file.name)) return undefined
     void Promise.all([readText(left.file.url), readText(right.file.url)]).then(
       async ([before, now]) => {
-        if (!before || !now || before.text.split('\n', MAX_LINES).length === MAX_LINES) return
+        // Invalid bytes all look the same, so a comparison could hide a difference.
+        if (!before?.isValid || !now?.isValid || before.text.split('\n', MAX_LINES).length === MAX_LINES) return
         const { diffLines } = await import('diff')
         if (!isOver) set(diffLines(before.text, now.text))
       },

@@ -9,6 +9,7 @@ import blake from '@napi-rs/blake-hash'
 import { fail } from '../../errors.js'
 import type { Op } from '../../log/ops.js'
 import { MAX_WORK } from './block.js'
+import { isMisread, NOT_UTF8 } from '../../util/text.js'
 
 export const CHAIN = 'chain'
 
@@ -97,6 +98,7 @@ export function chainOrder(json: string): { order: string; ignored: string[] } {
   try {
     file = JSON.parse(json)
   } catch (e) {
+    if (isMisread(json)) throw fail('USAGE', `the file of chain settings ${NOT_UTF8}`)
     throw fail('USAGE', `the chain settings are not valid JSON: ${(e as Error).message}`)
   }
   if (typeof file !== 'object' || file === null || Array.isArray(file)) {

@@ -7,7 +7,7 @@ import type { MethodDefinition } from '@grpc/proto-loader'
 import { fail } from '../../errors.js'
 import type { EtcdAddress } from './address.js'
 import { ETCD_API } from './etcd-api.js'
-import { decodeText } from '../../util/text.js'
+import { decodeText, isMisread, NOT_UTF8 } from '../../util/text.js'
 import { readLocalFile } from '../../util/own-mounts.js'
 
 /** gRPC's status codes. */
@@ -167,6 +167,7 @@ export class EtcdClient {
   #authenticated(answerMs: number): Promise<string | undefined> {
     return (this.#token ??= (async () => {
       const user = { name: this.#access.user, password: decodeText(readLocalFile(this.#access.password!)).trimEnd() }
+      if (isMisread(user.password)) throw fail('USAGE', `the etcd password in ${this.#access.password} ${NOT_UTF8}`)
       return (await this.#call<{ token: string }>('Auth/Authenticate', user, answerMs)).token
     })().catch((e: unknown) => {
       if (e instanceof GrpcError && e.details.includes(AUTH_IS_OFF)) return undefined

@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { fail } from '../../errors.js'
 import { settingPath } from '../../util/in-drive.js'
 import { programFolder } from '../../util/program-folder.js'
+import { isMisread, NOT_UTF8 } from '../../util/text.js'
 import { readProfile, type AwsProfile } from './aws-profile.js'
 import { BackendError, type Credentials } from './backend.js'
 import { routeOf } from './http-route.js'
@@ -39,8 +40,22 @@ export async function awsCredentials(given: NodeJS.ProcessEnv): Promise<Credenti
   )
   const profile = await readProfile(environment)
   const { region, endpoint, addressing, caBundle } = profile
+  const keys = await findKeys(environment, profile)
+  for (const value of [
+    keys.accessKeyId,
+    keys.secretAccessKey,
+    keys.sessionToken,
+    region,
+    endpoint,
+    addressing,
+    caBundle,
+  ]) {
+    if (value === undefined || !isMisread(value)) continue
+    const name = Object.keys(profile.settings).find((name) => profile.settings[name] === value) ?? 'a setting'
+    throw fail('USAGE', `${name} of the AWS profile ${profile.name} ${NOT_UTF8}`)
+  }
   const all = {
-    ...(await findKeys(environment, profile)),
+    ...keys,
     region,
     endpoint,
     addressing,

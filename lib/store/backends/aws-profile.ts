@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { fail } from '../../errors.js'
-import { decodeText } from '../../util/text.js'
+import { decodeText, NOT_UTF8 } from '../../util/text.js'
 import { outsideOwnMounts } from '../../util/own-mounts.js'
 
 /** A nested setting has the key `parent.child`. */
@@ -23,7 +23,7 @@ export interface AwsProfile {
   addressing: string | undefined
 }
 
-/** Throws USAGE if a file exists and cannot be read. */
+/** Throws USAGE if a file exists and cannot be read as text. */
 export async function readProfile(environment: NodeJS.ProcessEnv): Promise<AwsProfile> {
   const name = environment.AWS_PROFILE || environment.AWS_DEFAULT_PROFILE || 'default'
   const folder = join(environment.HOME || homedir(), '.aws')
@@ -57,6 +57,8 @@ async function sections(path: string): Promise<Map<string, Section>> {
     if (e.code === 'ENOENT') return ''
     throw fail('USAGE', `cannot read ${path} (${e.code ?? e.message})`, e)
   })
+  // In UTF-16 without a byte-order mark, every setting would be missed.
+  if (text.includes('\0')) throw fail('USAGE', `${path} ${NOT_UTF8}`)
   let section: Section = {}
   let parent = ''
   for (const line of text.split(/\r?\n/)) {

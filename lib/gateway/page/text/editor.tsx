@@ -9,7 +9,7 @@ import type { Shown } from '../pictures.js'
 import { nameOf, placeOf, urlOf } from '../places.js'
 import { choose } from '../questions.js'
 import { drafts } from './drafts.js'
-import { encode, ENCODING_NAMES, type Format } from './encoding.js'
+import { encode, ENCODING_NAMES } from './encoding.js'
 import { etagIn, type TextFile } from './read-text.js'
 
 const AS_COPY = 'Save my version as a copy'
@@ -51,9 +51,7 @@ export function Editor({
     onClose()
   }
   const write = async (text: string): Promise<void> => {
-    const format = await formatFor(text, base.current.format)
-    if (!format) return
-    const content = new Blob([encode({ text, format })!])
+    const content = new Blob([encode({ text, format: base.current.format })])
     const put = (to: string, condition: Record<string, string>): Promise<Response> => ask('PUT', to, content, condition)
     let answer: Response
     try {
@@ -70,7 +68,7 @@ export function Editor({
       if (!choice || !(await mayLose('Replace'))) return
       answer = await put(url, {})
     }
-    base.current = { ...base.current, text, format, etag: etagIn(answer), isExact: true }
+    base.current = { ...base.current, text, etag: etagIn(answer), hasMixedNewlines: false }
     // The user may have typed, or closed the editor, while the request was running.
     const latest = drafts.get(url)?.text
     remember(latest === text ? undefined : latest)
@@ -91,13 +89,13 @@ export function Editor({
     event.preventDefault()
     save()
   }
-  const { format, isExact } = base.current
+  const { format, hasMixedNewlines } = base.current
   return (
     <div class="document editor" onKeyDown={onKeyDown}>
       <p class="actions">
         <span class="quiet">
           {isChanged ? 'Not saved' : 'Saved'} · {ENCODING_NAMES[format.encoding]}
-          {!isExact && ' · Saving will normalize its line endings and invalid characters.'}
+          {hasMixedNewlines && ' · Saving will normalize its line endings.'}
         </span>
         <button type="button" onClick={close}>
           {isChanged ? 'Cancel' : 'Done'}
@@ -116,13 +114,4 @@ export function Editor({
       />
     </div>
   )
-}
-
-/** The format in which to save the text. Undefined if the user cancels. */
-async function formatFor(text: string, format: Format): Promise<Format | undefined> {
-  if (encode({ text, format })) return format
-  const problem = `The text contains characters that the file's encoding, ${ENCODING_NAMES[format.encoding]}, cannot store.`
-  return (await choose('Change the encoding?', problem, ['Save as UTF-8']))
-    ? { ...format, encoding: 'utf-8' }
-    : undefined
 }

@@ -1,18 +1,16 @@
 /** Downloads the start of a text file. */
 import { ask, hasStatus } from '../api.js'
-import { decode, encode, type Decoded } from './encoding.js'
+import { decode, type DecodedFile } from './encoding.js'
 
 /** Only this much of a file is shown, and a larger one cannot be edited. */
 export const MAX_TEXT_BYTES = 1_000_000
 
-export interface TextFile extends Decoded {
+export interface TextFile extends DecodedFile {
   /** The size of the whole file. */
   size: number
   /** `text` is only the start of the file. */
   isCut: boolean
   etag: string
-  /** Saving the text unchanged would give the same bytes. That is not so with mixed line endings, for example. */
-  isExact: boolean
 }
 
 /** Returns undefined for a binary file. */
@@ -29,10 +27,7 @@ export async function readText(url: string): Promise<TextFile | undefined> {
   const bytes = all.subarray(0, MAX_TEXT_BYTES)
   const isCut = size > bytes.length
   const decoded = decode(bytes, isCut)
-  if (!decoded) return undefined
-  const again = encode(decoded)
-  const isExact = again?.length === bytes.length && again.every((byte, i) => byte === bytes[i])
-  return { ...decoded, size, isCut, etag: etagIn(answer), isExact }
+  return decoded && { ...decoded, size, isCut, etag: etagIn(answer) }
 }
 
 /** A proxy that compresses a response marks its ETag as weak, which If-Match would never accept. */

@@ -8,6 +8,7 @@ import { NoPreview } from '../pictures.js'
 import type { PreviewProps } from '../preview-props.js'
 import { drafts } from './drafts.js'
 import { Editor } from './editor.js'
+import { ENCODING_NAMES } from './encoding.js'
 import { MAX_TEXT_BYTES, readText, type TextFile } from './read-text.js'
 
 /** A small preview shows no more than this. */
@@ -43,7 +44,7 @@ export function TextView({ file, isSmall, mayEdit }: PreviewProps): JSX.Element 
   }
   if (content === null || content instanceof Error) return isSmall ? <></> : <Pending error={content ?? undefined} />
   if (content === undefined) return isSmall ? <></> : <NoPreview name={name} />
-  const { text, size, isCut } = content
+  const { text, size, isCut, isValid, format } = content
   if (isSmall) return <pre class="preview text">{text.slice(0, GLANCE_CHARS)}</pre>
   const Formatted = /\.(md|markdown)$/i.test(name) ? Markdown : /\.(csv|tsv)$/i.test(name) ? Table : undefined
   return (
@@ -55,13 +56,19 @@ export function TextView({ file, isSmall, mayEdit }: PreviewProps): JSX.Element 
             {mayEdit && ' The file is too large to edit here.'}
           </span>
         )}
+        {!isValid && (
+          <span class="quiet">
+            This file is not valid {ENCODING_NAMES[format.encoding]}, so some characters are shown as {'\uFFFD'}.
+            {mayEdit && !isCut && ' It cannot be edited here.'}
+          </span>
+        )}
         {Formatted && (
           <button type="button" aria-pressed={showsSource} onClick={() => setShowsSource(!showsSource)}>
             <Icon name="code" />
             Plain text
           </button>
         )}
-        {mayEdit && !isCut && (
+        {mayEdit && !isCut && isValid && (
           <button type="button" onClick={() => edit(true)}>
             <Icon name="rename" />
             Edit
