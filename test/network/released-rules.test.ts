@@ -1,55 +1,50 @@
-/** The merge rules of releases 1.0 and 1.1, run from their own builds beside those of this one. */
+/**
+ * The entries that releases wrote merge into the trees that those releases gave. An op selects its merge rules by its own
+ * marks, so a new rule needs a new mark. Never record these logs again to make a test pass.
+ */
 import test from 'brittle'
-import { buildOf, type Build } from '../helpers/convergence/build.js'
-import { CHANGES, on, restingAfter, SAVES } from '../helpers/convergence/everyday.js'
-import { checkSchedules, FAMILIES } from '../helpers/convergence/exhaustive.js'
-import { RELEASED_FAULTS } from '../helpers/convergence/faults.js'
-import { failureOf, parse } from '../helpers/convergence/play.js'
-import { playSeed, scriptOf } from '../helpers/convergence/random.js'
+import { isDeepStrictEqual } from 'node:util'
+import { Device } from '../helpers/convergence/device.js'
 import { IS_LONG } from '../helpers/long.js'
-import { releasedDfs } from '../helpers/released.js'
+import { outcomeOf, recordedLogs, type Log } from '../helpers/recorded-logs.js'
+import { decodeOp, encodeOp, isBased, type InodeCodec, type Op } from '../../lib/log/ops.js'
+import { Reader, Writer } from '../../lib/util/codec.js'
 
-const FEATURES_1_0 = [[], ['saves'], ['saves', 'merge-2'], ['saves', 'merge-2']]
-const FEATURES_1_1 = ['saves', 'merge-2', 'merge-3']
-const SEEDS = IS_LONG ? 1000 : 8
+const KINDS = ['1.0-unmarked', '1.0-saves', '1.0-merge-2', '1.0-chosen', '1.1', '1.2', '1.2-mixed']
+const LOGS = IS_LONG ? Infinity : 30
+const SAME_NUMBERS: InodeCodec = { outgoing: (log) => log, incoming: (log) => log }
 
-/** The entries and the trees of all devices, which need not agree with each other under the rules of 1.0. */
-function outcomeOf(seed: number, features: string[], build?: Build): string {
-  let outcome = ''
-  const failure = failureOf(() =>
-    playSeed(seed, scriptOf(seed, 80), { build, features }, (play) => {
-      play.meet()
-      outcome = play.devices.flatMap((d) => [...d.dump(), ...d.entries.map((e) => e.ops.toString('hex'))]).join('\n')
-    }),
-  )
-  return failure?.includes('differs') === false
-    ? `${build ? 'the release' : 'this build'}: ${failure}`
-    : (failure ?? outcome)
+const newReader = (): Device => new Device(4, {})
+
+/** The log with `change` applied to each op. */
+function rewritten(log: Log, change: (op: Op) => void): Log {
+  const entries = log.entries.map((entry) => {
+    const [reader, writer] = [new Reader(Buffer.from(entry.ops, 'hex')), new Writer(512)]
+    while (reader.left > 0) {
+      const op = decodeOp(reader, SAME_NUMBERS)
+      change(op)
+      encodeOp(writer, op, SAME_NUMBERS)
+    }
+    return { ...entry, ops: writer.take().toString('hex') }
+  })
+  return { ...log, entries }
 }
 
-test('ops without a horizon merge as in release 1.0, in which the check of convergence finds faults', async (t) => {
-  const released = await buildOf(await releasedDfs(t, 'dfdd1394'))
-  for (const [name, script] of Object.entries(RELEASED_FAULTS))
-    await t.exception(() => checkSchedules(parse(FAMILIES[name].start), parse(script), released), /differs/)
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    const features = FEATURES_1_0[seed % FEATURES_1_0.length]
-    t.ok(outcomeOf(seed, features) === outcomeOf(seed, features, released), `seed ${seed}`)
+for (const kind of KINDS) {
+  test(`the recorded logs '${kind}' merge into the recorded trees`, (t) => {
+    const logs = recordedLogs(kind)
+    t.is(logs.length, 150)
+    for (const log of logs.slice(0, LOGS)) t.alike(outcomeOf(log, newReader), log.outcome, `seed ${log.seed}`)
+    // Each device encodes and signs the ops of a shared log by itself.
+    const changed = logs.filter((log) => !isDeepStrictEqual(rewritten(log, () => {}).entries, log.entries))
+    t.is(changed.length, 0, 'decoding and encoding an op gives the same bytes')
+  })
+}
+
+test('the recorded trees show it if older ops are merged by later rules', (t) => {
+  const addRules = (op: Op): void => {
+    if (isBased(op)) op.rules = {}
   }
-})
-
-test('ops under merge-3 merge as in release 1.1', async (t) => {
-  const released = await buildOf(await releasedDfs(t, '02e6595a'))
-  for (let seed = 1; seed <= SEEDS; seed++)
-    t.ok(outcomeOf(seed, FEATURES_1_1) === outcomeOf(seed, FEATURES_1_1, released), `seed ${seed}`)
-})
-
-test('offline work is kept in its place beside a device of release 1.1', async (t) => {
-  const released = await buildOf(await releasedDfs(t, '02e6595a'))
-  for (const change of Object.values(CHANGES))
-    for (const save of IS_LONG ? Object.values(SAVES) : [SAVES['in place'], SAVES['by rename']]) {
-      const steps = [...on(1, save), ...on(2, change)]
-      const expected = restingAfter(steps)
-      t.is(restingAfter(steps, [released, undefined]), expected)
-      t.is(restingAfter(steps, [undefined, released]), expected)
-    }
+  const logs = recordedLogs('1.0-merge-2').slice(0, LOGS)
+  t.ok(logs.some((log) => !isDeepStrictEqual(outcomeOf(rewritten(log, addRules), newReader).tree, log.outcome.tree)))
 })

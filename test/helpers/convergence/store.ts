@@ -54,7 +54,7 @@ export class Store {
     sql.exec('BEGIN')
   }
 
-  /** One line for each name. `logs`: the global number of each local one. */
+  /** One line for each name. `logs`: the global number of each local one. test/fixtures/logs has such lines. */
   dump(logs: number[]): string[] {
     this.rows.flush()
     const rows = this.db.sql
