@@ -62,7 +62,7 @@ export const CORE = new Set([
   ...within('crash', 'anew full-disk kill killed-mount power-cut reopen'),
   ...within('posix', 'fsrand kernel-files kernel-mount write-paths'),
   ...within('network', 'aside backup conflicts namespaces released-9a4394ee released-dfdd1394 released-stores'),
-  ...within('network', 'released-02e6595a link-faults resync-after-merge stress'),
+  ...within('network', 'released-02e6595a released-a25054bb released-rules link-faults resync-after-merge stress'),
   ...within('gateway', 'files page-typing s3 webdav'),
   ...within('unit', 'hostile-folder journaled-writes runner segments'),
   'order/drives',

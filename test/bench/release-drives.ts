@@ -37,8 +37,11 @@ export class MeasuredDrive {
     if (situation !== 'alone') {
       await joinDrive(first, second)
       await second.mount()
-      // They all begin at once, and select the code that is measured.
-      await until('the features have begun', async () => (await first.status()).features?.includes('merge-2'))
+      // Release 1.2 marks its ops only once its features have begun, which they all do at once.
+      await until('the ops are marked', async () => {
+        const { features } = (await first.status()) as { features?: string[] }
+        return features?.includes('merge-3') ?? true
+      })
       for (const device of devices) await device.ok('sync', '--wait')
     }
     if (situation === 'off') await devices.pop()!.unmount()

@@ -3,7 +3,7 @@
  * a drive for each situation. The two take short turns, because the speed of a machine varies from one second to the next.
  * The CPU time includes the work that a daemon defers. paired.ts decides which rows are marked as slower or faster.
  *
- *   --release NAME   the reference: a folder of test/fixtures from release 1.0 on, or `this` (the last release)
+ *   --release NAME   the reference: a folder of test/fixtures from release 1.2 on, or `this` (the last release)
  *   --build NAME     the build that is compared with it (this)
  *   --rounds N       measured rounds, after one that warms the daemons up (5)
  *   --scale X        multiplies the number of operations in a round (1)
@@ -16,7 +16,7 @@ import { parseArgs } from 'node:util'
 import type { Assert } from 'brittle'
 import { program } from '../../bin/program.js'
 import { DFS } from '../helpers/mount.js'
-import { LAST_RELEASE, releasedDfs, RELEASES } from '../helpers/released.js'
+import { fixtureOf, LAST_RELEASE, releasedDfs, RELEASES } from '../helpers/released.js'
 import { compare, geometricMean, mean, variance, type Series } from './paired.js'
 import { MeasuredDrive, SITUATIONS, type Situation } from './release-drives.js'
 import { OPERATIONS, type Operation } from './release-operations.js'
@@ -64,10 +64,9 @@ async function programOf(name: string): Promise<string> {
       throw new Error('the bundles are stale; run npm run build')
     return DFS
   }
-  if (!(RELEASES as string[]).includes(name)) throw new Error(`there is no release '${name}': ${RELEASES.join(', ')}`)
-  const path = await releasedDfs(t, name)
-  if (!existsSync(join(path, '../../packed'))) throw new Error(`${name} has no bundles; choose release 1.0 or later`)
-  return path
+  const kept: string[] = RELEASES.filter((release) => existsSync(fixtureOf(release, 'dfs.tar.xz')))
+  if (!kept.includes(name)) throw new Error(`the fixtures have no program of '${name}'; choose from ${kept.join(', ')}`)
+  return releasedDfs(t, name)
 }
 
 /** For each situation, the drive of the reference and that of the build. */

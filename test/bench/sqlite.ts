@@ -1,14 +1,12 @@
 /**
- * npm run bench -- sqlite: measures the commits per second of one program on one of two connected devices, compared with
- * release 2c43fe2, which left locks to the kernel. The two versions take turns.
+ * npm run bench -- sqlite: measures the commits per second of one program on one of two connected devices, with the
+ * default `locks connected`, compared with `locks local`. The two drives take turns.
  */
 import type { Assert } from 'brittle'
 import { parseArgs } from 'node:util'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
-import { DFS } from '../helpers/mount.js'
-import { releasedDfs } from '../helpers/released.js'
 import { sleep } from '../helpers/run.js'
-import { until } from '../helpers/until.js'
+import { settled } from '../helpers/settled.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
 
 const { values } = parseArgs({
@@ -21,14 +19,13 @@ const REST_MS = 1000
 const teardowns: (() => unknown)[] = []
 const t = { teardown: (end: () => unknown) => teardowns.unshift(end) } as unknown as Assert
 
-async function pair(program: string): Promise<TestDevice> {
-  const [a, b] = ['a', 'b'].map((name) => new TestDevice(t, name, {}, program))
+async function pair(locks: string): Promise<TestDevice> {
+  const [a, b] = ['a', 'b'].map((name) => new TestDevice(t, name))
+  await a.ok('create', '--locks', locks)
   await a.mount()
   await joinDrive(a, b)
   await b.mount()
-  await until('the features have begun', async () =>
-    (await a.status()).features?.includes(program === DFS ? 'locks' : 'append'),
-  )
+  await settled([a, b])
   return a
 }
 
@@ -49,8 +46,8 @@ function commitRate(path: string, mode: string): number {
 const median = (numbers: number[]): number => [...numbers].sort((a, b) => a - b)[numbers.length >> 1]
 
 try {
-  const devices = [await pair(await releasedDfs(t, '2c43fe2')), await pair(DFS)]
-  console.log('| journal mode | 2c43fe2, commits/s | this dfs | ratio |\n|---|---|---|---|')
+  const devices = [await pair('local'), await pair('connected')]
+  console.log('| journal mode | locks local, commits/s | locks connected | ratio |\n|---|---|---|---|')
   for (const mode of ['delete', 'wal']) {
     const rates: number[][] = [[], []]
     for (let round = 0; round < rounds; round++) {

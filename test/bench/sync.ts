@@ -34,7 +34,7 @@ const HELP = `npm run bench -- sync [OPTION...]
   --size MIB      the big file (1024)
   --files N       of the drive in the cases join and remove (1000000)
   --dir DIR       where stores and folders are made (${tmpdir()})
-  --release NAME  in the case join, also measure this release, such as 2c43fe2
+  --release NAME  in the case join, also measure this release, such as a25054bb
   --no-syncthing  dfs alone`
 
 const { values } = parseArgs({

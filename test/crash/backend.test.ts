@@ -11,8 +11,7 @@ import { Drive } from '../../lib/drive.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
 import { IS_LONG } from '../helpers/long.js'
 import { contentOf } from '../helpers/numbered.js'
-import { releasedDfs } from '../helpers/released.js'
-import { must, REPOSITORY, run, sleep } from '../helpers/run.js'
+import { must, REPOSITORY, sleep } from '../helpers/run.js'
 import { KEYS, Middleman, NO_S3, S3Server } from '../helpers/s3.js'
 import { errnoOf } from '../helpers/refused.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
@@ -245,7 +244,7 @@ test('a disk smaller than the drive; full, while nothing can be uploaded', { ski
   t.alike(wrong, [], `${files.size} files are whole`)
 })
 
-test('a store with a back end, as the first release that has them wrote it, opens; an older dfs refuses it', async (t) => {
+test('a store with a back end, as the first release that has them wrote it, opens', async (t) => {
   const dir = scratchDir(t)
   const store = join(dir, 'store')
   await must('tar', ['-xJf', join(REPOSITORY, 'test/fixtures/backend/store.tar.xz'), '-C', dir])
@@ -255,7 +254,4 @@ test('a store with a back end, as the first release that has them wrote it, open
   const drive = await Drive.open(store)
   for (const n of [1, 2]) t.ok((await read(drive, `/${n}`)).equals(contentOf(n).subarray(0, 20_000)))
   await drive.close()
-  const old = await run(process.execPath, [await releasedDfs(t), '--store', store, 'ls'])
-  t.not(old.code, 0)
-  t.ok(old.stderr.includes('update dfs'), old.stderr)
 })

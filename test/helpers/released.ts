@@ -1,14 +1,17 @@
-/** A released dfs, from test/fixtures. */
+/** The data of all releases, and the program of the last one, from test/fixtures. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Assert } from 'brittle'
-import type { Drive } from '../../lib/drive.js'
+import { Drive, type OpenOptions } from '../../lib/drive.js'
+import type { CausalEngine } from '../../lib/order/causal/engine.js'
+import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { TestDevice } from './devices.js'
 import { listingOf } from './listing.js'
 import { linkModules } from './modules.js'
 import { must, REPOSITORY } from './run.js'
 import { scratchDir } from './scratch.js'
+import { Device } from './storing.js'
 import { until } from './until.js'
 
 /** For each release, oldest first, a time for `setClock` that is shortly after its stores were written. */
@@ -24,7 +27,7 @@ export type Release = keyof typeof FIXTURE_TIMES
 export const RELEASES = Object.keys(FIXTURE_TIMES) as Release[]
 export const LAST_RELEASE = RELEASES[RELEASES.length - 1]
 
-/** Options that also open the stores of 9a4394ee whose key files have a passphrase. */
+/** Options that also open the stores whose key files have a passphrase. */
 export const WITH_PASSPHRASE = { passphrase: async (): Promise<Buffer> => Buffer.from('correct horse') }
 
 export function fixtureOf(release: string, name: string): string {
@@ -38,9 +41,15 @@ export async function unpacked(t: Assert, release: string, name: string): Promis
   return dir
 }
 
+/** Also sets the clock to the time of the release's stores. */
+export function unpackedInItsTime(t: Assert, release: Release, name: string): Promise<string> {
+  setClock(t, FIXTURE_TIMES[release])
+  return unpacked(t, release, name)
+}
+
 /**
  * Unpacks a release and returns the path of its executable. The release has its own addon, but uses the current
- * node_modules. yazl is a development dependency for this reason.
+ * node_modules. The fixtures have no program from before release 1.2.
  */
 export async function releasedDfs(t: Assert, release: string = LAST_RELEASE): Promise<string> {
   const dir = await unpacked(t, release, 'dfs.tar.xz')
@@ -49,8 +58,8 @@ export async function releasedDfs(t: Assert, release: string = LAST_RELEASE): Pr
 }
 
 /**
- * A device whose commands and daemon are those of a release. Use it like any other TestDevice.
- * To upgrade it, stop its daemon and continue with `device.with(DFS)`.
+ * A device whose commands and daemon are those of a release. Use it like any other TestDevice. To upgrade it,
+ * stop its daemon and continue with `device.with(DFS)`.
  */
 export async function releasedDevice(t: Assert, name: string, release: Release = LAST_RELEASE): Promise<TestDevice> {
   return new TestDevice(t, name, {}, await releasedDfs(t, release))
@@ -71,6 +80,40 @@ export async function checkListing(t: Assert, drive: Drive, expected: string[]):
   const missing = expected.filter((line) => !found.includes(line))
   const extra = found.filter((line) => !expected.includes(line))
   t.alike({ missing, extra }, { missing: [], extra: [] }, `the tree of ${drive.deviceName}`)
+}
+
+/** Opens a store of an archive without a network, and checks that it shows what the release showed. */
+export async function openedAlone(t: Assert, dir: string, name: string, options?: OpenOptions): Promise<Drive> {
+  const drive = await Drive.open(join(dir, name), options)
+  t.teardown(() => drive.close(), { force: true, order: -1 })
+  await checkListing(t, drive, recordedListing(dir, `${name}.txt`))
+  return drive
+}
+
+/** Starts the devices of an archive without connecting them, and checks that each shows what the release showed. */
+export async function startApart(t: Assert, dir: string, ...names: string[]): Promise<Device[]> {
+  const devices: Device[] = []
+  for (const name of names) {
+    const device = await new Device(t, join(dir, name)).start()
+    await checkListing(t, device.drive, recordedListing(dir, `${name}.txt`))
+    devices.push(device)
+  }
+  return devices
+}
+
+export function connectAll(devices: Device[]): void {
+  for (const [i, device] of devices.entries())
+    for (const other of devices.slice(0, i)) device.swarm.net.addPeer(other.address)
+}
+
+/** On a copied store, this waits ten seconds unless another device is connected. */
+export async function checkData(t: Assert, ...stores: (Drive | StoragePeer)[]): Promise<void> {
+  for (const { problems } of await Promise.all(stores.map((store) => store.fsck({ data: true })))) t.alike(problems, [])
+}
+
+/** The entries that are not final. */
+export function unstableOf(drive: Drive): CausalEngine['timeline']['tail'] {
+  return (drive.engine as CausalEngine).timeline.tail
 }
 
 /** Sets this process's clock for the rest of a test, so that the history in a fixture never passes its retention. */

@@ -20,59 +20,35 @@
 import test, { type Assert } from 'brittle'
 import { OfflineWork } from '../../lib/offline-work/offline-work.js'
 import { withoutFollowers } from '../helpers/followers.js'
-import { cpSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Drive } from '../../lib/drive.js'
 import type { Op } from '../../lib/log/ops.js'
-import type { CausalEngine } from '../../lib/order/causal/engine.js'
 import { assertSameTrees } from '../helpers/agreement.js'
 import { restored } from '../helpers/backups.js'
 import { driveFiles } from '../helpers/moving.js'
 import {
+  checkData,
   checkListing,
-  FIXTURE_TIMES,
+  connectAll,
   fixtureOf,
   recordedListing,
-  releasedDevice,
-  setClock,
-  unpacked,
+  startApart,
+  unpackedInItsTime,
+  unstableOf,
 } from '../helpers/released.js'
-import { extentCount, hurry, PAGE, released, repack, wornFile } from '../helpers/repacking.js'
+import { extentCount, hurry, released } from '../helpers/repacking.js'
 import { settled } from '../helpers/settled.js'
-import { Device } from '../helpers/storing.js'
+import type { Device } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
 const RELEASE = '02e6595a'
 
-const unstableOf = (drive: Drive) => (drive.engine as CausalEngine).timeline.tail
 const unstableOps = (drive: Drive): Op[] => unstableOf(drive).flatMap(({ inc, seq }) => drive.log.ops(inc, seq))
 const extentCounts = (drive: Drive, ...paths: string[]) => Promise.all(paths.map((path) => extentCount(drive, path)))
 
-function unpack(t: Assert, name: string): Promise<string> {
-  setClock(t, FIXTURE_TIMES[RELEASE])
-  return unpacked(t, RELEASE, name)
-}
-
-/** Starts the devices of an archive without connecting them, and checks that each shows what the release showed. */
-async function startApart(t: Assert, dir: string, ...names: string[]): Promise<Device[]> {
-  const devices: Device[] = []
-  for (const name of names) {
-    const device = await new Device(t, join(dir, name)).start()
-    await checkListing(t, device.drive, recordedListing(dir, `${name}.txt`))
-    devices.push(device)
-  }
-  return devices
-}
-
-function connect(devices: Device[]): void {
-  for (const [i, device] of devices.entries())
-    for (const other of devices.slice(0, i)) device.swarm.net.addPeer(other.address)
-}
-
-async function checkData(t: Assert, ...drives: Drive[]): Promise<void> {
-  for (const drive of drives) t.alike((await drive.fsck({ data: true })).problems, [])
-}
+const unpack = (t: Assert, name: string): Promise<string> => unpackedInItsTime(t, RELEASE, name)
 
 /** The entries that are not final and have ops under the rules of `merge-3`. */
 function unfinishedOf(drive: Drive): { log: Buffer; seq: number }[] {
@@ -91,13 +67,12 @@ test(`unfinished merges of ${RELEASE} end with the tree that the release gives`,
     [2, 2, 1],
     'logs with entries that are not final',
   )
-  t.ok(drives.every((drive) => drive.features.has('merge-3')))
   t.ok(drives.every((drive) => unstableOps(drive).some((op) => op.type === 'setattr' && op.formerMode !== undefined)))
 
   const recorded = drives.flatMap(unfinishedOf)
   const holdsForAll = (check: (drive: Drive, inc: number, seq: number) => boolean) => () =>
     drives.every((drive) => recorded.every(({ log, seq }) => check(drive, drive.log.find(log), seq)))
-  connect(devices)
+  connectAll(devices)
   await until(
     'the entries are applied',
     holdsForAll((drive, inc, seq) => (drive.engine.has().get(inc) ?? 0) >= seq),
@@ -122,7 +97,7 @@ test(`the repacks of ${RELEASE} are finished, and yield to a concurrent write`, 
   t.is(unstableOps(anna).filter(({ type }) => type === 'repack').length, 2)
   t.ok((await extentCount(bert, '/pending.db')) > 1)
 
-  connect(devices)
+  connectAll(devices)
   await settled([anna, bert])
   await released([anna, bert])
   for (const drive of [anna, bert]) {
@@ -158,7 +133,7 @@ test(`a whole folder that ${RELEASE} has left in conflict can be resolved`, asyn
       [true, ['anna', 'bert'], [], []],
     )
   }
-  connect(devices)
+  connectAll(devices)
   await drives[0].resolveConflict('/db', 'both')
   await settled(drives)
   const versionOf = (name: string) => ({
@@ -185,43 +160,13 @@ test(`a device that ${RELEASE} has set aside returns with its changes`, async (t
 
   let mustResync = false
   bert.drive.onResync = () => (mustResync = true)
-  connect([anna, bert])
+  connectAll([anna, bert])
   await until('bert has the metadata of anna', () => mustResync)
   // As its daemon would.
   await bert.stop()
   await bert.start()
-  connect([anna, bert])
+  connectAll([anna, bert])
   for (const { drive } of [anna, bert]) await checkListing(t, drive, recordedListing(dir, 'returned.txt'))
   await until('bert counts again', async () => (await away(anna)).length === 0)
   await checkData(t, anna.drive, bert.drive)
-})
-
-/** The daemon has the real clock, so this process keeps it too. The drive has no history that could expire. */
-test(`an upgraded device and a daemon of ${RELEASE} merge their changes and repacks`, async (t) => {
-  const dir = await unpacked(t, RELEASE, 'repack.tar.xz')
-  const [anna] = await startApart(t, dir, 'anna')
-  const { drive } = anna
-  const bert = await releasedDevice(t, 'bert', RELEASE)
-  cpSync(join(dir, 'bert'), bert.store, { recursive: true })
-  await bert.mount('--peer', anna.address)
-  await checkListing(t, drive, recordedListing(dir, 'bert.txt'))
-
-  const content = await wornFile(drive, '/new.db', 12 * PAGE)
-  await until('the new file is repacked', async () => {
-    // That needs the earlier repacks to be final, and a change makes the daemon acknowledge them.
-    utimesSync(bert.dir, 0, 0)
-    await settled([drive, bert])
-    await hurry([drive])
-    await repack(drive)
-    return (await extentCount(drive, '/new.db')) === 1
-  })
-  await settled([drive, bert])
-  t.ok(readFileSync(bert.path('new.db')).equals(content))
-  writeFileSync(bert.path('new.db'), 'patch', { flag: 'r+' })
-  content.write('patch')
-  await until('the write has arrived', async () => content.equals(await drive.fs.readFile('/new.db')))
-  await settled([drive, bert])
-  await assertSameTrees([drive.dir, bert.store])
-  t.alike(await drive.conflicts(), [])
-  await checkData(t, drive)
 })

@@ -12,7 +12,9 @@
  *   bert              joined after the removal, so its key file has version 2. It has a passphrase.
  * backup.tar.xz:
  *   usb               a backup of that drive, with one set from before the removal and two from after it
- * removed-key.txt is the original key of that drive, and key.txt the one that the removal issued.
+ * diverged.tar.xz, which test/fixtures/a25054bb/record.mjs had this release write:
+ *   desk, lap         have both renamed /notes/draft, and show different names because of a fault of the release
+ * removed-key.txt is the original key of the drive with the removal, and key.txt the one that the removal issued.
  */
 import test, { type Assert } from 'brittle'
 import { readFileSync } from 'node:fs'
@@ -20,12 +22,23 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import { Drive } from '../../lib/drive.js'
+import { ServedNetwork } from '../../lib/service/network.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
+import { assertSameTrees } from '../helpers/agreement.js'
 import { describe, restored, restoredTree } from '../helpers/backups.js'
 import { localPaths, readLocal } from '../helpers/local-folders.js'
-import { FIXTURE_TIMES, fixtureOf, setClock, unpacked, WITH_PASSPHRASE } from '../helpers/released.js'
+import {
+  checkData,
+  FIXTURE_TIMES,
+  fixtureOf,
+  setClock,
+  unpacked,
+  unpackedInItsTime,
+  WITH_PASSPHRASE,
+} from '../helpers/released.js'
 import { codeOf } from '../helpers/scratch.js'
-import { Device, joined } from '../helpers/storing.js'
+import { settled } from '../helpers/settled.js'
+import { Device, HOST, joined } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
 const RELEASE = '9a4394ee'
@@ -38,10 +51,7 @@ const textsOf = (drive: Drive, ...paths: string[]) => Promise.all(paths.map((pat
 const namesIn = async (drive: Drive, path = '/') => (await drive.fs.readdir(path)).sort()
 const tagOf = async (drive: Drive, path: string) => String(await drive.getXattr(path, Buffer.from('user.tag')))
 
-function unpack(t: Assert, name: string): Promise<string> {
-  setClock(t, FIXTURE_TIMES[RELEASE])
-  return unpacked(t, RELEASE, name)
-}
+const unpack = (t: Assert, name: string): Promise<string> => unpackedInItsTime(t, RELEASE, name)
 
 /** Starts a device that connects only to `peers`, and not to the addresses that its store remembers. */
 function start<D extends Drive | StoragePeer = Drive>(
@@ -51,11 +61,6 @@ function start<D extends Drive | StoragePeer = Drive>(
 ): Promise<Device<D>> {
   const addresses = peers.map(({ address }) => address)
   return new Device<D>(t, dir, addresses, WITH_PASSPHRASE).start()
-}
-
-/** On a copied store, this waits ten seconds unless another device is connected. */
-async function checkData(t: Assert, ...stores: (Drive | StoragePeer)[]): Promise<void> {
-  for (const store of stores) t.alike((await store.fsck({ data: true })).problems, [])
 }
 
 async function checkAttributes(t: Assert, drive: Drive, docs: string): Promise<void> {
@@ -243,4 +248,39 @@ test(`a device joins a drive whose history ${RELEASE} has turned off`, async (t)
   const first = await start(t, join(await unpack(t, 'stores.tar.xz'), 'retention-0'))
   const second = await joined(t, first)
   t.is(await textOf(second.drive, '/log'), 'one\ntwo\nthree\n')
+})
+
+test(`a repair heals devices that ${RELEASE} has merged differently`, async (t) => {
+  setClock(t, FIXTURE_TIMES.a25054bb)
+  const dir = await unpacked(t, RELEASE, 'diverged.tar.xz')
+  const serve = async (name: string, ...peers: string[]): Promise<Drive> => {
+    const drive = await Drive.open(join(dir, name))
+    t.teardown(() => drive.close(), { force: true, order: -1 })
+    await ServedNetwork.start(drive, { peers, discovery: [], host: HOST }, { onNotice() {} })
+    return drive
+  }
+  const desk = await serve('desk')
+  const address = `${HOST}:${(await desk.status()).network!.port}`
+  const lap = await serve('lap', address)
+  await settled([desk, lap])
+  const [[kept], [other]] = [await namesIn(desk, '/notes'), await namesIn(lap, '/notes')]
+  t.not(kept, other, 'they have diverged')
+  await until('the comparison finds that', async () => {
+    const { comparisons } = await desk.fsck({ compare: true, repair: true })
+    return comparisons![0].result === 'different'
+  })
+
+  let mustResync = false
+  lap.onResync = () => (mustResync = true)
+  await lap.acceptRepair('desk')
+  await until('lap has the metadata of desk', () => mustResync)
+  // As its daemon would.
+  await lap.close()
+  const repaired = await serve('lap', address)
+  const saved = await until('the other version arrives', async () =>
+    (await namesIn(desk)).find((name) => name.startsWith('recovered')),
+  )
+  t.is(await until('it is readable', () => textOf(desk, `/${saved}/notes/${other}`)), 'text\n')
+  t.alike([await namesIn(desk, '/notes'), await namesIn(repaired, '/notes')], [[kept], [kept]])
+  await assertSameTrees([desk.dir, repaired.dir])
 })

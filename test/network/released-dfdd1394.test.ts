@@ -24,14 +24,22 @@ import { withoutFollowers } from '../helpers/followers.js'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { Drive } from '../../lib/drive.js'
-import type { CausalEngine } from '../../lib/order/causal/engine.js'
+import type { Drive } from '../../lib/drive.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { connect } from '../../lib/store/index/connect.js'
 import { OfflineWork } from '../../lib/offline-work/offline-work.js'
 import { SupersededCopies } from '../../lib/vfs/superseded/superseded-copies.js'
 import { restored } from '../helpers/backups.js'
-import { checkListing, FIXTURE_TIMES, fixtureOf, recordedListing, setClock, unpacked } from '../helpers/released.js'
+import {
+  checkData,
+  checkListing,
+  connectAll,
+  fixtureOf,
+  openedAlone,
+  recordedListing,
+  unpackedInItsTime,
+  unstableOf,
+} from '../helpers/released.js'
 import { codeOf } from '../helpers/scratch.js'
 import { Device, joined } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
@@ -40,13 +48,9 @@ const RELEASE = 'dfdd1394'
 const KEY = readFileSync(fixtureOf(RELEASE, 'key.txt'), 'utf8').trim()
 const REMOVED_KEY = readFileSync(fixtureOf(RELEASE, 'removed-key.txt'), 'utf8').trim()
 
-const unstableOf = (drive: Drive) => (drive.engine as CausalEngine).timeline.tail
 const deviceNames = async (drive: Drive) => (await drive.devices()).map(({ name }) => name).sort()
 
-function unpack(t: Assert, name: string): Promise<string> {
-  setClock(t, FIXTURE_TIMES[RELEASE])
-  return unpacked(t, RELEASE, name)
-}
+const unpack = (t: Assert, name: string): Promise<string> => unpackedInItsTime(t, RELEASE, name)
 
 /** Starts a device that connects only to `peers`, and not to the addresses that its store remembers. */
 function start<D extends Drive | StoragePeer = Drive>(
@@ -56,10 +60,6 @@ function start<D extends Drive | StoragePeer = Drive>(
 ): Promise<Device<D>> {
   const addresses = peers.map(({ address }) => address)
   return new Device<D>(t, dir, addresses).start()
-}
-
-async function checkData(t: Assert, ...stores: (Drive | StoragePeer)[]): Promise<void> {
-  for (const store of stores) t.alike((await store.fsck({ data: true })).problems, [])
 }
 
 /** The entries with a basis that are not final, and the `merge-2` flags of their ops. */
@@ -81,7 +81,6 @@ test(`unfinished merges of ${RELEASE} end with the tree that the release gives`,
   for (const [name, logs] of Object.entries({ anna: 2, bert: 2, carl: 1 })) {
     const device = await start(t, join(dir, name))
     const unfinished = unfinishedOf(device.drive)
-    t.ok(device.drive.features.has('merge-2'))
     t.is(new Set(unfinished.map(({ log }) => log.toString('hex'))).size, logs, 'logs with entries that are not final')
     t.ok(unfinished.every(({ flags }) => flags.every(Boolean)))
     await checkListing(t, device.drive, recordedListing(dir, `${name}.txt`))
@@ -94,8 +93,7 @@ test(`unfinished merges of ${RELEASE} end with the tree that the release gives`,
   const recorded = drives.flatMap(unfinishedOf)
   const holdsForAll = (check: (drive: Drive, inc: number, seq: number) => boolean) => () =>
     drives.every((drive) => recorded.every(({ log, seq }) => check(drive, drive.log.find(log), seq)))
-  for (const [i, device] of devices.entries())
-    for (const other of devices.slice(0, i)) device.swarm.net.addPeer(other.address)
+  connectAll(devices)
   await until(
     'the entries are applied',
     holdsForAll((drive, inc, seq) => (drive.engine.has().get(inc) ?? 0) >= seq),
@@ -164,14 +162,7 @@ test(`every set of a backup of ${RELEASE} can be restored`, async (t) => {
 
 test(`the changes and the removal in a mailbox of ${RELEASE} are collected`, async (t) => {
   const dir = await unpack(t, 'mailbox.tar.xz')
-  const [anna, bert] = await Promise.all(
-    ['anna', 'bert'].map(async (name) => {
-      const drive = await Drive.open(join(dir, name))
-      t.teardown(() => drive.close(), { force: true, order: -1 })
-      await checkListing(t, drive, recordedListing(dir, `${name}.txt`))
-      return drive
-    }),
-  )
+  const [anna, bert] = await Promise.all(['anna', 'bert'].map((name) => openedAlone(t, dir, name)))
   const [{ waiting }] = await anna.mailboxes()
   t.alike(
     waiting.map(({ name, changes }) => [name, changes > 0]),

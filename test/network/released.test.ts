@@ -1,10 +1,10 @@
 /**
- * Stores and programs from earlier releases keep working. For each release, test/fixtures/COMMIT contains:
+ * Stores of earlier releases, and programs for their libraries, keep working. test/fixtures/COMMIT contains:
  *   stores.tar.xz   two devices of one drive that have merged a conflict: `laptop` was stopped, `desktop` was killed;
  *                   from 2c43fe2 on there are more, which released-stores.test.ts opens. Later releases have
  *                   other archives.
  *   program.mjs     a program that uses the release's library; program.out is its output
- *   dfs.tar.xz      the release itself, with its addon
+ *   dfs.tar.xz      the last release only: the release itself, with its addon
  *   key-files.json  c1b247c only: passphrase-protected key files (test/unit/secrets-as-kept.test.ts)
  * From 9a4394ee on, released-COMMIT.test.ts describes the other files of a release.
  */
@@ -12,25 +12,13 @@ import test from 'brittle'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { Drive, readFile } from '../../lib/client/index.js'
-import { sameTree, TestDevice } from '../helpers/devices.js'
 import { longTest } from '../helpers/long-test.js'
-import { DFS } from '../helpers/mount.js'
-import {
-  FIXTURE_TIMES,
-  fixtureOf,
-  LAST_RELEASE,
-  releasedDevice,
-  RELEASES,
-  setClock,
-  unpacked,
-  type Release,
-} from '../helpers/released.js'
+import { FIXTURE_TIMES, fixtureOf, RELEASES, setClock, unpacked, type Release } from '../helpers/released.js'
 import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
-import { until } from '../helpers/until.js'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
-/** Only the long tier runs the programs of these releases. Their stores are opened in the core. */
+/** Only the long tier runs the programs for these releases. Their stores are opened in the core. */
 const MIDDLE_RELEASES: Release[] = ['2c43fe2', '9a4394ee']
 const tierOf = (release: Release) => (MIDDLE_RELEASES.includes(release) ? longTest : test)
 
@@ -94,75 +82,5 @@ for (const release of RELEASES) {
     writeFileSync(join(dir, 'program.mjs'), readFileSync(fixtureOf(release, 'program.mjs')))
     const printed = await must(process.execPath, [join(dir, 'program.mjs'), join(dir, 'store')])
     t.is(printed, readFileSync(fixtureOf(release, 'program.out'), 'utf8'))
-  })
-
-  tierOf(release)(`a daemon of ${release} and one of today sync a drive`, async (t) => {
-    const before = await releasedDevice(t, 'before', release)
-    const today = new TestDevice(t, 'today')
-    await before.mount()
-    writeFileSync(before.path('first'), 'of before')
-    const key = (await before.ok('key')).trim()
-    await today.ok('join', key, '--peer', await before.address())
-    await today.mount()
-    await until('the file of before is there', async () => readFileSync(today.path('first'), 'utf8') === 'of before')
-    writeFileSync(today.path('second'), 'of today')
-    writeFileSync(today.path('log'), 'one\n')
-    await until(
-      'the files of today are there',
-      async () =>
-        readFileSync(before.path('second'), 'utf8') === 'of today' &&
-        readFileSync(before.path('log'), 'utf8') === 'one\n',
-    )
-    await must('sh', ['-c', 'echo two >> "$1"', 'sh', before.path('log')])
-    await until('what was appended is there', async () => readFileSync(today.path('log'), 'utf8') === 'one\ntwo\n')
-    await must('sh', ['-c', 'echo three >> "$1"', 'sh', today.path('log')])
-    await until('both ways', async () => readFileSync(before.path('log'), 'utf8') === 'one\ntwo\nthree\n')
-
-    // Run each version's commands against the other's daemon, as after an upgrade or with two installations.
-    const [updated, older] = [before.with(DFS), today.with(before.program)]
-    t.is(await updated.ok('ls'), 'first\nlog\nsecond\n')
-    if (release === 'c1b247c') {
-      const { code, stderr } = await updated.dfs(['devices', 'rename', 'before', 'former'])
-      t.is(code, 1, 'what the older one would ignore is not asked of it')
-      t.ok(
-        /^dfs: the daemon .* runs an older version of dfs that does not support this; restart it with dfs --store \S+ stop and .*\n$/.test(
-          stderr,
-        ),
-        stderr,
-      )
-    } else {
-      await updated.ok('devices', 'rename', 'before', 'former')
-    }
-    t.is(await older.ok('cat', '/second'), 'of today')
-    await older.ok('unmount', today.dir)
-    await updated.ok('stop')
-    await updated.mount()
-    t.is(readFileSync(before.path('second'), 'utf8'), 'of today', 'and a stop and a mount renew it')
-  })
-}
-
-for (const release of ['9a4394ee', LAST_RELEASE] as const) {
-  longTest(`a device of ${release} joins a drive of today by invitation, and follows a removal`, async (t) => {
-    const today = new TestDevice(t, 'today')
-    const before = await releasedDevice(t, 'before', release)
-    await today.mount()
-    writeFileSync(today.path('first'), 'of today')
-    await before.ok('join', (await today.ok('invite')).trim(), '--peer', await today.address())
-    await before.mount()
-    writeFileSync(before.path('second'), 'of before')
-    await sameTree(today, before)
-
-    await today.ok('devices', 'remove', 'original storage key', '--yes')
-    await until('before has heard of the removal', async () => (await before.status()).membership?.removals === 1)
-    writeFileSync(today.path('third'), 'of today')
-    writeFileSync(before.path('fourth'), 'of before')
-    await sameTree(today, before)
-    for (const device of [today, before]) {
-      t.alike(
-        ['first', 'second', 'third', 'fourth'].map((name) => readFileSync(device.path(name), 'utf8')),
-        ['of today', 'of before', 'of today', 'of before'],
-        device.name,
-      )
-    }
   })
 }
