@@ -25,6 +25,6 @@ export async function openAccess(context: Context): Promise<AccessFile> {
 
 /** The key that seals the access file, even if it no longer admits devices. */
 async function originalKey(daemon: Pick<DriveApi, 'status' | 'key'>): Promise<string> {
-  const { keyKind, membership } = await daemon.status()
-  return daemon.key(keyKind, membership && { isOriginal: true })
+  const { keyKind } = await daemon.status()
+  return daemon.key(keyKind, { isOriginal: true })
 }

@@ -122,7 +122,7 @@ function summary(s: DriveStatus, devices: readonly DeviceStatus[], nameOf: NameO
     ['Local only', s.local && hint(localText(s.local))],
     ['Mounted on', !isStorage && (s.mountpoints.map(({ dir }) => dir).join(', ') || 'not mounted')],
     ...SERVERS.flatMap((kind): Row[] => {
-      const { url = s[kind] && `http://${s[kind]}`, publicUrl, fingerprint } = s.servers?.[kind] ?? {}
+      const { url, publicUrl, fingerprint } = s.servers?.[kind] ?? {}
       return [
         [SERVER_TITLES[kind], url && `${url}${publicUrl ? `, public URL ${publicUrl}` : ''}`],
         ['Fingerprint', url && fingerprint],
