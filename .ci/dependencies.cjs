@@ -5,6 +5,7 @@
 const FLOORS = [
   'errors',
   'limits',
+  'protocol',
   'knobs',
   'clock',
   'util',

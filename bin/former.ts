@@ -42,8 +42,6 @@ function repackingText({ repacking, devices }: OverwrittenParts): string {
       return 'is stored together with data in use; dfs frees it wherever a third is overwritten, except in snapshots'
     case 'off':
       return 'is stored together with data in use; to free it, run dfs config set repack on'
-    case 'outdated':
-      return `cannot be freed until dfs is upgraded on ${names}`
     case 'waiting':
       return `is kept until ${names} ${devices.length === 1 ? 'has' : 'have'} synced; if a device will not return, remove it with dfs devices remove`
   }

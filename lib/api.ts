@@ -172,7 +172,7 @@ export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
   /** Later versions may add codes. */
   code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
-    | 'resyncing' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'no-spare-voter' | 'other-drive' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'mailbox' | 'removed' | 'paused' | 'diverged' | 'suspended' | 'trees-differ' | 'late-files' | 'below-mount' | 'not-receiving'
+    | 'resyncing' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'no-spare-voter' | 'other-drive' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'backup' | 'mailbox' | 'removed' | 'paused' | 'diverged' | 'suspended' | 'trees-differ' | 'late-files' | 'below-mount' | 'not-receiving' | 'upgrade'
   /** A few words. */
   title: string
   text: string
@@ -284,8 +284,6 @@ export interface DriveStatus {
   warnings?: string[]
   /** Settings that are worth changing, a sentence each. */
   suggestions?: string[]
-  /** What all devices of the drive know by now (lib/replica/members/features.ts). */
-  features?: string[]
 }
 
 /** A number of files, and the paths of up to 200 of them. */
@@ -327,9 +325,8 @@ export interface PeerStatus {
   name: string
   /** 'guest': it holds a key of the drive, and no full device has enrolled it. */
   role: 'full' | 'read-only' | 'storage' | 'guest'
-  /** The kind of key that it says it holds, and the features that its dfs knows. Both are absent from an older daemon. */
+  /** The kind of key that it says it holds. */
   keyKind: DriveStatus['keyKind']
-  features?: string[]
   via: 'lan' | 'tcp' | 'holepunched' | 'relayed'
   /** 'HOST:PORT' of its end. */
   address: string
@@ -368,9 +365,9 @@ export interface DeviceStatus {
   isDiscarded?: true
   /** Whether it keeps the contents of files, all or a share, and its copies count. False for a cache. */
   keepsData?: boolean
-  /** Its dfs compared with this one, by the features that each supports. Absent: not known. */
+  /** Its protocol number compared with this device's. They sync only if it is the same. Absent: not known. */
   version?: 'same' | 'older' | 'newer'
-  /** The release that it runs, such as '1.0'. Absent if that is not known. */
+  /** The release that it ran at its last contact with this device, such as '2.0'. Absent if that is not known. */
   release?: string
   /** Its clock was seen to be at least this far ahead of ours, or behind if negative. Absent: by less than two minutes, if at all. */
   clockSkewMs?: number

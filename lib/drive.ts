@@ -159,7 +159,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   async devices(): Promise<DeviceStatus[]> {
     const peers = await this.peers()
     const keepers = keepersOf(this.placement.copies)
-    return comparedDevices(this, placedDevices(this, listDevices(this, peers)), peers).map((d) => ({ ...d, keepsData: keepers.has(d.device) }))
+    return comparedDevices(this, placedDevices(this, listDevices(this, peers))).map((d) => ({ ...d, keepsData: keepers.has(d.device) }))
   }
 
   async addDevice(device: string, role: 'read-only' | 'storage', name: string): Promise<void> {

@@ -38,7 +38,7 @@ export const FULL_MS = 60_000
 
 /** A device that is silent for so long is set aside: what all need not be kept for longer than anybody is on a journey. */
 export const ASIDE_AFTER_MS = 60 * 86_400_000
-/** With `set-aside auto`, a device that costs little is awaited for this long. It also keeps new features from beginning. */
+/** With `set-aside auto`, a device that costs little is awaited for this long. */
 export const ASIDE_LONGEST_MS = 365 * 86_400_000
 /** Before a device judges others silent it was up itself for so long: whoever is there has come by then. */
 export const ASIDE_UP_MS = 3_600_000

@@ -22,7 +22,8 @@ import { lastSeen, knownPeers } from './swarm/known-peers.js'
 import type { Cache } from './cache/cache.js'
 import type { DriveNetwork } from './swarm/host.js'
 import type { DrivePlacement } from './placement/drive-placement.js'
-import type { Features } from './replica/members/features.js'
+import { compareVersion, OWN_VERSION } from './protocol.js'
+import type { DeviceVersions } from './replica/members/device-versions.js'
 import type { Repair } from './maintenance/repair.js'
 import type { SegmentStore } from './store/segments/segments.js'
 import type { SoleCopies } from './placement/sole-copies.js'
@@ -69,12 +70,13 @@ export interface DeviceList {
   readonly members: Members
   readonly membership: Membership
   readonly reports: Pick<Reports, 'stageOf' | 'of'>
+  readonly deviceVersions: Pick<DeviceVersions, 'of' | 'mismatches'>
   readonly network?: Pick<DriveNetwork, 'indirect'> | null
   /** `asides`: absent on a device that cannot read who was set aside. */
   readonly replica: Pick<Replica, 'forks'> & Partial<Pick<Replica, 'fencing'>>
 }
 
-/** Of the drive, and guests that are connected; this one first. */
+/** Of the drive, and guests that are connected or have another protocol number; this one first. */
 export function listDevices(d: DeviceList, peers: PeerStatus[]): DeviceStatus[] {
   const own = encodeZ32(d.device.publicKey)
   const connected = new Map(peers.map((p) => [p.device, p]))
@@ -90,7 +92,11 @@ export function listDevices(d: DeviceList, peers: PeerStatus[]): DeviceStatus[] 
   const one = (device: string, name: string, role: DeviceStatus['role']): DeviceStatus => {
     const isHere = device === own || connected.has(device) || indirect.has(device)
     const isDiscarded = device !== own && d.reports.stageOf(decodeZ32(device).toString('hex')) === 'left'
+    const met = device === own ? OWN_VERSION : d.deviceVersions.of(decodeZ32(device))
+    // A device that is present through others has been upgraded since.
+    const version = isHere && met?.protocol !== OWN_VERSION.protocol ? undefined : met
     return {
+      ...(version && { release: version.release }), ...(version && device !== own && { version: compareVersion(version) }),
       device, name, role, isThisDevice: device === own, isConnected: isHere && device !== own, ...(indirect.has(device) && { isIndirect: true as const }),
       isAway: isDiscarded || (d.replica.fencing?.isAway(decodeZ32(device)) ?? false), ...(isDiscarded && { isDiscarded }),
       lastSeenMs: isHere ? d.clock.nowMs() : Math.max(seen.get(device) ?? 0, wrote.get(device) ?? 0, reportedMs(device)) || null,
@@ -102,6 +108,10 @@ export function listDevices(d: DeviceList, peers: PeerStatus[]): DeviceStatus[] 
   // Alone it has no certificate yet; with a weaker key, until it is given one.
   if (!known.has(own)) members.unshift(one(own, d.deviceName, d.keys.canWrite ? 'full' : 'guest'))
   for (const p of connected.values()) if (!known.has(p.device)) members.push(one(p.device, p.name, 'guest'))
+  for (const { device, name } of d.deviceVersions.mismatches()) {
+    const id = encodeZ32(device)
+    if (!known.has(id) && !connected.has(id) && !d.membership.standing.removalOf(device)) members.push(one(id, name, 'guest'))
+  }
   return members.sort((a, b) => Number(b.isThisDevice) - Number(a.isThisDevice))
 }
 
@@ -161,7 +171,6 @@ export interface DriveStatusHost extends StatusHost, Pick<FreeableHost, 'chunks'
   readonly cache: Pick<Cache, 'limitBytes' | 'usedBytes' | 'pins'>
   readonly placement: Pick<DrivePlacement, 'status' | 'safety' | 'copies'>
   readonly soles: Pick<SoleCopies, 'status'>
-  readonly features: Pick<Features, 'begun'>
   readonly backupJobs: { list(): NonNullable<DriveStatus['backups']>; readonly copyOfMs: number | undefined }
   readonly mailboxJobs: { list(): NonNullable<DriveStatus['mailboxes']>; unrecovered(): { device: string; name: string; mailbox: string }[] }
   readonly historyBudget: { status(): DriveStatus['history'] }
@@ -327,7 +336,6 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     onlyHere: await d.soles.status(),
     former: backupCopyMs === undefined ? await formerContent(d, { ...counts, snapshotBytes }, common.peers, history) : undefined,
     log: { entries: head.seq - head.first + 1, bytes: head.bytes, seq: head.seq },
-    features: d.features.begun,
   }
   const verdict = verdictOf({
     status, devices: placedDevices(d, listDevices(d, status.peers)), nowMs: d.clock.nowMs(), daemon: d.network ? 'running' : 'stopped',

@@ -69,7 +69,7 @@ async function addManual(tree, modules, { version, date }) {
   write(join(tree, 'share/man/man1/dfs.1.gz'), gzipSync(page, { level: 9 }))
   write(join(tree, 'share/man/man8/mount.dfs.8.gz'), gzipSync(readFileSync('.ci/package/mount.dfs.8'), { level: 9 }))
   const docs = join(tree, 'share/doc/dfs')
-  for (const file of ['README.md', 'CONTRIBUTING.md']) copy(file, join(docs, file))
+  for (const file of ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md']) copy(file, join(docs, file))
   for (const file of filesIn('docs')) copy(join('docs', file), join(docs, 'docs', file))
   write(join(docs, 'copyright'), await licenses(modules))
 }

@@ -97,11 +97,9 @@ async function remove(context: Context, names: string[], { json }: Options): Pro
   context.say('Existing local folders stay local. To convert one, run `dfs local share PATH`.')
 }
 
-async function tellPatterns(context: Context, { patterns, olderDevices }: LocalPatterns): Promise<void> {
+async function tellPatterns(context: Context, { patterns }: LocalPatterns): Promise<void> {
   if (patterns.length === 0) context.say('There are no patterns. Add one with `dfs local add NAME`.')
   else if (!context.quiet) await writeLine(`Patterns: ${visible(patterns.join(', '))}`)
-  if (olderDevices.length > 0)
-    context.notice(`such folders are still shared if they are created on ${olderDevices.join(', ')}; upgrade dfs there`)
 }
 
 async function make(context: Context, given: string[], { yes, json }: Options): Promise<void> {

@@ -86,7 +86,7 @@ export async function runChecks({
     dht,
     devices,
     versions: running
-      ? checkVersions(running.status, running.devices)
+      ? checkVersions(running.devices)
       : skipped('This check requires a running daemon.'),
     faults: disk ? checkFaults(store, nowMs) : skipped('The disk of the store does not respond.'),
     indexers: running?.settings.some(({ name, value }) => name === 'previews' && value === 'local')

@@ -1,6 +1,7 @@
 /** Checks the clock and the version of dfs against the other devices. */
-import type { DeviceStatus, DriveStatus } from '../../lib/api.js'
+import type { DeviceStatus } from '../../lib/api.js'
 import { EARLIEST_MS } from '../../lib/status/clock-warning.js'
+import { upgradeFindings } from '../../lib/status/upgrade-findings.js'
 import { formatSpan, listOf } from '../../lib/status/wording.js'
 import { failed, ok, skipped, warning, type Outcome } from './check.js'
 
@@ -34,26 +35,10 @@ export function checkClock(
   return ok(`${now}. Nothing indicates that this is wrong.`)
 }
 
-/** Devices exchange the features that they support, not version numbers. */
-export function checkVersions({ verdict, network }: DriveStatus, devices: readonly DeviceStatus[]): Outcome {
-  if (!verdict) return skipped('The daemon is too old to compare versions.')
-  const reasons = [...Object.keys(network?.refused ?? {}), ...(network?.dials ?? []).map((d) => d.lastError ?? '')]
-  if (reasons.some((reason) => /version/.test(reason)))
-    return failed(
-      'A device was refused because its version of dfs uses another protocol.',
-      'Install the same version of dfs on all devices.',
-    )
-  const others = devices.filter((d) => !d.isThisDevice && (d.isConnected || !d.isAway))
-  const named = (version: DeviceStatus['version']): string[] =>
-    others.filter((d) => d.version === version).map((d) => d.name)
-  const [older, newer, same] = [named('older'), named('newer'), named('same')]
-  if (older.length > 0)
-    return warning(
-      `An older version of dfs runs on ${listOf(older)}.`,
-      'Upgrade dfs there, and restart its daemon. Until then, the drive cannot use newer features with that device.',
-    )
-  if (newer.length > 0)
-    return warning(`A newer version of dfs runs on ${listOf(newer)}.`, 'Upgrade dfs on this device.')
+export function checkVersions(devices: readonly DeviceStatus[]): Outcome {
+  const mismatch = upgradeFindings(devices).at(0)
+  if (mismatch) return failed(mismatch.text, mismatch.advice!)
+  const same = devices.filter((d) => d.version === 'same' && (d.isConnected || !d.isAway)).map((d) => d.name)
   if (same.length === 0) return skipped('The versions of other devices are not known here.')
-  return ok(`dfs on ${listOf(same)} supports the same features as here.`)
+  return ok(`dfs on ${listOf(same)} has the same protocol number as here.`)
 }

@@ -52,7 +52,7 @@ async function askDaemon(store: string): Promise<object | undefined> {
   if (!client) return undefined
   try {
     const status = await client.status()
-    const { keyKind, features, files, logicalBytes, chunks, cache, disk, log, rssBytes, verdict } = status
+    const { keyKind, files, logicalBytes, chunks, cache, disk, log, rssBytes, verdict } = status
     const settings = keyKind === 'storage' ? [] : await client.config()
     return {
       // The name of an ordering mode may go on with the addresses of a cluster.
@@ -65,7 +65,7 @@ async function askDaemon(store: string): Promise<object | undefined> {
       peers: status.peers.map(({ role }) => role),
       backups: status.backups?.length,
       hasBackend: status.backend !== undefined,
-      ...{ keyKind, features, files, logicalBytes, chunks, cache, disk, log, rssBytes },
+      ...{ keyKind, files, logicalBytes, chunks, cache, disk, log, rssBytes },
     }
   } finally {
     await client.close()

@@ -330,7 +330,7 @@ class Backup:
 
     def record(self, name: str, data: bytes) -> Reader:
         plain = self.keys.open(b"dfs-snap", data, b"dfs backup 1\0" + name.encode())
-        require(plain[:1] == b"\1", NEWER)
+        require(plain[:1] in (b"\1", b"\2"), NEWER)
         return Reader(plain[1:])
 
     def sets(self) -> list[str]:

@@ -14,6 +14,8 @@ const DELAYS: [afterMs: number, codes: Finding['code'][]][] = [
   [0, ['lost', 'damaged', 'disk-full', 'removed', 'diverged', 'trees-differ', 'late-files', 'below-mount']],
   // Redundant conflict copies disappear by themselves.
   [MINUTE_MS, ['conflicts']],
+  // The user may be about to upgrade the other device.
+  [MINUTE_MS, ['upgrade']],
   [
     HOUR_MS,
     ['no-quorum', 'no-spare-voter', 'other-drive', 'backend', 'mailbox', 'resyncing', 'suspended', 'not-receiving'],

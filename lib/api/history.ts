@@ -45,10 +45,7 @@ export interface HistoryApi {
 /** The part of the overwritten data that is stored together with data in use. Only repacking can free it. */
 export interface OverwrittenParts {
   bytes: number
-  /**
-   * 'off': the setting `repack` is off. 'outdated': the `devices` need a newer dfs. 'waiting': they have not confirmed
-   * the repacked data.
-   */
-  repacking: 'on' | 'off' | 'outdated' | 'waiting'
+  /** 'off': the setting `repack` is off. 'waiting': the `devices` have not confirmed the repacked data. */
+  repacking: 'on' | 'off' | 'waiting'
   devices: string[]
 }

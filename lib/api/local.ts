@@ -18,8 +18,6 @@ export interface LocalFolder {
 export interface LocalPatterns {
   /** A new folder whose name matches one of these is local. They are the same on all devices. */
   patterns: string[]
-  /** The devices whose dfs is not known to support the patterns, and may still share such folders. */
-  olderDevices: string[]
 }
 
 /** The totals of this device's local folders, including the orphaned ones. */

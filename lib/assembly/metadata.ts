@@ -5,7 +5,7 @@ import type { Log } from '../log/log.js'
 import type { DriveEngine } from '../order/engine.js'
 import { engineOf } from '../order/engines.js'
 import { Inbox } from '../replica/inbox.js'
-import { Features } from '../replica/members/features.js'
+import { DeviceVersions } from '../replica/members/device-versions.js'
 import type { Members } from '../replica/members/members.js'
 import { Replica, type ReplicaParts } from '../replica/replica.js'
 import { treeSealer } from '../tree/sealer.js'
@@ -25,8 +25,7 @@ export interface Metadata {
   readonly engine: DriveEngine
   readonly members: Members
   readonly settings: Settings
-  readonly features: Features
-  readonly recordUpgrade: RecordUpgrade
+  readonly deviceVersions: DeviceVersions
   readonly inbox: Inbox
 }
 
@@ -44,8 +43,8 @@ export function openMetadata(disk: Disk, { aside, stating, keepLogBytes }: Metad
   ownJournal(disk, journal)
   life.own('order', engine)
   life.defer('network', () => replica.stop())
-  const features = life.own('network', new Features({ ...disk, replica, settings }))
-  const recordUpgrade = life.own('network', new RecordUpgrade({ ...disk, replica }))
+  const deviceVersions = new DeviceVersions({ ...disk, log, journal, members })
+  life.own('network', new RecordUpgrade({ ...disk, replica }))
   const inbox = new Inbox({ keys, replica, timers, tasks: disk.tasks })
 
   store.segmentRemoved.on(() => tree.rows.contentChanges(0))
@@ -58,12 +57,12 @@ export function openMetadata(disk: Disk, { aside, stating, keepLogBytes }: Metad
       })
   })
   life.defer('disk', () => noting)
-  return { replica, tree, log, journal, engine, members, settings, features, recordUpgrade, inbox }
+  return { replica, tree, log, journal, engine, members, settings, deviceVersions, inbox }
 }
 
 /** Call it after crash recovery. */
 export function startMetadata(parts: Disk & Metadata): void {
-  const { platform, db, replaced, replica, journal, features } = parts
+  const { platform, db, replaced, replica, journal } = parts
   replica.start(
     replaced &&
       (() => {
@@ -73,7 +72,6 @@ export function startMetadata(parts: Disk & Metadata): void {
   )
   parts.membership.reconcile()
   finishResync({ ...parts, former: platform.formerIndex(db) })
-  features.start()
   // An index that was filled from a snapshot has not counted the references of its automatic history yet.
   replica.history.isOn()
 }

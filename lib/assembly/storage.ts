@@ -17,6 +17,7 @@ import { SealedArrivals } from '../storage-peer/sealed-arrivals.js'
 import { SealedReplica, type SealedParts } from '../storage-peer/sealed-replica.js'
 import { SealedShare } from '../storage-peer/sealed-share.js'
 import { Surplus } from '../storage-peer/surplus.js'
+import { DeviceVersions } from '../replica/members/device-versions.js'
 import { InUse } from '../storage-peer/write-guard.js'
 import { Tiering } from '../store/backends/tiering.js'
 import { storageFloorBytes } from '../store/room.js'
@@ -36,6 +37,7 @@ export interface StorageParts extends Disk, Pick<SealedShare, 'ownShare' | 'repo
   readonly journal: Journal
   readonly members: Members
   readonly inbox: SealedInbox
+  readonly deviceVersions: DeviceVersions
   readonly replica: Pick<SealedReplica, 'forks' | 'removedLogs'>
   /** Constant, because no program writes to a storage peer. */
   readonly files: StorageHost['files']
@@ -57,6 +59,7 @@ export function assembleStorage(
   const below = {
     ...disk,
     kept,
+    deviceVersions: new DeviceVersions({ ...disk, log, journal, members }),
     log,
     journal,
     members,

@@ -4,6 +4,7 @@ import { mayBeginResync } from '../join/resync.js'
 import { filesOfChunks } from '../maintenance/affected-paths.js'
 import { FreedChunks } from '../maintenance/freed-chunks.js'
 import { deadChunks } from '../maintenance/unreferenced-chunks.js'
+import { tidyingOf } from '../replica/after-merge.js'
 import { smallSlice } from '../swarm/chunks/small-files.js'
 import type { ReaderHost } from '../swarm/host.js'
 import { within } from '../util/wait.js'
@@ -27,6 +28,7 @@ type Above = Omit<
   | 'deviceName'
   | 'settings'
   | 'isInFile'
+  | 'noteKeyKind'
   | 'smallSlice'
   | 'isInGitDirectory'
   | 'mayBeginResync'
@@ -35,8 +37,22 @@ type Above = Omit<
 >
 
 export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: Restarts): ReaderHost {
-  const { keys, device, timers, clock, db, chunks, store, space, replica, log, journal, members, features, inbox } =
-    below
+  const {
+    keys,
+    device,
+    timers,
+    clock,
+    db,
+    chunks,
+    store,
+    space,
+    replica,
+    log,
+    journal,
+    members,
+    deviceVersions,
+    inbox,
+  } = below
   return {
     role: 'reader',
     keys,
@@ -55,7 +71,7 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
     membership: below.membership,
     tasks: below.tasks,
     trafficRules: below.trafficRules,
-    features,
+    deviceVersions,
     inbox,
     ...above,
     get deviceName() {
@@ -65,6 +81,11 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
       return mayBeginResync(db, clock.nowMs())
     },
     isInFile: async (num) => (await filesOfChunks(below, new Set([num]), 0)).files > 0,
+    noteKeyKind: (key, kind) => {
+      // Removing such a device has to replace the read-only key too.
+      if (kind !== 'storage' && members.get(key)?.role === 'storage' && tidyingOf(below) === 'now')
+        replica.settings.setOfDevice(key, 'key-kind', 'read-only')
+    },
     smallSlice: (afterIno) => smallSlice(below, afterIno),
     isInGitDirectory: (ino) =>
       replica.settings.knowsGit && new GitFolders(replica.tree).of(replica.tree.get(ino)?.parent ?? 0) !== undefined,

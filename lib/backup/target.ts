@@ -29,7 +29,11 @@ import { mkdirSync, rm, writeFile } from '../util/store-fs.js'
 const FIRST_RETRY_MS = 5000
 const RETRY_MS = 120_000
 const PREFIX_BYTES = 8
-const FORMAT = 1
+/**
+ * A backup's format rises with the protocol number, because its sets contain ops. A mailbox keeps its format, so that
+ * every device can read the membership records in it, and the protocol numbers of its letters.
+ */
+const FORMATS = { backup: 2, mailbox: 1 }
 /** The head of a set of 100 TiB fits. A larger object is not loaded into memory. */
 const MAX_READ_BYTES = 256 << 20
 /** Devices combine their objects, so a real mailbox has far fewer. */
@@ -199,7 +203,7 @@ export class Target {
   seal(name: string, plain: Buffer, { isInFirstEpoch = false } = {}): Buffer {
     const { epochs } = this.#options.keys
     const key = isInFirstEpoch ? epochs.first.key('snapshot') : ({ epochs, purpose: 'snapshot' } as const)
-    return sealRandom(key, Buffer.concat([Buffer.of(FORMAT), plain]), associated(name))
+    return sealRandom(key, Buffer.concat([Buffer.of(this.#format), plain]), associated(name))
   }
 
   /** Undefined if the record is damaged. Throws EOPNOTSUPP if a newer version of dfs wrote it. */
@@ -210,7 +214,7 @@ export class Target {
     } catch {
       return undefined
     }
-    if (plain[0] !== FORMAT)
+    if (plain[0] > this.#format)
       throw fail('EOPNOTSUPP', `a newer version of dfs wrote the backup in ${this.shown}; upgrade dfs`)
     return plain.subarray(1)
   }
@@ -224,6 +228,10 @@ export class Target {
   async readRecord(object: StoredObject): Promise<Buffer | undefined> {
     const sealed = await this.read(object)
     return sealed && this.open(object.name, sealed)
+  }
+
+  get #format(): number {
+    return this.#options.mailbox ? FORMATS.mailbox : FORMATS.backup
   }
 
   async #request<T>(work: (backend: Backend) => Promise<T>): Promise<T> {

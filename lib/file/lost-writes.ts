@@ -27,7 +27,7 @@ export function opOfWrite(
 
 /** The op that a flush of these appends would have made. Returns undefined if the file has been deleted. */
 export function opOfAppends(
-  host: LinesHost & { flusher: Pick<FlushEngine, 'sealInline'>; replica: { mayAppend(): boolean } },
+  host: LinesHost & { flusher: Pick<FlushEngine, 'sealInline'>; replica: { readonly isShared: boolean } },
   write: JournaledWrite,
 ): ContentOp | undefined {
   const data = Buffer.concat(write.pieces.map((piece) => piece.data))
@@ -37,5 +37,5 @@ export function opOfAppends(
   const inode = host.tree.rows.get(write.ino)!
   if (!areLines(data) || !new Lines(host).endsLine(inode, inode.size))
     return { ...writtenAt(op, inode.size), isRaw: true }
-  return host.replica.mayAppend() ? op : writtenAt(op, inode.size)
+  return host.replica.isShared ? op : writtenAt(op, inode.size)
 }

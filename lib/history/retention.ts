@@ -8,7 +8,6 @@ import { fail } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { Collector } from '../maintenance/gc.js'
 import type { Device } from '../keys/device.js'
-import type { Features } from '../replica/members/features.js'
 import type { Replica } from '../replica/replica.js'
 import { Alarm } from '../util/alarm.js'
 import type { PathApi } from '../vfs/path-api.js'
@@ -46,7 +45,6 @@ export interface RetentionHost {
   device: Device
   keys: { readonly canWrite: boolean }
   content: Pick<FormerAvailability, 'unavailable'>
-  features: Pick<Features, 'require'>
 }
 
 export class Retention {
@@ -106,8 +104,6 @@ export class Retention {
   async purge(): Promise<void> {
     const { replica: { settings, history }, posix, clock, keys } = this.#p
     if (!keys.canWrite) throw fail('EROFS', 'purging the history requires a device with the full key')
-    // An older dfs keeps history with a fixed retention, and would ignore the purge.
-    if (history.isOn() && !history.isAuto) this.#p.features.require('history')
     const before = settings.purgeMark
     settings.purgeHistory(clock.nowMs())
     await posix.sync()

@@ -6,46 +6,22 @@ import { invitationKey, type MemberKeysHost } from '../membership/member-keys.js
 import { ROLES } from '../membership/record.js'
 import type { Members } from '../replica/members/members.js'
 import type { DriveNetwork } from '../swarm/host.js'
-import { KNOWN, type Feature } from '../replica/members/features.js'
 import type { Settings } from '../tree/settings.js'
-
-/** Every version of dfs that can take an invitation knows these. */
-const FEATURES_OF_INVITED: readonly Feature[] = [
-  'append',
-  'locks',
-  'saves',
-  'history',
-  'snapshots',
-  'removal',
-  'hashes',
-  'pause',
-  'local',
-]
 
 export interface EnrollHost extends MemberKeysHost {
   readonly members: Members
-  readonly engine: { readonly answersSoon: boolean }
-  readonly settings: Pick<Settings, 'setKnown' | 'setOfDevice'>
+  readonly settings: Pick<Settings, 'setOfDevice'>
   readonly network: Pick<DriveNetwork, 'announce'> | null
   share(): void
   sync(): Promise<void>
 }
 
 /**
- * Enrolls a new device durably, and returns the key string for it. `stated` are the features that it says it knows.
+ * Enrolls a new device durably, and returns the key string for it.
  * Throws KEY_KIND, EEXIST, and errors of the disk.
  */
-export async function enrollInvited(
-  host: EnrollHost,
-  device: Buffer,
-  role: KeyKind,
-  name: string,
-  stated?: readonly string[],
-): Promise<string> {
+export async function enrollInvited(host: EnrollHost, device: Buffer, role: KeyKind, name: string): Promise<string> {
   await enroll(host, device, role, name, [])
-  // It says so itself after its first start. Until then it would pass for an older version.
-  const features = stated ? KNOWN.filter((feature) => stated.includes(feature)) : FEATURES_OF_INVITED
-  if ((stated || role !== 'storage') && host.engine.answersSoon) host.settings.setKnown(device, features)
   return invitationKey(host, role)
 }
 

@@ -5,7 +5,8 @@ import type { Link, NetStatus } from '../swarm/net/link.js'
 import type { Net } from '../swarm/net/net.js'
 import { untilAborted } from '../util/until-aborted.js'
 import { within } from '../util/wait.js'
-import { decodeHello, VERSION } from './messages.js'
+import { PROTOCOL } from '../protocol.js'
+import { decodeHello } from './messages.js'
 import { searchProblem } from '../status/connection-problems.js'
 
 /** Enough for several lookups on the DHT, and for hole punching. */
@@ -45,9 +46,8 @@ export async function findInviter<T extends object>(
   const startMs = systemTimers.nowMs()
   for (let isTold = false; ;) {
     const inviter = await untilAborted(signal, within(CHECK_MS, found))
-    if (inviter?.version === VERSION) return inviter.adopted
-    if (inviter)
-      throw fail('EOPNOTSUPP', 'the inviting device runs a different version of dfs; upgrade dfs on both devices')
+    if (inviter?.version === PROTOCOL) return inviter.adopted
+    if (inviter) throw otherVersion(inviter.version)
     const status = await net.status()
     const elapsedMs = systemTimers.nowMs() - startMs
     if (!isFound && (elapsedMs >= searchMs || (status && isHopeless(status)))) throw notFound(status)
@@ -78,5 +78,13 @@ function notFound(status: NetStatus | undefined): DfsError {
     'ENOENT',
     `found no invitation with these words${details.length > 0 ? ` (${details.join(', ')})` : ''}; check the first two words` +
       `${given.length > 0 ? '' : ', add --peer with an address of the other device'}, or run dfs invite there again if the invitation has ended`,
+  )
+}
+
+function otherVersion(protocol = 0): Error {
+  const [age, where] = protocol < PROTOCOL ? ['an older', 'there'] : ['a newer', 'on this device']
+  return fail(
+    'EOPNOTSUPP',
+    `the inviting device runs ${age} version of dfs, which does not sync with this one; upgrade dfs ${where}`,
   )
 }

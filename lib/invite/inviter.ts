@@ -13,7 +13,8 @@ import { Alarm } from '../util/alarm.js'
 import { Conversation } from './conversation.js'
 import { Cpace } from './cpace.js'
 import { cpaceInputs, meetingPlace } from './meeting-place.js'
-import { decodeHello, fromHex, toHex, VERSION, type MessageOf, type Reason } from './messages.js'
+import { PROTOCOL } from '../protocol.js'
+import { decodeHello, fromHex, toHex, type MessageOf, type Reason } from './messages.js'
 import { randomWords, type Words } from './words.js'
 
 const MAX_GUESSES = 3
@@ -22,7 +23,7 @@ export interface InviterHost {
   readonly timers: Timers
   readonly clock: Pick<Clock, 'nowMs'>
   /** Enrolls the device durably, and returns the key string to hand over to it. */
-  enrollInvited(device: Buffer, role: InvitedRole, name: string, features?: readonly string[]): Promise<string>
+  enrollInvited(device: Buffer, role: InvitedRole, name: string): Promise<string>
   /** This device's public key in hex, and where it listens. */
   whereabouts(): Promise<Omit<MessageOf<'grant'>, 'type' | 'key'>>
 }
@@ -65,7 +66,7 @@ export class Inviter {
     const conversation = new Conversation(link, this.#host.timers)
     try {
       const { version, side } = decodeHello(link.hello)
-      if (version === VERSION && side === 'joiner' && (await this.#authenticate(conversation, link)))
+      if (version === PROTOCOL && side === 'joiner' && (await this.#authenticate(conversation, link)))
         await this.#admit(conversation)
     } finally {
       conversation.close()
@@ -110,7 +111,7 @@ export class Inviter {
     this.#expiry.close()
     const device = fromHex(request.device)
     try {
-      const key = await this.#host.enrollInvited(device, this.#role, request.name, request.features)
+      const key = await this.#host.enrollInvited(device, this.#role, request.name)
       conversation.send({ type: 'grant', key, ...whereabouts })
     } catch (error) {
       this.#ended = 'failed'

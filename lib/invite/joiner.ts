@@ -6,7 +6,6 @@ import { createDevice } from '../keys/device.js'
 import { chosenDeviceName } from '../keys/device-name.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { prepareJoin, type JoinOptions } from '../join/join.js'
-import { KNOWN } from '../replica/members/features.js'
 import { formatAddress, mayDial } from '../swarm/net/address.js'
 import type { Link, NetOptions } from '../swarm/net/link.js'
 import { Net } from '../swarm/net/net.js'
@@ -76,7 +75,7 @@ export async function joinByInvitation(
     const device = createDevice()
     const id = encodeZ32(device.publicKey).slice(0, 8)
     const cleanUp = `run dfs devices remove ${id} on the other device if it is listed there, and ${AGAIN}`
-    conversation.send({ type: 'request', device: toHex(device.publicKey), name: deviceName, features: KNOWN })
+    conversation.send({ type: 'request', device: toHex(device.publicKey), name: deviceName })
     const grant = await conversation.receive('grant', 'refusal')
     if (!grant) throw fail('EIO', `the connection to the inviting device was lost before the key arrived; ${cleanUp}`)
     if (grant.type === 'refusal') throw REFUSALS[grant.reason]()

@@ -15,9 +15,9 @@
 import type { InvitedRole } from '../api/invitations.js'
 import { MAX_DEVICE_NAME_BYTES, MAX_TOLD_ADDRESSES } from '../limits.js'
 import { MAX_TAG_BYTES } from '../membership/isolation.js'
+import { PROTOCOL } from '../protocol.js'
 import { POINT_BYTES, TAG_BYTES } from './cpace.js'
 
-export const VERSION = 1
 const SIDES = ['inviter', 'joiner'] as const
 export type Side = (typeof SIDES)[number]
 
@@ -33,8 +33,7 @@ export type Message =
   | { type: 'start'; point: string }
   | { type: 'answer'; point: string; role: InvitedRole; tag: string }
   | { type: 'proof'; tag: string }
-  /** `features` are those that the joiner's version of dfs knows. */
-  | { type: 'request'; device: string; name: string; features?: readonly string[] }
+  | { type: 'request'; device: string; name: string }
   /** `device` is the inviter's public key. It listens on `port` at each of `hosts`. `isolation` is its Isolation.tag. */
   | { type: 'grant'; key: string; device: string; port: number; hosts: string[]; isolation?: string }
   | { type: 'done' }
@@ -57,14 +56,13 @@ const isName: Check = (value) =>
   isText(value) && Buffer.byteLength(value) <= MAX_DEVICE_NAME_BYTES && !value.includes('\0')
 const isPort: Check = (value) => typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= 65535
 const isTag: Check = (value) => value === undefined || (isText(value) && value.length <= 2 * MAX_TAG_BYTES)
-const isFeatures: Check = (value) => value === undefined || (Array.isArray(value) && value.every(isText))
 const isHosts: Check = (value) => Array.isArray(value) && value.length <= MAX_TOLD_ADDRESSES && value.every(isText)
 
 const FIELDS: { [Type in Message['type']]: Record<Exclude<keyof MessageOf<Type>, 'type'>, Check> } = {
   start: { point: isHex(POINT_BYTES) },
   answer: { point: isHex(POINT_BYTES), role: isOneOf(ROLES), tag: isHex(TAG_BYTES) },
   proof: { tag: isHex(TAG_BYTES) },
-  request: { device: isHex(KEY_BYTES), name: isName, features: isFeatures },
+  request: { device: isHex(KEY_BYTES), name: isName },
   grant: { key: isText, device: isHex(KEY_BYTES), port: isPort, hosts: isHosts, isolation: isTag },
   done: {},
   refusal: { reason: isOneOf(REASONS) },
@@ -88,8 +86,9 @@ export function decodeMessage(bytes: Buffer): Message | undefined {
   return isValid ? (value as Message) : undefined
 }
 
+/** Devices that could not sync afterwards must not use up an invitation, so its version is the protocol number. */
 export function encodeHello(side: Side): Buffer {
-  return Buffer.of(VERSION, SIDES.indexOf(side))
+  return Buffer.of(PROTOCOL, SIDES.indexOf(side))
 }
 
 export function decodeHello(bytes: Buffer): { version: number | undefined; side: Side | undefined } {

@@ -164,7 +164,7 @@ export async function finishJoin(storeDir: string, options: FinishOptions): Prom
       const identity = ticketKeyPair(keys.ticket) ?? device
       net = new Net({ ...network, device: identity, hello: () => joinerHello({ ...joiner, device: identity }) })
       await net.ready()
-      await awaitRecords(joiner, net, options, tellWaiting({ isTaking: false }, net, options.onNotice, ['it must have synced since this key was issued']))
+      await awaitRecords(joiner, net, options)
       await net.close()
     }
     if (membership.isRemoved) throw removedKey()
@@ -190,9 +190,9 @@ function removedKey(): Error {
 }
 
 /** Resolves when the records that a key from after a removal needs have arrived. */
-async function awaitRecords(joiner: Joiner, net: Net, { signal }: FinishOptions, stopTelling: () => void): Promise<void> {
+async function awaitRecords(joiner: Joiner, net: Net, { signal, onNotice }: FinishOptions): Promise<void> {
   const links = new JoiningLinks(net, joiner)
-  const stops = [stopTelling, () => links.close()]
+  const stops = [tellWaiting({ isTaking: false }, net, links, onNotice, ['it must have synced since this key was issued']), () => links.close()]
   await new Promise<void>((resolve, reject) => {
     const onAbort = () => reject(fail('EINTR', 'interrupted before another device of the drive was found'))
     signal?.addEventListener('abort', onAbort)
@@ -208,7 +208,7 @@ async function takeSnapshot(db: Database, joiner: Joiner, net: Net, options: Fin
   const removed = new AbortController()
   const signal = options.signal ? AbortSignal.any([options.signal, removed.signal]) : removed.signal
   const intake = new SnapshotIntake(db, links, keys, systemTimers, { ...options, signal, membership })
-  const stops = [tellWaiting(intake, net, options.onNotice), () => links.close(), membership.changed.on(() => { if (membership.isRemoved) removed.abort() })]
+  const stops = [tellWaiting(intake, net, links, options.onNotice), () => links.close(), membership.changed.on(() => { if (membership.isRemoved) removed.abort() })]
   try {
     const taking = intake.run()
     links.start()
@@ -221,7 +221,7 @@ async function takeSnapshot(db: Database, joiner: Joiner, net: Net, options: Fin
 }
 
 /** Tells what it waits for, and what is known of why. Gives what ends it. */
-function tellWaiting(intake: { isTaking: boolean }, net: Net, onNotice: (text: string) => void = () => {}, conditions: string[] = []): () => void {
+function tellWaiting(intake: { isTaking: boolean }, net: Net, links: JoiningLinks, onNotice: (text: string) => void = () => {}, conditions: string[] = []): () => void {
   let timer: NodeJS.Timeout
   let isOver = false
   const tell = async () => {
@@ -229,6 +229,7 @@ function tellWaiting(intake: { isTaking: boolean }, net: Net, onNotice: (text: s
     if (isOver) return
     timer = setTimeout(() => void tell(), WAITING_MS[1])
     if (intake.isTaking) return
+    if (links.mismatch) return onNotice(`cannot join yet: ${links.mismatch}`)
     const why = [...conditions]
     if (net.links.length > 0) why.push('the connected devices cannot send the drive metadata: they do not have the full key, or have only just joined')
     for (const { address, from, lastError } of status?.dials ?? []) if ((from === 'given' || from === 'kept') && lastError) why.push(`${address}: ${lastError}${lastError.includes('handshake') ? '; the key may belong to a different drive' : ''}`)

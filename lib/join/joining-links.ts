@@ -3,7 +3,7 @@ import type { Timers } from '../clock.js'
 import { certify } from '../keys/certificate.js'
 import type { DriveKeys } from '../keys/derive.js'
 import type { Membership } from '../membership/membership.js'
-import { KNOWN } from '../replica/members/features.js'
+import { mismatchText, PROTOCOL } from '../protocol.js'
 import { readHello, writeHello } from '../swarm/hello.js'
 import { MemberGate } from '../swarm/member-gate.js'
 import type { Link } from '../swarm/net/link.js'
@@ -31,7 +31,6 @@ export function joinerHello(joiner: Joiner): Buffer {
     kind: joiner.keys.kind,
     name: joiner.name,
     certificate: joinerCertificate(joiner),
-    features: KNOWN,
     isolation: isolation.tag,
     standing: digest && { digest, pass, hasRejected: false },
   })
@@ -39,13 +38,22 @@ export function joinerHello(joiner: Joiner): Buffer {
 
 export class JoiningLinks implements Linked {
   onLink: (link: Link) => void = () => {}
+  /** Which device to upgrade, if the last one that was met has another protocol number. */
+  mismatch: string | undefined
   readonly #net: Linked
   readonly #gate: MemberGate
 
   constructor(net: Linked, { membership, timers }: Joiner) {
     this.#net = net
     // The records are stored when the device has joined. An interrupted join starts over.
-    this.#gate = new MemberGate({ membership, timers, durable: () => Promise.resolve() })
+    this.#gate = new MemberGate({
+      membership,
+      timers,
+      durable: () => Promise.resolve(),
+      met: (_, hello) => {
+        this.mismatch = hello.protocol === PROTOCOL ? undefined : mismatchText(hello.name, hello)
+      },
+    })
   }
 
   get links(): Link[] {

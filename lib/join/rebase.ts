@@ -57,11 +57,11 @@ const REPAIR_COPY = 2 ** 52
 const FOLDER_COPY = 2 ** 51
 
 /**
- * `old`: the index of before. `metadata`: started, of the new one. `mayAppend`: all members know ops that append. Commits; durable when the journal is.
+ * `old`: the index of before. `metadata`: started, of the new one. Commits; durable when the journal is.
  * Call `rescued` when nothing of `old` is needed any more. Gives the number of ops.
  */
-export function rescue(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer, mayAppend: boolean): number {
-  return new Rebase(old, replica, keys, sealer, device, mayAppend).run()
+export function rescue(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer): number {
+  return new Rebase(old, replica, keys, sealer, device).run()
 }
 
 /** What was noted for another run goes, in the open transaction. */
@@ -86,15 +86,13 @@ class Rebase {
   readonly #guarded = new Set<number>()
   readonly #sides: DivergedFoldersHost
   readonly #contests: Contests
-  readonly #mayAppend: boolean
   readonly #keys: DriveKeys
   #ops = 0
 
-  constructor(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer, mayAppend: boolean) {
+  constructor(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer) {
     this.#m = replica
     this.#device = device
     this.#keys = keys
-    this.#mayAppend = mayAppend
     this.#old = new FormerIndex(old, replica, keys, sealer, device)
     this.#changes = new UnsharedChanges(this.#old, replica)
     this.#history = new UnsharedHistory({ old: this.#old, replica, submit: (op) => this.#submit(op) })
@@ -300,7 +298,7 @@ class Rebase {
   #isOnlyAppendedTo({ ino }: Inode): boolean {
     const { appended, isAppended } = this.#changes.touched.get(ino)!
     const isStored = ({ op }: Append) => op.chunks.every(({ h }) => this.#old.chunks.findByHash(h) !== 0)
-    return this.#mayAppend && isAppended && appended.length > 0 && !this.#changes.others.has(ino) && appended.every(isStored)
+    return isAppended && appended.length > 0 && !this.#changes.others.has(ino) && appended.every(isStored)
   }
 
   /** Whether this device's first write was based on `now`. The version of a file does not tell all that was appended to it. */

@@ -258,7 +258,7 @@ export function finishResync(p: { former: FormerIndex | undefined; db: Database;
     const watchAgain = activity.unwatched()
     const changes = replica.tree.rows.changes = isLate ? new ChangeSet() : null
     try {
-      if (before) rescue(before, replica, keys, treeSealer(keys), p.device.publicKey, replica.mayAppend())
+      if (before) rescue(before, replica, keys, treeSealer(keys), p.device.publicKey)
     } catch (e) {
       process.emitWarning(`cannot reapply the changes that existed only on this device (they remain in ${former!.name}): ${(e as Error).message}`)
       return

@@ -3,7 +3,6 @@ import type { LocalPatterns } from '../api/local.js'
 import { fail } from '../errors.js'
 import { isInGitDirectory } from '../git/directories.js'
 import { MAX_NAME_BYTES } from '../limits.js'
-import type { Features } from '../replica/members/features.js'
 import type { Settings } from '../tree/settings.js'
 import type { Tree } from '../tree/tree.js'
 import type { Posix } from '../vfs/posix.js'
@@ -16,7 +15,6 @@ export interface PatternsHost {
   readonly tree: Tree
   readonly keys: { readonly canWrite: boolean }
   readonly settings: Pick<Settings, 'localPatterns' | 'setLocalPattern'>
-  readonly features: Pick<Features, 'lackedBy'>
   readonly posix: Pick<Posix, 'syncNames'>
 }
 
@@ -35,8 +33,7 @@ export class Patterns {
   }
 
   get status(): LocalPatterns {
-    const patterns = [...this.#current().valid]
-    return { patterns, olderDevices: patterns.length > 0 ? this.#host.features.lackedBy('local') : [] }
+    return { patterns: [...this.#current().valid] }
   }
 
   get isEmpty(): boolean {

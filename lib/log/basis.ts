@@ -1,6 +1,6 @@
 /**
- * The basis of an op: what its device saw and intended, beyond what the op itself says. Devices add it once the feature
- * `saves` is active. An op with a basis is merged by the rules of that feature, and an op without one by the earlier
+ * The basis of an op: what its device saw and intended, beyond what the op itself says. Devices add it once the drive is
+ * shared. An op with a basis is merged by the rules `saves`, and an op without one by the earlier
  * rules, so every device reaches the same tree from the same entries (docs/internals/formats.md, "Basis").
  */
 import { fail } from '../errors.js'
@@ -55,7 +55,7 @@ export interface Basis {
   isCopy?: true
   /** The op removes one of several names of a file, and so does not mean to remove the content. */
   isLinked?: true
-  /** The op is merged by the rules of the feature `merge-2` (docs/internals/merging.md, "Older devices"). */
+  /** The op is merged by the rules `merge-2` (docs/internals/merging.md, "Stored ops"). */
   isRevised?: true
 }
 

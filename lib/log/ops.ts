@@ -19,11 +19,11 @@ import { Reader, Writer } from '../util/codec.js'
 import { decodeBasis, DIGEST_BYTES, encodeBasis, type Basis } from './basis.js'
 import { isMode, MAX_U32, nameFault } from './fields.js'
 
-/** An op that may state its basis, and is then merged by the rules of the feature `saves`. */
+/** An op that may state its basis, and is then merged by the rules `saves`. */
 export interface Based { basis?: Basis | undefined; rules?: Rules | undefined }
 
 /**
- * Present if the op is merged by the rules of the feature `merge-3`, with a horizon. `revives`: the op restores a file that
+ * Present if the op is merged by the rules `merge-3`, with a horizon. `revives`: the op restores a file that
  * this op has removed. No earlier entry of its device has acknowledged that removal, so every device still has the file.
  */
 export interface Rules { revives?: number }
@@ -73,7 +73,7 @@ export interface RenameOp extends SeenContent, Based {
   time: Time
 }
 
-/** With the feature `merge-3`, a change of permissions has the bits that its device saw (lib/tree/merge/permission-changes.ts). */
+/** Under the rules `merge-3`, a change of permissions has the bits that its device saw (lib/tree/merge/permission-changes.ts). */
 export interface SeenMode {
   formerMode?: number | undefined
   /** With `formerMode`: the digest of the ACL that its device saw, if there was one. */

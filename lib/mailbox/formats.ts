@@ -46,8 +46,6 @@ export interface Letter {
   /** Its signed holding report, or empty. */
   report: Buffer
   hello: Hello
-  /** The features that a reader of its entries needs. */
-  begun: string[]
   /** It no longer uses the mailbox. */
   hasLeft: boolean
   certificates: Buffer[]
@@ -93,7 +91,9 @@ export function writeLetter(letter: Letter): Buffer {
     bytes(name)
     for (const position of [from, to]) for (const head of letter.heads) w.uint(position.get(idOf(head)) ?? 0)
   })
-  for (const names of [letter.begun, letter.packs, letter.damaged]) writeList(w, names, bytes)
+  // Protocol 1 ignores the number in the hello, and refuses a letter for an unknown name in this list.
+  const needs = [`protocol-${letter.hello.protocol}`]
+  for (const names of [needs, letter.packs, letter.damaged]) writeList(w, names, bytes)
   writeList(w, letter.certificates, bytes)
   writeList(w, letter.wants, (id) => w.fixed(id))
   writeList(w, letter.departures, bytes)
@@ -110,7 +110,7 @@ export function readLetter(r: Reader): Letter {
   const position = (): Position => new Map(ids.map((id) => [id, r.uint()]))
   const bundle = (): Bundle => ({ name: bytes().toString(), from: position(), to: position() })
   const bundles = readList(r, bundle, MAX_LOGS_TIMES_BUNDLES / heads.length)
-  const [begun, packs, damaged] = Array.from({ length: 3 }, () => readList(r, bytes).map(String))
+  const [, packs, damaged] = Array.from({ length: 3 }, () => readList(r, bytes).map(String))
   const [certificates, wants] = [readList(r, bytes), readList(r, () => r.fixed(32))]
   return {
     clockMs,
@@ -119,7 +119,6 @@ export function readLetter(r: Reader): Letter {
     hasLeft,
     heads,
     bundles,
-    begun,
     packs,
     damaged,
     certificates,

@@ -12,7 +12,7 @@ import type { KnownCopies } from '../placement/known-copies.js'
 import type { Reports } from '../placement/reports.js'
 import type { SoleCopies } from '../placement/sole-copies.js'
 import type { Inbox } from '../replica/inbox.js'
-import type { Features } from '../replica/members/features.js'
+import type { DeviceVersions } from '../replica/members/device-versions.js'
 import type { Replica } from '../replica/replica.js'
 import type { Backend } from '../store/backends/backend.js'
 import type { Database } from '../store/index/database.js'
@@ -34,7 +34,7 @@ export type MailboxHost = ChunkReaderHost & {
   readonly log: Log
   readonly replica: Replica
   readonly membership: Membership
-  readonly features: Features
+  readonly deviceVersions: DeviceVersions
   readonly inbox: Inbox
   readonly arrivals: Arrivals
   readonly room: Room

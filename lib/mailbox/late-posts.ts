@@ -1,6 +1,7 @@
 /** Finds the files that a device has posted, and that did not arrive before it was set aside (late-logs.ts). */
 import type { Target } from '../backup/target.js'
 import { asideEndOf, isRecovered } from '../replica/members/late-logs.js'
+import { PROTOCOL } from '../protocol.js'
 import type { Contents } from './contents.js'
 import type { MailboxHost } from './host.js'
 import { LostFiles } from './lost-files.js'
@@ -31,7 +32,7 @@ export class LatePosts {
       const key = device.toString('hex')
       const letter = this.#contents.letters.get(key)
       const late = letter?.heads.filter((head) => head.device.equals(device) && head.seq > asideEndOf(replica, head))
-      if (!letter || !late?.length) continue
+      if (!letter || !late?.length || letter.hello.protocol > PROTOCOL) continue
       const hasFiles =
         this.#hasFiles.get(letter) || (await new LostFiles(this.#host, this.#contents, target, device).hasFiles())
       // A bundle that is not listed yet may still come.

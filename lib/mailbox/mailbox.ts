@@ -233,6 +233,11 @@ export class Mailbox {
     for (const one of collects && !isHalted ? [...open, ...open] : [])
       one.obstacle = await this.#receiver.takeEntries(target, one.sender, one.letter)
     target.signal.throwIfAborted()
+    for (const { sender, letter, isOwn, isSettled } of letters) {
+      // No device returns to a lower protocol number, so such a letter is from before its upgrade.
+      const isSuperseded = letter.hello.protocol < (host.deviceVersions.of(sender.device)?.protocol ?? 0)
+      if (!isOwn && !isSettled && !isSuperseded) host.deviceVersions.note(sender.device, letter.hello, letter.clockMs)
+    }
     return letters.flatMap(({ sender, obstacle, isSettled }) => {
       return !obstacle || isSettled || (obstacle.kind === 'delay' && fencing.isAway(sender.device)) ? [] : obstacle
     })

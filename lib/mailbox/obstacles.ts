@@ -1,6 +1,6 @@
 /** Decides whether entries may pass between this device and the sender of a letter. A link does this in its handshake. */
 import type { Certificate } from '../keys/certificate.js'
-import { KNOWN, type Feature } from '../replica/members/features.js'
+import { PROTOCOL } from '../protocol.js'
 import type { HeldLog } from '../swarm/messages.js'
 import type { Letter } from './formats.js'
 import type { MailboxHost } from './host.js'
@@ -31,21 +31,18 @@ export function isAheadOfStore({ replica, log, device }: MailboxHost, { heads }:
 }
 
 export function obstacleIn(host: MailboxHost, { device, name }: Certificate, letter: Letter): Obstacle | undefined {
-  const { replica, log, membership, features } = host
-  const { heads, hello, begun } = letter
+  const { replica, log, membership } = host
+  const { heads, hello } = letter
   if (isAheadOfStore(host, letter))
     return { kind: 'halt', text: 'this store is a copy, or was restored to an earlier state' }
   if (device.equals(host.device.publicKey)) return undefined
-  if (membership.standing.generation > 0 && !hello.features?.includes('checkpoints'))
-    return { kind: 'delay', text: `${name} runs a version of dfs that is too old for this drive; upgrade dfs there` }
   if (hello.standing?.digest.toString('hex') !== membership.digest?.toString('hex'))
     return { kind: 'delay', text: `${name} has yet to confirm the latest change of the drive's members` }
   if (hello.view?.ended.some((id) => replica.localLog.lineage.includes(log.find(id))))
     return { kind: replica.fencing.isAway(device) ? 'link' : 'halt', text: `${name} has continued without this device` }
-  if (begun.some((feature) => !KNOWN.includes(feature as Feature)))
+  // A letter with a lower number is stored data, whose sender may never be upgraded.
+  if (hello.protocol > PROTOCOL)
     return { kind: 'delay', text: `the changes of ${name} need a newer version of dfs; upgrade it on this device` }
-  const tooOld = features.refuses(device, hello)
-  if (tooOld) return { kind: 'delay', text: tooOld }
   if (heads.some((head) => differs(log, head)))
     return { kind: 'link', text: `${name} has another history, because a store was copied or restored` }
   if (heads.some((head) => lacks(replica, head, head.first - 1)))

@@ -5,8 +5,8 @@
 import type { OnProgress } from '../api.js'
 import type { MailboxStatus } from '../api/mailboxes.js'
 import type { Target } from '../backup/target.js'
-import { KNOWN } from '../replica/members/features.js'
 import { blake3 } from '../util/blake3.js'
+import { OWN_VERSION } from '../protocol.js'
 import { BundlePoster } from './bundle-poster.js'
 import type { Contents } from './contents.js'
 import { Demand, type Due } from './demand.js'
@@ -149,7 +149,7 @@ export class Sender {
 
   /** The state of this device. All that it mentions is durable. */
   async #draft(): Promise<Letter> {
-    const { replica, journal, log, chunks, keys, membership, features } = this.#host
+    const { replica, journal, log, chunks, keys, membership } = this.#host
     const [heads, wants] = await journal.whole(() => {
       journal.end()
       replica.acknowledge()
@@ -161,7 +161,7 @@ export class Sender {
       name: replica.deviceName,
       certificate: undefined,
       view: replica.roster.view,
-      features: KNOWN,
+      ...OWN_VERSION,
       standing,
     }
     const certificates = replica.members.certificates().sort(Buffer.compare)
@@ -170,7 +170,6 @@ export class Sender {
     return {
       ...empty,
       hello,
-      begun: features.begun,
       certificates,
       heads,
       wants,

@@ -50,7 +50,7 @@ const VOIDED_SHARE = 4
 const USER_SHARE = 0.8
 /** A removal that would take more is a checkpoint, so that there is room for the new key and device that follow it. */
 const REMOVAL_SHARE = 0.75
-/** The same while a device that stays would have to be upgraded for a checkpoint. */
+/** The same for a removal that dfs repeats by itself. */
 const LAST_REMOVAL_SHARE = 0.95
 /** A checkpoint has to list them all. */
 const MAX_MEMBERS = 2048
@@ -67,10 +67,8 @@ export interface Change extends Partial<Removal> {
   /** Not together with a removal. */
   added?: Member[]
   ends?: LogEnd[]
-  /** For a removal: a device that stays needs records of version 1. */
-  isForOlder?: boolean
-  /** For a removal: a device that stays is not known to support checkpoints. */
-  avoidsCheckpoint?: boolean
+  /** For a removal that dfs repeats by itself: it leaves the version of the records, and checkpoints, to the user's changes. */
+  isRepeated?: boolean
 }
 
 export class Membership {
@@ -129,12 +127,6 @@ export class Membership {
   /** Whether this device has had a record of version 2, and so signs no other. */
   get isUpgraded(): boolean {
     return [...this.#counting, ...this.#voidedRecords].some(({ version }) => version > 1)
-  }
-
-  /** The feature without which another device cannot count the same records. */
-  get requiredFeature(): 'removal' | 'grants' | 'checkpoints' {
-    if (this.#standing.generation > 0) return 'checkpoints'
-    return this.isUpgraded ? 'grants' : 'removal'
   }
 
   /** The records whose place a checkpoint has taken, oldest first. */
@@ -216,16 +208,12 @@ export class Membership {
   }
 
   /** What a removal would do. Throws like `change`. */
-  plan(change: Change & Removal): Plan & { isCheckpoint: boolean } {
-    const situation = this.#situation()
-    const plan =
-      (change.avoidsCheckpoint &&
-        planRemoval(situation, change, (one) => this.#removalRecord(one, change)?.generation === 0)) ||
-      planRemoval(situation, change, (one) => this.#removalRecord(one, change) !== undefined)
+  plan(change: Change & Removal): Plan {
+    const plan = planRemoval(this.#situation(), change, (one) => this.#removalRecord(one, change) !== undefined)
     if (!plan) throw this.#refusal()
     if (plan.removed.some(({ key }) => key.equals(this.#p.device.publicKey)))
       throw fail('EINVAL', "that store is a copy of this one and has this device's key; remove both on another device")
-    return { ...plan, isCheckpoint: this.#removalRecord(plan, change)!.generation > 0 }
+    return plan
   }
 
   /**
@@ -241,7 +229,7 @@ export class Membership {
     const isGenuine = (record: MembershipRecord): boolean => (isValid &&= isSigned(record, keys.driveId))
     const isByMember = (record: MembershipRecord): boolean =>
       this.#standing.mayAuthor(record.author) && isGenuine(record)
-    // Members that run an older version count copies, and must be able to sync.
+    // Records of version 1 may include copies, and members must arrive at the same digest.
     const takesCopies = !this.isUpgraded && (!from || this.#standing.includes(from.device))
     const offered = takesCopies ? parsed : withoutNewCopies(this.#counting, parsed, isByMember)
     const all = mergeRecords(this.#counting, withoutFutureGenerations(offered, clock.nowMs()), keys.driveId, isGenuine)
@@ -372,8 +360,8 @@ export class Membership {
     if (this.#author())
       return fail(
         'ENOSPC',
-        'the drive has reached its limit of members or membership changes. To make room, upgrade dfs on all devices, ' +
-          'and remove a device or key that you no longer need; dfs devices --keys lists the keys',
+        'the drive has reached its limit of members or membership changes. To make room, ' +
+          'remove a device or key that you no longer need; dfs devices --keys lists the keys',
       )
     return fail('KEY_KIND', 'changing the members of the drive requires a device with the full key')
   }
@@ -516,7 +504,7 @@ export class Membership {
       removed: all.filter((member) => !stays(member)),
     }
     if (repeated.staying.some(({ key }) => key.equals(device.publicKey)))
-      this.#remove(repeated, { ends: record.ends, isForOlder: true, avoidsCheckpoint: true })
+      this.#remove(repeated, { ends: record.ends, isRepeated: true })
   }
 
   /** The members that a void record has added, and that have been neither listed nor removed since. */
@@ -553,14 +541,14 @@ export class Membership {
   }
 
   /** A checkpoint if the records leave no room. Undefined if this device cannot sign it, or it is too large by itself. */
-  #removalRecord(plan: Plan, { ends, isForOlder, avoidsCheckpoint }: Change): MembershipRecord | undefined {
+  #removalRecord(plan: Plan, { ends, isRepeated }: Change): MembershipRecord | undefined {
     const { counting, staying, removed, unconfirmed } = plan
     const author = this.#author(new Standing(counting, this.#p.keys.driveId), counting.length > 0)
     if (!author) return undefined
-    const version = isForOlder && !this.isUpgraded ? 1 : 2
+    const version = isRepeated && !this.isUpgraded ? 1 : 2
     const draft = { counting, held: this.#held, epoch: Epoch.random(), listed: staying, removed, ends, unconfirmed }
     const record = newRecord(this.#p, { ...draft, version, author })
-    const share = avoidsCheckpoint ? LAST_REMOVAL_SHARE : REMOVAL_SHARE
+    const share = isRepeated ? LAST_REMOVAL_SHARE : REMOVAL_SHARE
     if (fits([...ancestors(counting, [record]), record], share)) return record
     const restated = checkpointDraft(this.#situation(), plan, record)
     const checkpoint = newRecord(this.#p, { ...draft, ...restated, version: 2, author })

@@ -148,7 +148,7 @@ export class SoleCopies {
 
   /**
    * Counts the log entries with changes that no other device has: our own, and those of devices that are gone. With
-   * `skipsStatements`, the result is 0 for a device that has only joined and stated its features.
+   * `skipsStatements`, the result is 0 for a device that has only joined and made statements about itself.
    */
   changes({ skipsStatements = false } = {}): number {
     const {

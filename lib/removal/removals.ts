@@ -12,8 +12,6 @@ import { keysOf, type Plan } from '../membership/removal-plan.js'
 import { hex } from '../membership/standing.js'
 import type { OrderServices } from '../order-services/order-services.js'
 import { deviceKey, type DrivePlacement } from '../placement/drive-placement.js'
-import { weakRemovalText, type RecordUpgrade } from './record-upgrade.js'
-import { FEATURES, type Feature } from '../replica/members/features.js'
 import type { Replica } from '../replica/replica.js'
 import { listOf } from '../status/wording.js'
 import type { Tiering } from '../store/backends/tiering.js'
@@ -32,7 +30,6 @@ export interface RemovalHost {
   readonly device: { readonly publicKey: Buffer }
   readonly membership: Membership
   readonly replica: Replica
-  readonly recordUpgrade: Pick<RecordUpgrade, 'outdated'>
   readonly placement: Pick<DrivePlacement, 'copies'>
   readonly order: Pick<OrderServices, 'checkRemoval' | 'remove'>
   readonly tiering: Pick<Tiering, 'status'>
@@ -42,7 +39,7 @@ export interface RemovalHost {
 }
 
 export async function planRemoval(host: RemovalHost, id: string, options: RemoveOptions = {}): Promise<RemovalPlan> {
-  const { placement, order, replica, recordUpgrade } = host
+  const { placement, order, replica } = host
   const plan = checked(host, id, options)
   const { removed, staying, unvouched } = plan
   const going = keysOf(removed)
@@ -52,7 +49,6 @@ export async function planRemoval(host: RemovalHost, id: string, options: Remove
     deviceKeysOf(removed).length === 0
       ? { files: 0, paths: [] }
       : await placement.copies.missingFrom(placement.copies.remaining().filter(({ key }) => !going.has(hex(key))))
-  const outdated = recordUpgrade.outdated(staying)
   return {
     removed: removed.map((member) => described(host, member)),
     staying: staying.map((member) => described(host, member)),
@@ -60,8 +56,7 @@ export async function planRemoval(host: RemovalHost, id: string, options: Remove
     onlyThere,
     notices: [
       ...earlierRemovals(plan),
-      ...deviceNotices(host, removed, staying, plan.isCheckpoint ? 'checkpoints' : 'removal'),
-      ...(outdated.length > 0 ? [`Warning: ${weakRemovalText(outdated)}.`] : []),
+      ...deviceNotices(host, removed, staying),
       ...orderNotices,
       ...(deviceKeysOf(removed).length > 0 ? host.mailboxJobs.checkRemoval(deviceKeysOf(removed), options) : []),
       ...credentialNotices(host, removed),
@@ -70,33 +65,25 @@ export async function planRemoval(host: RemovalHost, id: string, options: Remove
 }
 
 export async function removeDevice(host: RemovalHost, id: string, options: RemoveOptions = {}): Promise<MemberName[]> {
-  const { replica, order, recordUpgrade } = host
+  const { replica, order } = host
   const { removed, staying } = checked(host, id, options)
   const names = removed.map((member) => described(host, member))
   await order.checkRemoval(deviceKeysOf(removed), options)
   if (deviceKeysOf(removed).length > 0) host.mailboxJobs.checkRemoval(deviceKeysOf(removed), options)
-  const remove = (): void => {
-    const confirmed = { keep: staying.map(({ key }) => key), isForOlder: recordUpgrade.outdated(staying).length > 0 }
-    const avoidsCheckpoint = lacking(host, staying, 'checkpoints').length > 0
-    replica.remove(targetsOf(host, id, options), { ...confirmed, avoidsCheckpoint })
-  }
+  const remove = (): void => replica.remove(targetsOf(host, id, options), { keep: staying.map(({ key }) => key) })
   await order.remove(deviceKeysOf(removed), remove, options)
   await replica.journal.durable()
   return names
 }
 
-function checked(host: RemovalHost, id: string, options: RemoveOptions): Plan & { isCheckpoint: boolean } {
+function checked(host: RemovalHost, id: string, options: RemoveOptions): Plan {
   const { membership, replica } = host
   const keep = options.keep?.map((one) => deviceKey(one))
   const removed = targetsOf(host, id, options)
   const target = removed.find(({ key }) => keep?.some((kept) => kept.equals(key)))
   if (target) throw fail('EINVAL', `${target.name} cannot both stay and be removed`)
   const ends = replica.engine.ownLog ? replica.removedLogs.heads() : []
-  const planFor = (kept: Buffer[] | undefined): Plan & { isCheckpoint: boolean } => {
-    const plan = membership.plan({ removed, keep: kept, ends })
-    if (!plan.isCheckpoint || lacking(host, plan.staying, 'checkpoints').length === 0) return plan
-    return membership.plan({ removed, keep: kept, ends, avoidsCheckpoint: true })
-  }
+  const planFor = (kept: Buffer[] | undefined): Plan => membership.plan({ removed, keep: kept, ends })
   const plan = planFor(keep)
   if (id !== FORMER_MEMBERS || keep) return plan
   // Any other device has joined with a former key.
@@ -213,23 +200,7 @@ function earlierRemovals({ counting, removed }: Plan): string[] {
     : []
 }
 
-/** The other devices among `members` that are not known to have a feature. */
-function lacking({ device, replica, network }: RemovalHost, members: readonly Member[], feature: Feature): Member[] {
-  const connected = new Map(network?.peers().map((peer) => [peer.device, peer.features]))
-  return members.filter(({ key, kind, role }) => {
-    if (kind === 'key' || key.equals(device.publicKey) || replica.settings.isDiscarded(key)) return false
-    // Older versions did not record what storage devices support.
-    const stated = [...replica.settings.known(key), ...(role === 'storage' ? ['removal'] : [])]
-    return !(connected.get(encodeZ32(key)) ?? stated).includes(feature)
-  })
-}
-
-function deviceNotices(
-  host: RemovalHost,
-  removed: readonly Member[],
-  staying: readonly Member[],
-  needed: Feature,
-): string[] {
+function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: readonly Member[]): string[] {
   const { device, replica, network } = host
   const peers = network?.peers() ?? []
   const peerOf = (key: Buffer): (typeof peers)[number] | undefined =>
@@ -239,7 +210,6 @@ function deviceNotices(
   const connected = new Set([...peers, ...(network?.indirect() ?? [])].map((one) => one.device))
   const isAbsent = ({ key }: Member): boolean => !connected.has(encodeZ32(key)) && !replica.settings.isDiscarded(key)
   const absent = namesOf(others.filter(isAbsent))
-  const tooOld = namesOf(lacking(host, staying, needed))
   const guests = peers
     .filter(({ role, device: id }) => role === 'guest' && !removed.some(({ key }) => encodeZ32(key) === id))
     .filter(({ keyKind }) => removed.some(({ kind, role }) => kind === 'key' && role === keyKind))
@@ -266,10 +236,6 @@ function deviceNotices(
           'If a device has joined through one of those and is not listed here, it loses its membership. To keep it, sync first.',
         ]
       : []),
-    ...about(
-      tooOld,
-      `not known to run a version of dfs that supports ${needed === 'removal' ? needed : FEATURES[needed]}, and cannot sync until it does.`,
-    ),
     ...about(guests, 'a guest whose key may end. To keep it, enroll it first with dfs devices add.'),
   ]
 }

@@ -51,8 +51,6 @@ export interface LocalLogParts {
   engine: DriveEngine
   tree: Tree
   admission: Admission
-  /** Whether all devices know ops that append. */
-  mayAppend(): boolean
   /** Whether a resync is under way, which starts a new log anyway. */
   isGivenUp(): boolean
 }
@@ -282,7 +280,7 @@ export class LocalLog {
     const held = this.#held
     if (!held) return
     this.#held = null
-    const { journal, tree, admission, mayAppend } = this.#p
+    const { journal, tree, admission, engine } = this.#p
     const old = journal.incarnation
     journal.release(inc)
     if (inc !== old || admission.isBeginning) this.#introduce()
@@ -304,7 +302,7 @@ export class LocalLog {
       let now = renumber(op, ino)
       if (now.type === 'content') {
         const inode = tree.get(now.ino)
-        if (now.appends && (now.isRaw || !mayAppend())) {
+        if (now.appends && (now.isRaw || !engine.isShared)) {
           now = { ...writtenAt(now, (inode?.pending ?? inode)?.size ?? 0), appends: false }
         }
         // What came meanwhile is seen by now.

@@ -155,7 +155,7 @@ export class Replica {
     this.tree = new Tree({ rows, sealer: p.sealer, incarnationId: (i) => this.log.incarnationId(i) })
     this.#droppedAttributes = new DroppedAttributes({ db, log: this.log, tree: this.tree, sealer: p.sealer })
     const settings = this.settings = new Settings({ tree: this.tree, clock: p.clock, timers: p.timers, submit: (op) => this.engine.submit(op) })
-    this.applier = new OpApplier(this.tree, p.sealer, (feature) => settings.hasBegun(feature))
+    this.applier = new OpApplier(this.tree, p.sealer)
     const gone = (ino: number) => this.gone.emit(ino)
     const journal = this.journal = new Journal({
       db, rows, log: this.log, sealer, clock: p.clock, timers: p.timers, drive: keys.driveId, incarnation: db.getMeta('incarnation') as number,
@@ -205,7 +205,7 @@ export class Replica {
     this.members.added.on(({ device: key, role }) => { if (role === 'full' && !key.equals(device.publicKey)) this.admission.meet(key) })
     this.localLog = new LocalLog({
       db, canWrite: keys.canWrite, device: device.publicKey, deviceName: () => this.deviceName, timers: p.timers,
-      log: this.log, journal, engine: this.engine, tree: this.tree, admission: this.admission, mayAppend: () => this.isShared && this.mayAppend(),
+      log: this.log, journal, engine: this.engine, tree: this.tree, admission: this.admission,
       isGivenUp: () => this.#isGivenUp, givenName: () => settings.ofDevice(device.publicKey, 'name'),
     })
     const { log, engine, members, fencing, liveness, admission, localLog } = this
@@ -250,9 +250,6 @@ export class Replica {
 
   /** Local index of the log that has what this device changes: its own, or the one that all devices share. */
   get writtenLog(): number { return this.engine.ownLog ? this.journal.incarnation : this.log.find(QUORUM_LOG) }
-
-  /** Whether all other devices know ops that append. */
-  mayAppend(): boolean { return !this.engine.ownLog || this.settings.hasBegun('append') }
 
   /** Whether others take part. */
   get isShared(): boolean { return this.engine.isShared }
@@ -408,7 +405,7 @@ export class Replica {
   // --- devices that are away ------------------------------------------------
 
   /** Removes members from the drive. Their logs end with the entries that this device has. Throws as Membership.change. */
-  remove(removed: Member[], options: Pick<Change, 'keep' | 'isForOlder' | 'avoidsCheckpoint'> = {}): void {
+  remove(removed: Member[], options: Pick<Change, 'keep'> = {}): void {
     this.share()
     this.#p.membership.change({ ...options, removed, ends: this.engine.ownLog ? this.removedLogs.heads() : [] })
   }
@@ -515,7 +512,7 @@ export class Replica {
     this.share()
     if (this.engine.isSettling) this.engine.settle([])
     this.journal.commit()
-    const source = new SnapshotSource(db.reader(), this.settings.hasBegun('hashes'))
+    const source = new SnapshotSource(db.reader())
     try {
       const id = Buffer.alloc(SNAPSHOT_ID_BYTES)
       sodium.randombytes_buf(id)

@@ -71,8 +71,8 @@ export class TidyingJob {
 
   get #tidying(): Tidying {
     const { replica, tasks } = this.#host
-    // Without the feature, ops do not say what their devices saw.
-    if (tasks.isSuspended(this.#task) || !replica.applier.notes.hasBegun('saves')) return 'never'
+    // A lone device, or one with strong order, merges nothing.
+    if (tasks.isSuspended(this.#task) || !replica.isShared || !replica.engine.ownLog) return 'never'
     const tidying = tidyingOf(this.#host)
     return tidying === 'now' && replica.engine.isSettling ? 'later' : tidying
   }

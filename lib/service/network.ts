@@ -121,12 +121,12 @@ export class ServedNetwork implements DriveNetwork {
   }
 
   #problems(status: NetStatus): ConnectionProblem[] {
-    const { members, device: own, replica, reports } = this.#drive.swarmHost
+    const { members, device: own, replica, reports, deviceVersions } = this.#drive.swarmHost
     const present = new Set([encodeZ32(own.publicKey), ...[...this.peers(), ...this.indirect()].map(({ device }) => device)])
     const isExpected = (key: Buffer) => !replica.fencing?.isAway(key) && reports?.stageOf(key.toString('hex')) !== 'left'
     const absent = members.all().filter(({ device }) => !present.has(encodeZ32(device)) && isExpected(device))
     const { isRemoved } = this.#drive.swarmHost.membership
-    return absent.map(({ device, name }) => ({ device: encodeZ32(device), name, ...(isRemoved ? REMOVED : problemWith(device.toString('hex'), status)) }))
+    return absent.map(({ device, name }) => ({ device: encodeZ32(device), name, ...(isRemoved ? REMOVED : problemWith(device.toString('hex'), status, deviceVersions.of(device))) }))
   }
 
   dial(addresses: readonly string[]): void {

@@ -1,5 +1,6 @@
 /** Explains why a device is not connected. */
 import type { ConnectionProblem } from '../api.js'
+import { compareVersion, type Version } from '../protocol.js'
 import type { DhtFailure, NetStatus } from '../swarm/net/link.js'
 
 type Explanation = Pick<ConnectionProblem, 'code' | 'text' | 'advice'>
@@ -37,7 +38,7 @@ const DIAL_PROBLEMS: readonly [RegExp, string][] = [
 
 /** The reasons with which a device turns away another that it has reached. Other words of a peer are not repeated. */
 const REFUSALS: readonly [RegExp, string][] = [
-  [/too old|update dfs/, 'one of the two needs a newer version of dfs'],
+  [/too old/, 'one of the two needs a newer version of dfs'],
   [/has been removed/, 'one of the two has been removed from the drive'],
   [/isolated/, 'one of the two was restored from a backup, and is isolated'],
   [/current secret|members of the drive|latest members/, 'the two have different lists of members'],
@@ -67,8 +68,22 @@ export function searchProblem(status: NetStatus): Explanation | undefined {
   return ownProblem(status) ?? (found && explained(found))
 }
 
-/** `device` is a public key in hex. */
-export function problemWith(device: string, status: NetStatus): Omit<ConnectionProblem, 'device' | 'name'> {
+/** `device` is a public key in hex, and `version` is the one that it had at its last contact. */
+export function problemWith(
+  device: string,
+  status: NetStatus,
+  version?: Version,
+): Omit<ConnectionProblem, 'device' | 'name'> {
+  const age = version ? compareVersion(version) : 'same'
+  if (age !== 'same') {
+    const advice = `Upgrade dfs ${age === 'older' ? 'there' : 'on this device'}, and restart its daemon`
+    return {
+      code: 'refused',
+      text: `it runs dfs ${version!.release}, which does not sync with this version`,
+      advice,
+      tried: [],
+    }
+  }
   const dials = status.dials.filter(({ peers, lastError }) => lastError && peers.includes(device))
   const tried = dials.slice(-MAX_TRIED).map(({ address, lastError }) => `TCP ${address}: ${dialProblem(lastError!)}`)
   const refusal = REFUSALS.find(([pattern]) => pattern.test(status.endings[device] ?? ''))

@@ -17,6 +17,7 @@ import { resyncFindings, type ResyncFacts } from './resync-findings.js'
 import type { RoomShortage } from './room-shortage.js'
 import { waitingForRoom, withRemedy } from './room-text.js'
 import { suspensionFindings } from './fault-text.js'
+import { upgradeAdvice, upgradeFindings } from './upgrade-findings.js'
 import { conflictsText, type ConflictCounts } from './conflict-findings.js'
 
 export interface VerdictFacts extends ResyncFacts {
@@ -203,6 +204,7 @@ function* faults(situation: Situation): Generator<Finding> {
       `Changes are not arriving. ${stalled.name} has had some for this device for ${formatSpan(stalled.stalledMs!)}.`,
       'Connect all other devices, and run `dfs doctor`.',
     )
+  if (!membership?.removed) yield* upgradeFindings(situation.devices)
   yield* situation.strays ?? []
   if (status.faults) yield* suspensionFindings(status.faults, situation.nowMs)
   if (!membership?.removed) yield* resyncFindings(situation)
@@ -551,6 +553,8 @@ function* chores({ status, daemon, others, unrecovered = [], conflictCounts }: S
 function connectAdvice(situation: Situation, absent: readonly DeviceStatus[]): string | undefined {
   const { daemon, status } = situation
   if (daemon === 'stopped' || status.membership?.removed) return undefined
+  const upgrade = upgradeAdvice(absent)
+  if (upgrade) return upgrade
   const other = absent.length === 1 ? absent[0].name : 'one of them'
   const lacksMailbox = (device: string): boolean =>
     (status.mailboxes ?? []).every(({ waiting }) => waiting.some((one) => one.device === device && !one.isSubscribed))

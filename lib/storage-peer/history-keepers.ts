@@ -1,6 +1,6 @@
 /**
  * Decides whose word counts when a storage device asks which chunks are unused. With `retention auto`, each device cuts
- * its history short on its own, and older versions of dfs keep none. Only a device with the longest history may answer
+ * its history short on its own. Only a device with the longest history may answer
  * for all, or the storage device would drop content that another device can still restore.
  *
  * A device stops counting when it has not been seen for as long as that history lasts.

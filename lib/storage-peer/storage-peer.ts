@@ -11,8 +11,6 @@ import { withDeviceCalls } from '../assembly/device-calls.js'
 import { lifetimeOf, openDisk } from '../assembly/disk.js'
 import { systemPlatform } from '../assembly/platform.js'
 import { assembleStorage, type StorageParts } from '../assembly/storage.js'
-import { KNOWN } from '../replica/members/features.js'
-import { releaseOf } from '../status/compared-devices.js'
 import { listDevices, storagePeerStatus } from '../status.js'
 import { fail } from '../errors.js'
 import { decodeZ32 } from '../keys/zbase32.js'
@@ -87,9 +85,8 @@ export class StoragePeer extends withDeviceCalls(Unreadable) implements DriveApi
   async devices(): Promise<DeviceStatus[]> {
     const peers = await this.peers()
     return listDevices(this, peers).map((d) => {
-      const features = d.isThisDevice ? KNOWN : peers.find(({ device }) => device === d.device)?.features
       const report = this.reports.of(decodeZ32(d.device).toString('hex'))
-      return { ...d, ...(features && { release: releaseOf(features) }), keepsData: d.isThisDevice || (report !== undefined && report.stage === undefined && isStoring(report)) }
+      return { ...d, keepsData: d.isThisDevice || (report !== undefined && report.stage === undefined && isStoring(report)) }
     })
   }
 

@@ -2,7 +2,6 @@
 import type { Certificate } from '../keys/certificate.js'
 import { SESSION_BYTES, type FreedCursor, type FreedPage } from '../maintenance/freed-chunks.js'
 import { within } from '../util/wait.js'
-import type { Hello } from './hello.js'
 import type { FreedHints, SwarmHost } from './host.js'
 import { SENT_IDS, type AskFreed, type Freed, type Peer } from './messages.js'
 
@@ -16,7 +15,7 @@ const copy = (bytes: Buffer): Buffer => Buffer.from(bytes)
 
 export interface FreedQueryHost {
   readonly drive: SwarmHost
-  readonly peers: ReadonlyMap<Peer, { certificate: Certificate | undefined; hello: Pick<Hello, 'features'> }>
+  readonly peers: ReadonlyMap<Peer, { certificate: Certificate | undefined }>
   send(peer: Peer, m: AskFreed | Freed): void
 }
 
@@ -58,8 +57,8 @@ export class FreedQuery {
     const reached = new Map<Peer, FreedCursor>()
     const ids: Buffer[] = []
     let isComplete = full.length > 0
-    for (const [peer, { hello }] of full) {
-      let page = hello.features?.includes('freed') ? await this.#ask(peer, this.#cursors.get(peer)) : undefined
+    for (const [peer] of full) {
+      let page = await this.#ask(peer, this.#cursors.get(peer))
       while (page && !page.hasGap && page.hasMore && page.ids.length > 0 && ids.push(...page.ids) < MAX_HINTS)
         page = await this.#ask(peer, page)
       if (!page || page.hasGap || page.hasMore) isComplete = false

@@ -8,19 +8,19 @@ import { Reader, Writer } from '../util/codec.js'
 import { MAX_DEVICE_NAME_BYTES } from '../limits.js'
 import { MAX_CERTIFICATE_BYTES } from './messages.js'
 import { PASS_BYTES } from '../membership/identities.js'
+import { OWN_VERSION, type Version } from '../protocol.js'
+import { announcedNames, releaseOf } from './announced-names.js'
 import { MAX_TAG_BYTES } from '../membership/isolation.js'
 
-export interface Hello {
+export interface Hello extends Version {
   kind: KeyKind
   name: string
   certificate: Buffer | undefined
   /** Of a device that may write. A storage device repeats that of its snapshot. */
   view?: DeviceView
-  /** What its dfs knows (lib/replica/members/features.ts); absent: it is of before there was any. */
-  features?: readonly string[]
   /** It takes byte streams (lib/swarm/streams/). */
   takesStreams?: boolean
-  /** Absent before the drive's first removal. Requires `features`. */
+  /** Absent before the drive's first removal. */
   standing?: HelloStanding | undefined
   /** As Isolation.tag. */
   isolation?: Buffer
@@ -35,35 +35,35 @@ export interface HelloStanding {
   hasRejected: boolean
 }
 
-const VERSION = 1
-/** Precedes the tag of an isolated device. Older versions take it for an invalid version, and so ignore the device. */
+/** Precedes the tag of an isolated device. No protocol has this number. */
 const ISOLATED = 0
-const MAX_FEATURES = 64
-const MAX_FEATURE_BYTES = 32
-/** In the place of a view, for a device that has none: a dfs of commit c1b247c takes whatever follows the certificate for one. */
+const MAX_NAMES = 64
+const MAX_NAME_BYTES = 32
+/** In the place of a view, for a device that has none. */
 const NO_VIEW: DeviceView = { writers: 0, first: Buffer.alloc(32), ended: [] }
 const KINDS: KeyKind[] = ['full', 'read-only', 'storage']
 
-export function writeHello(h: Hello): Buffer {
+/** The layout is the same in every protocol, so that any two devices can exchange membership records. Letters store it too. */
+export function writeHello(given: Omit<Hello, keyof Version> & Partial<Version>): Buffer {
+  const h = { ...OWN_VERSION, ...given }
   const w = new Writer(256)
   if (h.isolation?.length) {
     w.byte(ISOLATED)
     w.bytes(h.isolation)
   }
-  w.byte(VERSION)
+  w.byte(h.protocol)
   w.byte(KINDS.indexOf(h.kind))
   w.bytes(Buffer.from(h.name).subarray(0, MAX_DEVICE_NAME_BYTES))
   w.bytes(h.certificate ?? Buffer.alloc(0))
-  if (h.view || h.features) writeView(w, h.view ?? NO_VIEW)
-  if (h.features) {
-    w.uint(h.features.length)
-    for (const feature of h.features) w.bytes(Buffer.from(feature))
-    if (h.takesStreams || h.standing) w.byte(Number(h.takesStreams === true))
-    if (h.standing) {
-      w.fixed(h.standing.digest)
-      w.bytes(h.standing.pass ?? Buffer.alloc(0))
-      w.byte(Number(h.standing.hasRejected))
-    }
+  writeView(w, h.view ?? NO_VIEW)
+  const names = announcedNames(h.release)
+  w.uint(names.length)
+  for (const name of names) w.bytes(Buffer.from(name))
+  if (h.takesStreams || h.standing) w.byte(Number(h.takesStreams === true))
+  if (h.standing) {
+    w.fixed(h.standing.digest)
+    w.bytes(h.standing.pass ?? Buffer.alloc(0))
+    w.byte(Number(h.standing.hasRejected))
   }
   return w.take()
 }
@@ -74,15 +74,16 @@ export function readHello(bytes: Buffer): Hello | undefined {
     const isIsolated = bytes[0] === ISOLATED
     const r = new Reader(bytes.subarray(Number(isIsolated)))
     const isolation = isIsolated ? r.bytes(MAX_TAG_BYTES) : undefined
-    if (r.byte() < VERSION) return undefined
+    const protocol = r.byte()
+    if (protocol === ISOLATED) return undefined
     const kind = KINDS[r.byte()]
     const name = r.bytes(MAX_DEVICE_NAME_BYTES).toString()
     const certificate = r.bytes(MAX_CERTIFICATE_BYTES)
     const view = r.left > 0 ? readView(r) : undefined
-    const features = r.left > 0 ? Array.from({ length: r.count(MAX_FEATURES) }, () => r.bytes(MAX_FEATURE_BYTES).toString()) : undefined
+    const names = r.left > 0 ? Array.from({ length: r.count(MAX_NAMES) }, () => r.bytes(MAX_NAME_BYTES).toString()) : []
     const takesStreams = r.left > 0 && r.byte() === 1
     const standing = r.left > 0 ? readStanding(r) : undefined
-    return kind && { kind, name, certificate: certificate.length ? certificate : undefined, ...(view && view.writers > 0 && { view }), ...(features && { features }), ...(takesStreams && { takesStreams }), ...(standing && { standing }), ...(isolation && { isolation }) }
+    return kind && { protocol, release: releaseOf(names), kind, name, certificate: certificate.length ? certificate : undefined, ...(view && view.writers > 0 && { view }), ...(takesStreams && { takesStreams }), ...(standing && { standing }), ...(isolation && { isolation }) }
   } catch {
     return undefined
   }

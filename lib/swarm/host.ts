@@ -19,7 +19,8 @@ import type { OwnShare } from '../placement/own-share.js'
 import type { Reports } from '../placement/reports.js'
 import type { FreedCursor, FreedPage } from '../maintenance/freed-chunks.js'
 import type { DeadChunks } from '../maintenance/unreferenced-chunks.js'
-import type { Features } from '../replica/members/features.js'
+import type { KeyKind } from '../keys/capability.js'
+import type { DeviceVersions } from '../replica/members/device-versions.js'
 import type { SnapshotGift } from '../replica/snapshot/snapshot.js'
 import type { Room } from '../store/room.js'
 import type { SmallSlice } from './chunks/small-files.js'
@@ -97,6 +98,7 @@ interface CommonHost extends ChunkTrafficHost {
   readonly journal: Journal
   readonly members: Members
   readonly membership: Membership
+  readonly deviceVersions: DeviceVersions
   /** `chunksNamed`: chunks became known that entries name which cannot be read here. */
   readonly inbox: Pick<Inbox, 'deliver' | 'kick'> & { readonly applied: { on(listener: (arrived?: Arrived[]) => void): () => void }; readonly chunksNamed?: Signal<[device: Buffer, ids: Buffer[]]> }
   readonly chunks: ChunkTable
@@ -134,8 +136,8 @@ interface CommonHost extends ChunkTrafficHost {
 
 interface ReaderParts {
   readonly settings: Pick<Settings, 'get' | 'ofDevice' | 'pauseAllowanceBytes'>
-  /** Who is too old for what has begun in the drive. */
-  readonly features: Pick<Features, 'refuses' | 'changed' | 'beforeSnapshot'>
+  /** A device has connected, and says that it holds this kind of key. */
+  noteKeyKind(device: Buffer, kind: KeyKind): void
   /** Whether a file that has a name has this chunk. */
   isInFile(num: number): Promise<boolean>
   isInGitDirectory(ino: number): boolean

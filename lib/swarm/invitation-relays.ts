@@ -31,9 +31,7 @@ export class InvitationRelays {
   /** The devices that relay for this device's invitations. One in the same network is no easier to reach than this one. */
   get relays(): Peer[] {
     return [...this.#host.peers]
-      .filter(
-        ([, { link, hello }]) => hello.features?.includes('relay') && link.via !== 'lan' && link.via !== 'relayed',
-      )
+      .filter(([, { link }]) => link.via !== 'lan' && link.via !== 'relayed')
       .map(([peer]) => peer)
   }
 

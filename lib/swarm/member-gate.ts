@@ -1,13 +1,15 @@
 /**
- * Decides which links carry the drive's traffic. Two devices sync only if they count the same membership records and
- * both are members. Otherwise they exchange their records and hang up, and the next connection decides again. So a device
- * has every record, and with it every key, before the first entry that needs it.
+ * Decides which links carry the drive's traffic. Two devices sync only if they count the same membership records, both
+ * are members, and they have the same protocol number. If their records differ, they exchange them and hang up, and the
+ * next connection decides again. So a device has every record, and with it every key, before the first entry that needs
+ * it, and a removal also reaches devices with another protocol number.
  */
 import type { Timers } from '../clock.js'
 import { NO_TAG } from '../membership/isolation.js'
 import type { Membership } from '../membership/membership.js'
 import type { Rival } from '../membership/rival-table.js'
-import { readHello, type Hello } from './hello.js'
+import { compareVersion, OWN_VERSION, PROTOCOL, type Version } from '../protocol.js'
+import type { Hello } from './hello.js'
 import type { Message } from './messages.js'
 import type { Link } from './net/link.js'
 import { decode, encode } from './wire.js'
@@ -19,13 +21,14 @@ const NOT_A_MEMBER = 'one of the two devices has been removed from the drive'
 const ISOLATED = 'one of the two devices was restored from a backup, and is isolated; see dfs status there'
 const NO_SECRET = 'one of the two devices cannot share its current secret; see dfs status there'
 const CANNOT_STORE = 'this device cannot store the list of members'
-const TOO_OLD = 'a device was removed from this drive: update dfs here'
 
 export interface MemberGateHost {
   readonly membership: Membership
   readonly timers: Timers
   /** Resolves when the records are on the disk. */
   durable(): Promise<unknown>
+  /** Called for each device that connects and has not been removed, whether it is admitted or not. */
+  met(device: Buffer, hello: Hello): void
   /** For a storage device. Nobody reads its status, and it may be all that two sides have in common. */
   readonly passesRivalsOn?: boolean
 }
@@ -61,7 +64,12 @@ export class MemberGate {
       link.close(ISOLATED)
       return false
     }
+    if (areEqual ? areMembers : !membership.standing.removalOf(link.peer)) this.#p.met(link.peer, hello)
     if (areEqual) membership.agreesWith(link.peer)
+    if (areEqual && areMembers && hello.protocol !== PROTOCOL) {
+      link.close(tooOld(hello))
+      return false
+    }
     if (areEqual && membership.sealsPrivately) {
       link.close(NO_SECRET)
       return false
@@ -71,7 +79,7 @@ export class MemberGate {
       return true
     }
     if (areEqual) link.close(ours ? NOT_A_MEMBER : 'the other device has not heard of the latest members yet')
-    else this.#exchange(link, hello)
+    else this.#exchange(link)
     return false
   }
 
@@ -111,7 +119,7 @@ export class MemberGate {
 
   /** Only what a rival has sent itself is passed on, so that storage devices do not keep each other's warnings alive. */
   #passOn(link: Link, { offer, isFirstHand }: Rival): void {
-    if (this.#p.passesRivalsOn && isFirstHand && this.has(link) && readHello(link.hello)!.features?.includes('rivals'))
+    if (this.#p.passesRivalsOn && isFirstHand && this.has(link))
       link.send(encode({ type: 'rival', records: [...offer] }), 'bulk')
   }
 
@@ -122,10 +130,10 @@ export class MemberGate {
   #takeBack(link: Link): void {
     if (!this.#admitted.delete(link)) return
     link.onClose(MEMBERS_CHANGED)
-    this.#exchange(link, readHello(link.hello)!)
+    this.#exchange(link)
   }
 
-  #exchange(link: Link, { features }: Hello): void {
+  #exchange(link: Link): void {
     const { membership, timers } = this.#p
     link.onLent = undefined
     link.onMessage = link.onDrain = link.onFileError = (): void => {}
@@ -133,7 +141,6 @@ export class MemberGate {
       this.#exchanging.get(link)?.()
       this.#exchanging.delete(link)
     }
-    if (!features?.includes(membership.requiredFeature)) return link.close(TOO_OLD)
     this.#exchanging.set(
       link,
       timers.after(EXCHANGE_MS, () => link.close(MEMBERS_CHANGED)),
@@ -164,6 +171,12 @@ export class MemberGate {
     }
     send({ type: 'records', records: membership.records.map(({ bytes }) => bytes) })
   }
+}
+
+/** Every release recognizes this refusal by the words "too old" (lib/status/connection-problems.ts). */
+function tooOld(other: Version): string {
+  const [older, newer] = compareVersion(other) === 'older' ? [other, OWN_VERSION] : [OWN_VERSION, other]
+  return `version ${older.release} of dfs is too old to sync with version ${newer.release}; upgrade it`
 }
 
 function decoded(bytes: Buffer): Message | undefined {

@@ -221,7 +221,7 @@ export interface Status {
   keepsEverything: boolean
   /** 32 bytes: digest of its plan (lib/placement/plan.ts), by which it holds what it is to hold; zeros: it has none. */
   plan: Buffer
-  /** Only to a peer that knows the feature `pause`. Absent: neither paused nor limited. */
+  /** Absent: neither paused nor limited. */
   traffic?: PeerTraffic
 }
 
@@ -232,8 +232,6 @@ export interface PeerTraffic { isPaused: boolean; isLimited: boolean }
 
 /** From a device with the full key to one that cannot read the drive's state: the plan by which it is to hold chunks; empty: all of them. At connect and whenever it changes. */
 export interface PlanMessage { type: 'plan'; plan: Buffer }
-/** What a device says, signed, of the groups that it is to hold (lib/placement/report.ts). From itself, and passed on by everybody who did not know it; at connect all that are known. */
-export interface ReportMessage { type: 'report'; report: Buffer }
 
 /** All membership records that count for the sender, parents first. Sent instead of everything else (member-gate.ts), and answered by `bye`. */
 export interface Records { type: 'records'; records: Buffer[] }
@@ -266,7 +264,7 @@ export interface AskFactors { type: 'askFactors'; hashes: Buffer }
 /** What directories want of chunks (lib/placement/factor-table.ts): some buckets that are otherwise, whole. None: all others are the same. */
 export interface Factors { type: 'factors'; buckets: { bucket: number; chunks: { id: Buffer; value: number }[] }[] }
 
-export type PlacementMessage = PlanMessage | ReportMessage | AskFactors | Factors
+export type PlacementMessage = PlanMessage | AskFactors | Factors
 export type ReleaseMessage = AskReleases | Releases
 export type PeerMessage = Status | Records | RivalRecords | RelayFor | SmallChunks | Compare | Bye
 export type Message = StreamMessage | LockMessage | MeshMessage | SyncMessage | SnapshotMessage | ChunkMessage | CustodyMessage | PlacementMessage | ReleaseMessage | AskFreed | Freed | PeerMessage

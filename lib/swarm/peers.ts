@@ -37,7 +37,6 @@ import { areHere, headsHere } from './log-sync/heads.js'
 import { LogSync } from './log-sync/log-sync.js'
 import type { SyncEffect } from './log-sync/effects.js'
 import { decode, encode, isChunk } from './wire.js'
-import { KNOWN } from '../replica/members/features.js'
 import { PlanGossip } from './plan-gossip.js'
 import { FactorLink } from './factor-sync.js'
 import { FreedQuery } from './freed-query.js'
@@ -60,7 +59,6 @@ import { StallWatch } from './log-sync/stall-watch.js'
 const PACE = { busyMs: 200, idleMs: 2000, restMs: 3000 }
 /** A store that goes on as another device compares its logs with those of others for so long at most; who does the same says nothing. */
 const COMPARE_MS = 10_000
-const TOO_OLD = 'its version of dfs is too old for this drive'
 const NO_MESSAGE = 'it sent an invalid message'
 const FALSE_CERTIFICATE = 'it sent a certificate that the drive did not sign'
 
@@ -115,7 +113,7 @@ export class Peers {
   constructor(drive: SwarmHost) {
     this.#drive = drive
     const { device, log, journal } = drive
-    this.#gate = new MemberGate({ membership: drive.membership, timers: drive.timers, durable: () => journal.settle(), passesRivalsOn: !drive.keys.canRead })
+    this.#gate = new MemberGate({ membership: drive.membership, timers: drive.timers, durable: () => journal.settle(), passesRivalsOn: !drive.keys.canRead, met: (key, hello) => drive.deviceVersions.note(key, hello) })
     const mesh = this.mesh = new Mesh({
       drive, peers: this.#peers, send: (peer, m) => this.#send(peer, m, m.kind === 'report' ? 'bulk' : 'now'), lying: (peer, why) => this.#lying(peer, why),
     })
@@ -147,7 +145,7 @@ export class Peers {
       },
       queuedBytes: (peer) => this.#peers.get(peer)?.link.queuedBytes ?? 0,
       lying: (peer, why) => this.#lying(peer, why),
-      describe: (peer) => { const p = this.#peers.get(peer); return p && { address: p.link.address, features: p.hello.features } },
+      addressOf: (peer) => this.#peers.get(peer)?.link.address,
       haveAll: (heads) => this.#sync.haveAll(heads),
     })
     drive.source.provider = this.chunks
@@ -170,7 +168,7 @@ export class Peers {
     this.#keeper?.renewed.on((peer) => this.#snapshotRenewed(peer))
     this.#stops.push(drive.kept?.shortened.on((incs) => this.#cutBack(incs)))
     const notice = (text: string) => this.onNotice(text)
-    this.#stops.push(drive.receipts?.network.bind(this.chunks), drive.receipts?.notices.on(notice))
+    this.#stops.push(drive.receipts?.network.bind(this.chunks), drive.receipts?.notices.on(notice), drive.deviceVersions.mismatched.on(notice))
     this.#lost = new LostTail({
       drive, notice, isGuest: (peer) => !this.#peers.get(peer)?.certificate, isOwn: (name) => this.#logs.find(name) === journal.incarnation,
       isStuck: () => this.#stuck().some((s) => this.#logs.find(s.log) === journal.incarnation), isBehind: (but) => this.#sync.isBehindOwn(but),
@@ -189,7 +187,7 @@ export class Peers {
     this.#twins = new TwinWatch({ drive })
     this.#gossip = drive.ownShare && drive.reports && new PlanGossip({
       ownShare: drive.ownShare, reports: drive.reports, peers: this.#peers, isWriter: drive.keys.canWrite, mesh, self: device.publicKey.toString('hex'),
-      send: (peer, m) => this.#send(peer, m, 'bulk'), planChanged: () => this.chunks.planChanged(), random: drive.random ?? Math.random, nowMs: () => this.#now(),
+      send: (peer, m) => this.#send(peer, m, 'bulk'), planChanged: () => this.chunks.planChanged(),
     })
     this.#audit = drive.ownShare && drive.reports && drive.fleet && new Audit({
       chunks: drive.chunks, timers: drive.timers, ownShare: drive.ownShare, reports: drive.reports, heads: () => headsHere(drive), areHere: (logs) => areHere(drive, logs), random: drive.random ?? Math.random, connected: () => [...this.#peers.keys()],
@@ -217,9 +215,6 @@ export class Peers {
       drive, chunks: this.chunks, peers: this.#peers, send: (peer, m) => this.#send(peer, m, 'bulk'),
       storageOffers: () => this.#sync.offers((peer) => this.#peers.get(peer)?.certificate?.role === 'storage'),
     }) : undefined
-    const { features } = drive
-    // They would take for a lie what comes next.
-    this.#stops.push(features?.changed.on(() => { for (const { link, hello } of [...this.#peers.values()]) if (features.refuses(link.peer, hello)) link.close(TOO_OLD) }))
     this.#ends = new LogEnds({ drive, peers: this.#peers, find: (name) => this.#logs.find(name), end: (name, seq) => this.#do(this.#sync.end(this.#now(), name, seq)) })
     this.#ends.update()
     this.#ticker = new Ticker(drive.timers, PACE, () => this.#tick())
@@ -234,7 +229,7 @@ export class Peers {
     // The others must not learn that a rejoining device has set them aside.
     const view = isolation.isRejoining ? undefined : this.#drive.replica.roster?.view ?? this.#drive.kept?.side.view
     const standing = digest && { digest, pass, hasRejected: this.#ends.hasRejected }
-    return writeHello({ standing, isolation: isolation.tag, kind: keys.kind, name: deviceName, certificate: members.bytesOf(device.publicKey) ?? own(), ...(view && { view }), features: KNOWN, takesStreams: this.#streams !== undefined })
+    return writeHello({ standing, isolation: isolation.tag, kind: keys.kind, name: deviceName, certificate: members.bytesOf(device.publicKey) ?? own(), ...(view && { view }), takesStreams: this.#streams !== undefined })
   }
 
   get resync(): AnewWatch['state'] { return this.#anew.state }
@@ -246,7 +241,7 @@ export class Peers {
         device: encodeZ32(link.peer), name: certificate?.name ?? hello.name, role: certificate?.role ?? 'guest', via: link.via, address: link.address, rttMs: link.rttMs,
         bytesIn: link.bytesIn, bytesOut: link.bytesOut, owedToPeer: owed.toPeer, owedFromPeer: owed.fromPeer,
         ...(owed.fromPeer > 0 && this.#stall.stalledMs > 0 && { stalledMs: this.#stall.stalledMs }),
-        ...this.chunks.peerState(peer), queuedBytes: link.queuedBytes, keyKind: hello.kind, features: [...hello.features ?? []],
+        ...this.chunks.peerState(peer), queuedBytes: link.queuedBytes, keyKind: hello.kind,
       }
     })
   }
@@ -304,7 +299,6 @@ export class Peers {
     if (this.#peers.has(peer)) this.#down(peer)
     if (!this.#gate.admits(link, hello)) return
     link.onClose = () => this.#gate.left(link)
-    if (this.#drive.features?.refuses(link.peer, hello)) return link.close(TOO_OLD)
     if (hello.certificate && !this.#drive.members.isValid(hello.certificate)) {
       this.#cutOff(peer, undefined, FALSE_CERTIFICATE)
       return link.close('lying')
@@ -312,6 +306,7 @@ export class Peers {
     if (hello.certificate) this.#certificates([hello.certificate], peer)
     // The certificate has changed the records.
     if (!this.#gate.has(link)) return
+    this.#drive.noteKeyKind?.(link.peer, hello.kind)
     // It asks for chunks by their id, and keeps the log for those who come later.
     if (hello.kind === 'storage' && !this.#drive.journal.stopped) this.#drive.share()
     const giver: Giver = {
@@ -352,7 +347,7 @@ export class Peers {
     else keeper?.up(peer, 'storage', certificate && side?.lags(hello.view!) ? [] : undefined)
     this.#anew.up(peer)
     this.#garbageCollector.up(peer)
-    if (certificate?.role === 'full' && this.#drive.keys.canWrite && hello.features?.includes('locks')) {
+    if (certificate?.role === 'full' && this.#drive.keys.canWrite) {
       this.#drive.delegations?.up(peer, (m) => this.#send(peer, m, 'now'))
     }
   }
@@ -438,7 +433,6 @@ export class Peers {
         return
       case 'wantSnapshot': case 'snapshotCredit': case 'snapshotCancel':
         if (m.type === 'wantSnapshot' && !this.#anew.mayGiveOwn(peer)) return this.#send(peer, { type: 'snapshotRefused', reason: 'none' }, 'bulk')
-        if (m.type === 'wantSnapshot') this.#drive.features?.beforeSnapshot(link.peer, this.#peers.get(peer)!.hello)
         this.#snapshots.message(peer, m, this.#peers.get(peer)!.hello.kind)
         return
       case 'wantChunks': case 'hurryChunks': case 'chunk': case 'noChunks': case 'cancelChunks': case 'haveChunks': case 'askChunks': case 'challenge': case 'proof': case 'status': case 'smallChunks':
@@ -472,9 +466,6 @@ export class Peers {
       case 'plan':
         // Who may not write does not say where chunks are to be.
         if (this.#peers.get(peer)!.certificate?.role === 'full') this.#drive.takePlan?.(m.plan)
-        return
-      case 'report':
-        if (this.#drive.reports?.take(m.report, peer) === false) this.#lying(peer, 'it forwarded a report without a valid signature')
         return
       case 'compare': return this.#comparer?.received(peer, m) ? undefined : this.#lying(peer, NO_MESSAGE)
       case 'relayFor': return this.invitations.received(peer, m)
@@ -682,9 +673,9 @@ export class Peers {
     // The peer waits for all entries that the answer lists.
     if (m.type === 'lockAnswer') this.#do(this.#sync.announce(this.#now(), peer))
     const hello = m.type === 'entries' ? this.#peers.get(peer)?.hello : undefined
-    if (m.type === 'entries' && hello?.kind === 'storage' && hello.features?.includes('small')) this.chunks.sendingToStorage(peer, m)
+    if (m.type === 'entries' && hello?.kind === 'storage') this.chunks.sendingToStorage(peer, m)
     const short = m.type === 'have' ? this.#peers.get(peer)?.numbers.sending(m) : undefined
-    if (short && this.mesh.isCrowd && this.mesh.knowsMesh(peer)) m = short
+    if (short && this.mesh.isCrowd) m = short
     this.#moved(peer, m)
     const bytes = encode(m)
     this.counts.add(m.type, bytes.length)
@@ -694,6 +685,6 @@ export class Peers {
   /** Something may follow upon a message, but for reports and other bulletins, which come and go all the time. */
   #moved(peer: Peer, m: Message): void {
     this.mesh.used(peer, m.type)
-    if (m.type !== 'report' && m.type !== 'bulletin' && m.type !== 'bulletinOffer' && m.type !== 'wantBulletins') this.#ticker.touch()
+    if (m.type !== 'bulletin' && m.type !== 'bulletinOffer' && m.type !== 'wantBulletins') this.#ticker.touch()
   }
 }

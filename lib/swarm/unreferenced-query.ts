@@ -6,7 +6,6 @@ import type { Certificate } from '../keys/certificate.js'
 import { MAX_HAVE_LOGS } from '../limits.js'
 import type { AppliedLog, LogName } from '../log/log.js'
 import type { AnsweredLog } from '../maintenance/unreferenced-chunks.js'
-import type { Hello } from './hello.js'
 import type { SwarmHost } from './host.js'
 import type { Mesh } from './mesh/mesh.js'
 import type { Peer, ReleaseMessage, Releases } from './messages.js'
@@ -17,7 +16,7 @@ const ANSWER_MS = 30_000
 export interface ReleaseLinkHost {
   drive: SwarmHost
   mesh?: Pick<Mesh, 'dialable' | 'isWriter' | 'reach'>
-  peers: ReadonlyMap<Peer, { certificate: Certificate | undefined; hello?: Pick<Hello, 'features'> }>
+  peers: ReadonlyMap<Peer, { certificate: Certificate | undefined }>
   /** Whether a peer says that it holds a log up to an entry. */
   holds(peer: Peer, log: LogName, seq: number): boolean
   /** What this device has is about to be replaced: it says nothing more. */
@@ -42,11 +41,8 @@ export class ReleaseLink {
 
   /** A peer has connected, or has been enrolled. */
   up(peer: Peer): void {
-    if (this.#p.peers.get(peer)?.certificate?.role === 'full' && this.#knowsAutoHistory(peer)) this.#p.drive.garbageCollector?.keepers.seen(peer)
+    if (this.#p.peers.get(peer)?.certificate?.role === 'full') this.#p.drive.garbageCollector?.keepers.seen(peer)
   }
-
-  /** An older dfs would take the fields about history for a malformed message. */
-  #knowsAutoHistory(peer: Peer): boolean { return this.#p.peers.get(peer)?.hello?.features?.includes('history') ?? false }
 
   /** The device with the longest history may be one that is reached only through others. */
   async #ask(ids: Buffer[], withoutHistory: boolean): Promise<Releases | undefined> {
@@ -67,11 +63,10 @@ export class ReleaseLink {
     for (const peer of full) this.up(peer)
     const answers = new Map<Peer, Releases>()
     for (const peer of full) {
-      const isKeeper = this.#knowsAutoHistory(peer)
-      const answer = await this.#one(peer, ids, withoutHistory && isKeeper)
+      const answer = await this.#one(peer, ids, withoutHistory)
       if (this.#isClosed) return undefined
       if (!answer || answer.logs.length === 0) continue
-      if (isKeeper) keepers.answered(peer, answer.historyCutMs)
+      keepers.answered(peer, answer.historyCutMs)
       answers.set(peer, answer)
       // This answer may show that an earlier one came from the device with the longest history.
       const best = [...answers.keys()].find((one) => withoutHistory || keepers.mayAnswer(one))
@@ -110,22 +105,19 @@ export class ReleaseLink {
       this.#waiting.delete(peer)
       if (this.#isClosed || !this.#p.peers.has(peer)) return
       const dead = drive.journal.stopped || this.#p.isReplaced() ? undefined : drive.deadChunks?.(ids, withoutHistory)
-      const logs = dead ? [...dead.logs, ...this.#emptyLogsFor(peer)].slice(0, MAX_HAVE_LOGS) : []
-      // An older dfs would take the ends for a malformed message.
-      const knowsEnds = this.#p.peers.get(peer)!.hello?.features?.includes('saves')
-      const historyCutMs = this.#knowsAutoHistory(peer) ? dead?.historyCutMs : undefined
+      const logs = dead ? [...dead.logs, ...this.#emptyLogs()].slice(0, MAX_HAVE_LOGS) : []
+      const historyCutMs = dead?.historyCutMs
       send(peer, {
-        type: 'releases', logs: knowsEnds ? logs.map((log) => ({ ...log, end: this.#endOf(log, logs) })) : logs, ids: dead?.ids ?? [],
+        type: 'releases', logs: logs.map((log) => ({ ...log, end: this.#endOf(log, logs) })), ids: dead?.ids ?? [],
         ...(historyCutMs !== undefined && { historyCutMs }),
       })
     })
   }
 
   /** The logs that were ended before their first entry. A storage device may hold entries of them all the same. */
-  #emptyLogsFor(peer: Peer): AppliedLog[] {
+  #emptyLogs(): AppliedLog[] {
     const { log, replica: { fencing } } = this.#p.drive
-    // An older dfs would take a log without entries for a malformed message.
-    if (!fencing || !this.#p.peers.get(peer)!.hello?.features?.includes('release-1-1')) return []
+    if (!fencing) return []
     const empty = [...fencing.ended()].filter((inc) => fencing.limit(inc) === 0 && log.head(inc).seq === 0)
     return empty.map((inc) => ({ incarnation: log.incarnationId(inc), device: log.deviceOf(inc), seq: 0 }))
   }

@@ -9,7 +9,7 @@
  */
 import { SESSION_BYTES } from '../maintenance/freed-chunks.js'
 import { LOG_ENDS } from '../maintenance/unreferenced-chunks.js'
-import { MAX_BUCKET_CHUNKS, MAX_COPIES, MAX_MEMBERSHIP_BYTES, MAX_MEMBERSHIP_RECORDS, MAX_MESSAGE_BYTES, MAX_PLAN_BYTES, MAX_REPORT_BYTES } from '../limits.js'
+import { MAX_BUCKET_CHUNKS, MAX_COPIES, MAX_MEMBERSHIP_BYTES, MAX_MEMBERSHIP_RECORDS, MAX_MESSAGE_BYTES, MAX_PLAN_BYTES } from '../limits.js'
 import { Writer } from '../util/codec.js'
 import { encodeStreamMessage, readStreamMessage, STREAM_TYPES } from './net/stream-messages.js'
 import { LOCK_TYPES, readLockMessage, writeLockMessage } from './lock-messages.js'
@@ -28,7 +28,7 @@ const TYPES = {
   wantSnapshot: 8, snapshotBegin: 9, snapshotPiece: 10, snapshotCredit: 11, snapshotEnd: 12, snapshotRefused: 13, snapshotCancel: 14,
   wantChunks: 16, chunk: 17, noChunks: 18, cancelChunks: 19,
   haveChunks: 20, askChunks: 21, challenge: 22, proof: 23,
-  status: 24, bye: 25, hurryChunks: 26, plan: 27, report: 28, askReleases: 29, releases: 30, askFactors: 31, factors: 15, records: 38, relayFor: 48, smallChunks: 49, compare: 50, rival: 51, askFreed: 52, freed: 53,
+  status: 24, bye: 25, hurryChunks: 26, plan: 27, askReleases: 29, releases: 30, askFactors: 31, factors: 15, records: 38, relayFor: 48, smallChunks: 49, compare: 50, rival: 51, askFreed: 52, freed: 53,
   ...STREAM_TYPES, ...LOCK_TYPES, ...MESH_TYPES,
 } as const satisfies Record<Message['type'], number>
 
@@ -113,7 +113,6 @@ export function encode(m: Message): Buffer {
       break
     case 'plan': w.bytes(m.plan); break
     case 'compare': w.bytes(m.sealed); break
-    case 'report': w.bytes(m.report); break
     case 'askReleases':
       writeIds(w, m.ids)
       if (m.withoutHistory !== undefined) w.byte(Number(m.withoutHistory))
@@ -224,7 +223,6 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
     case 'records': case 'rival': return { type, records: r.list(0, MAX_MEMBERSHIP_RECORDS, 2, () => r.string(1, MAX_MEMBERSHIP_BYTES)) }
     case 'compare': return { type, sealed: r.string(1, MAX_MESSAGE_BYTES) }
     case 'plan': return { type, plan: r.string(0, MAX_PLAN_BYTES) }
-    case 'report': return { type, report: r.string(1, MAX_REPORT_BYTES) }
     case 'askReleases': return { type, ids: readIds(r), ...(r.left > 0 && { withoutHistory: r.flag() }) }
     case 'askFreed': return { type, session: r.fixed(SESSION_BYTES), position: r.uint() }
     case 'freed': return { type, session: r.fixed(SESSION_BYTES), position: r.uint(), ids: readIds(r, 0), hasGap: r.flag(), hasMore: r.flag() }
@@ -303,7 +301,6 @@ function sizeHint(m: Message): number {
     case 'snapshotPiece': return m.bytes.length + 32
     case 'snapshotEnd': return m.head.length + 64
     case 'plan': return m.plan.length + 16
-    case 'report': return m.report.length + 16
     case 'askFactors': return m.hashes.length + 16
     case 'factors': return m.buckets.reduce((n, { chunks }) => n + 8 + chunks.length * (ID_BYTES + 1), 16)
     case 'freed': return 32 + m.ids.length * ID_BYTES

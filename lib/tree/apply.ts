@@ -1,7 +1,7 @@
-/** Applies ops to the tree. Under the feature `merge-3`, their author and all other devices do that with the same code. */
+/** Applies ops to the tree. Under the rules `merge-3`, their author and all other devices do that with the same code. */
 import { isBased, type BasedOp, type ChunkRef, type ContentOp, type Op } from '../log/ops.js'
 import { Port } from '../util/port.js'
-import { BasisNotes, type HasBegun } from './basis-notes.js'
+import { BasisNotes } from './basis-notes.js'
 import { earlierVersion } from './earlier-version.js'
 import { HorizonState } from './horizon-state.js'
 import { NEVER_LINKED, type Inode } from './inode.js'
@@ -23,12 +23,12 @@ export class OpApplier {
   readonly order = new Port(NO_ORDER)
   readonly notes: BasisNotes
 
-  constructor(tree: Tree, sealer: TreeSealer, hasBegun: HasBegun) {
+  constructor(tree: Tree, sealer: TreeSealer) {
     this.#tree = tree
     this.#state = new HorizonState(tree, sealer, this.order)
     this.#plainState = new HorizonState(tree, sealer, this.order)
     this.#merge = new Merge(this.#state)
-    this.notes = new BasisNotes(tree, hasBegun)
+    this.notes = new BasisNotes(tree)
   }
 
   /**

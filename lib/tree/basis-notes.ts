@@ -1,4 +1,4 @@
-/** Adds the basis (lib/log/basis.ts) to the ops of this device, just before they are applied. */
+/** Adds the basis (lib/log/basis.ts) to the ops of this device, just before they are applied on a shared drive. */
 import { MAX_KEPT, type Basis } from '../log/basis.js'
 import { isBased, type BasedOp, type ContentOp, type Op, type RenameOp, type UnlinkOp } from '../log/ops.js'
 import { ACL_ACCESS } from './acl.js'
@@ -25,11 +25,7 @@ interface Moved {
   sec: number
 }
 
-/** Whether all members know a feature. */
-export type HasBegun = (feature: 'saves' | 'merge-2' | 'merge-3') => boolean
-
 export class BasisNotes {
-  readonly hasBegun: HasBegun
   readonly #tree: Tree
   readonly #rows: Rows
   readonly #systemFolder: SystemFolder
@@ -38,8 +34,7 @@ export class BasisNotes {
   #movedEarlier = new Map<string | number, Moved>()
   readonly #followers = new WeakSet<Op>()
 
-  constructor(tree: Tree, hasBegun: HasBegun) {
-    this.hasBegun = hasBegun
+  constructor(tree: Tree) {
     this.#tree = tree
     this.#rows = tree.rows
     this.#systemFolder = new SystemFolder(tree)
@@ -48,16 +43,16 @@ export class BasisNotes {
   /** Sets the basis of an op that is about to get the id `id`. An op that is submitted again loses its former basis. */
   add(op: Op, id: number): void {
     if (!isBased(op)) return
-    const basis = this.hasBegun('saves') ? this.#basisOf(op, id) : undefined
+    const basis = this.#basisOf(op, id)
     if (basis && this.#makesCopy(op)) basis.isCopy = true
-    if (basis && this.hasBegun('merge-2') && (basis.keeps || !this.#movesNamesake(op))) basis.isRevised = true
+    if (basis && (basis.keeps || !this.#movesNamesake(op))) basis.isRevised = true
     if (basis || op.basis) op.basis = basis
   }
 
   /** Says by which rules an op of this device is to be merged. */
   addRules(op: Op): void {
     if ((op.type === 'setattr' || op.type === 'xattr') && changesPermissions(op)) {
-      const inode = this.hasBegun('merge-3') ? this.#rows.get(op.ino) : undefined
+      const inode = this.#rows.get(op.ino)
       // An op that is submitted again keeps the permissions that its program saw.
       const acl = inode && op.formerMode === undefined ? this.#tree.getXattr(inode, ACL_ACCESS) : undefined
       if (acl) op.formerAcl = aclDigest(acl)
@@ -65,8 +60,7 @@ export class BasisNotes {
     }
     if (!isBased(op)) return
     const revives = this.removalBefore(op)
-    const rules = this.hasBegun('merge-3') ? (revives ? { revives } : {}) : undefined
-    if (rules || op.rules) op.rules = rules
+    op.rules = revives ? { revives } : {}
   }
 
   /** If the op gives a removed file a name again, returns the op that removed it, and otherwise 0. */

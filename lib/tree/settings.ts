@@ -236,9 +236,6 @@ export const DEVICE_FIELDS = {
 
 export type DeviceField = keyof typeof DEVICE_FIELDS
 
-/** What a dfs knows (lib/replica/members/features.ts), of a device; and that all use it, of the drive. No person sets these. */
-const KNOWN = 'features'
-const BEGUN = 'begun.'
 /** Followed by the name of a setting: the default that the drive was created with. */
 const DEFAULT = 'default.'
 /** The time of the last `dfs gc --history`, ms. */
@@ -247,9 +244,9 @@ const PURGED = 'history-purged'
 const KEY_CHECKED = 'key-checked.'
 /** Followed by a hash of its value: a pattern for local folders (lib/local/patterns.ts). */
 const LOCAL = 'local.'
-const FEATURE_NAME = /^[a-z][a-z0-9-]{0,31}$/
 
-const STATEMENT = new RegExp(`^dfs\\.(begun\\.|device\\.\\w+\\.(${KNOWN}|disk|has-backup)$)`)
+/** Only stored entries of protocol 1 have `begun.` and `features`. */
+const STATEMENT = /^dfs\.(begun\.|device\.\w+\.(features|disk|has-backup)$)/
 
 /** Whether an op only states the features, the size of the disk or the backups of a device, which dfs does by itself. */
 export function isStatement(op: Op): boolean {
@@ -331,17 +328,6 @@ export class Settings {
 
   /** Whether a device has left the drive with `dfs discard`. */
   isDiscarded(device: Buffer): boolean { return this.ofDevice(device, 'discard')?.startsWith('left ') ?? false }
-
-  /** Features that the dfs of a device knows, as far as the drive has heard. */
-  known(device: Buffer): string[] { return (this.#all().get(deviceName(device, KNOWN)) ?? '').split(' ').filter((f) => FEATURE_NAME.test(f)) }
-
-  setKnown(device: Buffer, features: readonly string[]): void { this.#put(deviceName(device, KNOWN), [...features].filter((f) => FEATURE_NAME.test(f)).sort().join(' ')) }
-
-  /** Whether all devices are to know a feature from now on. */
-  hasBegun(feature: string): boolean { return this.#all().has(BEGUN + feature) }
-
-  /** For good. */
-  begin(feature: string): void { this.#put(BEGUN + feature, 'yes') }
 
   /** The ids of the keys of which a person has checked a copy, on any device. */
   get checkedKeys(): string[] { return [...this.#all().keys()].filter((name) => name.startsWith(KEY_CHECKED)).map((name) => name.slice(KEY_CHECKED.length)) }
@@ -446,7 +432,7 @@ export class Settings {
 
 export function isSetting(name: string): name is SettingName { return Object.hasOwn(SETTINGS, name) }
 
-function deviceName(device: Buffer, field: DeviceField | typeof KNOWN): string { return `device.${encodeZ32(device)}.${field}` }
+function deviceName(device: Buffer, field: DeviceField): string { return `device.${encodeZ32(device)}.${field}` }
 
 function checked(normal: (text: string) => string, text: string | undefined): string | undefined {
   if (text === undefined) return undefined

@@ -84,7 +84,7 @@ export interface PosixHost extends OpenCopiesHost, SyncHost {
   readonly receipts: { isKept(id: Buffer): boolean }
   /** For content that is sealed on the spot. */
   readonly flusher: Pick<FlushEngine, 'sealInline'>
-  readonly replica: Pick<Replica, 'applier' | 'applyLocal' | 'history' | 'localLog' | 'mayAppend'>
+  readonly replica: Pick<Replica, 'applier' | 'applyLocal' | 'history' | 'localLog'>
 }
 
 export class Posix {
@@ -506,7 +506,7 @@ export class Posix {
       return outcome
     }
     // One that waits goes to the end that the file has then.
-    if (op.appends && !replica.localLog.isHeld && !(engine.isShared && replica.mayAppend())) op = writtenAt(op, (inode.pending ?? inode).size)
+    if (op.appends && !replica.localLog.isHeld && !engine.isShared) op = writtenAt(op, (inode.pending ?? inode).size)
     this.#p.replicatedSync.wrote(op)
     if (inode.nlink > 0 || !engine.ownLog) return this.copies.flushed(inode, () => this.views.to.withCommit(inode, () => engine.submit(op)))
     // Of one that may come back all must have the same. A copy that merging put away comes back with this.

@@ -224,7 +224,6 @@ test('a storage device keeps only room for metadata', async (t) => {
 /** The desk replaces a folder while the laptop edits a file in it, and the laptop's disk fills. Only the laptop reviews. */
 async function apartUntilFull(t: Assert) {
   const { group, desk, laptop, filler } = await pair(t)
-  await until('the features have begun', () => group.drives.every((drive) => drive.features.has('merge-3')))
   await desk.fs.mkdir('/site')
   await desk.fs.writeFile('/site/index', 'old')
   await group.apart()

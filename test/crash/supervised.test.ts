@@ -227,8 +227,6 @@ test('a program that retries through a restart does not get a lock that another 
   const [a, b] = await twoDevices(t)
   await save(a.path('lock'), 'lock')
   await sameTree(a, b)
-  for (const device of [a, b])
-    await until('locks apply', async () => (await device.status()).features!.includes('locks'))
   const holder = spawn('flock', [a.path('lock'), 'sh', '-c', 'echo held; read line'])
   t.teardown(() => holder.stdin.end(), { force: true })
   await once(holder.stdout, 'data')

@@ -25,7 +25,7 @@ export class TestDevice {
   /** All entries that this device holds, of each incarnation, by seq - 1. */
   readonly logs = new Map<number, Arrived[]>()
   clockMs: number
-  /** False: it writes ops as a device does before the feature `saves` has begun. */
+  /** False: it writes ops without marks, like release 0.1. */
   statesBasis = true
   /** True: all files have unflushed writes whenever it merges, which must not affect the result. */
   isWriting = false

@@ -7,7 +7,7 @@ const LIMIT_MS = 5000
 
 /**
  * Waits until the daemon has tried each address that it knows, and is connected to the devices that answered. For a
- * device that `isNew`, it also waits until they have exchanged their entries, which tell each other's features.
+ * device that `isNew`, it also waits until they have exchanged their entries.
  */
 export async function dialled(device: { status(): Promise<DriveStatus> }, isNew: boolean): Promise<void> {
   const isDone = async (): Promise<boolean> => {

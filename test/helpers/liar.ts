@@ -13,7 +13,6 @@ import { Writer } from '../../lib/util/codec.js'
 import { decodeHeader, encodeHeader, entryAad, entryHash, hashOf, type EntryHeader } from '../../lib/log/entry.js'
 import { encodeOp, type Op } from '../../lib/log/ops.js'
 import { writeHead } from '../../lib/replica/snapshot/manifest.js'
-import { KNOWN } from '../../lib/replica/members/features.js'
 import { EntrySealer, OPS_OVERHEAD_BYTES, SIGNATURE_BYTES, signEntry } from '../../lib/seal/entry.js'
 import { SnapshotSealer } from '../../lib/seal/snapshot.js'
 import { metaOfFresh } from '../../lib/replica/snapshot/snapshot.js'
@@ -61,7 +60,7 @@ export class Liar {
     this.#net = new Net({
       device: this.device, driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey, host: '127.0.0.1', dht: false, mdns: false,
       ...(options.port !== undefined && { port: options.port }), ...(to !== undefined && { peers: [to] }),
-      hello: () => writeHello({ kind: options.kind ?? 'full', name, certificate: this.certificate, features: KNOWN }),
+      hello: () => writeHello({ kind: options.kind ?? 'full', name, certificate: this.certificate }),
     })
     let met: Buffer | undefined
     this.#net.onLink = (link) => {

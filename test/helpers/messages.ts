@@ -50,7 +50,6 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
   fc.record({ type: type('status'), capacityBytes: uint, usedBytes: uint, owedBytes: uint, keepsEverything: fc.boolean(), plan: bytes(32, 32) }),
   fc.record({ type: type('compare'), sealed: bytes(1, 200) }),
   fc.record({ type: type('plan'), plan: bytes(0, 200) }),
-  fc.record({ type: type('report'), report: bytes(1, 200) }),
   fc.record({ type: fc.constantFrom('records' as const, 'rival' as const), records: fc.array(bytes(1, 300), { maxLength: 4 }) }),
   fc.record({ type: type('askFreed'), session: bytes(8, 8), position: fc.nat() }),
   fc.record({ type: type('freed'), session: bytes(8, 8), position: fc.nat(), ids: fc.array(bytes(32, 32), { maxLength: 20 }), hasGap: fc.boolean(), hasMore: fc.boolean() }),

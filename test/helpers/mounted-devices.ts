@@ -156,7 +156,6 @@ export class MountedDevices {
       devices.all.push(device)
     }
     await devices.meet()
-    await until('all devices know locks', () => devices.all.every(({ drive }) => drive.features.has('locks')))
     return devices
   }
 

@@ -12,6 +12,7 @@ import { INO_HIGH, ROOT_INO, S_IFDIR, S_IFLNK, S_IFREG } from '../../lib/tree/in
 import { Rows } from '../../lib/tree/rows.js'
 import { Tree } from '../../lib/tree/tree.js'
 import { checkTree } from '../../lib/tree/check.js'
+import { limitMarks, type Mark } from './older-marks.js'
 
 const keys = DriveKeys.fromRoot(Buffer.alloc(32, 7))
 const sealer = treeSealer(keys)
@@ -25,10 +26,11 @@ export class TestTree {
   readonly chunks = new ChunkTable(this.db)
   readonly rows = new Rows(this.db, this.chunks)
   readonly tree = new Tree({ rows: this.rows, sealer, incarnationId: (i) => Buffer.alloc(16, i) })
-  notesBasis = (_feature: string): boolean => false
-  readonly applier = new OpApplier(this.tree, sealer, (feature) => this.notesBasis(feature))
+  notesBasis = (_mark: Mark): boolean => false
+  readonly applier = new OpApplier(this.tree, sealer)
 
   constructor() {
+    limitMarks(this.applier.notes, (mark) => this.notesBasis(mark))
     this.db.sql.exec('BEGIN')
     this.tree.makeRoot(0, 0, { sec: 1, nsec: 0 })
   }

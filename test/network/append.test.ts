@@ -26,9 +26,6 @@ test('lines that two machines append to one file do not overwrite each other', a
   await writeFile(a.at('log'), 'start\n')
   await until('b has the file', async () => (await all(b)) === 'start\n')
 
-  await until('both know that they may', async () =>
-    (await Promise.all(members.map((m) => m.status()))).every((s) => s.features?.includes('append')),
-  )
   const files = await Promise.all(members.map((m) => open(m.at('log'), 'a')))
   t.teardown(() => Promise.allSettled(files.map((f) => f.close())), { force: true, order: 1 })
   const said: string[] = []

@@ -10,7 +10,6 @@ import { until } from '../helpers/until.js'
 
 async function pair(t: Assert): Promise<Group> {
   const group = await Group.of(t, ['anna', 'bert'])
-  await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('saves')))
   return group
 }
 
@@ -138,7 +137,6 @@ for (const when of ['before they are moved', 'between them', 'after they are mov
   test(`the lines of a joined log appear once if a third device starts the log ${when}`, async (t) => {
     const group = await Group.of(t, ['anna', 'bert', 'cleo'])
     const [anna, bert, cleo] = group.drives
-    await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('merge-3')))
     await group.apart()
     const log = await bert.open('/log', 'a')
     const append = async (line: string) => {

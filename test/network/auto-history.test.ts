@@ -5,10 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Drive } from '../../lib/drive.js'
 import { certify } from '../../lib/keys/certificate.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
-import { TestDevice } from '../helpers/devices.js'
-import { releasedDfs } from '../helpers/released.js'
 import { codeOf } from '../helpers/scratch.js'
-import { first, HOST, joined, keepsAll, read, storing, write, type Device } from '../helpers/storing.js'
+import { first, joined, keepsAll, read, storing, write, type Device } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
 /** Devices hurry to make the deletion of so much final. */
@@ -163,25 +161,4 @@ test('a purge reaches all devices, also one that is away and a storage device', 
   })
   t.is(await codeOf(() => laptop.drive.openThen('/secret', atMs)), 'ENOENT')
   await until('the box has dropped it', async () => (await collect(box)) && (await storedBytes(box.drive)) === 0)
-})
-
-test('a released version keeps no history, and does not make a storage device drop it', async (t) => {
-  const desk = await withHistory(t)
-  const box = await storageOf(t, desk)
-  const old = new TestDevice(t, 'old', { NODE_HOST: HOST }, await releasedDfs(t, '2c43fe2'))
-  await old.ok('join', await desk.drive.key('full'), '--peer', desk.address)
-  await old.mount('--peer', box.address)
-  await write(desk.drive, '/photo', randomBytes(BYTES))
-  await desk.drive.waitPlaced()
-  await remove('/photo', desk)
-  await until('the released device has dropped it', async () => {
-    await old.ok('gc')
-    return (await old.status()).chunks.here === 0
-  })
-  await desk.stop()
-  await until('only the released device is connected', () => box.swarm.peers().length === 1)
-  t.is(await collect(box), 'EBUSY')
-  t.is(await storedBytes(box.drive), BYTES)
-  await box.drive.gc()
-  t.is(await storedBytes(box.drive), 0, 'its answer counts when the history does not')
 })

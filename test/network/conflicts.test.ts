@@ -64,7 +64,6 @@ test('snapshots that two devices have given the same name are no conflict to res
   const group = await Group.of(t, ['anna', 'bert'])
   const [a] = group.drives as [Drive]
   await write(a, '/f', 'text')
-  await until('the features have begun', () => group.drives.every((drive) => drive.features.has('merge-3')))
   await group.write(...group.drives.map(() => (drive: Drive) => drive.createSnapshot('one')))
   t.is((await a.snapshots()).length, 2)
   t.alike(await a.conflicts(), [])

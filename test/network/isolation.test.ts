@@ -4,7 +4,6 @@ import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'no
 import { FolderTarget } from '../helpers/backups.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { longTest } from '../helpers/long-test.js'
-import { releasedDfs } from '../helpers/released.js'
 import { until } from '../helpers/until.js'
 
 const read = (device: TestDevice, name: string) => readFileSync(device.path(name), 'utf8')
@@ -39,14 +38,6 @@ async function invited(t: Assert, by: TestDevice, other: TestDevice, name: strin
   await device.mount('--peer', await other.address())
   return device
 }
-
-longTest('a device of an earlier release does not notice a restored drive', async (t) => {
-  const { old, restored } = await restoredBeside(t, await releasedDfs(t, '9a4394ee'))
-  t.is((await old.json<{ devices: unknown[] }>('devices')).devices.length, 1)
-  t.alike([read(old, 'thesis'), read(restored, 'thesis')], ['ruined', 'thesis'])
-  await restored.ok('devices', 'rejoin')
-  await shows(restored, 'thesis', 'ruined')
-})
 
 test('a rejoin keeps the restored files, the new work, and the trash of the others', async (t) => {
   const { old, restored } = await restoredBeside(t)

@@ -4,7 +4,6 @@ import type { Drive } from '../../lib/drive.js'
 import { companionKind, type Suffix } from '../../lib/tree/companions.js'
 import { Group } from '../helpers/group.js'
 import { filesIn, put } from '../helpers/saving.js'
-import { until } from '../helpers/until.js'
 
 const SQLITE = 'SQLite format 3\0'
 const BINARY = '\x01\0'
@@ -59,7 +58,6 @@ test('resolving a conflict removes only files that are certainly journals', asyn
 test('opposite resolutions and a concurrent removal keep the versions of a diary', async (t) => {
   const group = await Group.of(t, ['anna', 'bert'])
   const [anna, bert] = group.drives
-  await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('merge-3')))
   await save(anna, { 'work-journal': 'base', 'travel-journal': 'base' })
   await group.write(
     () => save(anna, { 'work-journal': 'anna' }),

@@ -179,7 +179,6 @@ scenario('a laptop that was set aside returns: what it accepted while away can b
   await read(lap.drive, '/a.db')
   await lap.drive.pin('/letter')
   await until('the letter is kept', async () => (await lap.drive.locality('/letter')).bytesElsewhere === 0)
-  await until('all know appends', () => lap.drive.features.has('append'))
   await copy(lap.drive, '/photo', '/copied at home')
   await lap.drive.waitPlaced()
   await home.leave(desk)

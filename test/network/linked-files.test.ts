@@ -7,7 +7,6 @@ import { until } from '../helpers/until.js'
 test('a file that was appended to before it had a name can be edited and removed elsewhere', async (t) => {
   const group = await Group.of(t, ['anna', 'bert'])
   const [anna, bert] = group.drives
-  await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('saves')))
   await anna.mkdir('/dir')
   for (const path of ['/dir/edited', '/dir/removed']) {
     const file = await anna.createUnnamed(path)

@@ -3,12 +3,10 @@ import { cpSync, existsSync, readdirSync, readFileSync, statfsSync, writeFileSyn
 import test from 'brittle'
 import type { LocalPatterns } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
-import { joinDrive, TestDevice, twoDevices } from '../helpers/devices.js'
+import { TestDevice, twoDevices } from '../helpers/devices.js'
 import { Household } from '../helpers/household.js'
 import { localPaths, readLocal } from '../helpers/local-folders.js'
-import { IS_LONG } from '../helpers/long.js'
 import { need } from '../helpers/programs.js'
-import { releasedDfs } from '../helpers/released.js'
 import { shell } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { writeFiles } from '../helpers/snapshots.js'
@@ -36,7 +34,7 @@ test('npm ci, git clean and rm -rf on two devices leave local folders out of the
   need('git')
   const [a, b] = await twoDevices(t)
   const added = await a.json<LocalPatterns>('local', 'add', 'node_modules')
-  t.alike(added, { patterns: ['node_modules'], olderDevices: [] })
+  t.alike(added, { patterns: ['node_modules'] })
   await sh(a, `${PROJECT}; touch ../ready`)
   await until('the project has arrived', () => existsSync(b.path('ready')))
 
@@ -154,22 +152,4 @@ test('a restored store keeps its local folders out of directories that have the 
   const expected = '/a/d,/b/d,/c/d,/shared/d'
   await until('all are in place', async () => (await localPaths(laptop.drive)).join() === expected)
   for (const name of ['a', 'b', 'c']) t.is(await readLocal(laptop.drive, `/${name}/d`, 'file'), name)
-})
-
-test('a released dfs is named, and its folder appears beside the local one', { skip: !IS_LONG }, async (t) => {
-  const [now, old] = [new TestDevice(t, 'new'), new TestDevice(t, 'old', {}, await releasedDfs(t, '2c43fe2'))]
-  await now.mount()
-  await joinDrive(now, old)
-  await old.mount()
-  await until('the device is enrolled', async () =>
-    (await now.devices()).some((d) => d.name === 'old' && d.role === 'full'),
-  )
-  t.alike((await now.json<LocalPatterns>('local', 'add', 'node_modules')).olderDevices, ['old'])
-  await sh(now, 'mkdir node_modules; touch node_modules/mine; ls; ! ls "node_modules (shared)" 2>&-')
-  await sh(old, 'mkdir node_modules; touch node_modules/theirs')
-  await until('it is shown', () => existsSync(now.path('node_modules (shared)/theirs')))
-  t.alike(readdirSync(now.dir).sort(), ['node_modules', 'node_modules (shared)'])
-  await sh(now, 'rm -r node_modules')
-  await until('it has its name back', () => existsSync(now.path('node_modules/theirs')))
-  t.alike(readdirSync(now.dir), ['node_modules'])
 })

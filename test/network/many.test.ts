@@ -10,7 +10,6 @@ import { MESH_SHAPE, neighborsOf, surplusLinks, type Graph } from '../../lib/swa
 import { IS_LONG } from '../helpers/long.js'
 import { closeMembers, type Member, type MemberOptions } from '../helpers/member.js'
 import { need } from '../helpers/programs.js'
-import { releasedDfs } from '../helpers/released.js'
 import { run } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { Team } from '../helpers/team.js'
@@ -128,21 +127,6 @@ test('the setting "links all" links every device, and devices dial over the DHT'
   await team.members[0].dfs('config', 'set', 'links', 'few')
   await hasFewLinks(team)
   t.ok((await farFrom(team, team.members[0])).length > 0)
-})
-
-test('a device of a released version syncs with many', { skip: !IS_LONG }, async (t) => {
-  const program = await releasedDfs(t, '2c43fe2')
-  const team = teamOf(t, (index) => (index === 0 ? { program } : {}))
-  await team.growTo(DEVICES + 1)
-  const [old, recent] = [team.members[0], team.members.at(-1)!]
-  await until('some links are closed', async () => (await farFrom(team, recent)).length > 0, PATIENT)
-  await writeFile(old.at('old'), randomBytes(4 * MIB))
-  await writeFile(recent.at('recent'), randomBytes(4 * MIB))
-  await team.everywhere(2)
-  await Promise.all([old.dfs('sync', '--wait'), recent.dfs('sync', '--wait')])
-  await team.checkEqual()
-  t.is((await team.linkCounts())[0], DEVICES, 'it is linked to all')
-  t.absent(team.members.some(({ log }) => log.includes('disconnected the device')))
 })
 
 test('every device reaches the voters, also those that it had no link to', { skip: !IS_LONG }, async (t) => {

@@ -1,15 +1,10 @@
 import { randomBytes } from 'node:crypto'
 import test from 'brittle'
-import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { Household } from '../helpers/household.js'
 import { LinkedDrive } from '../helpers/linked-drive.js'
-import { DFS } from '../helpers/mount.js'
-import { releasedDfs } from '../helpers/released.js'
 import { codeOf } from '../helpers/scratch.js'
 import { describeTree, writeFiles } from '../helpers/snapshots.js'
 import { until } from '../helpers/until.js'
-
-const LOOPBACK = { NODE_HOST: '127.0.0.1' }
 
 test('a device with a cache saves data that it does not have, without downloading it', async (t) => {
   const desk = await LinkedDrive.create(t)
@@ -81,27 +76,4 @@ test('snapshots stay the same when a device that was set aside returns', async (
     t.alike(await Promise.all(paths.map((path) => describeTree(drive, path))), [ofDesk, ofLaptop])
     t.is(await codeOf(() => drive.rm(`${paths[1]}/docs/laptop`)), 'EROFS')
   }
-})
-
-test('dfs snapshot waits until a device of an earlier release is upgraded', async (t) => {
-  const old = new TestDevice(t, 'old', LOOPBACK, await releasedDfs(t, '2c43fe2'))
-  const today = new TestDevice(t, 'today', LOOPBACK)
-  await old.mount()
-  await old.ok('mkdir', '/docs')
-  await joinDrive(old, today)
-  await today.mount()
-  const refused = await today.dfs(['snapshot', 'create', 's'])
-  t.ok(refused.code !== 0 && refused.stderr.includes('newer version of dfs on old'), refused.stderr)
-
-  await old.unmount()
-  const upgraded = old.with(DFS)
-  await upgraded.mount('--peer', await today.address())
-  await until('the upgrade is known', () => today.ok('snapshot', 'create', 's', today.path('docs')).then(() => true))
-  const { snapshots } = await until('the snapshot arrives', async () => {
-    const listed = await upgraded.json<{ snapshots: Record<string, unknown>[] }>('snapshot', 'list')
-    return listed.snapshots.length > 0 && listed
-  })
-  t.alike([snapshots[0].name, snapshots[0].path, snapshots[0].deviceName], ['s', '/docs', 'today'])
-  await upgraded.ok('snapshot', 'remove', 's')
-  t.alike(await upgraded.json('snapshot', 'list'), { snapshots: [] })
 })

@@ -5,7 +5,6 @@ import type { Drive } from '../../lib/drive.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
 import { Group } from '../helpers/group.js'
 import { driveFiles } from '../helpers/moving.js'
-import { until } from '../helpers/until.js'
 
 const CAN = '/.Trash-1000'
 const RENAME_EXCHANGE = 2
@@ -16,7 +15,6 @@ type Turn = [device: number, act: (drive: Drive) => Promise<unknown>]
 async function pair(t: Assert): Promise<Group> {
   const group = await Group.of(t, ['desk', 'laptop'])
   await group.drives[0].setConfig('retention', '30d')
-  await until('the features have begun', () => group.drives.every((drive) => drive.features.has('merge-3')))
   return group
 }
 

@@ -7,7 +7,6 @@ import { until } from '../helpers/until.js'
 async function pair(t: Assert, files: Record<string, string>): Promise<Group> {
   const group = await Group.of(t, ['desk', 'laptop'])
   const { fs } = group.drives[0]
-  await until('the features have begun', () => group.drives.every((drive) => drive.features.has('merge-3')))
   for (const [path, text] of Object.entries(files)) {
     await fs.mkdir(path.replace(/[^/]+$/, ''), { recursive: true })
     await fs.writeFile(path, text)

@@ -7,7 +7,6 @@ import { FolderTarget } from '../helpers/backups.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { LinkedDrive } from '../helpers/linked-drive.js'
 import { IS_LONG } from '../helpers/long.js'
-import { releasedDfs } from '../helpers/released.js'
 import { sleep } from '../helpers/run.js'
 import { settled } from '../helpers/settled.js'
 import { until } from '../helpers/until.js'
@@ -214,25 +213,6 @@ test('a backup on another device does not download from a paused one', ONLY_LONG
   t.is((await desk.drive.locality('/film')).bytesHere, 0)
   await laptop.drive.resume()
   t.is((await desk.drive.runBackup('usb')).isUnchanged, false)
-})
-
-test('a released dfs can read from a paused device at any time, and catches up afterwards', ONLY_LONG, async (t) => {
-  const old = new TestDevice(t, 'old', LOOPBACK, await releasedDfs(t, '2c43fe2'))
-  const laptop = new TestDevice(t, 'laptop', LOOPBACK)
-  await old.mount()
-  await joinDrive(old, laptop)
-  await laptop.mount()
-  await laptop.ok('pause')
-  await share(laptop, old, 'film', 8 * MIB)
-  const photo = await share(laptop, old, 'photo', MIB)
-  // It would stop asking a device that is silent for 30 s.
-  await sleep(35_000)
-  t.ok((await owed(old)) > 8.5 * MIB, 'it has fetched only small chunks')
-  const reading = readFile(old.path('photo'))
-  await until('the old device has the photo', async () => (await owed(old)) <= 8 * MIB, { limitMs: 20_000 })
-  t.ok((await reading).equals(photo))
-  await laptop.ok('resume')
-  await until('the rest has arrived', async () => (await owed(old)) === 0)
 })
 
 test('at the lowest limit, reads succeed and the largest chunks arrive', ONLY_LONG, async (t) => {

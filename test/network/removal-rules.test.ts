@@ -10,17 +10,13 @@ import { openKeyFile } from '../../lib/keys/keyfile.js'
 import { ChunkSealer, sealedLength } from '../../lib/seal/chunk.js'
 import { backedUpDrive, FolderTarget, restored } from '../helpers/backups.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
-import { longTest } from '../helpers/long-test.js'
 import { fillRecords } from '../helpers/members.js'
-import { releasedDfs } from '../helpers/released.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { first, joined, LOCAL, read, storing, write } from '../helpers/storing.js'
 import { listing, Thief } from '../helpers/thief.js'
 import { until } from '../helpers/until.js'
 
 const namesOf = (members: { name: string }[]) => members.map(({ name }) => name).sort()
-const isWeak = async (device: TestDevice) => (await device.ok('status')).includes('do not yet hold')
-
 async function syncs(from: TestDevice, to: TestDevice) {
   const name = randomBytes(4).toString('hex')
   writeFileSync(from.path(name), name)
@@ -81,38 +77,6 @@ test('the files of a device that the remover has never heard of are kept apart',
   t.alike([...kept, readFileSync(anna.path('old'), 'utf8')], ['old by cora', 'new by cora', 'anna'])
 })
 
-longTest('a device of 9a4394ee syncs through a removal, and its upgrade begins a fresh epoch', async (t) => {
-  const [anna, bert, lost, late] = ['anna', 'bert', 'lost', 'late'].map((name) => new TestDevice(t, name))
-  const program = await releasedDfs(t, '9a4394ee')
-  await anna.mount()
-  for (const device of [bert.with(program), lost]) {
-    await joinDrive(anna, device)
-    await device.mount()
-    await syncs(device, anna)
-  }
-  await lost.unmount()
-  const { notices, key } = await anna.json<RemovalPlan & { key: string }>('devices', 'remove', 'lost', '--yes')
-  t.ok(notices.some((text) => /do not yet hold.*bert/.test(text)))
-  await syncs(anna, bert)
-  await until('the status warns', () => isWeak(anna))
-  await bert.with(program).unmount()
-  await bert.mount()
-  await until('the warning is gone', async () => !(await isWeak(anna)))
-  await syncs(bert, anna)
-  await late.with(program).dfs(['join', '-', '--peer', await anna.address()], { input: key })
-  const refused = late.with(program).start('serve')
-  await until('it is asked to upgrade', () => refused.said().includes('update dfs'))
-  refused.child.kill()
-  await refused.ended
-  await late.mount()
-  await syncs(late, anna)
-  await anna.unmount()
-  const drive = await Drive.open(anna.store)
-  t.teardown(() => drive.close(), { force: true, order: -1 })
-  const naming = drive.membership.records.filter(({ epoch }) => epoch.equals(drive.keys.epochs.current.id))
-  t.alike([drive.membership.records[0].version, naming[0].version], [1, 2])
-})
-
 test('a member that 9a4394ee did not show is listed, and holds up the fresh epoch', async (t) => {
   const anna = await first(t)
   const lost = await joined(t, anna)
@@ -122,7 +86,12 @@ test('a member that 9a4394ee did not show is listed, and holds up the fresh epoc
   const hidden = listing(thief.newPuppet().publicKey, { kind: 'certified', name: 'hidden' })
   await lost.stop()
   thief.offer(membership, [thief.sign({ version: 1, grants: [hidden, listing(keys.driveId, { kind: 'key' })] })])
-  replica.remove([listing(device.publicKey)], { keep: [hidden.key], isForOlder: true })
+  membership.change({
+    removed: [listing(device.publicKey)],
+    keep: [hidden.key],
+    ends: replica.removedLogs.heads(),
+    isRepeated: true,
+  })
   await until('the status names it', async () => (await anna.drive.status()).warnings!.join().includes('hidden'))
   await anna.drive.removeDevice((await anna.drive.devices()).find(({ name }) => name === 'hidden')!.device)
   thief.hear(membership.records)

@@ -14,7 +14,6 @@ import type { DriveStatus, MemberName } from '../../lib/api.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { longTest } from '../helpers/long-test.js'
 import { freePorts } from '../helpers/ports.js'
-import { releasedDfs } from '../helpers/released.js'
 import { until } from '../helpers/until.js'
 
 const LOOPBACK = { NODE_HOST: '127.0.0.1' }
@@ -237,26 +236,3 @@ longTest('on the DHT, members find a device that was away and answer no removed 
   await fresh.mount()
   await hasFile(fresh, 'new', 'new')
 })
-
-for (const release of ['c1b247c', '2c43fe2']) {
-  longTest(`a device of ${release} is told to upgrade after a removal, and then catches up`, async (t) => {
-    const anna = new TestDevice(t, 'anna', LOOPBACK)
-    const older = new TestDevice(t, 'older', LOOPBACK, await releasedDfs(t, release))
-    await older.mount()
-    await anna.ok('join', (await older.ok('key')).trim(), '--peer', await older.address())
-    await anna.mount()
-    await older.unmount()
-    await older.mount('--peer', await anna.address())
-    await statusOf(anna, 'is connected', ({ peers }) => peers.length === 1)
-    const { stderr } = await anna.dfs(['devices', 'remove', 'original storage key', '--yes'])
-    t.ok(stderr.includes('older: not known to run a version of dfs that supports removal'), stderr)
-    writeFileSync(anna.path('new'), 'new')
-    writeFileSync(older.path('old'), 'old')
-    await until('it is told why', async () => (await older.ok('peers')).includes('update dfs here'))
-    await older.unmount()
-    const upgraded = older.with(anna.program)
-    await upgraded.mount()
-    await hasFile(upgraded, 'new', 'new')
-    await hasFile(anna, 'old', 'old')
-  })
-}

@@ -71,7 +71,6 @@ test('a device that was killed, copied and put back, and writes before it meets 
     await file.close()
   }
   const lines = async (m: Member) => (await readFile(m.at('log'), 'utf8').catch(() => '')).split('\n').filter(Boolean).sort().join(' ')
-  await until('both know appends', async () => (await Promise.all([a, b].map((m) => m.status()))).every(({ features }) => features?.includes('append')))
   for (const line of ['1', '2', '3']) await add(line)
   // What the redo file has alone is recovered in the copy, as well as here.
   await b.kill()

@@ -3,7 +3,6 @@ import test from 'brittle'
 import type { Drive } from '../../lib/drive.js'
 import { Group } from '../helpers/group.js'
 import { filesIn, put } from '../helpers/saving.js'
-import { until } from '../helpers/until.js'
 
 const MAGIC = Buffer.from('377f0682', 'hex')
 const MOVED = 'app (conflict, anna, 2025-01-01).db-wal'
@@ -11,7 +10,6 @@ const MOVED = 'app (conflict, anna, 2025-01-01).db-wal'
 test('a journal that another device has moved stays only if it is unfinished', async (t) => {
   const group = await Group.of(t, ['anna', 'bert'])
   const [anna, bert] = group.drives
-  await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('merge-2')))
   const overwrite = async (drive: Drive, path: string, text: string) => {
     const file = await drive.open(path, 'r+')
     await file.write(MAGIC.length, Buffer.from(text))

@@ -37,7 +37,6 @@ const textWith = (edits: Record<number, number>): string =>
 
 async function groupOf(t: Assert, size: number): Promise<Group> {
   const group = await Group.of(t, NAMES.slice(0, size))
-  await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('merge-2')))
   return group
 }
 

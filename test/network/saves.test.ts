@@ -4,7 +4,6 @@ import type { Drive } from '../../lib/drive.js'
 import { Group } from '../helpers/group.js'
 import { IS_LONG } from '../helpers/long.js'
 import { filesIn, get, put, Saver, WAYS, type Step } from '../helpers/saving.js'
-import { until } from '../helpers/until.js'
 
 const TEXTS = ['text of anna\n', 'text of bert\n']
 
@@ -32,7 +31,6 @@ const SCHEDULES: Record<string, Schedule> = {
 
 async function pair(t: Assert): Promise<Group> {
   const group = await Group.of(t, ['anna', 'bert'])
-  await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('saves')))
   return group
 }
 

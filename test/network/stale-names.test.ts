@@ -17,7 +17,6 @@ const { O_RDONLY, O_WRONLY, O_APPEND, O_TRUNC } = constants
 
 async function pair(t: Assert): Promise<Group> {
   const group = await Group.of(t, ['anna', 'bert'])
-  await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('saves')))
   return group
 }
 

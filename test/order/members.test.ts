@@ -5,7 +5,6 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { EtcdCluster, HAS_ETCD, orderedPair } from '../helpers/etcd.js'
 import { IS_LONG } from '../helpers/long.js'
-import { releasedDfs } from '../helpers/released.js'
 import { until } from '../helpers/until.js'
 
 test('a sync waits for copies of the content on other devices', { skip: !HAS_ETCD }, async (t) => {
@@ -17,18 +16,6 @@ test('a sync waits for copies of the content on other devices', { skip: !HAS_ETC
   const { code, stderr } = await a.dfs(['sync', '--acks', '1', '--timeout', '2'])
   t.is(code, 1, stderr)
   t.ok((await a.status()).log.entries > 2, 'the shared log is shown')
-})
-
-test('a released dfs that does not know this order says so', { skip: !HAS_ETCD }, async (t) => {
-  const cluster = await EtcdCluster.start(t)
-  const a = new TestDevice(t, 'anna')
-  await a.ok('create', '--order', `etcd://${cluster.endpoints}/family`)
-  await a.mount()
-  const before = new TestDevice(t, 'before', {}, await releasedDfs(t))
-  await before.ok('join', (await a.ok('key')).trim(), '--peer', await a.address())
-  const { code, stderr } = await before.dfs(['mount', before.dir])
-  t.is(code, 1)
-  t.ok(stderr.includes('which this dfs does not know; update dfs'), stderr)
 })
 
 /** Takes two minutes because of its waits. Run it with npm run test:long -- order/. */

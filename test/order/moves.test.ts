@@ -5,12 +5,10 @@ import { mkdir } from 'node:fs/promises'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { EtcdCluster, HAS_ETCD, orderedPair } from '../helpers/etcd.js'
 import { IS_LONG } from '../helpers/long.js'
-import { releasedDfs } from '../helpers/released.js'
 import { sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
 const WITH_ETCD = { skip: !HAS_ETCD }
-const LONG = { ...WITH_ETCD, skip: !HAS_ETCD || !IS_LONG }
 
 const makes = (device: TestDevice, name: string) =>
   until(`${device.name} makes ${name}`, () => mkdir(device.path(name), { recursive: true }).then(() => true))
@@ -124,16 +122,4 @@ test('devices that went on differently after a restore both keep what they have'
       ['early', 'of bert'],
     ],
   )
-})
-
-test('a released device stops at a move, and asks for an update', LONG, async (t) => {
-  const { a } = await orderedPair(t)
-  const old = new TestDevice(t, 'old', {}, await releasedDfs(t, '2c43fe2'))
-  await joinDrive(a, old)
-  await old.mount()
-  await makes(old, 'before')
-  await a.ok('quorum', 'move', `etcd://${(await EtcdCluster.start(t)).endpoints}/moved`)
-  t.ok(await says(old, 'update dfs'))
-  await makes(a, 'after')
-  t.ok(await shows(old, 'after'), 'it still gets changes from other devices')
 })

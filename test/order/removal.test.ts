@@ -5,9 +5,8 @@ import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { QuorumStatus } from '../../lib/api.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
-import { EtcdCluster, HAS_ETCD } from '../helpers/etcd.js'
+import { HAS_ETCD } from '../helpers/etcd.js'
 import { IS_LONG } from '../helpers/long.js'
-import { releasedDfs } from '../helpers/released.js'
 import { until } from '../helpers/until.js'
 
 const WITH_ETCD = { skip: !HAS_ETCD }
@@ -148,25 +147,6 @@ test('raft: without a majority, a removal needs --force, and the quorum is repai
   await makes(await mounted(t, anna, 'dora'), 'fourth')
   await shows(carl, 'fourth')
   t.alike(readdirSync(carl.dir).sort(), ['early', 'fourth', 'second', 'third'])
-})
-
-test('etcd: a released device stops at a removal, and goes on after an upgrade', LONG, async (t) => {
-  const anna = await created(t, '--order', `etcd://${(await EtcdCluster.start(t)).endpoints}/family`)
-  await mounted(t, anna, 'thief')
-  const bert = new TestDevice(t, 'bert', LOOPBACK)
-  const old = bert.with(await releasedDfs(t, '2c43fe2'))
-  await joinDrive(anna, old)
-  await old.mount()
-  await makes(old, 'before')
-  await anna.ok('devices', 'remove', 'thief', '--yes')
-  await makes(anna, 'after')
-  t.ok(await says(old, 'update dfs'))
-  t.absent(existsSync(old.path('after')))
-  await old.unmount()
-  await bert.mount()
-  await makes(bert, 'upgraded')
-  await sameTree(anna, bert)
-  t.alike((await anna.status()).warnings ?? [], [])
 })
 
 test('chain: proofs from before and after a removal verify', { skip: !IS_LONG }, async (t) => {

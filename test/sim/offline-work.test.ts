@@ -73,7 +73,6 @@ async function runSeed(t: Assert, seed: number): Promise<void> {
   world.net.every(500, () => world.net.connectAll())
   await world.run(30_000, () => world.devices.every((d) => d.live))
   await wait(3000)
-  for (const feature of ['append', 'saves', 'merge-2', 'merge-3'] as const) ada.s.replica.settings.begin(feature)
   // The paths API has no exchange, and the can is shared.
   const saves = Object.values(SAVES).filter((action) => !action.includes('swap'))
   const changes = Object.values(CHANGES).filter((action) => !action.endsWith('/files'))

@@ -124,8 +124,6 @@ test('theirs stays as it is, and ours goes beside it', async (t) => {
   net.every(500, () => net.connectAll())
   await wait(20_000)
   const { settings, roster } = ada.s.replica
-  for (const feature of ['append', 'saves', 'merge-2', 'merge-3', 'hashes'] as const)
-    if (!settings.hasBegun(feature)) settings.begin(feature)
   settings.set('git', 'on')
   play(ada, '', `mkdir .Trash-0 700, mkdir ${CAN}`)
   for (const [n, [before]] of CASES.entries())
@@ -196,6 +194,7 @@ test('appended lines are joined in a second resync too', async (t) => {
 
 test('a file that the others have purged does not come back for a move, unless this device has its content', async (t) => {
   const { world, wait, ada, bob, cyd } = await threeDevices(t)
+  ada.s.replica.settings.set('retention', '0')
   for (const script of ['mkdir /0', START]) play(ada, '0', script)
   await wait(FINAL_MS)
   world.net.partition([['ada', 'bob'], ['cyd']])

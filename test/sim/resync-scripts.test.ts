@@ -94,9 +94,7 @@ async function checkCases(t: Assert, cases: Case[]): Promise<void> {
   bob.boot()
   net.every(500, () => net.connectAll())
   await wait(20_000)
-  const { settings, roster } = ada.s.replica
-  for (const feature of ['append', 'saves', 'merge-2', 'merge-3', 'hashes'] as const)
-    if (!settings.hasBegun(feature)) settings.begin(feature)
+  const { roster } = ada.s.replica
   const players = cases.map(() => new Player())
   const bases = cases.map(([before], n) => {
     makeWatchedFolder(ada, n)

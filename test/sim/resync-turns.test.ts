@@ -1,6 +1,5 @@
 /** Devices that all have to resync send their snapshots in turn (docs/internals/membership.md, "Who serves a snapshot"). */
 import test, { type Assert } from 'brittle'
-import { readHello, writeHello } from '../../lib/swarm/hello.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
 import type { SimDevice } from './devices/device.js'
 import { dump } from './devices/dump.js'
@@ -74,19 +73,6 @@ test('three devices recover if each yields to the next', async (t) => {
   await connect()
   await wait(3 * FINAL_MS)
   checkRecovery(...devices)
-})
-
-test('a resyncing device does not serve a device that lacks the feature', async (t) => {
-  const { world, wait, devices, connect } = await forkInCircle(t)
-  for (const d of devices) {
-    const hello = readHello(d.hello())!
-    d.hello = () => writeHello({ ...hello, features: hello.features!.filter((feature) => feature !== 'turns') })
-  }
-  await connect()
-  const sent = world.counts.snapshotBegin
-  await wait(FINAL_MS)
-  t.is(world.counts.snapshotBegin, sent)
-  t.ok(devices.every(isResyncing))
 })
 
 test('a device recovers if the device to which it has yielded becomes a clone', async (t) => {

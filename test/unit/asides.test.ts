@@ -113,9 +113,9 @@ test('the op in a log: as it was written, and nothing that no dfs writes', async
   t.is(await codeOf(() => decodeOp(new Reader(huge), CODEC)), 'EIO')
 })
 
-test('the handshake says whom a device counts; older ones say nothing of it', (t) => {
+test('the handshake says whom a device counts', (t) => {
   const view = { writers: 3, first: key(1), ended: [id(4), id(5)] }
-  const hello = { kind: 'full' as const, name: 'anna', certificate: undefined }
+  const hello = { protocol: 2, release: '2.0', kind: 'full' as const, name: 'anna', certificate: undefined }
   t.alike(readHello(writeHello({ ...hello, view })), { ...hello, view })
   t.alike(readHello(writeHello(hello)), hello)
   const bytes = writeHello({ ...hello, view })

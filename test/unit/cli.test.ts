@@ -39,7 +39,7 @@ test('list and remove work in place of the words of each command', async (t) => 
   await cli.ok('mkdir', '/gone')
   await cli.ok('rm', '-r', '/gone')
   const release = (await cli.ok('--version')).split('.', 2).join('.')
-  t.is(/RELEASE\n.* (\S+)$/m.exec(await cli.ok('devices', 'list'))?.[1], release, 'each release has its feature')
+  t.is(/RELEASE\n.* (\S+)$/m.exec(await cli.ok('devices', 'list'))?.[1], release, 'the handshake has the release of the package')
   t.ok((await cli.ok('trash', 'list')).includes('gone'))
   t.is(await cli.ok('share', 'list', '--json'), await cli.ok('share', '--list', '--json'))
   t.alike(await cli.fails('share', 'remove', '3f09ab'), await cli.fails('share', '--end', '3f09ab'))

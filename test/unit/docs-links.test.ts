@@ -5,7 +5,12 @@ import test from 'brittle'
 import { anchorFor, anchorsOf, relativeLinks } from '../docs/links.js'
 import { REPOSITORY } from '../helpers/run.js'
 
-const PAGES = ['README.md', 'CONTRIBUTING.md', ...filesBelow('docs').filter((file) => file.endsWith('.md'))]
+const PAGES = [
+  'README.md',
+  'CHANGELOG.md',
+  'CONTRIBUTING.md',
+  ...filesBelow('docs').filter((file) => file.endsWith('.md')),
+]
 /** Files that are not written by hand, or that belong to released versions or to other programs. */
 const NOT_SOURCE = /^test\/fixtures\/|^\.ci\/(?:programs|recent-git)\/|\/(?:node_modules|build)\/|\.(?:md|png|node|gz)$/
 /** Matches `docs/PAGE.md`, with `#anchor` or `, "Heading"`. The heading may be on the next line of a comment. */

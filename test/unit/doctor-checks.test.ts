@@ -3,7 +3,7 @@ import test from 'brittle'
 import { checkClock, checkVersions } from '../../bin/doctor/devices.js'
 import { checkDisk } from '../../bin/doctor/disk.js'
 import { checkFuse, type FuseFacts } from '../../bin/doctor/fuse.js'
-import type { DeviceStatus, DriveStatus } from '../../lib/api.js'
+import type { DeviceStatus } from '../../lib/api.js'
 
 const NOW_MS = Date.UTC(2027, 0, 1)
 const HOUR_MS = 3_600_000
@@ -55,11 +55,10 @@ test('the clock is compared with the calendar, the store and the other devices',
   t.ok(text.includes('desk was at least 3 hours behind'), text)
 })
 
-test('another version is a warning, and another protocol a failure', (t) => {
-  const check = (version: DeviceStatus['version'], refused = {}): string =>
-    checkVersions({ verdict: {}, network: { refused, dials: [] } } as unknown as DriveStatus, [
-      { name: 'desk', version } as DeviceStatus,
-    ]).result
-  t.alike([check('same'), check('older'), check('newer'), check(undefined)], ['ok', 'warning', 'warning', 'skipped'])
-  t.is(check('same', { 'it speaks another version of the protocol': 1 }), 'failed')
+test('another protocol number is a failure, whose advice names the device to upgrade', (t) => {
+  const check = (version: DeviceStatus['version']) => checkVersions([{ name: 'desk', version } as DeviceStatus])
+  const results = (['same', 'older', 'newer', undefined] as const).map((version) => check(version).result)
+  t.alike(results, ['ok', 'failed', 'failed', 'skipped'])
+  t.ok(JSON.stringify(check('older')).includes('Upgrade dfs on desk'))
+  t.ok(JSON.stringify(check('newer')).includes('Upgrade dfs on this device'))
 })

@@ -3,7 +3,7 @@ import test from 'brittle'
 import { Drive } from '../../lib/drive.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-const PARTS = ['retention', 'placement', 'receipts', 'features', 'contentHashes', 'reader', 'files', 'cache'] as const
+const PARTS = ['retention', 'placement', 'receipts', 'contentHashes', 'reader', 'files', 'cache'] as const
 
 test('the store can be opened again, with what was written', async (t) => {
   const dir = scratchDir(t)

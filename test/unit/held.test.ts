@@ -54,7 +54,6 @@ for (const origin of ['created', 'linked'])
       const drive = await Drive.create(join(scratchDir(t), 'store'))
       t.teardown(() => drive.close(), { order: -1, force: true })
       drive.share()
-      drive.replica.mayAppend = () => true
       const { files, posix, replica } = drive
       for (let variant = 0; variant < 8; variant++) {
         const [appends, isFlushed, receives] = [1, 2, 4].map((bit) => (variant & bit) !== 0)
@@ -135,7 +134,6 @@ test('no line is lost that programs append while the log is held and goes on, al
     t.teardown(() => drive.close(), { order: -1, force: true })
     drive.share()
     await drive.sync()
-    drive.replica.mayAppend = () => seed % 2 === 0
     const { localLog } = drive.replica
     const written: string[] = []
     let isOver = false

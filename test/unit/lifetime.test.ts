@@ -43,7 +43,6 @@ test('a drive closes its parts in the order that keeps its data', async (t) => {
     'former',
     'placement',
     'receipts',
-    'features',
     'repair',
     'cache',
     'tiering',

@@ -234,11 +234,11 @@ test('honest records never use up the room for a removal', async (t) => {
   t.is(await codeOf(() => issueKey(ada, 'full', 0)), 'ENOSPC')
   gossip(ada, bob, cyd, box)
   const replayed = ada.membership.records.map(({ bytes }) => bytes)
-  cyd.remove('dan', { avoidsCheckpoint: true })
-  t.is(cyd.membership.requiredFeature, 'grants', 'older devices can follow while the reserve lasts')
+  cyd.remove('dan', { isRepeated: true })
+  t.is(cyd.membership.standing.generation, 0, 'a repeated removal is no checkpoint while the reserve lasts')
 
   ada.remove('bob', { ends: [{ ...end, seq: 3 }] })
-  t.alike([ada.membership.records.length, ada.membership.requiredFeature], [1, 'checkpoints'])
+  t.alike([ada.membership.records.length, ada.membership.standing.generation], [1, 1])
   const fay = stores.add('fay', key)
   ada.reopen()
   gossip(ada, bob, cyd, box, old, dan, fay)
@@ -256,7 +256,7 @@ test('honest records never use up the room for a removal', async (t) => {
 
   fillRecords(ada, 1)
   cyd.hear(ada)
-  cyd.remove('eve', { avoidsCheckpoint: true })
+  cyd.remove('eve', { isRepeated: true })
   gossip(ada, cyd, box, fay)
   t.alike([box.names, box.membership.standing.generation, box.reads(cyd)], ['ada box cyd fay', 2, true])
 })

@@ -115,11 +115,11 @@ function letterOf(logs: number, bundles: number): Buffer {
   const letter: Letter = {
     clockMs: 1,
     report: EMPTY,
-    hello: { kind: 'full', name: 'desk', certificate: undefined, features: ['a'] },
+    hello: { kind: 'full', name: 'desk', certificate: undefined, protocol: 2, release: '2.0' },
     hasLeft: false,
     heads: Array.from({ length: logs }, (_, n) => head(n)),
     bundles: Array.from({ length: bundles }, () => ({ name: 'a', from: new Map(), to: new Map() })),
-    ...{ begun: ['a'], packs: ['a'], damaged: ['a'] },
+    ...{ packs: ['a'], damaged: ['a'] },
     ...{ certificates: [EMPTY], wants: [Buffer.alloc(32)], departures: [EMPTY] },
   }
   return writeLetter(letter)

@@ -34,6 +34,17 @@ function onNextRead(change: (bytes: Buffer) => unknown): void {
   }
 }
 
+/** Returns a function that gives the number of repack ops since this call. */
+function countRepacks({ engine }: Drive): () => number {
+  let count = 0
+  const submit = engine.submit.bind(engine)
+  engine.submit = (op, ...rest) => {
+    if (op.type === 'repack') count++
+    return submit(op, ...rest)
+  }
+  return () => count
+}
+
 test('repacking frees dead pages, and keeps the bytes, times, version, ETag and hash', async (t) => {
   const drive = await newDrive(t)
   const content = await wornFile(drive)
@@ -74,6 +85,7 @@ for (let seed = 1; seed <= (IS_LONG ? 50 : 2); seed++) {
     const drive = await newDrive(t, clock)
     // A shared drive keeps its changes as undo records until they are final.
     if (seed % 2) drive.replica.share()
+    const repacks = countRepacks(drive)
     const file = await drive.open('/f', 'w')
     const versions = new Map<number, Buffer>()
     const nothing = async () => ({ bytesFreed: 0, chunksDropped: 0, segmentsDropped: 0, segmentsRewritten: 0 })
@@ -94,7 +106,7 @@ for (let seed = 1; seed <= (IS_LONG ? 50 : 2); seed++) {
       }
     }
     await file.close()
-    t.ok(drive.features.has('repack'))
+    t.ok(repacks() > 0)
     await finalize()
     t.alike((await drive.fsck({ data: true })).problems, [])
   })
@@ -151,10 +163,11 @@ test('files that share their chunks do not each get a copy', async (t) => {
 
 test('with repack off, nothing is repacked, and the status does not promise the space', async (t) => {
   const drive = await newDrive(t)
+  const repacks = countRepacks(drive)
   await drive.setConfig('repack', 'off')
   await wornFile(drive, '/db', 8 << 20)
   await drive.gc()
-  t.absent(drive.features.has('repack'))
+  t.is(repacks(), 0)
   await until('the status explains it', async () => formerText(await drive.status())?.endsWith('set repack on'))
   await drive.setConfig('repack', 'on')
   await drive.gc()
@@ -164,11 +177,12 @@ test('with repack off, nothing is repacked, and the status does not promise the 
 test('repacking starts by itself once the drive is idle', async (t) => {
   const clock = new MovableClock()
   const drive = await newDrive(t, clock)
+  const repacks = countRepacks(drive)
   await wornFile(drive)
   clock.advance(3_600_000)
   for (let n = 0; n < 100; n++) await drive.mkdir(`/busy-${n}`)
   await drive.repacker.look()
-  t.absent(drive.features.has('repack'), 'no pass begins while programs are busy')
+  t.is(repacks(), 0, 'no pass begins while programs are busy')
   await drive.repacker.look()
   await until('the dead pages are freed', () => neededBytes(drive) < 1.05 * DATABASE_BYTES)
 })

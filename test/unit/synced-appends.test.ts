@@ -13,7 +13,6 @@ async function sharedLog(t: Assert) {
   const store = await drive(t)
   const d = await store.open()
   d.replica.share()
-  for (const feature of ['append', 'saves']) d.replica.settings.begin(feature)
   const log = make(d, 'log')
   await d.sync()
   await d.journal.settle()

@@ -13,7 +13,8 @@ import { fillRecords, gossip, Stores, type MemberStore } from '../helpers/member
 import { listing, Thief } from '../helpers/thief.js'
 import { random } from '../helpers/tree.js'
 
-const OLDER = { isForOlder: true }
+/** Makes a removal of version 1. */
+const OLDER = { isRepeated: true }
 const current = (store: MemberStore) => store.keys.epochs.current
 const everybody = ({ membership }: MemberStore) =>
   membership.members().map(({ key, role, kind, name }) => listing(key, { role, kind, name }))

@@ -43,15 +43,13 @@ const has = (d: Device, other: Device, ...causes: Cause[]): boolean =>
 
 class Group {
   readonly devices: Device[]
-  readonly #takesTurns: boolean
   #connected: Device[]
 
-  constructor(starts: Start[], takesTurns = true) {
+  constructor(starts: Start[]) {
     const device = (start: Start, key: number): Device => {
       const { role, condition, cause, by } = start
       return { role, condition, cause, by, key, history: key, reason: undefined, resyncs: 0, partners: new Map() }
     }
-    this.#takesTurns = takesTurns
     this.devices = starts.map(device)
     const absent = starts.some(({ by }) => by === ABSENT) ? [device({ role: 'full', condition: 'sound' }, ABSENT)] : []
     this.#connected = [...this.devices, ...absent]
@@ -139,7 +137,6 @@ class Group {
       isKeeper: peer.role === 'storage',
       side: hasSide ? SIDES[peer.history] : undefined,
       hasRejected: peer.condition === 'rejected',
-      takesTurns: this.#takesTurns,
       hasEndedUs: hasSide && has(d, peer, 'ended', 'aside'),
       isAway: has(peer, d, 'aside'),
       isEnded: has(peer, d, 'ended', 'aside'),
@@ -228,17 +225,3 @@ for (const size of [2, 3]) {
     )
   })
 }
-
-test('waiting changes nothing towards an older device', (t) => {
-  let [changed, stuck] = [0, 0]
-  for (const starts of groupsOf(2)) {
-    const group = new Group(starts, false)
-    const [one, other] = group.devices
-    const before = JSON.stringify(group.verdict(one, other))
-    one.partners.set(other, -1)
-    if (JSON.stringify(group.verdict(one, other, Infinity)) !== before) changed++
-    if (play(new Group(starts, false)) === 'a device waits for a connected one') stuck++
-  }
-  t.is(changed, 0)
-  t.ok(stuck > 0, 'without turns, some groups wait forever')
-})

@@ -41,8 +41,6 @@ export interface NamedSnapshotsHost extends InstantHost, CloneHost {
   readonly posix: Posix
   readonly paths: Pick<PathApi, 'creator'>
   readonly unfinished: Unfinished
-  /** `require` begins the feature, and throws if a device of the drive does not know it. */
-  readonly features: { require(feature: 'snapshots'): void }
 }
 
 /** The value of SNAPSHOT_XATTR, as JSON. `path` is in Latin-1, which holds every byte. */
@@ -98,7 +96,7 @@ export class NamedSnapshots implements SnapshotsApi {
     { path = '/', signal }: CreateSnapshotOptions,
     onProgress?: OnProgress,
   ): Promise<Snapshot> {
-    const { posix, features, unfinished } = this.#p
+    const { posix, unfinished } = this.#p
     const check = (files: number): void => {
       if (signal?.aborted || this.#isClosed) throw fail('EINTR', 'interrupted; no snapshot was created')
       onProgress?.({ phase: 'creating the snapshot', done: files, total: 0, unit: 'files' })
@@ -108,7 +106,6 @@ export class NamedSnapshots implements SnapshotsApi {
     if (this.#find(name) !== 0) throw exists(name)
     this.#wayTo(path)
     check(0)
-    features.require('snapshots')
     await this.#createFolders()
     const temporary = unfinished.begin(posix.systemFolder.ino)
     let built: Built

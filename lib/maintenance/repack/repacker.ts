@@ -4,7 +4,6 @@ import type { OverwrittenParts } from '../../api/history.js'
 import { turn, type Clock } from '../../clock.js'
 import type { Tasks } from '../../faults/tasks.js'
 import { knob } from '../../knobs.js'
-import type { Features } from '../../replica/members/features.js'
 import type { Room } from '../../store/room.js'
 import type { Space } from '../../store/space.js'
 import { lengthOf, mayRepack } from '../../tree/repack.js'
@@ -43,7 +42,6 @@ export interface RepackerHost extends ChunkBuilderHost, RepackFileHost {
   readonly clock: Clock
   readonly keys: { readonly canWrite: boolean }
   readonly membership: { readonly isRemoved: boolean }
-  readonly features: Pick<Features, 'lackedBy' | 'require'>
   readonly space: Pick<Space, 'isLow'>
   readonly room: Pick<Room, 'fits'>
   readonly flusher: RepackFileHost['flusher'] & { readonly edited: Set<number> }
@@ -87,14 +85,7 @@ export class Repacker {
     if (!bytes) return undefined
     const awaited = pendingRepacks.awaited.flatMap((key) => replica.members.get(key)?.name ?? [])
     if (awaited.length > 0) return { bytes, repacking: 'waiting', devices: awaited }
-    if (replica.settings.get('repack') === 'off') return { bytes, repacking: 'off', devices: [] }
-    const devices = this.#outdatedDevices
-    return { bytes, repacking: devices.length > 0 ? 'outdated' : 'on', devices }
-  }
-
-  /** The names of the devices whose version of dfs keeps the drive from repacking. */
-  get #outdatedDevices(): string[] {
-    return this.#host.replica.settings.hasBegun('repack') ? [] : this.#host.features.lackedBy('repack')
+    return { bytes, repacking: replica.settings.get('repack') === 'off' ? 'off' : 'on', devices: [] }
   }
 
   /** Repacks all files now, as far as the other devices allow. `collect` frees space before and after each pass. */
@@ -145,7 +136,7 @@ export class Repacker {
   get #mayBegin(): boolean {
     const { pendingRepacks } = this.#host
     const isWaiting = pendingRepacks.awaited.length > 0 || !pendingRepacks.all().every(pendingRepacks.isFinal)
-    return this.#mayWrite && !isWaiting && !this.#isMuchPending && this.#outdatedDevices.length === 0
+    return this.#mayWrite && !isWaiting && !this.#isMuchPending
   }
 
   get #isMuchPending(): boolean {
@@ -211,7 +202,7 @@ export class Repacker {
       builder: this.#builder,
       // With a replication factor, no device may have all of a range.
       mayFetch: ownShare.plan !== null && receipts.peers.length > 0,
-      admits: async (batch) => done.extents < PASS_EXTENTS.value && !mustYield() && this.#prepare(batch.flat()),
+      admits: async (batch) => done.extents < PASS_EXTENTS.value && !mustYield() && this.#mayCopy(batch.flat()),
       maySubmit: () => this.#mayWrite,
       submitted: (old) => {
         this.#knownOps++
@@ -237,13 +228,7 @@ export class Repacker {
     return done.bytes
   }
 
-  /** Whether these extents may be copied now. The feature begins only here, so most drives refuse no device for it. */
-  async #prepare(extents: readonly ReadExtent[]): Promise<boolean> {
-    const { replica, features, room } = this.#host
-    if (!this.#mayWrite || this.#isMuchPending || this.#outdatedDevices.length > 0) return false
-    if (!room.fits('background', 2 * lengthOf(extents))) return false
-    features.require('repack')
-    await replica.engine.settled()
-    return replica.settings.hasBegun('repack')
+  #mayCopy(extents: readonly ReadExtent[]): boolean {
+    return this.#mayWrite && !this.#isMuchPending && this.#host.room.fits('background', 2 * lengthOf(extents))
   }
 }

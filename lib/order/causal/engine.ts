@@ -257,7 +257,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
   #revivesTooLate(op: Op): op is LinkOp | ContentOp {
     const { applier, tree } = this.#host
     const removal = applier.notes.removalBefore(op)
-    if (removal === 0 || !applier.notes.hasBegun('merge-3') || (op.type === 'link' && !tree.rows.conflicts.has(op.ino))) return false
+    if (removal === 0 || (op.type === 'link' && !tree.rows.conflicts.has(op.ino))) return false
     const entry = this.timeline.findOp(removal)
     if (!entry) return this.isFinal(removal)
     // Before the first entry of a log, the device's former log may have acknowledged it.
@@ -278,7 +278,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
 
   /** Replaces a file without a name by the one that `ops` create, so that this device has the same rows as the others. `check` is undone. */
   #create(check: () => Outcome, ops: () => Iterable<Op>): Outcome {
-    const { tree, applier } = this.#host
+    const { tree } = this.#host
     const recorder = new UndoRecorder()
     let all: Op[] = []
     const outcome = recording(tree.rows, recorder, () => check() || ((all = [...ops()]), ''))
@@ -287,7 +287,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     const create = all[0] as CreateOp
     const inode = tree.get(create.ino)!
     const { atime, atimeNs, mtime, mtimeNs } = inode
-    if (tree.isPutAway(inode) && applier.notes.hasBegun('saves')) create.basis = { isCopy: true }
+    if (tree.isPutAway(inode)) create.basis = { isCopy: true }
     // The pin keeps the object, which callers and open files refer to.
     inode.pins++
     if (inode.flags & NEVER_LINKED) tree.reap(inode.ino)

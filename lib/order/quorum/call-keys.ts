@@ -15,8 +15,11 @@ import { nameOf, parseName, type CallName } from './call.js'
 import { heldEpoch, type LogEpoch } from './log-epoch.js'
 import type { Named } from './sequencer.js'
 
-/** The first byte of a value. Released versions take all but the first for a newer format, and stop. */
-const KINDS = { call: 1, seal: 2, keyChange: 3 } as const
+/**
+ * The first byte of a value. A device stops at a kind that it does not know, so each protocol number has its own kind of
+ * call. A cluster may still have calls of the earlier ones.
+ */
+const KINDS = { firstCall: 1, seal: 2, keyChange: 3, call: 4 } as const
 const DOMAIN = Buffer.from('dfs call 1\0', 'latin1')
 /** The seal of an era in the first epoch. */
 const FIRST_SEAL: Named = { name: nameOf(Buffer.alloc(16), 1), value: Buffer.of(KINDS.seal) }
@@ -75,7 +78,8 @@ export class CallKeys {
     if (value.length === 0) return undefined
     const plain = this.#open(id, value)
     const isKeyChange = value[0] === KINDS.keyChange
-    if (value[0] !== KINDS.call && !isKeyChange && (plain || this.#isFirst))
+    const isCall = value[0] === KINDS.call || value[0] === KINDS.firstCall
+    if (!isCall && !isKeyChange && (plain || this.#isFirst))
       throw fail('STORE_NEWER', 'another device is changing the drive with a newer version of dfs; upgrade dfs')
     return plain && { isKeyChange, plain }
   }
@@ -115,7 +119,7 @@ export class CallKeys {
   /** Includes the place of the last key change, so that a void call stays void if the log returns to its epoch. */
   #aad(kind: number, { session, number }: CallName): Buffer {
     const parts = [DOMAIN, this.#keys.driveId, session, uint64(number)]
-    if (kind !== KINDS.call || !this.#isFirst) parts.push(uint64(this.#logEpoch().since), Buffer.of(kind))
+    if (kind !== KINDS.firstCall || !this.#isFirst) parts.push(uint64(this.#logEpoch().since), Buffer.of(kind))
     return Buffer.concat(parts)
   }
 }

@@ -92,14 +92,12 @@ const ROWS_SHARE = 0.6
 /** A consistent read of the index as it was committed when this was made. Close it. */
 export class SnapshotSource {
   readonly #sql: Sqlite.Database
-  readonly #withHashes: boolean
   /** About what `rows` will give. */
   readonly totalBytes: number
 
-  /** `sql`: a connection of its own (Database.reader), closed with this. `withHashes`: all members know the table `dropped_hash`. */
-  constructor(sql: Sqlite.Database, withHashes = false) {
+  /** `sql`: a connection of its own (Database.reader), closed with this. */
+  constructor(sql: Sqlite.Database) {
     this.#sql = sql
-    this.#withHashes = withHashes
     this.#sql.pragma('temp_store = MEMORY')
     this.#sql.exec('BEGIN')
     // Counting rows would take as long as reading them.
@@ -120,7 +118,6 @@ export class SnapshotSource {
       return null
     })
     for (const [table, { name, columns, query }] of TABLES.entries()) {
-      if (name === 'dropped_hash' && !this.#withHashes) continue
       hex = HEX_COLUMNS[name]
       const values = columns.map((column, i) => (hex?.includes(column) ? `iif(c${i} IS NULL, NULL, hex(c${i}))` : `c${i}`))
       for (const _ of this.#sql.prepare(`WITH t(${columns.map((_, i) => `c${i}`).join()}) AS (${query}) SELECT put_row(${values.join()}) FROM t`).pluck().iterate()) {

@@ -143,7 +143,7 @@ CREATE TABLE IF NOT EXISTS record(file INTEGER NOT NULL, n INTEGER NOT NULL, op 
 CREATE INDEX IF NOT EXISTS record_op ON record(op);
 `
 
-/** Empty until the feature `repack` has begun (lib/tree/repack-table.ts). */
+/** Empty until a file has been repacked (lib/tree/repack-table.ts). */
 const REPACKS = `
 CREATE TABLE IF NOT EXISTS repack(n INTEGER PRIMARY KEY, op INTEGER NOT NULL, ino INTEGER NOT NULL, chunk INTEGER NOT NULL);
 CREATE TABLE IF NOT EXISTS repack_source(n INTEGER NOT NULL, off INTEGER NOT NULL, len INTEGER NOT NULL, chunk INTEGER NOT NULL,

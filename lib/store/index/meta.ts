@@ -137,8 +137,8 @@ export interface Meta {
   snapshot_view: Buffer
   /** 1: nothing proves yet that the members know the secret that this store's key names (lib/membership/membership.ts). */
   anchor_unproven: number
-  /** The ids of the devices that can read membership records of version 2, separated by spaces. */
-  upgraded_devices: string
+  /** The versions of dfs that other devices run (lib/replica/members/device-versions.ts), JSON. */
+  device_versions: string
 
   /** 1: the metadata came from a storage peer. */
   from_keeper: number

@@ -51,8 +51,6 @@ export class Giving {
 
   message(peer: Peer, m: WantChunks | HurryChunks | CancelChunks): void { this.#give(this.#server.message(peer, m)) }
 
-  refuseOne(peer: Peer): void { this.#give(this.#server.refuseOne(peer)) }
-
   /** Chunks that a peer waits for. */
   waiting(peer: Peer): number { return this.#server.state(peer).queued }
 

@@ -145,20 +145,6 @@ export class ChunkServer {
     return this.#end()
   }
 
-  /** Refuses the least urgent want of a peer, unless a reader waits for it. That shows the peer that its wants are not lost. */
-  refuseOne(peer: Peer): ServeEffect[] {
-    const client = this.#clients.get(peer)
-    const queue = client?.queues.slice(RANK.ahead).reverse().find((q) => q.size > 0)
-    if (client && queue) {
-      const [key, id] = [...queue].at(-1)!
-      queue.delete(key)
-      client.hurried.delete(key)
-      client.count--
-      client.refused.push(id)
-    }
-    return this.#end()
-  }
-
   /** Wants that wait, and chunks being read. */
   state(peer: Peer): { queued: number; reading: number } {
     const client = this.#clients.get(peer)

@@ -305,7 +305,6 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   }
 
   tick(): void {
-    for (const peer of this.#traffic.takeImpatient()) this.#giving.refuseOne(peer)
     if (this.#crowd.spreading.tick(this.#exchange.wantedBytes === 0 && this.#storing.size === 0)) this.moreMissing()
     this.#do(this.#exchange.tick(this.#now()))
     if (this.#now() >= this.#reviewAtMs && !this.#drive.journal.stopped) {

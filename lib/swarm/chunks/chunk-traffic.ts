@@ -27,13 +27,11 @@ const MAX_DEBT_MS = 500
 /** Bounds of the time after which chunks that a limit has held back are considered again. */
 const MIN_WAKE_MS = 5
 const MAX_WAKE_MS = 50
-/** A peer that does not know the feature `pause` stops asking a device that is silent for 30 s, even for readers. */
-const SIGN_OF_LIFE_MS = 15_000
 
 export interface TrafficLinks {
   queuedBytes(peer: Peer): number
-  /** The peer's HOST:PORT, and the features that it knows. */
-  describe?(peer: Peer): { address: string; features: readonly string[] | undefined } | undefined
+  /** The peer's HOST:PORT. */
+  addressOf?(peer: Peer): string | undefined
 }
 
 export interface ChunkTrafficHost {
@@ -42,23 +40,15 @@ export interface ChunkTrafficHost {
   readonly trafficRules?: Pick<TrafficRules, 'isPaused' | 'holdsDownloads' | 'up' | 'down' | 'changed'>
 }
 
-interface PeerState {
-  knowsPause: boolean
-  /** Undefined until a peer that knows the feature has sent its first status. */
-  told: PeerTraffic | undefined
-  /** Since when its requests have been held back. */
-  heldSinceMs: number
-}
-
 const UNRESTRICTED: PeerTraffic = { isPaused: false, isLimited: false }
 
 export class ChunkTraffic {
-  readonly #timers: Timers
   readonly #rules: ChunkTrafficHost['trafficRules']
   readonly #links: TrafficLinks
   readonly #wake: () => void
   readonly #alarm: Alarm
-  readonly #peers = new Map<Peer, PeerState>()
+  /** What each peer has told. Undefined until its first status. */
+  readonly #peers = new Map<Peer, PeerTraffic | undefined>()
   /** Charged when a chunk is requested. The device's own bucket is charged only when it arrives. */
   readonly #asked = new Bucket()
   readonly #askedForReaders = new Bucket({ maxDebt: READER_DEBT })
@@ -67,7 +57,6 @@ export class ChunkTraffic {
 
   /** `wake`: chunks that were held back may be allowed now. `changed`: this device's pause or limits have changed. */
   constructor(host: ChunkTrafficHost, links: TrafficLinks, on: { wake: () => void; changed: () => void }) {
-    this.#timers = host.timers
     this.#rules = host.trafficRules
     this.#links = links
     this.#wake = on.wake
@@ -85,31 +74,30 @@ export class ChunkTraffic {
   }
 
   peerUp(peer: Peer): void {
-    const knowsPause = this.#links.describe?.(peer)?.features?.includes('pause') ?? false
-    this.#peers.set(peer, { knowsPause, told: knowsPause ? undefined : UNRESTRICTED, heldSinceMs: Infinity })
+    this.#peers.set(peer, undefined)
   }
 
   peerDown(peer: Peer): void {
     this.#peers.delete(peer)
   }
 
-  /** What to tell a peer in a status message. Undefined if there is nothing to tell, or the peer would not understand. */
+  /** What to tell a peer in a status message. Undefined if there is nothing to tell. */
   stateFor(peer: Peer): PeerTraffic | undefined {
     const state = { isPaused: this.#rules?.isPaused ?? false, isLimited: this.isUploadLimited(peer) }
-    return (state.isPaused || state.isLimited) && this.#peers.get(peer)?.knowsPause ? state : undefined
+    return state.isPaused || state.isLimited ? state : undefined
   }
 
   /** Notes what a peer's status says. Returns whether that is new. */
   told(peer: Peer, traffic = UNRESTRICTED): boolean {
     const state = this.#peers.get(peer)
-    if (!state || (state.told?.isPaused === traffic.isPaused && state.told.isLimited === traffic.isLimited))
+    if (!this.#peers.has(peer) || (state?.isPaused === traffic.isPaused && state.isLimited === traffic.isLimited))
       return false
-    state.told = traffic
+    this.#peers.set(peer, traffic)
     return true
   }
 
   isPeerPaused(peer: Peer): boolean {
-    return this.#peers.get(peer)?.told?.isPaused ?? false
+    return this.#peers.get(peer)?.isPaused ?? false
   }
 
   /** Whether this device or the peer is paused. */
@@ -121,7 +109,7 @@ export class ChunkTraffic {
 
   /** Whether a pause rules the peer out as a source of chunks of this rank. */
   excludes(peer: Peer, rank: Rank): boolean {
-    return rank >= RANK.pin && (this.#rules?.holdsDownloads === true || this.#peers.get(peer)?.told?.isPaused !== false)
+    return rank >= RANK.pin && (this.#rules?.holdsDownloads === true || this.#peers.get(peer)?.isPaused !== false)
   }
 
   /** Whether a pause rules out any peer for background work. */
@@ -151,7 +139,7 @@ export class ChunkTraffic {
 
   /** Whether the peer's upload limit may be the reason why it sends nothing for a long time. */
   isSlowed(peer: Peer): boolean {
-    return this.#peers.get(peer)?.told?.isLimited ?? false
+    return this.#peers.get(peer)?.isLimited ?? false
   }
 
   /**
@@ -172,28 +160,6 @@ export class ChunkTraffic {
 
   /** `reading`: chunks that are being read for the peer. If a limit holds the chunk back, `wake` follows. */
   mayServe(peer: Peer, rank: Rank, reading: number): boolean {
-    if (this.#allowsServing(peer, rank, reading)) return true
-    const state = this.#peers.get(peer)
-    if (state) state.heldSinceMs = Math.min(state.heldSinceMs, this.#timers.nowMs())
-    return false
-  }
-
-  /** `bytes` is asked only if the chunk has to be charged. */
-  serving(peer: Peer, rank: Rank, bytes: () => number): void {
-    const state = this.#peers.get(peer)
-    if (state) state.heldSinceMs = Infinity
-    if (rank === RANK.reader && this.isUploadLimited(peer)) this.#servedToReaders.take(bytes())
-  }
-
-  /** The peers with an older dfs that must get some answer now. Each is returned once per interval. */
-  takeImpatient(): Peer[] {
-    const dueMs = this.#timers.nowMs() - SIGN_OF_LIFE_MS
-    const due = [...this.#peers].filter(([, { knowsPause, heldSinceMs }]) => !knowsPause && heldSinceMs <= dueMs)
-    for (const [, state] of due) state.heldSinceMs = Infinity
-    return due.map(([peer]) => peer)
-  }
-
-  #allowsServing(peer: Peer, rank: Rank, reading: number): boolean {
     if (!this.#rules) return true
     const { isPaused, up } = this.#rules
     if (isPaused && rank >= RANK.pin) return false
@@ -201,6 +167,11 @@ export class ChunkTraffic {
     if (rank === RANK.reader) return this.#isOver(this.#servedToReaders.debtMs)
     const queuedBytes = this.#links.queuedBytes(peer) + reading * CHUNK_AVERAGE_BYTES
     return this.#isOver(Math.max((1000 * queuedBytes) / up.bytesPerS - QUEUE_MS, up.debtMs - MAX_DEBT_MS))
+  }
+
+  /** `bytes` is asked only if the chunk has to be charged. */
+  serving(peer: Peer, rank: Rank, bytes: () => number): void {
+    if (rank === RANK.reader && this.isUploadLimited(peer)) this.#servedToReaders.take(bytes())
   }
 
   /** Whether a wait is over. If it is not, arranges for `wake` to be called. */
@@ -214,8 +185,8 @@ export class ChunkTraffic {
     return (
       bucket.bytesPerS > 0 &&
       bucket.covers(() => {
-        const link = this.#links.describe?.(peer)
-        return link !== undefined && isOnLan(parseAddress(link.address).host)
+        const address = this.#links.addressOf?.(peer)
+        return address !== undefined && isOnLan(parseAddress(address).host)
       })
     )
   }

@@ -108,8 +108,7 @@ export class TreeComparer {
     const { certificate, hello } = this.#host.peers.get(peer) ?? {}
     if (!hello || !this.#links.has(peer)) return 'it is not connected'
     if (hello.kind === 'storage') return 'it cannot read the drive'
-    if (!certificate) return 'it is not enrolled'
-    return hello.features?.includes('compare') ? undefined : 'it runs an older version of dfs'
+    return certificate ? undefined : 'it is not enrolled'
   }
 
   /** Makes one attempt. Both devices remember its result. Throws EIO with the reason for a failure. */
@@ -194,7 +193,7 @@ export class TreeComparer {
     return { items: itemsOf(digest.items, bucket).toString('base64', 0, (MAX_ITEMS.value + 1) * ITEM_BYTES) }
   }
 
-  /** The refusal is an error, so that a device of release 1.0 shows it too, and does not wait for the repair. */
+  /** The refusal is an error, so that the other device shows it, and does not wait for the repair. */
   #answerOffer(peer: Peer): Fields {
     const { drive, checks } = this.#host
     if (!this.#host.isWriter(peer) || !checks.resultOf(peer)?.differing) throw fail('EPERM', 'no repair is due')

@@ -91,7 +91,7 @@ export class ForkWatch {
     replica.forks.add(proof)
     journal.touched()
     journal.settle().then(() => this.#p.proven(proof), () => { /* stopped; every caller learns from check() */ })
-    // Devices of older versions take nothing more of this log.
+    // Other devices have two histories of this log, so this device continues in a new one.
     if (inc === journal.incarnation) this.#p.ours()
   }
 }

@@ -80,7 +80,7 @@ export class LogEnds {
     const id = drive.log.incarnationId(inc)
     for (const { link, hello } of drive.membership.standing.includes(device) ? peers.values() : []) {
       const knows = hello.view?.ended.some((ended) => ended.equals(id))
-      if (hello.kind === 'storage' && hello.features?.includes('relay') && !knows) this.#reconnect(link.peer)
+      if (hello.kind === 'storage' && !knows) this.#reconnect(link.peer)
     }
   }
 

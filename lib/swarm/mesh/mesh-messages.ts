@@ -1,4 +1,4 @@
-/** Encodes the messages that are sent only to peers with the feature `mesh` (docs/internals/protocol.md, "Many devices"). */
+/** Encodes the messages of the mesh (docs/internals/protocol.md, "Many devices"). */
 import { MAX_HAVE_LOGS, MAX_MESH_DEVICES, MAX_REPORT_BYTES } from '../../limits.js'
 import type { Writer } from '../../util/codec.js'
 import type { Strict } from '../net/strict-reader.js'

@@ -2,8 +2,8 @@
  * Bounds the links of a device on a drive with many devices (docs/internals/protocol.md, "Many devices").
  *
  * The network dials every device that it knows of, unless the mesh *spares* it. A device is spared only while it is
- * present through others, so a drive is connected whenever links between all of its devices would connect it. Guests and
- * older versions of dfs publish no link lists, and are never spared.
+ * present through others, so a drive is connected whenever links between all of its devices would connect it. Guests
+ * publish no link lists, and are never spared.
  */
 import type { Certificate } from '../../keys/certificate.js'
 import { Port } from '../../util/port.js'
@@ -122,10 +122,6 @@ export class Mesh {
     return this.#presence.map.graph.get(device)
   }
 
-  knowsMesh(peer: Peer): boolean {
-    return this.#presence.gossip.has(peer)
-  }
-
   // --- links on demand ---
 
   /**
@@ -168,10 +164,8 @@ export class Mesh {
 
   up(peer: Peer): void {
     this.#presence.checkScope()
-    if (this.#host.peers.get(peer)!.hello.features?.includes('mesh')) {
-      this.#presence.gossip.up(peer)
-      this.#presence.map.setLinked(peer, true)
-    }
+    this.#presence.gossip.up(peer)
+    this.#presence.map.setLinked(peer, true)
     this.#indirect = this.#indirect.filter((device) => device !== peer)
     this.#settled(peer)
     this.#writers = undefined

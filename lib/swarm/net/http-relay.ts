@@ -12,9 +12,8 @@ import { isLoopback, networkOf, type Address } from './address.js'
 import type { TcpStream } from './tcp-stream.js'
 
 /**
- * A client that is silent for this long is passed to the gate: devices with an older dfs wait for the gate to speak
- * first, and give up after 5 s. A browser may open a connection before it has a request; if it hears from the gate
- * first, it uses another connection.
+ * A client that is silent for this long is passed to the gate, which limits such connections and ends them. A browser
+ * may open a connection before it has a request; if it hears from the gate first, it uses another connection.
  */
 const FIRST_BYTES_MS = 2000
 /** This bit is set in the first byte that a device sends, and in no ASCII letter. */

@@ -129,7 +129,7 @@ export class Tcp {
     if (address.host === '' || !http?.isOn) return this.#admit(one)
     this.#undecided.add(socket)
     if (this.#undecided.size > MAX_UNDECIDED) {
-      // Who means it has spoken by now, unless it is an older device: that one calls again.
+      // A real client has spoken by now.
       const [oldest] = this.#undecided
       oldest!.destroy()
     }

@@ -108,7 +108,7 @@ export class AnewWatch {
 
   #factsOf(peer: Peer): PeerFacts {
     const { replica, kept, timers } = this.#p.drive
-    const { link, certificate, hello: { kind, view, standing, features } } = this.#p.peers.get(peer)!
+    const { link, certificate, hello: { kind, view, standing } } = this.#p.peers.get(peer)!
     const [reason, nowMs] = [this.#reason, timers.nowMs()]
     return {
       id: peer,
@@ -116,7 +116,6 @@ export class AnewWatch {
       isKeeper: kind === 'storage',
       side: view,
       hasRejected: standing?.hasRejected === true,
-      takesTurns: features?.includes('turns') === true,
       hasEndedUs: this.#hasEndedUs(peer),
       isAway: replica.fencing?.isAway(certificate?.role === 'storage' && view ? view.first : link.peer) === true,
       isEnded: replica.roster?.hasEnded(link.peer) === true,

@@ -50,8 +50,6 @@ export interface PeerFacts {
   /** A storage device repeats the side of its snapshot. */
   side: DeviceView | undefined
   hasRejected: boolean
-  /** It knows the feature `turns`. */
-  takesTurns: boolean
   /** Its side has ended our log. For a read-only device: a log of the side whose entries we have. */
   hasEndedUs: boolean
   /** We have set it aside. For a storage device: the first device of its side. */
@@ -165,7 +163,7 @@ function meetsReason(own: OwnFacts, peer: PeerFacts): boolean {
 function isFallback(own: OwnFacts, peer: PeerFacts): boolean {
   const kind = own.reason?.kind
   const mayLapse = kind === 'forked' || kind === 'ended' || kind === 'lacking'
-  return mayLapse && peer.takesTurns && peer.isBack && isWriter(own, peer)
+  return mayLapse && peer.isBack && isWriter(own, peer)
 }
 
 function serves(own: OwnFacts, peer: PeerFacts): boolean {
@@ -173,11 +171,11 @@ function serves(own: OwnFacts, peer: PeerFacts): boolean {
   // A clone would replace a snapshot from which it can resync by one from which it cannot.
   if (own.isClone && peer.isKeeper && peer.side) return false
   if (!own.reason) return true
-  // Release 1.1 relies on these two exceptions.
+  // In these two cases it is certain which device has to serve, so neither waits for its turn.
   if (own.isClone && !goesOnWithoutUs(own, peer) && (peer.isAway || own.id < peer.id)) return true
   if (!own.isClone && own.reason.kind === 'forked' && peer.losesFirstFork) return true
 
-  if (own.role !== 'full' || !peer.takesTurns || (peer.role !== 'full' && peer.role !== 'read-only')) return false
+  if (own.role !== 'full' || (peer.role !== 'full' && peer.role !== 'read-only')) return false
   if (own.isUnfit || own.reason.kind === 'repair') return false
   if (own.reason.kind === 'rejected' || (own.hasRejected && !peer.hasRejected)) return false
   // The keys give two devices different ranks, even if they disagree about their sides.

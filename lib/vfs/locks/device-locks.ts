@@ -44,7 +44,6 @@ export interface DeviceLocksHost {
   readonly reader: Pick<ReadEngine, 'read'>
   readonly replica: Replica
   readonly settings: Pick<Settings, 'get'>
-  readonly features: { has(feature: 'locks'): boolean }
   readonly posix: { readonly watchers: Watchers }
 }
 
@@ -132,8 +131,8 @@ export class DeviceLocks {
   }
 
   get #isDelegating(): boolean {
-    const { keys, settings, features } = this.#host
-    return !this.delegations.isAlone && keys.canWrite && settings.get('locks') === 'connected' && features.has('locks')
+    const { keys, settings } = this.#host
+    return !this.delegations.isAlone && keys.canWrite && settings.get('locks') === 'connected'
   }
 
   /** After a restart, programs retry at once, and would get locks that are held on devices which are about to connect. */

@@ -22,11 +22,10 @@ export function removeCopy(
   copy: Inode,
   { parent, name }: CopyName,
 ): boolean {
-  const { applier, engine, tree } = replica
+  const { engine, tree } = replica
   const op: UnlinkOp = { type: 'unlink', parent, name, ino: copy.ino, dir: false, time: clock.now() }
-  op.basis = { file: describe(tree.rows, copy, 0), keeps: [] }
+  op.basis = { file: describe(tree.rows, copy, 0), keeps: [], isRevised: true }
   if (copy.nlink > 1) op.basis.isLinked = true
-  if (applier.notes.hasBegun('merge-2')) op.basis.isRevised = true
   if (engine.ownLog!.submitMerged(op) !== '') return false
   posix.watchers.tell(null, (w) => {
     w.entryChanged(parent, name)

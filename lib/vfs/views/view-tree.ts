@@ -243,7 +243,7 @@ export class ViewTree {
       over: 0,
       exchange: false,
       time: this.#host.clock.now(),
-      basis: this.#host.replica.applier.notes.hasBegun('merge-2') ? { isRevised: true } : undefined,
+      basis: { isRevised: true },
     })
     this.#changed(from)
     this.#changed(to)
@@ -310,7 +310,7 @@ export class ViewTree {
       time: clock.now(),
     }
     // If a concurrent write turns this version into a conflict copy, the basis shows that the copy is superseded.
-    if (replica.applier.notes.hasBegun('saves')) op.basis = { file: describe(replica.tree.rows, inode, 0) }
+    op.basis = { file: describe(replica.tree.rows, inode, 0) }
     // A block may still reorder entries and put another version into the file.
     this.#merge(replica.applier.order.to.isReordered ? { ...op, version: inode.version } : op)
     this.#changed(place)

@@ -23,10 +23,9 @@ export interface Entry {
   ops: Buffer
 }
 
-/** The features are those of the drive. Nothing else here may affect the tree. */
+/** Nothing here may affect the tree. */
 export interface Traits {
   build?: Build
-  features?: readonly string[]
   /** The global number of each local one. */
   logs?: number[]
   /** It undoes later entries even for an unrelated one. */
@@ -64,7 +63,7 @@ export class Device {
   #nextIno = 1
 
   constructor(id: number, traits: Traits) {
-    const { build = THIS_BUILD, logs = [0, 1, 2, 3, 4], features } = (this.#traits = traits)
+    const { build = THIS_BUILD, logs = [0, 1, 2, 3, 4] } = (this.#traits = traits)
     this.id = id
     this.#build = build
     this.#logs = logs
@@ -73,7 +72,7 @@ export class Device {
     const incarnationId = (inc: number) => Buffer.alloc(16, logs[inc])
     this.tree = new build.Tree({ rows, sealer, incarnationId })
     this.tree.makeRoot(0, 0, { sec: 1, nsec: 0 })
-    this.applier = new build.OpApplier(this.tree, sealer, (feature) => features?.includes(feature) ?? true)
+    this.applier = new build.OpApplier(this.tree, sealer)
     const meta = new Map<string, unknown>()
     this.engine = new build.CausalEngine({
       tree: this.tree,

@@ -20,8 +20,7 @@ export function bytesOf(d: Device, extents: readonly Extent[]): Buffer {
 
 export function repackOf(d: Device, file: Inode | undefined, count: number): RepackOp | undefined {
   const { rows } = d.tree
-  const isKnown = 'repacks' in rows && d.applier.notes.hasBegun('merge-3')
-  const old = file && isKnown && mayRepack(rows, file) ? rows.allExtents(file.ino).slice(0, count) : []
+  const old = file && mayRepack(rows, file) ? rows.allExtents(file.ino).slice(0, count) : []
   if (old.length < 2) return undefined
   const bytes = bytesOf(d, old)
   const h = blake3(bytes)

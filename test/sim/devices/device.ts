@@ -38,7 +38,6 @@ import { openMetadata, startMetadata } from '../../../lib/assembly/metadata.js'
 import { metadataHostOf, swarmHostOf, type Restarts } from '../../../lib/assembly/swarm-host.js'
 import { Lifetime } from '../../../lib/util/lifetime.js'
 import { NO_DIR, simPlatform } from './platform.js'
-import { KNOWN } from '../../../lib/replica/members/features.js'
 import { Membership } from '../../../lib/membership/membership.js'
 import { JoiningLinks, joinerCertificate, joinerHello, type Joiner } from '../../../lib/join/joining-links.js'
 import { certify } from '../../../lib/keys/certificate.js'
@@ -411,7 +410,7 @@ export class SimDevice {
   hello(): Buffer {
     if (this.state.is === 'on') return Buffer.from(this.state.at.peers.hello())
     if (this.state.is === 'joining') return joinerHello(this.state.at.joiner)
-    return writeHello({ kind: this.keys.kind, name: this.name, certificate: joinerCertificate(this), features: KNOWN })
+    return writeHello({ kind: this.keys.kind, name: this.name, certificate: joinerCertificate(this) })
   }
 
   #linkUp(peer: string): void {

@@ -172,10 +172,9 @@ class Removal {
     const isReady = (): boolean => by.live !== undefined && !by.s.replica.isGivenUp
     if (!(await world.run(world.net.nowMs + 120_000, isReady))) world.violated(`${by.name} is ${by.state.is}`)
     const { replica, membership } = by.s
-    replica.remove(
-      membership.members().filter(({ key }) => key.equals(removed.publicKey)),
-      { isForOlder: this.#hasOldBoxes },
-    )
+    const going = membership.members().filter(({ key }) => key.equals(removed.publicKey))
+    if (this.#hasOldBoxes) membership.change({ removed: going, ends: replica.removedLogs.heads(), isRepeated: true })
+    else replica.remove(going)
     world.trace(`${by.name} removes ${removed.name}`)
     if (counts) world.removed(removed)
     if (by === world.devices[0]) this.#outrun(membership.records.at(-1)!)

@@ -383,9 +383,9 @@ async function restore(world: World, keeper: SimKeeper): Promise<void> {
     return settle(world)
   }
   if (!await world.run(world.net.nowMs + 120_000, () => missing(d, unheard) === 0)) world.violated(`${d.name} lacks ${missing(d, unheard)} chunks`)
-  // The others have not heard that it noted its features in the root, or touched a ctime or a folder's mtime to reveal a change (hidden-edits.ts).
-  const withoutFeatures = (line: string) => line.replace(/"dfs\.device\.\w+\.features=[^"]*",?/g, '').replace(/^(\["inode","0+:1".*)"ctime".*/, '$1')
-  compare(world, first, d, (line) => withoutFeatures(line).replace(line.includes('"parent":""') ? /"ctime(_ns)?":\d+,/g : /"[cm]time(_ns)?":\d+,/g, ''), expected)
+  // The others have not heard that it touched a ctime or a folder's mtime to reveal a change (hidden-edits.ts).
+  const withoutRootTime = (line: string) => line.replace(/^(\["inode","0+:1".*)"ctime".*/, '$1')
+  compare(world, first, d, (line) => withoutRootTime(line).replace(line.includes('"parent":""') ? /"ctime(_ns)?":\d+,/g : /"[cm]time(_ns)?":\d+,/g, ''), expected)
   const found = findings(d)
   if (found.length > 0) world.violated(`the tree of ${d.name} is not sound: ${found.slice(0, 3).join('; ')}`)
   if (!await world.run(world.net.nowMs + 60_000, () => heads(keeper, endedOn(d)) === heads(d, endedOn(d)))) world.violated(`${keeper.name} has not taken what ${d.name} wrote: ${heads(keeper)}, ${heads(d)}`)

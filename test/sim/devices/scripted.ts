@@ -53,7 +53,6 @@ export async function threeDevices(t: Test, hasHashes = true): Promise<ThreeDevi
   world.net.every(500, () => world.net.connectAll())
   await world.run(30_000, () => world.devices.every((d) => d.live))
   await wait(3000)
-  ada.s.replica.settings.begin('hashes')
   for (const name of ['edited', 'removed', 'kept']) put(ada, name)
   await wait(3000)
   return { world, wait, ada, bob, cyd }

@@ -121,7 +121,7 @@ async function check(p: ChangeParts, members: ReadonlyMap<string, Member>): Prom
     const answer = answers.get(id)
     const isNew = !voters.includes(id) || lost.includes(id)
     const problem = !answer
-      ? !members.has(id) && 'it is not connected, or its version of dfs is too old'
+      ? !members.has(id) && 'it is not connected'
       : (answer.refused ?? (isNew && versionProblem(answer.version, oldest)))
     return problem ? [`${p.nameOf(id)} cannot vote: ${problem}`] : []
   })
