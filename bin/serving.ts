@@ -44,7 +44,7 @@ import { writeNote } from '../lib/util/note-file.js'
 import { exitOnUncaught } from './uncaught.js'
 import type { TracedFault } from '../lib/faults/fault-log.js'
 import { ownSupervision, type Supervision } from '../lib/client/supervisor.js'
-import { driveDefaults } from './drive-defaults.js'
+import { rootOwners } from './root-owners.js'
 import { keepBusyNote } from '../lib/faults/busy-note.js'
 import { ignoreModulesInHome } from './daemon-paths.js'
 import { rmSync } from '../lib/util/store-fs.js'
@@ -114,7 +114,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
   const wantsAlerts = created && order.lifetime === 'while-mounted' && wantsDesktopAlerts()
   const times = { ...setAsideAfter(process.env['DFS_ASIDE_AFTER_MS']), ...evictAfter(process.env['DFS_EVICT_AFTER_MS']) }
   const drive = created
-    ? await Drive.create(order.store, { ...await driveDefaults(), ...(passphrase && { passphrase }), ...(order.replication !== undefined && { replication: order.replication }), ...times })
+    ? await Drive.create(order.store, { ...rootOwners(), ...(passphrase && { passphrase }), ...(order.replication !== undefined && { replication: order.replication }), ...times })
     : await openStore(order.store, { ...(passphrase && { passphrase: () => Promise.resolve(passphrase) }), ...times })
   if (wantsAlerts) startDesktopAlerts(order.store)
   drive.tasks.log.adopt(await runningProgram())

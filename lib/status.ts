@@ -161,7 +161,7 @@ export interface DriveStatusHost extends StatusHost, Pick<FreeableHost, 'chunks'
   readonly keys: DriveKeys
   readonly engine: Pick<LogFollower, 'unsettled'> & Pick<OrderEngine, 'settled'> & Pick<DriveEngine, 'ownLog' | 'answersSoon'>
   readonly order: Pick<OrderServices, 'name' | 'voter'>
-  readonly settings: KeyRecordHost['settings'] & { readonly retentionMs: number; get(name: 'locks' | 'retention'): string | undefined }
+  readonly settings: KeyRecordHost['settings'] & { readonly retentionMs: number }
   readonly timers: Timers
   readonly files: Pick<Files, 'dirtyBytes' | 'dirtyFiles' | 'unlinked'>
   readonly replica: Replica
@@ -233,21 +233,13 @@ async function commonStatus(d: StatusHost, voter: Voter | undefined) {
   }
 }
 
-const SUGGEST_LOCKS = 'file locks apply on one device only; run `dfs config set locks connected` to protect databases that several ' +
-  'devices use, or `dfs config set locks local` to keep local locks and hide this suggestion'
-
 function suggestionsFor(d: DriveStatusHost, reftables: Inode[]): string[] {
   const hasOtherWriters = d.keys.canWrite && d.engine.ownLog && d.replica.members.writers().length > 1
   return [
-    ...(hasOtherWriters && d.settings.get('locks') === undefined ? [SUGGEST_LOCKS] : []),
     ...(hasOtherWriters && reftables.length > 0 ? [reftablesText(reftables.map((gitDir) => String(pathOf(d.replica.tree, gitDir))))] : []),
-    ...(d.keys.canWrite && d.settings.get('retention') === undefined ? [SUGGEST_HISTORY] : []),
     ...(d.backupJobs.copyOfMs === undefined && !d.membership.isRemoved ? keyReminders(keyIdentifier(d), d) : []),
   ]
 }
-
-const SUGGEST_HISTORY = 'deleted files cannot be restored, because history is off. Run `dfs config set retention auto` to keep up to 30 days of ' +
-  'history while there is room, or `dfs config set retention 0` to leave it off and hide this suggestion'
 
 function historyWarnings(history: DriveStatus['history'], nowMs: number): string[] {
   if (!history?.shortenedMs) return []

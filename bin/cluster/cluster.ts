@@ -6,7 +6,7 @@ import { existsSync, mkdirSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DriveStatus } from '../../lib/api.js'
 import { fail, isDfsError } from '../../lib/errors.js'
-import { driveDefaults } from '../drive-defaults.js'
+import { rootOwners } from '../root-owners.js'
 import { usage, type Context } from '../context.js'
 import { progressLine } from '../output.js'
 import { makeNode, nodesIn, refuseForeign, removeCluster, removeNode, writeKey, type Node } from './folder.js'
@@ -131,7 +131,7 @@ export class Cluster {
       name: 'cluster',
       replication,
       ...(order !== undefined && { order }),
-      ...(await driveDefaults(order)),
+      ...rootOwners(),
     })
     try {
       writeKey(this.dir, await drive.key('full'))

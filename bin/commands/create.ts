@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { backendOption, readBackend } from '../backend-option.js'
 import { settingText } from '../amounts.js'
-import { driveDefaults } from '../drive-defaults.js'
+import { rootOwners } from '../root-owners.js'
 import { writeJson } from '../output.js'
 import { decodeText } from '../../lib/util/text.js'
 import { ALERTS_ARE_ON, startDesktopAlerts, wantsDesktopAlerts } from '../../lib/alerts/new-store.js'
@@ -59,7 +59,7 @@ Examples:
       const drive = await Drive.create(store, {
         ...(options.name !== undefined && { name: options.name }),
         ...(order !== undefined && { order }),
-        ...await driveDefaults(order),
+        ...rootOwners(),
         ...(options.locks !== undefined && { locks: options.locks }),
         ...(options.retention !== undefined && { retention: settingText('retention', options.retention) }),
         ...(passphrase && { passphrase }),

@@ -32,7 +32,6 @@ const TITLES: Record<CheckName, string> = {
   faults: 'Faults',
   indexers: 'Indexers',
   copies: 'Copies',
-  settings: 'Settings',
 }
 const RESULTS: Record<Check['result'], string> = { ok: 'ok', warning: 'warning', failed: 'FAILED', skipped: 'skipped' }
 const COLUMN = 10
@@ -42,7 +41,7 @@ export function define(command: Command): void {
     .description(
       `Checks for common problems and says how to fix them: FUSE and its permissions, the disk of the store, the
 daemon, the clock, the listening port, whether the DHT and the other devices can be reached, and their versions of dfs.
-It also shows recent restarts, internal errors, recommended settings, and desktop searches that would download the whole drive.
+It also shows recent restarts, internal errors, and desktop searches that would download the whole drive.
 If the store has a passphrase, it warns of programs that copy files or their names out of the mount.
 It changes nothing, and works without a drive or a daemon.
 

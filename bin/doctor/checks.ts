@@ -10,7 +10,6 @@ import { checkStore } from './disk.js'
 import { checkFuse, fuseFacts } from './fuse.js'
 import { checkIndexers } from './indexers.js'
 import { checkDevices, checkDht, checkListening, checkRemoved, probeDevices, probeDht, probePort } from './network.js'
-import { checkSettings } from './settings.js'
 import { readStored, type Stored } from './stored.js'
 import { FaultLog } from '../../lib/faults/fault-log.js'
 import { faultWarnings, suspensionFindings } from '../../lib/status/fault-text.js'
@@ -19,18 +18,7 @@ import { checkCopies } from './copies.js'
 import { checkOwnership } from './ownership.js'
 
 export type CheckName =
-  | 'fuse'
-  | 'store'
-  | 'daemon'
-  | 'clock'
-  | 'port'
-  | 'dht'
-  | 'devices'
-  | 'versions'
-  | 'faults'
-  | 'indexers'
-  | 'copies'
-  | 'settings'
+  'fuse' | 'store' | 'daemon' | 'clock' | 'port' | 'dht' | 'devices' | 'versions' | 'faults' | 'indexers' | 'copies'
 export type Check = Outcome & { name: CheckName }
 
 type Daemon =
@@ -85,17 +73,12 @@ export async function runChecks({
     port,
     dht,
     devices,
-    versions: running
-      ? checkVersions(running.devices)
-      : skipped('This check requires a running daemon.'),
+    versions: running ? checkVersions(running.devices) : skipped('This check requires a running daemon.'),
     faults: disk ? checkFaults(store, nowMs) : skipped('The disk of the store does not respond.'),
-    indexers: running?.settings.some(({ name, value }) => name === 'previews' && value === 'local')
+    indexers: running?.settings.some((one) => one.name === 'previews' && (one.value ?? one.default) === 'local')
       ? ok('Desktop searches cannot download large files, except on a mount with the option previews.')
       : await checkIndexers(running?.status),
     copies: await checkCopies(store, (disk && running?.status.mountpoints.map(({ dir }) => dir)) ?? []),
-    settings: running
-      ? checkSettings(running.status, running.settings)
-      : skipped('This check requires a running daemon.'),
   }
   const checks = Object.entries(outcomes).map(([name, outcome]) => ({ name: name as CheckName, ...outcome }))
   return { checks, checklist: running?.status.checklist ?? [] }

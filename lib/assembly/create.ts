@@ -13,7 +13,7 @@ import { Database } from '../store/index/database.js'
 import type { Meta } from '../store/index/meta.js'
 import { StoreLock } from '../store/lock.js'
 import { clearUnfinished, isStore, openSegments, syncPath } from '../store/segments/directory.js'
-import { isSetting, SETTINGS, type SettingName } from '../tree/settings.js'
+import { SETTINGS } from '../tree/settings.js'
 import { Lifetime } from '../util/lifetime.js'
 import { Warnings } from '../util/warnings.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assemble.js'
@@ -31,26 +31,17 @@ export interface CreateOptions extends Pick<AssemblyOptions, 'sequencer' | 'asid
   /** The owner of the root directory. The default is the current user. */
   uid?: number
   gid?: number
-  /** The setting `replication`. By default every device has everything. */
+  /** The first values of the settings with these names (docs/reference/settings.md). The others have their defaults. */
   replication?: string
-  /** The setting `locks`, for drives whose changes are merged. By default it is not set, which means 'local'. */
+  /** Only for drives whose changes are merged. */
   locks?: string
-  /** The setting `retention`. By default it is not set, and no history is kept. */
   retention?: string
-  /** The setting `late-files`. By default it is not set, which means 'drop'. */
   lateFiles?: string
-  /** The setting `whole-folders`. By default it is not set, which means 'off'. */
   wholeFolders?: string
-  /** The setting `set-aside`. By default it is not set, which means '60d'. */
   setAside?: string
-  /** The setting `previews`. By default it is not set, which means 'all'. */
   previews?: string
-  /** The setting `upload-copies`. By default it is not set, which means 'none'. */
   uploadCopies?: string
-  /** The setting `owners`. By default it is not set, which means 'swap'. */
   owners?: string
-  /** Settings that the drive starts with unless an option above differs, and that `setConfig` with null returns to. */
-  defaults?: Partial<Record<SettingName, string>>
   /** Internal: the store of the local folders uses the log of its drive. */
   faultLog?: FaultLog
 }
@@ -80,14 +71,10 @@ export async function createDrive(storeDir: string, options: CreateOptions): Pro
   const settings = FIRST_SETTINGS.flatMap(([option, setting]) =>
     options[option] === undefined ? [] : { setting, value: options[option] },
   )
-  const defaults = Object.entries(options.defaults ?? {}).map(([setting, value]) => {
-    if (!isSetting(setting)) throw fail('USAGE', `unknown setting "${setting}"`)
-    return { setting, value }
-  })
-  for (const { setting, value } of [...defaults, ...settings]) SETTINGS[setting].normal(value)
+  for (const { setting, value } of settings) SETTINGS[setting].normal(value)
   checkNewSettings(
     order,
-    [...defaults, ...settings].map(({ setting }) => setting),
+    settings.map(({ setting }) => setting),
   )
   const deviceName = chosenDeviceName()
   const dir = resolve(storeDir)
@@ -128,7 +115,6 @@ export async function createDrive(storeDir: string, options: CreateOptions): Pro
     tree.makeRoot(uid, gid, platform.clock.now())
     tree.rows.setAuthor(1, parts.replica.deviceName)
     parts.order.found(() => {
-      for (const { setting, value } of defaults) parts.settings.setDefault(setting, value)
       for (const { setting, value } of settings) parts.settings.set(setting, value)
     })
     journal.touched()

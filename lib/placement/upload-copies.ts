@@ -65,7 +65,7 @@ export class UploadCopies {
    * are connected for the number of copies that the drive demands.
    */
   static begin(host: UploadCopiesHost): UploadCopies | undefined {
-    const setting = host.settings.get('upload-copies') ?? 'none'
+    const setting = host.settings.get('upload-copies')
     if (setting === 'none' || setting === '1') return undefined
     if (setting === 'auto') {
       const hasFactor = host.settings.replication !== undefined || host.placement.dirs.dirs.size > 0

@@ -40,7 +40,10 @@ const DAY_MS = 86_400_000
 const MIN_RATE_BYTES = 64 << 10
 const MAX_RETENTION_MS = 3650 * DAY_MS
 
-/** Of the drive; `dfs config`. */
+/**
+ * Of the drive; `dfs config`. This is the only table of defaults. They are never written to a drive: the last writer wins,
+ * so a device that returns would replace a value that the user has set meanwhile.
+ */
 export const SETTINGS = {
   replication: {
     about: `number of copies of the data, spread over devices by capacity and zone: 1 to ${MAX_COPIES}, or "all" for a copy on every device without a cache limit`,
@@ -49,7 +52,7 @@ export const SETTINGS = {
   },
   'upload-copies': {
     about: `how many copies an upload by HTTP, S3 or WebDAV needs before it is confirmed: 1 to ${MAX_COPIES}, "none" to wait for no other device, or "auto" for two if replication is a number above 1 and a holder is connected`,
-    default: 'none',
+    default: 'auto',
     normal: (text) => (text === 'auto' || text === 'none' ? text : String(whole(text, 1, MAX_COPIES, `upload-copies expects "auto", "none", or a number of copies from 1 to ${MAX_COPIES}`))),
   },
   'lost-after': {
@@ -74,7 +77,7 @@ export const SETTINGS = {
   },
   retention: {
     about: 'how long previous versions and deleted files are kept for dfs log and dfs restore: "auto" for up to 30 days while there is room, 1s to 10y, or 0 to turn history off',
-    default: '0',
+    default: 'auto',
     normal: (text) => {
       if (text === 'auto') return text
       const ms = text === 'off' ? 0 : parseDuration(text)
@@ -84,7 +87,7 @@ export const SETTINGS = {
   },
   locks: {
     about: 'scope of file locks: "connected" for all connected devices, or "local" for each device separately',
-    default: 'local',
+    default: 'connected',
     normal: (text) => {
       if (text !== 'connected' && text !== 'local') throw fail('USAGE', `locks expects "connected" or "local", not "${text}"`)
       return text
@@ -108,7 +111,7 @@ export const SETTINGS = {
   },
   'whole-folders': {
     about: 'whether dfs saves the version of each device if a repository, browser profile or database of many files is changed on two at once: "on" or "off"',
-    default: 'off',
+    default: 'on',
     normal: (text) => {
       if (text !== 'on' && text !== 'off') throw fail('USAGE', `whole-folders expects "on" or "off", not "${text}"`)
       return text
@@ -116,7 +119,7 @@ export const SETTINGS = {
   },
   previews: {
     about: 'which files thumbnailers and desktop searches may read on a device with a cache: "all", or "local" for those that need no large download',
-    default: 'all',
+    default: 'local',
     normal: (text) => {
       if (text !== 'all' && text !== 'local') throw fail('USAGE', `previews expects "all" or "local", not "${text}"`)
       return text
@@ -156,7 +159,7 @@ export const SETTINGS = {
   },
   'late-files': {
     about: 'what a device does with the files that it has received from a removed device, and that the removing device lacked: "keep" them in a folder named recovered, or "drop" them',
-    default: 'drop',
+    default: 'keep',
     normal: (text) => {
       if (text !== 'keep' && text !== 'drop') throw fail('USAGE', `late-files expects "keep" or "drop", not "${text}"`)
       return text
@@ -164,7 +167,7 @@ export const SETTINGS = {
   },
   'set-aside': {
     about: 'when the others stop waiting for an absent device: after "60d", or with "auto" once it also holds back much data, and after a year at the latest',
-    default: '60d',
+    default: 'auto',
     normal: (text) => {
       if (text !== '60d' && text !== 'auto') throw fail('USAGE', `set-aside expects "auto" or "60d", not "${text}"`)
       return text
@@ -236,8 +239,6 @@ export const DEVICE_FIELDS = {
 
 export type DeviceField = keyof typeof DEVICE_FIELDS
 
-/** Followed by the name of a setting: the default that the drive was created with. */
-const DEFAULT = 'default.'
 /** The time of the last `dfs gc --history`, ms. */
 const PURGED = 'history-purged'
 /** Followed by the id of a key: the time when a copy of that key was checked, ms. */
@@ -269,6 +270,7 @@ export class Settings {
   #values: Map<string, string> | undefined
   /** Asked before each op. */
   #retentionMs: number | undefined
+  #applying: Partial<Record<SettingName, string>> = {}
   #localPatterns: readonly string[] | undefined
   #isTelling = false
   /** All of them, when it was last told that something was set. */
@@ -282,6 +284,7 @@ export class Settings {
     this.#p = parts
     parts.tree.rows.rootXattrChanged.on(() => {
       this.#values = this.#retentionMs = this.#localPatterns = undefined
+      this.#applying = {}
       if (this.#isTelling) return
       this.#isTelling = true
       parts.timers.soon(() => {
@@ -295,31 +298,21 @@ export class Settings {
     })
   }
 
-  /** As it is kept; undefined: not set, or not understood. */
-  get(name: SettingName): string | undefined { return checked(SETTINGS[name].normal, this.#all().get(name)) }
+  /** The value that applies: the default, unless the user has set another. */
+  get(name: SettingName): string { return (this.#applying[name] ??= this.#chosen(name) ?? SETTINGS[name].default) }
 
   ofDevice(device: Buffer, field: DeviceField): string | undefined {
     return checked(DEVICE_FIELDS[field], this.#all().get(deviceName(device, field)))
   }
 
-  /** null: returns it to the drive's default. USAGE for what it does not take. */
+  /** null: returns it to the default. USAGE for what it does not take. */
   set(name: SettingName, value: string | null): void {
-    this.#put(name, value === null ? this.defaultOf(name) ?? null : SETTINGS[name].normal(value))
+    this.#put(name, value === null ? null : SETTINGS[name].normal(value))
   }
 
-  /** The default that the drive was created with, if any. */
-  defaultOf(name: SettingName): string | undefined { return checked(SETTINGS[name].normal, this.#all().get(DEFAULT + name)) }
-
-  /** Also writes the value, because an absent setting keeps its meaning for older devices. */
-  setDefault(name: SettingName, value: string): void {
-    for (const key of [DEFAULT + name, name]) this.#put(key, SETTINGS[name].normal(value))
-  }
-
-  /** As DriveApi.config reports it: `value ?? default` is what applies, even if an older device has removed the setting. */
+  /** As DriveApi.config reports it. */
   describe(name: SettingName): { name: string; value: string | null; default: string; about: string } {
-    const { default: absent, about } = SETTINGS[name]
-    const own = this.defaultOf(name)
-    return { name, value: this.get(name) ?? (own === undefined ? null : absent), default: own ?? absent, about }
+    return { name, value: this.#chosen(name) ?? null, default: SETTINGS[name].default, about: SETTINGS[name].about }
   }
 
   setOfDevice(device: Buffer, field: DeviceField, value: string | null): void {
@@ -361,11 +354,11 @@ export class Settings {
 
   /** Milliseconds; 0: nothing is kept. */
   get retentionMs(): number {
-    return (this.#retentionMs ??= this.isRetentionAuto ? AUTO_RETENTION_MS : parseDuration(this.get('retention') ?? SETTINGS.retention.default)!)
+    return (this.#retentionMs ??= this.isRetentionAuto ? AUTO_RETENTION_MS : parseDuration(this.get('retention'))!)
   }
 
   /** Whether the history gives way when space is short. */
-  get isRetentionAuto(): boolean { return this.#all().get('retention') === 'auto' }
+  get isRetentionAuto(): boolean { return this.get('retention') === 'auto' }
 
   /** Changes each time the history is purged. */
   get purgeMark(): string | undefined { return this.#all().get(PURGED) }
@@ -378,30 +371,33 @@ export class Settings {
 
   /** Milliseconds; Infinity: never. */
   get lostAfterMs(): number {
-    const text = this.get('lost-after') ?? SETTINGS['lost-after'].default
+    const text = this.get('lost-after')
     return text === 'never' ? Infinity : parseDuration(text)!
   }
 
   /** Bytes a second; Infinity: as many as there can be. */
   get repairRate(): number {
     const text = this.get('repair-rate')
-    return text === undefined || text === 'unlimited' ? Infinity : parseBytes(text)!
+    return text === 'unlimited' ? Infinity : parseBytes(text)!
   }
 
-  get knowsGit(): boolean { return this.#all().get('git') !== 'off' }
+  get knowsGit(): boolean { return this.get('git') === 'on' }
 
-  get keepsFoldersWhole(): boolean { return this.#all().get('whole-folders') === 'on' }
+  get keepsFoldersWhole(): boolean { return this.get('whole-folders') === 'on' }
 
   /** Undefined: it depends on the size of the disk. */
-  get keepFreeBytes(): number | undefined { return parseBytes(this.get('keep-free') ?? 'auto') }
+  get keepFreeBytes(): number | undefined { return parseBytes(this.get('keep-free')) }
 
-  get pauseAllowanceBytes(): number { return parseBytes(this.get('pause-allowance') ?? SETTINGS['pause-allowance'].default)! }
+  get pauseAllowanceBytes(): number { return parseBytes(this.get('pause-allowance'))! }
 
   /** Copies of each chunk; undefined: everything is on every device that keeps everything. */
   get replication(): number | undefined {
     const text = this.get('replication')
-    return text === undefined || text === 'all' ? undefined : Number(text)
+    return text === 'all' ? undefined : Number(text)
   }
+
+  /** Undefined: not set, or not understood. */
+  #chosen(name: SettingName): string | undefined { return checked(SETTINGS[name].normal, this.#all().get(name)) }
 
   #put(name: string, value: string | null): void {
     if (this.#all().get(name) === (value ?? undefined)) return

@@ -4,22 +4,15 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { DEFAULTS, MERGED_DEFAULTS } from '../../bin/drive-defaults.js'
 import { SETTINGS } from '../../lib/tree/settings.js'
 
 export const SETTINGS_PAGE = fileURLToPath(new URL('../../../docs/reference/settings.md', import.meta.url))
-
-const OF_NEW_DRIVE: Record<string, string | undefined> = { ...DEFAULTS, ...MERGED_DEFAULTS }
 
 /** The rows of each table, starting with its headings, by the name in its marker. */
 const TABLES: Record<string, string[][]> = {
   'drive-settings': [
     ['name', 'default', 'meaning'],
-    ...Object.entries(SETTINGS).map(([name, rule]) => [
-      code(name),
-      code(OF_NEW_DRIVE[name] ?? rule.default),
-      rule.about,
-    ]),
+    ...Object.entries(SETTINGS).map(([name, rule]) => [code(name), code(rule.default), rule.about]),
   ],
 }
 

@@ -108,6 +108,7 @@ test('a token for one folder and a link to the root do not reveal snapshots', as
 test('HTTP lists a folder as it was', async (t) => {
   const node = await httpNode(t)
   const { drive } = node
+  await drive.setConfig('retention', '0')
   t.is((await node.ask('GET', `/files/?atMs=${Date.now()}`)).status, 400, 'history is off')
   await drive.setConfig('retention', '30d')
   drive.replica.history.grain = { ...drive.replica.history.grain, burstMs: 0 }

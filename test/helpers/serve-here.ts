@@ -1,5 +1,5 @@
 import type { Assert } from 'brittle'
-import { driveDefaults } from '../../bin/drive-defaults.js'
+import { rootOwners } from '../../bin/root-owners.js'
 import { logPath, socketPath } from '../../lib/config.js'
 import { Drive } from '../../lib/drive.js'
 import { Daemon, type Mounter } from '../../lib/service/daemon.js'
@@ -17,7 +17,7 @@ const NO_MOUNTS: Mounter = {
  */
 export async function createAndServeHere(t: Assert, store: string): Promise<void> {
   const daemon = await Daemon.start({
-    drive: await Drive.create(store, await driveDefaults()),
+    drive: await Drive.create(store, rootOwners()),
     mounter: NO_MOUNTS,
     socket: socketPath(store),
     log: new DaemonLog(logPath(store)),

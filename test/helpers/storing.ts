@@ -1,6 +1,6 @@
 /** Drives and storage peers in this process, on real sockets, each given the addresses of those it is to meet. */
 import type { Assert } from 'brittle'
-import { Drive, type OpenOptions } from '../../lib/drive.js'
+import { Drive, type CreateOptions, type OpenOptions } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { openStore } from '../../lib/open-store.js'
@@ -39,9 +39,9 @@ export class Device<D extends Drive | StoragePeer = Drive> {
   }
 }
 
-export async function first(t: Assert): Promise<Device> {
+export async function first(t: Assert, options: CreateOptions = {}): Promise<Device> {
   const dir = scratchDir(t)
-  await (await Drive.create(dir)).close()
+  await (await Drive.create(dir, options)).close()
   return new Device(t, dir).start()
 }
 

@@ -2,7 +2,6 @@
 import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
-import { checkSettings } from '../../bin/doctor/settings.js'
 import { absentDevices, purgedText } from '../../bin/purge-text.js'
 import { Drive } from '../../lib/drive.js'
 import { turnKnobs } from '../../lib/knobs.js'
@@ -88,13 +87,4 @@ test('on a disk that is short, little is enough', { skip: process.getuid!() !== 
   t.absent(await isAsideAfter(61))
   writeFileSync(`${disk}/other`, Buffer.alloc(drive.space.diskFreeBytes() - (19 << 20)))
   t.ok(await isAsideAfter(1))
-})
-
-test('dfs doctor suggests the setting until it has been chosen', async (t) => {
-  const drive = await Drive.create(scratchDir(t), { wholeFolders: 'on' })
-  t.teardown(() => drive.close())
-  const outcome = async () => checkSettings(await drive.status(), await drive.config())
-  t.ok((await outcome()).fix?.includes('set-aside auto'))
-  await drive.setConfig('set-aside', '60d')
-  t.is((await outcome()).result, 'ok')
 })

@@ -54,7 +54,7 @@ test('what was removed is given back once a device that is gone was set aside; i
 test('a device that is gone is set aside after 60 days, although the drive has changed only once', async (t) => {
   const clock = new MovableClock()
   const dir = scratchDir(t)
-  await (await Drive.create(dir)).close()
+  await (await Drive.create(dir, { setAside: '60d' })).close()
   const a = await new Device(t, dir, [], { clock, aside: { afterMs: 60 * DAY_MS, upMs: 0 } }).start()
   const b = await joined(t, a)
   await until('both know each other', () => a.drive.members.writers().length === 2)

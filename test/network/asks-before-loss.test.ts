@@ -18,7 +18,7 @@ async function deviceAfter(
   const device = new TestDevice(t, 'anna')
   const clock = new MovableClock()
   clock.advance(-10 * DAY_MS)
-  await (await Drive.create(device.store, { retention: 'auto' })).close()
+  await (await Drive.create(device.store)).close()
   const drive = await Drive.open(device.store, { clock })
   await work(drive, clock, join(device.scratch, 'usb')).finally(() => drive.close())
   return device
@@ -37,7 +37,7 @@ test('history stays if the user declines a shorter retention, a purge or a small
   })
   await declines(t, anna, ['config', 'set', 'retention', '1d'], /older than 1d.* 1 deleted file \(2/)
   if (IS_LONG) {
-    await declines(t, anna, ['config', 'unset', 'retention'], /whole history.* 1 deleted file/)
+    await declines(t, anna, ['config', 'set', 'retention', '0'], /whole history.* 1 deleted file/)
     await declines(t, anna, ['gc', '--history'], /whole history.* 1 deleted file/)
     await declines(t, anna, ['serve', '--cache', '0'], /drops up to 2/)
     await declines(t, anna, ['discard', '--force'], /not handed over.* takes 2/)

@@ -55,7 +55,7 @@ test('a transaction that waits for the log stays with its version of the databas
 
 test('the first lock waits until the device has caught up, so that there is one database', async (t) => {
   need('sqlite3')
-  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const devices = await MountedDevices.start(t, ['a', 'b'], { locks: 'local' })
   const [a, b] = devices.all
   for (const mode of MODES) {
     await a.sql(`${mode}.db`, create(mode))

@@ -134,7 +134,7 @@ test('common patterns of locking work as on a local file system', async (t) => {
   t.is(await must('python3', [script, ...devices.all.map(({ dir }) => dir)], { timeoutMs: 200_000 }), expected)
 })
 
-test('the locks of a mount end with it, and status suggests the setting', async (t) => {
+test('the locks of a mount end with it, and the setting takes only its two values', async (t) => {
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a] = devices.all
   const request = { ino: (await a.drive.stat('/')).ino, owner: '1', isFlock: true, start: 0, end: Infinity, pid: 1 }
@@ -147,8 +147,5 @@ test('the locks of a mount end with it, and status suggests the setting', async 
   one.end!()
   t.is(await waiting, '')
 
-  t.ok((await a.drive.status()).suggestions!.some((text) => text.includes('dfs config set locks connected')))
-  await a.drive.setConfig('locks', 'local')
-  t.absent((await a.drive.status()).suggestions!.some((text) => text.includes('locks')))
   await t.exception(a.drive.setConfig('locks', 'everywhere'), /"connected" or "local"/)
 })

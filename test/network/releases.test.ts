@@ -52,7 +52,7 @@ async function sees(d: Device, path: string, bytes: number): Promise<void> {
 
 /** Two that read the drive and one that does not, all connected. */
 async function three(t: Assert): Promise<[Device, Device, Device<StoragePeer>]> {
-  const a = await first(t)
+  const a = await first(t, { retention: '0' })
   const b = await joined(t, a)
   const s = await storing(t, await a.drive.key('storage'), [a.address, b.address], SOON)
   await until('all are connected', () => s.drive.network === null && a.swarm.peers().length >= 2 && b.swarm.peers().length >= 2)
@@ -226,7 +226,7 @@ test('what the history of the others needs stays, until that has passed', async 
 })
 
 test('nobody who could say: nothing goes, and it says why', async (t) => {
-  const a = await first(t)
+  const a = await first(t, { retention: '0' })
   const s = await storing(t, await a.drive.key('storage'), [a.address], SOON)
   await write(a.drive, '/file', randomBytes(300_000))
   await keepsAll(s, a)
@@ -242,7 +242,7 @@ test('nobody who could say: nothing goes, and it says why', async (t) => {
 })
 
 test('one that only stores and has a capacity holds its share and no more; drained, it ends empty, and the copies are elsewhere', async (t) => {
-  const a = await first(t)
+  const a = await first(t, { retention: '0' })
   const full = await a.drive.key('full')
   const b = await joined(t, a)
   const c = await joined(t, b, full)

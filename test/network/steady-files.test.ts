@@ -108,7 +108,7 @@ test('a lock freezes a file, and a handle that may write keeps its version', asy
 
 test('SQLite databases stay whole where locks are local', async (t) => {
   need('sqlite3')
-  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const devices = await MountedDevices.start(t, ['a', 'b'], { locks: 'local' })
   const [a, b] = devices.all
   const made = async (stem: string, mode: string) => {
     await a.sql(`${stem}.db`, create(mode))
@@ -211,7 +211,8 @@ test('SQLite databases stay whole where locks are local', async (t) => {
 
 test('a database that loses its name between the open and the first lock keeps its journals', async (t) => {
   need('sqlite3', 'python3')
-  const devices = await MountedDevices.start(t, ['a', 'b'])
+  // Otherwise only one device could have a database of that name open in WAL mode.
+  const devices = await MountedDevices.start(t, ['a', 'b'], { locks: 'local' })
   const [a, b] = devices.all
   const connect = async (device: MountedDevice, file: string) => {
     const program = new Program(

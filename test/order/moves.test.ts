@@ -4,7 +4,6 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { mkdir } from 'node:fs/promises'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { EtcdCluster, HAS_ETCD, orderedPair } from '../helpers/etcd.js'
-import { IS_LONG } from '../helpers/long.js'
 import { sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 

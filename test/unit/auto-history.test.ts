@@ -313,13 +313,6 @@ test('a fixed retention never gives way, but a purge ends it', async (t) => {
   t.ok(await w.isBack('/later', later, secret), 'history goes on after it')
 })
 
-test('a drive without a retention is told about history, until it is set', async (t) => {
-  const w = await setUp(t, '0')
-  t.absent((await w.drive.status()).suggestions!.some((text) => text.includes('retention')))
-  await w.drive.setConfig('retention', null)
-  t.ok((await w.drive.status()).suggestions![0].includes('dfs config set retention auto'))
-})
-
 test('the references of the history stay exact under random changes', async (t) => {
   for (let seed = 1; seed <= (IS_LONG ? 100 : 3); seed++) {
     const w = await setUp(t)

@@ -219,12 +219,9 @@ test('a full disk makes room in the cache before it refuses', async (t) => {
   const drive = await Drive.create(dir)
   t.teardown(() => drive.close(), { force: true })
   const { space } = drive
-  const take = space.take.bind(space)
+  const lackingBytes = space.lackingBytes.bind(space)
   let isFull = true
-  space.take = (bytes, dirty) => {
-    if (isFull) take(Number.MAX_SAFE_INTEGER / 4, dirty)
-    take(bytes, dirty)
-  }
+  space.lackingBytes = (bytes, dirty) => lackingBytes(isFull ? Number.MAX_SAFE_INTEGER / 4 : bytes, dirty)
   const f = await drive.open('/f', 'w')
   t.is(await codeOf(() => f.write(0, Buffer.from('a'))), 'ENOSPC', 'a device that keeps everything has nothing to give')
   await drive.setCache(16 << 20)

@@ -12,7 +12,7 @@ const MIB = 1 << 20
 
 /** A drive with a deleted file and a file `/late`, and a collector whose time passes only in `pass`. */
 async function setUp(t: Assert) {
-  const drive = await Drive.create(scratchDir(t))
+  const drive = await Drive.create(scratchDir(t), { retention: '0' })
   t.teardown(() => drive.close())
   await drive.collector.stop()
   let nowMs = 0

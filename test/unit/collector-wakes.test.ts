@@ -11,7 +11,7 @@ import { scratchDir } from '../helpers/scratch.js'
 const MIB = 1 << 20
 
 test('much that was removed is given back while small changes go on all the time', async (t) => {
-  const drive = await Drive.create(scratchDir(t))
+  const drive = await Drive.create(scratchDir(t), { retention: '0' })
   t.teardown(() => drive.close())
   const write = async (path: string, content: Buffer) => {
     const file = await drive.open(path, 'w')
@@ -43,7 +43,7 @@ test('much that was removed is given back while small changes go on all the time
 })
 
 test('once nobody has written for long, segments that are mostly alive are copied together, too', async (t) => {
-  const drive = await Drive.create(scratchDir(t))
+  const drive = await Drive.create(scratchDir(t), { retention: '0' })
   t.teardown(() => drive.close())
   for (let i = 0; i < 20; i++) {
     const file = await drive.open(`/${i}`, 'w')
@@ -100,7 +100,7 @@ test('once nobody has written for long, segments that are mostly alive are copie
 
 test('background rounds on a large drive scan its chunks only when there is something to compact', async (t) => {
   setKnobs(t, { 'gc.ALWAYS_SCANNED_CHUNKS': 1 })
-  const drive = await Drive.create(scratchDir(t))
+  const drive = await Drive.create(scratchDir(t), { retention: '0' })
   t.teardown(() => drive.close())
   await drive.collector.stop()
   let [laterMs, scans, look] = [0, 0, () => {}]

@@ -24,7 +24,7 @@ function scansOf(drive: Drive): string[] {
 
 test('what reads the whole index does so beside the main thread', async (t) => {
   keepThreads()
-  const drive = await Drive.create(join(scratchDir(t), 'store'))
+  const drive = await Drive.create(join(scratchDir(t), 'store'), { retention: '0' })
   t.teardown(() => drive.close())
   for (let i = 0; i < 20; i++) {
     const file = await drive.open(`/f${i}`, 'w')

@@ -11,7 +11,7 @@ const DAY_MS = 86_400_000
 type T = Parameters<typeof scratchDir>[0] & { alike(a: unknown, b: unknown, why?: string): void }
 
 async function openDrive(t: T, dir = scratchDir(t)): Promise<Drive> {
-  const drive = Store.exists(dir) ? await Store.open(dir) : await Store.create(dir)
+  const drive = Store.exists(dir) ? await Store.open(dir) : await Store.create(dir, { retention: '0' })
   t.teardown(() => drive.close())
   keep(drive, 30 * DAY_MS)
   return drive

@@ -324,7 +324,7 @@ test('requests that cannot be met are refused', async (t) => {
   t.is(await errnoOf(drive.undelete('/gone', { signal: AbortSignal.abort() })), 'EINTR')
   t.is(await errnoOf(drive.trash('/never')), 'ENOENT')
   t.is(await errnoOf(drive.trash('/', { limit: 1e6 })), 'EINVAL')
-  await drive.setConfig('retention', null)
+  await drive.setConfig('retention', '0')
   t.alike(await drive.trash(), { fromMs: null, entries: [], hasMore: false })
   t.is(await errnoOf(drive.undelete('/gone')), 'EINVAL')
   await drive.setConfig('retention', '30d')

@@ -188,7 +188,7 @@ export class SimDevice {
     const parts = drive ?? { ...disk, ...openMetadata(disk, options) }
     const { chunks, replica, log, tree, journal, engine, inbox } = parts
     if (!drive) replica.gone.on((ino) => this.#gone(ino))
-    if (!drive && world.firstSettings.retention !== undefined) timers.every(SWEEP_MS, () => { while (replica.history.sweep(() => false)) { /* it goes on */ } })
+    if (!drive) timers.every(SWEEP_MS, () => { while (replica.history.sweep(() => false)) { /* it goes on */ } })
     // What was under way when the power was cut may still come to the journal.
     journal.failed.on((e) => { if (db.sql.open) world.broken(this, e) })
     const own = engine.ownLog!

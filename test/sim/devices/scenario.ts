@@ -416,12 +416,10 @@ function check(world: World, isOpen: boolean): void {
     const found = findings(d)
     if (found.length > 0) world.violated(`the tree of ${d.name} is not sound: ${found.slice(0, 3).join('; ')}`)
   }
-  if (world.firstSettings.retention !== undefined) {
-    for (const d of world.honest) {
-      const wrong = keptFindings(d, momentsOf(world))
-      if (wrong.length > 0) world.violated(`what ${d.name} keeps is not sound: ${wrong.slice(0, 3).join('; ')}`)
-      world.counts['kept'] = (world.counts['kept'] ?? 0) + (d.s.db.sql.prepare('SELECT count(*) AS n FROM history').get() as { n: number }).n
-    }
+  for (const d of world.honest) {
+    const wrong = keptFindings(d, momentsOf(world))
+    if (wrong.length > 0) world.violated(`what ${d.name} keeps is not sound: ${wrong.slice(0, 3).join('; ')}`)
+    world.counts['kept'] = (world.counts['kept'] ?? 0) + (d.s.db.sql.prepare('SELECT count(*) AS n FROM history').get() as { n: number }).n
   }
   if (world.hasChain) checkChains(world)
   world.checkSynced()

@@ -69,8 +69,6 @@ const VALUES: Record<Drawn, string[]> = {
   'lost-after': ['1h', '60s', 'never'],
   replication: ['all', 'all', '1', '2', '3'],
 }
-/** The settings of a drive that `dfs mount` creates. */
-const DEFAULTS = { retention: 'auto', locks: 'connected' }
 /** The chance that a step of a program also changes a setting. */
 const CHANGE_CHANCE = 0.015
 
@@ -137,7 +135,7 @@ export function worldOf(seed: number, options: Options, needs: Needs = {}): Worl
   // Retention is listed twice, because it affects the most code.
   const names = (['retention', ...Object.keys(VALUES)] as Drawn[]).filter(isFree)
   if (settings === 'drawn') {
-    world.firstSettings = hasDefaults ? DEFAULTS : Object.fromEntries(names.map((name) => [name, pick(VALUES[name])]))
+    world.firstSettings = hasDefaults ? {} : Object.fromEntries(names.map((name) => [name, pick(VALUES[name])]))
     world.stepped.on((device: SimDevice) => {
       if (!changesSettings || random() >= CHANGE_CHANCE) return
       const name = pick(names)

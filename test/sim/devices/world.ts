@@ -127,7 +127,7 @@ export class World {
   }
 
   /** Whether the drive has had `retention auto` at any time. */
-  get hadAutoHistory(): boolean { return this.#choseAutoHistory || this.firstSettings.retention === 'auto' }
+  get hadAutoHistory(): boolean { return this.#choseAutoHistory || (this.firstSettings.retention ?? 'auto') === 'auto' }
 
   // --- chance and time ----------------------------------------------------
 
