@@ -209,6 +209,7 @@ export function openUpkeep(
     makeRoom: (bytes) =>
       firstToMakeRoom([() => tiering.makeRoom(), () => cache.makeRoomFor(bytes), () => historyBudget.makeRoom(bytes)]),
     historyBytes: () => historyBudget.spareBytes,
+    dropHistory: () => historyBudget.dropForDeletion(),
     reclaimableBytes: () => collector.reclaimableBytes(),
     droppableBytes: () => tiering.droppableBytes,
     mayKeep: (chunk, bytes) => cache.mayKeep(chunk, bytes),

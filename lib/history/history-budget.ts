@@ -42,6 +42,8 @@ const LEFT_SHARE = 0.9
 const ROW_BYTES = 200
 /** A write that finds the disk full frees this share of the disk, or half of the history if that is less. */
 const ROOM_SHARE = 1 / 32
+/** When the room for deleting runs out, each deletion drops this many older ones from the history. */
+const DELETIONS_DROPPED = 2
 const LOOK_MS = 10_000
 /** Delay of the check after the history has grown. */
 const GROWN_MS = 1000
@@ -152,6 +154,15 @@ export class HistoryBudget {
   async free(): Promise<void> {
     this.#host.replica.history.isOn()
     if (this.#isActive) await this.#cut({ targetBytes: 0, reason: 'request' })
+  }
+
+  /** As RoomMaker.dropHistory. */
+  dropForDeletion(): void {
+    if (!this.#isActive) return
+    const { tasks, replica } = this.#host
+    tasks.run('history', () => {
+      for (let n = 0; n < DELETIONS_DROPPED; n++) replica.history.dropOldest('space', Infinity, this.#saves.keptSinceMs)
+    })
   }
 
   /** As RoomMaker.makeRoom. */

@@ -6,6 +6,8 @@ export interface RoomMaker {
   reclaimableBytes(): number
   /** Bytes that only the automatic history takes. It gives them up when a write needs them. */
   historyBytes(): number
+  /** Drops a little more of the automatic history than one deletion adds. */
+  dropHistory(): void
   /** Bytes of local segments that can be removed because a back end has them. */
   droppableBytes(): number
   /** Whether a chunk that was fetched should be stored. `bytes` includes the chunks that are waiting for the disk. */
@@ -16,6 +18,7 @@ export const NO_ROOM_MAKER: RoomMaker = {
   makeRoom: () => undefined,
   reclaimableBytes: () => 0,
   historyBytes: () => 0,
+  dropHistory: () => {},
   droppableBytes: () => 0,
   mayKeep: () => true,
 }

@@ -541,6 +541,7 @@ export class Posix {
     this.#writable(inode, other)
     if (index === 'grows') this.#p.space.takeMeta()
     else if (index === 'changes') this.#p.space.takeChange()
+    else this.#p.space.takeHistory()
     this.#p.files.appends?.submit()
     standIns.to.adopt(inode.ino)
     if (other) standIns.to.adopt(other.ino)
