@@ -62,7 +62,7 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     self: { file: 'posix/self', about: 'building dfs on a mount' },
     sizes: { file: 'soak/sizes', about: 'large files, logs, databases, folders and merges on three daemons' },
     stress: { file: 'network/stress', about: 'random work on two connected devices' },
-    upgrade: { file: 'soak/upgrade', about: 'three devices of a release, upgraded one at a time under load' },
+    upgrade: { file: 'soak/upgrade', about: 'drives of the last release, upgraded while programs write' },
     years: { file: 'soak/years', about: 'five years of light use, compared with a fresh copy', threads: 32 },
   },
 }
