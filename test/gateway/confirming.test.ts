@@ -128,7 +128,7 @@ test('the factor of the file and the setting decide whether an upload waits', as
     { copies: '2', ofDrive: '1', ofFolder: null, result: 503 },
     { copies: 'auto', ofDrive: '2', ofFolder: '1', result: 'ok' },
     { copies: 'none', ofDrive: '2', ofFolder: null, result: 'ok' },
-    { copies: null, ofDrive: '2', ofFolder: null, result: 'ok' },
+    { copies: null, ofDrive: '2', ofFolder: null, result: 503 },
   ]
   for (const [i, one] of cases.entries()) {
     await drive.setConfig('upload-copies', one.copies)

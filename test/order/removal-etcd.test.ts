@@ -6,6 +6,7 @@ import { isDfsError } from '../../lib/errors.js'
 import type { Epoch } from '../../lib/keys/epochs.js'
 import { entryAad, headerIn } from '../../lib/log/entry.js'
 import { CallKeys } from '../../lib/order/quorum/call-keys.js'
+import { Cluster } from '../../lib/order/quorum/cluster.js'
 import { encodeCall, nameOf, parseName } from '../../lib/order/quorum/call.js'
 import { QUORUM_LOG } from '../../lib/order/quorum/identity.js'
 import { logEpochIn, type LogEpoch } from '../../lib/order/quorum/log-epoch.js'
@@ -127,6 +128,10 @@ function keepWriting({ drive }: Device, folder: string): () => Promise<number> {
 }
 
 test('two removals while all write: every change takes effect once, and all devices follow', WITH_ETCD, async (t) => {
+  // A device without links can follow only while the cluster has all calls, so none is deleted.
+  const { have } = Cluster.prototype
+  Cluster.prototype.have = () => Promise.resolve()
+  t.teardown(() => void (Cluster.prototype.have = have), { force: true })
   const { devices } = await family(t, 6)
   const [anna, bert, unlinked, off, first, second] = devices
   const { reader, box } = await followers(t, anna)

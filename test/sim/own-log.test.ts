@@ -18,9 +18,11 @@ function content(d: SimDevice, ino: number, text: string, off: number): Op {
   return { type: 'content', ino, base: d.s.replica.tree.get(ino)!.version, cut: Infinity, size: off + 100, chunks: [d.chunk(text)], pieces: [{ off, len: 100, chunk: 0, coff: 0 }], mtime: time, ctime: time }
 }
 
-for (const isFinal of [false, true]) {
-  test(`a file that was removed${isFinal ? ', for good,' : ''} while a write to it waited comes back with it, the same on all devices`, async (t) => {
+for (const [isFinal, retention] of [[false, 'auto'], [true, 'auto'], [true, '0']] as const) {
+  const isFreed = retention === '0'
+  test(`a file that was removed${isFreed ? ', for good,' : isFinal ? ', into the history,' : ''} while a write to it waited comes back with it, the same on all devices`, async (t) => {
     const world = new World(5)
+    world.firstSettings.retention = retention
     try {
       const [ada, bob, cyd] = ['ada', 'bob', 'cyd'].map((name) => world.add(name)) as [SimDevice, SimDevice, SimDevice]
       ada.create()
@@ -39,7 +41,7 @@ for (const isFinal of [false, true]) {
         // Bob states what it has while its program only looks.
         ada.submit({ type: 'unlink', parent: ROOT_INO, name: Buffer.from('file'), ino, dir: false, time: ada.clock.now() })
         await wait(200_000)
-        t.absent(bob.s.replica.tree.get(there), 'nothing of it is left')
+        t.is(bob.s.replica.tree.get(there) === undefined, isFreed, 'only the history keeps it')
       }
       bob.s.replica.localLog.hold()
       const late: Promise<unknown>[] = []
@@ -52,10 +54,10 @@ for (const isFinal of [false, true]) {
       bob.s.replica.localLog.resume()
       t.alike(await Promise.all(late), ['', ''])
       await wait(150_000)
-      const name = isFinal ? 'recovered' : 'file'
+      const name = isFreed ? 'recovered' : 'file'
       const back = ada.lookup(ROOT_INO, name)
       t.ok(back > 0, 'it is there')
-      t.is(ada.s.replica.tree.rows.allExtents(back).length, isFinal ? 2 : 3, 'with what was written, and what it held')
+      t.is(ada.s.replica.tree.rows.allExtents(back).length, isFreed ? 2 : 3, 'with what was written, and what it held')
       t.alike(dump(ada), dump(bob))
       t.alike(dump(ada), dump(cyd))
       stop()

@@ -43,7 +43,7 @@ test('what is written is read back', (t) => {
 
 test('every kind of message is among those tried', (t) => {
   const kinds = new Set(fc.sample(anyMessage, 3000).map((m) => m.type))
-  t.is(kinds.size, 47)
+  t.is(kinds.size, 46)
 })
 
 test('a message that was cut anywhere is refused', (t) => {

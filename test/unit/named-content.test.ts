@@ -33,6 +33,7 @@ function save(d: Drive, name: string, data: Buffer, how: 'rename' | 'link' = 're
 async function begin(t: Assert): Promise<{ d: Drive; keep(): void; after(): Promise<Drive> }> {
   const { open, keep, cut } = await drive(t)
   const d = await open()
+  await d.setConfig('retention', '0')
   await append(d, make(d, 'other'), Buffer.from('begun'))
   await d.sync()
   await d.journal.settle()

@@ -29,6 +29,7 @@ function endlessSpace(freeBytes: () => number): Space {
     takeMeta: nothing,
     takeChange: nothing,
     takeRemoval: nothing,
+    takeHistory: nothing,
     beforeCommit: nothing,
     logChanged: nothing,
     close: nothing,

@@ -46,7 +46,7 @@ export async function threeDevices(t: Test, hasHashes = true): Promise<ThreeDevi
   const world = new World(1)
   t.teardown(() => world.close())
   // The history would prove which entries are shared, in place of the hashes.
-  world.firstSettings = { 'set-aside': '60d', ...(!hasHashes && { retention: '0' }) }
+  if (!hasHashes) world.firstSettings.retention = '0'
   if (!hasHashes) world.onBoot = withoutHashes
   const [ada, bob, cyd] = ['ada', 'bob', 'cyd'].map((name) => world.add(name))
   const wait = (ms: number) => world.run(world.net.nowMs + ms)

@@ -124,7 +124,8 @@ export function worldOf(seed: number, options: Options, needs: Needs = {}): Worl
   if (units.length > 0) world.units = new Units(world, units)
 
   const fixed: typeof world.firstSettings = {
-    ...(world.units && { 'whole-folders': 'on' }),
+    // The scenarios expect an absent device to be set aside, however little it holds back.
+    'set-aside': '60d',
     ...(options.hasAutoHistory && { retention: 'auto' }),
     ...(options.retentionMs && { retention: `${options.retentionMs / 1000}s` }),
   }

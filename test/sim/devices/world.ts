@@ -67,7 +67,7 @@ export class World {
   order = 'causal'
   isMining = true
   /** The settings with which the drive is created. */
-  firstSettings: Partial<Record<SettingName, string>> = {}
+  firstSettings: Partial<Record<SettingName, string>> = { 'set-aside': '60d' }
   /** Whether three devices already behave like many: each keeps links to only two others, and gathers its announcements. */
   isSparse = false
   /** The devices that each node does not dial, by the node's name. */
