@@ -17,8 +17,9 @@ export function compareVersion({ protocol }: Version): 'same' | 'older' | 'newer
   return protocol === PROTOCOL ? 'same' : protocol < PROTOCOL ? 'older' : 'newer'
 }
 
-/** Says which of the two devices to upgrade. `name` is the other device, whose protocol number differs. */
-export function mismatchText(name: string, version: Version): string {
+/** Says which of the two devices to upgrade. `given` is the name of the other device, whose protocol number differs. */
+export function mismatchText(given: string, version: Version): string {
+  const name = given.replace(/\p{Cc}/gu, '?')
   const where = compareVersion(version) === 'older' ? name : 'this device'
   return `${name} runs dfs ${version.release}, which does not sync with dfs ${OWN_VERSION.release}; upgrade dfs on ${where}`
 }

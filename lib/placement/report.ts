@@ -25,7 +25,7 @@ export interface Lack { chunks: number; bytes: number }
 
 /** How far `dfs discard` has come on a device: it is handing its data over, or has finished and is gone. */
 export type Stage = 'staying' | 'leaving' | 'left'
-/** These share a byte with `isFull`, which is 1. An older dfs reads them as "not full". */
+/** These share a byte with `isFull`, which is 1. */
 const STAGE_BYTES = { leaving: 2, left: 3 } as const
 
 export interface Report {

@@ -26,7 +26,7 @@ function placeOf(i: number): string {
 
 /** Creates the drive in `store` and closes it. Most files are small, and no two have the same content. */
 export async function makeLargeDrive(store: string, files: number): Promise<void> {
-  const drive = await Drive.create(store)
+  const drive = await Drive.create(store, { retention: '0' })
   await fillDrive(drive, files)
   await drive.close()
 }

@@ -125,7 +125,7 @@ async function main(): Promise<void> {
   })
   const count = Number(values.ops)
   const dir = mkdtempSync(join(values.dir, 'dfs-order-'))
-  const drive = await Drive.create(join(dir, 'store'))
+  const drive = await Drive.create(join(dir, 'store'), { retention: '0' })
   try {
     const ours = await made(drive, ROOT_INO, 'ours', S_IFDIR | 0o755)
     drive.share()

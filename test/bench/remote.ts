@@ -69,7 +69,7 @@ async function main(): Promise<void> {
 }
 
 async function giver({ dir, mib, profile }: Setup): Promise<void> {
-  await (await Drive.create(dir, { name: 'bench' })).close()
+  await (await Drive.create(dir, { name: 'bench', retention: '0' })).close()
   const drive = await Drive.open(dir)
   await fill(drive, '/large', mib)
   await fill(drive, '/other', 64)

@@ -51,7 +51,7 @@ const mib = (bytes: number) => `${(bytes / 2 ** 20).toFixed(1)} MiB`
 const pause = () => new Promise((resolve) => setImmediate(resolve))
 
 try {
-  const drive = await Drive.create(join(dir, 'a'))
+  const drive = await Drive.create(join(dir, 'a'), { retention: '0' })
   drive.share()
   for (let i = 0; i < files; i++) {
     const ino = drive.journal.newIno()

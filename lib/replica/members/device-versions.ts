@@ -47,8 +47,7 @@ export class DeviceVersions {
     const key = device.toString('hex')
     const contact: Contact = { protocol, release }
     if (protocol !== PROTOCOL) {
-      const given = this.#host.members.get(device)?.name ?? said.name
-      const name = given.replace(/\p{Cc}/gu, '?') || encodeZ32(device).slice(0, 8)
+      const name = this.#host.members.get(device)?.name ?? (said.name || encodeZ32(device).slice(0, 8))
       contact.mismatch = { name, atMs: atMs - (atMs % STEP_MS), entries: this.#entriesOf(device) }
       if (!this.#reported.has(key)) this.mismatched.emit(mismatchText(name, contact))
       this.#reported.add(key)

@@ -5,7 +5,7 @@
  * search finds the first entry in which two histories differ. A device that was copied, or restored to an older state,
  * writes such histories: see docs/internals/membership.md.
  *
- * The comparison uses ordinary requests for single entries, so devices with an older dfs answer, too. A device that has
+ * The comparison uses ordinary requests for single entries. A device that has
  * dropped old entries still knows the hash of the last one it dropped, because its oldest entry contains it.
  */
 

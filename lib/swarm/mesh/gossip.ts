@@ -58,10 +58,6 @@ export class Gossip {
     this.#retry = new Alarm(host.timers)
   }
 
-  has(peer: Peer): boolean {
-    return this.#peers.has(peer)
-  }
-
   up(peer: Peer): void {
     this.#peers.set(peer, new BoundedMap(MAX_MESH_DEVICES))
     this.#offer(peer, this.#known.keys())
