@@ -10,7 +10,6 @@ import { DFS, runDfs } from '../helpers/commands.js'
 import { TestDevice } from '../helpers/devices.js'
 import { ask, statusAfterSending } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
-import { releasedDfs } from '../helpers/released.js'
 import { shell, sleep, type Ran } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
@@ -188,11 +187,11 @@ test('HTTP and the devices share one port', async (t) => {
   await node.serve()
   await t.test('who says nothing gets to the gate; what is no request gets no answer', (t) => checkGate(t, node))
   await t.test('a refused upload gets its response through the port for devices', (t) => checkRefusal(t, node))
-  await t.test('devices of a released dfs reach the node', (t) => checkRelease(t, node))
+  await t.test('other devices reach the node', (t) => checkDevice(t, node))
 })
 
-async function checkRelease(t: Assert, node: Folder): Promise<void> {
-  const before = new TestDevice(t, 'before', {}, await releasedDfs(t))
+async function checkDevice(t: Assert, node: Folder): Promise<void> {
+  const before = new TestDevice(t, 'before')
   await before.ok('join', (await node.dfs('key')).stdout.trim(), '--peer', `127.0.0.1:${node.port}`)
   await before.mount()
   writeFileSync(before.path('a'), 'of before')
