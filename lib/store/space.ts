@@ -233,10 +233,9 @@ export class Space {
     if (this.#commitBytes + this.#steps.held < this.#commitRoom * 2) throw diskFull()
   }
 
-  /** Something is about to be deleted. Its history makes the index grow, which must not use up the room for deleting. */
+  /** A name is about to be removed. Its history makes the index grow, which must not use up the room for deleting. */
   takeHistory(): void {
-    if (this.#free + this.#steps.held >= this.#commitRoom * 3) return
-    this.roomMaker.to.dropHistory()
+    if (this.#commitBytes + this.#steps.held < this.#commitRoom * 3) this.roomMaker.to.dropHistory()
   }
 
   /** Whether the index can take a transaction of `bytes`, and still has room for deletions after it. */

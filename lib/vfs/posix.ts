@@ -226,6 +226,7 @@ export class Posix {
     if (!dir && found.isDir) return 'EISDIR'
     const ready = this.#beforeChange(found, 'shrinks')
     if (ready) return this.#later(ready, name, (copy) => this.unlink(parentIno, copy, dir))
+    this.#p.space.takeHistory()
     const { engine, clock } = this.#p
     // The history keeps the file. Flushing it once it has no name would make the next fsync a commit.
     if (this.#p.journal.writes.has(found.ino) && this.#p.replica.history.isOn()) void this.#p.files.leaveJournal(found.ino, RENAME_INLINE_BYTES)
@@ -541,7 +542,6 @@ export class Posix {
     this.#writable(inode, other)
     if (index === 'grows') this.#p.space.takeMeta()
     else if (index === 'changes') this.#p.space.takeChange()
-    else this.#p.space.takeHistory()
     this.#p.files.appends?.submit()
     standIns.to.adopt(inode.ino)
     if (other) standIns.to.adopt(other.ino)

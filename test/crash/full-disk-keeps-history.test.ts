@@ -104,6 +104,17 @@ test('history stays if there is no room to separate it from the files in its seg
   t.ok(await w.survives('/old/0', atMs, parts[0][1]))
 })
 
+test('deleting some files on a disk that another program has filled leaves the history', async (t) => {
+  const w = await setUp(t)
+  const text = randomBytes(9 * KIB)
+  const atMs = await w.save('/thesis', text)
+  await w.drive.rm('/thesis')
+  for (let n = 0; n < 50; n++) await w.save(`/${n}`, randomBytes(KIB))
+  await w.fill()
+  for (let n = 0; n < 50; n++) await w.drive.rm(`/${n}`).then(() => w.drive.sync())
+  t.ok(await w.survives('/thesis', atMs, text))
+})
+
 test('history stays if a program or a backup still uses its contents', async (t) => {
   for (const user of ['program', 'backup']) {
     const w = await setUp(t)
