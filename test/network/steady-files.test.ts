@@ -265,7 +265,7 @@ test('a database that loses its name between the open and the first lock keeps i
 
 test('a rollback that fails before its first fsync keeps its journal', async (t) => {
   need('sqlite3', 'python3')
-  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const devices = await MountedDevices.start(t, ['a', 'b'], { locks: 'local' })
   const [a, b] = devices.all
   for (const writerIs of ['away', 'connected']) {
     const file = `${writerIs}.db`

@@ -95,6 +95,7 @@ for (const counters of [
 ]) {
   test(`without a rollover, changes are refused at the limit (${counters.join()})`, async (t) => {
     const { world, ada } = setUp(t)
+    world.firstSettings = {}
     world.counters = {
       created: ({ sql }) => sql.prepare('INSERT INTO counter VALUES (1,?,?)').run(...counters),
       opened: ({ journal }) => (journal.rolloverAt = Infinity),
