@@ -13,8 +13,13 @@ import { HEADER_BYTES, RECORD_BYTES } from '../store/segments/record.js'
 import type { SegmentStore } from '../store/segments/segments.js'
 import type { Space } from '../store/space.js'
 import { IS_SPARE } from '../store/spare-chunks.js'
+import type { History } from '../tree/history.js'
+
+/** The approximate size of a history row in the index, with a deleted file's inode. */
+export const ROW_BYTES = 200
 
 export interface FreeableHost {
+  readonly replica: { readonly history: Pick<History, 'isAuto' | 'rowCount'> }
   readonly db: Database
   readonly chunks: ChunkTable
   readonly space: Space
@@ -50,4 +55,14 @@ export async function freeableBytes(
   for (const { liveBytes, deadBytes } of segments.sort((a, b) => a.liveBytes - b.liveBytes))
     if (liveBytes <= roomBytes + freedBytes) freedBytes += deadBytes
   return freedBytes
+}
+
+/**
+ * What the automatic history takes in the index: its rows, and the contents of tiny files. The index shrinks later, so
+ * these bytes help future writes but not one that is waiting.
+ */
+export function historyIndexBytes({ db, replica: { history } }: FreeableHost): number {
+  if (!history.isAuto) return 0
+  const inline = db.sql.prepare(`SELECT total(len) FROM chunk WHERE ${IS_SPARE} AND seg = 0`).pluck()
+  return (inline.get() as number) + history.rowCount * ROW_BYTES
 }

@@ -15,11 +15,10 @@ import type { Files } from '../file/files.js'
 import { AUTO_RETENTION_MS, HISTORY_FREE_SHARE } from '../limits.js'
 import type { Collector } from '../maintenance/gc.js'
 import type { Replica } from '../replica/replica.js'
-import { IS_SPARE } from '../store/spare-chunks.js'
 import type { CutReason, Holding } from '../tree/history.js'
 import { Alarm } from '../util/alarm.js'
 import { evictionOrder } from './eviction-order.js'
-import { freeableBytes, type FreeableHost } from './freeable-bytes.js'
+import { freeableBytes, historyIndexBytes, ROW_BYTES, type FreeableHost } from './freeable-bytes.js'
 import { PeakSize } from './peak-size.js'
 import { UnfinishedSaves } from './unfinished-saves.js'
 import type { Tasks } from '../faults/tasks.js'
@@ -38,8 +37,6 @@ const SPARING_CUT_MS = 600_000
 const CACHE_SHARE = 0.1
 /** A cut leaves this share of the limit, so that the next one does not follow at once. */
 const LEFT_SHARE = 0.9
-/** The approximate size of a history row in the index, with a deleted file's inode. */
-const ROW_BYTES = 200
 /** A write that finds the disk full frees this share of the disk, or half of the history if that is less. */
 const ROOM_SHARE = 1 / 32
 /** When the room for deleting runs out, each deletion drops this many older ones from the history. */
@@ -227,10 +224,7 @@ export class HistoryBudget {
   /** False if the disk refuses writes, and would still refuse them after a cut in the background. */
   async #canRelieveDisk(): Promise<boolean> {
     if (this.#lackingBytes(0) === 0) return true
-    const { db, replica } = this.#host
-    // The index shrinks later, so these bytes help future writes but not one that is waiting.
-    const inline = db.sql.prepare(`SELECT total(len) FROM chunk WHERE ${IS_SPARE} AND seg = 0`).pluck()
-    const indexBytes = (inline.get() as number) + replica.history.rowCount * ROW_BYTES
+    const indexBytes = historyIndexBytes(this.#host)
     return (await this.#freeableBytes()) + indexBytes - this.#smallBytes >= this.#lackingBytes(0)
   }
 

@@ -1,6 +1,6 @@
 /** Measures what a device lacks room for, and whether garbage collection would end that. */
 import { slicer } from '../clock.js'
-import { freeableBytes, type FreeableHost } from '../history/freeable-bytes.js'
+import { freeableBytes, historyIndexBytes, type FreeableHost } from '../history/freeable-bytes.js'
 import type { Room } from '../store/room.js'
 import type { Space } from '../store/space.js'
 
@@ -46,8 +46,9 @@ export async function shortageWithRemedy(host: ShortageHost & FreeableHost): Pro
   const garbageBytes = maker.reclaimableBytes()
   // Downloads leave the floor alone, so any room that ends a refusal of writes is a gain.
   const neededBytes = host.room.lackingBytes('user', 0) || shortage.lackingBytes
-  const mayHelp = garbageBytes + maker.historyBytes() >= neededBytes
-  if (!mayHelp || (await freeableBytes(host, new Set(), slicer())) < neededBytes) return shortage
+  const indexBytes = historyIndexBytes(host)
+  const mayHelp = garbageBytes + maker.historyBytes() + indexBytes >= neededBytes
+  if (!mayHelp || (await freeableBytes(host, new Set(), slicer())) + indexBytes < neededBytes) return shortage
   return { ...shortage, remedy: garbageBytes >= neededBytes ? 'garbage' : 'history' }
 }
 

@@ -121,6 +121,7 @@ type Row = [keyof typeof WRITERS, Disk, number]
 const USUAL: Row[] = [
   ['files saved by rename', 'ext4', 24],
   ['large files', 'tmpfs', 16],
+  ['tiny files', 'tmpfs', 8],
   ['tiny files', 'tmpfs', 3],
   ['names only', 'tmpfs', 4],
   ['large attributes', 'tmpfs', 32],
