@@ -45,6 +45,8 @@ const LOOK_MS = 10_000
 /** Delay of the check after the history has grown. */
 const GROWN_MS = 1000
 const SLICE_MS = 10
+/** What dropping one file adds to a commit: its rows lie on different pages of the index. */
+const STEP_BYTES = 16 << 10
 
 export interface HistoryBudgetHost extends FreeableHost {
   readonly tasks: Tasks
@@ -77,6 +79,7 @@ export class HistoryBudget {
   #limitBefore: number
   #cutting: Promise<void> = Promise.resolve()
   #cuts = 0
+  #uncommittedSteps = 0
   #sparedMs = -Infinity
   readonly #pause: () => Promise<void> | undefined
   #isClosed = false
@@ -267,6 +270,14 @@ export class HistoryBudget {
     return false
   }
 
+  /** Call it between the steps of a cut. A slice of them may be too much for one commit on a full disk, which stops the store. */
+  async #step(): Promise<void> {
+    const { space, replica } = this.#host
+    if (!space.isLow || space.fitsCommit(++this.#uncommittedSteps * STEP_BYTES)) return this.#pause()
+    this.#uncommittedSteps = 0
+    await replica.journal.durable()
+  }
+
   /** Cuts run one after the other. */
   #cut(options: Cut): Promise<void> {
     this.#cuts++
@@ -282,7 +293,7 @@ export class HistoryBudget {
     const { history } = replica
     const isOver = (): boolean => this.#isActive && this.#bytes() > targetBytes
     const pause = async (): Promise<boolean> => {
-      await this.#pause()
+      await this.#step()
       return isOver()
     }
     if (isUseful && isOver() && !(await isUseful())) return
@@ -299,7 +310,7 @@ export class HistoryBudget {
       const host = { history, targetBytes, pause, nowMs: clock.nowMs(), sparedSinceMs: sparedSinceMs ?? Infinity }
       await evict(await evictionOrder(host))
     }
-    while (isOver() && history.dropOldest(reason, sparedSinceMs, saves?.keptSinceMs)) await this.#pause()
+    while (isOver() && history.dropOldest(reason, sparedSinceMs, saves?.keptSinceMs)) await this.#step()
     // Rows go in order, so those around a spared version can only lose their contents.
     if (saves && sparedSinceMs === undefined && isOver()) {
       for (let rows = history.holdings(0); rows.length > 0 && isOver(); rows = history.holdings(rows.at(-1)!.n))

@@ -41,6 +41,8 @@ import type { Tasks } from '../faults/tasks.js'
 
 /** Rows looked at before the loop gets a turn. */
 const BATCH_ROWS = knob('gc.BATCH_ROWS', 2000)
+/** What dropping a chunk adds to a commit: its rows lie on different pages of the index. */
+const DROP_BYTES = 8 << 10
 /** Bytes of inline content spilled in one go. */
 const BATCH_BYTES = knob('gc.BATCH_BYTES', 4 << 20, 1024)
 /** Inline chunks that are read at once to be spilled. */
@@ -363,14 +365,17 @@ export class Collector {
 
   /** Chunks that nothing names. */
   async #drop(report: GcReport, onProgress?: OnProgress): Promise<void> {
-    const { db, tree, chunks, journal, flusher, reader } = this.#p
+    const { db, tree, chunks, journal, flusher, reader, space } = this.#p
     // After a resync nothing names what only this device had, until that is reapplied (join/resync.ts).
     if (db.getMeta('anew') === 1) return
     const dead = db.sql.prepare('SELECT num FROM chunk WHERE refs = 0 AND num > ? ORDER BY num LIMIT ?').raw(true)
     // A held journal has taken back its latest ops, and will name their chunks again (replica/local-log.ts).
     for (let from = 0; !this.#stopped && !journal.isHeld;) {
       tree.rows.flush()
-      const rows = dead.all(from, BATCH_ROWS.value) as [number][]
+      // A commit that does not fit on a full disk would stop the store.
+      let limit = BATCH_ROWS.value
+      while (limit > 1 && space.isLow && !space.fitsCommit(limit * DROP_BYTES)) limit >>= 1
+      const rows = dead.all(from, limit) as [number][]
       for (const [num] of rows) {
         from = num
         if (flusher.pinned.has(num) || chunks.isHeld(num)) continue
@@ -380,8 +385,8 @@ export class Collector {
       }
       if (rows.length > 0) journal.touched()
       onProgress?.({ phase: 'removing unused chunks', done: report.chunksDropped, total: 0, unit: 'chunks' })
-      if (rows.length < BATCH_ROWS.value) return
-      await turn()
+      if (rows.length < limit) return
+      await (limit < BATCH_ROWS.value ? journal.durable() : turn())
     }
   }
 

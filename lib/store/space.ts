@@ -235,7 +235,8 @@ export class Space {
 
   /** A name is about to be removed. Its history makes the index grow, which must not use up the room for deleting. */
   takeHistory(): void {
-    if (this.#commitBytes + this.#steps.held < this.#commitRoom * 3) this.roomMaker.to.dropHistory()
+    // A disk that another program has filled still has the reserve, so a few deletions there cost no history.
+    if (this.#free + this.#steps.held < this.#commitRoom * 2) this.roomMaker.to.dropHistory()
   }
 
   /** Whether the index can take a transaction of `bytes`, and still has room for deletions after it. */

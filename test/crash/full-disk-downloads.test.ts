@@ -79,7 +79,10 @@ test('downloads stop at the floor, leave it to the user and to small files, and 
 
   for (let n = 0; n < 12; n++) await save(desk, `/photo${n}`, 200 * KIB)
   // A batch counts twice for the moment in which it is written, which can hold small files early.
-  await until('small files stop too', () => laptop.room.isHeld('small') && !laptop.room.fits('small', 200 * KIB))
+  await until(
+    'small files stop too',
+    () => laptop.store.appendingBytes === 0 && laptop.room.isHeld('small') && !laptop.room.fits('small', 200 * KIB),
+  )
   t.ok(freeOf(laptop) < FLOOR && freeOf(laptop) > FLOOR / 2 - 200 * KIB, 'they take half')
   await until('nothing is prefetched', () => !laptop.reader.prefetcher.mayGuess)
   await until(
