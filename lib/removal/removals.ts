@@ -17,6 +17,7 @@ import { listOf } from '../status/wording.js'
 import type { Tiering } from '../store/backends/tiering.js'
 import type { DriveNetwork } from '../swarm/host.js'
 import { isSameName } from '../util/typed-name.js'
+import { checkOlderKeepers, type OlderKeepersHost } from './older-keepers.js'
 
 const MIN_ID_CHARS = 4
 const ID_CHARS = 52
@@ -25,7 +26,7 @@ const DISCARDS =
   'The removal discards them, even files that were saved before the loss. To keep them, first run dfs here and there ' +
   'until dfs status says "Up to date".'
 
-export interface RemovalHost {
+export interface RemovalHost extends OlderKeepersHost {
   readonly keys: DriveKeys
   readonly device: { readonly publicKey: Buffer }
   readonly membership: Membership
@@ -57,6 +58,7 @@ export async function planRemoval(host: RemovalHost, id: string, options: Remove
     notices: [
       ...earlierRemovals(plan),
       ...deviceNotices(host, removed, staying),
+      ...checkOlderKeepers(host, plan, options.isForced),
       ...orderNotices,
       ...(deviceKeysOf(removed).length > 0 ? host.mailboxJobs.checkRemoval(deviceKeysOf(removed), options) : []),
       ...credentialNotices(host, removed),
@@ -70,6 +72,7 @@ export async function removeDevice(host: RemovalHost, id: string, options: Remov
   const names = removed.map((member) => described(host, member))
   await order.checkRemoval(deviceKeysOf(removed), options)
   if (deviceKeysOf(removed).length > 0) host.mailboxJobs.checkRemoval(deviceKeysOf(removed), options)
+  checkOlderKeepers(host, { removed, staying }, options.isForced)
   const remove = (): void => replica.remove(targetsOf(host, id, options), { keep: staying.map(({ key }) => key) })
   await order.remove(deviceKeysOf(removed), remove, options)
   await replica.journal.durable()

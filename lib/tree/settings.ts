@@ -322,6 +322,9 @@ export class Settings {
   /** Whether a device has left the drive with `dfs discard`. */
   isDiscarded(device: Buffer): boolean { return this.ofDevice(device, 'discard')?.startsWith('left ') ?? false }
 
+  /** Whether a device has ever run a release of protocol 1, which states its features. */
+  hasRunFirstProtocol(device: Buffer): boolean { return this.#all().has(deviceName(device, 'features')) }
+
   /** The ids of the keys of which a person has checked a copy, on any device. */
   get checkedKeys(): string[] { return [...this.#all().keys()].filter((name) => name.startsWith(KEY_CHECKED)).map((name) => name.slice(KEY_CHECKED.length)) }
 
@@ -428,7 +431,7 @@ export class Settings {
 
 export function isSetting(name: string): name is SettingName { return Object.hasOwn(SETTINGS, name) }
 
-function deviceName(device: Buffer, field: DeviceField): string { return `device.${encodeZ32(device)}.${field}` }
+function deviceName(device: Buffer, field: DeviceField | 'features'): string { return `device.${encodeZ32(device)}.${field}` }
 
 function checked(normal: (text: string) => string, text: string | undefined): string | undefined {
   if (text === undefined) return undefined
