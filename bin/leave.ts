@@ -124,7 +124,7 @@ function processOf(pid: number): { started: string; hasEnded: boolean } | undefi
 /** Prints one line about the data that only this device has, if there is any. */
 export function tellOnlyHere(context: Context, onlyHere: OnlyHere | undefined): void {
   if (!onlyHere) return
-  const { files, bytes, paths, changes, connected, paused, postedTo } = onlyHere
+  const { files, bytes, paths, changes, connected, paused, postedTo, needUpgrade } = onlyHere
   const names = paths
     .slice(0, 3)
     .map((path) => visible(path))
@@ -137,9 +137,10 @@ export function tellOnlyHere(context: Context, onlyHere: OnlyHere | undefined): 
     return context.say(
       `Only this device has ${what}, because transfers are paused${paused === 'here' ? '' : ' on the other devices'}. To finish syncing, run dfs resume${paused === 'here' ? '' : ' there'}, and mount the drive again or run dfs serve.`,
     )
+  const condition = needUpgrade ? `, but ${visible(needUpgrade.join(' and '))} only after an upgrade of dfs` : ''
   if (postedTo)
     return context.say(
-      `Only this device has ${what}. ${postedTo.length > 0 ? `The others can collect that from the mailbox ${visible(postedTo.join(' or '))}` : 'Not all of that is in a mailbox yet; run dfs mailbox sync. A device with a cache gets older files only if you pin them there, or while both devices are running'}.`,
+      `Only this device has ${what}. ${postedTo.length > 0 ? `The others can collect that from the mailbox ${visible(postedTo.join(' or '))}${condition}` : 'Not all of that is in a mailbox yet; run dfs mailbox sync. A device with a cache gets older files only if you pin them there, or while both devices are running'}.`,
     )
   const why =
     connected > 0

@@ -530,6 +530,8 @@ export interface OnlyHere {
   paused?: 'here' | 'there'
   /** On a device with mailboxes: the names of those to which all of it has been posted. */
   postedTo?: string[]
+  /** With `postedTo`: the names of the devices that can collect it only after an upgrade. */
+  needUpgrade?: string[]
 }
 /** `stallMs`: gives up when nothing has moved for so long, default 5,000; `limitMs`: in any case, default none; `signal`: at once. */
 export interface HandOverOptions { limitMs?: number; stallMs?: number; signal?: AbortSignal }

@@ -7,6 +7,7 @@ import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { formatBytes, writeJson } from '../output.js'
 import { findDevice, seen, SHOWN_CHARS } from '../find-device.js'
 import { writeTable } from '../table.js'
+import { noticeUpgrades } from '../upgrade-notice.js'
 import { isSameName } from '../../lib/util/typed-name.js'
 import { similarZones } from '../../lib/placement/zones.js'
 
@@ -81,6 +82,7 @@ Examples:
         if (similar) context.notice(`the similar zones '${similar[0]}' and '${similar[1]}' count as two zones; if they are one place, give its devices the same spelling with dfs devices set DEVICE --zone ZONE`)
         return list(devices)
       }
+      if (device !== undefined && ['drain', 'aside', 'remove'].includes(action)) await noticeUpgrades(context)
       if (action === 'set' || action === 'drain') return change(context, action, device, options)
       if (action === 'recover') return recover(context, device, options)
       if (action === 'rejoin') return rejoin(context, device, options)

@@ -8,6 +8,7 @@ import { connect } from '../../lib/client/connect.js'
 import { StateFile } from '../../lib/client/daemon-state.js'
 import { DISCOVERIES, type NetworkConfig } from '../../lib/config.js'
 import { fail, isDfsError } from '../../lib/errors.js'
+import { isRefused } from '../../lib/status/upgrade-findings.js'
 import { openKeyFile } from '../../lib/keys/keyfile.js'
 import { LOCAL_STORE } from '../../lib/local/store-names.js'
 import { listFiles, whyIrreplaceable } from '../../lib/placement/last-copy.js'
@@ -173,7 +174,9 @@ async function survey(context: Context, { force }: Options): Promise<Survey> {
     const risk = `${why}${await soleFilesText(drive)}`
     if (force) return { status, hasOthers, risk, local }
     if (isolation) throw fail('LAST_COPY', `nothing was deleted: ${risk}; copy out what you need, then use --force`)
-    const advice = last ? 'add another device first' : 'start dfs on another device'
+    const advice = last
+      ? 'add another device first'
+      : `${others.some(isRefused) ? 'run the same version of' : 'start'} dfs on another device`
     throw fail('LAST_COPY', `nothing was deleted: ${risk}; ${advice}, ${FORCE}`)
   } catch (error) {
     // A store that has never synced holds nothing.

@@ -3,6 +3,7 @@ import { isDfsError } from '../../lib/errors.js'
 import { MAX_ACKS, READ_DEADLINE_MS } from '../../lib/limits.js'
 import { parseSeconds } from '../amounts.js'
 import { run, usage, type GlobalOptions } from '../context.js'
+import { noticeUpgrades } from '../upgrade-notice.js'
 
 type Options = GlobalOptions & { wait?: boolean; force?: boolean; acks?: string; timeout: string }
 
@@ -32,6 +33,7 @@ Examples:
       const timeoutMs = parseSeconds('--timeout', options.timeout, 1, 86_400) * 1000
       if (options.force && !options.wait) throw usage('--force requires --wait')
       const drive = await context.drive()
+      if (options.wait || (acks !== 'mounts' && acks > 0)) await noticeUpgrades(context)
       if (!options.wait || acks !== 'mounts') await drive.sync({ acks, timeoutMs })
       if (!options.wait) return
       const isPlaced = await context.working((onProgress) => drive.waitPlaced(onProgress)).then(() => true, (error: unknown) => {

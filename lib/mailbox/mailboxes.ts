@@ -5,6 +5,7 @@ import type { AddMailboxOptions, MailboxRecovery, MailboxReport, MailboxStatus }
 import { checkName } from '../backup/plan.js'
 import { checkFolder } from '../backup/prepare.js'
 import { fail } from '../errors.js'
+import { PROTOCOL } from '../protocol.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { parseAddress, shownAddress } from '../store/backends/load.js'
 import { sealCredentials } from '../store/backends/providers.js'
@@ -204,7 +205,14 @@ export class Mailboxes {
       const posting = [...this.#slots.values()].map((slot) =>
         this.#postPending(slot, { ...options, reason }, onlyHere).catch(() => []),
       )
-      return { ...left, postedTo: (await Promise.all(posting)).flat() }
+      const { deviceVersions, replica } = this.#host
+      const isOlder = ({ device }: { device: Buffer }): boolean =>
+        (deviceVersions.of(device)?.protocol ?? PROTOCOL) < PROTOCOL
+      const needUpgrade = replica.members
+        .writers()
+        .filter(isOlder)
+        .map(({ name }) => name)
+      return { ...left, postedTo: (await Promise.all(posting)).flat(), ...(needUpgrade.length > 0 && { needUpgrade }) }
     } finally {
       stop?.()
     }

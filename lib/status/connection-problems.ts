@@ -76,7 +76,7 @@ export function problemWith(
 ): Omit<ConnectionProblem, 'device' | 'name'> {
   const age = version ? compareVersion(version) : 'same'
   if (age !== 'same') {
-    const advice = `Upgrade dfs ${age === 'older' ? 'there' : 'on this device'}, and restart its daemon`
+    const advice = `Upgrade and restart dfs ${age === 'older' ? 'there' : 'on this device'}`
     return {
       code: 'refused',
       text: `it runs dfs ${version!.release}, which does not sync with this version`,

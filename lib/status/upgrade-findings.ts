@@ -24,9 +24,10 @@ export function upgradeAdvice(devices: readonly DeviceStatus[]): string | undefi
   if (refused.length === 0) return undefined
   const isBehind = refused.some(({ version }) => version === 'newer')
   const where = isBehind ? 'this device' : listOf(refused.map(({ name }) => name))
-  return `Upgrade dfs on ${where}, and restart its daemon.`
+  return `Upgrade and restart dfs on ${where}.`
 }
 
-function isRefused({ version, isDiscarded }: DeviceStatus): boolean {
+/** Whether a device of the drive has another protocol number. */
+export function isRefused({ version, isDiscarded }: DeviceStatus): boolean {
   return (version === 'older' || version === 'newer') && !isDiscarded
 }

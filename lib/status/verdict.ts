@@ -243,7 +243,8 @@ function* faults(situation: Situation): Generator<Finding> {
       'No quorum',
       'The drive cannot be changed and may be out of date, because it has no quorum.',
       quorum
-        ? 'Start more of the voting devices; `dfs quorum` lists them.'
+        ? (upgradeAdvice(situation.devices.filter((d) => quorum.voters.some(({ device }) => device === d.device))) ??
+            'Start more of the voting devices; `dfs quorum` lists them.')
         : 'Run `dfs quorum`, and check that a majority of the members is running.',
     )
   else if (daemon !== 'stopped' && !membership?.removed) yield* quorumFindings(quorum, situation.devices)

@@ -19,6 +19,7 @@ import { until } from '../helpers/until.js'
 const write = (device: TestDevice, name: string) => writeFileSync(device.path(name), name)
 const shows = (device: TestDevice, name: string) =>
   until(`${device.name} has ${name}`, () => readFileSync(device.path(name), 'utf8') === name)
+const addressOf = async (device: TestDevice) => `127.0.0.1:${(await device.json<DriveStatus>('status')).network!.port}`
 const findings = ({ verdict }: DriveStatus) => [verdict!, ...verdict!.others]
 const upgradeFinding = async (device: TestDevice) =>
   findings(await device.status()).find(({ code }) => code === 'upgrade')
@@ -31,7 +32,7 @@ async function releasedDrive(t: Assert, names: string[], order = 'causal') {
   const [first, ...others] = devices.map(old)
   await first.ok('create', '--order', order)
   await first.ok('mount', first.dir)
-  const address = `127.0.0.1:${(await first.json<DriveStatus>('status')).network!.port}`
+  const address = await addressOf(first)
   const key = (await first.ok('key')).trim()
   for (const device of others) {
     await device.ok('join', key, '--peer', address)
@@ -56,7 +57,7 @@ test('devices with different numbers name the one to upgrade, pass on a removal,
 
   const { text, advice } = await until('the status names the device', () => upgradeFinding(anna))
   t.ok(text.includes('bert (dfs 1.2)'), text)
-  t.is(advice, 'Upgrade dfs on bert, and restart its daemon.')
+  t.is(advice, 'Upgrade and restart dfs on bert.')
   t.absent(JSON.stringify(findings(await anna.status())).includes('Start dfs on bert'))
   const { conditions } = await anna.json<AlertsReport>('alerts')
   t.is(conditions.find(({ code }) => code === 'upgrade')?.advice, advice)
@@ -67,6 +68,9 @@ test('devices with different numbers name the one to upgrade, pass on a removal,
     /needs a newer version/.test(await old(bert).ok('peers')),
   )
   t.absent(/too old/.test(await old(bert).ok('status')), 'it does not blame the newer device')
+
+  t.ok((await anna.dfs(['sync', '--acks', '1', '--timeout', '1'])).stderr.includes(advice!))
+  t.ok((await anna.dfs(['discard', '--yes'])).stderr.includes('run the same version of dfs on another device'))
 
   await anna.ok('devices', 'remove', 'thief', '--yes')
   await until('the removal has reached bert', async () => !(await old(bert).ok('devices')).includes('thief'))
@@ -80,6 +84,28 @@ test('devices with different numbers name the one to upgrade, pass on a removal,
     (await anna.devices()).map(({ release }) => release),
     ['2.0', '2.0'],
   )
+})
+
+test('a removal waits for the upgrade of a device that would drop the late files', async (t) => {
+  const { devices, old } = await releasedDrive(t, ['anna', 'bert', 'lost'])
+  const [anna, bert, lost] = devices
+  await until('anna knows all devices', async () => (await old(anna).ok('devices')).includes('lost'))
+  await old(anna).ok('sync', '--wait')
+  await old(anna).ok('stop')
+  write(lost, 'thesis')
+  await old(lost).ok('mount', '--peer', await addressOf(old(bert)), lost.dir)
+  await shows(bert, 'thesis')
+  for (const device of [lost, bert]) await old(device).ok('stop')
+  await anna.mount()
+  await anna.ok('config', 'unset', 'late-files')
+  const { code, stderr } = await anna.dfs(['devices', 'remove', 'lost', '--yes'])
+  t.ok(code !== 0 && stderr.includes('first upgrade dfs on bert'), stderr)
+
+  await bert.mount()
+  await shows(anna, 'thesis')
+  await anna.ok('devices', 'remove', 'lost', '--yes')
+  await sameTree(anna, bert)
+  t.alike(readdirSync(bert.dir), ['thesis'])
 })
 
 test('a mailbox carries changes only to the newer device, and a backup is refused by the older one', async (t) => {
@@ -102,7 +128,8 @@ test('a mailbox carries changes only to the newer device, and a backup is refuse
   t.ok((await upgradeFinding(anna))?.text.includes('bert'))
   await anna.ok('backup', 'add', 'usb', usb)
   await anna.ok('backup', 'run')
-  await anna.unmount()
+  const stopped = await anna.ok('stop')
+  t.ok(stopped.includes('from the mailbox box, but bert only after an upgrade'), stopped)
 
   await old(bert).ok('mount', bert.dir)
   const { stdout, stderr } = await old(bert).dfs(['mailbox', 'sync'])

@@ -63,5 +63,5 @@ test('beside a higher protocol number, the status asks to upgrade this device', 
   const { verdict } = await drive.status()
   const finding = [verdict!, ...verdict!.others].find(({ code }) => code === 'upgrade')
   t.ok(finding?.text.includes('desk (dfs 10.0)'))
-  t.is(finding?.advice, 'Upgrade dfs on this device, and restart its daemon.')
+  t.is(finding?.advice, 'Upgrade and restart dfs on this device.')
 })

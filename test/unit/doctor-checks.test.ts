@@ -59,6 +59,6 @@ test('another protocol number is a failure, whose advice names the device to upg
   const check = (version: DeviceStatus['version']) => checkVersions([{ name: 'desk', version } as DeviceStatus])
   const results = (['same', 'older', 'newer', undefined] as const).map((version) => check(version).result)
   t.alike(results, ['ok', 'failed', 'failed', 'skipped'])
-  t.ok(JSON.stringify(check('older')).includes('Upgrade dfs on desk'))
-  t.ok(JSON.stringify(check('newer')).includes('Upgrade dfs on this device'))
+  t.ok(JSON.stringify(check('older')).includes('Upgrade and restart dfs on desk'))
+  t.ok(JSON.stringify(check('newer')).includes('Upgrade and restart dfs on this device'))
 })
