@@ -28,8 +28,8 @@ test('a watch is told of each change, however short-lived', async (t) => {
   for (const api of [drive, remote] as DriveApi[]) {
     await drive.mkdir('/w/sub', { recursive: true })
     await drive.fs.writeFile('/w/sub/file', '')
-    const [flat, deep] = [await api.watch!('/w'), await api.watch!('/w', { recursive: true })]
-    const own = await api.watch!('/w/sub/file')
+    const [flat, deep] = [await api.watch('/w'), await api.watch('/w', { recursive: true })]
+    const own = await api.watch('/w/sub/file')
     await drive.mkdir('/w/brief')
     await drive.rm('/w/brief', { recursive: true })
     await drive.fs.appendFile('/w/sub/file', '1')
@@ -55,7 +55,7 @@ test('a watch is told of each change, however short-lived', async (t) => {
   }
   t.absent(drive.posix.watchers.isAny(null), 'closed watches are removed')
 
-  const many = await Promise.all(Array.from({ length: 2 * MAX_CALLS }, () => remote.watch!('/')))
+  const many = await Promise.all(Array.from({ length: 2 * MAX_CALLS }, () => remote.watch('/')))
   await remote.mkdir('/new')
   t.is((await Promise.all(many.map((watch) => watch.next()))).flat().length, many.length, 'watches do not block calls')
   t.alike(faults, [])
@@ -67,8 +67,8 @@ test('a token watches only its folder, and only until it is revoked', async (t) 
   const { secret: token } = createToken(access, { name: 'guest', folder: '/in' })
   const remote = await connect(`http://${server.address}`, { token })
   t.teardown(() => remote.close())
-  t.is(await codeOf(() => remote.watch!('/out')), 'EACCES')
-  const [top, sub] = [await remote.watch!('/in', { recursive: true }), await remote.watch!('/in/sub')]
+  t.is(await codeOf(() => remote.watch('/out')), 'EACCES')
+  const [top, sub] = [await remote.watch('/in', { recursive: true }), await remote.watch('/in/sub')]
   await drive.rm('/in/sub', { recursive: true })
   await drive.symlink('/out', '/in/sub')
   await drive.mkdir('/out/secret')
