@@ -273,7 +273,9 @@ export class HistoryBudget {
   /** Call it between the steps of a cut. A slice of them may be too much for one commit on a full disk, which stops the store. */
   async #step(): Promise<void> {
     const { space, replica } = this.#host
-    if (!space.isLow || space.fitsCommit(++this.#uncommittedSteps * STEP_BYTES)) return this.#pause()
+    // `durable` would wait for the end of a hold, and so would closing the drive.
+    if (!space.isLow || replica.journal.isHeld || space.fitsCommit(++this.#uncommittedSteps * STEP_BYTES))
+      return this.#pause()
     this.#uncommittedSteps = 0
     await replica.journal.durable()
   }

@@ -7,6 +7,7 @@ import { Drive } from '../../lib/drive.js'
 import { DAY_MS, MovableClock } from '../helpers/backups.js'
 import { codeOf } from '../helpers/scratch.js'
 import { smallDisk } from '../helpers/small-disk.js'
+import { until } from '../helpers/until.js'
 
 const KIB = 1 << 10
 const MIB = 1 << 20
@@ -141,4 +142,18 @@ test('a write that the history can make room for succeeds, and leaves the rest o
   await w.fill(7.5 * MIB)
   await w.save('/note', randomBytes(KIB))
   t.ok(await w.survives('/thesis', atMs, draft))
+})
+
+test('a cut on a full disk ends while the log is held', async (t) => {
+  const { drive, save, fill } = await setUp(t)
+  for (let n = 0; n < 100; n++) await save(`/${n}`, randomBytes(10)).then(() => drive.rm(`/${n}`))
+  await fill()
+  drive.share()
+  drive.replica.localLog.hold()
+  let hasEnded = false
+  const cutting = drive.historyBudget.free().then(() => (hasEnded = true))
+  await until('the cut ends', () => hasEnded, { limitMs: 10_000 }).catch(() => {})
+  t.alike([drive.journal.isHeld, hasEnded, drive.replica.history.rowCount], [true, true, 0])
+  drive.replica.localLog.resume()
+  await cutting
 })
