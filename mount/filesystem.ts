@@ -21,6 +21,7 @@ import { isInGroup, isRoot } from './groups.js'
 import { KernelView } from './kernel-view.js'
 import { OpenHandles } from './open-handles.js'
 import { READ_IN_ADDON } from './operations.js'
+import { Programs } from './programs.js'
 import { errno, mapped } from './replies.js'
 import { ShownNames } from './shown-names.js'
 import { storedXattr, unknownName, xattrList } from './xattrs.js'
@@ -30,7 +31,7 @@ import type {
 import { formerGitName, prepareLock, repositoryLockedBy } from '../lib/git/lock-files.js'
 import { refusesPreview } from './previewers.js'
 
-const O_EXCL = 0o200, O_TRUNC = 0o1000, O_ACCMODE = 3, O_APPEND = 0o2000
+const O_EXCL = 0o200, O_TRUNC = 0o1000, O_ACCMODE = 3, O_WRONLY = 1, O_APPEND = 0o2000
 const FALLOC_KEEP_SIZE = 1, FALLOC_PUNCH_HOLE = 2, FALLOC_ZERO_RANGE = 16
 const SEEK_DATA = 3, SEEK_HOLE = 4
 const RENAME_EXCHANGE = 2
@@ -55,6 +56,7 @@ export class Filesystem implements Operations {
   readonly #syncs = new Set<AbortController>()
   readonly #kernel: KernelView
   readonly #handles = new OpenHandles()
+  readonly #programs = new Programs()
   #addonReads: AddonReads | undefined
   readonly #names: ShownNames
   readonly #isCloseToOpen: boolean
@@ -142,7 +144,7 @@ export class Filesystem implements Operations {
 
   mknod(parent: number, name: Buffer, mode: number, rdev: number, umask: number, caller: Caller): Reply<Attr> {
     if ((mode & S_IFMT) === 0) mode |= S_IFREG
-    return this.#inOrder(caller, this.#made(parent, name, this.#names.make(parent, name, mode, umask, caller, { rdev })))
+    return this.#inOrder(caller, this.#made(parent, name, this.#names.make(parent, name, mode, umask, caller, { rdev, program: this.#programs.of(caller) })))
   }
 
   mkdir(parent: number, name: Buffer, mode: number, umask: number, caller: Caller): Reply<Attr> {
@@ -155,7 +157,7 @@ export class Filesystem implements Operations {
 
   link(node: number, parent: number, name: Buffer, caller: Caller): Reply<Attr> {
     const ino = this.#names.inodeOf(node)
-    return this.#inOrder(caller, this.#made(parent, name, this.#names.link(ino, parent, name, { mayLag: true }), () => this.#kernel.changed(ino)))
+    return this.#inOrder(caller, this.#made(parent, name, this.#names.link(ino, parent, name, { mayLag: true, program: this.#programs.of(caller) }), () => this.#kernel.changed(ino)))
   }
 
   unlink(parent: number, name: Buffer, caller: Caller): Reply<0> {
@@ -170,7 +172,7 @@ export class Filesystem implements Operations {
 
   rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, caller: Caller, answer?: () => void): Reply<0> {
     const inos = [this.#kernel.behind(parent, name), this.#kernel.behind(newParent, newName)]
-    const outcome = this.#names.rename(parent, name, newParent, newName, flags, caller, { mayLag: true, answer: this.#kernel.isWatched ? undefined : answer })
+    const outcome = this.#names.rename(parent, name, newParent, newName, flags, caller, { mayLag: true, program: this.#programs.of(caller), answer: this.#kernel.isWatched ? undefined : answer })
     if (outcome instanceof Promise) [name, newName] = [Buffer.from(name), Buffer.from(newName)]
     return this.#inOrder(caller, errno(outcome, () => {
       const [moved, other] = inos.map((ino) => (ino !== 0 && this.#drive.tree.get(ino)?.isDir ? ino : 0))
@@ -296,6 +298,7 @@ export class Filesystem implements Operations {
     if ((flags & O_ACCMODE) !== 0 ? this.#names.isStale(inode) : this.#names.isDropped(inode)) return this.#stale(caller)
     const again = (flags & O_ACCMODE) !== 0 && this.#drive.posix.prepareWrite(inode, (flags & O_APPEND) !== 0)
     if (again) return again === 'stale' ? this.#stale(caller) : again.then(() => this.open(node, flags, killSuidGid, caller))
+    if ((flags & O_ACCMODE) !== O_WRONLY && !(flags & O_TRUNC)) this.#programs.of(caller)?.opened(ino)
     // Invalidation is explicit: what the kernel still has is true.
     if (!(flags & O_TRUNC)) return this.#opened(inode, flags)
     const opened = () => this.#opened(inode, flags)
@@ -317,7 +320,7 @@ export class Filesystem implements Operations {
   #create(parent: number, name: Buffer, mode: number, flags: number, umask: number, caller: Caller, answer?: (made: Created) => void): Reply<Created> {
     let answered: Created | undefined
     const early = answer && !this.#kernel.isWatched ? (inode: Inode) => answer((answered = this.#created(inode, flags))) : undefined
-    const result = this.#names.make(parent, name, S_IFREG | (mode & 0o7777), umask, caller, { answer: early })
+    const result = this.#names.make(parent, name, S_IFREG | (mode & 0o7777), umask, caller, { answer: early, program: this.#programs.of(caller) })
     if (answered) return answered
     const made = result instanceof Promise ? Buffer.from(name) : name
     const reply = mapped(result, (i) => {
@@ -331,7 +334,7 @@ export class Filesystem implements Operations {
   }
 
   tmpfile(parent: number, mode: number, flags: number, umask: number, caller: Caller): Reply<Created> {
-    return mapped(this.#drive.posix.makeUnlinked(parent, mode, umask, caller), (i) => this.#created(i, flags))
+    return mapped(this.#drive.posix.makeUnlinked(parent, mode, umask, caller, undefined, this.#programs.of(caller)), (i) => this.#created(i, flags))
   }
 
   release(_ino: number, fh: number): Reply<0> {

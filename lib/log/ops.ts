@@ -17,10 +17,11 @@ import {
 } from '../limits.js'
 import { Reader, Writer } from '../util/codec.js'
 import { decodeBasis, DIGEST_BYTES, encodeBasis, type Basis } from './basis.js'
+import { decodeFacts, encodeFacts, type Factual } from './facts.js'
 import { isMode, MAX_U32, nameFault } from './fields.js'
 
 /** An op that may state its basis, and is then merged by the rules `saves`. */
-export interface Based { basis?: Basis | undefined; rules?: Rules | undefined }
+export interface Based extends Factual { basis?: Basis | undefined; rules?: Rules | undefined }
 
 /**
  * Present if the op is merged by the rules `merge-3`, with a horizon. `revives`: the op restores a file that
@@ -81,7 +82,7 @@ export interface SeenMode {
 }
 
 /** Only fields that are present change. */
-export interface SetAttrOp extends SeenMode {
+export interface SetAttrOp extends SeenMode, Factual {
   type: 'setattr'
   ino: number
   /** Permission bits, without the type. */
@@ -219,11 +220,18 @@ export interface StampOp { type: 'stamp'; ino: number; version: number; stamp: B
 export interface RecordOp { type: 'record'; action: 'create' | 'append' | 'delete'; name: Buffer; data: Buffer }
 
 /** value null: removed. */
-export interface XattrOp extends SeenMode { type: 'xattr'; ino: number; name: Buffer; value: Buffer | null; mode?: number; ctime: Time }
+export interface XattrOp extends SeenMode, Factual { type: 'xattr'; ino: number; name: Buffer; value: Buffer | null; mode?: number; ctime: Time }
 
 export type Op = CreateOp | LinkOp | UnlinkOp | RenameOp | SetAttrOp | ContentOp | XattrOp | AuthorOp | AsideOp | CallOp | LockOp | EndOp | BlockOp | StampOp | RecordOp | RepackOp
 
 export type BasedOp = CreateOp | LinkOp | UnlinkOp | RenameOp | ContentOp
+
+export type FactualOp = BasedOp | SetAttrOp | XattrOp
+
+/** Whether the op changes a file or folder, and so may have facts. */
+export function isFactual(op: Op): op is FactualOp {
+  return isBased(op) || op.type === 'setattr' || op.type === 'xattr'
+}
 
 export function isBased(op: Op): op is BasedOp {
   return op.type === 'content' || op.type === 'create' || op.type === 'rename' || op.type === 'unlink' || op.type === 'link'
@@ -238,6 +246,8 @@ const BASIS = 17
 const RULES = 18
 const REVIVES = 1
 const FORMER_MODE = 2
+/** The same for the facts, which precede the rules. */
+const FACTS = 20
 const BASED_TYPES = [TYPE.create, TYPE.link, TYPE.unlink, TYPE.rename, TYPE.content, APPEND]
 
 const RECORD_ACTIONS = ['create', 'append', 'delete'] as const
@@ -309,6 +319,10 @@ function getBeside(r: Reader, codec: InodeCodec): number[] {
 
 /** Appends `op` to the batch that `w` holds. */
 export function encodeOp(w: Writer, op: Op, codec: InodeCodec): void {
+  if ('facts' in op && op.facts) {
+    w.byte(FACTS)
+    encodeFacts(w, op.facts, (id) => putIno(w, id, codec))
+  }
   if ('rules' in op && op.rules) {
     w.byte(RULES)
     w.uint(op.rules.revives ? REVIVES : 0)
@@ -427,7 +441,16 @@ export function decodeAside(r: Reader): AsideOp {
 
 /** Reads one op; EIO for anything that no encoder writes. */
 export function decodeOp(r: Reader, codec: InodeCodec): Op {
-  let type = r.byte()
+  const type = r.byte()
+  if (type !== FACTS) return decodeMarked(type, r, codec)
+  const facts = decodeFacts(r, () => getIno(r, codec))
+  const op = decodeMarked(r.byte(), r, codec)
+  if (!isFactual(op)) throw fail('EIO', `log entry: a ${op.type} op cannot have facts`)
+  op.facts = facts
+  return op
+}
+
+function decodeMarked(type: number, r: Reader, codec: InodeCodec): Op {
   const flags = type === RULES ? r.uint() : undefined
   if (flags === FORMER_MODE) return decodeWithFormerMode(r, codec)
   const rules = flags === undefined ? undefined : getRules(flags, r, codec)

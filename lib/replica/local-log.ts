@@ -20,6 +20,7 @@ import type { Timers } from '../clock.js'
 import { newIncarnation } from '../keys/device.js'
 import type { Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
+import { renumberFacts } from '../log/facts.js'
 import { INO_HIGH, writtenAt, type ContentOp, type LinkOp, type Op, type RenameOp } from '../log/ops.js'
 import type { Admission } from './members/admission.js'
 import { S_IFREG } from '../log/fields.js'
@@ -300,6 +301,7 @@ export class LocalLog {
         }
       }
       let now = renumber(op, ino)
+      if ('facts' in now && now.facts) now.facts = renumberFacts(now.facts, ino)
       if (now.type === 'content') {
         const inode = tree.get(now.ino)
         if (now.appends && (now.isRaw || !engine.isShared)) {

@@ -1,11 +1,12 @@
 /** Adds the basis (lib/log/basis.ts) to the ops of this device, just before they are applied on a shared drive. */
 import { MAX_KEPT, type Basis } from '../log/basis.js'
 import { isBased, type BasedOp, type ContentOp, type Op, type RenameOp, type UnlinkOp } from '../log/ops.js'
+import { RecentMap } from '../util/recent-map.js'
 import { ACL_ACCESS } from './acl.js'
 import { writing } from './clone-content.js'
 import { splitSuffix } from './companions.js'
 import { isConflictName, plainName } from './conflict-name.js'
-import { S_IFDIR, S_IFMT, type Inode } from './inode.js'
+import type { Inode } from './inode.js'
 import { copyOf } from './merge/numbers.js'
 import { aclDigest, changesPermissions } from './merge/permission-changes.js'
 import type { Rows } from './rows.js'
@@ -14,24 +15,17 @@ import { SystemFolder } from './system-folder.js'
 import type { Tree } from './tree.js'
 import type { UndoRecord } from './undo-record.js'
 
-/** A name that is reused within this time and this number of renames counts as a save of the same file. */
-const SAVE_SECONDS = 600
-const MAX_MOVED = 4096
+const MAX_MOVED = 8192
 
 /** A file that lost a name through the op `since`, and still has another. */
-interface Moved {
-  ino: number
-  since: number
-  sec: number
-}
+type Moved = NonNullable<Basis['replaces']>
 
 export class BasisNotes {
   readonly #tree: Tree
   readonly #rows: Rows
   readonly #systemFolder: SystemFolder
-  /** Keyed by the name that has become free, or by inode after an exchange, which frees no name. Two generations. */
-  #moved = new Map<string | number, Moved>()
-  #movedEarlier = new Map<string | number, Moved>()
+  /** Keyed by the name that has become free, or by inode after an exchange, which frees no name. */
+  readonly #moved = new RecentMap<string | number, Moved>(MAX_MOVED)
   readonly #followers = new WeakSet<Op>()
 
   constructor(tree: Tree) {
@@ -107,7 +101,6 @@ export class BasisNotes {
   /** Call when the ids of recent ops are no longer valid. */
   forget(): void {
     this.#moved.clear()
-    this.#movedEarlier.clear()
   }
 
   /** Whether the op creates a conflict name in a directory where the plain name exists. */
@@ -121,11 +114,9 @@ export class BasisNotes {
 
   #basisOf(op: BasedOp, id: number): Basis | undefined {
     switch (op.type) {
-      // A directory is never a new version of a file.
       case 'create':
-        return (op.mode & S_IFMT) === S_IFDIR ? {} : this.#filling(op.parent, op.name, op.ino, op.time.sec)
       case 'link':
-        return this.#filling(op.parent, op.name, op.ino, op.time.sec)
+        return this.#filling(op, op.parent, op.name)
       case 'content':
         return this.#ofContent(op)
       case 'unlink':
@@ -148,8 +139,8 @@ export class BasisNotes {
   #ofUnlink(op: UnlinkOp, id: number): Basis {
     const inode = this.#rows.get(op.ino)
     if (!inode || inode.isDir) return {}
-    const exchanged = this.#take(inode.ino, op.time.sec)
-    if (inode.nlink > 1) this.#note(keyOf(op.parent, op.name), inode, id, op.time.sec)
+    const exchanged = this.#take(inode.ino, inode.ino)
+    if (inode.nlink > 1) this.#note(keyOf(op.parent, op.name), inode, id)
     const original = this.#originalOf(inode, op)
     const kept = original ? [original] : this.#copiesOf(inode)
     const basis = { ...this.#removing(inode), ...exchanged, ...this.#keeping(op, inode, kept) }
@@ -161,12 +152,13 @@ export class BasisNotes {
     if (!inode || inode.isDir) return {}
     const over = op.over === 0 ? undefined : this.#rows.get(op.over)
     if (op.exchange) {
-      for (const side of over ? [inode, over] : []) this.#note(side.ino, side, id, op.time.sec)
+      const old = this.#rows.get(op.facts?.succession?.predecessor ?? 0)
+      if (old) this.#note(old.ino, old, id)
       return {}
     }
-    const basis = over ? this.#removing(over) : this.#filling(op.newParent, op.newName, op.ino, op.time.sec)
+    const basis = over ? this.#removing(over) : this.#filling(op, op.newParent, op.newName)
     if (over?.isFile && over.nlink > 1) basis.replaces = { ino: over.ino, since: 0 }
-    this.#note(keyOf(op.parent, op.name), inode, id, op.time.sec)
+    this.#note(keyOf(op.parent, op.name), inode, id)
     const original = this.#originalOf(inode, op)
     if (!original) return basis
     return { ...basis, ...this.#keeping(op, inode, original === over ? [inode] : [inode, original]) }
@@ -203,27 +195,19 @@ export class BasisNotes {
     return all ? [...all].map((ino) => this.#rows.get(ino)!).filter((copy) => copy.nlink > 0) : []
   }
 
-  /** The basis of an op that gives a free name to `ino`. */
-  #filling(parent: number, name: Buffer, ino: number, sec: number): Basis {
-    const basis = this.#moved.size + this.#movedEarlier.size === 0 ? {} : this.#take(keyOf(parent, name), sec)
-    return basis.replaces?.ino === ino ? {} : basis
+  /** The basis of an op that gives a free name to a file. */
+  #filling({ facts }: BasedOp, parent: number, name: Buffer): Basis {
+    return facts?.succession ? this.#take(keyOf(parent, name), facts.succession.predecessor) : {}
   }
 
-  #note(key: string | number, inode: Inode, since: number, sec: number): void {
-    if (!inode.isFile) return
-    if (this.#moved.size >= MAX_MOVED) {
-      this.#movedEarlier = this.#moved
-      this.#moved = new Map()
-    }
-    this.#moved.set(key, { ino: inode.ino, since, sec })
+  #note(key: string | number, inode: Inode, since: number): void {
+    if (inode.isFile) this.#moved.set(key, { ino: inode.ino, since })
   }
 
-  #take(key: string | number, sec: number): Basis {
-    const moved = this.#moved.get(key) ?? this.#movedEarlier.get(key)
-    if (!moved) return {}
-    this.#moved.delete(key)
-    this.#movedEarlier.delete(key)
-    return sec - moved.sec <= SAVE_SECONDS ? { replaces: { ino: moved.ino, since: moved.since } } : {}
+  #take(key: string | number, predecessor: number): Basis {
+    const moved = this.#moved.get(key)
+    if (moved) this.#moved.delete(key)
+    return moved?.ino === predecessor ? { replaces: moved } : {}
   }
 }
 

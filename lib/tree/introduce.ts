@@ -1,5 +1,6 @@
 /** The ops that make a file without a name known to other devices. */
 import { MAX_CREATE_XATTRS } from '../limits.js'
+import type { Facts } from '../log/facts.js'
 import type { LocalChunk, Op } from '../log/ops.js'
 import { wholeContent } from './clone-content.js'
 import { conflictName } from './conflict-name.js'
@@ -25,8 +26,15 @@ export function closeWithoutFolder(tree: Tree, inode: Inode): Outcome {
   return ''
 }
 
-/** `id` is the id that the first op will get. */
-export function* opsIntroducing(tree: Tree, inode: Inode, parent: number, name: Buffer, id: number): Generator<Op> {
+/** `id` is the id that the first op will get. That op gets the `facts`. */
+export function* opsIntroducing(
+  tree: Tree,
+  inode: Inode,
+  parent: number,
+  name: Buffer,
+  id: number,
+  facts?: Facts,
+): Generator<Op> {
   const { chunks } = tree.rows
   const xattrs = tree.xattrNames(inode).map((n): [Buffer, Buffer] => [n, tree.getXattr(inode, n)!])
   const ctime = { sec: inode.ctime, nsec: inode.ctimeNs }
@@ -45,6 +53,7 @@ export function* opsIntroducing(tree: Tree, inode: Inode, parent: number, name: 
     time: ctime,
     ...(inode.isLink ? { target: tree.readlink(inode) } : {}),
     ...(made.length ? { xattrs: made } : {}),
+    ...(facts && { facts }),
   }
   for (const [name, value] of xattrs) {
     id++

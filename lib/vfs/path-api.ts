@@ -18,6 +18,7 @@ import { isReservedXattr } from '../tree/settings.js'
 import type { Unfinished } from './temporary-names.js'
 import type { Database } from '../store/index/database.js'
 import { type Inode, ROOT_INO, S_IFDIR, S_IFLNK, S_IFREG } from '../tree/inode.js'
+import { Program } from '../tree/save-recorder.js'
 import type { Tree } from '../tree/tree.js'
 import { FLAGS, Handle } from './file-handle.js'
 import { Unnamed, type Finder } from './unnamed-file.js'
@@ -61,6 +62,7 @@ export class PathApi {
   readonly cache: Cache
   readonly contentHashes: ContentHashes
   readonly wishes: SyncWishes
+  readonly program = new Program()
   readonly #settings: PathHost['settings']
   readonly #finder: Finder = {
     entry: (path) => this.#find(path, false),
@@ -117,7 +119,7 @@ export class PathApi {
     if (!inode) {
       if (!spec.create) throw error('ENOENT', path)
       // Nothing may run before the file is open, or the journal would commit its name without its content.
-      const making = this.posix.make(found.parent.ino, found.name, S_IFREG | (mode & 0o7777), 0, this.#owner())
+      const making = this.posix.make(found.parent.ino, found.name, S_IFREG | (mode & 0o7777), 0, this.#owner(), { program: this.program })
       const made = making instanceof Promise ? await making : making
       // Somebody else has made it meanwhile.
       if (made === 'EEXIST' && !spec.exclusive) return this.open(path, flags, mode)
@@ -135,6 +137,7 @@ export class PathApi {
       await this.#want(this.posix.setattr(inode.ino, { size: 0 }), path)
       this.changed(inode, 0, 0, true)
     }
+    if (!spec.create) this.program.opened(inode.ino)
     return new Handle(this, this.files.open(inode, spec.write), path, spec)
   }
 
@@ -192,7 +195,7 @@ export class PathApi {
     if (!a.inode) throw error('ENOENT', from)
     const b = this.#find(to, false)
     if (a.inode.ino === ROOT_INO || b.inode?.ino === ROOT_INO) throw fail('EBUSY', 'the root of a drive cannot be renamed')
-    await this.#ok(this.posix.rename(a.parent.ino, a.name, b.parent.ino, b.name, Number(noReplace)), to)
+    await this.#ok(this.posix.rename(a.parent.ino, a.name, b.parent.ino, b.name, Number(noReplace), undefined, { program: this.program }), to)
     this.unfinished.ended(a.name)
     this.#named(a, a.inode.isDir ? a.inode.ino : 0)
     this.#named(b)
@@ -205,7 +208,7 @@ export class PathApi {
     const inode = this.#inode(existing, false)
     const found = this.#find(path, false)
     if (found.inode) throw error('EEXIST', path)
-    await this.#want(this.posix.link(inode.ino, found.parent.ino, found.name), path)
+    await this.#want(this.posix.link(inode.ino, found.parent.ino, found.name, { program: this.program }), path)
     this.changed(inode)
     this.#created(found, inode)
   }
@@ -285,7 +288,7 @@ export class PathApi {
     const mtime = fromMs(mtimeMs)
     const { parent, name, inode: there } = this.#find(path, false)
     if (!there) check?.(undefined)
-    const made = there ? undefined : this.posix.makeWhole(parent.ino, name, this.#owner(), { data, xattrs, mtime })
+    const made = there ? undefined : this.posix.makeWhole(parent.ino, name, this.#owner(), { data, xattrs, mtime, program: this.program })
     if (made !== undefined) {
       const whole = await this.#want(made, path)
       this.#created({ parent, name }, whole)

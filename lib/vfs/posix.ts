@@ -15,7 +15,8 @@ import type { OpenFile } from '../file/file.js'
 import type { FlushEngine } from '../file/flush.js'
 import { opOfWrite } from '../file/lost-writes.js'
 import { MAX_CREATE_XATTRS, MAX_FILE_BYTES, MAX_NAME_BYTES, MAX_SYMLINK_BYTES } from '../limits.js'
-import { WHATEVER, writtenAt, type CreateOp, type Op, type SetAttrOp, type XattrOp } from '../log/ops.js'
+import type { Facts } from '../log/facts.js'
+import { WHATEVER, writtenAt, type CreateOp, type LinkOp, type Op, type RenameOp, type UnlinkOp, type SetAttrOp, type XattrOp } from '../log/ops.js'
 import { OpenCopies, type OpenCopiesHost } from './conflict-copies.js'
 import type { DriveEngine } from '../order/engine.js'
 import { type ChunkTable } from '../store/chunk-table.js'
@@ -23,6 +24,7 @@ import type { Space } from '../store/space.js'
 import { ACL_ACCESS, ACL_DEFAULT, aclMode, chmodAcl } from '../tree/acl.js'
 import { HAS_XATTRS, Inode, NEVER_LINKED, S_IFCHR, S_IFREG, S_ISGID, S_ISUID, S_IXGRP } from '../tree/inode.js'
 import type { ChangeSet } from '../tree/changes.js'
+import { SaveRecorder, type Program } from '../tree/save-recorder.js'
 import { SystemFolder } from '../tree/system-folder.js'
 import type { Outcome } from '../tree/tree.js'
 import type { Replica } from '../replica/replica.js'
@@ -47,6 +49,7 @@ export interface MakeOptions {
   target?: Buffer
   xattrs?: [Buffer, Buffer][]
   access?: Access | undefined
+  program?: Program | undefined
   /** May be called with the new inode before its name is there (early-answers.ts). */
   answer?: ((inode: Inode) => void) | undefined
 }
@@ -55,6 +58,7 @@ export interface MakeOptions {
 export interface NameOptions {
   /** Nobody relies on it that the file's version is final when the call returns (file/named-content.ts). */
   mayLag?: boolean
+  program?: Program | undefined
   /** May be called once a rename is sure (early-answers.ts). */
   answer?: (() => void) | undefined
 }
@@ -95,6 +99,7 @@ export class Posix {
   readonly systemFolder: SystemFolder
   readonly #p: PosixHost
   readonly copies: OpenCopies
+  readonly saves = new SaveRecorder()
   /** Asked before an unlinked inode is reaped: whether somebody still knows it. */
   readonly holders = new Set<(ino: number) => boolean>()
   readonly #syncs: Syncs
@@ -161,6 +166,7 @@ export class Posix {
     }
     if (extra.target) op.target = Buffer.from(extra.target)
     if (fresh.xattrs || extra.xattrs) op.xattrs = [...fresh.xattrs ?? [], ...extra.xattrs ?? []]
+    this.saves.creating(op, extra.program)
     const { answer } = extra
     const outcome = this.#early.submit(op, answer && (() => answer(tree.get(op.ino)!)))
     return after(outcome, () => tree.get(op.ino) ?? 'EIO')
@@ -170,12 +176,12 @@ export class Posix {
    * A file with its content and attributes, as one step: after a crash all of it is there, or nothing. For a name that nothing has. Undefined:
    * that takes more than a moment now.
    */
-  makeWhole(parentIno: number, name: Buffer, owner: Owner, { data, xattrs, mtime, access }: { data: Buffer; xattrs: [Buffer, Buffer][]; mtime: Time; access?: Access }): Result<Inode> | undefined {
+  makeWhole(parentIno: number, name: Buffer, owner: Owner, { data, xattrs, mtime, access, program }: { data: Buffer; xattrs: [Buffer, Buffer][]; mtime: Time; access?: Access; program?: Program }): Result<Inode> | undefined {
     const { engine, journal, space, clock } = this.#p
     // Two may be inherited.
     if (engine.isHeld || space.isLow || xattrs.length + 2 > MAX_CREATE_XATTRS) return undefined
     return journal.together(() => {
-      const made = this.make(parentIno, name, S_IFREG | 0o644, 0, owner, { xattrs, access }) as Result<Inode>
+      const made = this.make(parentIno, name, S_IFREG | 0o644, 0, owner, { xattrs, access, program }) as Result<Inode>
       if (typeof made === 'string') return made
       const pieces = data.length > 0 ? [{ off: 0, data }] : []
       const outcome = engine.submit(opOfWrite(this.#p, { ino: made.ino, pieces, mtime, ctime: clock.now() })!)
@@ -185,7 +191,7 @@ export class Posix {
   }
 
   /** An unnamed file (O_TMPFILE), local until it is linked. */
-  makeUnlinked(parentIno: number, mode: number, umask: number, owner: Owner, access?: Access): Result<Inode> {
+  makeUnlinked(parentIno: number, mode: number, umask: number, owner: Owner, access?: Access, program?: Program): Result<Inode> {
     const { tree, journal } = this.#p
     const parent = tree.get(parentIno)
     if (!parent) return 'ENOENT'
@@ -193,30 +199,32 @@ export class Posix {
     this.#writable(parent)
     this.#p.space.takeMeta()
     const inode = tree.createUnlinked({ ino: journal.newIno(), ...freshAttributes(this.#p, parent, S_IFREG | (mode & 0o7777), umask, owner, access), rdev: 0 })
+    this.saves.created(inode.ino, program)
     journal.touched()
     return inode
   }
 
-  link(ino: number, parentIno: number, name: Buffer, { mayLag = false }: NameOptions = {}): Soon<Result<Inode>> {
+  link(ino: number, parentIno: number, name: Buffer, { mayLag = false, program }: NameOptions = {}): Soon<Result<Inode>> {
     const { tree } = this.#p
     const inode = tree.get(ino)
     if (!inode) return 'ENOENT'
     if (inode.isDir) return 'EPERM'
     const ready = this.#beforeChange(inode, 'grows', tree.get(parentIno))
-    if (ready) return this.#later(ready, name, (copy) => this.link(ino, parentIno, copy))
-    const op: Op = { type: 'link', ino, parent: parentIno, name: copyOf(name), time: this.#p.clock.now() }
-    const go = () => after(inode.nlink > 0 ? this.#p.engine.submit(op) : this.introduce(inode, parentIno, op.name), () => inode)
+    if (ready) return this.#later(ready, name, (copy) => this.link(ino, parentIno, copy, { program }))
+    const op: LinkOp = { type: 'link', ino, parent: parentIno, name: copyOf(name), time: this.#p.clock.now() }
+    this.saves.linking(op, inode, program)
+    const go = () => after(inode.nlink > 0 ? this.#p.engine.submit(op) : this.introduce(inode, parentIno, op.name, op.facts), () => inode)
     const wait = this.#before(ino, inode.nlink > 0, mayLag)
     return wait ? wait.then(go) : go()
   }
 
   /** Gives a first name to an inode that others have never heard of: it is logged as made now, with what the tree has of it. */
-  introduce(inode: Inode, parent: number, name: Buffer): Soon<Outcome> {
-    const op: Op = { type: 'link', ino: inode.ino, parent, name, time: this.#p.clock.now() }
+  introduce(inode: Inode, parent: number, name: Buffer, facts?: Facts): Soon<Outcome> {
+    const op: Op = { type: 'link', ino: inode.ino, parent, name, time: this.#p.clock.now(), facts }
     // No other op may come between these.
     this.#p.journal.takeOwed()
     // The tree has the whole file at once. After a commit of only some of its ops, a crash would leave the others with less.
-    return this.#p.journal.together(() => this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => opsIntroducing(this.#p.tree, inode, parent, name, this.#p.journal.newOpId())))
+    return this.#p.journal.together(() => this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => opsIntroducing(this.#p.tree, inode, parent, name, this.#p.journal.newOpId(), facts)))
   }
 
   unlink(parentIno: number, name: Buffer, dir: boolean): Soon<Outcome> {
@@ -232,7 +240,9 @@ export class Posix {
     if (this.#p.journal.writes.has(found.ino) && this.#p.replica.history.isOn()) void this.#p.files.leaveJournal(found.ino, RENAME_INLINE_BYTES)
     // Where a quorum decides, what has the name by then goes.
     const ino = engine.rules.namesBindInodes ? found.ino : 0
-    const outcome = this.views.to.withCommit(found, () => engine.submit({ type: 'unlink', parent: parentIno, name: copyOf(name), ino, dir, time: clock.now() }))
+    const op: UnlinkOp = { type: 'unlink', parent: parentIno, name: copyOf(name), ino, dir, time: clock.now() }
+    this.saves.unlinking(op, found)
+    const outcome = this.views.to.withCommit(found, () => engine.submit(op))
     return after(outcome, () => {
       if (found.nlink === 0) this.#unnamed(found.ino)
       return '' as const
@@ -240,7 +250,7 @@ export class Posix {
   }
 
   /** flags: 1 no replace, 2 exchange, 4 whiteout: the old name stays, as the mark by which overlayfs knows what was removed; `owner` has it. */
-  rename(parentIno: number, name: Buffer, newParentIno: number, newName: Buffer, flags: number, owner: Owner = { uid: 0, gid: 0 }, { mayLag = false, answer }: NameOptions = {}): Soon<Outcome> {
+  rename(parentIno: number, name: Buffer, newParentIno: number, newName: Buffer, flags: number, owner: Owner = { uid: 0, gid: 0 }, { mayLag = false, answer, program }: NameOptions = {}): Soon<Outcome> {
     const noReplace = (flags & 1) !== 0
     const exchange = (flags & 2) !== 0
     const whiteout = (flags & 4) !== 0
@@ -256,14 +266,15 @@ export class Posix {
     const ready = this.#beforeChange(inode, whiteout ? 'grows' : 'changes', over ?? this.#p.tree.get(newParentIno))
     if (ready) {
       const to = copyOf(newName)
-      return this.#later(ready, name, (copy) => this.rename(parentIno, copy, newParentIno, to, flags, owner))
+      return this.#later(ready, name, (copy) => this.rename(parentIno, copy, newParentIno, to, flags, owner, { program }))
     }
     const { namesBindInodes } = this.#p.engine.rules
     const from = copyOf(name)
-    const op: Op = {
+    const op: RenameOp = {
       type: 'rename', parent: parentIno, name: from, ino: namesBindInodes ? inode.ino : 0, newParent: newParentIno, newName: copyOf(newName),
       over: namesBindInodes ? over?.ino ?? 0 : noReplace ? 0 : WHATEVER, exchange, time: this.#p.clock.now(),
     }
+    this.saves.renaming(op, inode, over, program)
     const go = (early?: () => void): Soon<Outcome> => after(this.#early.submit(op, early), () => {
       if (over && over.nlink === 0) this.#unnamed(over.ino)
       return whiteout ? this.#whiteout(parentIno, from, owner) : ''

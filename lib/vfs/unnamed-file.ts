@@ -14,6 +14,7 @@ import { permissionsOf } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
 import { closedBy, closing, type Permissions } from '../tree/permissions.js'
 import { isReservedXattr } from '../tree/settings.js'
+import type { Program } from '../tree/save-recorder.js'
 import type { Tree } from '../tree/tree.js'
 import type { ContentHashes } from './content-hashes.js'
 import { Handle, type HandleHost } from './file-handle.js'
@@ -32,6 +33,7 @@ export interface UnnamedHost extends HandleHost {
   readonly files: Files
   readonly contentHashes: ContentHashes
   readonly unfinished: Unfinished
+  readonly program: Program
 }
 
 /** Resolves paths. */
@@ -65,7 +67,7 @@ export class Unnamed extends Handle implements UnnamedFile {
     const { tree, posix } = host
     const { parent, inode: there } = finder.entry(path)
     const source = copyOf === undefined ? undefined : permissionsOf(tree, finder.file(copyOf))
-    const made = posix.makeUnlinked(parent.ino, source ? source.mode & 0o777 : mode, 0, source ?? owner)
+    const made = posix.makeUnlinked(parent.ino, source ? source.mode & 0o777 : mode, 0, source ?? owner, undefined, host.program)
     if (typeof made === 'string') throw error(made, path)
     const file = new Unnamed(host, finder, made, path)
     try {
@@ -117,7 +119,7 @@ export class Unnamed extends Handle implements UnnamedFile {
   }
 
   async place(how: Placing, check?: PlaceCheck, options: PlaceOptions = {}): Promise<Stats> {
-    const { posix, unfinished } = this.#host
+    const { posix, unfinished, program } = this.#host
     const { events } = posix.watchers
     const { at: path = this.#path, dropsXattrs = false } = options
     const inode = this.#inode
@@ -129,8 +131,8 @@ export class Unnamed extends Handle implements UnnamedFile {
     // A rename replaces a file, and a link does not.
     const from = there ? await this.#stageIn(parent) : this.#temporary
     const outcome = await (from
-      ? posix.rename(from.parent, from.name, parent.ino, name, there ? 0 : NO_REPLACE)
-      : posix.link(inode.ino, parent.ino, name))
+      ? posix.rename(from.parent, from.name, parent.ino, name, there ? 0 : NO_REPLACE, undefined, { program })
+      : posix.link(inode.ino, parent.ino, name, { program }))
     // Another writer was quicker.
     if (outcome === 'EEXIST' && how === 'replace') return this.place(how, check, options)
     await this.#must(outcome, path)

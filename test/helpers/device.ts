@@ -13,6 +13,7 @@ import type { Outcome } from '../../lib/tree/tree.js'
 import { copyOf } from '../../lib/tree/merge.js'
 import { ROOT_INO, S_IFDIR, S_IFLNK, S_IFMT, S_IFREG } from '../../lib/tree/inode.js'
 import { crowd } from './crowd.js'
+import { SaveFacts } from './save-facts.js'
 import { random, TestTree } from './tree.js'
 
 export interface LoggedEntry extends Arrived { applied?: boolean }
@@ -20,6 +21,7 @@ export interface LoggedEntry extends Arrived { applied?: boolean }
 export class TestDevice {
   readonly inc: number
   readonly t = new TestTree()
+  readonly saves = new SaveFacts()
   readonly engine: CausalEngine
   readonly history: History
   /** All entries that this device holds, of each incarnation, by seq - 1. */
@@ -68,7 +70,10 @@ export class TestDevice {
 
   newIno(): number { return this.inc * INO_HIGH + this.#nextIno++ }
 
-  submit(op: Op): Outcome { return this.engine.submitNow(op) }
+  submit(op: Op): Outcome {
+    this.saves.add(this.t.tree, op)
+    return this.engine.submitNow(op)
+  }
 
   commit(force = false): void {
     this.t.rows.flush()

@@ -36,7 +36,7 @@ async function act(drive: SimDrive, action: string, n: number, text: string): Pr
     else if (call === 'rm') await paths.rm(path, { recursive: true })
     else if (call === 'mv') await paths.rename(path, pathOf(second))
     else if (call === 'ln') await paths.link(path, pathOf(second))
-    else drive.replica.applier.notes.forget()
+    else drive.posix.saves.forget()
   }
   await paths.sync()
 }

@@ -55,8 +55,7 @@ class Player {
     for (const step of script ? parse(script) : []) {
       const [action, file, given = ''] = step.split(' ')
       const argument = /^(T|99)$/.test(given) ? String(++this.#text) : given
-      if (action === 'forget') d.applier.notes.forget()
-      else this.witness.watch(d, action, file, argument, () => CALLS[action](d, file, argument))
+      this.witness.watch(d, action, file, argument, () => CALLS[action](d, file, argument))
     }
     return namesOf(d)
   }

@@ -47,6 +47,7 @@ function succeeded(outcome: string): true {
 }
 
 function submit(d: Device, op: Op, inode?: Inode): true {
+  d.saves.add(d.tree, op)
   const isLocal = inode && inode.flags & NEVER_LINKED
   return succeeded(isLocal ? d.applier.apply(op, d.nextId, d.chunkNumber) : d.engine.submitNow(op))
 }
@@ -140,7 +141,8 @@ export const CALLS: Record<string, Call> = {
     const op: Op = { type: 'link', ino: inode.ino, ...place, time: timeOf(d) }
     if (inode.nlink > 0 || d.tree.isPutAway(inode)) return submit(d, op)
     if (!(inode.flags & NEVER_LINKED)) return false
-    const ops = () => opsIntroducing(d.tree, inode, place.parent, place.name, d.nextId)
+    d.saves.add(d.tree, op)
+    const ops = () => opsIntroducing(d.tree, inode, place.parent, place.name, d.nextId, op.facts)
     return succeeded(d.engine.introduce((id) => d.applier.apply(op, id, d.chunkNumber), ops))
   },
   chmod(d, file, mode) {
@@ -164,6 +166,16 @@ export const CALLS: Record<string, Call> = {
     return !!inode && submit(d, { type: 'xattr', ino: inode.ino, name, value, ctime: timeOf(d) }, inode)
   },
   open: (d, file) => open(d, find(d, file).inode?.ino),
-  tmpfile: (d) => open(d, d.tree.createUnlinked(attributes(d, S_IFREG | 0o600)).ino),
+  tmpfile(d) {
+    const { ino } = d.tree.createUnlinked(attributes(d, S_IFREG | 0o600))
+    d.saves.recorder.created(ino, d.saves.program)
+    return open(d, ino)
+  },
+  /** The time has passed in which the reuse of a name counts as a save. */
+  forget: (d) => (d.saves.recorder.forget(), true),
+  /** The following calls come from a program that has opened no file, such as a download. */
+  stranger: (d) => (d.saves.switchTo('stranger'), true),
+  /** They come from a program that has opened every file, as they do at the start. */
+  editor: (d) => (d.saves.switchTo('editor'), true),
   close: (d) => open(d, 0),
 }

@@ -9,6 +9,7 @@ import type { OpApplier } from '../../../lib/tree/apply.js'
 import type { Tree } from '../../../lib/tree/tree.js'
 import { Reader, Writer } from '../../../lib/util/codec.js'
 import { pretendWrites } from '../device.js'
+import { SaveFacts } from '../save-facts.js'
 import { THIS_BUILD, type Build } from './build.js'
 import { Store } from './store.js'
 
@@ -48,6 +49,7 @@ export class Device {
   readonly engine: CausalEngine
   /** In the order in which it has applied them. */
   readonly entries: Entry[] = []
+  readonly saves = new SaveFacts()
   clockMs = 0
   /** The file that a program has open, or 0. */
   handle = 0

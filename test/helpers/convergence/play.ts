@@ -68,10 +68,6 @@ export class Play {
       case 'rest':
         this.rest()
         return true
-      // The time has passed in which the reuse of a name counts as a save.
-      case 'forget':
-        d.applier.notes.forget()
-        return true
       case 'restart':
         d.restart()
         return true

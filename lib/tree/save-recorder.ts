@@ -1,0 +1,137 @@
+/**
+ * The one place that decides whether a new file is a save of another (docs/internals/merging.md, "Ways of saving"). It
+ * watches the calls of programs, and records its decision in the op that gives the new file its name. It goes by what
+ * programs do, and never by how they name their temporary files and backups.
+ */
+import type { Succession } from '../log/facts.js'
+import type { CreateOp, LinkOp, RenameOp, UnlinkOp } from '../log/ops.js'
+import { RecentMap } from '../util/recent-map.js'
+import { S_IFMT, S_IFREG, type Inode } from './inode.js'
+
+/** "At once": the longest time between freeing a name, or last writing to a new file, and giving it that name. */
+export const SAVE_GAP_SECONDS = 10
+const MAX_NEW_FILES = 8192
+const MAX_FREE_NAMES = 8192
+const MAX_OPENED_FILES = 16_384
+
+/** A process with all its threads, or all callers of the API. */
+export class Program {
+  readonly #opened = new RecentMap<number, true>(MAX_OPENED_FILES)
+
+  /** Call it when the program opens a file for reading. */
+  opened(ino: number): void {
+    this.#opened.set(ino, true)
+  }
+
+  hasOpened(ino: number): boolean {
+    return this.#opened.has(ino)
+  }
+}
+
+/** A file that has not been renamed since its creation. */
+interface NewFile {
+  creator: Program | undefined
+  /** Later files have higher numbers. */
+  serial: number
+}
+
+/** The file that has lost a name, as it was at that moment. */
+interface Former {
+  ino: number
+  sec: number
+  isRenamed: boolean
+  /** The program that has created it under this name, and written to it. */
+  author: Program | undefined
+}
+
+/** Call its methods before their op is submitted. A program is undefined if the caller is not known. */
+export class SaveRecorder {
+  readonly #newFiles = new RecentMap<number, NewFile>(MAX_NEW_FILES)
+  readonly #freeNames = new RecentMap<string, Former>(MAX_FREE_NAMES)
+  #lastFreedSec = -Infinity
+  #serial = 0
+
+  /** A program has created a file without a name. */
+  created(ino: number, creator: Program | undefined): void {
+    this.#newFiles.set(ino, { creator, serial: this.#serial++ })
+  }
+
+  creating(op: CreateOp, program: Program | undefined): void {
+    if ((op.mode & S_IFMT) !== S_IFREG) return
+    this.created(op.ino, program)
+    this.#record(op, op.ino, this.#take(op.parent, op.name, op.time.sec), program)
+  }
+
+  linking(op: LinkOp, inode: Inode, program: Program | undefined): void {
+    const former = this.#take(op.parent, op.name, op.time.sec)
+    if (this.#isNew(inode, op.time.sec)) this.#record(op, inode.ino, former, program)
+  }
+
+  unlinking(op: UnlinkOp, inode: Inode): void {
+    this.#free(op, inode, false)
+  }
+
+  /** `over` is the file that has the new name. */
+  renaming(op: RenameOp, inode: Inode, over: Inode | undefined, program: Program | undefined): void {
+    const { sec } = op.time
+    // Of two files that are exchanged, the later one is the new version.
+    const [file, old] = op.exchange && this.#serialOf(over!) > this.#serialOf(inode) ? [over!, inode] : [inode, over]
+    const former = old ? this.#formerOf(old, sec, op.exchange) : this.#take(op.newParent, op.newName, sec)
+    if (this.#isNew(file, sec)) this.#record(op, file.ino, former, program)
+    if (!op.exchange) this.#free(op, inode, true)
+    for (const one of [file, old]) if (one) this.#newFiles.delete(one.ino)
+  }
+
+  /** Forgets the calls so far, as a restart does. */
+  forget(): void {
+    this.#newFiles.clear()
+    this.#freeNames.clear()
+  }
+
+  /** `caller` makes the op. It is not the creator of the file if, for example, a script finishes a save with `mv`. */
+  #record(op: CreateOp | LinkOp | RenameOp, ino: number, former: Former | undefined, caller?: Program): void {
+    if (!former || former.ino === ino) return
+    const { creator } = this.#newFiles.get(ino)!
+    const isOneProgram = creator !== undefined && creator === caller
+    const isSave = creator?.hasOpened(former.ino) === true || (isOneProgram && former.author === creator)
+    // Nothing connects the two files if somebody merely renames one after the other, as in renumbering them.
+    if (!isSave && former.isRenamed && op.type !== 'create' && !isOneProgram) return
+    if (isSave) creator!.opened(ino)
+    const succession: Succession = { ino, predecessor: former.ino, isSave }
+    op.facts = { ...op.facts, succession }
+  }
+
+  #isNew(inode: Inode, sec: number): boolean {
+    return this.#newFiles.has(inode.ino) && sec - inode.ctime <= SAVE_GAP_SECONDS
+  }
+
+  #serialOf({ ino }: Inode): number {
+    return this.#newFiles.get(ino)?.serial ?? -1
+  }
+
+  #formerOf(inode: Inode, sec: number, isRenamed: boolean): Former | undefined {
+    if (!inode.isFile) return undefined
+    // A browser reserves the name of a download with an empty file, which is no document.
+    const author = inode.size > 0 ? this.#newFiles.get(inode.ino)?.creator : undefined
+    return { ino: inode.ino, sec, isRenamed, author }
+  }
+
+  #free({ parent, name, time }: UnlinkOp | RenameOp, inode: Inode, isRenamed: boolean): void {
+    const former = this.#formerOf(inode, time.sec, isRenamed)
+    if (!former) return
+    this.#freeNames.set(keyOf(parent, name), former)
+    this.#lastFreedSec = time.sec
+  }
+
+  #take(parent: number, name: Buffer, sec: number): Former | undefined {
+    if (sec - this.#lastFreedSec > SAVE_GAP_SECONDS) return undefined
+    const key = keyOf(parent, name)
+    const former = this.#freeNames.get(key)
+    if (former) this.#freeNames.delete(key)
+    return former && sec - former.sec <= SAVE_GAP_SECONDS ? former : undefined
+  }
+}
+
+function keyOf(parent: number, name: Buffer): string {
+  return `${parent}/${name.toString('latin1')}`
+}
