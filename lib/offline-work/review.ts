@@ -3,6 +3,7 @@
  * is at the path where it saved it, or has plainly moved with its file or folder to a visible place, or is listed as a
  * conflict. Each rule acts only on ops that were concurrent, and its own ops have seen those, so the work comes to rest.
  */
+import type { Reason } from '../log/facts.js'
 import type { Vector } from '../log/version-vector.js'
 import type { Order } from '../replica/concurrency.js'
 import { closeDisplaced } from './displaced-versions.js'
@@ -21,15 +22,15 @@ export type ReviewHost = TreeEditsHost & Pick<Scene, 'isBeingWritten' | 'returne
 
 /** One pass over the ops of a window (lib/replica/concurrency.ts). */
 export class Review {
-  readonly #scene: Scene
+  readonly #ops: RecentOps
   readonly #steps: Iterator<() => void, undefined>
   #step: (() => void) | undefined
 
   constructor(host: ReviewHost, window: Vector) {
     const { tree, order, isBeingWritten, returned } = host
-    const ops = new RecentOps(order, tree, window)
-    this.#scene = { tree, ops, places: new Places(tree), edits: new TreeEdits(host), isBeingWritten, returned }
-    this.#steps = stepsIn(this.#scene)
+    const ops = (this.#ops = new RecentOps(order, tree, window))
+    const seen = { tree, ops, places: new Places(tree), isBeingWritten, returned }
+    this.#steps = stepsIn(ops, (reason) => ({ ...seen, edits: new TreeEdits(host, reason) }))
   }
 
   /**
@@ -37,7 +38,7 @@ export class Review {
    * step throws, the next call repeats it.
    */
   advance(isOver: () => boolean): boolean {
-    while (this.#scene.ops.readEntry()) if (isOver()) return false
+    while (this.#ops.readEntry()) if (isOver()) return false
     while ((this.#step ??= this.#steps.next().value)) {
       this.#step()
       this.#step = undefined
@@ -47,19 +48,23 @@ export class Review {
   }
 }
 
-function* stepsIn(scene: Scene): Generator<() => void, undefined> {
-  const { ops } = scene
+/** `because` gives a scene whose edits are marked with a reason. */
+function* stepsIn(ops: RecentOps, because: (reason: Reason) => Scene): Generator<() => void, undefined> {
   const { renamed } = ops
   if (renamed.length === 0) return
-  for (const ino of renamed) yield () => closeDisplaced(scene, ino)
-  yield* pairTrashInfos(scene)
-  const trash = new TrashReturns(scene)
+  yield* each(renamed, because('privacy'), closeDisplaced)
+  yield* pairTrashInfos(because('trash-info'))
+  const trash = new TrashReturns(because('trash-return'))
   for (const ino of renamed) yield () => trash.note(ino)
   for (const ino of trash.isEmpty ? [] : ops.written) yield () => trash.check(ino)
   for (const ino of trash.due) yield () => trash.bringBack(ino)
-  const emptied = new EmptiedFolders(scene)
+  const emptied = new EmptiedFolders(because('refill'))
   for (const ino of renamed) yield* emptied.refill(ino)
-  for (const ino of ops.written) yield () => moveBackRestored(scene, ino)
-  for (const ino of ops.written) yield () => copyToFormerPath(scene, ino)
-  for (const ino of renamed) yield () => followMoves(scene, ino)
+  yield* each(ops.written, because('former-name'), moveBackRestored)
+  yield* each(ops.written, because('former-path'), copyToFormerPath)
+  yield* each(renamed, because('moved-save'), followMoves)
+}
+
+function* each(inos: number[], scene: Scene, rule: (scene: Scene, ino: number) => void): Generator<() => void> {
+  for (const ino of inos) yield () => rule(scene, ino)
 }

@@ -1,6 +1,7 @@
 /** The ordinary ops with which offline work is put in its place. None replaces a file unasked, or opens it to more users. */
 import type { Time } from '../clock.js'
-import type { LocalChunk, Op } from '../log/ops.js'
+import type { Facts, Reason } from '../log/facts.js'
+import type { FactualOp, LocalChunk, Op } from '../log/ops.js'
 import { logOf } from '../replica/concurrency.js'
 import { ACL_ACCESS, ACL_DEFAULT } from '../tree/acl.js'
 import { wholeContent } from '../tree/clone-content.js'
@@ -24,9 +25,12 @@ export interface TreeEditsHost {
 export class TreeEdits {
   readonly #host: TreeEditsHost
   readonly #tree: Tree
+  readonly #reason: Reason
 
-  constructor(host: TreeEditsHost) {
+  /** All its ops are marked with `reason`. */
+  constructor(host: TreeEditsHost, reason: Reason) {
     this.#host = host
+    this.#reason = reason
     this.#tree = host.tree
   }
 
@@ -39,7 +43,7 @@ export class TreeEdits {
   }
 
   /**
-   * Moves a file or folder to a free name, or over the file `over`. Its contents were written below the folders `left`,
+   * Moves a file or folder to a free name, or over the file `over`, of which it is a later version. Its contents were written below the folders `left`,
    * and stay as private as they were there. Returns false if the move is refused.
    */
   move(inode: Inode, from: Name, to: Name, left: Permissions[], over?: Inode): boolean {
@@ -57,7 +61,7 @@ export class TreeEdits {
       exchange: false,
       time: this.#host.now(),
     }
-    return this.#host.submit(op) === ''
+    return this.#submit(op, over && { succession: { ino: inode.ino, predecessor: over.ino, isSave: true } }) === ''
   }
 
   /** Makes a copy that shares the chunks of a file. `left` is as for `move`. */
@@ -75,7 +79,7 @@ export class TreeEdits {
       mtime: { sec: file.mtime, nsec: file.mtimeNs },
       ctime: this.#host.now(),
     }))
-      this.#host.submit(op)
+      this.#submit(op)
   }
 
   /** Creates a symlink, or an empty file or folder, with the owner and the permissions of `like`. Throws ENOSPC. */
@@ -89,7 +93,8 @@ export class TreeEdits {
     const { mode, uid, gid } = like
     const target = (mode & S_IFMT) === S_IFLNK && { target: tree.readlink(like) }
     const attributes = { ino, mode, uid, gid, rdev: 0, time: this.#host.now(), ...(xattrs.length > 0 && { xattrs }) }
-    this.#host.submit({ type: 'create', parent: tree.rows.resolve(dir), name: bytesOf(name), ...attributes, ...target })
+    const op: Op = { type: 'create', parent: tree.rows.resolve(dir), name: bytesOf(name), ...attributes, ...target }
+    this.#submit(op, { source: { ino: like.ino, version: like.version } })
     return tree.get(ino)
   }
 
@@ -97,7 +102,7 @@ export class TreeEdits {
   link(file: Inode, { dir, name }: Name, left: Permissions[]): boolean {
     this.#host.reserve()
     const op: Op = { type: 'link', ino: file.ino, parent: dir, name: bytesOf(name), time: this.#host.now() }
-    if (this.#host.submit(op) !== '') return false
+    if (this.#submit(op) !== '') return false
     this.keepPrivate(file, left)
     return true
   }
@@ -109,7 +114,12 @@ export class TreeEdits {
 
   remove(file: Inode, { dir, name }: Name): void {
     const time = this.#host.now()
-    this.#host.submit({ type: 'unlink', parent: dir, name: bytesOf(name), ino: file.ino, dir: false, time })
+    this.#submit({ type: 'unlink', parent: dir, name: bytesOf(name), ino: file.ino, dir: file.isDir, time })
+  }
+
+  #submit(op: FactualOp, facts?: Facts): Outcome {
+    op.facts = { ...facts, reason: this.#reason }
+    return this.#host.submit(op)
   }
 
   #closedAt(inode: Inode, left: Permissions[], dir: number): number {
@@ -118,6 +128,6 @@ export class TreeEdits {
 
   #close(inode: Inode, closed: number): void {
     const op = closingOp(this.#tree, inode, closed, this.#host.now())
-    if (op) this.#host.submit(op)
+    if (op) this.#submit(op)
   }
 }
