@@ -95,7 +95,7 @@ export class Filesystem implements Operations {
     for (const sync of this.#syncs) sync.abort()
     this.#addonReads?.close()
     this.locks?.end?.()
-    for (const fh of this.#handles.all) this.release(0, fh)
+    for (const fh of this.#handles.all) this.#cutOff(fh)
     await this.#drive.replica.localLog.unlessHeld(this.#drive.sync())
     for (const ino of this.#drive.tree.rows.orphans()) this.#drive.posix.forget(ino)
   }
@@ -344,6 +344,13 @@ export class Filesystem implements Operations {
     return 0
   }
 
+  /** Releases a handle that its program has not closed. */
+  #cutOff(fh: number): void {
+    const handle = this.#handles.release(fh)
+    if (handle?.mayWrite) handle.file.version = 'cut off'
+    if (handle) this.#drive.posix.release(handle.file, handle.mayWrite)
+  }
+
   read(ino: number, _fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]> {
     const { posix, reader } = this.#drive
     const content = () => {
@@ -545,6 +552,7 @@ export class Filesystem implements Operations {
   #created(inode: Inode, flags: number): Created {
     this.#kernel.held.add(inode.ino)
     const { fh, directIo, keepCache, endsQuietly } = this.#opened(inode, flags)
+    this.#handles.file(fh)!.owesClose = true
     return { attr: this.#names.hasName(inode.ino) ? this.#kernel.attr(inode, inode.ino) : inode, fh, directIo, keepCache, endsQuietly }
   }
 

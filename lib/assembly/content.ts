@@ -106,9 +106,13 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   journal.pending.bind(new UnflushedFiles({ files, flusher, named, timers }))
   tree.companions.reader.bind(reader)
   inbox.openFiles.bind(new MergedFiles({ tree, engine, files, posix }))
-  inbox.applied.on((_arrived, changes) => {
+  inbox.applied.on((arrived, changes) => {
+    // A shared log also returns this device's own calls.
+    const foreign = arrived.filter(({ ops: [op] }) => op?.type !== 'call' || op.session !== journal.incarnation)
+    const closed = posix.watchers.unfinished.follow(foreign.flatMap(({ ops }) => ops))
     revealEdits(below, changes)
     posix.received(changes)
+    posix.watchers.closed(closed)
   })
   replica.reapplied.on((changes) => posix.watchers.changed(changes))
   replica.gone.on((ino) => posix.forget(ino))

@@ -25,6 +25,10 @@ export interface FileFlush {
   readonly journaledTo?: number
   /** Its op is on its way to the quorum, before all that comes from here on. */
   isSubmitted?: boolean
+  /** It completes a version that its writers have closed. */
+  isClosed?: boolean
+  /** Its op has been made, so `isClosed` cannot be added any more. */
+  hasOp?: boolean
   /** Settles when the ops are in the tree, or when it failed. Never rejects. */
   done: Promise<Error | null>
 }
@@ -39,6 +43,12 @@ export class OpenFile {
   /** Open handles, and those of them that may be written to. */
   opens = 0
   writers = 0
+  /** 'closed': unchanged since its last writer finished. 'cut off': a writer has lost its handle without finishing. */
+  version: 'open' | 'closed' | 'cut off' = 'open'
+  /** The last op that this device has made for the file leaves it unfinished. */
+  owesClose = false
+  /** When a closed version was last flushed to keep it from being overwritten (monotonic). */
+  keptMs = -Infinity
   /** Smallest size since the last flush was taken; Infinity: it never shrank. */
   cut = Infinity
   /** Size, cut or times changed since the last flush was taken. */
@@ -87,6 +97,8 @@ export class OpenFile {
   get isFresh(): boolean { return this.dirty.fresh > 0 || this.resized }
   /** Something that the tree does not have yet. */
   get isDirty(): boolean { return this.isFresh || this.flushes.length > 0 }
+  /** Whether no program is in the middle of writing what the file has now. */
+  get isClosed(): boolean { return this.version === 'closed' || (this.version === 'open' && this.writers === 0) }
   get isSmall(): boolean { return this.dirty.freshBytes <= SMALL_FILE_BYTES }
 
   /** Whether everything that the tree lacks was appended. */

@@ -187,6 +187,7 @@ export class Files {
     const file = this.#state(inode)
     file.opens++
     if (mayWrite) file.writers++
+    if (mayWrite && file.version === 'cut off') file.version = 'open'
     return file
   }
 
@@ -272,6 +273,7 @@ export class Files {
   truncate(inode: Inode, size: number, isLeast = false): void {
     checkOffset(size)
     if (size > MAX_FILE_BYTES) throw fail('EFBIG', `file too large: the maximum size is ${MAX_FILE_BYTES} bytes`)
+    if (size < inode.size) this.#schedule.beforeCut(this.#open.get(inode.ino))
     const file = this.#change(inode, 'write')
     if (size < inode.size) {
       if (size === 0) this.saving.emit(inode.ino, 'emptied')
@@ -570,6 +572,7 @@ export class Files {
     if (known?.isDirty) this.#flushBefore(known, kind)
     const file = known?.opens ? known : this.#state(inode)
     if (kind === 'append') file.appendedAt ??= inode.size
+    file.version = 'open'
     this.#begin(file)
     return file
   }

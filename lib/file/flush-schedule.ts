@@ -69,6 +69,19 @@ export class FlushSchedule {
   }
 
   /**
+   * Call it before a file is truncated. If a loop rewrites a file, each closed version may last only for a moment. It is
+   * flushed now, or other devices would get nothing but the empty file in between.
+   */
+  beforeCut(file: OpenFile | undefined): void {
+    if (!this.#files.isLive || file?.version !== 'closed' || !file.isFresh || file.error) return
+    const nowMs = this.#timers.nowMs()
+    if (nowMs - file.keptMs < CLOSED_LONGEST_MS) return
+    file.keptMs = nowMs
+    const left = this.#flushFew([file])
+    if (left.length > 0) this.#files.flusher.start(left)
+  }
+
+  /**
    * Flushes closed files so that other devices get them at once. A few small files are flushed inline. The rest go into
    * one flush, and only one such flush runs at a time.
    */
@@ -99,7 +112,7 @@ export class FlushSchedule {
     const due: OpenFile[] = []
     for (const f of this.fresh) {
       if (f.error ? now - f.lastWrite < AGE_MS : this.#files.isTakenAlong(f)) continue
-      const isDue = now - f.lastWrite >= REST_MS || now - f.dirtySince >= AGE_MS
+      const isDue = (now - f.lastWrite >= REST_MS && !isAboutToBeFilled(f)) || now - f.dirtySince >= AGE_MS
       if (isDue && !this.#files.flushLater(f)) due.push(f)
     }
     // A segment would cost a sync for each step of a trickle.
@@ -118,4 +131,9 @@ export class FlushSchedule {
       return []
     }
   }
+}
+
+/** Whether a program has emptied the file, and has it open. Its previous version is of more use to others. */
+function isAboutToBeFilled(file: OpenFile): boolean {
+  return file.cut === 0 && file.inode.size === 0 && !file.isClosed
 }

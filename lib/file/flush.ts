@@ -17,6 +17,7 @@
  */
 import { fail, isDfsError, NO_MAJORITY, type DfsErrorCode } from '../errors.js'
 import { knob } from '../knobs.js'
+import { CLOSED } from '../log/facts.js'
 import { writtenAt, type ContentOp, type Piece, type LocalChunk } from '../log/ops.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { ChunkSealer } from '../seal/chunk.js'
@@ -91,6 +92,8 @@ class Flush implements FileFlush {
   again: number | undefined
   readonly journaledTo: number
   isSubmitted = false
+  isClosed: boolean
+  hasOp = false
   /** Its content is in the tree by another way; what it makes is not used. */
   isOvertaken = false
   /** Why it failed, once it has ended. */
@@ -104,6 +107,7 @@ class Flush implements FileFlush {
     this.size = file.inode.size
     this.appendedAt = file.appendedAt
     this.journaledTo = file.journaledTo
+    this.isClosed = file.isClosed
   }
 
   // Made when it is asked for: of most, nobody does.
@@ -400,6 +404,8 @@ export class FlushEngine implements Flusher {
       ctime: { sec: inode.ctime, nsec: inode.ctimeNs },
       isFlush: true,
     }
+    flush.hasOp = true
+    if (flush.isClosed) op.facts = CLOSED
     if (isAppended) op = this.#asAppend(op, flush)
     if (flush.journaledTo) op.covers = flush.journaledTo
     const outer = this.#applying

@@ -55,7 +55,12 @@ export interface Facts {
   reason?: Reason
   /** With a reason: the op creates a copy of this file or folder. */
   source?: Source
+  /** No program on the device was still writing to the file: the op completes a version. See also `CloseOp`. */
+  isClosed?: boolean
 }
+
+/** The facts of most writes. */
+export const CLOSED: Facts = Object.freeze({ isClosed: true })
 
 /** An op that may have facts. */
 export interface Factual {
@@ -71,12 +76,18 @@ const SUCCESSION = 1
 const SAVE = 2
 const REASON = 4
 const SOURCE = 8
-const KNOWN = SUCCESSION | SAVE | REASON | SOURCE
+const IS_CLOSED = 16
+const KNOWN = SUCCESSION | SAVE | REASON | SOURCE | IS_CLOSED
 
 /** `putId` writes the number of an inode or an op. */
-export function encodeFacts(w: Writer, { succession, reason, source }: Facts, putId: (id: number) => void): void {
+export function encodeFacts(w: Writer, facts: Facts, putId: (id: number) => void): void {
+  const { succession, reason, source, isClosed } = facts
   w.uint(
-    (succession ? SUCCESSION : 0) | (succession?.isSave ? SAVE : 0) | (reason ? REASON : 0) | (source ? SOURCE : 0),
+    (succession ? SUCCESSION : 0) |
+      (succession?.isSave ? SAVE : 0) |
+      (reason ? REASON : 0) |
+      (source ? SOURCE : 0) |
+      (isClosed ? IS_CLOSED : 0),
   )
   if (succession) for (const id of [succession.ino, succession.predecessor]) putId(id)
   if (reason) w.uint(REASONS.indexOf(reason))
@@ -91,6 +102,7 @@ export function decodeFacts(r: Reader, getId: () => number): Facts {
   if (flags & SUCCESSION) facts.succession = { ino: getId(), predecessor: getId(), isSave: (flags & SAVE) !== 0 }
   if (flags & REASON && !(facts.reason = REASONS[r.uint()])) throw malformed()
   if (flags & SOURCE) facts.source = { ino: getId(), version: getId() }
+  if (flags & IS_CLOSED) facts.isClosed = true
   return facts
 }
 

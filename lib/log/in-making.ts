@@ -18,7 +18,7 @@ export const LONGEST_MS = 1000
 export class InMaking {
   readonly #files: Port<PendingContent>
   readonly #nowMs: () => number
-  /** Files that ops of the open batch have created, or rewritten from the start. */
+  /** Files that ops of the open batch have created, or rewritten from the start, and not completed. */
   #made = new Set<number>()
   /** The files in `#made` that are not yet known to be finished. */
   readonly #open = new Set<number>()
@@ -42,6 +42,12 @@ export class InMaking {
 
   /** Call this for each op of the batch. */
   note(op: Op): void {
+    // The entry must not wait for the next rewrite of a closed version, which would hide that version.
+    if (op.type === 'content' && op.facts?.isClosed) {
+      this.#made.delete(op.ino)
+      this.#open.delete(op.ino)
+      return
+    }
     const isMade = (op.type === 'create' && (op.mode & S_IFMT) === S_IFREG) || (op.type === 'content' && op.cut === 0)
     if (!isMade) return
     this.#made.add(op.ino)

@@ -171,6 +171,9 @@ export function chunksOf(op: Op): readonly ChunkRef[] {
 
 const NO_CHUNKS: readonly ChunkRef[] = []
 
+/** The last writer has closed a file, and had nothing left to write that could have carried `Facts.isClosed`. It changes nothing. */
+export interface CloseOp { type: 'close'; ino: number }
+
 /** The name of the device that writes this log; the first op of each. */
 export interface AuthorOp { type: 'author'; name: Buffer }
 
@@ -222,7 +225,7 @@ export interface RecordOp { type: 'record'; action: 'create' | 'append' | 'delet
 /** value null: removed. */
 export interface XattrOp extends SeenMode, Factual { type: 'xattr'; ino: number; name: Buffer; value: Buffer | null; mode?: number; ctime: Time }
 
-export type Op = CreateOp | LinkOp | UnlinkOp | RenameOp | SetAttrOp | ContentOp | XattrOp | AuthorOp | AsideOp | CallOp | LockOp | EndOp | BlockOp | StampOp | RecordOp | RepackOp
+export type Op = CreateOp | LinkOp | UnlinkOp | RenameOp | SetAttrOp | ContentOp | XattrOp | AuthorOp | AsideOp | CallOp | LockOp | EndOp | BlockOp | StampOp | RecordOp | RepackOp | CloseOp
 
 export type BasedOp = CreateOp | LinkOp | UnlinkOp | RenameOp | ContentOp
 
@@ -237,7 +240,7 @@ export function isBased(op: Op): op is BasedOp {
   return op.type === 'content' || op.type === 'create' || op.type === 'rename' || op.type === 'unlink' || op.type === 'link'
 }
 
-const TYPE: Record<Op['type'], number> = { create: 1, link: 2, unlink: 3, rename: 4, setattr: 5, content: 6, xattr: 7, author: 8, aside: 9, call: 11, lock: 12, end: 13, block: 14, stamp: 15, record: 16, repack: 19 }
+const TYPE: Record<Op['type'], number> = { create: 1, link: 2, unlink: 3, rename: 4, setattr: 5, content: 6, xattr: 7, author: 8, aside: 9, call: 11, lock: 12, end: 13, block: 14, stamp: 15, record: 16, repack: 19, close: 21 }
 /** A content op that appends: of a type of its own, for who does not know it must not take it for one that writes. */
 const APPEND = 10
 /** Not an op of its own: a basis, followed by the op that it belongs to. */
@@ -402,6 +405,7 @@ export function encodeOp(w: Writer, op: Op, codec: InodeCodec): void {
       putIno(w, op.ino, codec); w.uint(op.from); w.uint(op.to); w.fixed(op.digest)
       w.fixed(op.chunk.id); w.fixed(op.chunk.h); w.uint(op.chunk.len); w.bytes(op.identity)
       return
+    case 'close': putIno(w, op.ino, codec); return
     case 'author': w.bytes(op.name); return
     case 'aside': encodeAside(w, op); return
     case 'call': w.uint(codec.outgoing(op.session)); w.uint(op.number); w.uint(op.place); w.fixed(op.device); return
@@ -571,6 +575,7 @@ function decodeFields(type: number, r: Reader, codec: InodeCodec): Op {
       if (from >= to || to > MAX_FILE_BYTES) throw fail('EIO', 'log entry: a repacked range is invalid')
       return { type: 'repack', ino, from, to, digest, chunk: { id: r.fixed(32), h: r.fixed(32), len: chunkLength(r) }, identity: r.bytes(IDENTITY_BYTES) }
     }
+    case 21: return { type: 'close', ino: getIno(r, codec) }
     default: throw fail('EIO', `log entry: unknown op type ${type}`)
   }
 }

@@ -74,6 +74,7 @@ export function faultOf(op: Op): Fault {
     }
     // Only dfs itself creates these ops.
     case 'call':
+    case 'close':
     case 'end':
     case 'stamp':
       return ''

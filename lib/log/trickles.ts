@@ -17,6 +17,8 @@ interface Trickle {
   lastMs: number
   /** While the file has unflushed writes, the number of urgent changes before the first of them. */
   writtenAfter?: number | undefined
+  /** Whether the last step changed the file in place. */
+  isEdited?: boolean
 }
 
 export class Trickles {
@@ -27,15 +29,18 @@ export class Trickles {
   constructor(private readonly isOn: () => boolean = () => true) {}
 
   /**
-   * Call it for each new op. Returns whether the op may wait. Saving a whole file is never part of a trickle, and writes
-   * do not wait behind a change that was made after them.
+   * Call it for each new op. Returns whether the op may wait. Writes do not wait behind a change that was made after them.
+   * A save is never part of a trickle: its result would wait for the start of the next save, and others would never see it.
    */
   note(op: Op, nowMs: number): boolean {
+    if (op.type === 'close' && this.has(op.ino, nowMs) && !this.#files.get(op.ino)!.isEdited) return true
     const file = op.type === 'content' ? this.#files.get(op.ino) : undefined
     const isOvertaken = (file?.writtenAfter ?? Infinity) < this.#urgentChanges
     if (file) file.writtenAfter = undefined
-    if (isSmallStep(op)) {
+    if (op.type === 'content' && isSave(op)) this.#files.delete(op.ino)
+    else if (isSmallStep(op)) {
       this.continued(op.ino, nowMs)
+      this.#files.get(op.ino)!.isEdited = !isAppend(op)
       if (this.has(op.ino, nowMs)) return !isOvertaken
     }
     this.#urgentChanges++
@@ -61,7 +66,16 @@ export class Trickles {
   }
 }
 
+function isAppend(op: ContentOp): boolean {
+  return op.appends === true || op.isRaw === true
+}
+
+/** Whether the op empties its file, or completes a change in place. */
+function isSave(op: ContentOp): boolean {
+  return op.cut === 0 || (op.facts?.isClosed === true && !isAppend(op))
+}
+
 function isSmallStep(op: Op): op is ContentOp {
-  if (op.type !== 'content' || op.cut === 0) return false
+  if (op.type !== 'content') return false
   return op.pieces.reduce((sum, { len }) => sum + len, 0) <= MAX_TRICKLE_BYTES
 }

@@ -425,7 +425,7 @@ export class LocalLog {
 function renumber(op: Op, ino: (n: number) => number): Op {
   switch (op.type) {
     case 'author': case 'aside': case 'call': case 'lock': case 'end': case 'block': case 'record': return op
-    case 'stamp': return { ...op, ino: ino(op.ino) }
+    case 'stamp': case 'close': return { ...op, ino: ino(op.ino) }
     case 'create': case 'link': case 'unlink': return { ...op, ino: ino(op.ino), parent: ino(op.parent) }
     case 'rename': return { ...op, ino: ino(op.ino), parent: ino(op.parent), newParent: ino(op.newParent), over: ino(op.over) }
     case 'content': case 'setattr': case 'xattr': case 'repack': return { ...op, ino: ino(op.ino) }

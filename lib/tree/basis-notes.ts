@@ -93,6 +93,7 @@ export class BasisNotes {
       extents: extentsOf(this.#rows, inode, from, Math.min(to, op.cut, size)),
     })
     for (const follower of followers) {
+      follower.facts = op.facts
       this.#followers.add(follower)
       yield follower
     }

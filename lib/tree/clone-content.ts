@@ -1,5 +1,6 @@
 /** All that a file holds, as ops that write it to another. */
 import { knob } from '../knobs.js'
+import { CLOSED } from '../log/facts.js'
 import type { ChunkRef, ContentOp } from '../log/ops.js'
 import type { Time } from '../clock.js'
 import type { Extent } from './rows.js'
@@ -28,5 +29,6 @@ function opAt(p: Parts, at: number): ContentOp {
     if (!numbers.has(e.chunk)) numbers.set(e.chunk, numbers.size)
     return { off: e.off, len: e.len, chunk: numbers.get(e.chunk)!, coff: e.coff }
   })
-  return { type: 'content', ino, base: p.base(), cut: Infinity, size, chunks: [...numbers.keys()].map(p.chunk), pieces, mtime, ctime }
+  const op: ContentOp = { type: 'content', ino, base: p.base(), cut: Infinity, size, chunks: [...numbers.keys()].map(p.chunk), pieces, mtime, ctime }
+  return at + MAX_PIECES.value < extents.length ? op : { ...op, facts: CLOSED }
 }

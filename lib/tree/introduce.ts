@@ -26,7 +26,7 @@ export function closeWithoutFolder(tree: Tree, inode: Inode): Outcome {
   return ''
 }
 
-/** `id` is the id that the first op will get. That op gets the `facts`. */
+/** `id` is the id that the first op will get. That op gets the `facts`. `isClosed`: nobody is still writing the file. */
 export function* opsIntroducing(
   tree: Tree,
   inode: Inode,
@@ -34,12 +34,15 @@ export function* opsIntroducing(
   name: Buffer,
   id: number,
   facts?: Facts,
+  isClosed = true,
 ): Generator<Op> {
   const { chunks } = tree.rows
   const xattrs = tree.xattrNames(inode).map((n): [Buffer, Buffer] => [n, tree.getXattr(inode, n)!])
   const ctime = { sec: inode.ctime, nsec: inode.ctimeNs }
   const mtime = { sec: inode.mtime, nsec: inode.mtimeNs }
   const { ino } = inode
+  const size = inode.pending?.size ?? inode.size
+  if (isClosed && inode.isFile && size === 0) facts = { ...facts, isClosed }
   const made = xattrs.splice(0, MAX_CREATE_XATTRS)
   yield {
     type: 'create',
@@ -59,7 +62,6 @@ export function* opsIntroducing(
     id++
     yield { type: 'xattr', ino, name, value, ctime }
   }
-  const size = inode.pending?.size ?? inode.size
   // The content written so far takes the id of the op that announces it as its version.
   tree.rows.touch(inode)
   inode.version = 0
@@ -78,6 +80,6 @@ export function* opsIntroducing(
     ctime,
   })) {
     inode.version = ++id
-    yield op
+    yield isClosed ? op : { ...op, facts: undefined }
   }
 }

@@ -214,7 +214,7 @@ export class Tree {
       case 'xattr': return this.#xattr(op)
       case 'author': return this.#author(op, opId)
       // Of devices, not of the tree.
-      case 'aside': case 'call': case 'lock': case 'end': case 'block': case 'stamp': case 'record': return ''
+      case 'aside': case 'call': case 'close': case 'lock': case 'end': case 'block': case 'stamp': case 'record': return ''
     }
   }
 

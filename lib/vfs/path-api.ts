@@ -138,7 +138,9 @@ export class PathApi {
       this.changed(inode, 0, 0, true)
     }
     if (!spec.create) this.program.opened(inode.ino)
-    return new Handle(this, this.files.open(inode, spec.write), path, spec)
+    const file = this.files.open(inode, spec.write)
+    if (!found.inode) file.owesClose = true
+    return new Handle(this, file, path, spec)
   }
 
   async mkdir(path: Path, options: { recursive?: boolean; mode?: number } = {}): Promise<void> {

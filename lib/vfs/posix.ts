@@ -15,7 +15,7 @@ import type { OpenFile } from '../file/file.js'
 import type { FlushEngine } from '../file/flush.js'
 import { opOfWrite } from '../file/lost-writes.js'
 import { MAX_CREATE_XATTRS, MAX_FILE_BYTES, MAX_NAME_BYTES, MAX_SYMLINK_BYTES } from '../limits.js'
-import type { Facts } from '../log/facts.js'
+import { CLOSED, type Facts } from '../log/facts.js'
 import { WHATEVER, writtenAt, type CreateOp, type LinkOp, type Op, type RenameOp, type UnlinkOp, type SetAttrOp, type XattrOp } from '../log/ops.js'
 import { OpenCopies, type OpenCopiesHost } from './conflict-copies.js'
 import type { DriveEngine } from '../order/engine.js'
@@ -29,6 +29,7 @@ import { SystemFolder } from '../tree/system-folder.js'
 import type { Outcome } from '../tree/tree.js'
 import type { Replica } from '../replica/replica.js'
 import { EarlyAnswers } from './early-answers.js'
+import { recordClose, recordWrite } from './file-closes.js'
 import { Syncs, type SyncHost } from './syncs.js'
 import { Watchers } from './watchers.js'
 import { copyOf } from '../util/short-bytes.js'
@@ -184,7 +185,7 @@ export class Posix {
       const made = this.make(parentIno, name, S_IFREG | 0o644, 0, owner, { xattrs, access, program }) as Result<Inode>
       if (typeof made === 'string') return made
       const pieces = data.length > 0 ? [{ off: 0, data }] : []
-      const outcome = engine.submit(opOfWrite(this.#p, { ino: made.ino, pieces, mtime, ctime: clock.now() })!)
+      const outcome = engine.submit({ ...opOfWrite(this.#p, { ino: made.ino, pieces, mtime, ctime: clock.now() })!, facts: CLOSED })
       if (outcome !== '') throw new Error(`invariant: writing to a new file failed (${String(outcome)})`)
       return made
     })
@@ -221,10 +222,13 @@ export class Posix {
   /** Gives a first name to an inode that others have never heard of: it is logged as made now, with what the tree has of it. */
   introduce(inode: Inode, parent: number, name: Buffer, facts?: Facts): Soon<Outcome> {
     const op: Op = { type: 'link', ino: inode.ino, parent, name, time: this.#p.clock.now(), facts }
+    const file = this.#p.files.find(inode.ino)
+    const isClosed = !file || (file.isClosed && !file.isDirty)
+    if (file) file.owesClose = !isClosed
     // No other op may come between these.
     this.#p.journal.takeOwed()
     // The tree has the whole file at once. After a commit of only some of its ops, a crash would leave the others with less.
-    return this.#p.journal.together(() => this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => opsIntroducing(this.#p.tree, inode, parent, name, this.#p.journal.newOpId(), facts)))
+    return this.#p.journal.together(() => this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => opsIntroducing(this.#p.tree, inode, parent, name, this.#p.journal.newOpId(), facts, isClosed)))
   }
 
   unlink(parentIno: number, name: Buffer, dir: boolean): Soon<Outcome> {
@@ -511,6 +515,7 @@ export class Posix {
     if (!inode) return replica.localLog.isTakenBack(op.ino) ? engine.submit(op) : 'ENOENT'
     // A flush needs no check, because the file was opened for writing.
     if (!inode.pending) this.systemFolder.refuseFrozen(inode)
+    recordWrite(op, this.#p.files.find(op.ino))
     const outcome = this.views.to.written(inode, op)
     if (outcome !== undefined) {
       // The data has gone to a view, by an op that the redo file may never hear of.
@@ -528,9 +533,13 @@ export class Posix {
     return this.#p.replica.applyLocal(op)
   }
 
+  /** The file's writers have finished, so other devices may take what it has now for a whole version. */
+  finish(file: OpenFile): void { recordClose(this.#p, file) }
+
   /** A handle is closed, which was opened to write or not. */
   release(file: OpenFile, mayWrite: boolean): void {
     const { files, journal } = this.#p
+    if (mayWrite && file.writers === 1) this.finish(file)
     if (file.opens === 1) files.closed(file)
     files.release(file, mayWrite)
     if (mayWrite && file.writers === 0 && !journal.stopped) this.copies.closed(file)

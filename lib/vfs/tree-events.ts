@@ -24,8 +24,8 @@ export interface InodeEvent {
   readonly ino: number
   /** The inode that programs were shown in its place until now (StandIns). */
   readonly replaced?: number
-  /** Of 'closed': the writer is on another device, and may not have finished after all. */
-  readonly isAssumed?: boolean
+  /** Of 'closed': the event does not count if a program on another device is still writing (`Watchers.unfinished`). */
+  readonly isRemote?: boolean
 }
 
 export type TreeEvent = NameEvent | InodeEvent
@@ -46,7 +46,7 @@ export function keyOf({ dir, name }: Entry): string {
 export function written(ino: number): InodeEvent[] {
   return [
     { type: 'modified', ino },
-    { type: 'closed', ino, isAssumed: true },
+    { type: 'closed', ino, isRemote: true },
   ]
 }
 
@@ -111,7 +111,7 @@ export class EventReporter {
     if (!this.#sink.isHeard()) return
     this.#sink.report([
       { type: 'modified', ino, replaced },
-      { type: 'closed', ino, isAssumed: replaced !== 0 },
+      { type: 'closed', ino, isRemote: replaced !== 0 },
     ])
   }
 }

@@ -67,7 +67,14 @@ export class Unnamed extends Handle implements UnnamedFile {
     const { tree, posix } = host
     const { parent, inode: there } = finder.entry(path)
     const source = copyOf === undefined ? undefined : permissionsOf(tree, finder.file(copyOf))
-    const made = posix.makeUnlinked(parent.ino, source ? source.mode & 0o777 : mode, 0, source ?? owner, undefined, host.program)
+    const made = posix.makeUnlinked(
+      parent.ino,
+      source ? source.mode & 0o777 : mode,
+      0,
+      source ?? owner,
+      undefined,
+      host.program,
+    )
     if (typeof made === 'string') throw error(made, path)
     const file = new Unnamed(host, finder, made, path)
     try {
@@ -128,6 +135,7 @@ export class Unnamed extends Handle implements UnnamedFile {
     if (there && how === 'create') throw error('EEXIST', path)
     if (there?.isDir) throw error('EISDIR', path)
     if (there?.isFile) await this.#takeOver(there, dropsXattrs)
+    posix.finish(this.file)
     // A rename replaces a file, and a link does not.
     const from = there ? await this.#stageIn(parent) : this.#temporary
     const outcome = await (from

@@ -3,6 +3,7 @@ import { isSame, seen, type ChangeSet } from '../tree/changes.js'
 import { S_IFDIR, S_IFMT, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { within } from '../util/wait.js'
+import { UnfinishedFiles } from './file-closes.js'
 import { remoteEvents, type Rebinding } from './remote-events.js'
 import { EventReporter, type TreeEvent } from './tree-events.js'
 import type { Tasks } from '../faults/tasks.js'
@@ -47,6 +48,7 @@ export class Watchers {
   count = 0
   /** Reports the changes that this device makes other than through a mount. */
   readonly events: EventReporter
+  readonly unfinished = new UnfinishedFiles()
   readonly #all = new Set<Watcher>()
   readonly #host: WatchersHost
 
@@ -143,6 +145,11 @@ export class Watchers {
       else if (!isSame(old, seen(now))) this.tell(null, (w) => w.inodeChanged(ino, -1, 0))
     }
     if (rebindings) this.#report(null, () => remoteEvents(tree, changes, rebindings))
+  }
+
+  /** Reports that writers on other devices have closed these files, which have not changed since they were last reported. */
+  closed(inos: readonly number[]): void {
+    if (inos.length > 0) this.#report(null, () => inos.map((ino) => ({ type: 'closed', ino })))
   }
 
   #concerns(watcher: Watcher, changes: ChangeSet): boolean {

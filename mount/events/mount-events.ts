@@ -8,7 +8,7 @@ import type { Drive } from '../../lib/drive.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
 import { NameFinder } from '../../lib/vfs/name-finder.js'
 import { currentState, entriesOf, isNameEvent, written } from '../../lib/vfs/tree-events.js'
-import type { Entry, InodeEvent, NameEvent, TreeEvent } from '../../lib/vfs/tree-events.js'
+import type { Entry, NameEvent, TreeEvent } from '../../lib/vfs/tree-events.js'
 import type { Notifier } from '../operations.js'
 import { EventCalls } from './event-calls.js'
 import { EventQueue, type Pending } from './event-queue.js'
@@ -18,14 +18,8 @@ import { Routes, type KnownNodes } from './routes.js'
 
 /** Four times inotify's default queue. Further events are replaced by one IN_ATTRIB for each inode that they concern. */
 const MAX_PENDING = 65_536
-/**
- * A file of this size may arrive in several parts, and nothing marks the last one. So it counts as closed when it has
- * not changed for longer than a writer's device keeps data unflushed.
- */
-const LARGE_BYTES = 1 << 20
-const QUIET_MS = 1500
 
-type EventsDrive = Pick<Drive, 'posix' | 'tree' | 'order' | 'tasks'>
+type EventsDrive = Pick<Drive, 'posix' | 'tree' | 'tasks'>
 
 export class MountEvents {
   readonly #drive: EventsDrive
@@ -40,8 +34,6 @@ export class MountEvents {
   readonly #summarized = new Set<number>()
   /** The modification time that each moved file had when the move was reported. */
   readonly #movedAt = new WeakMap<NameEvent, string | undefined>()
-  /** The files that count as closed when their timer expires. */
-  readonly #closing = new Map<number, NodeJS.Timeout>()
   #state: 'idle' | 'running' | 'closed' = 'idle'
 
   constructor(drive: EventsDrive, nodes: KnownNodes, notifier: Notifier, replayer: Replayer) {
@@ -78,7 +70,6 @@ export class MountEvents {
 
   close(): void {
     this.#state = 'closed'
-    for (const timer of this.#closing.values()) clearTimeout(timer)
   }
 
   #add(event: TreeEvent): void {
@@ -90,26 +81,10 @@ export class MountEvents {
       for (const ino of known) this.#summarized.add(ino)
       return
     }
-    if (event.type === 'closed' && this.#isClosedLater(event)) return
+    if (event.type === 'closed' && event.isRemote && this.#drive.posix.watchers.unfinished.has(event.ino)) return
     if (isNameEvent(event) && event.type !== 'removed') this.#finder.note(event.ino, event.at)
     if (event.type === 'moved') this.#movedAt.set(event, this.#stampOf(event.ino))
     this.#queue.add(event)
-  }
-
-  #isClosedLater({ ino, isAssumed }: InodeEvent): boolean {
-    clearTimeout(this.#closing.get(ino))
-    this.#closing.delete(ino)
-    const size = this.#drive.tree.get(ino)?.size ?? 0
-    // With strong order, a new name arrives before the content.
-    const mayGrow = size >= LARGE_BYTES || (size === 0 && Boolean(this.#drive.order.follower))
-    if (!isAssumed || !mayGrow) return false
-    const expired = (): void => {
-      this.#closing.delete(ino)
-      this.#queue.add({ type: 'closed', ino })
-      this.add([])
-    }
-    this.#closing.set(ino, setTimeout(expired, QUIET_MS).unref())
-    return true
   }
 
   async #run(): Promise<void> {

@@ -129,15 +129,15 @@ test('programs that watch a mount are told of changes from elsewhere', async (t)
     t.is(await events(() => drive.rm('/w/api2')), 'DELETE w/api2')
   })
 
-  await t.test('a large file that arrives in parts is closed in the end', async (t) => {
+  await t.test('a file is closed only when its writer has closed it', async (t) => {
     const writer = await a.shell()
-    await writer.ask('exec 3> w/large; head -c 6M /dev/urandom >&3')
-    await watching.before('MODIFY')
-    await writer.ask('head -c 6M /dev/urandom >&3; exec 3>&-')
+    const after = (command: string): Promise<string> => events(() => writer.ask(command))
+    t.is(await after('exec 3> w/slow; echo 1 >&3'), 'CREATE w/slow; MODIFY w/slow')
+    t.is(await after('head -c 6M /dev/urandom >&3'), 'MODIFY w/slow')
+    t.is(await after('exec 3>&-'), 'CLOSE_WRITE w/slow', 'although nothing was left to write')
+    t.is(await b.sh('md5sum < w/slow'), await a.sh('md5sum < w/slow'))
+    t.ok((await after(': > w/empty')).endsWith('CLOSE_WRITE w/empty'))
     await writer.end()
-    await devices.settle()
-    await until('it is closed', async () => (await events(async () => {})).includes('CLOSE_WRITE w/large'))
-    t.is(await b.sh('md5sum < w/large'), await a.sh('md5sum < w/large'))
   })
 
   await t.test('gio and drive.fs.watch are told', async (t) => {

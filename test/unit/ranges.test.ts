@@ -123,6 +123,7 @@ const OPS: Record<Op['type'], fc.Arbitrary<object>> = {
   }),
   xattr: fc.record({ ino, name: bytes, value: fc.option(bytes), mode: maybe(number), ctime: time }),
   author: fc.record({ name: bytes }),
+  close: fc.record({ ino }),
   call: fc.record({ session: fc.nat(), number: fc.nat(), place: fc.nat(), device: fc.constant(Buffer.alloc(32, 4)) }),
   lock: fc.record({
     ino,

@@ -1,6 +1,7 @@
 /** Files that are changed in small steps while other devices are connected. */
 import test, { type Assert } from 'brittle'
 import { turnKnobs } from '../../lib/knobs.js'
+import { CLOSED } from '../../lib/log/facts.js'
 import type { ContentOp, Op } from '../../lib/log/ops.js'
 import { Trickles } from '../../lib/log/trickles.js'
 import { drive, make } from '../helpers/cut-store.js'
@@ -15,6 +16,13 @@ test('only small changes that have gone on for a while may wait', (t) => {
   t.absent(trickles.note(write(80, 0), 4100), 'a save')
   t.absent(trickles.note(write(1 << 20), 4200), 'a large write')
   t.absent(trickles.note(write(80), 7000), 'a change after a pause')
+})
+
+test('a file that is rewritten and closed again and again never waits', (t) => {
+  const trickles = new Trickles()
+  const [emptied, filled] = [write(0, 0), { ...write(80), facts: CLOSED }]
+  const waits = [0, 1000, 2000, 3000, 4000].flatMap((nowMs) => [emptied, filled].map((op) => trickles.note(op, nowMs)))
+  t.absent(waits.includes(true))
 })
 
 async function tricklingLog(t: Assert) {

@@ -47,7 +47,7 @@ export function namedBy(op: Op): Footprint {
 }
 
 function addNamed(op: Op, uses: Uses): void {
-  if (!('ino' in op) || op.type === 'lock' || op.type === 'stamp') return
+  if (!('ino' in op) || op.type === 'lock' || op.type === 'stamp' || op.type === 'close') return
   uses.write(op.ino)
   if ('parent' in op) uses.read(op.parent)
   if (op.type === 'rename') {
