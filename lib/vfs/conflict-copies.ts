@@ -69,7 +69,7 @@ export class OpenCopies {
     if (!place) return
     const name = tree.openName(place.key, place.name)
     if (fileUnit(tree, place.parent, name).journals.some(({ size }) => size > 0)) return
-    void engine.submit({ type: 'unlink', parent: place.parent, name, ino: inode.ino, dir: false, time: clock.now() })
+    void engine.submit({ type: 'unlink', parent: place.parent, name, ino: inode.ino, dir: false, time: clock.now(), facts: { reason: 'equal-copy' } })
     this.#entryChanged(place.parent, name)
   }
 

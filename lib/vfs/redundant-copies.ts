@@ -10,6 +10,7 @@ import { slicer, type Clock } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
+import type { Reason } from '../log/facts.js'
 import { movedOrigin, type LocalChunk } from '../log/ops.js'
 import { tidyingOf, type TidyingHost } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
@@ -136,7 +137,7 @@ export class RedundantCopies {
       joinedBytes === undefined
         ? await this.#areEqual(copy, file, isSteady)
         : await this.#moveLines(copy, joinedBytes, file, isSteady)
-    if (isRedundant && isSteady()) this.#remove(copy)
+    if (isRedundant && isSteady()) this.#remove(copy, joinedBytes === undefined ? 'equal-copy' : 'joined-log')
   }
 
   /** Returns a function that tests whether the inode still has one name, its current content, and no writer. */
@@ -236,7 +237,7 @@ export class RedundantCopies {
     return Buffer.concat(await this.#host.reader.read(inode, from, to - from))
   }
 
-  #remove(copy: Inode): void {
+  #remove(copy: Inode, reason: Reason): void {
     const {
       clock,
       posix,
@@ -254,6 +255,7 @@ export class RedundantCopies {
       ino: copy.ino,
       dir: false,
       time: clock.now(),
+      facts: { reason },
     })
     posix.watchers.tell(null, (w) => w.entryChanged(place.parent, name))
     posix.watchers.events.removed(place.parent, name, copy.ino, false)
