@@ -19,15 +19,12 @@ import { Reader, Writer } from '../util/codec.js'
 import { decodeBasis, DIGEST_BYTES, encodeBasis, type Basis } from './basis.js'
 import { decodeFacts, encodeFacts, type Factual } from './facts.js'
 import { isMode, MAX_U32, nameFault } from './fields.js'
+import { decodeRules, encodeRules, FORMER_MODE, type Rules } from './rules.js'
 
 /** An op that may state its basis, and is then merged by the rules `saves`. */
 export interface Based extends Factual { basis?: Basis | undefined; rules?: Rules | undefined }
 
-/**
- * Present if the op is merged by the rules `merge-3`, with a horizon. `revives`: the op restores a file that
- * this op has removed. No earlier entry of its device has acknowledged that removal, so every device still has the file.
- */
-export interface Rules { revives?: number }
+export type { Rules }
 
 /** Makes a name and, unless it is a hard link, an inode. */
 export interface CreateOp extends Based {
@@ -247,8 +244,6 @@ const APPEND = 10
 const BASIS = 17
 /** The same for the rules, which precede the basis. Their flags are a uint, so later rules have room. */
 const RULES = 18
-const REVIVES = 1
-const FORMER_MODE = 2
 /** The same for the facts, which precede the rules. */
 const FACTS = 20
 const BASED_TYPES = [TYPE.create, TYPE.link, TYPE.unlink, TYPE.rename, TYPE.content, APPEND]
@@ -328,8 +323,7 @@ export function encodeOp(w: Writer, op: Op, codec: InodeCodec): void {
   }
   if ('rules' in op && op.rules) {
     w.byte(RULES)
-    w.uint(op.rules.revives ? REVIVES : 0)
-    if (op.rules.revives) putIno(w, op.rules.revives, codec)
+    encodeRules(w, op.rules, (id) => putIno(w, id, codec))
   }
   if ('formerMode' in op && op.formerMode !== undefined) {
     w.byte(RULES)
@@ -457,7 +451,7 @@ export function decodeOp(r: Reader, codec: InodeCodec): Op {
 function decodeMarked(type: number, r: Reader, codec: InodeCodec): Op {
   const flags = type === RULES ? r.uint() : undefined
   if (flags === FORMER_MODE) return decodeWithFormerMode(r, codec)
-  const rules = flags === undefined ? undefined : getRules(flags, r, codec)
+  const rules = flags === undefined ? undefined : decodeRules(flags, r, () => getIno(r, codec))
   if (rules) type = r.byte()
   const basis = type === BASIS ? decodeBasis(r, () => getIno(r, codec)) : undefined
   if (basis) type = r.byte()
@@ -473,13 +467,6 @@ function decodeWithFormerMode(r: Reader, codec: InodeCodec): Op {
   const [formerMode, formerAcl, type] = [r.uint(), r.uint(), r.byte()]
   if (formerMode > 0o777 || (type !== TYPE.setattr && type !== TYPE.xattr)) throw fail('EIO', 'log entry: unknown merge rules')
   return { ...decodeFields(type, r, codec) as SetAttrOp | XattrOp, formerMode, ...(formerAcl !== 0 && { formerAcl }) }
-}
-
-function getRules(flags: number, r: Reader, codec: InodeCodec): Rules {
-  if (flags === 0) return {}
-  const revives = flags === REVIVES ? getIno(r, codec) : 0
-  if (revives === 0) throw fail('EIO', 'log entry: unknown merge rules')
-  return { revives }
 }
 
 function decodeFields(type: number, r: Reader, codec: InodeCodec): Op {

@@ -1,6 +1,7 @@
 /** Adds the basis (lib/log/basis.ts) to the ops of this device, just before they are applied on a shared drive. */
 import { MAX_KEPT, type Basis } from '../log/basis.js'
 import { isBased, type BasedOp, type ContentOp, type Op, type RenameOp, type UnlinkOp } from '../log/ops.js'
+import type { Rules } from '../log/rules.js'
 import { RecentMap } from '../util/recent-map.js'
 import { ACL_ACCESS } from './acl.js'
 import { writing } from './clone-content.js'
@@ -16,6 +17,7 @@ import type { Tree } from './tree.js'
 import type { UndoRecord } from './undo-record.js'
 
 const MAX_MOVED = 8192
+const MAX_USED_NAMES = 8192
 
 /** A file that lost a name through the op `since`, and still has another. */
 type Moved = NonNullable<Basis['replaces']>
@@ -26,6 +28,7 @@ export class BasisNotes {
   readonly #systemFolder: SystemFolder
   /** Keyed by the name that has become free, or by inode after an exchange, which frees no name. */
   readonly #moved = new RecentMap<string | number, Moved>(MAX_MOVED)
+  readonly #usedNames = new RecentMap<number, Rules['writtenName']>(MAX_USED_NAMES)
   readonly #followers = new WeakSet<Op>()
 
   constructor(tree: Tree) {
@@ -54,7 +57,14 @@ export class BasisNotes {
     }
     if (!isBased(op)) return
     const revives = this.removalBefore(op)
-    op.rules = revives ? { revives } : {}
+    op.rules = revives ? { revives, isMerge4: true } : { isMerge4: true }
+    const writtenName = op.type === 'content' ? this.#usedNames.get(op.ino) : undefined
+    if (writtenName) op.rules.writtenName = writtenName
+  }
+
+  /** Call it when a program has found a file under a name. A write does not tell which hard link it goes through. */
+  found(inode: Inode, parent: number, name: Buffer): void {
+    if (inode.isFile && inode.nlink > 1) this.#usedNames.set(inode.ino, { parent, name: Buffer.from(name) })
   }
 
   /** If the op gives a removed file a name again, returns the op that removed it, and otherwise 0. */
@@ -102,6 +112,7 @@ export class BasisNotes {
   /** Call when the ids of recent ops are no longer valid. */
   forget(): void {
     this.#moved.clear()
+    this.#usedNames.clear()
   }
 
   /** Whether the op creates a conflict name in a directory where the plain name exists. */

@@ -65,6 +65,10 @@ export class HorizonState implements MergeState {
     this.#lastKey = undefined
   }
 
+  get isMerge4(): boolean {
+    return this.#rules?.isMerge4 === true
+  }
+
   #hides(op: number): boolean {
     return this.#rules !== undefined && op !== this.#id && this.#position.sees(op) && this.#position.isBeforeHorizon(op)
   }

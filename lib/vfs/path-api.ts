@@ -137,6 +137,7 @@ export class PathApi {
       await this.#want(this.posix.setattr(inode.ino, { size: 0 }), path)
       this.changed(inode, 0, 0, true)
     }
+    if (spec.write) this.posix.found(inode, found.parent.ino, found.name)
     if (!spec.create) this.program.opened(inode.ino)
     const file = this.files.open(inode, spec.write)
     if (!found.inode) file.owesClose = true

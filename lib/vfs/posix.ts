@@ -142,7 +142,14 @@ export class Posix {
     if (!parent.isDir) return 'ENOTDIR'
     const ino = this.#p.tree.lookup(parent, name)
     if (ino === 0) return name.length > MAX_NAME_BYTES ? 'ENAMETOOLONG' : 'ENOENT'
-    return this.#p.tree.get(this.standIns.to.shownFor(ino)) ?? 'EIO'
+    const inode = this.#p.tree.get(this.standIns.to.shownFor(ino))
+    if (inode) this.found(inode, parent.ino, name)
+    return inode ?? 'EIO'
+  }
+
+  /** A program has found a file under this name, and may write to it. */
+  found(inode: Inode, parent: number, name: Buffer): void {
+    if (inode.nlink > 1) this.#p.replica.applier.notes.found(inode, parent, name)
   }
 
   /** As Tree.list, but as programs see the directory: with stand-ins, and without the system folder. */

@@ -29,6 +29,23 @@ check('a file goes only with its last hard link', `${FILE}, 1 ln f g`, [
   [['create tmp, mv tmp f', 'create tmp, mv tmp g'], 'f= g='],
 ])
 
+const LINKED = `${FILE}, 1 mkdir d, 1 ln f d/g, 1 ln f d/h, 1 mkdir .x, 1 ln f .x/i, 1 mkdir .trash, 1 ln f .trash/j`
+
+test('a conflict copy lies beside the hard link that was written to, unless that is in a trash', (t) => {
+  const copyAfter = (steps: string) => /\S+\*=\d/.exec(outcomeOf(`${LINKED}, 1 sync, ${steps}`))?.[0]
+  for (const name of ['f', 'd/g', 'd/h', '.x/i']) t.is(copyAfter(`1 write ${name} 2, 2 write d/g 3`), `${name}*=2`)
+  t.is(copyAfter('1 write .trash/j 2, 2 write d/h 3'), 'd/h*=2')
+  t.is(copyAfter('1 write f 2, 1 mv f .trash/f, 2 write d/h 3'), 'd/h*=2')
+  for (const name of ['f', 'd/g', 'd/h']) {
+    const removals = ['f', 'd/g', 'd/h'].flatMap((other) => (other === name ? [] : `1 rm ${other}`)).join(', ')
+    t.is(copyAfter(`${removals}, 1 write .trash/j 2, 2 write .trash/j 3`), `${name}*=2`)
+  }
+})
+
+check('a conflict copy does not lie beside a hard link that its writer had not seen', `${FILE}, 1 mkdir d`, [
+  [['write f 2', 'ln f d/g, write d/g 3'], 'd/g*=3 d/g=2 f=2', 'd/g=3 f*=2 f=3'],
+])
+
 check('each of two writes is applied to the content that it was made to', `${FILE}, 1 download f 4`, [
   [['patch f 2', 'write f 3'], 'f*=2+4 f=3', 'f*=3 f=2+4'],
   [['patch f 2, patch f 5', 'patch f 3'], 'f*=3+4 f=5+4', 'f*=5+4 f=3+4'],

@@ -58,4 +58,7 @@ export const MUTATIONS: Record<string, Mutation> = {
   'write-makes-no-copy': change('merge/writes', '!isSuperseded && !isOwn', 'false'),
   'lines-follow-raw-data': change('merge/writes', "rival?.type !== 'content' || !rival.basis?.isRaw", 'true'),
   'write-lacks-its-base': change('merge/writes', 'this.#reconstruct(inode, file, write))', 'undefined)'),
+  'copy-ignores-written-name': change('merge/written-name', 'a.written - b.written', '0'),
+  'copy-goes-to-trash': change('merge/written-name', 'a.isInTrash - b.isInTrash', '0'),
+  'copy-is-hidden': change('merge/written-name', 'a.isHidden - b.isHidden', '0'),
 }

@@ -38,6 +38,8 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
   for (const [rules, prefix] of [
     [{}, '1200'],
     [{ revives: INO_HIGH + 9 }, '12010109'],
+    [{ isMerge4: true }, '1204'],
+    [{ isMerge4: true, writtenName: { parent: 1, name: op.name } }, '120c00010166'],
   ] as const) {
     const ruled = new Writer()
     encodeOp(ruled, { ...revised, rules }, codec)
@@ -59,7 +61,8 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
   t.is(seen.take().toString('hex'), encoded)
   t.alike(decodeOp(new Reader(Buffer.from(encoded, 'hex')), codec), chmod)
   const malformed = {
-    'unknown rules': `1204${link}`,
+    'unknown rules': `1220${link}`,
+    'a field of merge-4 without its mark': `120800010166${link}`,
     'a former mode of another op': `12020000${link}`,
     'rules after the basis': `11001200${link}`,
     'rules of another op': '12000800',

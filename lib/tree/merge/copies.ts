@@ -4,6 +4,7 @@ import { S_IFREG } from '../../log/fields.js'
 import type { MergeNames } from './names.js'
 import { COPY_INO, copyNumber, isCopyNumber } from './numbers.js'
 import { authorOf, ROOT_INO, WAS_APPENDED_TO, type MergeInode, type MergeState, type Outcome } from './state.js'
+import { writtenName } from './written-name.js'
 
 export class MergeCopies {
   readonly #state: MergeState
@@ -17,7 +18,7 @@ export class MergeCopies {
   /** Copies the file's current content into a conflict copy beside it. */
   copy(inode: MergeInode, id: number, ino = copyNumber(inode.version, id)): void {
     const view = inode.stored
-    const place = this.#state.placeOf(inode)
+    const place = writtenName(this.#state, inode, [inode.version, id])
     const dir = place && this.#state.get(place.parent)
     if (!place || !dir || this.#state.get(ino) || view.size === 0) return
     const name = this.#names.conflictName(dir, place.name, authorOf(inode), {
@@ -81,7 +82,7 @@ export class MergeCopies {
       for (const e of before.extents) state.addExtent(copy, e.off, e.len, e.chunk, e.coff)
       state.copyRuns(before, copy)
     }
-    const place = isNamed && original ? state.placeOf(original) : undefined
+    const place = isNamed && original ? writtenName(state, original, [version, id]) : undefined
     const dir = place && state.get(place.parent)
     if (dir) {
       state.name(copy, dir, this.#names.conflictName(dir, place.name, authorOf(copy), time), id, time)

@@ -101,6 +101,9 @@ export interface Choice {
 }
 
 export interface MergeState {
+  /** Whether the current op has the mark `merge-4`. */
+  readonly isMerge4: boolean
+
   // Earlier ops. Nothing is known of those before the horizon.
 
   /** Whether the ops that an op has seen may be in another order here than on its device, as with a chain. */

@@ -12,6 +12,7 @@ import type { Device } from './device.js'
 import { repackOf } from './repacks.js'
 
 export const LINE_BYTES = 10
+export const ATTRIBUTE = Buffer.from('user.a')
 
 type Call = (d: Device, file: string, argument: string) => boolean
 
@@ -61,8 +62,10 @@ function making(mode: number): Call {
 
 function writing(fields: (size: number) => Partial<ContentOp>): Call {
   return (d, file, text) => {
-    const { inode } = find(d, file)
+    const { place, inode } = find(d, file)
     if (!inode?.isFile) return false
+    // A released build notes no names.
+    if (place) d.applier.notes.found?.(inode, place.parent, place.name)
     const h = Buffer.alloc(32, Number(text))
     const op: ContentOp = {
       type: 'content',
@@ -162,7 +165,7 @@ export const CALLS: Record<string, Call> = {
   },
   setxattr(d, file, length) {
     const { inode } = find(d, file)
-    const [name, value] = [Buffer.from('user.a'), Buffer.alloc(Number(length))]
+    const [name, value] = [ATTRIBUTE, Buffer.alloc(Number(length))]
     return !!inode && submit(d, { type: 'xattr', ino: inode.ino, name, value, ctime: timeOf(d) }, inode)
   },
   open: (d, file) => open(d, find(d, file).inode?.ino),
