@@ -2,9 +2,11 @@
  * A move wins against a removal. But a folder is removed file by file, and those removals do not conflict with its move, so
  * the merge leaves the moved folder empty. It gets back what the moving device had in it.
  */
-import { foldersFrom } from '../tree/inode-permissions.js'
+import { isTidying } from '../log/facts.js'
+import { foldersAbove, foldersFrom } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
 import { isMove, type Move, type Name } from './recent-ops.js'
+import { RefilledFiles } from './refilled-files.js'
 import type { Scene } from './scene.js'
 
 /** A file or folder that has lost a name. */
@@ -25,15 +27,18 @@ type Step = () => void
 
 export class EmptiedFolders {
   readonly #scene: Scene
+  readonly #refilled: RefilledFiles
   /** By former folder. Created for the first rescue, because most reviews have none. */
   #removed: Map<number, Removed[]> | undefined
 
   constructor(scene: Scene) {
     this.#scene = scene
+    this.#refilled = new RefilledFiles(scene)
   }
 
   /** Call it for each file and folder whose names have changed. */
   *refill(ino: number): Generator<Step, undefined> {
+    if (this.#refilled.has(ino)) yield () => this.#refilled.unite(ino)
     const rescue = this.#rescueOf(ino)
     if (!rescue) return
     const folders = [{ former: ino, dir: ino }]
@@ -41,7 +46,7 @@ export class EmptiedFolders {
       for (const item of this.#removedFrom(former)) {
         yield () => {
           const place = { dir, name: item.name }
-          if (this.#isDue(item, place, rescue)) this.#bringBack(item.inode, place, rescue)
+          if (this.#isDue(item, former, place, rescue)) this.#bringBack(item.inode, place, rescue)
           const there = item.inode.isDir ? this.#scene.places.at(place)?.inode : undefined
           if (there?.isDir) folders.push({ former: item.inode.ino, dir: there.ino })
         }
@@ -54,20 +59,28 @@ export class EmptiedFolders {
     const removal = ops.removals.get(ino)
     const folder = removal === undefined ? undefined : tree.get(ino)
     if (removal === undefined || !folder?.isDir || folder.nlink === 0) return undefined
-    const move = ops.changesOf(ino).findLast((one): one is Move => isMove(one) && ops.areConcurrent(one.id, removal))
+    // A move with which dfs has tidied up does not show that anybody wants to keep the folder.
+    const isRescue = (id: number): boolean => ops.areConcurrent(id, removal) && !isTidying({ facts: ops.factsOf(id) })
+    const move = ops.changesOf(ino).findLast((one): one is Move => isMove(one) && isRescue(one.id))
     return move && places.isOrdinary(folder, places.of(folder)) ? { move, removal } : undefined
   }
 
   /** Whether the moving device had the item, only the removing device has taken it away, and nothing has taken its place. */
-  #isDue({ inode, id }: Removed, place: Name, { move, removal }: Rescue): boolean {
+  #isDue({ inode, name, id }: Removed, former: number, place: Name, { move, removal }: Rescue): boolean {
     const { tree, ops, places } = this.#scene
-    const changes = ops.changesOf(inode.ino).map((change) => change.id)
+    const file = tree.get(inode.ino)
     const creation = ops.creations.get(inode.ino)
+    const isHere = (one: Name | undefined): boolean => ops.isSame(one, { dir: former, name })
+    const changes = ops.changesOf(inode.ino)
+    // The removal of another hard link says nothing about this one.
+    const losses = changes.filter(({ lost, gained, discarded }) => lost && (gained || discarded || isHere(lost)))
+    const isNewName = changes.some((change) => isHere(change.gained) && !ops.hasSeen(move.id, change.id))
     return (
-      tree.get(inode.ino)?.nlink === 0 &&
+      file !== undefined &&
+      (file.nlink === 0 || (!file.isDir && !isNewName && !tree.rows.conflicts.has(file.ino))) &&
       Boolean(tree.get(place.dir)?.nlink) &&
       !ops.hasSeen(move.id, id) &&
-      [id, ...changes].every((one) => ops.hasSeen(removal, one)) &&
+      [id, ...losses.map((loss) => loss.id)].every((one) => ops.hasSeen(removal, one)) &&
       (creation === undefined || ops.hasSeen(move.id, creation)) &&
       !places.at(place) &&
       !ops.isFilledAfter(place, move.id)
@@ -76,10 +89,17 @@ export class EmptiedFolders {
 
   #bringBack(inode: Inode, place: Name, { move }: Rescue): void {
     const { tree, ops, edits } = this.#scene
-    if (!inode.isFile) return void edits.createLike(inode, place)
-    // Contents that the moving device has not seen were written in the folder's former place.
-    const isChanged = ops.writesTo(inode.ino).some((write) => !ops.hasSeen(move.id, write))
-    edits.copy(inode, place, isChanged ? foldersFrom(tree, move.lost.dir) : [])
+    if (inode.isDir) return void edits.createLike(inode, place)
+    // Contents that the moving device has not seen were written in the folder's former place, or through another name.
+    const isChanged = ops
+      .writesTo(inode.ino)
+      .some((write) => !ops.hasSeen(move.id, write) && ops.factsOf(write)?.reason !== 'refill')
+    const left = isChanged ? foldersFrom(tree, move.lost.dir) : []
+    const file = tree.get(inode.ino)!
+    if (file.nlink > 0) return void edits.link(file, place, isChanged ? [...left, ...foldersAbove(tree, file)] : [])
+    const copy = this.#refilled.copiesOf(file).at(-1)
+    if (copy) edits.adopt(file, copy)
+    edits.copy(file, place, left)
   }
 
   #removedFrom(dir: number): Removed[] {

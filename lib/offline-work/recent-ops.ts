@@ -1,4 +1,5 @@
 /** An index of the ops around a merge. It tells which ops were concurrent, and what each did as its own device saw it. */
+import type { Facts } from '../log/facts.js'
 import { INO_HIGH, type Op } from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
 import { hasSeen, type Order } from '../replica/concurrency.js'
@@ -75,6 +76,11 @@ export class RecentOps {
   /** Whether the op `id` has changed a name of this file or folder. */
   isNaming(ino: number, id: number): boolean {
     return this.#changes.get(ino)?.some((change) => change.id === id) ?? false
+  }
+
+  factsOf(id: number): Facts | undefined {
+    const op = this.#order.unsettled.opOf(id)
+    return op && 'facts' in op ? op.facts : undefined
   }
 
   /** Negative if the op `a` comes before `b`. */

@@ -184,3 +184,29 @@ test('a folder that is taken out of the trash keeps its files although another d
   await expectFiles(t, group, ['/taxes/2026/return=return', '/taxes/blank=', '/taxes/latest=return'])
   for (const { fs } of group.drives) t.alike((await fs.readdir('/taxes')).sort(), ['2026', 'blank', 'empty', 'latest'])
 })
+
+test('the files of a moved folder come back with their tags and hard links, also if both devices bring them back', async (t) => {
+  const group = await pair(t, { '/one/a': 'linked', '/one/c': 'tagged', '/outside': 'shared' })
+  const [tag, [first]] = [Buffer.from('user.xdg.tags'), group.drives]
+  await first.link('/one/a', '/one/b')
+  await first.link('/outside', '/one/d')
+  await first.setXattr('/one/c', tag, Buffer.from('taxes'))
+  await group.write(
+    (desk) => desk.fs.rm('/one', { recursive: true }),
+    (laptop) => laptop.fs.rename('/one', '/moved'),
+  )
+  const files = ['/moved/a=linked', '/moved/b=linked', '/moved/c=tagged', '/moved/d=shared', '/outside=shared']
+  // One device may show these files while the other's copies are still on their way.
+  await until('the copies are united', async () => {
+    await group.settled()
+    return String(await filesOf(group.drives[0])) === String(files)
+  })
+  await expectFiles(t, group, files)
+  for (const drive of group.drives) {
+    const inoOf = async (path: string) => (await drive.fs.stat(path)).ino
+    t.is(String(await drive.getXattr('/moved/c', tag)), 'taxes')
+    t.is(await inoOf('/moved/a'), await inoOf('/moved/b'))
+    t.is(await inoOf('/moved/d'), await inoOf('/outside'))
+    t.alike(await drive.conflicts(), [])
+  }
+})
