@@ -1,5 +1,5 @@
 /**
- * The one place that decides whether a new file is a save of another (docs/internals/merging.md, "Ways of saving"). It
+ * The one place that decides whether a new file is a save of another (docs/internals/merging.md, "What counts as a save"). It
  * watches the calls of programs, and records its decision in the op that gives the new file its name. It goes by what
  * programs do, and never by how they name their temporary files and backups.
  */
@@ -28,11 +28,14 @@ export class Program {
   }
 }
 
+type NamingOp = CreateOp | LinkOp | RenameOp
+
 /** A file that has not been renamed since its creation. */
 interface NewFile {
   creator: Program | undefined
   /** Later files have higher numbers. */
   serial: number
+  createdSec: number
 }
 
 /** The file that has lost a name, as it was at that moment. */
@@ -40,31 +43,37 @@ interface Former {
   ino: number
   sec: number
   isRenamed: boolean
+  /** It has other names, under which it may be saved too. */
+  isLinked: boolean
   /** The program that has created it under this name, and written to it. */
   author: Program | undefined
+  /** It has left the name to replace another file, so the name was a temporary one. */
+  hasMovedOn?: boolean
 }
 
 /** Call its methods before their op is submitted. A program is undefined if the caller is not known. */
 export class SaveRecorder {
   readonly #newFiles = new RecentMap<number, NewFile>(MAX_NEW_FILES)
   readonly #freeNames = new RecentMap<string, Former>(MAX_FREE_NAMES)
+  /** The files that a save has replaced. They are backups now, and a file that takes a backup's name succeeds nothing. */
+  readonly #superseded = new RecentMap<number, true>(MAX_FREE_NAMES)
   #lastFreedSec = -Infinity
   #serial = 0
 
   /** A program has created a file without a name. */
-  created(ino: number, creator: Program | undefined): void {
-    this.#newFiles.set(ino, { creator, serial: this.#serial++ })
+  created(ino: number, createdSec: number, creator: Program | undefined): void {
+    this.#newFiles.set(ino, { creator, createdSec, serial: this.#serial++ })
   }
 
   creating(op: CreateOp, program: Program | undefined): void {
     if ((op.mode & S_IFMT) !== S_IFREG) return
-    this.created(op.ino, program)
-    this.#record(op, op.ino, this.#take(op.parent, op.name, op.time.sec), program)
+    this.created(op.ino, op.time.sec, program)
+    this.#record(op, { ino: op.ino, mtime: op.time.sec }, this.#take(op.parent, op.name, op.time.sec), program)
   }
 
   linking(op: LinkOp, inode: Inode, program: Program | undefined): void {
     const former = this.#take(op.parent, op.name, op.time.sec)
-    if (this.#isNew(inode, op.time.sec)) this.#record(op, inode.ino, former, program)
+    if (this.#isNew(inode, op.time.sec)) this.#record(op, inode, former, program)
   }
 
   unlinking(op: UnlinkOp, inode: Inode): void {
@@ -76,8 +85,10 @@ export class SaveRecorder {
     const { sec } = op.time
     // Of two files that are exchanged, the later one is the new version.
     const [file, old] = op.exchange && this.#serialOf(over!) > this.#serialOf(inode) ? [over!, inode] : [inode, over]
-    const former = old ? this.#formerOf(old, sec, op.exchange) : this.#take(op.newParent, op.newName, sec)
-    if (this.#isNew(file, sec)) this.#record(op, file.ino, former, program)
+    // An editor moves the backup into place again if its save fails.
+    this.#superseded.delete(file.ino)
+    const former = old ? this.#formerOf(old, sec, false) : this.#take(op.newParent, op.newName, sec)
+    if (this.#isNew(file, sec)) this.#record(op, file, former, program)
     if (!op.exchange) this.#free(op, inode, true)
     for (const one of [file, old]) if (one) this.#newFiles.delete(one.ino)
   }
@@ -86,17 +97,26 @@ export class SaveRecorder {
   forget(): void {
     this.#newFiles.clear()
     this.#freeNames.clear()
+    this.#superseded.clear()
   }
 
   /** `caller` makes the op. It is not the creator of the file if, for example, a script finishes a save with `mv`. */
-  #record(op: CreateOp | LinkOp | RenameOp, ino: number, former: Former | undefined, caller?: Program): void {
-    if (!former || former.ino === ino) return
-    const { creator } = this.#newFiles.get(ino)!
+  #record(
+    op: NamingOp,
+    { ino, mtime }: Pick<Inode, 'ino' | 'mtime'>,
+    former: Former | undefined,
+    caller?: Program,
+  ): void {
+    if (!former || former.ino === ino || this.#superseded.has(former.ino)) return
+    const { creator, createdSec } = this.#newFiles.get(ino)!
     const isOneProgram = creator !== undefined && creator === caller
-    const isSave = creator?.hasOpened(former.ino) === true || (isOneProgram && former.author === creator)
+    const isKnown = creator?.hasOpened(former.ino) === true || (isOneProgram && former.author === creator)
+    // A file that is dated before its creation is a copy from elsewhere. rsync opens the old file only to transfer less.
+    const isSave = isKnown && !former.hasMovedOn && mtime >= createdSec
     // Nothing connects the two files if somebody merely renames one after the other, as in renumbering them.
     if (!isSave && former.isRenamed && op.type !== 'create' && !isOneProgram) return
-    if (isSave) creator!.opened(ino)
+    if (isSave) creator.opened(ino)
+    if (isSave && !former.isLinked) this.#superseded.set(former.ino, true)
     const succession: Succession = { ino, predecessor: former.ino, isSave }
     op.facts = { ...op.facts, succession }
   }
@@ -112,14 +132,16 @@ export class SaveRecorder {
   #formerOf(inode: Inode, sec: number, isRenamed: boolean): Former | undefined {
     if (!inode.isFile) return undefined
     // A browser reserves the name of a download with an empty file, which is no document.
-    const author = inode.size > 0 ? this.#newFiles.get(inode.ino)?.creator : undefined
-    return { ino: inode.ino, sec, isRenamed, author }
+    // Nor is a file that is renamed as soon as it is written: an exporter may use that name for its next file.
+    const isDocument = inode.size > 0 && !(isRenamed && this.#isNew(inode, sec))
+    const author = isDocument ? this.#newFiles.get(inode.ino)?.creator : undefined
+    return { ino: inode.ino, sec, isRenamed, isLinked: inode.nlink > 1, author }
   }
 
-  #free({ parent, name, time }: UnlinkOp | RenameOp, inode: Inode, isRenamed: boolean): void {
+  #free({ parent, name, time, facts }: UnlinkOp | RenameOp, inode: Inode, isRenamed: boolean): void {
     const former = this.#formerOf(inode, time.sec, isRenamed)
     if (!former) return
-    this.#freeNames.set(keyOf(parent, name), former)
+    this.#freeNames.set(keyOf(parent, name), { ...former, hasMovedOn: facts?.succession !== undefined })
     this.#lastFreedSec = time.sec
   }
 

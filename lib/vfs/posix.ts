@@ -207,7 +207,7 @@ export class Posix {
     this.#writable(parent)
     this.#p.space.takeMeta()
     const inode = tree.createUnlinked({ ino: journal.newIno(), ...freshAttributes(this.#p, parent, S_IFREG | (mode & 0o7777), umask, owner, access), rdev: 0 })
-    this.saves.created(inode.ino, program)
+    this.saves.created(inode.ino, inode.ctime, program)
     journal.touched()
     return inode
   }

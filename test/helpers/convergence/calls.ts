@@ -171,7 +171,7 @@ export const CALLS: Record<string, Call> = {
   open: (d, file) => open(d, find(d, file).inode?.ino),
   tmpfile(d) {
     const { ino } = d.tree.createUnlinked(attributes(d, S_IFREG | 0o600))
-    d.saves.recorder.created(ino, d.saves.program)
+    d.saves.recorder.created(ino, timeOf(d).sec, d.saves.program)
     return open(d, ino)
   },
   /** The time has passed in which the reuse of a name counts as a save. */
