@@ -14,23 +14,34 @@ export interface Rules {
   isMerge4?: boolean
   /** For a write to a file with hard links: the name that programs on its device had used last. */
   writtenName?: { parent: number; name: Buffer }
+  /** For the move of a directory: the numbers of those that were united with it on its device. */
+  aliases?: readonly number[]
 }
+
+export const MAX_ALIASES = 4096
 
 const REVIVES = 1
 /** The only flag of a change of permissions. */
 export const FORMER_MODE = 2
 const MERGE_4 = 4
 const WRITTEN_NAME = 8
-const KNOWN = REVIVES | MERGE_4 | WRITTEN_NAME
+const ALIASES = 16
+const KNOWN = REVIVES | MERGE_4 | WRITTEN_NAME | ALIASES
 
 /** `putId` writes the number of an inode or an op. */
 export function encodeRules(w: Writer, rules: Rules, putId: (id: number) => void): void {
-  const { revives, isMerge4, writtenName } = rules
-  w.uint((revives ? REVIVES : 0) | (isMerge4 ? MERGE_4 : 0) | (writtenName ? WRITTEN_NAME : 0))
+  const { revives, isMerge4, writtenName, aliases } = rules
+  w.uint(
+    (revives ? REVIVES : 0) | (isMerge4 ? MERGE_4 : 0) | (writtenName ? WRITTEN_NAME : 0) | (aliases ? ALIASES : 0),
+  )
   if (revives) putId(revives)
   if (writtenName) {
     putId(writtenName.parent)
     w.bytes(writtenName.name)
+  }
+  if (aliases) {
+    w.uint(aliases.length)
+    for (const ino of aliases) putId(ino)
   }
 }
 
@@ -41,6 +52,7 @@ export function decodeRules(flags: number, r: Reader, getId: () => number): Rule
   if (flags & REVIVES && !(rules.revives = getId())) throw unknown()
   if (flags & MERGE_4) rules.isMerge4 = true
   if (flags & WRITTEN_NAME) rules.writtenName = { parent: getId(), name: r.bytes(MAX_NAME_BYTES) }
+  if (flags & ALIASES) rules.aliases = Array.from({ length: r.count(MAX_ALIASES) }, getId)
   return rules
 }
 

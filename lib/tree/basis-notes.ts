@@ -1,7 +1,7 @@
 /** Adds the basis (lib/log/basis.ts) to the ops of this device, just before they are applied on a shared drive. */
 import { MAX_KEPT, type Basis } from '../log/basis.js'
 import { isBased, type BasedOp, type ContentOp, type Op, type RenameOp, type UnlinkOp } from '../log/ops.js'
-import type { Rules } from '../log/rules.js'
+import { MAX_ALIASES, type Rules } from '../log/rules.js'
 import { RecentMap } from '../util/recent-map.js'
 import { ACL_ACCESS } from './acl.js'
 import { writing } from './clone-content.js'
@@ -60,6 +60,18 @@ export class BasisNotes {
     op.rules = revives ? { revives, isMerge4: true } : { isMerge4: true }
     const writtenName = op.type === 'content' ? this.#usedNames.get(op.ino) : undefined
     if (writtenName) op.rules.writtenName = writtenName
+    const aliases = op.type === 'rename' ? this.#aliasesOf(op) : []
+    // Under the earlier rules, a move takes all united directories along.
+    if (aliases.length > MAX_ALIASES) op.rules = {}
+    else if (aliases.length > 0) op.rules.aliases = aliases
+  }
+
+  /** The other numbers of the directories that an op moves. */
+  #aliasesOf({ ino, over, exchange }: RenameOp): number[] {
+    return (exchange ? [ino, over] : [ino]).flatMap((moved) => {
+      const dir = this.#rows.get(moved)
+      return dir?.isDir ? [dir.ino, ...this.#rows.aliasesOf(dir.ino)].filter((one) => one !== moved) : []
+    })
   }
 
   /** Call it when a program has found a file under a name. A write does not tell which hard link it goes through. */

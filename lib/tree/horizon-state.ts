@@ -25,7 +25,18 @@ import { earlierVersion, type EarlierVersion } from './earlier-version.js'
 import { permissionsOf, setMode } from './inode-permissions.js'
 import { NEVER_LINKED, ROOT_INO, type Inode } from './inode.js'
 import { LAST, type MergeOrder, type Position } from './merge-order.js'
-import type { Choice, Conflict, Extent, MergeState, Place, Replacement, Run, View, Wanted } from './merge/state.js'
+import type {
+  Choice,
+  Conflict,
+  Entry,
+  Extent,
+  MergeState,
+  Place,
+  Replacement,
+  Run,
+  View,
+  Wanted,
+} from './merge/state.js'
 import type { Permissions } from './permissions.js'
 import { concatenated, unpacked, unsettledRepacks } from './repack.js'
 import type { Rows, Place as SealedPlace } from './rows.js'
@@ -125,6 +136,20 @@ export class HorizonState implements MergeState {
     return ino === 0 ? [] : this.#order.to.unsettled.nameChangesBefore(this.#noted(ino), this.#id)
   }
 
+  namingsOf(ino: number): number[] {
+    return this.#known(this.#order.to.unsettled.namings.of(this.#noted(ino), this.#id))
+  }
+
+  namingsIn(dir: number): number[] {
+    // Those ops only read the directory.
+    this.#rows.recorder?.uses.write(dir)
+    return this.#known(this.#order.to.unsettled.namings.in(dir, this.#id))
+  }
+
+  #known(ids: number[]): number[] {
+    return ids.filter((id) => !this.#hides(id))
+  }
+
   author(log: number): string {
     return this.#rows.author(log)
   }
@@ -198,6 +223,14 @@ export class HorizonState implements MergeState {
   setAlias(ino: number, target: number): void {
     this.#free(ino)
     this.#rows.setAlias(ino, target)
+  }
+
+  aliasesOf(ino: number): number[] {
+    return this.#rows.aliasesOf(ino).sort((a, b) => this.#compareIds(a, b))
+  }
+
+  redirect(alias: number, target: number): void {
+    this.#rows.setAlias(alias, target)
   }
 
   touch(inode: Inode): void {
@@ -279,6 +312,13 @@ export class HorizonState implements MergeState {
 
   isEmptyDir(ino: number): boolean {
     return this.#rows.isEmptyDir(ino)
+  }
+
+  entriesOf(dir: Inode): Entry[] {
+    this.#rows.recorder?.uses.write(dir.ino)
+    const entries: Entry[] = []
+    this.#tree.list(dir, 0, (name, ino) => entries.push({ name, ino, op: 0 }) > 0)
+    return entries.map((entry) => ({ ...entry, op: this.at(dir, entry.name)!.op }))
   }
 
   name(inode: Inode, dir: Inode, name: Buffer, mark: number, time: Time): void {

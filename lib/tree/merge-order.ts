@@ -3,6 +3,14 @@ import type { Op } from '../log/ops.js'
 import type { Choice, Replacement, View } from './merge/state.js'
 import type { UndoRecord } from './undo-record.js'
 
+/** The ops that are not final, come before the op `id`, and change names. The results are in their order. */
+export interface Namings {
+  /** Those that give `ino` a name or take one. */
+  of(ino: number, id: number): number[]
+  /** Those that put a name into the directory `dir`. */
+  in(dir: number, id: number): number[]
+}
+
 /** The ops that are not final yet on this device. */
 export interface UnsettledOps {
   /** Undefined if the op is final, or not yet part of an entry. */
@@ -15,6 +23,7 @@ export interface UnsettledOps {
   choicesBefore(ino: number, id: number): Choice[]
   /** The same for the ops that rename or remove `ino`. */
   nameChangesBefore(ino: number, id: number): number[]
+  readonly namings: Namings
 }
 
 /** The port through which the tree asks the order engine about ops that are applied but not final. */
@@ -55,5 +64,6 @@ export const NO_ORDER: MergeOrder = {
     replacementsBefore: () => [],
     choicesBefore: () => [],
     nameChangesBefore: () => [],
+    namings: { of: () => [], in: () => [] },
   },
 }

@@ -25,6 +25,7 @@ import { linkedCopies, listCopies, listIfMarked } from './merge/listing.js'
 import { MergeLogs } from './merge/logs.js'
 import { MergeMoves, type Move } from './merge/moves.js'
 import { MergeNames } from './merge/names.js'
+import { MergeNamesakes } from './merge/namesakes.js'
 import { COPY_INO, copyOf } from './merge/numbers.js'
 import { admitContents, leaveDirectory, uniteDirectories } from './merge/privacy.js'
 import { MergeRemovals } from './merge/removals.js'
@@ -50,6 +51,7 @@ export class Merge {
   readonly #removals: MergeRemovals
   readonly #moves: MergeMoves
   readonly #names: MergeNames
+  readonly #namesakes: MergeNamesakes
   private readonly copies: MergeCopies
   private readonly versions: MergeVersions
 
@@ -65,6 +67,7 @@ export class Merge {
     this.#logs = new MergeLogs(state, steps)
     this.#removals = new MergeRemovals(state)
     this.#moves = new MergeMoves(state)
+    this.#namesakes = new MergeNamesakes(state, steps)
   }
 
   /** The caller undoes the changes of an op that is refused. */
@@ -202,8 +205,10 @@ export class Merge {
   }
 
   rename(op: RenameOp, id: number, view: View): Outcome {
+    const namesakes = this.#namesakes.separate(op, id)
     const outcome = this.#rename(op, id, view)
     if (outcome !== '') return outcome
+    for (const namesake of namesakes) this.#namesakes.settle(namesake, id, op.time)
     this.#saves.replaced(op, id)
     this.#choices.keep(op, id, view)
     return ''

@@ -63,6 +63,7 @@ export class Rows {
   readonly #orphans: Orphans
   /** Directories that merged into another: their number, and what it stands for. Few, so all are here. */
   readonly #aliases = new Map<number, number>()
+  readonly #aliasesOf = new Map<number, Set<number>>()
   readonly #conflicts = new Map<number, Conflict>()
   readonly #conflictsOf = new Map<number, Set<number>>()
   readonly #dentries: Dentries
@@ -130,11 +131,12 @@ export class Rows {
     this.contentChanges(0)
     this.#orphans.reload()
     this.#aliases.clear()
+    this.#aliasesOf.clear()
     this.#conflicts.clear()
     this.#conflictsOf.clear()
     this.appended.reload()
     this.repacks.reload()
-    for (const [ino, target] of this.#db.sql.prepare('SELECT ino,target FROM alias').raw(true).all() as [number, number][]) this.#aliases.set(ino, target)
+    for (const [ino, target] of this.#db.sql.prepare('SELECT ino,target FROM alias').raw(true).all() as [number, number][]) this.#noteAlias(ino, target)
     for (const [ino, of, op] of this.#db.sql.prepare('SELECT ino,of,op FROM conflict').raw(true).all() as [number, number, number][]) this.#noteConflict(ino, { of, op })
   }
 
@@ -316,10 +318,27 @@ export class Rows {
   setAlias(ino: number, target: number): void {
     this.recorder?.alias(ino, this.#aliases.get(ino) ?? 0)
     this.contentChanges(ino)
+    this.#aliasesOf.get(this.#aliases.get(ino) ?? 0)?.delete(ino)
     if (target !== 0) {
-      this.#aliases.set(ino, target)
+      this.recorder?.uses.write(target)
+      this.#noteAlias(ino, target)
       this.#putAlias.run(ino, target)
     } else if (this.#aliases.delete(ino)) this.#delAlias.run(ino)
+  }
+
+  #noteAlias(ino: number, target: number): void {
+    this.#aliases.set(ino, target)
+    this.#aliasesOf.set(target, (this.#aliasesOf.get(target) ?? new Set<number>()).add(ino))
+  }
+
+  /** The numbers that stand for a directory, also through one another. */
+  aliasesOf(ino: number): number[] {
+    const all = [ino]
+    for (const target of all) {
+      this.recorder?.uses.read(target)
+      for (const alias of this.#aliasesOf.get(target) ?? []) all.push(alias)
+    }
+    return all.slice(1)
   }
 
   /** Copies that were put aside, by their inode. */

@@ -1,6 +1,6 @@
 /** The tree is a function of the log. Longer runs: `npm run soak -- exhaustive` and `npm run soak -- agreement`. */
 import test from 'brittle'
-import { checkSchedules, enumerate, FAMILIES } from '../helpers/convergence/exhaustive.js'
+import { checkSchedules, enumerate, FAMILIES, startOf } from '../helpers/convergence/exhaustive.js'
 import { RELEASED_FAULTS } from '../helpers/convergence/faults.js'
 import { orders } from '../helpers/convergence/outcomes.js'
 import { failureOf, parse, playing } from '../helpers/convergence/play.js'
@@ -36,7 +36,7 @@ for (const [name, family] of Object.entries(FAMILIES)) {
 
 test('the scripts that split devices of release 1.0 converge', (t) => {
   for (const [name, script] of Object.entries(RELEASED_FAULTS))
-    t.ok(checkSchedules(parse(FAMILIES[name].start), parse(script)) > 1, name)
+    t.ok(checkSchedules(startOf(FAMILIES[name]), parse(script)) > 1, name)
 })
 
 test('random scripts converge', (t) => {

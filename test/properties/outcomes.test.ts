@@ -1,6 +1,6 @@
 /** The results that docs/internals/merging.md promises. outcomes.ts explains their notation. */
 import test from 'brittle'
-import { outcomeOf, outcomesOf } from '../helpers/convergence/outcomes.js'
+import { orders, outcomeOf, outcomesOf } from '../helpers/convergence/outcomes.js'
 
 /** The calls of each device, and the results of all their orders. */
 type Case = [calls: string[], ...results: string[]]
@@ -99,6 +99,64 @@ test('a file that was written to is not joined as a log', (t) => {
 
 test('a log takes over the lines of files that an empty one has displaced', (t) => {
   t.is(outcomeOf('1 create f, 1 append f 1, 2 create f, 3 create f, 3 append f 3'), 'f=1+3')
+})
+
+/** Two devices create the folder `d`, and the second moves it to `e`. Each list of calls is kept together, to save time. */
+function checkNamesakes(name: string, cases: [left: string, moved: string, result: string][]): void {
+  test(name, (t) => {
+    for (const [left, moved, result] of cases) {
+      const scripts = orders(['mkdir d', left], ['mkdir d', moved, 'mv d e']).map((order) =>
+        order.map((calls) => calls.replaceAll(', ', `, ${calls[0]} `)).join(', '),
+      )
+      t.alike([...new Set(scripts.map(outcomeOf))], [result], `${left} | ${moved}`)
+    }
+  })
+}
+
+checkNamesakes('a moved folder leaves the files of its namesake behind', [
+  ['create d/f, write d/f 1', 'create d/g, write d/g 2', 'd/f=1 e/g=2'],
+  ['create d/f, mv d a, create a/h', 'create d/g', 'a/f= a/h= e/g='],
+  ['mkdir d/s, create d/s/f', 'mkdir d/s, create d/s/g', 'd/s/f= e/s/g='],
+  ['mkdir d/s, create d/s/f', 'mkdir d/s, create d/s/g, mv d/s s', 'd/s/f= s/g='],
+])
+
+checkNamesakes('files that had one name in namesake folders part with them', [
+  ['create d/f, write d/f 1', 'create d/f, write d/f 2', 'd/f=1 e/f=2'],
+  ['create d/f, write d/f 1', 'create d/f, write d/f 1', 'd/f=1 e/f=1'],
+])
+
+test('a joined log parts with its namesake folder', (t) => {
+  const start = '1 mkdir d, 2 mkdir d, 1 create d/f, 1 append d/f 1, 2 create d/f, 2 append d/f 2, 1 append d/f 3'
+  t.is(outcomeOf(`${start}, 2 mv d e, 1 append d/f 4, 2 append e/f 5`), 'd/f=1+3+4 e/f=2+5')
+  t.is(outcomeOf(`${start}, 1 mv d e, 1 append e/f 4, 2 append d/f 5`), 'd/f=2+5 e/f=1+3+4')
+  t.is(outcomeOf(`${start}, 2 mv d e, 2 rm e/f`), 'd/f=1+3')
+})
+
+test('a folder or an equal file stays removed when its namesake is moved', (t) => {
+  const start = '1 mkdir d, 2 mkdir d, 1 create d/f, 2 create d/f, 1 rm d/f'
+  t.is(outcomeOf(`${start}, 2 mv d e`), 'e/f=')
+  t.is(outcomeOf(`${start}, 1 rm d, 2 mv d e, 1 create d`), 'd= e/f=')
+})
+
+check('a folder that replaces another is moved without the new files of that', '1 mkdir d, 1 create d/o', [
+  [['write d/o 1', 'rm d/o, rm d, mkdir d, create d/g, mv d e'], 'd/o=1 e/g='],
+  // The new folder gets a conflict name if the write has restored the old one before.
+  [['write d/o 1, mv d a', 'rm d/o, rm d, mkdir d, create d/g'], 'a/o=1 d/g=', 'a/o=1 d*/g='],
+])
+
+check('files follow a folder that both devices knew', '1 mkdir d, 2 mkdir d', [
+  [['create d/f, mkdir d/s, create d/s/f', 'mkdir d/s, mv d e'], 'e/f= e/s/f='],
+])
+
+test('files follow a united folder if the moving device knew of the union', (t) => {
+  for (const start of ['1 mkdir d, 2 mkdir d', '2 mkdir d, 1 mkdir d']) {
+    t.is(outcomeOf(`${start}, 2 pull 1, 1 create d/f, 2 mv d e, 1 create d/g`), 'e/f= e/g=')
+    t.is(outcomeOf(`3 mkdir d, 3 create d/h, ${start}, 2 pull 1, 1 create d/f, 2 mv d e`), 'd/h= e/f=')
+  }
+})
+
+test('the namesake of an exchanged folder is listed as a conflict', (t) => {
+  t.is(outcomeOf('1 mkdir e, 1 sync, 1 mkdir d, 1 create d/f, 2 mkdir d, 2 create d/g, 2 swap d e'), 'd*/f= e/g=')
 })
 
 check('a finished journal leaves no copy', `${FILE}, 1 create f-wal, 1 write f-wal 4`, [

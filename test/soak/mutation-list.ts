@@ -60,5 +60,13 @@ export const MUTATIONS: Record<string, Mutation> = {
   'write-lacks-its-base': change('merge/writes', 'this.#reconstruct(inode, file, write))', 'undefined)'),
   'copy-ignores-written-name': change('merge/written-name', 'a.written - b.written', '0'),
   'copy-goes-to-trash': change('merge/written-name', 'a.isInTrash - b.isInTrash', '0'),
+  'namesake-goes-along': change('merge/namesakes', 'if (!sides.areBothTaken) return []', 'return []'),
+  'known-namesake-stays': change('merge/namesakes', '...(op.rules?.aliases ?? [])', ''),
+  'subfolders-stay-united': change('merge/namesakes', 'below?.areBothTaken', 'false'),
+  'removed-namesake-returns': omit('merge/namesakes', "this.#removeIfAbandoned(halves, 'left', id, time)"),
+  'old-names-follow-new-folder': change('merge/sides', ".some(isOld) ? 'moved' : 'left'", " && 'moved'"),
+  'displaced-file-stays-a-copy': change('merge/clashes', 'holder || wasRemoved(state, ino)', 'true'),
+  'removed-twin-returns': change('merge/clashes', 'state.namingsOf(ino).at(-1) !== id', 'false'),
+  'joined-lines-go-along': omit('merge/clashes', 'steps.versions.dropShared(file!, other)'),
   'copy-is-hidden': change('merge/written-name', 'a.isHidden - b.isHidden', '0'),
 }

@@ -40,6 +40,7 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
     [{ revives: INO_HIGH + 9 }, '12010109'],
     [{ isMerge4: true }, '1204'],
     [{ isMerge4: true, writtenName: { parent: 1, name: op.name } }, '120c00010166'],
+    [{ isMerge4: true, aliases: [INO_HIGH + 2, INO_HIGH + 3] }, '12140201020103'],
   ] as const) {
     const ruled = new Writer()
     encodeOp(ruled, { ...revised, rules }, codec)

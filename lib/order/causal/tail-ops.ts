@@ -4,6 +4,7 @@ import { replacementBy } from '../../tree/merge/saves.js'
 import type { Choice, Replacement, View } from '../../tree/merge/state.js'
 import type { UnsettledOps } from '../../tree/merge-order.js'
 import type { PlacedRecords } from './placed-records.js'
+import { TailNamings } from './tail-namings.js'
 import { compare, type Timeline } from './timeline.js'
 import type { PlacedEntry } from './unstable-entries.js'
 
@@ -11,6 +12,7 @@ import type { PlacedEntry } from './unstable-entries.js'
 type ByInode<T> = Map<number, Map<number, T>>
 
 export class TailOps implements UnsettledOps {
+  readonly namings: TailNamings
   readonly #timeline: Timeline
   readonly #records: PlacedRecords
   /** These are filled on demand, so that a device without concurrent entries reads none. */
@@ -25,6 +27,7 @@ export class TailOps implements UnsettledOps {
   constructor(timeline: Timeline, records: PlacedRecords) {
     this.#timeline = timeline
     this.#records = records
+    this.namings = new TailNamings(timeline, records)
   }
 
   /** Call this before the ops of an entry are applied. */
@@ -62,6 +65,7 @@ export class TailOps implements UnsettledOps {
 
   /** Call this when entries have become final. */
   settled(): void {
+    this.namings.clear()
     for (const index of [this.#replacements, this.#choices, this.#nameChanges]) {
       for (const [ino, all] of index) {
         for (const id of all.keys()) if (this.isFinal(id)) all.delete(id)
@@ -72,6 +76,7 @@ export class TailOps implements UnsettledOps {
 
   clear(): void {
     for (const map of [this.#replacements, this.#choices, this.#nameChanges, this.#read]) map.clear()
+    this.namings.clear()
     this.#current = undefined
   }
 

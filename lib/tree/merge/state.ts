@@ -34,6 +34,13 @@ export interface Place {
   op: number
 }
 
+/** A name in a directory. `op` is that of its Place. */
+export interface Entry {
+  name: Buffer
+  ino: number
+  op: number
+}
+
 /** The op `op` made an inode a conflict copy of the inode `of`. */
 export interface Conflict {
   of: number
@@ -121,6 +128,10 @@ export interface MergeState {
   unseenChoices(ino: number): Choice[]
   /** The same for the ops that rename or remove it. */
   unseenNameChanges(ino: number): number[]
+  /** All earlier ops that give `ino` a name or take one, in their order. It reads every op, so use it rarely. */
+  namingsOf(ino: number): number[]
+  /** The same for the ops that put a name into the directory with this very number. */
+  namingsIn(dir: number): number[]
   /** The name of the device that writes a log. */
   author(log: number): string
 
@@ -143,6 +154,10 @@ export interface MergeState {
   bury(inode: MergeInode, like: MergeInode | undefined): void
   /** Makes the number of a new or removed directory stand for `target`. */
   setAlias(ino: number, target: number): void
+  /** The numbers that stand for a directory. */
+  aliasesOf(ino: number): number[]
+  /** Makes an alias stand for another directory, or with 0, frees its number. */
+  redirect(alias: number, target: number): void
   /** Call it before you assign to a field of an inode that is not new. */
   touch(inode: MergeInode): void
   /** Whether the rules in privacy.ts apply to the current op. */
@@ -165,6 +180,7 @@ export interface MergeState {
   placeOf(inode: MergeInode): Place | undefined
   placesOf(inode: MergeInode): Place[]
   isEmptyDir(ino: number): boolean
+  entriesOf(dir: MergeInode): Entry[]
   /** Adds a free name to an inode, which may have been removed. `mark` is the `op` of its Place. */
   name(inode: MergeInode, dir: MergeInode, name: Buffer, mark: number, time: Time): void
   unname(dir: MergeInode, name: Buffer, inode: MergeInode, id: number, time: Time): void

@@ -161,6 +161,14 @@ export class MergeVersions {
     return moved.filter(({ r }) => isTaken(r)).map(({ bytes }) => bytes)
   }
 
+  /** Removes the runs that another file has too. */
+  dropShared(inode: MergeInode, other: MergeInode): void {
+    const state = this.#state
+    const [root, shared] = [state.rootOf(inode), new Set(state.runs(other).map(({ op }) => op))]
+    const taken = this.#take(inode, ({ op }) => shared.has(op))
+    if (taken.some(({ op }) => op === inode.version)) inode.version = state.runs(inode).at(-1)?.op ?? root
+  }
+
   /** Appends runs again, after a write that had not seen them. */
   appendAgain(inode: MergeInode, runs: Appendix[], root: number): void {
     for (const r of runs.sort((a, b) => this.#state.compare(a.op, b.op))) this.lay(inode, r, root, true)

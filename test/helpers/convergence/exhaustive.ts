@@ -7,6 +7,8 @@ import { Witness } from './witness.js'
 /** After `start`, the devices sync. Each further step is a pull, or one of `calls` on either device. */
 export interface Family {
   start: string
+  /** Steps that follow that sync. */
+  unsynced?: string
   calls: string
 }
 
@@ -52,6 +54,15 @@ export const FAMILIES: Record<string, Family> = {
     calls: 'repack f 2, append f, patch f, shorten f, rm f',
   },
   folders: { start: '1 mkdir d &, 1 mkdir e', calls: 'mkdir d, rm d, create d/f, rm d/f, mv d e/d, mv e d/e' },
+  namesakes: {
+    start: '1 mkdir e',
+    unsynced: '1 mkdir d &, 1 mkdir d/s &, 1 create d/f, 2 mkdir d &, 2 create d/f &, 2 append d/f',
+    calls: 'append d/f, mkdir d/s, rm d/f, mv d/f d/s/f, mv d e/d',
+  },
+}
+
+export function startOf({ start, unsynced }: Family): Script {
+  return [...parse(start), '1 sync', ...(unsynced ? parse(unsynced) : [])]
 }
 
 /** Walks through all sequences of choices, one sequence for each run. */
@@ -85,7 +96,7 @@ export function checkSchedules(start: Script, script: Script, build?: Build): nu
   let runs = 0
   const run = (schedule: Schedule): boolean =>
     playing(traits, (play) => {
-      for (const step of [...start, '1 sync']) play.step(step)
+      for (const step of start) play.step(step)
       play.schedule = schedule
       if (!script.map((step) => play.step(step)).at(-1) && runs === 0) return false
       // The merge may apply the last op again, and so hide that its author got another result.
@@ -116,7 +127,7 @@ export function checkSchedules(start: Script, script: Script, build?: Build): nu
 export function checkMarkers(start: Script, script: Script, build?: Build): number {
   return playing([{ build }, { build }], (play) => {
     const witness = (play.witness = new Witness())
-    if (![...start, '1 sync', ...script].map((step) => play.step(step)).at(-1)) return 0
+    if (![...start, ...script].map((step) => play.step(step)).at(-1)) return 0
     play.meet()
     witness.checkLoss(play.devices[0])
     return 1
@@ -131,7 +142,7 @@ export interface Enumerated {
 
 /** Checks all scripts of a family that have up to `depth` steps. A check returns its number of runs, as `checkSchedules`. */
 export function enumerate(family: Family, depth: number, check: (start: Script, script: Script) => number): Enumerated {
-  const start = parse(family.start)
+  const start = startOf(family)
   const steps = [1, 2].flatMap((d) => [...parse(family.calls), `pull ${3 - d}`].map((call) => `${d} ${call}`))
   const result: Enumerated = { scripts: 0, runs: 0, failures: [] }
   const visit = (script: Script): void => {

@@ -2,7 +2,7 @@
 import { Programs } from '../device.js'
 import { withDrawnKnobs } from '../knobs.js'
 import type { Traits } from './device.js'
-import { FAMILIES } from './exhaustive.js'
+import { FAMILIES, startOf } from './exhaustive.js'
 import { failureOf, parse, playing, type Play, type Script } from './play.js'
 import { Witness } from './witness.js'
 
@@ -30,6 +30,7 @@ export const PROGRAMS = [
   'mkprivate d, chown d T, share F T',
   'mkdir d, create d/f, write d/f T, rm d/f, rm d',
   'mkdir d, mv F d/f, mkdir e, mv d e/d, mv e/d d, mv e d/e, mv d/f F',
+  'mkdir d, mkdir d/s, create d/s/f, append d/s/f T, create d/f, write d/f T, mv d G',
 ].map(parse)
 
 const FILES = ['f', 'f', 'f', '0', '0', '1', 'f~', 'f.1', 'f-wal', 'g-wal', 'd/f']
@@ -60,7 +61,7 @@ export function scriptOf(seed: number, steps: number): Script {
     }
     return `${device} ${waiting[device].shift()}${p.below(4) === 0 ? ' &' : ''}`
   })
-  return ['3 create other', ...parse(family.start), '1 sync', ...drawn]
+  return ['3 create other', ...startOf(family), ...drawn]
 }
 
 /** Plays a script with the devices and the schedule of a seed, and then calls `end`. */
