@@ -7,8 +7,10 @@ import { slicer } from '../clock.js'
 import { knob } from '../knobs.js'
 import type { Database } from '../store/index/database.js'
 import { OP_ROWS, type History } from '../tree/history.js'
+import { keptFactsOf, saveIn, type SavingOp } from '../tree/history-facts.js'
 import type { PastHost } from '../tree/past.js'
 import { stepsOf, type How, type NameStep, type Step } from '../tree/steps.js'
+import { roleOf, type RoleInSave } from './saves.js'
 
 export interface FeedHost {
   db: Database
@@ -42,10 +44,28 @@ type StoredRow = [n: number, tMs: number, sinceMs: number, ...row: Row]
  */
 type Wanted = 'all' | 'departures' | { leaving: number[] } | { entering: number[] }
 
+/** A step that took a name from a file or folder. */
+export interface Departure {
+  step: NameChange
+  role: RoleInSave | undefined
+}
+
 export async function* readChanges(host: FeedHost, wanted: Wanted): AsyncGenerator<Change> {
+  yield* changesFrom(host, wanted, await readTail(host, wanted))
+}
+
+export async function* readDepartures(host: FeedHost): AsyncGenerator<Departure> {
+  const start = await readTail(host, 'departures')
+  const savesOf = (ino: number): SavingOp[] => [...start.tail.savesOf(ino), ...host.history.facts.savesOf(ino)]
+  for await (const step of changesFrom(host, 'departures', start)) {
+    if (step.what !== 'name') continue
+    yield { step, role: step.how === 'unlink' && step.isGone ? roleOf(step, savesOf(step.was)) : undefined }
+  }
+}
+
+async function* changesFrom(host: FeedHost, wanted: Wanted, { tail, end, finalMs }: Start): AsyncGenerator<Change> {
   const { db, history } = host
   const pause = slicer()
-  const { tail, end, finalMs } = await readTail(host, wanted)
   for (const change of tail.newestFirst(finalMs)) {
     if (change.tMs >= history.fromMs) yield change
     await pause()
@@ -105,11 +125,17 @@ function isWanted(step: Step, steps: Step[], wanted: Wanted): boolean {
   return step.how === 'rename' && !isInside(step) && steps.some(isInside)
 }
 
+interface Start {
+  tail: Tail
+  end: number
+  finalMs: number
+}
+
 /**
  * Collects the steps that are not final, with the times that the history will give them. `end` is the history's next
  * row at that moment, so that a step that becomes final later is not read twice.
  */
-async function readTail(host: FeedHost, wanted: Wanted): Promise<{ tail: Tail; end: number; finalMs: number }> {
+async function readTail(host: FeedHost, wanted: Wanted): Promise<Start> {
   const { engine, history, journal } = host
   const pause = slicer()
   for (;;) {
@@ -129,6 +155,8 @@ async function readTail(host: FeedHost, wanted: Wanted): Promise<{ tail: Tail; e
           lastMs: (ino) => lastMs.get(ino) ?? history.lastMs(ino),
           record() {
             for (const { ino, what, tMs } of steps) if (what === 'name' || wanted === 'all') lastMs.set(ino, tMs)
+            const save = saveIn(keptFactsOf(op, steps))
+            if (save) tail.addSave(save.predecessor, { op: id, tMs: steps[0].tMs })
             return tail.add(steps.filter((step) => isWanted(step, steps, wanted)))
           },
         })
@@ -143,6 +171,16 @@ class Tail {
   readonly #pages: Buffer[] = []
   readonly #times: number[] = []
   #rows: Row[] = []
+  /** By the file that they have replaced. */
+  readonly #saves = new Map<number, SavingOp[]>()
+
+  addSave(predecessor: number, save: SavingOp): void {
+    this.#saves.set(predecessor, [...this.savesOf(predecessor), save])
+  }
+
+  savesOf(predecessor: number): SavingOp[] {
+    return this.#saves.get(predecessor) ?? []
+  }
 
   /** Returns a function that corrects the time of these steps. */
   add(steps: Step[]): (toMs: number) => void {

@@ -1,9 +1,10 @@
-/** Follows a document back through its renames, and through the saves that gave it a new inode (saves.ts). */
+/** Follows a document back through its renames, and through the recorded saves that gave it a new inode. */
+import { saveIn } from '../tree/history-facts.js'
 import type { Past } from '../tree/past.js'
 import type { NameStep, Step } from '../tree/steps.js'
 import type { Tree } from '../tree/tree.js'
 import { FollowedSaves, type FollowedSave } from './followed-saves.js'
-import { areTogether, isBackupName, isSameDevice, isWrittenFor, SAVE_GAP_MS } from './saves.js'
+import { isSameDevice, SAVE_GAP_MS } from './saves.js'
 import type { StepsBefore } from './steps-before.js'
 
 /** An inode under a name. */
@@ -37,7 +38,7 @@ export class DocumentTrail {
     this.#tree = tree
     this.#past = past
     this.#stepsBefore = stepsBefore
-    this.followedSaves = new FollowedSaves({ tree, past }, stepsBefore)
+    this.followedSaves = new FollowedSaves(past, stepsBefore)
   }
 
   /** The stays of a document, from that of `holder` backwards. Pass `arrival` if the step that began it is known. */
@@ -110,13 +111,10 @@ export class DocumentTrail {
     const stay = { ...holder, startMs: start?.tMs ?? -Infinity, rename, replaced: undefined }
     const followed = rename && (await this.followedSaves.of(rename.to, rename.from))
     if (followed) return { ...stay, followed }
-    if (!last || !start || !birth || !isWrittenFor(birth, start) || !this.#isFile(holder.ino)) return stay
+    const save = start && saveIn(this.#past.factsOf(start.op))
+    if (!last || save?.ino !== holder.ino) return stay
     const replaced = last.was === 0 ? await this.#previous(holder, last, start) : last
-    if (!replaced || replaced.was === 0 || replaced.was === holder.ino || !this.#isFile(replaced.was)) return stay
-    if (replaced !== start && !(areTogether(replaced, start) && (await this.#makesRoom(replaced)))) return stay
-    // A file that has had yet another name is a document of its own.
-    const earlier = from && (await this.#previous({ dir: from.ino, key: from.key }, from, birth))
-    return earlier && this.#sourceOf(earlier, holder.ino) ? stay : { ...stay, replaced }
+    return replaced?.was === save.predecessor ? { ...stay, replaced } : stay
   }
 
   /** The last step of a name before `before`. Does not search much further back than `since`. */
@@ -136,29 +134,5 @@ export class DocumentTrail {
   /** If `step` is part of a rename of `ino` to its name, the step that took the former name. */
   #sourceOf(step: NameStep, ino: number): NameStep | undefined {
     return step.how === 'rename' ? this.#past.siblings(step).find(({ was }) => was === ino) : undefined
-  }
-
-  /** Whether a step has removed a file, or made it a backup. */
-  async #makesRoom(step: NameStep): Promise<boolean> {
-    const to = this.destinationOf(step)
-    if (!to) return step.how === 'unlink'
-    const [tree, sealed] = [this.#tree, await this.#sealedName(to, step.was)]
-    return sealed !== undefined && isBackupName(tree.openName(step.key, step.name), tree.openName(to.key, sealed))
-  }
-
-  /** The name that a step has given to `ino`. If it was free, the step does not have its text. */
-  async #sealedName({ ino: dir, key, name }: NameStep, ino: number): Promise<Buffer | undefined> {
-    const { rows } = this.#tree
-    const grave = rows.orphan(ino)
-    const known = name.length > 0 ? name : grave?.key.equals(key) ? grave.name : rows.named(dir, key)?.name
-    if (known) return known
-    for await (const step of this.#stepsBefore(dir))
-      if (step.what === 'name' && step.name.length > 0 && step.key.equals(key)) return step.name
-    return undefined
-  }
-
-  /** An inode that the history has dropped counts, so that a restore fails instead of choosing another version. */
-  #isFile(ino: number): boolean {
-    return this.#tree.get(ino)?.isFile ?? true
   }
 }

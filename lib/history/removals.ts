@@ -1,15 +1,12 @@
 /** Reads the removals of single names at or below a path, newest first. */
-import { slicer } from '../clock.js'
 import { JOURNALS, splitSuffix, type Suffix } from '../tree/companions.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
-import { Past } from '../tree/past.js'
-import type { NameStep, Step } from '../tree/steps.js'
+import type { NameStep } from '../tree/steps.js'
 import { fileUnit } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
 import { RecentMap } from '../util/recent-map.js'
-import { readChanges, type FeedHost, type NameChange } from './change-feed.js'
+import { readDepartures, type Departure, type FeedHost } from './change-feed.js'
 import type { Folder, Folders } from './folders.js'
-import { withRoles, type Departure } from './save-leftovers.js'
 import { isOwnTemporary, isTemporaryFile } from './temporary-files.js'
 
 export interface Removal {
@@ -55,7 +52,6 @@ export class Removals {
   readonly #journals = new RecentMap<string, NameStep>(REMEMBERED_NAMES)
   readonly #areTemporary = new WeakMap<Folder, boolean>()
   readonly #uploads: number
-  #past: Past | undefined
 
   constructor(host: FeedHost & { tree: Tree }, folders: Folders) {
     this.#host = host
@@ -65,31 +61,12 @@ export class Removals {
 
   /** `check` is called for each removal in the drive, and may throw to stop the reading. */
   async *read(check: () => void): AsyncGenerator<Removal> {
-    for await (const departure of withRoles(this.#host.tree, this.#departures(check), (ino) => this.#birthOf(ino))) {
+    for await (const departure of readDepartures(this.#host)) {
+      check()
       const { isGone, how } = departure.step
       const removal = isGone || how === 'unlink' ? this.#describe(departure) : undefined
       if (removal) yield removal
     }
-  }
-
-  async *#departures(check: () => void): AsyncGenerator<NameChange> {
-    for await (const change of readChanges(this.#host, 'departures')) {
-      check()
-      if (change.what === 'name') yield change
-    }
-  }
-
-  /** Only for a file. The changes that are not final are read once, when the first of them is needed. */
-  async #birthOf(ino: number): Promise<Step | undefined> {
-    const { tree, history, engine } = this.#host
-    if (!tree.get(ino)?.isFile) return undefined
-    const birth = history.birthOf(ino)
-    if (birth) return birth
-    if (!this.#past) {
-      this.#past = new Past({ tree, history, engine, nowMs: () => 0, commit: () => {} })
-      for (const pause = slicer(); !this.#past.sync(() => true);) await pause()
-    }
-    return this.#past.birthOf(ino)
   }
 
   #describe({ step, role }: Departure): Removal | undefined {
@@ -130,7 +107,8 @@ export class Removals {
       boundMs: step.boundMs,
       op: step.op,
       isTarget,
-      isReplaced: isReplaced || role === 'replaced',
+      // If the new version has moved on, the old one was not lost.
+      isReplaced: isReplaced || (role === 'replaced' && tree.rows.dentry(step.ino, step.key) === 0),
       isSuperseded,
       isInTemporaryFolder,
       isTemporary: isInTemporaryFolder || role === 'backup' || this.#isTemporary(folder, name, inode),

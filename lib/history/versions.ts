@@ -154,7 +154,7 @@ class Versions {
   #log(): VersionLog {
     const { history } = this.#p
     this.#cut()
-    markSaves(this.#events, this.#followed)
+    markSaves(this.#events, this.#followed, this.#p.past)
     return { fromMs: history.fromMs === Infinity ? null : history.fromMs, retentionMs: history.retentionMs(), events: this.#events.map((e) => this.#signed(e)) }
   }
 
@@ -171,7 +171,7 @@ class Versions {
     this.#events.push(event)
   }
 
-  #signed({ op, ino: _ino, over: _over, ...e }: Event): VersionEvent {
+  #signed({ op, ino: _ino, ...e }: Event): VersionEvent {
     const { log, tree, device: own } = this.#p
     const inc = Math.floor(op / INO_HIGH)
     const device = inc > 0 ? log.deviceOf(inc) : undefined
@@ -291,7 +291,7 @@ class Versions {
     else if (went) { /* it is */ }
     else if (s.was !== 0 && !came) await this.#event(s, s.was, 'deleted', spot.path, null)
     if (s.how === 'rename' && came) {
-      await this.#event(s, came.was, 'renamed', spot.path, await this.#pathAt(spot, came), s.was)
+      await this.#event(s, came.was, 'renamed', spot.path, await this.#pathAt(spot, came))
       if (follows) await this.#formerStays(spot, s, came.was)
     } else if (s.was === 0 && next !== 0 && s.how === 'link') await this.#event(s, next, 'linked', spot.path, null)
     else if (s.was === 0 && next !== 0 && s.how === 'other') await this.#event(s, next, 'aside', spot.path, null)
@@ -306,11 +306,11 @@ class Versions {
     await this.#event(save.filing, save.left.was, 'renamed', await this.#pathAt(spot, to), path)
   }
 
-  async #event(s: NameStep, ino: number, what: VersionEvent['what'], path: Buffer, from: Buffer | null, over = 0): Promise<void> {
+  async #event(s: NameStep, ino: number, what: VersionEvent['what'], path: Buffer, from: Buffer | null): Promise<void> {
     const { tree } = this.#p
     const inode = tree.get(tree.rows.resolve(ino))
     if (inode?.ino === this.#system) return
-    this.#tell({ timeMs: s.tMs, what, path, from, type: inode ? typeOf(inode.mode) : 'file', size: inode?.isFile ? await this.#sizeAt(inode, s.tMs) : null, op: s.op, ino: inode?.ino ?? ino, over })
+    this.#tell({ timeMs: s.tMs, what, path, from, type: inode ? typeOf(inode.mode) : 'file', size: inode?.isFile ? await this.#sizeAt(inode, s.tMs) : null, op: s.op, ino: inode?.ino ?? ino })
   }
 
   /** What happened to a document under other names, before the rename `arrival` brought it to `spot` as `ino`. */
@@ -328,7 +328,7 @@ class Versions {
     const path = await this.#pathAt(spot, end)
     await this.#fileEvents(ino, end.tMs, path)
     if (rename) await this.#noteFollowed(spot, rename.to, rename.from)
-    if (rename) await this.#event(rename.to, ino, 'renamed', path, await this.#pathAt(spot, rename.from), rename.to.was)
+    if (rename) await this.#event(rename.to, ino, 'renamed', path, await this.#pathAt(spot, rename.from))
     if (!replaced || replaced === rename?.to) return
     const backup = this.#trail.destinationOf(replaced)
     if (backup) await this.#event(replaced, replaced.was, 'renamed', await this.#pathAt(spot, backup), path)

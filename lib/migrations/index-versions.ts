@@ -27,7 +27,7 @@ CREATE TABLE retired(ino INTEGER PRIMARY KEY);
 /** Upgrades an index of the version `from`, within the caller's transaction. The caller records the new version. */
 export function migrateIndex(sql: Sqlite, from: number): void {
   if (from < 5) sql.exec(APPENDED)
-  // Version 7 itself changes nothing: it keeps release 1.2 out. These steps complete version 6, which grew over time.
+  // Version 7 itself changes no rows: it keeps release 1.2 out. These steps complete version 6, which grew over time.
   if (from < 7) {
     if (sql.prepare("SELECT 1 FROM sqlite_master WHERE name = 'retired'").get() === undefined) sql.exec(SPARE)
     keepNearestTimes(sql)

@@ -56,7 +56,7 @@ export class FormerContent {
     this.#room = new StandInRoom(parts, this.#table, () => this.#recheck())
     this.#writes = new StandInWrites(parts, this.#table)
     this.#nextLook = new Alarm(parts.timers)
-    this.#names = new ReplacedNames(parts.replica.tree, (id) => parts.replica.applier.order.to.unsettled.opOf(id))
+    this.#names = new ReplacedNames(parts.replica.tree)
     this.#ticker = new Ticker(parts.timers, PACE, () => {
       this.#step(() => this.#look())
       return this.#table.tracked.size > 0

@@ -1,10 +1,10 @@
 /**
- * Finds the files that have taken over another file's path: by a rename, by removing and creating it, or because a
- * directory above it was replaced. The two steps may arrive up to a minute apart.
+ * Finds the files that have taken over another file's path. A file counts only if its op says that it has replaced one
+ * (`ChangeSet.predecessors`), or if a directory above it was replaced. Ops record nothing about directories, so these
+ * are paired by their path. The two steps may arrive up to a minute apart.
  */
 import type { ChangeSet } from '../tree/changes.js'
 import type { Inode } from '../tree/inode.js'
-import type { UnsettledOps } from '../tree/merge-order.js'
 import { SystemFolder } from '../tree/system-folder.js'
 import { folderUnit } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
@@ -30,7 +30,6 @@ interface Takeover {
 
 export class ReplacedNames {
   readonly #tree: Tree
-  readonly #opOf: UnsettledOps['opOf']
   readonly #systemFolder: SystemFolder
   /** The inode that each vacated name last referred to, keyed by `placeOf`. */
   readonly #vacated = new RecentMap<string, Remembered>(MAX_REMEMBERED)
@@ -40,9 +39,8 @@ export class ReplacedNames {
   /** All remembered entries have expired by this time. */
   #untilMs = 0
 
-  constructor(tree: Tree, opOf: UnsettledOps['opOf']) {
+  constructor(tree: Tree) {
     this.#tree = tree
-    this.#opOf = opOf
     this.#systemFolder = new SystemFolder(tree)
   }
 
@@ -54,6 +52,8 @@ export class ReplacedNames {
       candidates.push([now, takeover.before])
       if (takeover.before !== 0) this.#takeovers.set(now, takeover)
     }
+    const mayReplace = (ino: number): boolean => changes.predecessors.has(ino) || rows.get(ino)?.isDir === true
+    const successors = new Map([...changes.predecessors].map(([ino, before]) => [before, ino]))
     const created: [parent: number, key: Buffer][] = []
     for (const [parent, names] of changes.dentries) {
       for (const [text, old] of names) {
@@ -62,22 +62,20 @@ export class ReplacedNames {
         if (!old) created.push([parent, key])
         else if (now !== old.ino) {
           this.#remember(this.#vacated, placeOf(parent, key), old.ino, nowMs)
-          if (now !== 0) offer(now, { parent, key, before: old.ino })
-          const successor = now === 0 ? this.#renamedOver(old.ino) : 0
+          if (now !== 0 && mayReplace(now)) offer(now, { parent, key, before: old.ino })
+          const successor = now === 0 ? this.#successorOf(old.ino, successors) : 0
           if (successor !== 0) candidates.push([successor, old.ino])
         }
       }
     }
     for (const [parent, key] of nowMs < this.#untilMs ? created : []) {
-      const before = recall(this.#vacated, placeOf(parent, key), nowMs)
-      const formerDir = before === 0 ? recall(this.#formerDirs, parent, nowMs) : 0
-      const now = before !== 0 || formerDir !== 0 ? rows.named(parent, key) : undefined
-      if (now)
-        offer(now.ino, {
-          parent,
-          key,
-          before: before || this.#childOf(formerDir, this.#tree.openName(key, now.name), nowMs),
-        })
+      const vacated = recall(this.#vacated, placeOf(parent, key), nowMs)
+      const formerDir = recall(this.#formerDirs, parent, nowMs)
+      const now = vacated !== 0 || formerDir !== 0 ? rows.named(parent, key) : undefined
+      if (!now) continue
+      if (vacated !== 0 && mayReplace(now.ino)) offer(now.ino, { parent, key, before: vacated })
+      else if (vacated === 0)
+        offer(now.ino, { parent, key, before: this.#childOf(formerDir, this.#tree.openName(key, now.name), nowMs) })
     }
     return this.#filesOf(candidates, nowMs)
   }
@@ -101,14 +99,10 @@ export class ReplacedNames {
     this.#formerDirs.clear()
   }
 
-  /** The file that has replaced this one by a rename, wherever it is now, or 0. A batch shows only where it has ended up. */
-  #renamedOver(ino: number): number {
-    for (let at = ino, steps = 0; steps < MAX_COMPARED; steps++) {
+  /** The file that has replaced this one, wherever it is now, or 0. A batch shows only where it has ended up. */
+  #successorOf(ino: number, successors: ReadonlyMap<number, number>): number {
+    for (let at = ino, steps = 0; at !== 0 && steps < MAX_COMPARED; at = successors.get(at) ?? 0, steps++)
       if (this.#tree.get(at)?.nlink !== 0) return at === ino ? 0 : at
-      const removal = this.#opOf(this.#tree.rows.orphan(at)?.op ?? 0)
-      if (removal?.type !== 'rename' || removal.over !== at) return 0
-      at = removal.ino
-    }
     return 0
   }
 

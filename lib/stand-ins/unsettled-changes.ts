@@ -11,6 +11,7 @@ export function unsettledChanges({ engine, tree }: Replica, known: ReadonlyMap<n
   for (let i = 0, images = 0; images < MAX_IMAGES; i++) {
     const entry = engine.unsettled(i)
     if (!entry) break
+    for (const { op } of entry.ops) changes.applied(op)
     for (const im of entry.ops.flatMap(({ op, record }) => (op.type === 'repack' ? [] : record))) {
       images++
       if (im.t === 'dentry') {

@@ -38,6 +38,7 @@ export class OpApplier {
   apply(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, position = LAST): Outcome {
     const tree = this.#tree
     if (!isBased(op)) return this.#applyUnbased(op, opId, chunkNumber, LAST)
+    tree.rows.changes?.applied(op)
     if (op.type === 'content' && !op.isFlush) countRewrite(tree.get(op.ino), op)
     if (this.#concernsCopy(op)) return this.merge(op, opId, chunkNumber, position)
     if (op.rules && position !== LAST) return tree.applyNew(op, opId, chunkNumber, () => this.merge(op, opId, chunkNumber, position))
@@ -51,6 +52,7 @@ export class OpApplier {
   /** Applies an op that its device has accepted, and merges it with those that the device had not seen. */
   merge(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, position: Position): Outcome {
     if (!isBased(op)) return this.#applyUnbased(op, opId, chunkNumber, position)
+    this.#tree.rows.changes?.applied(op)
     this.#state.begin(op, opId, position)
     if (op.type === 'content' && op.rules) {
       // It would give the file a version that neither a write nor a run accounts for.

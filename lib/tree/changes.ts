@@ -3,6 +3,7 @@
  * attributes, ranges of content. Ops may be taken back and applied again on the
  * way; only the difference between before and after counts.
  */
+import type { Op } from '../log/ops.js'
 import type { Inode } from './inode.js'
 import type { Extent } from './read-extents.js'
 import type { Named } from './undo-record.js'
@@ -27,6 +28,14 @@ export class ChangeSet {
   readonly xattrs = new Map<number, Set<string>>()
   /** The first name of each new inode: its key in latin1, and the sealed name. */
   readonly firstNames = new Map<number, { parent: number; key: string; name: Buffer }>()
+  /** For each file that an op has put in another's place, that other file: as recorded, or the target of a rename. */
+  readonly predecessors = new Map<number, number>()
+
+  applied(op: Op): void {
+    const succession = 'facts' in op ? op.facts?.succession : undefined
+    if (succession) this.predecessors.set(succession.ino, succession.predecessor)
+    else if (op.type === 'rename' && op.over !== 0) this.predecessors.set(op.ino, op.over)
+  }
 
   inode(ino: number, inode: Inode | null): void {
     if (this.inodes.has(ino)) return

@@ -24,6 +24,7 @@ import type { ChunkTable } from '../store/chunk-table.js'
 import { RetentionClock } from '../store/retention-clock.js'
 import { RecentMap } from '../util/recent-map.js'
 import { CLOCK_TOLERANCE_MS, EntryArrivals, type ArrivedEntry } from './arrivals.js'
+import { HistoryFacts } from './history-facts.js'
 import { UnwrittenHistory, type HistoryRow as Row } from './history-rows.js'
 import { movedTo, replacedIn } from './repack.js'
 import type { Rows } from './rows.js'
@@ -113,6 +114,7 @@ export class History {
   /** Ops are noted as they happen, in the order in which they really happened: a quorum decides it. */
   isRealOrder = false
   readonly time: RetentionClock
+  readonly facts: HistoryFacts
   readonly #p: HistoryParts
   readonly #arrivals: EntryArrivals
   readonly #isFolder = (ino: number): boolean => this.#p.rows.get(ino)?.isDir === true
@@ -146,6 +148,7 @@ export class History {
   constructor(parts: HistoryParts) {
     this.#p = parts
     this.time = new RetentionClock({ ...parts, retentionMs: () => this.retentionMs() })
+    this.facts = new HistoryFacts(parts.db)
     this.#arrivals = new EntryArrivals(parts.db)
     const p = (text: string) => parts.db.sql.prepare(text) as unknown as Statement
     const q = (text: string) => parts.db.sql.prepare(text).raw(true) as unknown as Statement
@@ -321,6 +324,7 @@ export class History {
           for (const [, old] of this.#addContent(s, naturalMs, nowMs)) kept.add(old)
         } else this.#add(s, nowMs)
       }
+      this.facts.add(op, steps)
       const to = this.#next
       if (steps.some((s) => s.tMs !== naturalMs)) for (let n = from; n < to; n++) this.#naturalMs.set(n, naturalMs)
       return (toMs) => this.#move(from, to, toMs)
@@ -479,7 +483,8 @@ export class History {
   }
 
   /** Drops the oldest row. The caller stores `#fromMs`. */
-  #expire([n, , , , , tMs, , , , , , , , , was, isGone]: Row): void {
+  #expire([n, , what, , op, tMs, , , , , , , , , was, isGone]: Row): void {
+    if (WHAT[what] !== 'content') this.facts.remove(op)
     this.#remove(n)
     if (n >= this.#first) this.#fromMs = Math.max(this.#fromMs, tMs)
     if (!isGone || this.#holds.get(was)) return

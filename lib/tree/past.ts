@@ -10,6 +10,7 @@
  */
 import type { Op } from '../log/ops.js'
 import type { Time } from '../clock.js'
+import { keptFactsOf, type KeptFacts } from './history-facts.js'
 import type { History } from './history.js'
 import { countAt } from './moments.js'
 import { noteRepack, withRepacks, type Replaced } from './repack.js'
@@ -39,6 +40,8 @@ export class Past {
   readonly #tail = new Map<number, Step[]>()
   /** Names that were changed with others, by op. */
   readonly #together = new Map<number, NameStep[]>()
+  /** By op. */
+  readonly #facts = new Map<number, KeptFacts>()
   /** The inodes that have lost their last name in the tail. */
   readonly #deleted = new Set<number>()
   /** By file. */
@@ -61,6 +64,7 @@ export class Past {
       this.#revision = engine.revision
       this.#tail.clear()
       this.#together.clear()
+      this.#facts.clear()
       this.#deleted.clear()
       this.#repacks.clear()
       this.#known = 0
@@ -78,6 +82,8 @@ export class Past {
         const move = (toMs: number): void => { for (const s of steps) s.tMs = toMs }
         clock.place(op, steps, history.evidence(id, e.key), { lastMs: (ino) => this.#lastMs(ino), record: () => move })
         for (const s of steps) this.#add(s)
+        const facts = keptFactsOf(op, steps)
+        if (facts) this.#facts.set(id, facts)
         const names = steps.filter((s) => s.what === 'name')
         if (names.length > 1) this.#together.set(id, names)
       }
@@ -114,6 +120,8 @@ export class Past {
   birthOf(ino: number): (Step & { what: 'birth' }) | undefined {
     return this.#p.history.birthOf(ino) ?? this.#tail.get(ino)?.find((s) => s.what === 'birth')
   }
+
+  factsOf(op: number): KeptFacts | undefined { return this.#facts.get(op) ?? this.#p.history.facts.of(op) }
 
   wasDeleted(ino: number): boolean { return this.#deleted.has(ino) || this.#p.history.holds(ino) }
 

@@ -63,7 +63,7 @@ test('what ordinary programs did to files is told, and comes back to the byte', 
   await sh("printf 'appended\\n' >> folder/notes")
   const appended = await moment(d)
   // As vim saves.
-  await sh("mv folder/notes folder/notes~; printf 'saved by an editor\\n' > folder/notes; chmod 640 folder/notes; rm folder/notes~")
+  await sh("read line < folder/notes; mv folder/notes folder/notes~; printf 'saved by an editor\\n' > folder/notes; chmod 640 folder/notes; rm folder/notes~")
   const saved = await moment(d)
   await sh('truncate -s 5 folder/notes')
   const cut = await moment(d)

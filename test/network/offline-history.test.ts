@@ -148,10 +148,12 @@ const WAYS: Record<string, (drive: Drive, path: string, text: string) => Promise
     await fs.rename(path, `${path}~`)
     await fs.rename(`${path}.tmp`, path)
   },
-  async exchange({ fs, posix }, path, text) {
+  async exchange({ fs, posix, program }, path, text) {
     await fs.writeFile(`${path}.tmp`, text)
     const name = path.slice(1)
-    await posix.rename(ROOT_INO, Buffer.from(`${name}.tmp`), ROOT_INO, Buffer.from(name), RENAME_EXCHANGE)
+    await posix.rename(ROOT_INO, Buffer.from(`${name}.tmp`), ROOT_INO, Buffer.from(name), RENAME_EXCHANGE, undefined, {
+      program,
+    })
     await fs.rm(`${path}.tmp`)
   },
 }
@@ -176,6 +178,8 @@ for (const isMovedFirst of [true, false]) {
     const paths = Object.keys(WAYS).map((way) => `/${way}`)
     for (const dir of ['/filed', '/archive']) await desk.mkdir(dir)
     for (const path of paths) await put(desk, path, 'old')
+    await group.settled()
+    for (const path of paths) await group.drives[1].fs.readFile(path)
     const moves = paths.map((path): Turn => [0, ({ fs }) => fs.rename(path, `/filed${path}`)])
     const saves = paths.map((path): Turn => [1, (drive) => WAYS[path.slice(1)](drive, path, 'new')])
     const turns = isMovedFirst ? [...moves, ...saves] : [...saves, ...moves]

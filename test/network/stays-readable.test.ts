@@ -404,6 +404,20 @@ test('a new file does not show the contents of another that was saved through th
   t.is((await reader.drive.stat('/second')).size, BYTES + 1000)
 })
 
+test('a later namesake does not show the contents of the file that was moved away', async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const old = randomBytes(BYTES)
+  await share(writer, reader, new Map(['/invoice', '/witness'].map((path) => [path, old])))
+  writer.serves = 'none'
+  await writer.drive.rename('/invoice', '/filed')
+  writer.drive.posix.saves.forget()
+  for (const path of ['/invoice', '/witness']) await written(writer, path)
+  await reader.hears(writer)
+  await reader.disconnect()
+  await reader.has('/witness', old)
+  t.is((await reader.drive.stat('/invoice')).size, BYTES + 1000)
+})
+
 test('a device that has the beginning of an upload does not fetch the rest', async (t) => {
   const [writer, reader] = await pair(t, 'a cache')
   const upload = (await writer.drive.temporary('/video')).toString()

@@ -208,6 +208,7 @@ function rowsOf(d: TestDevice): string {
   return JSON.stringify([
     all("SELECT n,ino,what,how,op,t,after,version,size,mtime,mtime_ns,hex(key),was,gone FROM history ORDER BY n"),
     all('SELECT h.n,h.off,h.len,hex(c.h),h.coff FROM history_extent h LEFT JOIN chunk c ON c.num=h.chunk ORDER BY h.n,h.off'),
+    all('SELECT op,reason,ino,predecessor,is_save FROM history_fact ORDER BY op'),
   ])
 }
 

@@ -26,9 +26,11 @@ const WAYS: Record<string, (drive: Drive, text: string) => Promise<unknown>> = {
     await fs.rename('/draft', '/draft~')
     await fs.rename('/scratch', '/draft')
   },
-  async 'an exchange'({ fs, posix }, text) {
+  async 'an exchange'({ fs, posix, program }, text) {
     await fs.writeFile('/scratch', text)
-    await posix.rename(ROOT_INO, Buffer.from('scratch'), ROOT_INO, Buffer.from('draft'), RENAME_EXCHANGE)
+    await posix.rename(ROOT_INO, Buffer.from('scratch'), ROOT_INO, Buffer.from('draft'), RENAME_EXCHANGE, undefined, {
+      program,
+    })
     await fs.rm('/scratch')
   },
   async 'removing and creating'({ fs }, text) {
@@ -95,6 +97,8 @@ test('another file under a former name is another document', async (t) => {
   const { drive, later, lines, trash } = await openDrive(t)
   await drive.fs.writeFile('/note', 'old')
   const atMs = await later()
+  // Another program has written the two files.
+  drive.posix.saves.forget()
   await drive.rename('/draft', '/final')
   await drive.fs.writeFile('/draft', 'new')
   await drive.rm('/note').then(later)
@@ -104,6 +108,37 @@ test('another file under a former name is another document', async (t) => {
     t.is(await codeOf(() => drive.restore(`/d/${name}`, { atMs })), 'ENOENT')
   }
   t.alike([(await lines('/')).filter((line) => line.startsWith('saved')), await trash()], [[], ['/note']])
+})
+
+test('a backup may have any name, and is in the trash only if it is removed later', async (t) => {
+  const { drive, later, lines, trash } = await openDrive(t)
+  for (const backup of ['/passing', '/kept']) {
+    await later()
+    await drive.rename('/draft', backup)
+    await drive.fs.writeFile('/draft', backup)
+    if (backup === '/kept') await later()
+    await drive.rm(backup)
+  }
+  t.alike([(await lines('/draft')).slice(0, 2), await trash()], [['saved /draft', 'saved /draft'], ['/kept']])
+})
+
+test('without recorded facts, every step is shown, and every version can be restored', async (t) => {
+  const { drive, later, lines, textAt, trash } = await openDrive(t)
+  const atMs = await later()
+  await WAYS['a backup name'](drive, 'two').then(later)
+  t.is(drive.db.sql.prepare('DELETE FROM history_fact').run().changes, 1)
+  t.absent((await drive.versions('/', { recursive: true })).events.some((event) => event.isSave ?? event.isPartOfSave))
+  t.ok((await lines('/draft')).includes('renamed /draft.bak'))
+  t.alike([await trash(), await textAt('/draft', atMs)], [['/draft.bak'], 'one'])
+})
+
+test('the facts of a save expire with its steps', async (t) => {
+  const { drive, later } = await openDrive(t)
+  const count = (): unknown => drive.db.sql.prepare('SELECT count(*) FROM history_fact').pluck().get()
+  await WAYS['a temporary file'](drive, 'two').then(later)
+  t.is(count(), 1)
+  while (drive.replica.history.dropOldest('request'));
+  t.is(count(), 0)
 })
 
 test('a file that was moved over a newer one keeps its versions', async (t) => {

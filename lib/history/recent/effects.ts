@@ -3,7 +3,6 @@ import type { ChangedItem } from '../../api/recent-changes.js'
 import type { Tree } from '../../tree/tree.js'
 import { isInCan } from '../desktop-trash.js'
 import type { Folder, Folders } from '../folders.js'
-import { isBackupName, isScratchName } from '../saves.js'
 import { isOwnTemporary, isTemporaryFile } from '../temporary-files.js'
 import type { Place } from './read-ops.js'
 import type { Trail, Trails } from './trails.js'
@@ -35,20 +34,21 @@ export async function effectsOf(
 ): Promise<Effect[]> {
   const isFile = (ino: number): boolean => tree.get(ino)?.isFile ?? true
   const spots = new Map<Trail, { from: Spot | undefined; to: Spot | undefined }>()
-  /** The files that have left a name as in a save, by the key of that name. */
+  /** The files that were removed, or that a save has made its backup, by the key of their former name. */
   const replaced = new Map<string, Trail>()
   for (const trail of trails.all) {
     const from = spotOf(tree, folders, trail.from)
     const to = trail.to?.key === trail.from?.key ? from : spotOf(tree, folders, trail.to)
     spots.set(trail, { from, to })
-    if (from && from !== to && (!to || isBackupName(from.name, to.name)) && isFile(trail.ino))
-      replaced.set(trail.from!.key, trail)
+    // A backup that the user can see is listed as a move, so that an undo moves it back.
+    const isBackup = to?.kind === 'temporary' && trails.superseded.has(trail.ino)
+    if (from && from !== to && (!to || isBackup) && isFile(trail.ino)) replaced.set(trail.from!.key, trail)
     await pause()
   }
   const saves = new Map<Trail, Trail>()
   for (const [trail, { from, to }] of spots) {
     const former = to && from !== to && replaced.get(trail.to!.key)
-    if (!former || !isFile(trail.ino) || (from && from.kind !== 'temporary' && !isScratchName(from.name))) continue
+    if (!former || !isFile(trail.ino) || (from && !trails.saved.has(trail.ino) && !isOwnUpload(from))) continue
     saves.set(trail, former)
     spots.delete(former)
   }

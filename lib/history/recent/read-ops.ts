@@ -4,7 +4,9 @@
  */
 import { slicer } from '../../clock.js'
 import { knob } from '../../knobs.js'
+import type { Succession } from '../../log/facts.js'
 import type { LogFollower } from '../../order/engine.js'
+import { IS_SAVE_SQL, keptFactsOf, saveIn } from '../../tree/history-facts.js'
 import { INO_HIGH } from '../../tree/inode.js'
 import { stepsOf, type How } from '../../tree/steps.js'
 import type { Tree } from '../../tree/tree.js'
@@ -39,6 +41,7 @@ export interface PastOp {
   names: NameChange[]
   born: number[]
   written: number[]
+  save?: Pick<Succession, 'ino' | 'predecessor'> | undefined
 }
 
 /** The ops that come next. */
@@ -56,7 +59,20 @@ export interface Batch {
 }
 
 type Summary = Record<'minId' | 'maxId' | 'minMs' | 'maxMs', number>
-type Row = [number, number, number, number, number, number, number, number, number, string, string]
+type Row = [
+  number,
+  number,
+  number,
+  number,
+  number,
+  number,
+  number,
+  number,
+  number,
+  string,
+  string,
+  ...save: (number | null)[],
+]
 
 const PAGE_ROWS = knob('read-ops.PAGE_ROWS', 512)
 
@@ -110,6 +126,7 @@ function unsettledOps({ engine, history }: OpsHost, index: number): PastOp[] {
     if (steps.length === 0) return []
     clock.place(op, steps, history.evidence(id, key), { lastMs: () => undefined, record: () => () => {} })
     const past = emptyOp(id, steps[0].tMs, Math.max(steps[0].tMs, key))
+    past.save = saveIn(keptFactsOf(op, steps))
     for (const step of steps) {
       if (step.what !== 'name') past[step.what === 'birth' ? 'born' : 'written'].push(step.ino)
       else {
@@ -132,8 +149,8 @@ async function* finalOps({ db, history }: OpsHost, skips: (batch: Batch) => bool
     'LEFT JOIN inode i ON i.ino = h.ino',
   ).pluck()
   const rows = query(
-    'op, t, since, after, ino, what, how, was, gone, lower(hex(key)), lower(hex(name))',
-    '',
+    'h.op, h.t, since, after, h.ino, what, how, was, gone, lower(hex(key)), lower(hex(name)), f.ino, predecessor',
+    `LEFT JOIN history_fact f ON f.op = h.op AND ${IS_SAVE_SQL}`,
     'ORDER BY n DESC',
   ).raw(true)
   history.flush()
@@ -160,9 +177,10 @@ async function* finalOps({ db, history }: OpsHost, skips: (batch: Batch) => bool
 
 function opsOf(rows: Row[]): PastOp[] {
   const ops: PastOp[] = []
-  for (const [id, tMs, sinceMs, after, ino, what, how, was, gone, key, sealed] of rows) {
+  for (const [id, tMs, sinceMs, after, ino, what, how, was, gone, key, sealed, saved, predecessor] of rows) {
     if (ops.at(-1)?.id !== id) ops.push(emptyOp(id, tMs, Math.max(tMs, sinceMs)))
     const op = ops.at(-1)!
+    if (saved && predecessor) op.save = { ino: saved, predecessor }
     if (WHAT[what] === 'name') op.names.push({ dir: ino, key, sealed, how: HOW[how], was, isGone: gone === 1 })
     else op[WHAT[what] === 'birth' ? 'born' : 'written'].push(ino)
     if (authorOf(after) === authorOf(id)) op.lastId = Math.max(op.lastId, after)

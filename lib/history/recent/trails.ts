@@ -14,6 +14,9 @@ export class Trails {
   /** The one that was changed last comes first. */
   readonly all: Trail[] = []
   readonly written = new Set<number>()
+  /** The new and the old files of the recorded saves. */
+  readonly saved = new Set<number>()
+  readonly superseded = new Set<number>()
   readonly #byInode = new Map<number, Trail[]>()
 
   has(ino: number): boolean {
@@ -22,6 +25,10 @@ export class Trails {
 
   /** Takes in the next older op. `after` must be at the moment after it. */
   add(op: PastOp, after: Whereabouts): void {
+    if (op.save) {
+      this.saved.add(op.save.ino)
+      this.superseded.add(op.save.predecessor)
+    }
     for (const name of op.names) {
       if (name.was !== 0) this.#leave(name, destinationOf(name, op, after))
       else if (name.how === 'link') {

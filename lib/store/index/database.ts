@@ -115,6 +115,13 @@ CREATE TABLE IF NOT EXISTS history_extent(n INTEGER NOT NULL, off INTEGER NOT NU
   coff INTEGER NOT NULL, PRIMARY KEY(n, off)) WITHOUT ROWID;
 `
 
+/** Since version 7: the facts of the ops in the history (lib/tree/history-facts.ts). */
+const HISTORY_FACTS = `
+-- reason: its position in REASONS. ino, predecessor and is_save: the succession. NULL: the op has none.
+CREATE TABLE IF NOT EXISTS history_fact(op INTEGER PRIMARY KEY, t INTEGER NOT NULL, reason INTEGER, ino INTEGER, predecessor INTEGER, is_save INTEGER NOT NULL);
+CREATE INDEX IF NOT EXISTS history_fact_save ON history_fact(predecessor) WHERE is_save = 1;
+`
+
 /** Since version 5: what ops that may yet change their places have appended (lib/tree/appended.ts). */
 const APPENDED = `
 CREATE TABLE IF NOT EXISTS appended(ino INTEGER NOT NULL, op INTEGER NOT NULL, off INTEGER NOT NULL, len INTEGER NOT NULL, root INTEGER NOT NULL, PRIMARY KEY(ino, op)) WITHOUT ROWID;
@@ -234,6 +241,7 @@ export class Database {
       db = new Database(sql, path)
       db.#openWal()
       if (version < INDEX_VERSION) db.#upgrade(version, row.value - version)
+      sql.exec(HISTORY_FACTS)
       db.#add(CHAIN)
       db.#add(REPACKS)
       db.#add(NAMES_BY_INODE)
@@ -412,6 +420,7 @@ function fill(sql: Db): void {
   sql.exec(SCHEMA)
   sql.exec(SHARED)
   sql.exec(HISTORY)
+  sql.exec(HISTORY_FACTS)
   sql.exec(APPENDED)
   sql.exec(SPARE)
   sql.exec(CHAIN)

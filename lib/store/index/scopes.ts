@@ -90,7 +90,17 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
 export const TABLE_SCOPE = {
   ...all('drive', 'incarnation', 'inode', 'dentry', 'extent', 'xattr', 'symlink', 'orphan', 'alias', 'conflict'),
   ...all('drive', 'author', 'placed', 'seen', 'appended', 'log', 'log_head', 'dropped_hash', 'device', 'aside'),
-  ...all('drive', 'history', 'history_extent', 'block', 'block_place', 'stamp', 'record_file', 'record'),
+  ...all(
+    'drive',
+    'history',
+    'history_extent',
+    'history_fact',
+    'block',
+    'block_place',
+    'stamp',
+    'record_file',
+    'record',
+  ),
   ...all('drive', 'repack', 'repack_source'),
   // These two are mixed: the locations of chunks belong to the device, and each key has its own scope.
   ...all('drive', 'chunk', 'meta'),
