@@ -122,8 +122,10 @@ export interface ContentOp extends Pick<SeenContent, 'beside'>, Based {
   unnamed?: boolean
   /** `size` bytes go to the end that the file has at the op's place in the order, where the pieces begin at 0. Nothing is cut. */
   appends?: boolean
-  /** Identifies the append that this one reapplies (origin.ts), or the lines that it moves (`movedOrigin`). */
+  /** Identifies the append that this one reapplies (origin.ts), or before `merge-4`, the lines that it moves (`movedOrigin`). */
   again?: number
+  /** The append moves these lines here from another file. Their lengths add up to `size`. */
+  moved?: readonly Lines[]
   /** Not in the log. It has what was written to the file up to this record of the redo file (journaled-writes.ts). */
   covers?: number
   /** Not in the log, except through the basis. A program appended these bytes, but they are not lines of text. */
@@ -132,8 +134,11 @@ export interface ContentOp extends Pick<SeenContent, 'beside'>, Based {
   isFlush?: boolean
 }
 
+/** The bytes that one op has appended, and its origin, or 0 if that is no longer known. */
+export interface Lines { origin: number; len: number }
+
 /**
- * The origin of an append that moves lines to another file, given the origin of the first of them. The two differ,
+ * Before `merge-4`: the origin of an append that moves lines to another file, given the origin of the first of them. The two differ,
  * because a device may have the lines and lack the move.
  */
 export function movedOrigin(origin: number): number {
@@ -142,7 +147,7 @@ export function movedOrigin(origin: number): number {
 
 /** The same of an op that appends, to a file of `end` bytes, as one that writes there. */
 export function writtenAt(op: ContentOp, end: number): ContentOp {
-  const { appends, again: _, ...rest } = op
+  const { appends, again: _, moved: __, ...rest } = op
   return appends ? { ...rest, size: end + op.size, pieces: op.pieces.map((p) => ({ ...p, off: p.off + end })) } : op
 }
 
@@ -292,6 +297,7 @@ function getTime(r: Reader): Time {
 
 const HAS_VERSION = 2
 const HAS_BESIDE = 4
+const HAS_MOVED = 8
 
 /** `flags`: of the op itself, below these two. */
 function putFlags(w: Writer, flags: number, { version, beside }: SeenContent, codec: InodeCodec): void {
@@ -313,6 +319,20 @@ function putBeside(w: Writer, beside: readonly number[], codec: InodeCodec): voi
 
 function getBeside(r: Reader, codec: InodeCodec): number[] {
   return Array.from({ length: r.count(MAX_BESIDE) }, () => getIno(r, codec))
+}
+
+function putMoved(w: Writer, moved: readonly Lines[]): void {
+  w.uint(moved.length)
+  for (const { origin, len } of moved) { w.uint(origin); w.uint(len) }
+}
+
+function getMoved(r: Reader): Lines[] {
+  return Array.from({ length: r.count(MAX_PIECES) }, () => ({ origin: r.uint(), len: r.uint() }))
+}
+
+/** Whether these can be the moved lines of an append of `size` bytes. */
+export function areLinesOf(moved: readonly Lines[], size: number): boolean {
+  return moved.every(({ origin, len }) => origin <= MAX_ORIGIN && len > 0) && moved.reduce((sum, { len }) => sum + len, 0) === size
 }
 
 /** Appends `op` to the batch that `w` holds. */
@@ -376,8 +396,9 @@ export function encodeOp(w: Writer, op: Op, codec: InodeCodec): void {
     case 'content': {
       putIno(w, op.ino, codec); putIno(w, op.base, codec)
       if (!op.appends) w.uint(op.cut === Infinity ? 0 : op.cut + 1)
-      w.byte((op.unnamed ? 1 : 0) | (op.again ? 2 : 0) | (op.beside ? HAS_BESIDE : 0))
+      w.byte((op.unnamed ? 1 : 0) | (op.again ? 2 : 0) | (op.beside ? HAS_BESIDE : 0) | (op.moved ? HAS_MOVED : 0))
       if (op.again) w.uint(op.again)
+      if (op.moved) putMoved(w, op.moved)
       if (op.beside) putBeside(w, op.beside, codec)
       w.uint(op.size)
       w.uint(op.chunks.length)
@@ -515,9 +536,11 @@ function decodeFields(type: number, r: Reader, codec: InodeCodec): Op {
       const unnamed = (flags & 1) !== 0
       const again = appends && flags & 2 ? r.uint() : 0
       if (again > MAX_ORIGIN) throw fail('EIO', 'log entry: the origin of a reapplied operation is out of range')
+      const moved = appends && flags & HAS_MOVED ? getMoved(r) : undefined
       const beside = flags & HAS_BESIDE ? { beside: getBeside(r, codec) } : {}
       const size = r.uint()
       if (size > MAX_FILE_BYTES) throw fail('EIO', 'log entry: a file size is out of range')
+      if (moved && !areLinesOf(moved, size)) throw fail('EIO', 'log entry: the moved lines do not match their append')
       const chunks: ChunkRef[] = []
       for (let n = r.count(MAX_PIECES); n > 0; n--) chunks.push({ id: r.fixed(32), h: r.fixed(32), len: chunkLength(r) })
       const pieces: Piece[] = []
@@ -529,7 +552,7 @@ function decodeFields(type: number, r: Reader, codec: InodeCodec): Op {
         pieces.push({ off, len, chunk, coff })
         at = off + len
       }
-      return { type: 'content', ino, base, cut: cut === 0 ? Infinity : cut - 1, size, chunks, pieces, mtime: getTime(r), ctime: getTime(r), ...(unnamed ? { unnamed } : {}), ...(appends ? { appends } : {}), ...(again ? { again } : {}), ...beside }
+      return { type: 'content', ino, base, cut: cut === 0 ? Infinity : cut - 1, size, chunks, pieces, mtime: getTime(r), ctime: getTime(r), ...(unnamed ? { unnamed } : {}), ...(appends ? { appends } : {}), ...(again ? { again } : {}), ...(moved && { moved }), ...beside }
     }
     case 7: {
       const ino = getIno(r, codec), name = r.bytes(MAX_XATTR_NAME_BYTES)

@@ -24,7 +24,7 @@ import {
   RECORD_BYTES,
 } from '../limits.js'
 import { isMode, isWithin, MAX_U32, nameFault, S_IFLNK, S_IFMT, type Fault } from './fields.js'
-import { IDENTITY_BYTES, type Op } from './ops.js'
+import { areLinesOf, IDENTITY_BYTES, type Op } from './ops.js'
 
 const MAX_PERMISSIONS = 0o7777
 const NUL = 0
@@ -56,6 +56,7 @@ export function faultOf(op: Op): Fault {
       const isGood =
         isWithin(op.size, MAX_FILE_BYTES) &&
         (op.cut === Infinity || (!op.appends && isWithin(op.cut, MAX_FILE_BYTES))) &&
+        (op.moved === undefined || (op.appends === true && areLinesOf(op.moved, op.size))) &&
         (op.again === undefined || (op.appends === true && op.again > 0 && isWithin(op.again, MAX_ORIGIN)))
       return isGood ? timeFault(op.mtime, op.ctime) : 'EINVAL'
     }

@@ -16,6 +16,8 @@ export interface Rules {
   writtenName?: { parent: number; name: Buffer }
   /** For the move of a directory: the numbers of those that were united with it on its device. */
   aliases?: readonly number[]
+  /** For the removal of a conflict copy: dfs removes it only because its original has all its lines. */
+  isJoined?: boolean
 }
 
 export const MAX_ALIASES = 4096
@@ -26,14 +28,14 @@ export const FORMER_MODE = 2
 const MERGE_4 = 4
 const WRITTEN_NAME = 8
 const ALIASES = 16
-const KNOWN = REVIVES | MERGE_4 | WRITTEN_NAME | ALIASES
+const JOINED = 32
+const KNOWN = REVIVES | MERGE_4 | WRITTEN_NAME | ALIASES | JOINED
 
 /** `putId` writes the number of an inode or an op. */
 export function encodeRules(w: Writer, rules: Rules, putId: (id: number) => void): void {
-  const { revives, isMerge4, writtenName, aliases } = rules
-  w.uint(
-    (revives ? REVIVES : 0) | (isMerge4 ? MERGE_4 : 0) | (writtenName ? WRITTEN_NAME : 0) | (aliases ? ALIASES : 0),
-  )
+  const { revives, isMerge4, writtenName, aliases, isJoined } = rules
+  const fields = (writtenName ? WRITTEN_NAME : 0) | (aliases ? ALIASES : 0) | (isJoined ? JOINED : 0)
+  w.uint((revives ? REVIVES : 0) | (isMerge4 ? MERGE_4 : 0) | fields)
   if (revives) putId(revives)
   if (writtenName) {
     putId(writtenName.parent)
@@ -53,6 +55,7 @@ export function decodeRules(flags: number, r: Reader, getId: () => number): Rule
   if (flags & MERGE_4) rules.isMerge4 = true
   if (flags & WRITTEN_NAME) rules.writtenName = { parent: getId(), name: r.bytes(MAX_NAME_BYTES) }
   if (flags & ALIASES) rules.aliases = Array.from({ length: r.count(MAX_ALIASES) }, getId)
+  if (flags & JOINED) rules.isJoined = true
   return rules
 }
 

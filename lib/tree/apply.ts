@@ -1,11 +1,12 @@
 /** Applies ops to the tree. Under the rules `merge-3`, their author and all other devices do that with the same code. */
-import { isBased, type BasedOp, type ChunkRef, type ContentOp, type Op } from '../log/ops.js'
+import { isBased, type BasedOp, type ChunkRef, type ContentOp, type Lines, type Op } from '../log/ops.js'
 import { Port } from '../util/port.js'
 import { BasisNotes } from './basis-notes.js'
 import { earlierVersion } from './earlier-version.js'
 import { HorizonState } from './horizon-state.js'
 import { NEVER_LINKED, type Inode } from './inode.js'
 import { Merge } from './merge.js'
+import { linesFrom } from './merge/lines.js'
 import { linkedCopies, listCopies } from './merge/listing.js'
 import { mergePermissions } from './merge/permission-changes.js'
 import { replacedBy } from './merge/repacks.js'
@@ -73,6 +74,11 @@ export class OpApplier {
     if ((op.type === 'setattr' || op.type === 'xattr') && op.formerMode !== undefined)
       return mergePermissions(this.#plainState, op, (plain) => tree.applyNew(plain, opId, chunkNumber))
     return tree.applyNew(op, opId, chunkNumber)
+  }
+
+  /** The `moved` field of an append that moves the bytes of `log` from an offset on. */
+  linesFrom(log: Inode, from: number): Lines[] {
+    return linesFrom(this.#plainState, log, from)
   }
 
   /** The content of a file at an earlier version, if this device still has the undo records. */

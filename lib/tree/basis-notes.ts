@@ -60,6 +60,7 @@ export class BasisNotes {
     op.rules = revives ? { revives, isMerge4: true } : { isMerge4: true }
     const writtenName = op.type === 'content' ? this.#usedNames.get(op.ino) : undefined
     if (writtenName) op.rules.writtenName = writtenName
+    if (op.type === 'unlink' && op.facts?.reason === 'joined-log') op.rules.isJoined = true
     const aliases = op.type === 'rename' ? this.#aliasesOf(op) : []
     // Under the earlier rules, a move takes all united directories along.
     if (aliases.length > MAX_ALIASES) op.rules = {}

@@ -136,6 +136,11 @@ export class HorizonState implements MergeState {
     return ino === 0 ? [] : this.#order.to.unsettled.nameChangesBefore(this.#noted(ino), this.#id)
   }
 
+  hasUnseenRepeat(id: number): boolean {
+    const origin = this.originOf(id)
+    return origin !== undefined && this.#order.to.unsettled.repeatsBefore(origin, id).length > 0
+  }
+
   namingsOf(ino: number): number[] {
     return this.#known(this.#order.to.unsettled.namings.of(this.#noted(ino), this.#id))
   }

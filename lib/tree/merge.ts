@@ -21,6 +21,7 @@ import { INO_HIGH, type BasedOp, type ChunkRef, type ContentOp, type CreateOp, t
 import { ACL_ACCESS } from './acl.js'
 import { MergeChoices } from './merge/choices.js'
 import { MergeCopies } from './merge/copies.js'
+import { isJoined, withoutHeld } from './merge/lines.js'
 import { linkedCopies, listCopies, listIfMarked } from './merge/listing.js'
 import { MergeLogs } from './merge/logs.js'
 import { MergeMoves, type Move } from './merge/moves.js'
@@ -193,6 +194,7 @@ export class Merge {
       if (!this.#state.isEmptyDir(inode.ino)) return 'ENOTEMPTY'
     } else {
       if (op.dir) return 'ENOTDIR'
+      if (op.rules?.isJoined && inode.nlink === 1 && !isJoined(this.#state, inode)) return LOST
       // A write that it did not see wins.
       if (inode.nlink === 1 && (beside === null || !this.#mayRemove(inode, op.ino, op, view))) return LOST
     }
@@ -285,7 +287,8 @@ export class Merge {
       // Both get the lines: a program may still have the file open.
       if (log && admitContents(this.#state, log, inode)) {
         const rest = this.#logs.withoutTaken(log, op, view)
-        return this.#state.write(op, id, chunkNumber) || (rest ? this.#append(log, { ...write, op: rest, isSuperseded: false }) : '')
+        const own = this.#state.isMerge4 ? withoutHeld(this.#state, inode, op, id, view) : op
+        return (own && this.#state.write(own, id, chunkNumber)) || (rest ? this.#append(log, { ...write, op: rest, isSuperseded: false }) : '')
       }
       this.#saves.edited(inode, op, id, view)
     }
@@ -307,13 +310,15 @@ export class Merge {
     const { op, id, view, chunkNumber } = write
     const to = this.versions.appendedTo(inode, op, view)
     // Another device has reapplied the same append, or its first entry has come after all.
-    if (op.again && this.#state.unseenAppends(to).length > 0 && this.#state.runs(to).some((r) => !view.sees(r.op) && this.#state.originOf(r.op) === op.again)) return ''
+    if (op.again && !this.#state.isMerge4 && this.#state.unseenAppends(to).length > 0 && this.#state.runs(to).some((r) => !view.sees(r.op) && this.#state.originOf(r.op) === op.again)) return ''
     if (op.basis && op.size > 0) {
       this.#logs.join(to, id, view, op.ctime)
       this.#writes.separateFromRaw(to, write)
     }
+    const rest = this.#state.isMerge4 ? withoutHeld(this.#state, to, op, id, view) : op
+    if (!rest) return ''
     const isLoose = this.#state.unseenRoot(to) !== undefined
-    const outcome = this.#state.write(to.ino === op.ino ? op : { ...op, ino: to.ino }, id, chunkNumber, isLoose)
+    const outcome = this.#state.write(to.ino === op.ino ? rest : { ...rest, ino: to.ino }, id, chunkNumber, isLoose)
     return this.#written(to, outcome, id, op)
   }
 

@@ -11,7 +11,7 @@ import { isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Reason } from '../log/facts.js'
-import { movedOrigin, type LocalChunk } from '../log/ops.js'
+import type { LocalChunk } from '../log/ops.js'
 import { tidyingOf, type TidyingHost } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
@@ -183,7 +183,7 @@ export class RedundantCopies {
       clock,
       files,
       posix,
-      replica: { tree },
+      replica: { tree, applier },
     } = this.#host
     const bytes = log.size - from
     if (!(log.flags & file.flags & WAS_APPENDED_TO) || bytes < 0 || bytes > MAX_MOVED_BYTES) return false
@@ -210,19 +210,12 @@ export class RedundantCopies {
       }),
     ]
     if (ops.length !== 1) return ops.length === 0
-    const [end, again] = [file.size, this.#originOfMove(log, from)]
-    if ((await posix.content({ ...ops[0], appends: true, ...(again && { again }) })) !== '') return false
+    // A third device may have started the log too. A merge then takes the lines from `log`, and must not add them again.
+    const [end, moved] = [file.size, applier.linesFrom(log, from)]
+    if ((await posix.content({ ...ops[0], appends: true, moved })) !== '') return false
     posix.watchers.tell(null, (w) => w.inodeChanged(file.ino, end, 0))
     posix.watchers.events.written(file.ino)
     return file.nlink > 0
-  }
-
-  /** A third device may have started the log too. A merge then takes the lines from `log`, and must not add them again. */
-  #originOfMove(log: Inode, from: number): number | undefined {
-    const { tree, applier } = this.#host.replica
-    const first = tree.rows.appended.of(log.ino).find(({ off }) => off === from)
-    const origin = first && applier.order.to.originOf(first.op)
-    return origin && movedOrigin(origin)
   }
 
   /** Whether this device has appended the bytes after `from`, and `file` lacks them. Another device would move its own too. */

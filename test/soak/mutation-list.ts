@@ -68,5 +68,18 @@ export const MUTATIONS: Record<string, Mutation> = {
   'displaced-file-stays-a-copy': change('merge/clashes', 'holder || wasRemoved(state, ino)', 'true'),
   'removed-twin-returns': change('merge/clashes', 'state.namingsOf(ino).at(-1) !== id', 'false'),
   'joined-lines-go-along': omit('merge/clashes', 'steps.versions.dropShared(file!, other)'),
+  'held-lines-are-appended': change(
+    'merge/lines',
+    'return len === 0 ? undefined : len === op.size ? op :',
+    'return op ||',
+  ),
+  'append-doubles-its-repeat': change('merge/lines', '!state.hasUnseenRepeat(id)', 'true'),
+  'join-doubles-moved-lines': change(
+    'merge/lines',
+    'without(lines, extents, held)',
+    'without(lines, extents, new Set())',
+  ),
+  'unjoined-log-goes': change('merge/lines', 'lines.every((one) => held.has(keyOf(one)))', 'true'),
+  'late-log-ends-the-chain': change('merge/logs', '(at === log || !this.#state.isMerge4)', 'true'),
   'copy-is-hidden': change('merge/written-name', 'a.isHidden - b.isHidden', '0'),
 }

@@ -22,6 +22,7 @@ import { MUTATIONS, type Mutation } from './mutation-list.js'
 const TESTS = [
   'properties/loss',
   'properties/outcomes',
+  'properties/joined-logs',
   'unit/private-merges',
   'properties/journals',
   'unit/merge',

@@ -39,6 +39,7 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
     [{}, '1200'],
     [{ revives: INO_HIGH + 9 }, '12010109'],
     [{ isMerge4: true }, '1204'],
+    [{ isMerge4: true, isJoined: true }, '1224'],
     [{ isMerge4: true, writtenName: { parent: 1, name: op.name } }, '120c00010166'],
     [{ isMerge4: true, aliases: [INO_HIGH + 2, INO_HIGH + 3] }, '12140201020103'],
   ] as const) {
@@ -62,7 +63,7 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
   t.is(seen.take().toString('hex'), encoded)
   t.alike(decodeOp(new Reader(Buffer.from(encoded, 'hex')), codec), chmod)
   const malformed = {
-    'unknown rules': `1220${link}`,
+    'unknown rules': `1244${link}`,
     'a field of merge-4 without its mark': `120800010166${link}`,
     'a former mode of another op': `12020000${link}`,
     'rules after the basis': `11001200${link}`,
@@ -77,7 +78,7 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
   }
 })
 
-test('the encoding of an append never changes', (t) => {
+test('the encoding of an append never changes', async (t) => {
   const codec = { outgoing: (inc: number) => inc, incoming: (index: number) => index }
   const op: Op = {
     type: 'content',
@@ -96,4 +97,17 @@ test('the encoding of an append never changes', (t) => {
   const bytes = w.take()
   t.is(bytes.toString('hex'), `0a01050107000c01${'01'.repeat(32)}${'02'.repeat(32)}0c01000c000006040a06`)
   t.alike(decodeOp(new Reader(bytes), codec), op)
+  const move = {
+    ...op,
+    moved: [
+      { origin: 0, len: 5 },
+      { origin: 9, len: 7 },
+    ],
+  }
+  const other = new Writer()
+  encodeOp(other, move, codec)
+  const hex = other.take().toString('hex')
+  t.is(hex, bytes.toString('hex').replace('0a0105010700', '0a01050107080200050907'))
+  t.alike(decodeOp(new Reader(Buffer.from(hex, 'hex')), codec), move)
+  await t.exception(() => decodeOp(new Reader(Buffer.from(hex.replace('0907', '0908'), 'hex')), codec), /moved lines/)
 })

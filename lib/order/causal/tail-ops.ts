@@ -19,6 +19,8 @@ export class TailOps implements UnsettledOps {
   readonly #replacements: ByInode<Replacement> = new Map()
   readonly #choices: ByInode<Choice> = new Map()
   readonly #nameChanges: ByInode<{ id: number }> = new Map()
+  /** By origin instead. */
+  readonly #repeats: ByInode<{ id: number }> = new Map()
   /** For each log, the range of entries that was read into these maps. */
   readonly #read = new Map<number, { from: number; to: number }>()
   /** The entry that is being applied, whose context the tables may not have yet. */
@@ -63,10 +65,14 @@ export class TailOps implements UnsettledOps {
     return this.#unseenBefore(this.#nameChanges, ino, id).map((change) => change.id)
   }
 
+  repeatsBefore(origin: number, id: number): number[] {
+    return this.#unseenBefore(this.#repeats, origin, id).map((repeat) => repeat.id)
+  }
+
   /** Call this when entries have become final. */
   settled(): void {
     this.namings.clear()
-    for (const index of [this.#replacements, this.#choices, this.#nameChanges]) {
+    for (const index of [this.#replacements, this.#choices, this.#nameChanges, this.#repeats]) {
       for (const [ino, all] of index) {
         for (const id of all.keys()) if (this.isFinal(id)) all.delete(id)
         if (all.size === 0) index.delete(ino)
@@ -75,7 +81,7 @@ export class TailOps implements UnsettledOps {
   }
 
   clear(): void {
-    for (const map of [this.#replacements, this.#choices, this.#nameChanges, this.#read]) map.clear()
+    for (const map of [this.#replacements, this.#choices, this.#nameChanges, this.#repeats, this.#read]) map.clear()
     this.namings.clear()
     this.#current = undefined
   }
@@ -113,6 +119,10 @@ export class TailOps implements UnsettledOps {
       const id = entry.inc * INO_HIGH + entry.first + i
       if (op.type === 'rename' || op.type === 'unlink') add(this.#nameChanges, op.ino, { id })
       if (op.type === 'rename' && op.over !== 0) add(this.#nameChanges, op.over, { id })
+      if (op.type === 'content') {
+        if (op.again) add(this.#repeats, op.again, { id })
+        for (const { origin } of op.moved ?? []) add(this.#repeats, origin, { id })
+      }
       const replacement = replacementBy(op, id, this)
       if (replacement) add(this.#replacements, replacement.ino, replacement)
       for (const { ino, version } of op.basis.keeps ?? []) add(this.#choices, ino, { id, version })

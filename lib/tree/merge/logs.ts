@@ -8,6 +8,7 @@ import type { Time } from '../../clock.js'
 import type { Basis } from '../../log/basis.js'
 import { movedOrigin, type ContentOp } from '../../log/ops.js'
 import { sizeOf, split } from './contents.js'
+import { joinedRuns } from './lines.js'
 import { isCopyNumber } from './numbers.js'
 import { admitContents } from './privacy.js'
 import { WAS_APPENDED_TO, type Conflict, type MergeInode, type MergeState, type View } from './state.js'
@@ -42,10 +43,12 @@ export class MergeLogs {
     state.touch(log)
     log.flags |= WAS_APPENDED_TO
     const runs = new Map(others.flatMap(({ parts }) => parts.unseen).map((run) => [run.op, run]))
-    for (const run of [...runs.values()].sort((a, b) => this.#state.compare(a.op, b.op))) {
-      this.#steps.versions.lay(log, run, 0, false)
-    }
-    for (const { other } of others) this.#steps.copies.discard(other, id, time)
+    const logs = others.map(({ other }) => other)
+    const joined = state.isMerge4
+      ? joinedRuns(state, logs)
+      : [...runs.values()].sort((a, b) => state.compare(a.op, b.op))
+    for (const run of joined) this.#steps.versions.lay(log, run, 0, false)
+    for (const other of logs) this.#steps.copies.discard(other, id, time)
   }
 
   /**
@@ -58,7 +61,7 @@ export class MergeLogs {
     while (at?.nlink === 0 && !visited.has(at)) {
       visited.add(at)
       const conflict: Conflict | undefined = isCopyNumber(at.ino) ? undefined : this.#state.conflictOf(at.ino)
-      if (!conflict || view.sees(conflict.op)) return undefined
+      if (!conflict || (view.sees(conflict.op) && (at === log || !this.#state.isMerge4))) return undefined
       // The root of an older file depends on whether its first lines are before the horizon.
       if (isRevised && this.#state.opOf(conflict.op)?.type !== 'create') return undefined
       at = this.#state.get(conflict.of)
@@ -67,11 +70,12 @@ export class MergeLogs {
   }
 
   /**
-   * If `op` moves lines out of a joined log, `successor` may have taken the first of them from that log already.
+   * For ops without `merge-4`. If `op` moves lines out of a joined log, `successor` may have taken the first of them from that log already.
    * Returns an op that appends the rest, or undefined if nothing is left.
    */
   withoutTaken(successor: MergeInode, op: ContentOp, view: View): ContentOp | undefined {
-    const taken = op.again && op.rules ? this.#takenBytes(successor, movedOrigin(op.again), view) : 0
+    const taken =
+      op.again && op.rules && !op.rules.isMerge4 ? this.#takenBytes(successor, movedOrigin(op.again), view) : 0
     if (taken === 0) return op
     if (taken >= op.size) return undefined
     const pieces = op.pieces.flatMap(({ off, len, chunk, coff }) => {

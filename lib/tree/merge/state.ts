@@ -128,6 +128,8 @@ export interface MergeState {
   unseenChoices(ino: number): Choice[]
   /** The same for the ops that rename or remove it. */
   unseenNameChanges(ino: number): number[]
+  /** Whether an earlier op that the append `id` had not seen repeats or moves its lines. */
+  hasUnseenRepeat(id: number): boolean
   /** All earlier ops that give `ino` a name or take one, in their order. It reads every op, so use it rarely. */
   namingsOf(ino: number): number[]
   /** The same for the ops that put a name into the directory with this very number. */

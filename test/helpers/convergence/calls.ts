@@ -3,6 +3,7 @@
  * it. A file is a path, the index of a conflict copy in the root, `tmp` for the device's own temporary name, or `@` for
  * the file that the device has open. A write takes the number of its text.
  */
+import type { Time } from '../../../lib/clock.js'
 import type { ContentOp, Op } from '../../../lib/log/ops.js'
 import { ACL_ACCESS } from '../../../lib/tree/acl.js'
 import { isConflictName } from '../../../lib/tree/conflict-name.js'
@@ -21,7 +22,7 @@ interface Found {
   inode?: Inode | undefined
 }
 
-const timeOf = (d: Device) => ({ sec: Math.floor(d.clockMs / 1000), nsec: 0 })
+export const timeOf = (d: Device): Time => ({ sec: Math.floor(d.clockMs / 1000), nsec: 0 })
 const attributes = (d: Device, mode: number) => ({ ino: d.newIno(), mode, uid: 0, gid: 0, rdev: 0, time: timeOf(d) })
 
 export function find(d: Device, file: string): Found {

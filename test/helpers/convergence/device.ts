@@ -51,6 +51,8 @@ export class Device {
   readonly entries: Entry[] = []
   readonly saves = new SaveFacts()
   clockMs = 0
+  /** How far its clock is ahead of the others. */
+  aheadMs = 0
   /** The file that a program has open, or 0. */
   handle = 0
   readonly #traits: Traits
@@ -88,7 +90,7 @@ export class Device {
         this.#nextOp++
       },
       commit: () => this.commit(),
-      ops: (inc, seq) => this.#opsOf(this.entries.find((e) => e.log === logs[inc] && e.seq === seq)!),
+      ops: (inc, seq) => this.opsOf(this.entries.find((e) => e.log === logs[inc] && e.seq === seq)!),
       head: (inc) => this.head(logs[inc]),
       chunkNumber: this.chunkNumber,
       getMeta: (key) => meta.get(key) as never,
@@ -146,7 +148,7 @@ export class Device {
         ...e,
         inc: local(e.log),
         context: e.context.map(([log, seq]) => [local(log), seq]),
-        ops: this.#opsOf(e),
+        ops: this.opsOf(e),
       })),
     )
     restore?.()
@@ -229,7 +231,7 @@ export class Device {
     return this.entries.findLast((entry) => entry.log === log)?.seq ?? 0
   }
 
-  #opsOf(entry: Entry): Op[] {
+  opsOf(entry: Entry): Op[] {
     const ops: Op[] = []
     for (const reader = new Reader(entry.ops); reader.left > 0;) ops.push(this.#build.decodeOp(reader, this.#codec))
     return ops

@@ -1,12 +1,13 @@
 /**
  * Plays a script on several devices, and compares them with a plain replay of their entries.
  *
- * A script is a list of steps such as `1 mv f f~`: a device, and one of the calls of calls.ts or an event below. A write
+ * A script is a list of steps such as `1 mv f f~`: a device, and one of the calls of calls.ts or log-moves.ts, or an event below. A write
  * without a text gets one that no other step has. Each call makes an entry, unless its step ends with `&`.
  */
 import { checkTree } from '../../../lib/tree/check.js'
 import { CALLS } from './calls.js'
 import { Device, type Entry, type Traits } from './device.js'
+import { LOG_MOVES, repeatAppend } from './log-moves.js'
 import type { Witness } from './witness.js'
 
 export type Script = readonly string[]
@@ -15,6 +16,7 @@ export type Script = readonly string[]
 export type Schedule = (device: number, ways: number) => number
 
 const MAX_REVIEWS = 4
+const AHEAD_MS = 3_600_000
 
 export const NEVER: Schedule = () => 0
 
@@ -40,6 +42,8 @@ export class Play {
   /** It reads the trees between the steps, which fills caches and flushes rows. So convergence is checked without it too. */
   witness: Witness | undefined
   readonly #traits: Traits
+  /** The entries on a storage device, which applies and reviews nothing. */
+  readonly #stored: Entry[] = []
   #steps = 0
 
   constructor(traits: readonly Traits[]) {
@@ -52,13 +56,24 @@ export class Play {
     const [id, action, file = '', argument = String(10 + (this.#steps % 200))] = step.replace(' &', '').split(' ')
     const d = this.devices[Number(id) - 1]
     this.#steps++
-    for (const one of this.devices) one.clockMs = 1000 * (this.#steps + 1)
+    for (const one of this.devices) one.clockMs = 1000 * (this.#steps + 1) + one.aheadMs
     switch (action) {
       case 'pull':
         return this.#receive(d, d.lacks(this.devices[Number(file) - 1]), true)
       // One entry, without an acknowledgment.
       case 'fetch':
         return this.#receive(d, d.lacks(this.devices[Number(file) - 1]).slice(0, 1), false)
+      // All entries, without an acknowledgment.
+      case 'hear':
+        return this.#receive(d, d.lacks(this.devices[Number(file) - 1]), false)
+      case 'deposit':
+        return this.#deposit(d)
+      case 'collect':
+        return this.#receive(
+          d,
+          this.#stored.filter((entry) => !d.entries.includes(entry)),
+          true,
+        )
       case 'sync':
         this.meet(true)
         this.meet()
@@ -68,6 +83,9 @@ export class Play {
       case 'rest':
         this.rest()
         return true
+      case 'ahead':
+        d.aheadMs += AHEAD_MS
+        return true
       case 'restart':
         d.restart()
         return true
@@ -76,7 +94,10 @@ export class Play {
         return true
     }
     this.#finalize(d)
-    const call = () => CALLS[action](d, file, argument)
+    const call = () =>
+      action === 'repeat'
+        ? repeatAppend(d, this.devices[Number(file) - 1])
+        : (CALLS[action] ?? LOG_MOVES[action])(d, file, argument)
     const isDone = this.witness ? this.witness.watch(d, action, file, argument, call) : call()
     if (!step.endsWith('&')) d.commit()
     return isDone
@@ -126,6 +147,13 @@ export class Play {
     this.witness?.look(d)
     if (acknowledges && d.engine.owesStatement(1, Infinity)) d.commit(true)
     return true
+  }
+
+  #deposit(d: Device): boolean {
+    d.commit()
+    const entries = d.entries.filter((entry) => !this.#stored.includes(entry))
+    this.#stored.push(...entries)
+    return entries.length > 0
   }
 
   #review(d: Device): boolean {

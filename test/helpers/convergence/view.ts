@@ -3,7 +3,7 @@
  * through this file, which evaluates permissions itself, in the way of the kernel's acl_permission_check.
  */
 import { ROOT_INO, type Inode } from '../../../lib/tree/inode.js'
-import { LINE_BYTES } from './calls.js'
+import { ATTRIBUTE, LINE_BYTES } from './calls.js'
 import type { Device } from './device.js'
 import { bytesOf } from './repacks.js'
 
@@ -38,6 +38,8 @@ export interface Named {
   /** The text of each line, with 0 for a hole. A folder has none. */
   lines: number[]
   isFolder: boolean
+  /** Whether it has the extended attribute that scripts set. */
+  hasAttribute: boolean
   /** Whether `dfs conflicts` lists it as a copy. */
   isListed: boolean
 }
@@ -56,6 +58,7 @@ export function namesOf(d: Device): Named[] {
       owner,
       lines: linesOf(d, inode),
       isFolder: inode.isDir,
+      hasAttribute: d.tree.getXattr(inode, ATTRIBUTE) !== undefined,
       isListed: d.tree.rows.conflicts.has(inode.ino),
     })
     const entries: [name: string, ino: number][] = []

@@ -1,11 +1,14 @@
 /**
  * The check for loss (docs/internals/conformance.md). It watches the calls of a script, and shares no code with the
  * merge. The text of a write is its marker. In the end, each marker must be in a named file, unless a device that had it
- * has removed or overwritten it. exposure.ts checks who can read it, and whereabouts.ts where it is.
+ * has removed or overwritten it. moved-texts.ts adds the markers that a move has saved from a removal. exposure.ts
+ * checks who can read a marker, whereabouts.ts where it is, and attachments.ts what else its file has.
  */
+import { Attachments } from './attachments.js'
 import { find } from './calls.js'
 import type { Device } from './device.js'
 import { Exposure } from './exposure.js'
+import { MovedTexts } from './moved-texts.js'
 import { admittedTo, linesOf, namesOf, type Named } from './view.js'
 import { Whereabouts } from './whereabouts.js'
 
@@ -22,8 +25,12 @@ const CHANGES_ACCESS = new Set([...MOVES, 'chmod', 'chown', 'share'])
 
 export class Witness {
   readonly #owed = new Set<number>()
+  /** How often each text was written. */
+  readonly #writes = new Map<number, number>()
   readonly #exposure = new Exposure()
   readonly #whereabouts = new Whereabouts()
+  readonly #moved = new MovedTexts()
+  readonly #attachments = new Attachments()
   /** By device and id. A removed file that is still open can come back there, through another device. */
   readonly #lastNames = new Map<string, Named[]>()
   /** For each text, the devices that have taken one of its hard links, and whether they renamed a file over it. */
@@ -49,14 +56,21 @@ export class Witness {
 
     if (action === 'rm') this.#unnamed(d, was, false)
     if (action === 'mv') this.#unnamed(d, namesWith(before, otherId), true)
-    for (const text of OVERWRITES[action]?.(lines) ?? []) this.#owed.delete(text)
+    for (const text of OVERWRITES[action]?.(lines) ?? []) {
+      this.#owed.delete(text)
+      this.#moved.overwritten(text)
+    }
+    if (action === 'mv') this.#moved.moved(d, seq, was[0])
+    this.#moved.called(d, action, before, after)
     // A write or a link has given a name to an unnamed file, or to a conflict copy that a merge had removed.
     for (const text of was.length === 0 && is.length > 0 ? is[0].lines.filter(Boolean) : []) {
       this.#owed.add(text)
       if (action === 'ln') this.#exposure.written(d, text, is, false)
     }
     if (WRITES.has(action)) {
+      this.#writes.set(Number(argument), (this.#writes.get(Number(argument)) ?? 0) + 1)
       if (was.length > 0) this.#owed.add(Number(argument))
+      if (was.length > 0) this.#attachments.written(Number(argument), was[0])
       if (wasAt.length > 0) this.#exposure.written(d, Number(argument), wasAt, action === 'append')
     }
     if (CHANGES_ACCESS.has(action)) this.#exposure.changed(d, seq, action, wasAt, orFormer(is))
@@ -72,17 +86,26 @@ export class Witness {
     this.#exposure.check(d, names)
   }
 
-  /** Call it when the device has all entries. Throws if it lacks a marker. */
+  /** Call it when the device has all entries. Throws if it lacks a marker, or has one too often in a file. */
   checkLoss(d: Device): void {
-    const present = new Set(namesOf(d).flatMap(({ lines }) => lines))
-    const lost = [...this.#owed].filter((text) => !present.has(text))
+    const names = namesOf(d)
+    for (const { path, lines } of names) {
+      const doubled = lines.find(
+        (text) => lines.filter((one) => one === text).length > (this.#writes.get(text) ?? Infinity),
+      )
+      if (doubled) throw new Error(`device ${d.id} has the text ${doubled} twice in ${path}`)
+    }
+    const present = new Set(names.flatMap(({ lines }) => lines))
+    const lost = [...new Set([...this.#owed, ...this.#moved.owed])].filter((text) => !present.has(text))
     if (lost.length > 0) throw new Error(`device ${d.id} has lost the text ${lost.join(' and ')}`)
   }
 
   /** Call it when the device has all entries, and all devices have reviewed them. */
   checkPlaces(d: Device): void {
     this.checkLoss(d)
-    this.#whereabouts.check(namesOf(d), this.#owed)
+    const names = namesOf(d)
+    this.#whereabouts.check(names, this.#owed)
+    this.#attachments.check(names)
   }
 
   /** A call has taken one of these names. If devices replace different hard links, the file can lose all of them. */
@@ -91,7 +114,9 @@ export class Witness {
       const taken = [...(this.#takenLinks.get(text) ?? []), { device: d.id, isReplaced }]
       this.#takenLinks.set(text, taken)
       const isGone = taken.some(({ device }) => device !== d.id) && taken.some((link) => link.isReplaced)
-      if (names.length === 1 || isGone) this.#owed.delete(text)
+      if (names.length > 1 && !isGone) continue
+      this.#owed.delete(text)
+      this.#moved.removed(d, text)
     }
   }
 }
