@@ -22,8 +22,8 @@ export interface ClosesHost {
 
 /** Call it before `op` is submitted. `file` is undefined if the file is neither open nor dirty. */
 export function recordWrite(op: ContentOp, file: OpenFile | undefined): void {
-  // A flush knows whether the version that it has taken was closed.
-  if (!op.isFlush && (file?.writers ?? 0) === 0) op.facts = { ...op.facts, ...CLOSED }
+  // A flush knows whether the version that it has taken was closed, and a copy by dfs marks only its last op.
+  if (!op.isFlush && !op.facts?.reason && (file?.writers ?? 0) === 0) op.facts = { ...op.facts, ...CLOSED }
   if (file) file.owesClose = !op.facts?.isClosed
 }
 
@@ -60,8 +60,7 @@ export class UnfinishedFiles {
         closed.add(op.ino)
       } else if (op.type === 'content' || (op.type === 'create' && (op.mode & S_IFMT) === S_IFREG)) {
         written.add(op.ino)
-        // dfs itself writes only whole files.
-        if (op.facts?.isClosed || (op.type === 'content' && op.facts?.reason)) this.#inos.delete(op.ino)
+        if (op.facts?.isClosed) this.#inos.delete(op.ino)
         else this.#inos.set(op.ino, true)
       }
     }
