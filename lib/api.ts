@@ -411,6 +411,16 @@ export interface Conflict {
   /** Present if this device wrote both sides, and `aside` is its later save, which therefore counts as 'mine'. */
   isLaterSave?: true
 }
+/**
+ * Something that a merge or a resync did to `path` without making a conflict copy:
+ * - 'returned': it came back from a trash.
+ * - 'kept-both': it may be a new version of `other`, or a different document.
+ * - 'hidden': a change followed it into a hidden place.
+ * - 'path-taken': a change followed it, and `other` now has the path at which the change was saved.
+ * - 'unapplied': a resync did not move or remove it.
+ */
+export interface Notice { kind: NoticeKind; path: Buffer; other: Buffer | null; atMs: number }
+export type NoticeKind = 'returned' | 'kept-both' | 'hidden' | 'path-taken' | 'unapplied'
 /** `mtimeMs` is when it was saved. It is complete if this device or a connected one has all its contents. */
 export interface FolderVersion extends ConflictSide { isComplete: boolean }
 /** 'current' is only for a whole folder, and keeps it as it is now. */
@@ -743,6 +753,8 @@ export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, Invitation
   addDevice(device: string, role: 'read-only' | 'storage', name: string): Promise<void>
   /** What merging has put aside, except the harmless copies in git directories. */
   conflicts(): Promise<Conflict[]>
+  /** This device's notices of the last week, by kind and path. */
+  mergeNotices(): Promise<Notice[]>
   /**
    * Chooses between the two sides, of which `path` is one (a folder: in all conflicts below it), and gives the paths that are left. 'mine': what this device wrote, or
    * where that does not tell them apart what has the plain name, unless `isLaterSave`. 'both': what was put aside gets a name like any other.

@@ -6,7 +6,7 @@
  */
 import { join } from 'node:path'
 import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FsckReport, TreeDifference,
-  GcOptions, GcResult, HandOverOptions, Keep, KeyCheck, NamedFiles, MoveOrderOptions, OnlyHere, OnProgress, Path, RecordAnswer, RecordRequest, SettingStatus, VersionLog } from './api.js'
+  GcOptions, GcResult, HandOverOptions, Keep, KeyCheck, NamedFiles, MoveOrderOptions, Notice, OnlyHere, OnProgress, Path, RecordAnswer, RecordRequest, SettingStatus, VersionLog } from './api.js'
 import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
 import type { Conversion, ConvertOptions, LocalFolder, LocalPatterns } from './api/local.js'
 import type { FsckOptions, SyncOptions } from './api.js'
@@ -243,6 +243,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   deleteLocal(id: number): Promise<void> { return this.local.delete(id) }
 
   async conflicts(): Promise<Conflict[]> { return this.allConflicts.list() }
+  async mergeNotices(): Promise<Notice[]> { return this.offlineWork.notices.list() }
 
   resolveConflict(path: Path, keep: Keep): Promise<Buffer[]> { return this.allConflicts.resolve(Buffer.from(path), keep).finally(() => this.local.reattach()) }
 

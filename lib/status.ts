@@ -42,14 +42,15 @@ import type { FileChunksHost } from './placement/file-chunks.js'
 import { copiesOfFile } from './status/file-copies.js'
 import { backupWarnings } from './status/backup-warnings.js'
 import { quorumNotes } from './status/quorum-findings.js'
-import { formatSpan } from './status/wording.js'
+import { formatSpan, MAX_LISTED } from './status/wording.js'
 import { shortageOf, shortageWithRemedy } from './status/room-shortage.js'
 import type { FreeableHost } from './history/freeable-bytes.js'
 import type { Room } from './store/room.js'
 import { verdictOf } from './status/verdict.js'
 import type { Inode } from './tree/inode.js'
-import { unappliedText } from './status/unapplied-changes.js'
-import { reftablesText, returnedText, type ConflictCounts } from './status/conflict-findings.js'
+import type { Notices } from './offline-work/notices.js'
+import { noticeWarning } from './status/notice-texts.js'
+import { reftablesText, type ConflictCounts } from './status/conflict-findings.js'
 import { pathOf } from './vfs/conflicts.js'
 import type { Membership } from './membership/membership.js'
 import { membershipStatus, membershipWarnings } from './membership/membership-status.js'
@@ -157,7 +158,7 @@ export interface DriveStatusHost extends StatusHost, Pick<FreeableHost, 'chunks'
   readonly local?: { status(): Promise<DriveStatus['local']>; readonly tracked: { warnings(): Promise<string[]> } }
   /** Absent in the simulator. */
   readonly treeChecks?: { differences(): TreeDifference[] }
-  readonly offlineWork: { readonly returned: { list(maxPaths: number): { paths: string[]; count: number } } }
+  readonly offlineWork: { readonly notices: Pick<Notices, 'summaries'> }
   readonly keys: DriveKeys
   readonly engine: Pick<LogFollower, 'unsettled'> & Pick<OrderEngine, 'settled'> & Pick<DriveEngine, 'ownLog' | 'answersSoon'>
   readonly order: Pick<OrderServices, 'name' | 'voter'>
@@ -310,7 +311,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const treeDifferences = d.treeChecks?.differences() ?? []
   const status: DriveStatus = {
     ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0),
-    warnings: [...(copyNote ? [copyNote] : []), ...problems, ...faultWarnings(common.faults, d.clock.nowMs()), ...historyWarnings(history, d.clock.nowMs()), ...returnedText(d.offlineWork.returned), ...unappliedText(d.replica), ...quorumNotes(common.quorum, listDevices(d, common.peers))],
+    warnings: [...(copyNote ? [copyNote] : []), ...problems, ...faultWarnings(common.faults, d.clock.nowMs()), ...historyWarnings(history, d.clock.nowMs()), ...d.offlineWork.notices.summaries(MAX_LISTED).map(noticeWarning), ...quorumNotes(common.quorum, listDevices(d, common.peers))],
     history,
     backups,
     ...(mailboxes.length > 0 && { mailboxes }),

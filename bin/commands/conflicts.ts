@@ -2,6 +2,7 @@ import { Option, type Command } from 'commander'
 import type { Conflict, ConflictSide, Keep } from '../../lib/api.js'
 import { listOf } from '../../lib/status/wording.js'
 import { run, usage, type GlobalOptions } from '../context.js'
+import { noticeFields, showNotices } from '../notices.js'
 import { namesIn, type NameOf } from '../device-names.js'
 import { formatBytes, pathFields, printable, visible, write, writeJson, writeLine } from '../output.js'
 import { withSides } from '../../lib/calls/results.js'
@@ -31,7 +32,10 @@ listed as one conflict. Specify that folder as PATH to get the version of one de
 \`--keep current\` keeps the folder as it is now. Otherwise, if the folder has changed since the
 versions were saved, it stays beside your choice as \`name (mixed)\`.
 
-In a git repository, conflict branches are listed. Merge or delete them with git.`)
+In a git repository, conflict branches are listed. Merge or delete them with git.
+
+The list ends with the notices of the last week, such as files that came back from a trash, or that
+may be two versions of one document.`)
     .addOption(new Option('--keep <side>', 'with resolve: the version to keep').choices(['mine', 'theirs', 'both', 'current']))
     .option('--merge', 'with resolve: show the merged text, and save it')
     .option('--tool <command>', 'with resolve: merge by hand with a program such as meld or vimdiff')
@@ -53,12 +57,12 @@ Examples:
       if (options.yes && !options.merge) throw usage('--yes requires --merge')
       if (action === undefined || (action === 'list' && path === undefined)) {
         const drive = await context.drive()
-        const conflicts = await drive.conflicts()
-        if (options.json) return writeJson({ conflicts: conflicts.map((c) => withSides(c, fields)).map(({ aside, plain, ...rest }) => ({ ...aside, with: plain, ...rest })) })
-        if (conflicts.length === 0) return context.say('There are no conflicts.')
+        const [conflicts, notices] = [await drive.conflicts(), await drive.mergeNotices()]
+        if (options.json) return writeJson({ conflicts: conflicts.map((c) => withSides(c, fields)).map(({ aside, plain, ...rest }) => ({ ...aside, with: plain, ...rest })), notices: notices.map(noticeFields) })
+        if (conflicts.length === 0) context.say(notices.length === 0 ? 'There are no conflicts.' : 'There are no conflict copies.')
         const nameOf = await namesIn(drive)
         for (const c of conflicts) await show(c, nameOf)
-        return
+        return showNotices(notices)
       }
       const merging = () => import('../merge-text.js')
       if (action === 'diff') {

@@ -1,5 +1,5 @@
 /** The encoding of results that contain bytes. Names and paths are sent as Latin-1, which holds every byte. */
-import type { Conflict, ConflictSide, Dirent, OnlyHere, Path, VersionLog, WatchEvent } from '../api.js'
+import type { Conflict, ConflictSide, Dirent, Notice, OnlyHere, Path, VersionLog, WatchEvent } from '../api.js'
 import { packPath, unpackPath } from './fields.js'
 
 /** An answer has either a JSON value or a payload. */
@@ -70,6 +70,12 @@ export const conflicts = converted(
   (list: Conflict[]) =>
     list.map((one) => withSides(one, (side: ConflictSide) => ({ ...side, path: toText(side.path) }))),
   (list) => list.map((one) => withSides(one, (side) => ({ ...side, path: toBytes(side.path) })) as Conflict),
+)
+
+export const notices = converted(
+  (list: Notice[]) => list.map((one) => ({ ...one, path: toText(one.path), other: one.other && toText(one.other) })),
+  (list) =>
+    list.map((one) => ({ ...one, path: toBytes(one.path), other: one.other === null ? null : toBytes(one.other) })),
 )
 
 export const versionLog = converted(

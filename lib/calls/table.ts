@@ -185,6 +185,12 @@ export const DRIVE_CALLS = {
     result: results.conflicts,
     rest: { summary: 'List conflict copies' },
   },
+  mergeNotices: {
+    access: 'read-drive',
+    params: [],
+    result: results.notices,
+    rest: { summary: 'List what merges and resyncs have done without a conflict copy' },
+  },
   resolveConflict: {
     access: 'write-drive',
     changesTree: true,

@@ -53,6 +53,12 @@ const HANDLERS: Handlers = {
       withSides(one, (side: ConflictSide) => ({ ...side, ...pathFields(side.path) })),
     )
   },
+  mergeNotices: async ({ drive }) =>
+    (await drive.mergeNotices()).map((one) => ({
+      ...one,
+      ...pathFields(one.path),
+      other: one.other && pathFields(one.other),
+    })),
   async versions({ drive }, path, options) {
     const log = await drive.versions(path, options)
     return {

@@ -67,8 +67,10 @@ export class Contests {
   readonly replaced: [was: Inode, now: Inode][] = []
   readonly #host: ContestsHost
   readonly #cans: Record<'old' | 'now', Places>
-  /** By former name, the files that have lost it here, and that the others have moved or restricted. */
-  readonly #originals = new Map<string, Inode>()
+  /** The present files that have lost a name here, and that the others have moved. */
+  readonly #movedThere = new Set<number>()
+  /** By former name, the files that have lost it here, and that the others have restricted. */
+  readonly #restricted = new Map<string, Inode>()
   /** By former name, the present files that this device has removed. */
   readonly #removed = new Map<string, Inode>()
   /** Present folders below which the others have changed nothing. */
@@ -107,7 +109,7 @@ export class Contests {
   findFiles(): void {
     const { old, changes } = this.#host
     for (const ino of [...changes.touched.keys()]) this.#restoreMovedFolder(ino)
-    for (const ino of changes.touched.keys()) this.#noteSaves(ino)
+    for (const ino of changes.touched.keys()) this.#noteReplacements(ino)
     for (const { files, from } of displacedDatabases(old)) {
       for (const { ino } of files.values()) this.ours.add(ino)
       this.copies.push({ files, from, beside: undefined, theirs: undefined, strays: [] })
@@ -146,17 +148,18 @@ export class Contests {
       if (!old.now(inode.ino) && old.isStored(inode.ino)) changes.recreate(inode.ino)
   }
 
-  /** Editors save by putting a new file in the place of the old one, so the two count as one document. */
-  #noteSaves(ino: number): void {
+  /** Notes the files that one side has replaced, while the other has moved or restricted them. */
+  #noteReplacements(ino: number): void {
     const { old, changes, places, directoryNow } = this.#host
     const { origin, isCreated, fields } = changes.touched.get(ino)!
     const [was, now] = [old.tree.get(ino), old.now(ino)]
     const place = origin ?? (isCreated || !fields.has('mode') ? undefined : namesOf(old.tree, was).at(0))
     if (origin && now && !was?.nlink) this.#removed.set(keyOf(origin), now)
     if (!place || this.#units.of(place.parent).top) return
-    if (now?.isFile && origin && !this.#cans.now.canAround(now.parent)) {
+    if (now?.isFile && origin && !this.#cans.now.isTrashed(now)) {
       const isRestricted = was && was.mode & ~now.mode & readingBits(now.mode) && !fields.has('mode')
-      if (isRestricted || this.#isNamedThere(now)) this.#originals.set(keyOf(place), now)
+      if (isRestricted) this.#restricted.set(keyOf(place), now)
+      if (this.#isNamedThere(now)) this.#movedThere.add(now.ino)
     } else if (!now && was?.isFile && was.nlink > 0 && !(origin && fileAt(old.tree, origin))) {
       const successor = places.lookup(directoryNow(place.parent)?.ino ?? 0, place.name)
       if (successor?.isFile && this.#isNamedThere(successor)) this.replaced.push([was, successor])
@@ -184,7 +187,7 @@ export class Contests {
     const [{ parent, name }] = places.of(now.ino)
     const formerParent = old.former(parent)
     const isReplaced = formerParent && ![0, was?.ino].includes(old.tree.lookup(formerParent, name))
-    if (was && !isReplaced && !this.#cans.old.canAround(was.parent)) return false
+    if (was && !isReplaced && !this.#cans.old.isTrashed(was)) return false
     if (!this.#unchanged.has(parent) && hasUnseenChanges(this.#host, now)) return true
     this.#unchanged.add(now.ino)
     return false
@@ -230,6 +233,9 @@ export class Contests {
       return
     }
     this.#keep([...rivals.values(), ...moved.values()])
+    // The copy goes to another folder, so it does not stand in for the file that it has replaced.
+    if (other.isInOtherFolder)
+      this.#keep([...files].flatMap(([suffix, was]) => this.#replacedBy(was, from, suffix) ?? []))
     // Shared memory means nothing to another machine.
     const memory = isDatabase && fileAt(old.tree, { ...from, name: withSuffix(from.name, SHARED_MEMORY) })
     for (const { ino } of [...files.values(), ...(memory ? [memory] : [])]) this.ours.add(ino)
@@ -238,17 +244,35 @@ export class Contests {
 
   #counterpartOf(main: Inode, from: Place): Counterpart {
     const { old, now: tree, places, directoryNow } = this.#host
-    const original = old.now(main.ino) ? undefined : this.#originals.get(keyOf(from))
-    const [own, dir] = [original ?? old.now(main.ino), this.#folderAt(from.parent)]
-    const ownPlace = own && places.of(own.ino)[0]
+    const dir = this.#folderAt(from.parent)
     const rivals = membersOf(tree, dir, from.name)
+    const original = old.now(main.ino) ? undefined : this.#originalOf(main, from, rivals.has(''))
+    const own = original ?? old.now(main.ino)
+    const ownPlace = own && places.of(own.ino)[0]
     const moved = ownPlace ? membersOf(tree, tree.get(ownPlace.parent), ownPlace.name) : rivals
     const rival = rivals.get('')
     const isInOtherFolder = dir?.ino !== directoryNow(from.parent)?.ino
     const isReplaced = rival !== undefined && rival.ino !== own?.ino && (isInOtherFolder || this.#isTouchedThere(rival))
-    const isAtPath = rival && (isReplaced || !own || rival.ino === own.ino)
+    // Beside a document that this device knew as a different one, resolving the conflict would delete that document.
+    const isDifferent = own && rival && rival.ino !== own.ino && old.former(rival.ino)?.nlink
+    const isAtPath = rival && !isDifferent && (isReplaced || !own || rival.ino === own.ino)
     const beside = isAtPath ? { parent: dir!.ino, name: from.name } : ownPlace
     return { own, isOriginal: original !== undefined, rivals, moved, isInOtherFolder, isReplaced, beside }
+  }
+
+  /**
+   * The others' file of which the new file `main` is a version, if they have moved or restricted it. A file that may be a
+   * different document keeps its name, unless that `isTaken`. It stays as private as any file that it has replaced.
+   */
+  #originalOf(main: Inode, from: Place, isTaken: boolean): Inode | undefined {
+    const { now, isSave } = this.#host.changes.predecessorOf(main.ino) ?? {}
+    const isMoved = now !== undefined && this.#movedThere.has(now.ino)
+    return isMoved && (isSave || isTaken) ? now : this.#restricted.get(keyOf(from))
+  }
+
+  #replacedBy(was: Inode, { parent, name }: Place, suffix: Suffix): Inode | undefined {
+    const removed = this.#removed.get(keyOf({ parent, name: withSuffix(name, suffix) }))
+    return this.#host.changes.predecessorOf(was.ino)?.now ?? removed
   }
 
   /** `fits`: this device's contents can go into the others' files. Removes foreign journals from `files`. */
@@ -362,9 +386,12 @@ function isRotation({ name: from }: Place, { name: to }: Place): boolean {
   return to.subarray(0, from.length).equals(from) && ROTATION_SUFFIX.test(to.toString('latin1', from.length))
 }
 
-/** What the others have moved into a file manager's trash counts as removed if this device has put work into it. */
-export function leaveTrashedAlone({ old, now, changes }: DivergedFoldersHost): void {
+/** What the others have moved into a trash counts as removed if this device has put work into it. */
+export function leaveTrashedAlone({ old, now, changes, wasSeen }: DivergedFoldersHost): void {
   const [before, after] = [new Places(old.tree), new Places(now)]
+  const isMovedThere = (inode: Inode): boolean => !wasSeen(after.at(after.of(inode))?.op ?? 0)
+  const isTrashedThere = (inode: Inode): boolean =>
+    after.isTrashed(inode) && [inode, ...foldersUpFrom(now, inode.parent)].some(isMovedThere)
   for (const [ino, { isCreated, isLinked }] of changes.touched) {
     const was = old.tree.get(ino)
     const isWritten = was && (isCreated || (was.isFile && changes.isChangedHere(was)))
@@ -372,7 +399,7 @@ export function leaveTrashedAlone({ old, now, changes }: DivergedFoldersHost): v
     const files = isWritten ? names.flatMap((place) => [was, ...unitAt(old.tree, place).values()]) : []
     for (const own of [...files, ...names.flatMap(({ parent }) => [...foldersUpFrom(old.tree, parent)])]) {
       const theirs = old.now(own.ino)
-      if (theirs && after.canAround(theirs.parent) && !before.canAround(own.parent)) old.untouchable.add(theirs.ino)
+      if (theirs && isTrashedThere(theirs) && !before.isTrashed(own)) old.untouchable.add(theirs.ino)
     }
   }
 }

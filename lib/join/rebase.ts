@@ -48,7 +48,7 @@ import { folderName } from '../tree/tree-units.js'
 import { versionNoteOp } from '../tree/whole-folders.js'
 import { namesBelow, takeDivergedFolders, type DivergedFoldersHost } from './diverged-folders.js'
 import { Contests, leaveTrashedAlone, type Copy } from './contests.js'
-import { noteUnapplied } from '../status/unapplied-changes.js'
+import { noteUnapplied } from './unapplied-changes.js'
 import { outdatedIndexes } from './git-indexes.js'
 
 /** Added to an inode number, it notes the copy that a repair has made. */
@@ -162,7 +162,7 @@ class Rebase {
     for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!)
     // The move may have been into a private folder. A trash is one too, but is not meant as a restriction.
     const cans = new Places(this.#old.tree)
-    for (const ino of unmoved) if (pairOf(ino)[1].nlink > 0 && !cans.canAround(pairOf(ino)[0].parent)) this.#keepPrivate(...pairOf(ino))
+    for (const ino of unmoved) if (pairOf(ino)[1].nlink > 0 && !cans.isTrashed(pairOf(ino)[0])) this.#keepPrivate(...pairOf(ino))
     // A copy is listed as one only if the file beside it is there first.
     const { conflicts } = this.#old.tree.rows
     missing.sort((a, b) => Number(conflicts.has(a)) - Number(conflicts.has(b)))

@@ -1,5 +1,6 @@
 /** Finds the changes that only the former index has (see rebase.ts), by the inodes that they touched. */
 import { headerIn } from '../log/entry.js'
+import type { Succession } from '../log/facts.js'
 import { INO_HIGH, type Op } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
@@ -23,6 +24,8 @@ interface Touched {
   isNamed: boolean
   /** The first name that it lost, unless this device has created it. */
   origin?: Place
+  /** The file whose name it took when it was new. */
+  succession?: Succession
   /** It was linked or moved, which wins against a removal elsewhere. */
   isLinked: boolean
   fields: Set<(typeof FIELDS)[number]>
@@ -91,6 +94,20 @@ export class UnsharedChanges {
     const isTheirs =
       was.version !== 0 && !this.#old.isOwn(Math.floor(was.version / INO_HIGH)) && !(was.flags & WAS_APPENDED_TO)
     return this.touched.get(was.ino)?.base !== undefined && !isTheirs
+  }
+
+  /**
+   * The latest predecessor of a new file that the other devices have, in their tree. It is a save of that file only if each
+   * step between them was recorded as one.
+   */
+  predecessorOf(ino: number): { now: Inode; isSave: boolean } | undefined {
+    const seen = new Set<Succession>()
+    for (let step; (step = this.touched.get(ino)?.succession) && !seen.has(step); ino = step.predecessor) {
+      seen.add(step)
+      const now = this.#old.now(step.predecessor)
+      if (now) return { now, isSave: [...seen].every(({ isSave }) => isSave) }
+    }
+    return undefined
   }
 
   /** Whether a file that a removed device wrote last also has content from a member, which the others lack. */
@@ -228,6 +245,8 @@ export class UnsharedChanges {
   }
 
   #gatherOp(op: Op, id: number): void {
+    const succession = 'facts' in op ? op.facts?.succession : undefined
+    if (succession) this.#touch(succession.ino).succession ??= succession
     if (op.type === 'unlink' || op.type === 'rename')
       for (const { ino } of op.basis?.keeps ?? []) this.#touch(ino).chosenOver = op.type === 'unlink' ? op.ino : op.over
     if ((op.type === 'setattr' || op.type === 'xattr') && op.formerMode !== undefined)

@@ -2,7 +2,6 @@
  * A move wins against a removal. But a folder is removed file by file, and those removals do not conflict with its move, so
  * the merge leaves the moved folder empty. It gets back what the moving device had in it.
  */
-import { isTidying } from '../log/facts.js'
 import { foldersAbove, foldersFrom } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
 import { isMove, type Move, type Name } from './recent-ops.js'
@@ -59,9 +58,10 @@ export class EmptiedFolders {
     const removal = ops.removals.get(ino)
     const folder = removal === undefined ? undefined : tree.get(ino)
     if (removal === undefined || !folder?.isDir || folder.nlink === 0) return undefined
-    // A move with which dfs has tidied up does not show that anybody wants to keep the folder.
-    const isRescue = (id: number): boolean => ops.areConcurrent(id, removal) && !isTidying({ facts: ops.factsOf(id) })
-    const move = ops.changesOf(ino).findLast((one): one is Move => isMove(one) && isRescue(one.id))
+    // Neither a deletion nor a move with which dfs has tidied up shows that anybody wants to keep the folder.
+    const isRescue = (one: Move): boolean =>
+      ops.areConcurrent(one.id, removal) && !ops.isTidying(one.id) && !this.#scene.trash.leadsInto(one)
+    const move = ops.changesOf(ino).filter(isMove).findLast(isRescue)
     return move && places.isOrdinary(folder, places.of(folder)) ? { move, removal } : undefined
   }
 

@@ -1,111 +1,164 @@
 /**
- * A save by rename gives a document a new inode. If another device has moved the old inode meanwhile, the merge leaves the
- * old text under the new name, and the edit under the old name. The edit has to join the document.
+ * If one device moves a document while another replaces it by a new file, the merge leaves two files at two names. A
+ * recorded save joins its document. Any other new file may be a different document, so both stay, and the user is told.
  */
 import { foldersFrom } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
-import { isAsDescribed, rootOf } from '../tree/seen-file.js'
-import { isMove, type Move, type Name, type NameChange } from './recent-ops.js'
+import { isCopyNumber } from '../tree/merge/numbers.js'
+import { hasSameContent, isAsDescribed, rootOf } from '../tree/seen-file.js'
+import { areForked, areRelated, isKnownDocument, movesUnseenBy, versionsOf, type Version } from './document-versions.js'
+import type { Name, NameChange } from './recent-ops.js'
+import { presentPlace } from './replaced-paths.js'
 import type { Scene } from './scene.js'
 
-/** A save `edit` at the name `from`, whose document is `there`, at the name `to`. */
-interface Fork {
-  edit: Inode
-  from: Name
-  there: Inode
-  to: Name
-  /** What the saving device has done to the names of the old inode. Empty if it never saw that inode. */
-  bySaver: NameChange[]
+/** The version whose move decides where the document is, and that place. */
+interface Home {
+  version: Version
+  place: Name
 }
 
-/** Call it for each file whose names have changed. */
-export function followMoves(scene: Scene, ino: number): void {
-  for (const fork of forksOf(scene, ino)) follow(scene, ino, fork)
+/** Call it for each file that another has succeeded. */
+export function joinVersions(scene: Scene, original: number): void {
+  const versions = versionsOf(scene, original)
+  const home = versions.length > 1 ? homeOf(scene, versions) : undefined
+  const strays = home ? versions.filter((one) => isStray(scene, one, home.version)) : []
+  for (const stray of strays) join(scene, stray, home!)
+  for (const version of versions) noticeTakenPath(scene, version)
 }
 
-/** Whether `save` is going to join the file `ino`, which it has replaced. */
-export function isAboutToFollow(scene: Scene, ino: number, save: Inode): boolean {
-  return [...forksOf(scene, ino)].some(({ edit }) => edit === save)
-}
-
-function* forksOf(scene: Scene, ino: number): Generator<Fork> {
-  const changes = scene.ops.changesOf(ino)
-  for (const move of changes.filter(isMove)) {
-    const fork = forkOf(scene, ino, move, changes)
-    if (fork) yield fork
-  }
-}
-
-function forkOf(scene: Scene, ino: number, move: Move, changes: NameChange[]): Fork | undefined {
+/** As for a single file, the last move wins. A move by dfs gives way to any move by a person. */
+function homeOf(scene: Scene, versions: Version[]): Home | undefined {
   const { ops, places } = scene
-  const { lost: from } = move
-  const saved = places.at(from)
-  if (!saved || saved.inode.ino === ino || !ops.areConcurrent(saved.op, move.id)) return undefined
-  // If the moving device has put a file there too, the merge has made a conflict of the two.
-  if (ops.isFilledAfter(from, move.id)) return undefined
-  const bySaver = changes.filter(({ id }) => ops.areConcurrent(id, move.id))
-  const isReplaced = bySaver.some(({ id, lost }) => ops.isSame(lost, from) && ops.hasSeen(saved.op, id))
-  if (!isReplaced && !haveBothSaved(scene, move, saved.inode, saved.op)) return undefined
-
-  // The moving device may have moved the document again, or replaced it by a save of its own.
-  const last = changes.findLast(({ id }) => ops.hasSeen(id, move.id))!
-  // A device that has moved it with knowledge of the save has treated them as two documents.
-  if (ops.hasSeen(last.id, saved.op)) return undefined
-  const backup = changes.find((one) => one !== move && ops.hasSeen(one.id, move.id) && isBackup(scene, one))
-  const to = backup?.lost ?? last.gained ?? last.lost!
-  const [edit, there] = [saved.inode, places.at(to)?.inode]
-  if (!there?.isFile || !edit.isFile || there === edit || edit.nlink > 1 || isInConflict(scene, edit)) return undefined
-  return places.isOrdinary(edit, from) && places.isOrdinary(there, to)
-    ? { edit, from, there, to, bySaver: isReplaced ? bySaver : [] }
-    : undefined
+  const candidates = versions.flatMap((version) => {
+    const move = version.moves.findLast(({ id }) => !ops.isTidying(id)) ?? version.moves.at(-1)
+    const others = move ? versions.filter((other) => areForked(scene, version, other)) : []
+    const unseen = others.flatMap((other) => movesUnseenBy(scene, version, other))
+    const deciding = move && unseen.includes(move) ? move : unseen.at(-1)
+    const place = deciding && placeOf(scene, version)
+    return place && places.isOrdinary(version.file, place) ? { version, place, id: deciding.id } : []
+  })
+  const rankOf = (id: number): number => (ops.isTidying(id) ? 0 : 1)
+  return candidates.sort((a, b) => rankOf(a.id) - rankOf(b.id) || ops.compare(a.id, b.id)).at(-1)
 }
 
-/** Whether a change is the first step of a save that keeps a backup. The document then keeps the name that the file loses. */
-function isBackup({ ops }: Scene, { id, lost, gained }: NameChange): boolean {
-  if (!lost || !gained?.name.startsWith(lost.name)) return false
-  return ops.isSame({ dir: gained.dir, name: lost.name }, lost) && ops.isFilledAfter(lost, id)
+function placeOf({ places }: Scene, { file, moves, steps }: Version): Name | undefined {
+  if (file.nlink === 1) return places.of(file)
+  return [moves.at(-1)?.gained, steps.at(-1)?.place].find((place) => place && places.at(place)?.inode === file)
 }
 
-/**
- * Whether the moved file is itself a save. It has replaced a document that the other device has replaced too, or has
- * written to. That device's version `edit` got the name from the op `save`.
- */
-function haveBothSaved({ ops }: Scene, move: Move, edit: Inode, save: number): boolean {
-  const losses = ops.lossesAt(move.lost).filter(({ ino }) => ino !== move.ino)
-  const by = (own: number, other: number): number[] =>
-    losses.filter(({ id }) => ops.hasSeen(own, id) && !ops.hasSeen(other, id)).map(({ ino }) => ino)
-  const edited = new Set([edit.ino, ...by(save, move.id)])
-  return by(move.id, save).some((ino) => edited.has(ino))
+function isStray(scene: Scene, version: Version, home: Version): boolean {
+  const place = areForked(scene, version, home) ? placeOf(scene, version) : undefined
+  return !!place && scene.places.isOrdinary(version.file, place) && !rivalsOf(scene, version).includes(home.file)
 }
 
-function follow(scene: Scene, ino: number, { edit, from, there, to, bySaver }: Fork): void {
-  const { tree, edits } = scene
+function join(scene: Scene, stray: Version, home: Home): void {
+  const { tree, places, edits } = scene
+  const [{ file }, from, there] = [stray, placeOf(scene, stray), places.at(home.place)?.inode]
+  if (!from || !there || there === file) return
+  const isRecorded = [...stray.steps, ...home.version.steps].every(({ isSave }) => isSave)
+  // The files with which it shares a name, other than the versions of its document
+  const rivals = rivalsOf(scene, stray).filter(
+    (one) => one.parent === file.parent && !areRelated(scene, one.ino, file.ino),
+  )
+  const rival = rivals.at(0)
+  const isDifferent = rival !== undefined && isKnownDocument(scene, rival, file.ino, stray.tip)
+  // Conflicting edits stay together. A file that may be a download is listed beside its new namesake.
+  if (rivals.length > 1 || (rival && (isCopyNumber(rival.ino) || isCopyNumber(file.ino)))) return
+  if (rival && !isRecorded && !isDifferent) return
+  const path = rival && tree.rows.conflicts.has(file.ino) ? places.of(rival) : from
   const left = foldersFrom(tree, from.dir)
-  const isOnlyFiled = bySaver.length > 0 && there.ino === ino && to.name === from.name && !isInConflict(scene, there)
-  const fate = isOnlyFiled ? fateOf(scene, there, bySaver, from, to) : 'unclear'
-  if (fate === 'unclear') edits.move(edit, from, edits.conflictNameAt(to, edit), left)
-  else if (fate === 'replaced') edits.move(edit, from, to, left, there)
-  else if (edits.move(there, to, fate, [])) edits.move(edit, from, to, left)
+
+  const isJoined = file.nlink === 1 && !scene.isBeingWritten(there.ino) && unite(scene, stray, from, home, isRecorded)
+  if (!isJoined) {
+    if (file.nlink > 1 || (!isRecorded && !isDifferent)) return noticeBoth(scene, stray, home.version, there)
+    if (!edits.move(file, from, edits.conflictNameAt(home.place, file), left)) return
+  }
+  if (file.nlink > 0 && places.isHidden(home.place) && !places.isHidden(from))
+    scene.notice({ kind: 'hidden', ino: file.ino, op: stray.tip })
+  if (!rival) return
+  if (!places.at(path)) edits.move(rival, places.of(rival), path, [])
+  // Its author would find the namesake, and miss the save (see replaced-paths.ts).
+  if (!isDifferent && file.nlink > 0 && stray.steps.length > 0) edits.copy(file, edits.conflictNameAt(path, file), left)
 }
 
-/**
- * What becomes of the old version if the edit takes its place: it is replaced as it was on the saving device, or gets the
- * name of the backup which that device has kept. `bySaver` has that device's changes to its names.
- */
-function fateOf(scene: Scene, old: Inode, bySaver: NameChange[], from: Name, to: Name): Name | 'replaced' | 'unclear' {
+/** Leaves one file at the home, if the other has nothing of its own. Returns whether it did. */
+function unite(scene: Scene, stray: Version, from: Name, home: Home, isRecorded: boolean): boolean {
+  const { tree, places, edits } = scene
+  const there = places.at(home.place)!.inode
+  const isCopy = ({ ino, parent }: Inode): boolean =>
+    parent === there.parent && tree.rows.conflicts.get(ino)?.of === there.ino
+  if (rivalsOf(scene, { file: there, steps: [] }).some(isCopy)) return false
+  const isHomeOld = there === home.version.file && isRecorded && isSuperseded(scene, home.version, stray)
+  if (isRecorded && there === home.version.file && isSuperseded(scene, stray, home.version)) {
+    // By moving, the save inherits the move of the original, which wins against a deletion that has not arrived yet.
+    if (there.nlink > 1 || !replace(scene, home.version, home.place, stray.file, from, home.place)) return false
+    return edits.move(there, from, home.place, foldersFrom(tree, from.dir))
+  }
+  if (isHomeOld) return replace(scene, stray, from, there, home.place, home.place)
+  const isEqual = there.nlink === 1 && hasSameContent(tree, stray.file, there)
+  return isEqual && edits.move(stray.file, from, home.place, foldersFrom(tree, from.dir), there)
+}
+
+/** Whether `old` is the original, with the contents that the device of `save` has replaced. */
+function isSuperseded(scene: Scene, old: Version, save: Version): boolean {
+  const { tree, ops } = scene
+  const [{ file }, step] = [old, save.steps.at(0)]
+  if (old.steps.length > 0 || !step || scene.isBeingWritten(file.ino)) return false
+  const writes = [file.version, rootOf(tree.rows, file), ...tree.rows.appended.lastOps(file.ino)]
+  const discarded = changesBy(scene, save, old).at(-1)?.discarded
+  return (
+    writes.every((write) => ops.hasSeen(step.id, write)) && (!discarded || isAsDescribed(tree.rows, file, discarded))
+  )
+}
+
+/** What the device of `save` has done to the names of the original, unknown to the device that has moved it. */
+function changesBy({ ops }: Scene, save: Version, old: Pick<Version, 'file' | 'tip'>): NameChange[] {
+  const { id: step } = save.steps[0]
+  return ops
+    .changesOf(old.file.ino)
+    .filter(({ id }) => !ops.areConcurrent(id, step) && !ops.isTidying(id) && !ops.hasSeen(old.tip, id))
+}
+
+/** Moves a save from `from` to `to`, the place of its original `old`. If its device has kept that as a backup, so does this. */
+function replace(scene: Scene, save: Version, from: Name, old: Inode, to: Name, home: Name): boolean {
+  const { tree, ops, places, edits } = scene
+  const left = foldersFrom(tree, from.dir)
+  const [step, oldTip] = [save.steps[0], places.at(to)!.op]
+  const changes = changesBy(scene, save, { file: old, tip: oldTip })
+  if (old.nlink > 1 || changes.at(-1)?.discarded) return edits.move(save.file, from, to, left, old)
+  const kept = changes.findLast(({ gained }) => gained)?.gained
+  if (!kept) return false
+  const isBeside = ops.isSame({ dir: kept.dir, name: step.place.name }, step.place)
+  const backup = isBeside ? { dir: home.dir, name: kept.name } : kept
+  if (places.at(backup) || !tree.get(backup.dir)?.nlink) return false
+  return edits.move(old, to, backup, foldersFrom(tree, to.dir)) && edits.move(save.file, from, to, left)
+}
+
+function noticeBoth(scene: Scene, stray: Version, home: Version, there: Inode): void {
+  const [file, other] = stray.steps.length > 0 ? [stray.file, there] : [there, stray.file]
+  scene.notice({ kind: 'kept-both', ino: file.ino, other: other.ino, op: (stray.steps.length > 0 ? stray : home).tip })
+}
+
+/** A save has left the path at which another device has put a different file, as in a renumbering. */
+function noticeTakenPath(scene: Scene, { file, steps, moves }: Version): void {
   const { tree, ops, places } = scene
-  const last = bySaver.at(-1)!
-  const writes = [old.version, rootOf(tree.rows, old), ...tree.rows.appended.lastOps(old.ino)]
-  if (scene.isBeingWritten(old.ino) || !writes.every((write) => ops.hasSeen(last.id, write))) return 'unclear'
-  if (old.nlink > 1) return 'replaced'
-  if (last.discarded) return isAsDescribed(tree.rows, old, last.discarded) ? 'replaced' : 'unclear'
-  const kept = bySaver.findLast(({ gained }) => gained)?.gained
-  const isBeside = kept?.name.startsWith(from.name) && ops.isSame({ dir: kept.dir, name: from.name }, from)
-  const backup = kept && isBeside ? { dir: to.dir, name: kept.name } : undefined
-  return backup && !places.at(backup) ? backup : 'unclear'
+  const last = [...steps, ...moves.map(({ id, gained }) => ({ id, place: gained }))]
+    .filter(({ id }) => !ops.isTidying(id))
+    .sort((a, b) => ops.compare(a.id, b.id))
+    .at(-1)
+  const hasLeft = last && steps.length > 0 && places.at(last.place)?.inode !== file
+  const path = hasLeft ? presentPlace(scene, last.place, last.id) : undefined
+  const other = path && places.at(path)?.inode
+  if (!last || !other || other === file || file.nlink === 0 || tree.rows.conflicts.has(file.ino)) return
+  const hasCopy = rivalsOf(scene, { file: other, steps: [] }).some((copy) => hasSameContent(tree, copy, file))
+  if (!hasCopy && ops.writesTo(other.ino).some((id) => ops.areConcurrent(id, last.id)))
+    scene.notice({ kind: 'path-taken', ino: file.ino, other: other.ino, op: last.id })
 }
 
-function isInConflict({ tree }: Scene, { ino }: Inode): boolean {
+/** The files that are listed as conflicts with a version, or with an earlier save of it. */
+function rivalsOf({ tree }: Scene, { file, steps }: Pick<Version, 'file' | 'steps'>): Inode[] {
   const { rows } = tree
-  return rows.conflicts.has(ino) || [...(rows.conflictsOf(ino) ?? [])].some((copy) => tree.get(copy)?.nlink)
+  const of = rows.conflicts.get(file.ino)?.of ?? 0
+  const inos = [of, file.ino, ...steps.map(({ ino }) => ino)].flatMap((one) => [...(rows.conflictsOf(one) ?? [])])
+  return [...new Set([of, ...inos])].flatMap((one) => (one !== file.ino && tree.get(one)?.nlink ? tree.get(one)! : []))
 }

@@ -11,7 +11,7 @@ import { TidyingJob, type TidyingJobHost } from '../replica/tidying-job.js'
 import type { Space } from '../store/space.js'
 import { ChangeSet } from '../tree/changes.js'
 import { Alarm } from '../util/alarm.js'
-import { ReturnedItems } from './returned-items.js'
+import { Notices, type Noted } from './notices.js'
 import { Review } from './review.js'
 
 const TASK = 'offline-work'
@@ -33,7 +33,7 @@ export interface OfflineWorkHost extends TidyingJobHost {
 }
 
 export class OfflineWork implements MergeFollower {
-  readonly returned: ReturnedItems
+  readonly notices: Notices
   readonly #host: OfflineWorkHost
   /** Undefined if the order has no concurrent ops. */
   readonly #order: Order | undefined
@@ -42,6 +42,7 @@ export class OfflineWork implements MergeFollower {
   /** The entries that have not been checked for concurrent ones, from the last to the first. */
   #unchecked: { inc: number; seq: number }[] = []
   #window: Vector = new Map()
+  readonly #noted: Noted[] = []
   #review: { pass: Review; tookMs: number } | undefined
   /** While it rests or the disk is full, nothing is due. */
   #pause: 'rest' | 'full disk' | undefined
@@ -49,7 +50,7 @@ export class OfflineWork implements MergeFollower {
   constructor(host: OfflineWorkHost) {
     this.#host = host
     this.#order = orderOf(host.replica)
-    this.returned = new ReturnedItems(host)
+    this.notices = new Notices(host.replica)
     this.#wait = new Alarm(host.timers)
     this.#job = new TidyingJob(host, TASK, {
       isDue: () => this.#hasWork && this.#pause === undefined,
@@ -134,10 +135,16 @@ export class OfflineWork implements MergeFollower {
       rows.changes = null
     }
     if (changes.inodes.size > 0) posix.tellChanges(changes)
-    this.returned.save()
+    this.#saveNotices()
     if (!this.#hasWork) this.#noteProgress()
     review.tookMs += timers.nowMs() - startMs
     if (!this.#review && review.tookMs > FINAL_MS) this.#pauseFor('rest', review.tookMs * REST_TIMES)
+  }
+
+  #saveNotices(): void {
+    if (this.#noted.length === 0) return
+    this.notices.add(this.#noted.splice(0))
+    this.#host.replica.journal.touched('derived')
   }
 
   /** While a device is away, nothing becomes final, and each start would otherwise review all entries since it left. */
@@ -161,7 +168,7 @@ export class OfflineWork implements MergeFollower {
         reserve: () => space.takeChange(),
         submit: (op) => replica.engine.ownLog!.submitNow(op),
         isBeingWritten: (ino) => Boolean(files.find(ino)?.writers || files.find(ino)?.isDirty),
-        returned: (ino, trashing) => this.returned.add(ino, trashing),
+        notice: (noted) => this.#noted.push(noted),
       },
       window,
     )

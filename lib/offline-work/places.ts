@@ -11,6 +11,8 @@ import { entriesOf } from '../tree/walk.js'
 import { bytesOf, type Name } from './recent-ops.js'
 
 const SHARED_CANS = Buffer.from('.Trash')
+/** The trash of a file manager, such as `.Trash-1000`, or of a program, such as the `.trash` of a notes vault. */
+const TRASH = /^\.trash/i
 const SEARCHES_PER_LISTING = knob('places.SEARCHES_PER_LISTING', 32)
 
 /** The file or folder that has a name, and the op that has put it there. */
@@ -24,6 +26,8 @@ export class Places {
   /** By folder. A listing may be outdated. */
   readonly #listings = new Map<number, Map<number, string>>()
   readonly #searches = new Map<number, number>()
+  /** By folder, the name that it had when it was last looked for. */
+  readonly #folderNames = new Map<number, string>()
 
   constructor(tree: Tree) {
     this.#tree = tree
@@ -42,7 +46,7 @@ export class Places {
   of(inode: Inode): Name {
     const [tree, dir] = [this.#tree, inode.parent]
     const listing = this.#listings.get(dir)
-    const name = listing?.get(inode.ino)
+    const name = this.#folderNames.get(inode.ino) ?? listing?.get(inode.ino)
     if (name !== undefined && this.at({ dir, name })?.inode === inode) return { dir, name }
     // Each search reads the whole folder, so a folder that is searched often is listed instead.
     const searches = (this.#searches.get(dir) ?? 0) + 1
@@ -52,7 +56,34 @@ export class Places {
         dir,
         new Map([...entriesOf(tree, dir)].map((entry) => [entry.ino, entry.name.toString('latin1')])),
       )
-    return { dir, name: nameOf(tree, inode) }
+    const found = nameOf(tree, inode)
+    if (inode.isDir) this.#folderNames.set(inode.ino, found)
+    return { dir, name: found }
+  }
+
+  pathOf(inode: Inode): Buffer {
+    const names = [inode, ...foldersUpFrom(this.#tree, inode.parent)].map((one) => `/${this.of(one).name}`)
+    return bytesOf(names.reverse().join(''))
+  }
+
+  /** Whether the name, or that of a folder above it, begins with a dot. */
+  isHidden({ dir, name }: Name): boolean {
+    return name.startsWith('.') || [...this.#foldersAround(dir)].some((one) => this.#nameOf(one).startsWith('.'))
+  }
+
+  isTrash(folder: Inode): boolean {
+    return folder.isDir && folder.ino !== ROOT_INO && isTrashName(this.#nameOf(folder))
+  }
+
+  /** Whether a file or folder is in a trash, or is one. */
+  isTrashed(inode: Inode): boolean {
+    return this.foldersInTrash(inode.isDir ? inode.ino : inode.parent).length > 0
+  }
+
+  /** A folder and those above it, up to the outermost trash. Empty if there is none. */
+  foldersInTrash(dir: number): Inode[] {
+    const folders = [...this.#foldersAround(dir)]
+    return folders.slice(0, folders.findLastIndex((one) => this.isTrash(one)) + 1)
   }
 
   /** The last name of a removed file or folder, if that is still known. */
@@ -84,14 +115,9 @@ export class Places {
     return !isCopyNumber(ino) && Boolean(this.#tree.rows.conflicts.get(ino)?.of) && this.isPartOfCan(parent)
   }
 
-  /** The can that is or contains a folder. A removed folder counts where it was last. */
+  /** The can that is or contains a folder. */
   canAround(dir: number): Inode | undefined {
-    const seen = new Set<Inode>()
-    for (let at = this.#tree.get(dir); at && at.ino !== ROOT_INO && !seen.has(at); at = this.#tree.get(at.parent)) {
-      if (this.isCan(at)) return at
-      seen.add(at)
-    }
-    return undefined
+    return [...this.#foldersAround(dir)].find((one) => this.isCan(one))
   }
 
   /**
@@ -100,7 +126,8 @@ export class Places {
    */
   isOrdinary(inode: Inode, { dir, name }: Name): boolean {
     const tree = this.#tree
-    if (this.canAround(dir) || new SystemFolder(tree).contains(inode)) return false
+    if (this.foldersInTrash(dir).length > 0 || (inode.isDir && isTrashName(name))) return false
+    if (new SystemFolder(tree).contains(inode)) return false
     const folders = [...foldersUpFrom(tree, dir)].map((folder) => ({ dir: folder.ino, name: this.of(folder).name }))
     if ([name, ...folders.map((folder) => folder.name)].some((one) => one.startsWith(TEMPORARY))) return false
     // A repository that git is still creating has only its name.
@@ -108,4 +135,21 @@ export class Places {
     if (folders.some((folder) => folder.name.endsWith('.git') && isUnfinished(folder.dir))) return false
     return new TreeUnits(tree).of(dir, name).kind === 'file'
   }
+
+  /** A folder and those above it, without the root. A removed folder counts where it was last. */
+  *#foldersAround(dir: number): Generator<Inode> {
+    const seen = new Set<Inode>()
+    for (let at = this.#tree.get(dir); at && at.ino !== ROOT_INO && !seen.has(at); at = this.#tree.get(at.parent)) {
+      seen.add(at)
+      yield at
+    }
+  }
+
+  #nameOf(folder: Inode): string {
+    return (folder.nlink > 0 ? this.of(folder) : this.lastOf(folder))?.name ?? ''
+  }
+}
+
+export function isTrashName(name: string): boolean {
+  return TRASH.test(name)
 }

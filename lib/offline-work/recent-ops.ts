@@ -1,6 +1,6 @@
 /** An index of the ops around a merge. It tells which ops were concurrent, and what each did as its own device saw it. */
-import type { Facts } from '../log/facts.js'
-import { INO_HIGH, type Op } from '../log/ops.js'
+import { isTidying, type Facts, type Succession } from '../log/facts.js'
+import { INO_HIGH, type CreateOp, type LinkOp, type Op, type RenameOp } from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
 import { hasSeen, type Order } from '../replica/concurrency.js'
 import { plainName } from '../tree/conflict-name.js'
@@ -11,6 +11,12 @@ export type { Name, NameChange }
 
 /** A change that has taken one name from a file or folder, and given it another. */
 export type Move = NameChange & { lost: Name; gained: Name }
+
+/** With the op `id`, a new file has taken the name `place` from its predecessor. */
+export interface Step extends Succession {
+  id: number
+  place: Name
+}
 
 export class RecentOps {
   /** By inode, the last op that has removed one of its names. */
@@ -29,6 +35,9 @@ export class RecentOps {
   readonly #fillings = new Map<string, number[]>()
   /** By folder and name, the changes that have taken the name from a file. */
   readonly #losses = new Map<string, NameChange[]>()
+  readonly #stepsFrom = new Map<number, Step[]>()
+  readonly #stepsTo = new Map<number, Step[]>()
+  readonly #facts = new Map<number, Facts>()
 
   /** It reads from the start of the `window` to the end of the logs. */
   constructor(order: Order, tree: Tree, window: Vector) {
@@ -79,8 +88,35 @@ export class RecentOps {
   }
 
   factsOf(id: number): Facts | undefined {
-    const op = this.#order.unsettled.opOf(id)
-    return op && 'facts' in op ? op.facts : undefined
+    return this.#facts.get(id)
+  }
+
+  /** Whether dfs has made the op to tidy up (lib/log/facts.ts). */
+  isTidying(id: number): boolean {
+    return isTidying({ facts: this.factsOf(id) })
+  }
+
+  /** The files that others have succeeded, each before its own predecessor. */
+  get succeeded(): number[] {
+    const firsts = [...this.#stepsFrom.keys()].map((ino) => this.stepsFrom(ino)[0])
+    return firsts.sort((a, b) => this.compare(b.id, a.id)).map(({ predecessor }) => predecessor)
+  }
+
+  /** The successions in which this file is the predecessor, in the order of their ops. */
+  stepsFrom(ino: number): Step[] {
+    return this.#stepsFrom.get(ino)?.toSorted((a, b) => this.compare(a.id, b.id)) ?? []
+  }
+
+  /** The successions in which this file is the new one. */
+  stepsTo(ino: number): readonly Step[] {
+    return this.#stepsTo.get(ino) ?? []
+  }
+
+  /** The file and its predecessors, as far as `isFollowed` accepts the steps between them. */
+  lineageOf(ino: number, isFollowed: (step: Step) => boolean): number[] {
+    const found = new Set([ino])
+    for (const one of found) for (const step of this.stepsTo(one)) if (isFollowed(step)) found.add(step.predecessor)
+    return [...found]
   }
 
   /** Negative if the op `a` comes before `b`. */
@@ -112,6 +148,10 @@ export class RecentOps {
   }
 
   #read(op: Op, id: number): void {
+    if ('facts' in op && op.facts) this.#facts.set(id, op.facts)
+    const step = this.#stepOf(op, id)
+    if (step) add(this.#stepsFrom, step.predecessor, step)
+    if (step) add(this.#stepsTo, step.ino, step)
     for (const change of nameChangesOf(op, id)) {
       if (!change.lost && !change.gained) continue
       add(this.#changes, this.#tree.rows.resolve(change.ino), change)
@@ -124,6 +164,25 @@ export class RecentOps {
     if (op.type === 'create') this.#named(op.ino, { dir: op.parent, name: op.name.toString('latin1') }, id)
     else if (op.type === 'unlink') this.removals.set(this.#tree.rows.resolve(op.ino), id)
     else if (op.type === 'content' && !op.unnamed) add(this.#writes, op.ino, id)
+  }
+
+  #stepOf(op: Op, id: number): Step | undefined {
+    if (op.type !== 'create' && op.type !== 'link' && op.type !== 'rename') return undefined
+    const succession = op.facts?.succession ?? this.#possibleSuccession(op)
+    if (!succession) return undefined
+    const isAtNewName = op.type === 'rename' && op.ino === succession.ino
+    const [dir, name] = isAtNewName ? [op.newParent, op.newName] : [op.parent, op.name]
+    return { ...succession, id, place: { dir, name: name.toString('latin1') } }
+  }
+
+  /** An op without the fact may still be a save: one of an earlier release, or one that was interrupted by a restart. */
+  #possibleSuccession(op: CreateOp | LinkOp | RenameOp): Succession | undefined {
+    const isNew = this.creations.has(op.ino) && !this.#changes.has(op.ino)
+    const over = op.type === 'rename' && !op.exchange && isNew ? op.over : 0
+    const predecessor = op.basis?.replaces?.ino ?? over
+    return predecessor && predecessor !== op.ino && !isTidying(op)
+      ? { ino: op.ino, predecessor, isSave: false }
+      : undefined
   }
 
   #discarded(ino: number, dir: number, name: Buffer, id: number): void {

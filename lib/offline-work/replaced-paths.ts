@@ -1,13 +1,14 @@
 /**
  * An edit follows its file when another device moves the file or its folder. If that device has put a different file at
- * the path, the author would find that one and miss the edit. The edit then also appears there as a conflict copy.
+ * the path, the author would find that one and miss the edit. Beside a new file, the edit then also appears as a conflict
+ * copy. A document that the author knew as a different one gets no such copy, because resolving it would delete that document.
  */
 import { foldersUpFrom } from '../git/directories.js'
 import { foldersAbove, foldersFrom } from '../tree/inode-permissions.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import type { Permissions } from '../tree/permissions.js'
 import { hasSameContent, rootOf } from '../tree/seen-file.js'
-import { isAboutToFollow } from './moved-saves.js'
+import { isKnownDocument } from './document-versions.js'
 import { isMove, type Name } from './recent-ops.js'
 import type { Scene } from './scene.js'
 
@@ -23,17 +24,12 @@ export function copyToFormerPath(scene: Scene, ino: number): void {
   const left = foldersAbove(tree, file)
   const place = pathOf(scene, file, write, left, new Set())
   const there = place && places.at(place)
-  if (
-    !place ||
-    !there?.inode.isFile ||
-    there.inode === file ||
-    ops.hasSeen(there.op, write) ||
-    ops.isFilledAfter(place, write)
-  )
-    return
-  if (hasSameContent(tree, file, there.inode) || isAboutToFollow(scene, ino, there.inode)) return
-  if (places.isOrdinary(file, places.of(file)) && places.isOrdinary(there.inode, place))
-    edits.copy(file, edits.conflictNameAt(place, file), left)
+  if (!place || !there?.inode.isFile || there.inode === file || ops.isTidying(write)) return
+  if (ops.hasSeen(there.op, write) || ops.isFilledAfter(place, write) || hasSameContent(tree, file, there.inode)) return
+  if (!places.isOrdinary(file, places.of(file)) || !places.isOrdinary(there.inode, place)) return
+  if (isKnownDocument(scene, there.inode, ino, write))
+    scene.notice({ kind: 'path-taken', ino, other: there.inode.ino, op: write })
+  else edits.copy(file, edits.conflictNameAt(place, file), left)
 }
 
 /**
@@ -49,15 +45,25 @@ export function placeBefore({ ops }: Scene, { ino }: Inode, write: number): Name
   return ownMove?.gained ?? unseen.find(({ lost }) => lost)?.lost
 }
 
+/** `presentPlace` for the name that the author of `write` knew for a file or folder. */
+function pathOf(scene: Scene, inode: Inode, write: number, left: Permissions[], below: Set<Inode>): Name | undefined {
+  const { places } = scene
+  const place = placeBefore(scene, inode, write) ?? (inode.nlink > 0 ? places.of(inode) : places.lastOf(inode))
+  return place && presentPlace(scene, place, write, left, below)
+}
+
 /**
  * Follows the path that the author of `write` saw through the present tree. Where nothing has taken the place of a moved
  * folder, it follows that folder. Adds the permissions of the author's folders to `left`.
  */
-function pathOf(scene: Scene, inode: Inode, write: number, left: Permissions[], below: Set<Inode>): Name | undefined {
+export function presentPlace(
+  scene: Scene,
+  { dir, name }: Name,
+  write: number,
+  left: Permissions[] = [],
+  below = new Set<Inode>(),
+): Name | undefined {
   const { tree, ops, places } = scene
-  const place = placeBefore(scene, inode, write) ?? (inode.nlink > 0 ? places.of(inode) : places.lastOf(inode))
-  if (!place) return undefined
-  const { dir, name } = place
   const folder = tree.get(dir)
   if (!folder || below.has(folder)) return undefined
   if (folder.ino === ROOT_INO) return { dir, name }

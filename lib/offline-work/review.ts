@@ -1,24 +1,27 @@
 /**
  * Keeps the rule for offline work (docs/internals/merging.md, "Offline work"): after a merge, whatever a device has saved
  * is at the path where it saved it, or has plainly moved with its file or folder to a visible place, or is listed as a
- * conflict. Each rule acts only on ops that were concurrent, and its own ops have seen those, so the work comes to rest.
+ * conflict. If dfs does not know whether two files are one document, it keeps both and says so. Each rule acts only on ops that were concurrent, and its own ops have seen those, so the work comes to rest.
  */
 import type { Reason } from '../log/facts.js'
 import type { Vector } from '../log/version-vector.js'
 import type { Order } from '../replica/concurrency.js'
 import { closeDisplaced } from './displaced-versions.js'
 import { EmptiedFolders } from './emptied-folders.js'
-import { followMoves } from './moved-saves.js'
+import { giveWay } from './giving-way.js'
+import { noticeHiddenWork } from './hidden-work.js'
+import { joinVersions } from './moved-saves.js'
 import { Places } from './places.js'
 import { RecentOps } from './recent-ops.js'
 import { copyToFormerPath } from './replaced-paths.js'
 import { moveBackRestored } from './restored-items.js'
 import type { Scene } from './scene.js'
 import { pairTrashInfos } from './trash-infos.js'
+import { TrashMoves } from './trash-moves.js'
 import { TrashReturns } from './trash-returns.js'
 import { TreeEdits, type TreeEditsHost } from './tree-edits.js'
 
-export type ReviewHost = TreeEditsHost & Pick<Scene, 'isBeingWritten' | 'returned'> & { readonly order: Order }
+export type ReviewHost = TreeEditsHost & Pick<Scene, 'isBeingWritten' | 'notice'> & { readonly order: Order }
 
 /** One pass over the ops of a window (lib/replica/concurrency.ts). */
 export class Review {
@@ -27,9 +30,10 @@ export class Review {
   #step: (() => void) | undefined
 
   constructor(host: ReviewHost, window: Vector) {
-    const { tree, order, isBeingWritten, returned } = host
+    const { tree, order, isBeingWritten, notice } = host
     const ops = (this.#ops = new RecentOps(order, tree, window))
-    const seen = { tree, ops, places: new Places(tree), isBeingWritten, returned }
+    const places = new Places(tree)
+    const seen = { tree, ops, places, trash: new TrashMoves(tree, ops, places), isBeingWritten, notice }
     this.#steps = stepsIn(ops, (reason) => ({ ...seen, edits: new TreeEdits(host, reason) }))
   }
 
@@ -53,6 +57,7 @@ function* stepsIn(ops: RecentOps, because: (reason: Reason) => Scene): Generator
   const { renamed } = ops
   if (renamed.length === 0) return
   yield* each(renamed, because('privacy'), closeDisplaced)
+  yield* giveWay(because('giving-way'))
   yield* pairTrashInfos(because('trash-info'))
   const trash = new TrashReturns(because('trash-return'))
   for (const ino of renamed) yield () => trash.note(ino)
@@ -61,8 +66,9 @@ function* stepsIn(ops: RecentOps, because: (reason: Reason) => Scene): Generator
   const emptied = new EmptiedFolders(because('refill'))
   for (const ino of renamed) yield* emptied.refill(ino)
   yield* each(ops.written, because('former-name'), moveBackRestored)
+  yield* each(ops.succeeded, because('moved-save'), joinVersions)
   yield* each(ops.written, because('former-path'), copyToFormerPath)
-  yield* each(renamed, because('moved-save'), followMoves)
+  yield* noticeHiddenWork(because('hidden-edit'))
 }
 
 function* each(inos: number[], scene: Scene, rule: (scene: Scene, ino: number) => void): Generator<() => void> {

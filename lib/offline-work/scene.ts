@@ -1,6 +1,8 @@
 import type { Tree } from '../tree/tree.js'
+import type { Noted } from './notices.js'
 import type { Places } from './places.js'
 import type { RecentOps } from './recent-ops.js'
+import type { TrashMoves } from './trash-moves.js'
 import type { TreeEdits } from './tree-edits.js'
 
 /** What the rules for offline work see and use. */
@@ -8,9 +10,10 @@ export interface Scene {
   readonly tree: Tree
   readonly ops: RecentOps
   readonly places: Places
+  readonly trash: TrashMoves
   readonly edits: TreeEdits
   /** Whether a program on this device has the file open for writing, or has unflushed writes to it. */
   isBeingWritten(ino: number): boolean
-  /** The op `trashing` has moved an item into a can, and this device or another has brought it back. */
-  returned(ino: number, trashing: number): void
+  /** Tells the user of this device. Each device has to find its notices, also if another one has made the changes. */
+  notice(noted: Noted): void
 }

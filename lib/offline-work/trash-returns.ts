@@ -1,6 +1,6 @@
 /**
- * A file manager deletes an item by moving it into a can, and a concurrent write would follow it there. A write wins
- * against a deletion, so the item comes back. Its path is that of the rename op: anybody can write a `.trashinfo`.
+ * File managers and other programs delete an item by moving it into a trash, and a concurrent write would follow it
+ * there. A write wins against a deletion, so the item comes back. Its path is that of the rename op: anybody can write a `.trashinfo`.
  */
 import { foldersUpFrom, inodeBelow } from '../git/directories.js'
 import { foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
@@ -15,7 +15,7 @@ import type { Scene } from './scene.js'
 /** Stands for a folder whose permissions are no longer known. */
 const PRIVATE: Permissions = { mode: S_IFDIR | 0o700, uid: 0, gid: 0 }
 
-/** A folder outside the cans, and the permissions of the folders for which it stands. */
+/** A folder outside the trash, and the permissions of the folders for which it stands. */
 interface Home {
   dir: number
   left: Permissions[]
@@ -23,13 +23,13 @@ interface Home {
 
 export class TrashReturns {
   readonly #scene: Scene
-  /** By item, its moves into a can. */
+  /** By item, its moves into a trash. */
   readonly #trashings = new Map<number, Move[]>()
   /** By folder and name, the item that was trashed from there. */
   readonly #byOrigin = new Map<string, number>()
   /** By item, a write that its trashing had not seen. */
   readonly #due = new Map<number, number>()
-  /** The items that were written to inside a can, and have to stay as private as that. */
+  /** The items that were written to inside a trash, and have to stay as private as that. */
   #writtenInCans: Set<number> | undefined
 
   constructor(scene: Scene) {
@@ -43,7 +43,7 @@ export class TrashReturns {
   /** Call it for each file and folder whose names have changed, before `check`. */
   note(ino: number): void {
     const moves = this.#scene.ops.changesOf(ino).filter(isMove)
-    const trashings = moves.filter(({ lost, gained }) => this.#isSlot(gained) && !this.#isSlot(lost))
+    const trashings = moves.filter((move) => this.#scene.trash.isTrashing(move))
     if (trashings.length > 0) this.#trashings.set(ino, trashings)
     for (const { lost } of trashings) this.#byOrigin.set(`${lost.dir}/${lost.name}`, ino)
   }
@@ -97,12 +97,12 @@ export class TrashReturns {
     // It may have been trashed again meanwhile.
     if (
       !isPresent(tree, item) ||
-      ops.changesOf(ino).some((one) => one.gained && this.#isSlot(one.gained) && ops.hasSeen(one.id, write))
+      ops.changesOf(ino).some((one) => this.#scene.trash.leadsInto(one) && ops.hasSeen(one.id, write))
     )
       return
-    if (places.canAround(item.parent)) this.#moveHome(item, write)
-    const naming = places.canAround(item.parent) ? 0 : (places.at(places.of(item))?.op ?? 0)
-    if (ops.hasSeen(naming, write) && ops.hasSeen(naming, id)) this.#scene.returned(item.ino, id)
+    if (places.isTrashed(item)) this.#moveHome(item, write)
+    const naming = places.isTrashed(item) ? 0 : (places.at(places.of(item))?.op ?? 0)
+    if (ops.hasSeen(naming, write) && ops.hasSeen(naming, id)) this.#scene.notice({ kind: 'returned', ino, op: id })
   }
 
   /** The trashed items that are or contain a file or folder, from the innermost. */
@@ -113,33 +113,33 @@ export class TrashReturns {
     return [inode, ...foldersUpFrom(tree, inode.parent)].filter((one) => this.#trashings.has(one.ino))
   }
 
-  /** Of the changes to the names of a trashed item itself, only a plain move counts. */
+  /** Of the changes to the names of a trashed item itself, only a plain move counts. A copy that dfs has made is nobody's work. */
   #writesTo(ino: number): number[] {
     const { ops } = this.#scene
     const others = this.#trashings.has(ino) ? ops.changesOf(ino).filter((one) => !this.#isPlainMove(ino, one)) : []
-    return ops.writesTo(ino).filter((write) => !others.some(({ id }) => id === write))
+    const isWork = (write: number): boolean => !ops.isTidying(write) || ops.isNaming(ino, write)
+    return ops.writesTo(ino).filter((write) => isWork(write) && !others.some(({ id }) => id === write))
   }
 
   /** A save moves the old version out of the way, and a file manager moves items within the can that it is emptying. */
   #isPlainMove(ino: number, change: NameChange): change is Move {
     const { ops } = this.#scene
-    if (!isMove(change) || this.#isSlot(change.gained) || ops.isFilledAfter(change.lost, change.id)) return false
+    if (!isMove(change) || this.#scene.trash.leadsInto(change) || ops.isFilledAfter(change.lost, change.id))
+      return false
+    // dfs moves a save over its document on behalf of the person who has moved that.
+    if (ops.isTidying(change.id) && !ops.factsOf(change.id)?.succession) return false
     return !ops.changesOf(ino).some(({ id, discarded }) => discarded && ops.hasSeen(id, change.id))
-  }
-
-  #isSlot({ dir }: Name): boolean {
-    return this.#scene.places.isPartOfCan(dir)
   }
 
   #moveHome(item: Inode, write: number): void {
     const { tree, ops, places, edits } = this.#scene
     const trashing = this.#trashings.get(item.ino)!.at(-1)!
-    const can = places.canAround(item.parent)!
+    const can = places.canAround(item.parent)
     // A move wins against a deletion too.
     const moves = ops.changesOf(item.ino).filter((one) => this.#isPlainMove(item.ino, one))
     const origin = moves.findLast(({ id }) => ops.areConcurrent(id, trashing.id))?.gained ?? trashing.lost
     const { dir, left } = this.#homeOf(origin.dir, new Set([item.ino]))
-    if (this.#isWrittenInCan(item)) left.push(permissionsOf(tree, can))
+    if (this.#isWrittenInCan(item)) left.push(...foldersFrom(tree, item.parent))
     const place = { dir, name: origin.name }
     // A merge puts the conflict copies of a file beside it.
     const copies = [...(tree.rows.conflictsOf(item.ino) ?? [])].flatMap((ino) => tree.get(ino) ?? [])
@@ -151,24 +151,22 @@ export class TrashReturns {
     for (const { suffix } of this.#unitOf(item).journals) {
       const journal = this.#trashedFrom({ dir: trashing.lost.dir, name: trashing.lost.name + suffix })
       const beside = { dir, name: to.name + suffix }
-      if (!journal || !places.canAround(journal.parent) || places.at(beside)) continue
+      if (!journal || !places.isTrashed(journal) || places.at(beside)) continue
       if (edits.move(journal, places.of(journal), beside, left))
         this.#removeInfo(can, this.#trashings.get(journal.ino)!.at(-1)!)
     }
   }
 
-  #removeInfo(can: Inode, { gained }: Move): void {
+  #removeInfo(can: Inode | undefined, { gained }: Move): void {
     const { tree, places, edits } = this.#scene
     const name = `${gained.name}.trashinfo`
-    const info = inodeBelow(tree, can, `info/${name}`)
+    const info = can && inodeBelow(tree, can, `info/${name}`)
     if (info?.isFile && !places.at(gained)) edits.remove(info, { dir: info.parent, name })
   }
 
   /** Another item that was trashed under the same name is no version of this one. */
   #isVersionInCan(copy: Inode): boolean {
-    return (
-      copy.nlink === 1 && !copy.isDir && !this.#trashings.has(copy.ino) && !!this.#scene.places.canAround(copy.parent)
-    )
+    return copy.nlink === 1 && !copy.isDir && !this.#trashings.has(copy.ino) && this.#scene.places.isTrashed(copy)
   }
 
   #isWrittenInCan(item: Inode): boolean {
@@ -185,8 +183,8 @@ export class TrashReturns {
   #homeOf(ino: number, below: Set<number>): Home {
     const { tree, places, edits } = this.#scene
     const folder = tree.get(ino)
-    if (folder?.nlink && !places.canAround(folder.ino)) return { dir: folder.ino, left: foldersFrom(tree, folder.ino) }
-    const place = folder && !below.has(folder.ino) && !places.isCan(folder) ? this.#formerPlaceOf(folder) : undefined
+    if (folder?.nlink && !places.isTrashed(folder)) return { dir: folder.ino, left: foldersFrom(tree, folder.ino) }
+    const place = folder && !below.has(folder.ino) ? this.#formerPlaceOf(folder) : undefined
     if (!folder || !place) return { dir: ROOT_INO, left: [PRIVATE] }
     const above = this.#homeOf(place.dir, below.add(folder.ino))
     const wanted = { dir: above.dir, name: place.name }
@@ -198,6 +196,7 @@ export class TrashReturns {
   #formerPlaceOf(folder: Inode): Name | undefined {
     const { places } = this.#scene
     const trashing = this.#trashings.get(folder.ino)?.at(-1)
+    if (!trashing && places.isTrash(folder)) return undefined
     return trashing?.lost ?? (folder.nlink > 0 ? places.of(folder) : places.lastOf(folder))
   }
 }

@@ -1,5 +1,5 @@
 /** What the status says about conflicts. */
-import { listOf, MAX_LISTED, plural } from './wording.js'
+import { listOf, plural } from './wording.js'
 
 export interface ConflictCounts {
   files: number
@@ -27,14 +27,4 @@ export function reftablesText(paths: string[]): string {
     `git uses reftables in ${listOf(paths)}, so commits on two devices at once need resolving by hand. For automatic ` +
     'conflict branches, run `git refs migrate --ref-format=files` there'
   )
-}
-
-/** The warning about items that dfs has taken out of a file manager's trash, if there are any. */
-export function returnedText(items: { list(maxPaths: number): { paths: string[]; count: number } }): string[] {
-  const { paths, count } = items.list(MAX_LISTED)
-  if (count === 0) return []
-  const [has, it] = count === 1 ? ['has', 'it'] : ['have', 'them']
-  return [
-    `${listOf(paths, count)} ${has} come back from the file manager's trash, because a device changed ${it} before it knew of the deletion`,
-  ]
 }

@@ -38,6 +38,7 @@ async function trash({ fs }: Drive, name: string, dir = ''): Promise<void> {
 }
 
 const saveByRename = async ({ fs }: Drive, path: string, text: string): Promise<void> => {
+  await fs.readFile(path)
   await fs.writeFile(`${path}.tmp`, text)
   await fs.rename(`${path}.tmp`, path)
 }
@@ -113,17 +114,42 @@ test('saves by rename join documents that were sorted or renamed, and their conf
   const group = await pair(t, { '/inbox/a': 'old a', '/inbox/b': 'old b', '/filed/c': 'c' })
   await group.write(
     async ({ fs }) => {
-      await fs.rename('/inbox/a', '/filed/a')
+      await fs.rename('/inbox/a', '/filed/note')
       await fs.rename('/inbox/b', '/filed/letter')
+      await fs.writeFile('/filed/letter', 'other b')
     },
     async (laptop) => {
       for (const name of ['a', 'b']) await saveByRename(laptop, `/inbox/${name}`, `new ${name}`)
     },
   )
-  const unchanged = ['/filed/a=new a', '/filed/c=c']
-  await expectFiles(t, group, [...unchanged, '/filed/letter (conflict, laptop)=new b', '/filed/letter=old b'])
+  const others = ['/filed/c=c', '/filed/note=new a']
+  await expectFiles(t, group, [...others, '/filed/letter (conflict, laptop)=new b', '/filed/letter=other b'].sort())
   await group.drives[1].resolveConflict('/filed/letter', 'mine')
-  await expectFiles(t, group, [...unchanged, '/filed/letter=new b'])
+  await expectFiles(t, group, [...others, '/filed/letter=new b'].sort())
+})
+
+test('a download that has replaced a filed document stays beside it, and both devices say so until one is deleted', async (t) => {
+  const group = await pair(t, { '/filed/c': 'c' })
+  const [desk, laptop] = group.drives
+  await desk.fs.writeFile('/invoice', 'January')
+  await group.write(
+    () => desk.fs.rename('/invoice', '/filed/invoice'),
+    async () => {
+      await laptop.fs.writeFile('/invoice.part', 'February')
+      await laptop.fs.rename('/invoice.part', '/invoice')
+    },
+  )
+  const noticesOf = async (drive: Drive) =>
+    (await drive.mergeNotices()).map(({ kind, path, other }) => `${kind} ${String(path)} ${String(other)}`)
+  for (const drive of group.drives) {
+    await until('it has a notice', async () => (await noticesOf(drive)).length > 0)
+    t.alike(await noticesOf(drive), ['kept-both /invoice /filed/invoice'])
+    t.ok((await drive.status()).warnings!.some((text) => /^\/invoice .* kept both/.test(text)))
+  }
+  await expectFiles(t, group, ['/filed/c=c', '/filed/invoice=January', '/invoice=February'])
+  await desk.fs.rm('/filed/invoice')
+  await group.settled()
+  for (const drive of group.drives) t.alike(await noticesOf(drive), [])
 })
 
 test('an edit in a folder that was replaced also appears at its path', async (t) => {
@@ -157,17 +183,25 @@ for (const [author, other] of [
   [0, 1],
   [1, 0],
 ]) {
-  test(`mine is the save of a renamed file, although device ${author} also wrote the old text`, async (t) => {
+  test(`mine is the doubtful save of a renumbered file, although device ${author} also wrote the old text`, async (t) => {
     const group = await pair(t, {})
-    await group.drives[author].fs.writeFile('/note', 'draft')
+    await group.drives[author].fs.writeFile('/list', 'list')
+    await group.drives[author].fs.writeFile('/draft', 'draft')
+    await group.drives[author].fs.rename('/draft', '/note')
     await group.settled()
     const work = []
-    work[author] = (drive: Drive) => saveByRename(drive, '/note', 'work')
-    work[other] = (drive: Drive) => drive.fs.rename('/note', '/plan')
+    work[author] = async ({ fs }: Drive) => {
+      await fs.writeFile('/note.tmp', 'work')
+      await fs.rename('/note.tmp', '/note')
+    }
+    work[other] = async ({ fs }: Drive) => {
+      await fs.rename('/note', '/plan')
+      await fs.rename('/list', '/note')
+    }
     await group.write(...work)
-    await expectFiles(t, group, [`/plan (conflict, ${['desk', 'laptop'][author]})=work`, '/plan=draft'])
+    await expectFiles(t, group, ['/note=list', `/plan (conflict, ${['desk', 'laptop'][author]})=work`, '/plan=draft'])
     await group.drives[author].resolveConflict('/plan', 'mine')
-    await expectFiles(t, group, ['/plan=work'])
+    await expectFiles(t, group, ['/note=list', '/plan=work'])
   })
 }
 

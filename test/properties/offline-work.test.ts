@@ -25,9 +25,9 @@ for (const [name, change] of Object.entries(CHANGES)) {
     for (const [how, save] of Object.entries(SAVES)) {
       for (const steps of bothOrders(save, change)) {
         const atOnce = restingAfter(steps)
-        const versions = atOnce.split(' ').filter((file) => /^[dep]\/[fg]=/.test(file))
+        const versions = atOnce.split(' ').filter((file) => /^[dep]\/[fg]=[^9]/.test(file))
         t.ok(
-          versions.length < 2 || atOnce.includes('*') || name.includes('replace'),
+          versions.length < 2 || /[*!]/.test(atOnce) || name.includes('replace') || how.includes('namesake'),
           `${how}: no silent fork in ${atOnce}`,
         )
         if (IS_LONG) t.is(restingAfter([...steps, '1 pull 2', '1 review']), atOnce, 'one device does the same alone')
@@ -38,18 +38,92 @@ for (const [name, change] of Object.entries(CHANGES)) {
 
 const BY_RENAME = ['by rename', 'twice by rename', 'with a passing backup', 'by exchange', 'by removing']
 
-test('a save follows a document that has only gone to another folder', (t) => {
-  for (const save of BY_RENAME) t.alike(resultsOf(save, 'file'), ['e/f=2'], save)
+test('a save follows a document that was moved or renamed', (t) => {
+  for (const save of BY_RENAME) {
+    t.alike(resultsOf(save, 'file'), ['e/f=2'], save)
+    t.alike(resultsOf(save, 'rename'), ['d/g=2'], save)
+  }
   t.alike(resultsOf('with a backup', 'file'), ['e/f=2 e/f~=1'])
+  t.alike(resultsOf('with a backup', 'file and remove'), ['d/f=2 d/f~=1'])
 })
 
-test('a save becomes a conflict copy of a document that was renamed, or changed in its new place', (t) => {
-  for (const save of BY_RENAME) {
-    t.alike(resultsOf(save, 'rename'), ['d/g*=2 d/g=1'], save)
-    t.alike(resultsOf(save, 'file and save'), ['e/f*=2 e/f=3'], save)
-  }
+test('only a recorded save replaces a moved file', (t) => {
+  t.alike(resultsOf('a later namesake', 'file'), ['d/f=2 e/f=1'])
+  t.alike(resultsOf('by a stranger', 'file'), ['d/f=2 e/f=1 !kept-both:d/f'])
+  for (const steps of bothOrders('mv .Trash-0/c d/f', CHANGES.file)) t.is(restingAfter(steps), 'd/f=9 e/f=1')
+  const saveThenDownload = `${SAVES['by rename'].replace('T', '7')}, ${SAVES['by a stranger']}`
+  for (const steps of bothOrders(saveThenDownload, CHANGES.file))
+    t.is(restingAfter(steps), 'd/f=2 e/f=1 !kept-both:d/f')
+})
+
+test('a document that both devices have filed ends as one file, where the later move has put it', (t) => {
+  t.alike(resultsOf('by rename, and filing', 'file'), ['e/f=2', 's/f=2'])
+})
+
+test('a save follows its document in a renumbering, and is no version of the one that has taken its name', (t) => {
+  for (const save of ['in place', ...BY_RENAME])
+    t.alike(resultsOf(save, 'renumber'), ['d/f=9 d/g=2 !path-taken:d/g'], save)
+  t.alike(resultsOf('by a stranger', 'renumber'), ['d/f=9 d/g*=2 d/g=1'])
+})
+
+test('a save becomes a conflict copy of a document that was changed in its new place', (t) => {
+  for (const save of BY_RENAME) t.alike(resultsOf(save, 'file and save'), ['e/f*=2 e/f=3'], save)
   t.alike(resultsOf('by rename', 'file and save with a backup'), ['e/f*=2 e/f=3 e/f~=1'])
   t.alike(resultsOf('by rename', 'file and edit'), ['e/f*=2 e/f=3'])
+})
+
+test('a change follows its file into a dot folder with a notice, but not into the trash of a program', (t) => {
+  for (const save of ['in place', ...BY_RENAME]) {
+    t.alike(resultsOf(save, 'hide'), ['.x/f=2 !hidden:.x/f'], save)
+    t.alike(resultsOf(save, 'hide the folder'), ['.d/f=2 !hidden:.d'], save)
+    t.alike(resultsOf(save, 'trash in a program'), ['d/f=2'], save)
+    t.alike(resultsOf(save, 'trash the folder in a program'), ['d/f=2'], save)
+  }
+  for (const steps of bothOrders(SAVES['in place'], 'mv d .TRASH-old')) t.is(restingAfter(steps), 'd/f=2')
+  t.alike(resultsOf('a new file', 'hide'), ['.x/f=1 d/n=2'], 'no notice without a change')
+})
+
+/** Device 2 reviews `first` and `change`. Device 1 hears nothing of that, and goes on with `then`, before or after the review. */
+function overruling(first: string, change: string, then: string): string[] {
+  const [review, next] = [['2 pull 1', '2 review'], on(1, then.replaceAll(/\bT\b/g, '5'))]
+  const meanwhile = [
+    [...review, ...next],
+    ['2 pull 1', ...next, '2 review'],
+  ]
+  const scripts = bothOrders(first, change).flatMap((start) => meanwhile.map((rest) => [...start, ...rest]))
+  return [...new Set(scripts.map((steps) => restingAfter(steps)))].sort()
+}
+
+test('a refill gives way to the device that has moved the folder', (t) => {
+  const after = (then: string) => overruling('mv d e/d', CHANGES['remove the folder'], then)
+  t.alike(after('rm e/d/f, rm e/d'), [''])
+  t.alike(after('rm e/d/f'), [''])
+  t.alike(after(`mv e/d ${CAN}/d`), [''])
+  t.alike(after('mv e/d/f e/g'), ['e/g=1'])
+  t.alike(after('write e/d/f T'), ['e/d/f=5'])
+  t.alike(after('create e/d/tmp, write e/d/tmp T, mv e/d/tmp e/d/f'), ['e/d/f=5'])
+})
+
+test('a return from the trash gives way to the device that has written', (t) => {
+  const after = (then: string, change = 'trash') => overruling(SAVES['in place'], CHANGES[change], then)
+  t.alike(after('rm d/f'), [''])
+  t.alike(after(`mv d/f ${CAN}/g`), [''])
+  t.alike(after('mv d/f e/g'), ['e/g=2'])
+  t.alike(after('rm d/f, rm d', 'trash the folder'), [''])
+  t.alike(after(SAVES['by rename']), ['d/f=5'])
+})
+
+test('a save that has followed its document never conflicts with the next save of its device', (t) => {
+  const after = (then: string) => overruling(SAVES['by rename'], CHANGES.file, then)
+  for (const save of ['in place', ...BY_RENAME]) t.alike(after(SAVES[save]), ['e/f=5'], save)
+  t.alike(after('mv d/f d/g'), ['d/g=2'])
+  t.alike(after('rm d/f'), ['e/f=2'], 'the move of the document wins against its removal')
+})
+
+test('a copy at the former path gives way to the device that has written', (t) => {
+  const after = (then: string) => overruling(SAVES['in place'], CHANGES['replace later'], then)
+  t.alike(after('write d/f T'), ['d/f*=5 d/f=3 e/f=5'])
+  t.alike(after('mv d/f d/g'), ['d/f=3 d/g=2'])
 })
 
 test('two saves of a document are in conflict although one device has then moved its own', (t) => {

@@ -1,13 +1,14 @@
 /** A resync reproduces what only the returning device has changed, and hides nothing that both sides have touched. */
 import test from 'brittle'
 import { namesBelow } from '../../lib/join/diverged-folders.js'
-import type { ContentOp } from '../../lib/log/ops.js'
-import { unappliedText } from '../../lib/status/unapplied-changes.js'
+import type { ContentOp, Op } from '../../lib/log/ops.js'
+import { Notices } from '../../lib/offline-work/notices.js'
+import { noticeWarning } from '../../lib/status/notice-texts.js'
 import { ROOT_INO, S_IFDIR, S_IFREG } from '../../lib/tree/inode.js'
-import { pathOf } from '../../lib/vfs/conflicts.js'
 import { GuardedTable } from '../../lib/vfs/views/guarded-table.js'
 import { CAN } from '../helpers/convergence/everyday.js'
 import { parse } from '../helpers/convergence/play.js'
+import { SaveFacts } from '../helpers/save-facts.js'
 import type { SimDevice } from './devices/device.js'
 import type { Liar } from './devices/liar.js'
 import { FINAL_MS, threeDevices } from './devices/scripted.js'
@@ -15,6 +16,7 @@ import { World } from './devices/world.js'
 
 const START = 'mkdir d, mkdir p 700, create d/f, write d/f old'
 const WAL = 'create d/f-wal, write d/f-wal log'
+const OTHER = 'create d/e, write d/e other'
 const GIT = 'mkdir g, mkdir g/objects, mkdir g/refs, create g/refs/main, create g/HEAD, write g/HEAD head'
 const RM_GIT = 'rm g/HEAD, rm g/refs/main, rm g/refs, rm g/objects, rm g'
 const SED = (text: string) => `create d/tmp, write d/tmp ${text}, mv d/tmp d/f`
@@ -56,10 +58,17 @@ const CASES: [before: string, theirs: string, ours: string, result: string][] = 
   ['', 'ln d/f l', 'write d/f ours', 'd/f=ours l=ours'],
   ['', 'rm d/f, rm d', 'mv d e', 'e/f=old'],
   ['', '', 'write d/f old, mkdir n, create n/f, touch n, create d/g, touch d', 'd/f=old d/g= n/f='],
+  ['', 'mv d/f p/f', `stranger d, ${SED('ours')}`, 'd/f=ours p/f=old'],
+  ['', 'mv d/f p/f', `${SED('ours')}, mv d/f d/g`, 'p/f*=ours p/f=old'],
+  [OTHER, 'mv d/f d/g, mv d/e d/f', SED('ours'), 'd/f=other d/g*=ours d/g=old'],
+  [OTHER, 'mv d/f d/g, mv d/e d/f', 'write d/f ours', 'd/f=other d/g*=ours d/g=old'],
+  ['', 'mv d e, mkdir d, create d/f, write d/f theirs', SED('ours'), 'd/f*=ours d/f=theirs e/f=old'],
+  ['', 'mv d e, mkdir d, create d/f, write d/f theirs', EMACS('ours'), 'd/f*=ours d/f=theirs e/f=old'],
 ]
 
+const TIMED = CASES.findIndex(([, , ours]) => ours.includes('touch'))
 const REPORTED =
-  '/7/d/f /8/d/f /10/d /12/d/f /14/d/f /19/d/f /20/d/f /21/e /22/p/f /23/d/f /24/d/f /26/d/f /26/d/g /28/g'
+  '/7/d/f /8/d/f /10/d /12/d/f /14/d/f /19/d/f /20/d/f /21/e /22/p/f /23/d/f /24/d/f /26/d/f /26/d/g /28/g /34/p/f /35/p/f /36/d/g /38/e/f /39/e/f'
 
 const texts = new Map<string, string>()
 
@@ -69,28 +78,34 @@ function play(d: SimDevice, folder: string, script: string): void {
     const parent = names.slice(0, -1).reduce((dir, name) => d.lookup(dir, name), ROOT_INO)
     return { parent, name: Buffer.from(names.at(-1)!), ino: d.lookup(parent, names.at(-1)!) }
   }
+  const saves = new SaveFacts()
+  const submit = (op: Op) => {
+    saves.add(d.s.replica.tree, op)
+    return d.submit(op)
+  }
   for (const [call, path, argument] of script ? parse(script).map((step) => step.split(' ')) : []) {
     const [at, time] = [find(path), d.clock.now()]
     const make = (mode: number) =>
-      d.submit({ type: 'create', ...at, ino: d.newIno(), mode, uid: 1, gid: 1, rdev: 0, time })
+      submit({ type: 'create', ...at, ino: d.newIno(), mode, uid: 1, gid: 1, rdev: 0, time })
     const write = (fields: Partial<ContentOp>) => {
       const chunk = d.chunk(`${argument} in ${folder}`)
       texts.set(chunk.h.toString('hex'), argument)
       const parts = { size: 100, chunks: [chunk], pieces: [{ off: 0, len: 100, chunk: 0, coff: 0 }] }
       const base = d.s.replica.tree.get(at.ino)!.version
-      return d.submit({ type: 'content', ino: at.ino, base, cut: 0, ...parts, mtime: time, ctime: time, ...fields })
+      return submit({ type: 'content', ino: at.ino, base, cut: 0, ...parts, mtime: time, ctime: time, ...fields })
     }
     const move = ({ parent: newParent, name: newName, ino: over }: typeof at) =>
-      d.submit({ type: 'rename', ...at, newParent, newName, over, exchange: false, time })
+      submit({ type: 'rename', ...at, newParent, newName, over, exchange: false, time })
     const calls: Record<string, () => unknown> = {
       create: () => make(S_IFREG | 0o644),
       mkdir: () => make(S_IFDIR | parseInt(argument ?? '755', 8)),
       write: () => write({}),
       append: () => write({ cut: Infinity, appends: true }),
-      chmod: () => d.submit({ type: 'setattr', ino: at.ino, mode: parseInt(argument, 8), ctime: time }),
-      rm: () => d.submit({ type: 'unlink', ...at, dir: d.s.replica.tree.get(at.ino)!.isDir, time }),
-      touch: () => d.submit({ type: 'setattr', ino: at.ino, mtime: { sec: 7, nsec: 0 }, ctime: time }),
-      ln: () => d.submit({ type: 'link', ...find(argument), ino: at.ino, time }),
+      chmod: () => submit({ type: 'setattr', ino: at.ino, mode: parseInt(argument, 8), ctime: time }),
+      rm: () => submit({ type: 'unlink', ...at, dir: d.s.replica.tree.get(at.ino)!.isDir, time }),
+      touch: () => submit({ type: 'setattr', ino: at.ino, mtime: { sec: 7, nsec: 0 }, ctime: time }),
+      ln: () => submit({ type: 'link', ...find(argument), ino: at.ino, time }),
+      stranger: () => saves.switchTo('stranger'),
       mv: () => move(find(argument)),
     }
     calls[call]()
@@ -140,17 +155,17 @@ test('theirs stays as it is, and ours goes beside it', async (t) => {
     [...namesBelow(replica.tree, replica.tree.get(top)!)]
       .map(({ name, inode }) => `${String(name)} ${inode.mtime}`)
       .sort()
-  const times = timesOn(bob, bob.lookup(ROOT_INO, `${CASES.length - 1}`))
+  const times = timesOn(bob, bob.lookup(ROOT_INO, `${TIMED}`))
   await wait(5000)
   net.heal()
   await wait(30_000)
   t.is(world.counts['begun anew'], 1)
-  t.alike(timesOn(ada, ada.lookup(ROOT_INO, `${CASES.length - 1}`)), times, 'the times of the last case')
+  t.alike(timesOn(ada, ada.lookup(ROOT_INO, `${TIMED}`)), times, 'the times of folders and files')
   for (const [n, [, theirs, ours, result]] of CASES.entries()) t.is(listing(ada, `${n}`), result, `${theirs} | ${ours}`)
-  const { inos } = JSON.parse(bob.s.replica.db.getMeta('unapplied')!) as { inos: number[] }
-  const reported = inos.map((ino) => String(pathOf(bob.s.replica.tree, bob.s.replica.tree.get(ino)!)))
+  const notices = new Notices(bob.s.replica)
+  const reported = notices.list().flatMap(({ kind, path }) => (kind === 'unapplied' ? String(path) : []))
   t.alike(reported.sort(), REPORTED.split(' ').sort())
-  t.ok(unappliedText(bob.s.replica)[0].includes('not moved or removed'))
+  t.ok(notices.summaries(3).map(noticeWarning).join().includes('not moved or removed'))
 })
 
 for (const ours of ['ours', 'old'])

@@ -53,7 +53,7 @@ class Player {
 
   play(d: Device, script: string): Named[] {
     for (const step of script ? parse(script) : []) {
-      const [action, file, given = ''] = step.split(' ')
+      const [action, file = '', given = ''] = step.split(' ')
       const argument = /^(T|99)$/.test(given) ? String(++this.#text) : given
       this.witness.watch(d, action, file, argument, () => CALLS[action](d, file, argument))
     }
@@ -114,7 +114,7 @@ async function checkCases(t: Assert, cases: Case[]): Promise<void> {
   net.heal()
   await wait(60_000)
   t.is(world.counts['begun anew'], 1)
-  const { inos } = JSON.parse(bob.s.replica.db.getMeta('unapplied')!) as { inos: number[] }
+  const inos = bob.s.replica.db.sql.prepare("SELECT ino FROM notice WHERE kind = 'unapplied'").pluck().all() as number[]
   const { tree } = bob.s.replica
   const reported = new Set(inos.map((ino) => tree.globalId(tree.get(ino)!).toString('hex')))
   t.ok(reported.size > 0, 'some moves and removals were contested')

@@ -49,6 +49,24 @@ test('an index of version 6 gets a new version, keeps its mark of a back end, an
   }
 })
 
+test('the notices of version 6 move to their table', async (t) => {
+  const ino = 2 ** 40 + 1
+  const path = await indexOf(
+    t,
+    6,
+    `DROP TABLE notice;
+    INSERT INTO meta VALUES ('returned_items', '[[${ino},7,1000]]'), ('unapplied', '{"atMs":2000,"inos":[3,4]}')`,
+  )
+  Database.open(path).close()
+  const sql = new Sqlite(path)
+  t.teardown(() => sql.close())
+  t.alike(sql.prepare('SELECT * FROM notice').raw(true).all(), [
+    ['returned', ino, 7, 0, 1000],
+    ['unapplied', 3, 0, 0, 2000],
+    ['unapplied', 4, 0, 0, 2000],
+  ])
+})
+
 test('an index of version 4 or 5 gets the schema of a new one', async (t) => {
   const { schema } = contentsOf(await indexOf(t, INDEX_VERSION))
   const to5 = 'DROP TABLE retired; DROP INDEX chunk_spare; ALTER TABLE chunk DROP COLUMN past'

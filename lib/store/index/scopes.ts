@@ -74,16 +74,7 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
     'settling_to',
     'repack_scanned_ms',
   ),
-  ...all(
-    'index',
-    'git_packs',
-    'git_notable',
-    'folder_versions',
-    'forked_logs',
-    'returned_items',
-    'unapplied',
-    'reviewed',
-  ),
+  ...all('index', 'git_packs', 'git_notable', 'folder_versions', 'forked_logs', 'reviewed'),
 }
 
 /** lib/replica/snapshot/tables.ts sends the `drive` tables, and lib/join/resync.ts carries the `device` tables. */
@@ -109,7 +100,7 @@ export const TABLE_SCOPE = {
   ...all('device', 'rival'),
 
   ...all('index', 'counter', 'retired', 'arrival', 'former', 'chunk_use', 'lacking', 'factor_dir', 'chunk_factor'),
-  ...all('index', 'report', 'heard', 'met', 'rescued', 'conflict_base'),
+  ...all('index', 'report', 'heard', 'met', 'rescued', 'conflict_base', 'notice'),
   // A resync reads these in the former index, to find the changes that it must reapply.
   ...all('index', 'parted', 'in_common', 'dropped_attribute', 'guarded'),
   // Only a storage device has these, and it keeps its index.

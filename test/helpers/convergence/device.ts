@@ -1,6 +1,7 @@
 /** A tree and its order engine. Devices exchange encoded entries, and each has its own numbers for the logs. */
 import { INO_HIGH, type ChunkRef, type InodeCodec, type Op } from '../../../lib/log/ops.js'
 import type { Vector } from '../../../lib/log/version-vector.js'
+import type { Noted } from '../../../lib/offline-work/notices.js'
 import { Review } from '../../../lib/offline-work/review.js'
 import type { CausalEngine } from '../../../lib/order/causal/engine.js'
 import { stable, type StabilityParts } from '../../../lib/order/causal/stability.js'
@@ -50,6 +51,7 @@ export class Device {
   /** In the order in which it has applied them. */
   readonly entries: Entry[] = []
   readonly saves = new SaveFacts()
+  readonly notices: Noted[] = []
   clockMs = 0
   /** How far its clock is ahead of the others. */
   aheadMs = 0
@@ -168,7 +170,7 @@ export class Device {
       reserve: () => {},
       submit: (op: Op) => engine.submitNow(op),
       isBeingWritten: (ino: number) => ino === this.handle,
-      returned: () => {},
+      notice: (noted: Noted) => void this.notices.push(noted),
     }
     const before = this.#nextOp
     new Review(host, this.#window).advance(() => false)

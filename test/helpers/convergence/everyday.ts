@@ -1,15 +1,17 @@
 /** Everyday actions on the document d/f, as the calls that programs make. `T` stands for a new text. */
 import { Programs } from '../device.js'
 import type { Build } from './build.js'
+import type { Device } from './device.js'
 import { describe } from './outcomes.js'
 import { parse, playing, type Script } from './play.js'
+import { namesOf } from './view.js'
 import { Witness } from './witness.js'
 
 export const CAN = '.Trash-0/files'
 
-/** The document has the text 1. */
+/** The document has the text 1. Another one, with the text 9, waits where listings leave it out. */
 export const START = `1 mkdir d &, 1 mkdir e &, 1 mkprivate p &, 1 mkprivate .Trash-0 &, 1 mkdir ${CAN} &,
-  1 mkdir .Trash-0/info &, 1 create d/f &, 1 write d/f 1, 1 sync, 1 rest`
+  1 mkdir .Trash-0/info &, 1 create .Trash-0/c &, 1 write .Trash-0/c 9 &, 1 create d/f &, 1 write d/f 1, 1 forget, 1 sync, 1 rest`
 
 const saving = (file: string, dir = 'd'): string => `create ${dir}/tmp, write ${dir}/tmp T, mv ${dir}/tmp ${file}`
 
@@ -23,6 +25,9 @@ export const SAVES: Record<string, string> = {
   'with a linked backup': `ln d/f d/f~, ${saving('d/f')}`,
   'by exchange': 'create d/tmp, write d/tmp T, swap d/tmp d/f, rm d/tmp',
   'by removing': 'rm d/f, create d/f, write d/f T',
+  'by a stranger': `stranger, ${saving('d/f')}, editor`,
+  'by rename, and filing': `${saving('d/f')}, mkdir s, mv d/f s/f`,
+  'a later namesake': 'rm d/f, forget, create d/f, write d/f T',
   'a new file': 'create d/n, write d/n T',
   'a new folder': 'mkdir d/s, create d/s/n, write d/s/n T',
 }
@@ -43,6 +48,11 @@ export const CHANGES: Record<string, string> = {
   'replace at once': 'mv d/f e/f, create d/f, write d/f T',
   'replace later': 'mv d/f e/f, forget, create d/f, write d/f T',
   'replace by a link': 'ln d/f e/f, rm d/f, forget, create d/f, write d/f T',
+  renumber: 'mv d/f d/g, mv .Trash-0/c d/f',
+  hide: 'mkdir .x, mv d/f .x/f',
+  'hide the folder': 'mv d .d',
+  'trash in a program': 'mkdir e/.trash, mv d/f e/.trash/f',
+  'trash the folder in a program': 'mkdir .trash, mv d .trash/d',
   remove: 'rm d/f',
   trash: trashing('d/f', 'f'),
   'trash and empty': `${trashing('d/f', 'f')}, rm ${CAN}/f, rm .Trash-0/info/f.trashinfo`,
@@ -81,14 +91,21 @@ export function restingAfter(steps: Script, builds: (Build | undefined)[] = [und
         for (const d of play.devices) d.restart()
         if (play.devices.some((d) => d.review())) throw new Error('a restart has repeated some work')
         play.finish()
-        return describe(play.devices[0])
-          .replaceAll(/\.Trash-0\/\S+ ?/g, '')
-          .trim()
+        const files = describe(play.devices[0]).replaceAll(/\S*\.trash\S* ?/gi, '')
+        return [files.trim(), ...noticesOf(play.devices.find((_, i) => !builds[i])!)].join(' ')
       },
     )
   } catch (error) {
     throw new Error(`${steps.join(', ')}: ${(error as Error).message}`, { cause: error })
   }
+}
+
+/** Such as `!hidden:.x/f`. Every return from a trash has a notice, so those are left out. */
+function noticesOf(d: Device): string[] {
+  const paths = new Map(namesOf(d).map(({ id, path }) => [id, path.slice(1)]))
+  const pathOf = (ino: number) => paths.get(d.globalId(ino))
+  const shown = d.notices.filter(({ kind, ino, other }) => kind !== 'returned' && pathOf(ino) && pathOf(other ?? ino))
+  return [...new Set(shown.map(({ kind, ino }) => `!${kind}:${pathOf(ino)}`))].sort()
 }
 
 /** Three devices take everyday actions in turn, receive each other's entries, and review them, at random. */

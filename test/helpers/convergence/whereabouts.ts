@@ -5,7 +5,7 @@
  */
 import type { Named } from './view.js'
 
-const isVisible = (path: string): boolean => !path.startsWith('/.Trash-')
+const isVisible = (path: string): boolean => !/\/\.trash.*\//i.test(path)
 
 export class Whereabouts {
   /** For each text, the paths at which calls have put it since the last check, or at which that check has found it. */
@@ -31,10 +31,10 @@ export class Whereabouts {
     }
   }
 
-  /** Throws if one of the `owed` texts that were written since the last check is out of place. */
-  check(names: Named[], owed: ReadonlySet<number>): void {
+  /** Throws if one of the `owed` texts that were written since the last check is out of place, and its file is not `noticed`. */
+  check(names: Named[], owed: ReadonlySet<number>, noticed: ReadonlySet<string>): void {
     const isListed = ({ id, above }: Named): boolean =>
-      names.some((one) => one.isListed && [id, ...above].includes(one.id))
+      noticed.has(id) || names.some((one) => one.isListed && [id, ...above].includes(one.id))
     for (const text of [...this.#fresh].filter((one) => owed.has(one))) {
       const paths = this.#paths.get(text)!
       // A device that had the text has deleted it.

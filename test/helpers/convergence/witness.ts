@@ -104,7 +104,7 @@ export class Witness {
   checkPlaces(d: Device): void {
     this.checkLoss(d)
     const names = namesOf(d)
-    this.#whereabouts.check(names, this.#owed)
+    this.#whereabouts.check(names, this.#owed, new Set(d.notices.map(({ ino }) => d.globalId(ino))))
     this.#attachments.check(names)
   }
 

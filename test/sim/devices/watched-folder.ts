@@ -6,6 +6,7 @@ import type { Op } from '../../../lib/log/ops.js'
 import { ROOT_INO, S_IFDIR, type Inode } from '../../../lib/tree/inode.js'
 import type { Tree } from '../../../lib/tree/tree.js'
 import type { Device } from '../../helpers/convergence/device.js'
+import { SaveFacts } from '../../helpers/save-facts.js'
 import type { SimDevice } from './device.js'
 
 /** The id for calls that all devices have received. */
@@ -51,6 +52,8 @@ export function watchedFolder(d: SimDevice, id: number, n: number): Device {
     id,
     tree: moved,
     engine: { submitNow },
+    saves: new SaveFacts(),
+    notices: [],
     store: { chunks: { identity } },
     applier: d.s.replica.applier,
     clockMs: d.clock.nowMs(),
