@@ -10,7 +10,17 @@ import { outcomeOf, recordedLogs, type Log } from '../helpers/recorded-logs.js'
 import { decodeOp, encodeOp, isBased, type InodeCodec, type Op } from '../../lib/log/ops.js'
 import { Reader, Writer } from '../../lib/util/codec.js'
 
-const KINDS = ['1.0-unmarked', '1.0-saves', '1.0-merge-2', '1.0-chosen', '1.1', '1.2', '1.2-mixed']
+const KINDS = [
+  '1.0-unmarked',
+  '1.0-saves',
+  '1.0-merge-2',
+  '1.0-chosen',
+  '1.1',
+  '1.2',
+  '1.2-mixed',
+  '1.2-chosen',
+  '2.0-chosen',
+]
 const LOGS = IS_LONG ? Infinity : 30
 const SAME_NUMBERS: InodeCodec = { outgoing: (log) => log, incoming: (log) => log }
 
@@ -47,4 +57,12 @@ test('the recorded trees show it if older ops are merged by later rules', (t) =>
   }
   const logs = recordedLogs('1.0-merge-2').slice(0, LOGS)
   t.ok(logs.some((log) => !isDeepStrictEqual(outcomeOf(rewritten(log, addRules), newReader).tree, log.outcome.tree)))
+})
+
+test('the recorded trees show it if the ops of release 1.2 are merged by the rules of merge-4', (t) => {
+  const addMark = (op: Op): void => {
+    if (isBased(op) && op.rules) op.rules.isMerge4 = true
+  }
+  for (const log of recordedLogs('1.2-chosen').slice(0, 3))
+    t.not(outcomeOf(rewritten(log, addMark), newReader).inOrder, log.outcome.inOrder, `seed ${log.seed}`)
 })

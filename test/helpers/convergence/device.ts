@@ -78,7 +78,8 @@ export class Device {
     const incarnationId = (inc: number) => Buffer.alloc(16, logs[inc])
     this.tree = new build.Tree({ rows, sealer, incarnationId })
     this.tree.makeRoot(0, 0, { sec: 1, nsec: 0 })
-    this.applier = new build.OpApplier(this.tree, sealer)
+    // Releases up to 1.2 ask which marks the drive uses.
+    this.applier = Reflect.construct(build.OpApplier, [this.tree, sealer, () => true]) as OpApplier
     const meta = new Map<string, unknown>()
     this.engine = new build.CausalEngine({
       tree: this.tree,

@@ -54,8 +54,8 @@ export const LOG_MOVES: Record<string, (d: Device) => boolean> = {
   gather: gathering((d, log, from) => ({ moved: d.applier.linesFrom(log, from) })),
   /** The same op as release 1.2 wrote it. */
   'gather-1.2': gathering((d, log, from) => {
-    const first = d.tree.rows.appended.of(log.ino).find(({ off }) => off === from)!
-    return { again: movedOrigin(d.applier.order.to.originOf(first.op)!) }
+    const first = d.tree.rows.appended.of(log.ino).find(({ off }) => off === from)
+    return first ? { again: movedOrigin(d.applier.order.to.originOf(first.op)!) } : {}
   }),
   /** Removes it, if that file has all its lines. */
   retire(d) {
