@@ -266,7 +266,8 @@ export class UnsharedChanges {
       case 'rename':
         this.#noteLoss(op.ino, op.parent, op.name)
         // A finished journal must not come back.
-        if (splitSuffix(plainName(op.newName)).suffix === '') this.#touch(op.ino).isLinked = true
+        if ([op.name, op.newName].some((name) => splitSuffix(plainName(name)).suffix === ''))
+          this.#touch(op.ino).isLinked = true
         if (op.over !== 0) this.#noteLoss(op.over, op.newParent, op.newName)
         return
       case 'setattr':
