@@ -47,8 +47,6 @@ interface Former {
   isLinked: boolean
   /** The program that has created it under this name, and written to it. */
   author: Program | undefined
-  /** It has left the name to replace another file, so the name was a temporary one. */
-  hasMovedOn?: boolean
 }
 
 /** Call its methods before their op is submitted. A program is undefined if the caller is not known. */
@@ -112,7 +110,7 @@ export class SaveRecorder {
     const isOneProgram = creator !== undefined && creator === caller
     const isKnown = creator?.hasOpened(former.ino) === true || (isOneProgram && former.author === creator)
     // A file that is dated before its creation is a copy from elsewhere. rsync opens the old file only to transfer less.
-    const isSave = isKnown && !former.hasMovedOn && mtime >= createdSec
+    const isSave = isKnown && mtime >= createdSec
     // Nothing connects the two files if somebody merely renames one after the other, as in renumbering them.
     if (!isSave && former.isRenamed && op.type !== 'create' && !isOneProgram) return
     if (isSave) creator.opened(ino)
@@ -140,8 +138,9 @@ export class SaveRecorder {
 
   #free({ parent, name, time, facts }: UnlinkOp | RenameOp, inode: Inode, isRenamed: boolean): void {
     const former = this.#formerOf(inode, time.sec, isRenamed)
-    if (!former) return
-    this.#freeNames.set(keyOf(parent, name), { ...former, hasMovedOn: facts?.succession !== undefined })
+    // If the file has left the name to replace another, that was a temporary name, which the next save may use again.
+    if (!former || facts?.succession) return
+    this.#freeNames.set(keyOf(parent, name), former)
     this.#lastFreedSec = time.sec
   }
 

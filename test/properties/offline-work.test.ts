@@ -56,6 +56,11 @@ test('only a recorded save replaces a moved file', (t) => {
     t.is(restingAfter(steps), 'd/f=2 e/f=1 !kept-both:d/f')
 })
 
+test('saves of two documents through one temporary name stay apart', (t) => {
+  const saves = `${SAVES['by rename']}, create d/tmp, write d/tmp 7, mv d/tmp d/n`
+  for (const steps of bothOrders(saves, CHANGES.file)) t.is(restingAfter(steps), 'd/n=7 e/f=2')
+})
+
 test('a document that both devices have filed ends as one file, where the later move has put it', (t) => {
   t.alike(resultsOf('by rename, and filing', 'file'), ['e/f=2', 's/f=2'])
 })

@@ -53,7 +53,7 @@ const CASES: [title: string, script: string, ...expected: string[]][] = [
   ['a copy with its own date', 'read f; write t; backdate t; mv t f', 'replaces f'],
   ['an exchange by another program', 'write t; exit; swap t f', 'replaces f'],
   ['an exporter with one temporary name', 'write t; mv t a; write t; mv t b', 'replaces t'],
-  ['an editor with one temporary name', 'read f; write t; mv t f; write t', 'saves f', 'replaces t'],
+  ['an editor with one temporary name', 'read f; write t; mv t f; write t', 'saves f'],
   ['a later namesake', 'read f; mv f filed; wait; write f'],
   ['an existing document', 'read f; write g; wait; mv g f'],
   ['renumbering', 'write e; exit; mv f g; mv e f'],
