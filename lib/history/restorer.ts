@@ -13,19 +13,20 @@ import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
 import { HEADER_BYTES, splitSuffix, withSuffix, type Suffix } from '../tree/companions.js'
 import { markedName } from '../tree/conflict-name.js'
-import { foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
+import { permissionsOf } from '../tree/inode-permissions.js'
 import { ROOT_INO, S_IFMT, type Inode } from '../tree/inode.js'
 import type { ContentThen } from '../tree/past.js'
-import { closedByFolders, type Permissions } from '../tree/permissions.js'
+import type { Permissions } from '../tree/permissions.js'
 import { folderUnit } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
 import { readUnit, unitOf, type Listing } from '../tree/units.js'
 import { split, text, type PathApi } from '../vfs/path-api.js'
+import type { PosixWriterHost } from '../vfs/posix-writer.js'
 import { NewerFiles } from './newer-files.js'
-import { RestoreWriter, sibling, type Goal, type WriterHost } from './restore-writer.js'
+import { RestoreWriter, sibling, type Goal } from './restore-writer.js'
 import { haveSameBytes } from './same-bytes.js'
 
-export interface RestorerHost extends WriterHost {
+export interface RestorerHost extends PosixWriterHost {
   files: Files
   reader: Pick<ReadEngine, 'readThen'>
 }
@@ -178,7 +179,10 @@ export class Restorer {
       path = below(path, name)
       const there = this.there({ parent, name, path })
       if (there && !there.isDir) throw fail('ENOTDIR', `${text(path)} is not a folder`)
-      parent = there?.ino ?? (await this.#make({ parent, name, path }, models.at(i + 1) ?? (parent || ROOT_INO)))
+      const [at, model] = [{ parent, name, path }, models.at(i + 1)]
+      if (there) parent = there.ino
+      else if (model) parent = await this.#make(at, model)
+      else parent = (await this.#change(at, 'directories', () => this.#writer.makeLikeParent(at))) ?? 0
     }
     const along = journalsAmong(journals)
     this.#formerFolders = above
@@ -224,7 +228,7 @@ export class Restorer {
       this.#resetFolders.push(permissionsOf(tree, there))
       await this.#change(goal, 'directories', () => this.#writer.setAttributes(model, there, goal.path))
     } else if (there) this.report.unchanged++
-    const own = permissionsOf(tree, model)
+    const [own, mtime] = [permissionsOf(tree, model), { sec: model.mtime, nsec: model.mtimeNs }]
     const children = [...(await this.#source.list(ino))]
     const byName = new Map(children.map((child) => [child.name.toString('latin1'), child.ino]))
     const outer = this.#folder
@@ -255,6 +259,7 @@ export class Restorer {
       if (onSkipped && (await this.#isOutdatedJournal(child, at, byName))) onSkipped(at.path)
       else await this.#bring(child, at, journals)
     }
+    if (!there && parent !== 0) await this.#writer.setTime(parent, mtime, goal.path)
     this.#formerFolders.pop()
     this.#resetFolders.length = resets
     this.#folder = outer
@@ -277,18 +282,12 @@ export class Restorer {
     tree.list(tree.get(dir)!, 0, (name, ino) => known.has(name.toString('latin1')) || added.push(ino) > 0)
     for (const ino of added) {
       const inode = tree.get(ino)
-      if (inode) await this.#writer.close(inode, this.#closedIn(dir, inode, this.#resetFolders), path)
+      if (inode) await this.#writer.keepPrivate(inode, this.#resetFolders, dir, path)
     }
   }
 
-  /** The bits that an inode must not have in the folder `dir`, if it was below the folders `left`. */
-  #closedIn(dir: number, inode: Inode, left = this.#formerFolders): number {
-    const { tree } = this.#host
-    return closedByFolders(permissionsOf(tree, inode), left, foldersFrom(tree, dir))
-  }
-
   #create(goal: Goal, model: Inode): Promise<number> {
-    return this.#writer.make(goal, model, this.#closedIn(goal.parent, model))
+    return this.#writer.make(goal, model, this.#formerFolders)
   }
 
   /** Whether `ino` is a journal whose database does not come back, because a newer one has its name. */
@@ -314,6 +313,7 @@ export class Restorer {
       this.report.unchanged++
       return
     }
+    const seen = occupant && { ino: occupant.ino, version: occupant.version }
     const { file, isCurrent } = await this.#choose(ino, occupant, content)
     const isInPlace = file !== undefined && file === there
     if (occupant && !isInPlace && this.#losesWrites(occupant))
@@ -332,7 +332,7 @@ export class Restorer {
     }
     if (!isCurrent) this.report.bytes += content().size
     const made = await this.#change(goal, 'files', () =>
-      occupant && !isInPlace ? this.#writer.replace(goal, create) : create(goal),
+      seen && !isInPlace ? this.#writer.replace(goal, seen, create) : create(goal),
     )
     this.#restored.set(ino, made ?? file ?? 0)
   }
@@ -386,10 +386,10 @@ export class Restorer {
     for (const journal of await this.#journalsFor(ino, database)) {
       if (restored.has(journal.name.toString('latin1'))) continue
       const isTaken = (name: Buffer): boolean => this.there(sibling(journal, name)) !== undefined
-      const { path } = sibling(journal, markedName(journal.name, 'before restore', isTaken))
-      if (!this.#options.dryRun) await this.#api.rename(journal.path, path, { noReplace: true })
+      const aside = sibling(journal, markedName(journal.name, 'before restore', isTaken))
+      if (!this.#options.dryRun) await this.#writer.rename(this.there(journal)?.ino ?? 0, journal, aside)
       const renamed = (this.report.renamedJournals ??= [])
-      if (renamed.length < MAX_LISTED_PATHS) renamed.push({ from: journal.path.toString(), to: path.toString() })
+      if (renamed.length < MAX_LISTED_PATHS) renamed.push({ from: journal.path.toString(), to: aside.path.toString() })
     }
   }
 

@@ -38,8 +38,7 @@ export class TreeEdits {
    */
   move(inode: Inode, from: Name, to: Name, left: Permissions[], over?: Inode): boolean {
     this.#host.reserve()
-    const facts = over && { succession: { ino: inode.ino, predecessor: over.ino, isSave: true } }
-    return this.#writer.move(inode.ino, this.#placeOf(from), this.#placeOf(to), left, { over, facts }) === ''
+    return this.#writer.move(inode.ino, this.#placeOf(from), this.#placeOf(to), left, { over, isSave: true }) === ''
   }
 
   /**

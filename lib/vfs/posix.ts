@@ -60,6 +60,8 @@ export interface NameOptions {
   /** Nobody relies on it that the file's version is final when the call returns (file/named-content.ts). */
   mayLag?: boolean
   program?: Program | undefined
+  /** Of a change that dfs makes by itself. */
+  facts?: Facts | undefined
   /** May be called once a rename is sure (early-answers.ts). */
   answer?: (() => void) | undefined
 }
@@ -212,14 +214,15 @@ export class Posix {
     return inode
   }
 
-  link(ino: number, parentIno: number, name: Buffer, { mayLag = false, program }: NameOptions = {}): Soon<Result<Inode>> {
+  link(ino: number, parentIno: number, name: Buffer, { mayLag = false, program, facts }: NameOptions = {}): Soon<Result<Inode>> {
     const { tree } = this.#p
     const inode = tree.get(ino)
     if (!inode) return 'ENOENT'
     if (inode.isDir) return 'EPERM'
     const ready = this.#beforeChange(inode, 'grows', tree.get(parentIno))
-    if (ready) return this.#later(ready, name, (copy) => this.link(ino, parentIno, copy, { program }))
+    if (ready) return this.#later(ready, name, (copy) => this.link(ino, parentIno, copy, { program, facts }))
     const op: LinkOp = { type: 'link', ino, parent: parentIno, name: copyOf(name), time: this.#p.clock.now() }
+    if (facts) op.facts = facts
     this.saves.linking(op, inode, program)
     const go = () => after(inode.nlink > 0 ? this.#p.engine.submit(op) : this.introduce(inode, parentIno, op.name, op.facts), () => inode)
     const wait = this.#before(ino, inode.nlink > 0, mayLag)
@@ -238,13 +241,13 @@ export class Posix {
     return this.#p.journal.together(() => this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => opsIntroducing(this.#p.tree, inode, parent, name, this.#p.journal.newOpId(), facts, isClosed)))
   }
 
-  unlink(parentIno: number, name: Buffer, dir: boolean): Soon<Outcome> {
+  unlink(parentIno: number, name: Buffer, dir: boolean, facts?: Facts): Soon<Outcome> {
     const found = this.lookup(parentIno, name)
     if (typeof found === 'string') return found
     if (dir && !found.isDir) return 'ENOTDIR'
     if (!dir && found.isDir) return 'EISDIR'
     const ready = this.#beforeChange(found, 'shrinks')
-    if (ready) return this.#later(ready, name, (copy) => this.unlink(parentIno, copy, dir))
+    if (ready) return this.#later(ready, name, (copy) => this.unlink(parentIno, copy, dir, facts))
     this.#p.space.takeHistory()
     const { engine, clock } = this.#p
     // The history keeps the file. Flushing it once it has no name would make the next fsync a commit.
@@ -252,6 +255,7 @@ export class Posix {
     // Where a quorum decides, what has the name by then goes.
     const ino = engine.rules.namesBindInodes ? found.ino : 0
     const op: UnlinkOp = { type: 'unlink', parent: parentIno, name: copyOf(name), ino, dir, time: clock.now() }
+    if (facts) op.facts = facts
     this.saves.unlinking(op, found)
     const outcome = this.views.to.withCommit(found, () => engine.submit(op))
     return after(outcome, () => {
@@ -261,7 +265,7 @@ export class Posix {
   }
 
   /** flags: 1 no replace, 2 exchange, 4 whiteout: the old name stays, as the mark by which overlayfs knows what was removed; `owner` has it. */
-  rename(parentIno: number, name: Buffer, newParentIno: number, newName: Buffer, flags: number, owner: Owner = { uid: 0, gid: 0 }, { mayLag = false, answer, program }: NameOptions = {}): Soon<Outcome> {
+  rename(parentIno: number, name: Buffer, newParentIno: number, newName: Buffer, flags: number, owner: Owner = { uid: 0, gid: 0 }, { mayLag = false, answer, program, facts }: NameOptions = {}): Soon<Outcome> {
     const noReplace = (flags & 1) !== 0
     const exchange = (flags & 2) !== 0
     const whiteout = (flags & 4) !== 0
@@ -277,7 +281,7 @@ export class Posix {
     const ready = this.#beforeChange(inode, whiteout ? 'grows' : 'changes', over ?? this.#p.tree.get(newParentIno))
     if (ready) {
       const to = copyOf(newName)
-      return this.#later(ready, name, (copy) => this.rename(parentIno, copy, newParentIno, to, flags, owner, { program }))
+      return this.#later(ready, name, (copy) => this.rename(parentIno, copy, newParentIno, to, flags, owner, { program, facts }))
     }
     const { namesBindInodes } = this.#p.engine.rules
     const from = copyOf(name)
@@ -285,6 +289,7 @@ export class Posix {
       type: 'rename', parent: parentIno, name: from, ino: namesBindInodes ? inode.ino : 0, newParent: newParentIno, newName: copyOf(newName),
       over: namesBindInodes ? over?.ino ?? 0 : noReplace ? 0 : WHATEVER, exchange, time: this.#p.clock.now(),
     }
+    if (facts) op.facts = facts
     this.saves.renaming(op, inode, over, program)
     const go = (early?: () => void): Soon<Outcome> => after(this.#early.submit(op, early), () => {
       if (over && over.nlink === 0) this.#unnamed(over.ino)
@@ -397,6 +402,24 @@ export class Posix {
       if (!acl) return inode
       return after(this.#submitAttributes({ type: 'xattr', ino, name: ACL_ACCESS, value: chmodAcl(acl, change.mode), ctime: op.ctime }), () => inode)
     })
+  }
+
+  newIno(): number { return this.#p.journal.newIno() }
+
+  /** Submits an op of posix-writer.ts as it is: nothing is inherited, and no bit of the mode is dropped. */
+  perform(op: CreateOp | SetAttrOp | XattrOp): Soon<Outcome> {
+    const { tree, engine, journal, files } = this.#p
+    const inode = tree.get(op.type === 'create' ? op.parent : op.ino)
+    if (!inode || inode.nlink === 0) return 'ENOENT'
+    const ready = this.#beforeChange(inode, op.type === 'setattr' ? 'changes' : 'grows')
+    if (ready) return ready.then(() => this.perform(op))
+    if (op.type === 'create') {
+      this.saves.creating(op, undefined)
+      return engine.submit(op)
+    }
+    // As in `setattr`.
+    const wait = 'mtime' in op && journal.writes.has(op.ino) ? files.leaveJournal(op.ino, RENAME_INLINE_BYTES) : undefined
+    return wait ? wait.then(() => this.#submitAttributes(op)) : this.#submitAttributes(op)
   }
 
   /** The attributes of a frozen file are set on the file in the tree, too. */

@@ -1,9 +1,9 @@
 /** Works out the attributes that the copy of an original gets. */
 import { S_IFLNK, S_IFMT } from '../../log/fields.js'
-import { ACL_ACCESS, ACL_DEFAULT, chmodAcl } from '../acl.js'
+import { ACL_ACCESS, chmodAcl } from '../acl.js'
 import { S_ISGID, S_ISUID } from '../inode.js'
 import { ALL_READERS, closedByFolders, closing, type Permissions } from '../permissions.js'
-import type { Original, Xattr } from './original.js'
+import { isAcl, type Original, type Xattr } from './original.js'
 
 const FILE_CAPABILITIES = Buffer.from('security.capability')
 const EXECUTE_BITS = 0o111
@@ -27,7 +27,6 @@ export interface Attributes {
 /** `entered` gives the folders above the copy. */
 export function attributesFor(original: Original, entered: () => Permissions[], exceptions: Exceptions): Attributes {
   const { dropsPrivileges, dropsExecute, isPrivate } = exceptions
-  const isAcl = ([name]: Xattr): boolean => name.equals(ACL_ACCESS) || name.equals(ACL_DEFAULT)
   const kept = original.xattrs.filter(([name]) => !(dropsPrivileges && name.equals(FILE_CAPABILITIES)))
   const xattrs = [...kept.filter(isAcl), ...kept.filter((xattr) => !isAcl(xattr))]
   if ((original.mode & S_IFMT) === S_IFLNK) return { mode: original.mode, xattrs }

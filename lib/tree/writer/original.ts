@@ -3,6 +3,7 @@ import type { Time } from '../../clock.js'
 import { fail } from '../../errors.js'
 import type { Source } from '../../log/facts.js'
 import type { ChunkRef, LocalChunk } from '../../log/ops.js'
+import { ACL_ACCESS, ACL_DEFAULT } from '../acl.js'
 import { ROOT_INO, type Inode } from '../inode.js'
 import type { Permissions } from '../permissions.js'
 import type { Extent } from '../rows.js'
@@ -70,6 +71,10 @@ export function originalOf(
     // A removed file no longer tells how many names it had.
     linkKey: inode.isDir || inode.nlink === 1 ? undefined : ino,
   }
+}
+
+export function isAcl([name]: Xattr): boolean {
+  return name.equals(ACL_ACCESS) || name.equals(ACL_DEFAULT)
 }
 
 export function xattrsOf(tree: Tree, inode: Inode): Xattr[] {

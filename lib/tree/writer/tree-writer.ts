@@ -11,7 +11,7 @@
 import type { Time } from '../../clock.js'
 import type { DfsErrorCode } from '../../errors.js'
 import { MAX_CREATE_XATTRS } from '../../limits.js'
-import type { Facts, Reason } from '../../log/facts.js'
+import type { Reason } from '../../log/facts.js'
 import { S_IFDIR, S_IFLNK, S_IFMT, S_IFREG } from '../../log/fields.js'
 import type { CreateOp, FactualOp, RenameOp } from '../../log/ops.js'
 import { wholeContent } from '../clone-content.js'
@@ -57,7 +57,8 @@ export interface Seen {
 export interface MoveOptions {
   /** The file to replace. Without it, the name must be free. */
   over?: Seen | undefined
-  facts?: Facts | undefined
+  /** The file is a later version of the one that it replaces, and so becomes as private as that. */
+  isSave?: boolean
 }
 
 export class TreeWriter<O extends Eventual = Outcome> {
@@ -100,12 +101,12 @@ export class TreeWriter<O extends Eventual = Outcome> {
   }
 
   /** Gives an existing inode the mode, owner and extended attributes of the original. dfs's own marks stay. */
-  setAttributes(ino: number, original: Original, exceptions: Exceptions = {}): Answer<O, Outcome> {
-    return this.#run(this.#all(this.#attributeOps(this.#tree.get(ino)!, original, exceptions)))
+  setAttributes(ino: number, original: Original): Answer<O, Outcome> {
+    return this.#run(this.#all(this.#attributeOps(this.#tree.get(ino)!, original)))
   }
 
   hasAttributes(inode: Inode, original: Original): boolean {
-    return this.#attributeOps(inode, original, {}).length === 0
+    return this.#attributeOps(inode, original).length === 0
   }
 
   setTime(ino: number, mtime: Time): Answer<O, Outcome> {
@@ -117,10 +118,7 @@ export class TreeWriter<O extends Eventual = Outcome> {
     return this.#run(this.#link(ino, to, left))
   }
 
-  /**
-   * Moves a file or folder. `left` is as for `link`, and the file becomes as private as one that it replaces. The result is
-   * EBUSY if that one has changed.
-   */
+  /** Moves a file or folder. `left` is as for `link`. The result is EBUSY if the file to replace has changed. */
   move(
     ino: number,
     from: Place,
@@ -217,13 +215,13 @@ export class TreeWriter<O extends Eventual = Outcome> {
     return ''
   }
 
-  #attributeOps(inode: Inode, original: Original, exceptions: Exceptions): FactualOp[] {
+  #attributeOps(inode: Inode, original: Original): FactualOp[] {
     const [tree, { ino }, { uid, gid }, ctime] = [this.#tree, inode, original, this.#host.now()]
-    const { mode, xattrs } = attributesFor(original, () => foldersFrom(tree, inode.parent), exceptions)
+    const { mode, xattrs } = attributesFor(original, () => foldersFrom(tree, inode.parent), {})
     const removed = xattrsOf(tree, inode)
       .filter(([name]) => !isReservedXattr(name) && !xattrs.some(([wanted]) => wanted.equals(name)))
       .map(([name]) => [name, null] as const)
-    const set = xattrs.filter(([name, value]) => !tree.getXattr(inode, name)?.equals(value))
+    const set = xattrs.filter(([name, value]) => !isReservedXattr(name) && !tree.getXattr(inode, name)?.equals(value))
     const ops = [...removed, ...set].map(([name, value]): FactualOp => ({ type: 'xattr', ino, name, value, ctime }))
     const isSame = inode.mode === mode && inode.uid === uid && inode.gid === gid
     if (!isSame && (mode & S_IFMT) !== S_IFLNK) ops.push({ type: 'setattr', ino, mode: mode & 0o7777, uid, gid, ctime })
@@ -245,13 +243,13 @@ export class TreeWriter<O extends Eventual = Outcome> {
     from: Place,
     to: Place,
     left: readonly Permissions[],
-    { over, facts }: MoveOptions,
+    { over, isSave }: MoveOptions,
   ): Steps<Outcome> {
     const tree = this.#tree
     const [inode, replaced] = [tree.get(ino), over && this.#unchanged(over)]
     if (!inode) return 'ENOENT'
     if (over && !replaced) return 'EBUSY'
-    const closedLikeOver = replaced ? closedBy(permissionsOf(tree, inode), permissionsOf(tree, replaced)) : 0
+    const closedLikeOver = replaced && isSave ? closedBy(permissionsOf(tree, inode), permissionsOf(tree, replaced)) : 0
     const outcome = yield* this.#close(inode, closedLikeOver | this.#closedAt(inode, left, to.parent))
     if (outcome !== '') return outcome
     const [parent, newParent] = [from, to].map((place) => tree.rows.resolve(place.parent))
@@ -264,7 +262,8 @@ export class TreeWriter<O extends Eventual = Outcome> {
       exchange: false,
       time: this.#host.now(),
     }
-    return yield facts ? { ...op, facts } : op
+    if (over && isSave) op.facts = { succession: { ino, predecessor: over.ino, isSave } }
+    return yield op
   }
 
   #unchanged({ ino, version }: Seen): Inode | undefined {
