@@ -8,7 +8,6 @@ import { slicer, type Clock } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { Replica } from '../replica/replica.js'
-import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { withSuffix, type Suffix } from '../tree/companions.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
@@ -38,7 +37,6 @@ export interface TrashHost {
   posix: Posix
   files: Files
   reader: RestorerHost['reader'] & DesktopTrashHost['reader']
-  chunks: ChunkTable
   clock: Clock
   content: Pick<FormerAvailability, 'unavailable'>
   device: { publicKey: Buffer }

@@ -10,7 +10,7 @@
 import type { Timers } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'
 import type { Tasks } from '../faults/tasks.js'
-import { submit } from '../history/snapshots/batches.js'
+import { batchWriter } from '../history/snapshots/batches.js'
 import type { NamedSnapshotsHost } from '../history/snapshots/named-snapshots.js'
 import { removeTree } from '../history/snapshots/remove-tree.js'
 import { TreeClone } from '../history/snapshots/tree-clone.js'
@@ -23,7 +23,7 @@ import type { MergeGate } from '../replica/merge-gate.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { closingOpsFor } from '../tree/close-version.js'
-import { conflictName, isConflictName } from '../tree/conflict-name.js'
+import { isConflictName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import { treeSealer } from '../tree/sealer.js'
 import { TEMPORARY } from '../tree/system-folder.js'
@@ -296,15 +296,18 @@ export class VersionSaver implements MergeGate, MergeFollower {
     const announce = (entry: Buffer): void =>
       posix.watchers.tell(null, (watcher) => watcher.entryChanged(parent.ino, entry))
     try {
-      const ino = await new TreeClone(host, instant, [], folder.ino).run(parent.ino, temporary, () => {
-        if (this.#isClosed) throw fail('EINTR', 'the drive is being closed')
-      })
-      const time = clock.now()
-      await submit(host, versionNoteOp(ino, clock, { mixed: folderId(tree, folder), rival: rival.toString('hex') }))
-      const newName = conflictName(name, replica.deviceName, time.sec, (one) => tree.lookup(parent, one) !== 0)
-      const names = { parent: parent.ino, name: temporary, newParent: parent.ino, newName }
-      await submit(host, { type: 'rename', ...names, ino, over: 0, exchange: false, time })
-      announce(newName)
+      const ino = await new TreeClone(host, instant, [], folder.ino, 'folder-version').run(
+        parent.ino,
+        temporary,
+        () => {
+          if (this.#isClosed) throw fail('EINTR', 'the drive is being closed')
+        },
+      )
+      const writer = batchWriter(host, 'folder-version')
+      await writer.submit(versionNoteOp(ino, clock, { mixed: folderId(tree, folder), rival: rival.toString('hex') }))
+      const to = writer.conflictPlace({ parent: parent.ino, name }, replica.deviceName, clock.now().sec)
+      await writer.move(ino, { parent: parent.ino, name: temporary }, to, [])
+      announce(to.name)
     } finally {
       instant.close()
       await removeTree(host, parent.ino, temporary, () => this.#isClosed)

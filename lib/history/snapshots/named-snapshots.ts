@@ -12,18 +12,18 @@ import type { Files } from '../../file/files.js'
 import type { DriveKeys } from '../../keys/derive.js'
 import { encodeZ32 } from '../../keys/zbase32.js'
 import type { Journal } from '../../log/journal.js'
-import type { CreateOp } from '../../log/ops.js'
 import type { Space } from '../../store/space.js'
 import { ROOT_INO, S_IFDIR } from '../../tree/inode.js'
 import { treeSealer } from '../../tree/sealer.js'
 import { DOT_DFS, FROZEN_XATTR, SNAPSHOT_XATTR, SNAPSHOTS } from '../../tree/system-folder.js'
 import { entriesOf } from '../../tree/walk.js'
+import type { Xattr } from '../../tree/writer/original.js'
 import type { PathApi } from '../../vfs/path-api.js'
 import { DOTDOT, error, split, text } from '../../vfs/paths.js'
 import type { Posix } from '../../vfs/posix.js'
 import type { Unfinished } from '../../vfs/temporary-names.js'
 import { Instant, type InstantHost, type Named } from './instant.js'
-import { checkOutcome, submit } from './batches.js'
+import { checkOutcome, batchWriter } from './batches.js'
 import { removeTree } from './remove-tree.js'
 import { TreeClone, type CloneHost } from './tree-clone.js'
 
@@ -144,7 +144,13 @@ export class NamedSnapshots implements SnapshotsApi {
         deviceName: replica.deviceName,
       }
       const value = Buffer.from(JSON.stringify(description))
-      await submit(this.#p, { type: 'xattr', ino, name: SNAPSHOT_XATTR, value, ctime: clock.now() })
+      await batchWriter(this.#p, 'snapshot').submit({
+        type: 'xattr',
+        ino,
+        name: SNAPSHOT_XATTR,
+        value,
+        ctime: clock.now(),
+      })
       return { ino, missingFiles: clone.missingFiles }
     } finally {
       instant.close()
@@ -209,15 +215,16 @@ export class NamedSnapshots implements SnapshotsApi {
     if (!systemFolder.snapshots) await this.#mkdir(systemFolder.ino, SNAPSHOTS)
   }
 
-  async #mkdir(parent: number, name: Buffer, xattrs?: CreateOp['xattrs']): Promise<void> {
-    const { journal, clock, paths } = this.#p
+  async #mkdir(parent: number, name: Buffer, xattrs: Xattr[] = []): Promise<void> {
+    const { clock, paths } = this.#p
     // Mounts let only their owner into `.dfs`. This mode protects it in versions that know nothing of snapshots.
     const mode = S_IFDIR | (parent === ROOT_INO ? 0o700 : 0o755)
-    const ino = journal.newIno()
-    const op: CreateOp = { type: 'create', parent, name, ino, mode, ...paths.creator, rdev: 0, time: clock.now() }
-    await submit(this.#p, xattrs ? { ...op, xattrs } : op).catch((cause: unknown) => {
+    const original = { mode, ...paths.creator, rdev: 0, mtime: clock.now(), xattrs, left: [] }
+    try {
+      await batchWriter(this.#p, 'snapshot').create(original, { parent, name })
+    } catch (cause) {
       if (!isDfsError(cause, 'EEXIST')) throw cause
-    })
+    }
     this.#tell(parent, name)
   }
 
@@ -226,7 +233,18 @@ export class NamedSnapshots implements SnapshotsApi {
     journal.check()
     const time = clock.now()
     checkOutcome(
-      await engine.submit({ type: 'rename', parent, name, ino, newParent, newName, over: 0, exchange: false, time }),
+      await engine.submit({
+        type: 'rename',
+        parent,
+        name,
+        ino,
+        newParent,
+        newName,
+        over: 0,
+        exchange: false,
+        time,
+        facts: { reason: 'snapshot' },
+      }),
     )
     this.#tell(parent, name)
     this.#tell(newParent, newName)
