@@ -6,22 +6,20 @@
  * The same goes for the files of a device that has lost its membership without anybody having chosen to remove it, and
  * with the setting `late-files` for those of any removed device.
  */
-import type { Op } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { ROOT_INO, S_IFDIR, type Inode } from '../tree/inode.js'
-import type { Outcome } from '../tree/tree.js'
+import { originalOf } from '../tree/writer/original.js'
+import type { TreeWriter } from '../tree/writer/tree-writer.js'
 import type { FormerIndex } from './former-index.js'
-
-const ACCESS_ACL = Buffer.from('system.posix_acl_access')
 
 export interface DoubtfulFilesHost {
   old: FormerIndex
   replica: Replica
   /** The ops are by a removed device. It may have changed permissions, so only the drive's owner can open the folder. */
   areRejected?: boolean
-  submit(op: Op): Outcome
+  writer: TreeWriter
   isCopied(was: Inode): boolean
   /** `op` has written the file, or has created it if it has no content. */
   copy(was: Inode, parent: number, name: Buffer, op: number): void
@@ -83,18 +81,17 @@ export function folderFor(host: DoubtfulFilesHost, ino: number, dirs: Map<number
 /** Without `given`, it makes the top folder. */
 function makeFolder(host: DoubtfulFilesHost, ino: number, parent: number, given: Buffer | undefined): number {
   const { old, replica } = host
-  const { tree, clock, journal, deviceName } = replica
+  const { tree, clock, deviceName } = replica
   const was = old.tree.get(ino)!
   const time = clock.now()
   const at = (name: Buffer): Inode | undefined => tree.get(tree.lookup(tree.get(parent)!, name))
   const isTaken = (name: Buffer): boolean => at(name)?.isDir === false
   const name =
     given && !isTaken(given) ? given : conflictName(given ?? Buffer.from('recovered'), deviceName, time.sec, isTaken)
-  const isPrivate = host.areRejected && !given
-  const { mode, uid, gid } = isPrivate ? { ...tree.get(ROOT_INO)!, mode: S_IFDIR | 0o700 } : was
-  if (!at(name)) host.submit({ type: 'create', parent, name, ino: journal.newIno(), mode, uid, gid, rdev: 0, time })
-  const folder = at(name)
-  const acl = isPrivate ? undefined : old.tree.getXattr(was, ACCESS_ACL)
-  if (folder && acl) host.submit({ type: 'xattr', ino: folder.ino, name: ACCESS_ACL, value: acl, ctime: time })
-  return folder?.ino ?? parent
+  const original =
+    host.areRejected && !given
+      ? { ...originalOf(tree, tree.get(ROOT_INO)!, []), mode: S_IFDIR | 0o700, xattrs: [] }
+      : originalOf(old.tree, was, [])
+  if (!at(name)) host.writer.create(original, { parent, name }, { dropsPrivileges: host.areRejected === true })
+  return at(name)?.ino ?? parent
 }

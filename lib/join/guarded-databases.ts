@@ -2,7 +2,7 @@
  * A device keeps its journals beside the version of the database that they were written for (lib/vfs/views/). This
  * module maintains that across a resync, and handles the conflicts that happened while the device was away.
  */
-import type { Op } from '../log/ops.js'
+import type { FactualOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import type { Database } from '../store/index/database.js'
 import { JOURNALS, withSuffix } from '../tree/companions.js'
@@ -19,7 +19,7 @@ export interface GuardedParts {
   isUnchanged(was: Inode, now: Inode): boolean
   /** Whether this device was the last to write to a file of the former tree. */
   isOwn(was: Inode): boolean
-  submit(op: Op): void
+  submit(op: FactualOp): void
 }
 
 /** Call it after the changes of the former index have been reapplied. */

@@ -1,5 +1,5 @@
 /** Reapplies the removals, moves and links of a device that has resynced (rebase.ts), to inodes that both sides have. */
-import type { Op } from '../log/ops.js'
+import type { FactualOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import { conflictName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
@@ -22,7 +22,7 @@ export interface ReappliedNamesHost {
   readonly old: FormerIndex
   readonly replica: Replica
   readonly changes: UnsharedChanges
-  readonly submit: (op: Op) => Outcome
+  readonly submit: (op: FactualOp) => Outcome
 }
 
 /** Inodes have their numbers in the new index, unless a comment says otherwise. */

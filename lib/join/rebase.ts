@@ -19,19 +19,21 @@ import type { DriveKeys } from '../keys/derive.js'
 import { reapplyAppends, type Append } from './reapply-appends.js'
 import { isSame, namesOf, ReappliedNames } from './reapply-names.js'
 import { MAX_NAME_BYTES } from '../limits.js'
-import { INO_HIGH, type Op, type SetAttrOp } from '../log/ops.js'
+import { INO_HIGH, type FactualOp, type SetAttrOp } from '../log/ops.js'
 import { Places } from '../offline-work/places.js'
 import type { Replica } from '../replica/replica.js'
 import type { Database } from '../store/index/database.js'
 import { COMPANIONS, withSuffix } from '../tree/companions.js'
-import { closedLike, closingOp, permissionsOf } from '../tree/inode-permissions.js'
+import { closedLike, permissionsOf } from '../tree/inode-permissions.js'
 import { closedBy, letsOwnerIn, readingBits } from '../tree/permissions.js'
-import { closingOpsFor } from '../tree/close-version.js'
+import { closeVersion } from '../tree/close-version.js'
 import { conflictName } from '../tree/conflict-name.js'
-import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
+import { ROOT_INO, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { SNAPSHOT_XATTR } from '../tree/system-folder.js'
 import type { Outcome, TreeSealer } from '../tree/tree.js'
-import { wholeContent } from '../tree/clone-content.js'
+import type { Exceptions } from '../tree/writer/attributes.js'
+import { originalOf, type Original } from '../tree/writer/original.js'
+import { TreeWriter } from '../tree/writer/tree-writer.js'
 import { differingNames, keepDifferingFiles } from './differing-files.js'
 import { keepDoubtfulFiles } from './doubtful-files.js'
 import { FormerIndex } from './former-index.js'
@@ -87,15 +89,17 @@ class Rebase {
   readonly #sides: DivergedFoldersHost
   readonly #contests: Contests
   readonly #keys: DriveKeys
+  readonly #writer: TreeWriter
   #ops = 0
 
   constructor(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer) {
     this.#m = replica
     this.#device = device
     this.#keys = keys
+    this.#writer = new TreeWriter({ tree: replica.tree, now: () => replica.clock.now(), newIno: () => replica.journal.newIno(), submit: (op) => this.#count(replica.engine.ownLog!.submitNow(op)) }, 'resync')
     this.#old = new FormerIndex(old, replica, keys, sealer, device)
     this.#changes = new UnsharedChanges(this.#old, replica)
-    this.#history = new UnsharedHistory({ old: this.#old, replica, submit: (op) => this.#submit(op) })
+    this.#history = new UnsharedHistory({ old: this.#old, replica, writer: this.#writer })
     this.#common = new CommonVersions({ old: this.#old, replica, changes: this.#changes, history: this.#history })
     this.#places = new ReappliedNames({ old: this.#old, replica, changes: this.#changes, submit: (op) => this.#submit(op) })
     this.#sides = { old: this.#old, now: this.#m.tree, changes: this.#changes, directoryNow: (ino: number) => this.#existingDir(ino), wasSeen: (op: number) => this.#wasSeen(op), isCopied: (was: Inode) => this.#made.has(was.ino + FOLDER_COPY) }
@@ -112,7 +116,7 @@ class Rebase {
     const differing = this.#old.db.getMeta('repair_from') ? differingNames({ old: this.#old, replica: this.#m }, this.#keys) : []
     const keepsAll = this.#m.settings.get('late-files') === 'keep'
     if (keepsAll ? this.#old.hasRemovedLogs : this.#old.hasOverlookedLogs) keepDoubtfulFiles({
-      old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
+      old: this.#old, replica: this.#m, writer: this.#writer,
       areRejected: true, isCopied: () => false, copy: (was, parent, name, op) => this.#makeRejected(was, parent, name, op),
     }, keepsAll ? this.#old.isRejected : this.#old.isOverlooked)
     undoRejected(this.#old)
@@ -183,11 +187,11 @@ class Rebase {
     })
     // A rejoin has saved all files in a snapshot.
     if (this.#old.hasUnprovenLogs && this.#m.db.getMeta('from_rejoin') !== 1) keepDoubtfulFiles({
-      old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
+      old: this.#old, replica: this.#m, writer: this.#writer,
       isCopied: (was) => this.#made.get(was.ino)?.isWhole === true, copy: (was, parent, name) => void this.#make(was, parent, name),
     }, (op) => this.#old.isUnproven(op))
     keepDifferingFiles({
-      old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
+      old: this.#old, replica: this.#m, writer: this.#writer,
       isCopied: (was) => this.#made.get(was.ino)?.isWhole === true, copy: (was, parent, name) => void this.#make(was, parent, name, was.ino + REPAIR_COPY),
     }, differing)
     this.#keepFolderTimes()
@@ -203,7 +207,7 @@ class Rebase {
     for (const [ino, made] of [...this.#made, ...timed]) {
       const [was, now] = [this.#old.tree.get(ino), made && this.#m.tree.get(made.ino)]
       const differs = was?.isDir && now?.isDir && now.nlink > 0 && (was.mtime !== now.mtime || was.mtimeNs !== now.mtimeNs)
-      if (differs) this.#submit({ type: 'setattr', ino: now.ino, mtime: this.#time(was), ctime: this.#m.clock.now() })
+      if (differs) this.#writer.setTime(now.ino, this.#time(was))
     }
   }
 
@@ -353,9 +357,9 @@ class Rebase {
       const parent = copies.get(from) ?? top
       const ino = this.#make(inode, parent, name)
       if (ino !== undefined && inode.isDir) copies.set(inode.ino, ino)
-      else if (ino !== undefined && !this.#places.lookup(parent, name)) this.#submit({ type: 'link', ino, parent, name, time: this.#m.clock.now() })
+      else if (ino !== undefined && !this.#places.lookup(parent, name)) this.#writer.link(ino, { parent, name }, [])
     }
-    for (const op of theirs ? closingOpsFor(tree, tree.get(top)!, theirs, clock.now()) : []) this.#submit(op)
+    if (theirs) closeVersion(this.#writer, tree, tree.get(top)!, theirs)
     this.#submit(versionNoteOp(top, clock))
   }
 
@@ -379,14 +383,14 @@ class Rebase {
         made = there && !this.#made.has(was.ino) && this.#old.isEqual(was, there) ? there.ino : this.#make(was, dir, name)
         if (made === undefined) return
       } else if (there?.ino !== made) {
-        this.#submit({ type: 'link', ino: made, parent: dir, name: this.#places.freeName(dir, name), time: this.#m.clock.now() })
+        this.#writer.link(made, { parent: dir, name: this.#places.freeName(dir, name) }, [])
       }
     }
     if (made !== undefined && was.nlink > 1) this.#keepPrivate(was, this.#m.tree.get(made)!)
   }
 
   /** A new inode as `was`, with all that it has, under a free name; the one that another run has begun, if it is there. Undefined, and told, where it can not be. It is noted under `key`. */
-  #make(was: Inode, parent: number, name: Buffer, key = was.ino): number | undefined {
+  #make(was: Inode, parent: number, name: Buffer, key = was.ino, exceptions: Exceptions = {}): number | undefined {
     const made = this.#made.get(key)
     if (made?.isWhole) return made.ino
     const begun = made && this.#m.tree.get(made.ino)
@@ -394,32 +398,31 @@ class Rebase {
     const copy = was.isFile ? new ReadableContent(this.#old, this.#m).of(was, touched?.isAppended ? touched.appended : []) : undefined
     // A part of the file must not pass for all of it.
     const called = copy?.isPart ? this.#places.conflictName(parent, name) : this.#places.freeName(parent, name)
-    const ino = begun && begun.nlink > 0 ? begun.ino : this.#create(was, parent, called, key)
+    // The folders above may not have their permissions yet, so each file is closed on its own instead.
+    const original = originalOf(this.#old.tree, was, [], { keepsMarks: true })
+    const ino = begun && begun.nlink > 0 ? begun.ino : this.#create(original, parent, called, key, exceptions)
     if (ino === undefined) return undefined
     const inode = this.#m.tree.get(ino)!
-    for (const n of was.flags & HAS_XATTRS ? this.#old.tree.xattrNames(was) : []) this.#xattr(was, inode, n)
     if (copy && !this.#old.isEqual(was, inode)) this.#write(was, ino, copy.content)
+    else if (copy) this.#keepPrivate(was, inode)
+    this.#writer.complete(ino, original, exceptions)
     this.#note(key, ino, true)
     return ino
   }
 
   /** A thief must not be able to plant a setuid program. */
   #makeRejected(was: Inode, parent: number, name: Buffer, op: number): void {
-    const ino = this.#make(was, parent, name, -op)
-    if (ino !== undefined && was.mode & 0o6000) this.#submit({ type: 'setattr', ino, mode: was.mode & 0o777, ctime: this.#m.clock.now() })
+    this.#make(was, parent, name, -op, { dropsPrivileges: true })
   }
 
-  #create(was: Inode, parent: number, name: Buffer, key = was.ino): number | undefined {
+  #create(original: Original, parent: number, name: Buffer, key: number, exceptions: Exceptions): number | undefined {
     const ino = this.#m.journal.newIno()
-    const op: Op = {
-      type: 'create', parent, name: this.#places.freeName(parent, name), ino, mode: was.mode, uid: was.uid, gid: was.gid, rdev: was.rdev, time: this.#time(was),
-      ...((was.mode & S_IFMT) === S_IFLNK ? { target: this.#old.tree.readlink(was) } : {}),
-    }
+    const createIn = (dir: number) => this.#writer.create(original, { parent: dir, name: this.#places.freeName(dir, name) }, exceptions, ino)
     // Before it: the op may be the last of its commit.
     this.#note(key, ino, false)
-    let outcome = this.#submit(op)
-    if (outcome !== '') outcome = this.#submit({ ...op, parent: ROOT_INO, name: this.#places.freeName(ROOT_INO, name) })
-    if (outcome === '') return ino
+    let outcome = createIn(parent)
+    if (!this.#m.tree.get(ino)) outcome = createIn(ROOT_INO)
+    if (this.#m.tree.get(ino)) return ino
     this.#note(key, undefined)
     process.emitWarning(`cannot recreate a file or folder that existed only on this device (${outcome})`)
     return undefined
@@ -444,10 +447,7 @@ class Rebase {
     this.#close(now, closed)
   }
 
-  #close(inode: Inode, closed: number): void {
-    const op = closingOp(this.#m.tree, inode, closed, this.#m.clock.now())
-    if (op) this.#submit(op)
-  }
+  #close(inode: Inode, closed: number): void { this.#writer.close(inode, closed) }
 
   #xattr(was: Inode, now: Inode, name: Buffer): void {
     const value = this.#old.tree.getXattr(was, name) ?? null
@@ -457,11 +457,9 @@ class Rebase {
   }
 
   #write(was: Inode, ino: number, { size, extents }: Content = { size: was.size, extents: this.#old.tree.rows.allExtents(was.ino) }): void {
-    const ctime = this.#m.clock.now()
     this.#keepPrivate(was, this.#m.tree.get(ino)!)
-    const base = () => this.#m.tree.get(ino)!.version
     const chunk = (num: number) => (num > 0 ? this.#old.chunk(num) : { ...this.#m.tree.rows.chunks.identity(-num)!, num: -num })
-    for (const op of wholeContent({ ino, base, size, extents, chunk, mtime: this.#time(was), ctime })) this.#submit(op)
+    this.#writer.write(this.#m.tree.get(ino)!, { size, extents, chunk, mtime: this.#time(was) })
   }
 
   #append(appends: readonly Append[], was: Inode, now: Inode): void {
@@ -479,8 +477,9 @@ class Rebase {
 
   #time(inode: Inode): Time { return { sec: inode.mtime, nsec: inode.mtimeNs } }
 
-  #submit(op: Op): Outcome {
-    const outcome = this.#m.engine.ownLog!.submitNow(op)
+  #submit(op: FactualOp): Outcome { return this.#writer.submit(op) }
+
+  #count(outcome: Outcome): Outcome {
     if (outcome === '') this.#ops++
     return outcome
   }

@@ -4,19 +4,18 @@
  * once. That puts them into the trash, and touches no name that programs are using.
  */
 import { toMs } from '../clock.js'
-import { INO_HIGH, type Op } from '../log/ops.js'
+import { INO_HIGH } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
-import { ACL_ACCESS } from '../tree/acl.js'
-import { wholeContent } from '../tree/clone-content.js'
 import { markedName } from '../tree/conflict-name.js'
 import { History } from '../tree/history.js'
 import { NEVER_LINKED, ROOT_INO, type Inode } from '../tree/inode.js'
 import { isSound, takeBack, type ContentThen } from '../tree/past.js'
 import { stepsOf, type ContentStep } from '../tree/steps.js'
 import { DOT_DFS } from '../tree/system-folder.js'
-import type { Outcome } from '../tree/tree.js'
 import { decodeUndo } from '../tree/undo-record.js'
+import { originalOf } from '../tree/writer/original.js'
+import type { TreeWriter } from '../tree/writer/tree-writer.js'
 import type { FormerIndex } from './former-index.js'
 import { noteRepack, withRepacks, type Replaced } from '../tree/repack.js'
 
@@ -26,7 +25,7 @@ const MAX_EXTENTS_PER_FILE = 100_000
 export interface UnsharedHistoryHost {
   old: FormerIndex
   replica: Replica
-  submit(op: Op): Outcome
+  writer: TreeWriter
 }
 
 interface Version extends ContentThen {
@@ -164,7 +163,7 @@ export class UnsharedHistory {
 
   #copy(file: Inode, version: Version): void {
     const { old, replica } = this.#host
-    const { tree, clock } = replica
+    const { tree } = replica
     const isHere = version.extents.every(({ chunk }) => (old.chunks.get(chunk)?.seg ?? ELSEWHERE) !== ELSEWHERE)
     if (version.size === 0 || version.untilMs < this.#fromMs || !isHere || !isSound(version)) return
     const place = this.#placeOf(file)
@@ -172,10 +171,7 @@ export class UnsharedHistory {
     if (!place || !parent) return
     const isTaken = (name: Buffer): boolean => tree.lookup(tree.get(parent)!, name) !== 0
     const ino = this.#create(file, parent, markedName(place.name, `until ${timeText(version.untilMs)}`, isTaken))
-    if (!ino) return
-    const base = (): number => tree.get(ino)!.version
-    for (const op of wholeContent({ ...version, ino, base, chunk: (num) => old.chunk(num), ctime: clock.now() }))
-      this.#host.submit(op)
+    if (ino) this.#host.writer.write(tree.get(ino)!, { ...version, chunk: (num) => old.chunk(num) })
   }
 
   /** The name that a former inode has, or had last. */
@@ -204,34 +200,20 @@ export class UnsharedHistory {
     return this.#folders.get(ino)
   }
 
-  /** Creates an empty inode with the permissions of `like`. */
+  /** Creates an empty inode with the attributes of `like`. The folders above it are copies too, and keep it as private. */
   #create(like: Inode, parent: number, name: Buffer): number | undefined {
-    const { old, replica } = this.#host
-    const { mode, uid, gid } = like
-    const acl = old.tree.getXattr(like, ACL_ACCESS)
-    const op: Op = {
-      type: 'create',
-      parent,
-      name,
-      ino: replica.journal.newIno(),
-      mode,
-      uid,
-      gid,
-      rdev: 0,
-      time: replica.clock.now(),
-    }
-    if (acl) op.xattrs = [[ACL_ACCESS, acl]]
-    return this.#host.submit(op) === '' ? op.ino : undefined
+    const made = this.#host.writer.create(originalOf(this.#host.old.tree, like, []), { parent, name })
+    return typeof made === 'number' ? made : undefined
   }
 
   #remove(parent: number, name: Buffer): void {
-    const { tree, clock } = this.#host.replica
+    const { tree } = this.#host.replica
     const inode = tree.get(tree.lookup(tree.get(parent)!, name))
     if (!inode) return
     const names: Buffer[] = []
     if (inode.isDir) tree.list(inode, 0, (child) => names.push(Buffer.from(child)) > 0)
     for (const child of names) this.#remove(inode.ino, child)
-    this.#host.submit({ type: 'unlink', parent, name, ino: inode.ino, dir: inode.isDir, time: clock.now() })
+    this.#host.writer.remove(inode, { parent, name })
   }
 }
 

@@ -1,19 +1,16 @@
 /** Keeps a saved version of a whole folder as private as the folder (docs/internals/merging.md, "Permissions"). */
-import type { Time } from '../clock.js'
-import type { SetAttrOp, XattrOp } from '../log/ops.js'
-import { closingOp, foldersFrom, permissionsOf } from './inode-permissions.js'
+import { foldersFrom, permissionsOf } from './inode-permissions.js'
 import { S_IFMT, type Inode } from './inode.js'
 import { closedBy, closedByFolders } from './permissions.js'
 import type { Tree } from './tree.js'
 import { entriesOf } from './walk.js'
+import type { TreeWriter } from './writer/tree-writer.js'
 
-/** The ops that lower each mode in `version` to what the entry with the same path in `folder` allows. */
-export function closingOpsFor(tree: Tree, version: Inode, folder: Inode, time: Time): (SetAttrOp | XattrOp)[] {
-  const ops: (SetAttrOp | XattrOp)[] = []
+/** Lowers each mode in `version` to what the entry with the same path in `folder` allows. */
+export function closeVersion(writer: TreeWriter, tree: Tree, version: Inode, folder: Inode): void {
   const close = (copy: Inode, original: Inode, closedAbove = 0): void => {
     const closed = closedAbove | closedBy(permissionsOf(tree, copy), permissionsOf(tree, original))
-    const op = closingOp(tree, copy, closed, time)
-    if (op) ops.push(op)
+    writer.close(copy, closed)
   }
   const [left, entered] = [foldersFrom(tree, folder.parent), foldersFrom(tree, version.parent)]
   close(version, folder, closedByFolders(permissionsOf(tree, version), left, entered))
@@ -26,5 +23,4 @@ export function closingOpsFor(tree: Tree, version: Inode, folder: Inode, time: T
       if (copy.isDir) pairs.push([copy, original])
     }
   }
-  return ops
 }

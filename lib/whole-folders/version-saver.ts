@@ -14,7 +14,7 @@ import { batchWriter } from '../history/snapshots/batches.js'
 import type { NamedSnapshotsHost } from '../history/snapshots/named-snapshots.js'
 import { removeTree } from '../history/snapshots/remove-tree.js'
 import { TreeClone } from '../history/snapshots/tree-clone.js'
-import { INO_HIGH } from '../log/ops.js'
+import { INO_HIGH, type FactualOp } from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
 import type { CausalEngine } from '../order/causal/engine.js'
 import type { Arrived } from '../order/engine.js'
@@ -22,11 +22,12 @@ import { tidyingOf, type MergeFollower } from '../replica/after-merge.js'
 import type { MergeGate } from '../replica/merge-gate.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
-import { closingOpsFor } from '../tree/close-version.js'
+import { closeVersion } from '../tree/close-version.js'
 import { isConflictName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import { treeSealer } from '../tree/sealer.js'
 import { TEMPORARY } from '../tree/system-folder.js'
+import type { Outcome } from '../tree/tree.js'
 import { folderName } from '../tree/tree-units.js'
 import {
   folderId,
@@ -36,6 +37,7 @@ import {
   versionNoteOp,
   WholeFolders,
 } from '../tree/whole-folders.js'
+import { TreeWriter } from '../tree/writer/tree-writer.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
 import type { Warnings } from '../util/warnings.js'
@@ -133,13 +135,16 @@ export class VersionSaver implements MergeGate, MergeFollower {
         if (now.mode === was.mode && now.gid === was.gid) return []
         return now.isDir ? now : (tree.get(now.parent) ?? [])
       })
+      const submit = (op: FactualOp): Outcome => {
+        const outcome = replica.engine.ownLog!.submitNow(op)
+        posix.watchers.tell(null, (watcher) => watcher.inodeChanged(op.ino, -1, 0))
+        return outcome
+      }
+      const writer = new TreeWriter({ tree, now: () => clock.now(), newIno: () => posix.newIno(), submit }, 'privacy')
       for (const { copy, original } of versions) {
         const isMoved = inodes.has(original.ino) && original.parent !== copy.parent
         if (!isMoved && !changed.some((dir) => tree.isWithin(dir, original))) continue
-        for (const op of closingOpsFor(tree, copy, original, clock.now())) {
-          replica.engine.ownLog!.submitNow(op)
-          posix.watchers.tell(null, (watcher) => watcher.inodeChanged(op.ino, -1, 0))
-        }
+        closeVersion(writer, tree, copy, original)
       }
     })
   }

@@ -3,14 +3,14 @@ import { S_IFLNK, S_IFMT } from '../../log/fields.js'
 import { ACL_ACCESS, chmodAcl } from '../acl.js'
 import { S_ISGID, S_ISUID } from '../inode.js'
 import { ALL_READERS, closedByFolders, closing, type Permissions } from '../permissions.js'
+import { isReservedXattr } from '../settings.js'
 import { isAcl, type Original, type Xattr } from './original.js'
 
-const FILE_CAPABILITIES = Buffer.from('security.capability')
 const EXECUTE_BITS = 0o111
 
 /** All the ways in which a caller can ask for a copy that differs from its original. */
 export interface Exceptions {
-  /** Drop setuid, setgid and file capabilities, because a thief may have made the original. */
+  /** A thief may have made the original, so drop setuid, setgid, and all extended attributes but ACLs and `user.*`. */
   dropsPrivileges?: boolean
   /** Nobody may execute the copy. */
   dropsExecute?: boolean
@@ -27,7 +27,7 @@ export interface Attributes {
 /** `entered` gives the folders above the copy. */
 export function attributesFor(original: Original, entered: () => Permissions[], exceptions: Exceptions): Attributes {
   const { dropsPrivileges, dropsExecute, isPrivate } = exceptions
-  const kept = original.xattrs.filter(([name]) => !(dropsPrivileges && name.equals(FILE_CAPABILITIES)))
+  const kept = dropsPrivileges ? original.xattrs.filter(isHarmless) : original.xattrs
   const xattrs = [...kept.filter(isAcl), ...kept.filter((xattr) => !isAcl(xattr))]
   if ((original.mode & S_IFMT) === S_IFLNK) return { mode: original.mode, xattrs }
 
@@ -43,4 +43,9 @@ export function attributesFor(original: Original, entered: () => Permissions[], 
   if (dropsExecute) mode &= ~EXECUTE_BITS
   // The kernel checks the ACL instead of the mode, so both must agree.
   return { mode, xattrs: xattrs.map((xattr) => (xattr === acl ? [ACL_ACCESS, chmodAcl(acl[1], mode)] : xattr)) }
+}
+
+function isHarmless(xattr: Xattr): boolean {
+  const [name] = xattr
+  return isAcl(xattr) || (name.toString('latin1').startsWith('user.') && !isReservedXattr(name))
 }

@@ -89,10 +89,21 @@ export class TreeWriter<O extends Eventual = Outcome> {
     if (linkKey !== undefined) this.#copies.set(linkKey, { ino })
   }
 
-  /** As `copy`, for a caller that writes the content later, and keeps track of hard links itself. */
-  create(original: Original, to: Place, exceptions: Exceptions = {}): Answer<O, Made> {
+  /** As `copy`, for a caller that writes the content later, and keeps track of hard links and inode numbers itself. */
+  create(original: Original, to: Place, exceptions: Exceptions = {}, ino?: number): Answer<O, Made> {
     const isTimed = ![S_IFREG, S_IFDIR].includes(original.mode & S_IFMT)
-    return this.#run(this.#create(this.#createOp(original, to), original, exceptions, isTimed))
+    return this.#run(this.#create(this.#createOp(original, to, ino), original, exceptions, isTimed))
+  }
+
+  /** Adds the attributes and the time that a copy still lacks, because it has no content or a crash has interrupted it. */
+  complete(ino: number, original: Original, exceptions: Exceptions = {}): Answer<O, Outcome> {
+    const [tree, { mtime }, ctime] = [this.#tree, original, this.#host.now()]
+    const copy = tree.get(ino)!
+    const ops = attributesFor(original, () => foldersFrom(tree, copy.parent), exceptions)
+      .xattrs.filter(([name]) => !tree.getXattr(copy, name))
+      .map(([name, value]): FactualOp => ({ type: 'xattr', ino, name, value, ctime }))
+    const isTimed = copy.isDir || (copy.mtime === mtime.sec && copy.mtimeNs === mtime.nsec)
+    return this.#run(this.#all(isTimed ? ops : [...ops, { type: 'setattr', ino, mtime, ctime }]))
   }
 
   /** Replaces the content of a file. The result is EBUSY if the file has another version by now. */
@@ -178,8 +189,12 @@ export class TreeWriter<O extends Eventual = Outcome> {
     return (yield* this.#write({ ino, version: 0 }, content)) || ino
   }
 
-  #createOp({ mode, uid, gid, rdev, target, source }: Original, { parent, name }: Place): CreateOp {
-    const [ino, time] = [this.#host.newIno(), this.#host.now()]
+  #createOp(
+    { mode, uid, gid, rdev, target, source }: Original,
+    { parent, name }: Place,
+    ino = this.#host.newIno(),
+  ): CreateOp {
+    const time = this.#host.now()
     const op: CreateOp = { type: 'create', parent, name, ino, mode, uid, gid, rdev, time }
     if (target) op.target = target
     if (source) op.facts = { source }
