@@ -25,14 +25,13 @@ import { INO_HIGH, writtenAt, type ContentOp, type LinkOp, type Op, type RenameO
 import type { Admission } from './members/admission.js'
 import { S_IFREG } from '../log/fields.js'
 import type { Database } from '../store/index/database.js'
-import { closingOp } from '../tree/inode-permissions.js'
-import { ALL_READERS } from '../tree/permissions.js'
 import { conflictName } from '../tree/conflict-name.js'
-import { HAS_XATTRS, ROOT_INO, S_IFDIR, S_IFLNK, S_IFMT, type Inode } from '../tree/inode.js'
+import { ROOT_INO, S_IFDIR, S_IFMT, type Inode } from '../tree/inode.js'
 import { COPY_INO } from '../tree/merge.js'
 import { isCopyNumber } from '../tree/merge/numbers.js'
 import type { Outcome, Tree } from '../tree/tree.js'
-import { wholeContent } from '../tree/clone-content.js'
+import { contentOf, originalOf } from '../tree/writer/original.js'
+import { TreeWriter } from '../tree/writer/tree-writer.js'
 import type { DriveEngine, LocalOps } from '../order/engine.js'
 import { Signal } from '../util/signal.js'
 
@@ -403,22 +402,12 @@ export class LocalLog {
     const isThere = dir?.isDir === true && dir.nlink > 0
     const parent = isThere ? dir : tree.get(ROOT_INO)!
     const wanted = isThere ? tree.openName(grave!.key, grave!.name) : Buffer.from('recovered')
-    const isTaken = (name: Buffer) => tree.lookup(parent, name) !== 0
-    const name = isTaken(wanted) ? conflictName(wanted, this.#p.deviceName(), time.sec, isTaken) : wanted
-    const back = journal.newIno()
-    const { uid, gid } = was ?? parent
-    const target = was && (was.mode & S_IFMT) === S_IFLNK && { target: tree.readlink(was) }
-    const made = this.#ops.submitNow({ type: 'create', parent: parent.ino, name, ino: back, mode: was?.mode ?? S_IFREG | 0o600, uid, gid, rdev: was?.rdev ?? 0, time, ...target })
-    if (made !== '') return undefined
-    if (!was) return back
-    for (const n of was.flags & HAS_XATTRS ? tree.xattrNames(was) : []) this.#ops.submitNow({ type: 'xattr', ino: back, name: n, value: tree.getXattr(was, n)!, ctime: time })
+    const writer = new TreeWriter({ tree, now: () => time, newIno: () => journal.newIno(), submit: (op) => this.#ops.submitNow(op) }, 'recovery')
+    const to = writer.freePlace({ parent: parent.ino, name: wanted }, this.#p.deviceName(), time.sec)
+    const original = was ? originalOf(tree, was, [], { keepsMarks: true }) : { mode: S_IFREG | 0o600, uid: parent.uid, gid: parent.gid, rdev: 0, mtime: time, xattrs: [], left: [] }
     // Its folder may have been private.
-    const closing = closingOp(tree, tree.get(back)!, isThere ? 0 : ALL_READERS, time)
-    if (closing) this.#ops.submitNow(closing)
-    const chunk = (num: number) => ({ ...tree.rows.chunks.identity(num)!, num })
-    const base = () => tree.get(back)!.version
-    if (was.isFile) for (const op of wholeContent({ ino: back, base, size: (was.pending ?? was).size, extents: tree.rows.allExtents(was.ino), chunk, mtime: time, ctime: time })) this.#ops.submitNow(op)
-    return back
+    const back = writer.copy(original, to, was && contentOf(tree, was), { isPrivate: !isThere })
+    return typeof back === 'number' ? back : undefined
   }
 }
 
