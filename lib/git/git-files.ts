@@ -7,17 +7,20 @@ import type { Clock, Time } from '../clock.js'
 import { fail } from '../errors.js'
 import type { ReadEngine } from '../file/read.js'
 import { knob } from '../knobs.js'
-import type { LocalChunk } from '../log/ops.js'
-import { wholeContent } from '../tree/clone-content.js'
+import type { Facts } from '../log/facts.js'
+import { foldersAbove, foldersFrom } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
 import type { Outcome, Tree } from '../tree/tree.js'
+import { contentOf, originalOf } from '../tree/writer/original.js'
+import type { Eventual, TreeWriter } from '../tree/writer/tree-writer.js'
+import { posixWriter } from '../vfs/posix-writer.js'
 import type { Posix } from '../vfs/posix.js'
 import { accessFor, modeAfterMove } from './access.js'
 import { commonDirOf, inodeBelow, nameOf } from './directories.js'
 import { MAX_PATH_DEPTH } from './limits.js'
 import { readText } from './read-whole.js'
 
-const RENAME_NOREPLACE = 1
+const FACTS: Facts = { reason: 'git' }
 const LIST_ENTRIES = knob('git-files.LIST_ENTRIES', 1000)
 
 export interface GitFilesHost {
@@ -33,6 +36,7 @@ export class GitFiles {
   readonly own: string
   readonly #host: GitFilesHost
   readonly #root: Inode
+  readonly #writer: TreeWriter<Eventual>
   /** The results of `at`. Reading them needs no search among their hard links. */
   readonly #found = new WeakSet<Inode>()
 
@@ -41,6 +45,7 @@ export class GitFiles {
     if (!root) throw fail('EBUSY', 'the folder is no longer a git directory')
     this.#host = host
     this.#root = root
+    this.#writer = posixWriter(host, 'git')
     this.own = root.ino === gitDir.ino ? '' : `${this.pathOf(gitDir)}/`
   }
 
@@ -93,7 +98,7 @@ export class GitFiles {
     guard?.()
     const [dir, name] = this.#placeOf(path)
     const access = accessFor(tree, sources, dir)
-    const content = { data: Buffer.from(`${line}\n`), xattrs: [], mtime: clock.now(), access }
+    const content = { data: Buffer.from(`${line}\n`), xattrs: [], mtime: clock.now(), access, facts: FACTS }
     return this.#created(dir, name, posix.makeWhole(dir.ino, name, access, content) ?? 'EBUSY')
   }
 
@@ -109,21 +114,17 @@ export class GitFiles {
 
   /** Creates a copy that shares the chunks of `file`, which may be a version that git has replaced. */
   async copy(file: Inode, path: string, mtime: Time = { sec: file.mtime, nsec: file.mtimeNs }): Promise<Inode> {
-    const { tree, posix, clock } = this.#host
+    const { tree, posix } = this.#host
     if (file.nlink > 0 && !this.#found.has(file)) this.pathOf(file)
     const [dir, name] = this.#placeOf(path)
-    const access = accessFor(tree, [file], dir)
-    const copy = posix.makeUnlinked(dir.ino, access.mode, 0, access, access)
-    if (typeof copy === 'string') return this.#created(dir, name, copy)
-    try {
-      const chunk = (num: number): LocalChunk => ({ ...tree.rows.chunks.identity(num)!, num, seg: 0, off: 0 })
-      const content = { size: file.size, extents: tree.rows.allExtents(file.ino), mtime, ctime: clock.now() }
-      for (const op of wholeContent({ ...content, ino: copy.ino, base: () => copy.version, chunk }))
-        check(posix.content(op) as Outcome)
-      return this.#created(dir, name, await posix.link(copy.ino, dir.ino, name))
-    } finally {
-      if (copy.nlink === 0) posix.forget(copy.ino)
-    }
+    // Git may change or remove one copy, and still need another.
+    const original = { ...originalOf(tree, file, foldersAbove(tree, file)), mtime, linkKey: undefined }
+    const content = { ...contentOf(tree, file), mtime }
+    const exceptions = { dropsPrivileges: true, dropsExecute: true }
+    // Git must never see the file without its content.
+    const made = await posix.together(() => this.#writer.copy(original, { parent: dir.ino, name }, content, exceptions))
+    if (typeof made !== 'number') throw fail(made ?? 'EBUSY', 'cannot create a file in a git directory')
+    return tree.get(made)!
   }
 
   /**
@@ -136,28 +137,22 @@ export class GitFiles {
     to: string,
     { replaces = false, guard = (): void => {} } = {},
   ): Promise<void> {
-    const { tree, posix } = this.#host
+    const { tree } = this.#host
     await this.#makeFolders(to)
-    const mode = modeAfterMove(tree, file, this.#placeOf(from, file)[0], this.#placeOf(to)[0])
-    if (mode !== file.mode) {
-      if (!file.isDir && file.nlink > 1) check('EPERM')
-      const changed = await posix.setattr(file.ino, { mode: mode & 0o7777 })
-      if (typeof changed === 'string') check(changed)
-    }
     guard()
     const [[oldDir, oldName], [dir, name]] = [this.#placeOf(from, file), this.#placeOf(to)]
-    check(await posix.rename(oldDir.ino, oldName, dir.ino, name, replaces ? 0 : RENAME_NOREPLACE))
-    posix.watchers.tell(null, (watcher) => watcher.entryChanged(oldDir.ino, oldName))
-    posix.watchers.tell(null, (watcher) => watcher.entryChanged(dir.ino, name))
-    posix.watchers.events.moved(oldDir.ino, oldName, dir.ino, name, file.ino, undefined)
+    if (!file.isDir && file.nlink > 1 && modeAfterMove(tree, file, oldDir, dir) !== file.mode) check('EPERM')
+    const over = replaces ? tree.get(tree.lookup(dir, name)) : undefined
+    const [source, target] = [
+      { parent: oldDir.ino, name: oldName },
+      { parent: dir.ino, name },
+    ]
+    check(await this.#writer.move(file.ino, source, target, foldersFrom(tree, oldDir.ino), { over }))
   }
 
   async remove(file: Inode, path: string): Promise<void> {
-    const { posix } = this.#host
     const [dir, name] = this.#placeOf(path, file)
-    check(await posix.unlink(dir.ino, name, file.isDir))
-    posix.watchers.tell(null, (watcher) => watcher.entryChanged(dir.ino, name))
-    posix.watchers.events.removed(dir.ino, name, file.ino, file.isDir)
+    check(await this.#writer.remove(file, { parent: dir.ino, name }))
   }
 
   /** Resolves when programs on a mount see the changes so far. */
@@ -184,7 +179,7 @@ export class GitFiles {
       const folder = names.slice(0, depth).join('/')
       if (this.at(folder)) continue
       const [dir, name] = this.#placeOf(folder)
-      this.#created(dir, name, await this.#host.posix.make(dir.ino, name, dir.mode, 0, dir))
+      this.#created(dir, name, await this.#host.posix.make(dir.ino, name, dir.mode, 0, dir, { facts: FACTS }))
     }
   }
 

@@ -51,6 +51,8 @@ export interface MakeOptions {
   xattrs?: [Buffer, Buffer][]
   access?: Access | undefined
   program?: Program | undefined
+  /** Of a change that dfs makes by itself. */
+  facts?: Facts | undefined
   /** May be called with the new inode before its name is there (early-answers.ts). */
   answer?: ((inode: Inode) => void) | undefined
 }
@@ -176,6 +178,7 @@ export class Posix {
     }
     if (extra.target) op.target = Buffer.from(extra.target)
     if (fresh.xattrs || extra.xattrs) op.xattrs = [...fresh.xattrs ?? [], ...extra.xattrs ?? []]
+    if (extra.facts) op.facts = extra.facts
     this.saves.creating(op, extra.program)
     const { answer } = extra
     const outcome = this.#early.submit(op, answer && (() => answer(tree.get(op.ino)!)))
@@ -186,15 +189,15 @@ export class Posix {
    * A file with its content and attributes, as one step: after a crash all of it is there, or nothing. For a name that nothing has. Undefined:
    * that takes more than a moment now.
    */
-  makeWhole(parentIno: number, name: Buffer, owner: Owner, { data, xattrs, mtime, access, program }: { data: Buffer; xattrs: [Buffer, Buffer][]; mtime: Time; access?: Access; program?: Program }): Result<Inode> | undefined {
+  makeWhole(parentIno: number, name: Buffer, owner: Owner, { data, xattrs, mtime, access, program, facts }: { data: Buffer; xattrs: [Buffer, Buffer][]; mtime: Time; access?: Access; program?: Program; facts?: Facts }): Result<Inode> | undefined {
     const { engine, journal, space, clock } = this.#p
     // Two may be inherited.
     if (engine.isHeld || space.isLow || xattrs.length + 2 > MAX_CREATE_XATTRS) return undefined
     return journal.together(() => {
-      const made = this.make(parentIno, name, S_IFREG | 0o644, 0, owner, { xattrs, access, program }) as Result<Inode>
+      const made = this.make(parentIno, name, S_IFREG | 0o644, 0, owner, { xattrs, access, program, facts }) as Result<Inode>
       if (typeof made === 'string') return made
       const pieces = data.length > 0 ? [{ off: 0, data }] : []
-      const outcome = engine.submit({ ...opOfWrite(this.#p, { ino: made.ino, pieces, mtime, ctime: clock.now() })!, facts: CLOSED })
+      const outcome = engine.submit({ ...opOfWrite(this.#p, { ino: made.ino, pieces, mtime, ctime: clock.now() })!, facts: facts ? { ...facts, ...CLOSED } : CLOSED })
       if (outcome !== '') throw new Error(`invariant: writing to a new file failed (${String(outcome)})`)
       return made
     })
@@ -405,6 +408,12 @@ export class Posix {
   }
 
   newIno(): number { return this.#p.journal.newIno() }
+
+  /** Lets the ops of `work` take effect at once, and in one commit. Undefined, without calling it, if ops have to wait now. */
+  together<T>(work: () => T): T | undefined {
+    const { engine, journal } = this.#p
+    return engine.isHeld || !engine.ownLog ? undefined : journal.together(work)
+  }
 
   /** Submits an op of posix-writer.ts as it is: nothing is inherited, and no bit of the mode is dropped. */
   perform(op: CreateOp | SetAttrOp | XattrOp): Soon<Outcome> {
