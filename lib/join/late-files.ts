@@ -8,6 +8,7 @@ import { writtenAt, type ChunkRef, type ContentOp, type Op, type RenameOp } from
 import { ROOT_INO, S_IFMT, S_IFREG, type Inode } from '../tree/inode.js'
 import type { Extent } from '../tree/rows.js'
 import type { Tree } from '../tree/tree.js'
+import { xattrsOf, type Xattr } from '../tree/writer/original.js'
 
 export interface Run {
   off: number
@@ -25,6 +26,10 @@ export interface LateFile {
   ino: number
   /** Undefined if neither the tree nor the ops have a name for it. Empty if it was deleted. */
   places: Place[] | undefined
+  /** The number of its hard links. `places` has more if the ops and other devices have both renamed it. */
+  links: number
+  /** By name in Latin-1. */
+  xattrs: Map<string, Buffer>
   mode: number
   uid: number
   gid: number
@@ -65,13 +70,13 @@ export class LateFiles {
   }
 
   /**
-   * The file and the folders above it, each with its name. It ends below the root, at a folder that is not known, or
+   * The name of one hard link of a file, and the folders above it. It ends below the root, at a folder that is not known, or
    * where a thief has made the folders contain each other.
    */
-  *upwards(file: LateFile): Generator<{ ino: number; name: Buffer }> {
+  *upwards(file: LateFile, link = 0): Generator<{ ino: number; name: Buffer }> {
     const passed = new Set([ROOT_INO])
     for (let at = file; !passed.has(at.ino);) {
-      const place = at.places?.[0]
+      const place = at.places?.[at === file ? link : 0]
       yield { ino: at.ino, name: place?.name ?? Buffer.from(`unnamed-${at.ino}`) }
       passed.add(at.ino)
       if (place) at = this.#file(place.parent)
@@ -88,12 +93,15 @@ export class LateFiles {
       case 'create': {
         const { ino, parent, name, mode, uid, gid, target, time } = op
         const places = [{ parent, name: Buffer.from(name) }]
-        this.#files.set(ino, { ino, places, mode, uid, gid, mtime: time, target, content: { size: 0, runs: [] } })
+        const attributes = { mode, uid, gid, mtime: time, xattrs: byName(op.xattrs ?? []) }
+        this.#files.set(ino, { ino, places, links: 1, ...attributes, target, content: { size: 0, runs: [] } })
         return
       }
       case 'link':
+        this.#file(op.ino).links++
         return this.#name(op.ino, op)
       case 'unlink':
+        this.#file(op.ino).links--
         return this.#unname(op.ino, op)
       case 'rename':
         return this.#rename(op)
@@ -103,6 +111,15 @@ export class LateFiles {
         const file = this.#file(op.ino)
         if (op.mode !== undefined) file.mode = (file.mode & S_IFMT) | op.mode
         if (op.mtime) file.mtime = op.mtime
+        file.uid = op.uid ?? file.uid
+        file.gid = op.gid ?? file.gid
+        return
+      }
+      case 'xattr': {
+        const file = this.#file(op.ino)
+        if (op.mode !== undefined) file.mode = (file.mode & S_IFMT) | op.mode
+        if (op.value) file.xattrs.set(op.name.toString('latin1'), Buffer.from(op.value))
+        else file.xattrs.delete(op.name.toString('latin1'))
       }
     }
   }
@@ -118,7 +135,8 @@ export class LateFiles {
     const places = entries.flatMap((entry) =>
       entry?.name.length ? { parent: entry.parent, name: tree.openName(entry.key, entry.name) } : [],
     )
-    const file: LateFile = { ino, places: places.length > 0 ? places : undefined, mode, uid, gid }
+    const [links, xattrs] = [places.length, byName(inode ? xattrsOf(tree, inode) : [])]
+    const file: LateFile = { ino, places: links > 0 ? places : undefined, links, xattrs, mode, uid, gid }
     this.#files.set(ino, file)
     return file
   }
@@ -144,6 +162,7 @@ export class LateFiles {
     if (op.over <= ROOT_INO) return
     this.#unname(op.over, to)
     if (op.exchange) this.#name(op.over, op)
+    else this.#file(op.over).links--
   }
 
   #write(file: LateFile, given: ContentOp, id: number | undefined): void {
@@ -173,6 +192,10 @@ export class LateFiles {
     const { size, extents } = earlier ?? { size: inode.size, extents: rows.allExtents(inode.ino) }
     return { size, runs: extents.map((extent) => ({ ...extent, chunk: rows.chunks.identity(extent.chunk)! })) }
   }
+}
+
+function byName(xattrs: readonly Xattr[]): Map<string, Buffer> {
+  return new Map(xattrs.map(([name, value]) => [name.toString('latin1'), Buffer.from(value)]))
 }
 
 /** Removes the bytes from `from` to `to`, and puts `run` there. */

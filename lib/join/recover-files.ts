@@ -12,11 +12,11 @@ import { ELSEWHERE } from '../store/chunk-table.js'
 import type { DriveNetwork } from '../swarm/host.js'
 import type { LateChanges, LateSource } from '../swarm/log-sync/late-changes.js'
 import { keyOf } from '../swarm/messages.js'
-import { wholeContent } from '../tree/clone-content.js'
-import { conflictName } from '../tree/conflict-name.js'
-import { ROOT_INO, S_IFDIR, S_IFLNK, S_IFREG, type Inode } from '../tree/inode.js'
-import type { Outcome } from '../tree/tree.js'
+import { ROOT_INO, S_IFDIR, S_IFLNK, S_IFREG } from '../tree/inode.js'
+import type { Content, Original, Xattr } from '../tree/writer/original.js'
+import type { Eventual, Place, TreeWriter } from '../tree/writer/tree-writer.js'
 import { isSameName } from '../util/typed-name.js'
+import { posixWriter } from '../vfs/posix-writer.js'
 import type { Posix } from '../vfs/posix.js'
 import { LateFiles, type LateFile } from './late-files.js'
 
@@ -90,8 +90,11 @@ export async function copyLateFiles(
   const folder = new RecoveredFolder(host, deviceName)
   const pause = slicer()
   for (const [index, file] of complete.entries()) {
-    await folder.add(file, files.upwards(file))
-    await pause()
+    const links = Math.max(1, Math.min(file.links, file.places?.length ?? 0))
+    for (let link = 0; link < links; link++) {
+      await folder.add(file, files.upwards(file, link))
+      await pause()
+    }
     onProgress?.({ phase: 'recovering files', done: index + 1, total: complete.length, unit: 'files' })
   }
   const named = (some: LateFile[]): NamedFiles => ({
@@ -156,44 +159,40 @@ class RecoveredFolder {
   readonly #host: FolderHost
   readonly #deviceName: string
   /** By the number of the original folder. */
-  readonly #dirs = new Map<number, Inode>()
+  readonly #dirs = new Map<number, number>()
+  readonly #writer: TreeWriter<Eventual>
   readonly #pause = slicer()
 
   constructor(host: FolderHost, deviceName: string) {
-    this.#host = host
+    const { replica, posix, clock } = (this.#host = host)
     this.#deviceName = deviceName
+    this.#writer = posixWriter({ tree: replica.tree, posix, clock }, 'recovery')
   }
 
+  /** A further name of the same file becomes a hard link. */
   async add(file: LateFile, upwards: Iterable<{ ino: number; name: Buffer }>): Promise<void> {
-    const { posix, clock } = this.#host
-    const { content, target } = file
-    const [dir, name] = await this.#placeFor(upwards)
+    const { ino, uid, gid, target, content, mtime = this.#host.clock.now() } = file
     const mode = (target ? S_IFLNK : S_IFREG) | (file.mode & 0o777)
-    const made = await this.#make(dir, this.#freeName(dir, name), mode, file)
-    if (target || !content) return
-    const ctime = clock.now()
-    const ops = wholeContent({
-      ino: made.ino,
-      base: () => made.version,
-      size: content.size,
-      extents: content.runs.map((run, index) => ({ ...run, chunk: index })),
-      chunk: (index) => refOf(content.runs[index].chunk),
-      mtime: file.mtime ?? ctime,
-      ctime,
+    const xattrs = [...file.xattrs].map(([name, value]): Xattr => [Buffer.from(name, 'latin1'), value])
+    const original = { mode, uid, gid, rdev: 0, mtime, xattrs, target, left: [], linkKey: ino }
+    const runs = content?.runs ?? []
+    await this.#make(original, this.#free(await this.#placeFor(upwards)), {
+      size: content?.size ?? 0,
+      mtime,
+      extents: runs.map((run, index) => ({ ...run, chunk: index })),
+      chunk: (index) => refOf(runs[index].chunk),
     })
-    for (const op of ops) check(await posix.content(op))
-    posix.watchers.flushed(made)
   }
 
   /** Creates the folders that are missing. */
-  async #placeFor(upwards: Iterable<{ ino: number; name: Buffer }>): Promise<[dir: Inode, name: Buffer]> {
-    const root = this.#host.replica.tree.get(ROOT_INO)!
+  async #placeFor(upwards: Iterable<{ ino: number; name: Buffer }>): Promise<Place> {
     const missing: { ino: number; name: Buffer }[] = []
     let dir = this.#dirs.get(ROOT_INO)
     if (!dir) {
-      const name = this.#conflictName(root, Buffer.from('recovered'))
-      this.#dirs.set(ROOT_INO, (dir = await this.#make(root, name, S_IFDIR | 0o700, root)))
-      this.path = `/${name.toString()}`
+      const wanted = { parent: ROOT_INO, name: Buffer.from('recovered') }
+      const top = this.#writer.conflictPlace(wanted, this.#deviceName, this.#host.clock.now().sec)
+      this.#dirs.set(ROOT_INO, (dir = await this.#makeFolder(top)))
+      this.path = `/${top.name.toString()}`
     }
     for (const step of upwards) {
       const known = missing.length > 0 ? this.#dirs.get(step.ino) : undefined
@@ -203,38 +202,31 @@ class RecoveredFolder {
       }
       missing.push(step)
     }
-    // The user may move a folder back to its place, where it may have been private.
     for (const { ino, name } of missing.slice(1).reverse()) {
-      this.#dirs.set(ino, (dir = await this.#make(dir, this.#freeName(dir, name), S_IFDIR | 0o700, root)))
+      this.#dirs.set(ino, (dir = await this.#makeFolder(this.#free({ parent: dir, name }))))
       await this.#pause()
     }
-    return [dir, missing[0].name]
+    return { parent: dir, name: missing[0].name }
   }
 
-  async #make(dir: Inode, name: Buffer, mode: number, like: Pick<LateFile, 'uid' | 'gid' | 'target'>): Promise<Inode> {
-    const { posix } = this.#host
-    const { uid, gid, target } = like
-    const made = await posix.make(dir.ino, name, mode, 0, { uid, gid }, { ...(target && { target }) })
+  /** The user may move a folder back to its place, where it may have been private. */
+  #makeFolder(to: Place): Promise<number> {
+    const { replica, clock } = this.#host
+    const { uid, gid } = replica.tree.get(ROOT_INO)!
+    return this.#make({ mode: S_IFDIR | 0o700, uid, gid, rdev: 0, mtime: clock.now(), xattrs: [], left: [] }, to)
+  }
+
+  async #make(original: Original, to: Place, content?: Content): Promise<number> {
+    const made = await this.#writer.copy(original, to, content, { dropsPrivileges: true })
     if (typeof made === 'string') throw fail(made, 'cannot create a recovered file')
-    posix.watchers.tell(null, (watcher) => watcher.entryChanged(dir.ino, name))
-    posix.watchers.events.created(dir.ino, name, made)
     return made
   }
 
-  #freeName(dir: Inode, name: Buffer): Buffer {
-    return this.#host.replica.tree.lookup(dir, name) ? this.#conflictName(dir, name) : name
-  }
-
-  #conflictName(dir: Inode, name: Buffer): Buffer {
-    const { replica, clock } = this.#host
-    return conflictName(name, this.#deviceName, clock.now().sec, (free) => replica.tree.lookup(dir, free) !== 0)
+  #free(place: Place): Place {
+    return this.#writer.freePlace(place, this.#deviceName, this.#host.clock.now().sec)
   }
 }
 
 function refOf({ id, h, len }: ChunkRef): ChunkRef {
   return { id, h, len }
-}
-
-function check(outcome: Outcome): void {
-  if (outcome !== '') throw fail(outcome, 'cannot write a recovered file')
 }

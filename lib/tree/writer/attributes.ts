@@ -1,6 +1,6 @@
 /** Works out the attributes that the copy of an original gets. */
 import { S_IFLNK, S_IFMT } from '../../log/fields.js'
-import { ACL_ACCESS, chmodAcl } from '../acl.js'
+import { ACL_ACCESS, aclMode, chmodAcl } from '../acl.js'
 import { S_ISGID, S_ISUID } from '../inode.js'
 import { ALL_READERS, closedByFolders, closing, type Permissions } from '../permissions.js'
 import { isReservedXattr } from '../settings.js'
@@ -10,7 +10,7 @@ const EXECUTE_BITS = 0o111
 
 /** All the ways in which a caller can ask for a copy that differs from its original. */
 export interface Exceptions {
-  /** A thief may have made the original, so drop setuid, setgid, and all extended attributes but ACLs and `user.*`. */
+  /** A thief may have made the original, so drop setuid, setgid, and all extended attributes but valid ACLs and `user.*`. */
   dropsPrivileges?: boolean
   /** Nobody may execute the copy. */
   dropsExecute?: boolean
@@ -46,6 +46,7 @@ export function attributesFor(original: Original, entered: () => Permissions[], 
 }
 
 function isHarmless(xattr: Xattr): boolean {
-  const [name] = xattr
-  return isAcl(xattr) || (name.toString('latin1').startsWith('user.') && !isReservedXattr(name))
+  const [name, value] = xattr
+  if (isAcl(xattr)) return aclMode(value) !== undefined
+  return name.toString('latin1').startsWith('user.') && !isReservedXattr(name)
 }
