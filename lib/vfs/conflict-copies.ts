@@ -84,7 +84,7 @@ export class OpenCopies {
       const inode = tree.get(ino)
       const lost = inode && tree.lostName(inode)
       if (!lost) continue
-      void engine.submit({ type: 'link', ino, parent: lost.dir, name: lost.name, time: clock.now() })
+      void engine.submit({ type: 'link', ino, parent: lost.dir, name: lost.name, time: clock.now(), facts: { reason: 'recovery' } })
       this.#entryChanged(lost.dir, lost.name)
     }
   }

@@ -19,12 +19,13 @@ export interface HiddenEditsHost extends TidyingHost {
 export function revealEdits(host: HiddenEditsHost, changes: ChangeSet): void {
   const { replica, clock } = host
   if (!replica.engine.rules.mergesContent || tidyingOf(host) === 'never') return
+  const facts = { reason: 'hidden-edit' } as const
   for (const ino of changes.hidden)
-    if (replica.tree.get(ino)?.nlink) void replica.engine.submit({ type: 'setattr', ino, ctime: clock.now() })
+    if (replica.tree.get(ino)?.nlink) void replica.engine.submit({ type: 'setattr', ino, ctime: clock.now(), facts })
   for (const ino of changes.dentries.keys()) {
     if (!hidesNames(replica.tree, ino, changes)) continue
     const time = clock.now()
-    void replica.engine.submit({ type: 'setattr', ino, mtime: time, ctime: time })
+    void replica.engine.submit({ type: 'setattr', ino, mtime: time, ctime: time, facts })
   }
 }
 

@@ -206,7 +206,7 @@ export class MinorCopies implements MergeFollower {
       else this.#fresh.delete(ino)
       if (found && !isBusy) {
         if (verdict === 'prefer') this.#prefer(found.copy, found.name)
-        else removeCopy(this.#host, found.copy, { parent: found.copy.parent, name: found.name })
+        else removeCopy(this.#host, found.copy, { parent: found.copy.parent, name: found.name }, 'minor-copy')
       }
       if (isOver()) break
     }
@@ -216,7 +216,8 @@ export class MinorCopies implements MergeFollower {
   #prefer({ ino, parent }: Inode, name: Buffer): void {
     const { posix } = this.#host
     const plain = plainName(name)
-    if (posix.rename(parent, name, parent, plain, 0) !== '') return void this.#undecided.add(ino)
+    const outcome = posix.rename(parent, name, parent, plain, 0, undefined, { facts: { reason: 'minor-copy' } })
+    if (outcome !== '') return void this.#undecided.add(ino)
     for (const entry of [name, plain]) posix.watchers.tell(null, (watcher) => watcher.entryChanged(parent, entry))
     posix.watchers.events.moved(parent, name, parent, plain, ino, undefined)
   }

@@ -1,5 +1,6 @@
 /** Deletes the tree of a snapshot in batches, level by level. */
 import { slicer } from '../../clock.js'
+import type { Reason } from '../../log/facts.js'
 import type { Tree } from '../../tree/tree.js'
 import { entriesOf } from '../../tree/walk.js'
 import type { Posix } from '../../vfs/posix.js'
@@ -21,10 +22,11 @@ export async function removeTree(
   parent: number,
   name: Buffer,
   mustStop: () => boolean,
+  reason: Reason = 'snapshot',
 ): Promise<void> {
   const pause = slicer()
   const unlink = async (entry: Entry, isDir: boolean): Promise<void> => {
-    const outcome = await posix.unlink(entry.parent, entry.name, isDir)
+    const outcome = await posix.unlink(entry.parent, entry.name, isDir, { reason })
     // Another device may be removing the same snapshot.
     if (outcome !== 'ENOENT') checkOutcome(outcome)
   }

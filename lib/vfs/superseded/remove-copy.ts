@@ -1,4 +1,5 @@
 import type { Clock } from '../../clock.js'
+import type { Reason } from '../../log/facts.js'
 import type { UnlinkOp } from '../../log/ops.js'
 import type { Replica } from '../../replica/replica.js'
 import type { Inode } from '../../tree/inode.js'
@@ -21,9 +22,10 @@ export function removeCopy(
   { clock, posix, replica }: RemoveCopyHost,
   copy: Inode,
   { parent, name }: CopyName,
+  reason: Reason,
 ): boolean {
   const { engine, tree } = replica
-  const op: UnlinkOp = { type: 'unlink', parent, name, ino: copy.ino, dir: false, time: clock.now() }
+  const op: UnlinkOp = { type: 'unlink', parent, name, ino: copy.ino, dir: false, time: clock.now(), facts: { reason } }
   op.basis = { file: describe(tree.rows, copy, 0), keeps: [], isRevised: true }
   if (copy.nlink > 1) op.basis.isLinked = true
   if (engine.ownLog!.submitMerged(op) !== '') return false

@@ -93,7 +93,7 @@ export class SupersededCopies implements MergeFollower {
       const isIdle = copy?.isFile && copy.nlink > 0 && !copy.pending && !files.find(ino)?.writers
       const place = isIdle && supersededName(replica, index, copy)
       // A copy with hard links may have another conflict name.
-      if (place && removeCopy(this.#host, copy, place) && copy.nlink > 0) this.#due.add(ino)
+      if (place && removeCopy(this.#host, copy, place, 'superseded-copy') && copy.nlink > 0) this.#due.add(ino)
       if (isOver()) return
     }
   }

@@ -3,7 +3,8 @@ import type { Clock, Time } from '../../clock.js'
 import { fail } from '../../errors.js'
 import type { Files } from '../../file/files.js'
 import { MAX_NAME_BYTES } from '../../limits.js'
-import { INO_HIGH, type Op, type UnlinkOp } from '../../log/ops.js'
+import type { Reason } from '../../log/facts.js'
+import { INO_HIGH, type FactualOp, type UnlinkOp } from '../../log/ops.js'
 import type { CausalEngine } from '../../order/causal/engine.js'
 import type { Replica } from '../../replica/replica.js'
 import { cloneUnlinked } from '../../tree/clone.js'
@@ -11,11 +12,12 @@ import { withSuffix, type Suffix } from '../../tree/companions.js'
 import { conflictName } from '../../tree/conflict-name.js'
 import { isUnchanged, markContent, type ContentMark } from '../../tree/content-mark.js'
 import { authorOf, S_IFREG, type Inode } from '../../tree/inode.js'
-import { closingOp, foldersAbove, foldersFrom, permissionsOf } from '../../tree/inode-permissions.js'
+import { foldersAbove, foldersFrom, permissionsOf } from '../../tree/inode-permissions.js'
 import { closedBy, closedByFolders } from '../../tree/permissions.js'
 import type { Extent } from '../../tree/rows.js'
 import { describe, sizeOf, slice } from '../../tree/seen-file.js'
 import type { Outcome } from '../../tree/tree.js'
+import { TreeWriter } from '../../tree/writer/tree-writer.js'
 import type { Posix } from '../posix.js'
 import { NodeNumbers } from './node-numbers.js'
 
@@ -211,9 +213,10 @@ export class ViewTree {
       closed =
         closedBy(own, permissionsOf(tree, original)) |
         closedByFolders(own, foldersAbove(tree, original), foldersFrom(tree, dir))
-    const op = closingOp(tree, clone, closed, clock.now())
-    if (!op) return
-    check(replica.applyLocal(op))
+    if ((clone.mode & closed) === 0) return
+    const submit = (op: FactualOp): Outcome => replica.applyLocal(op)
+    const host = { tree, now: () => clock.now(), newIno: () => replica.journal.newIno(), submit }
+    check(new TreeWriter(host, 'privacy').close(clone, closed))
     posix.watchers.tell(null, (watcher) => watcher.inodeChanged(clone.ino, -1, 0))
   }
 
@@ -282,7 +285,7 @@ export class ViewTree {
     } = this.#host
     const place = tree.lostName(inode)
     if (!place) return
-    this.#merge({ type: 'link', ino: inode.ino, parent: place.dir, name: place.name, time: clock.now() })
+    this.#merge({ type: 'link', ino: inode.ino, parent: place.dir, name: place.name, time: clock.now() }, 'recovery')
     this.#changed(place)
   }
 
@@ -327,8 +330,9 @@ export class ViewTree {
    * Applies an op here by the rules that other devices will use for it. Its basis keeps nothing: the op is neither a
    * save nor the resolution of a conflict, and must not bring back files that other devices remove concurrently.
    */
-  #merge(op: Op): void {
+  #merge(op: FactualOp, reason: Reason = 'journal'): void {
     const { replica } = this.#host
+    op.facts = { reason }
     // Recovery from the redo file would apply it as a new op and find its name taken, so it must go into a commit.
     replica.journal.touched()
     check(this.#engine.submitMerged(op))
