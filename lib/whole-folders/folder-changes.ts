@@ -1,6 +1,7 @@
 /** Tells which whole folders this device has changed, and which ones an arriving op would change. */
+import { isTidying } from '../log/facts.js'
 import { S_IFDIR, S_IFMT } from '../log/fields.js'
-import { INO_HIGH, type Op } from '../log/ops.js'
+import { INO_HIGH, isFactual, type Op } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import { isConflictName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
@@ -9,7 +10,6 @@ import { folderName } from '../tree/tree-units.js'
 import { isPutAside, kindOf, type WholeFolders } from '../tree/whole-folders.js'
 import { REFTABLES } from '../tree/whole-folder-kinds.js'
 import { MinorFiles } from '../tree/minor-files.js'
-import { TidyingOps } from './tidying-ops.js'
 
 /** The inodes in or at which an op changes what programs read. dfs tidies up conflict copies by itself. */
 function placesOf(tree: Tree, op: Op): number[] {
@@ -21,8 +21,9 @@ function placesOf(tree: Tree, op: Op): number[] {
   return 'parent' in op && !isConflictName(op.name) ? [op.parent] : []
 }
 
-/** Whether an op concerns only minor files. `here` gives the folder of this tree that a parent stands for. */
+/** Whether an op only tidies up, or concerns only minor files. `here` gives the folder of this tree that a parent stands for. */
 function isMinor(tree: Tree, minor: MinorFiles, op: Op, here = (ino: number): number => ino): boolean {
+  if (isFactual(op) && isTidying(op)) return true
   if (op.type === 'content') return minor.roleOf(tree.get(op.ino)) !== undefined
   if (op.type === 'rename' && !minor.roleAt(here(op.newParent), op.newName)) return false
   return 'parent' in op && minor.roleAt(here(op.parent), op.name) !== undefined
@@ -33,14 +34,12 @@ export class ArrivingChanges {
   /** The folders here with which a merge will unite those that the arriving ops create. */
   readonly #namesakes = new Map<number, number>()
   readonly #minor: MinorFiles
-  readonly #tidying: TidyingOps
 
   constructor(
     private readonly tree: Tree,
     private readonly folders: WholeFolders,
   ) {
     this.#minor = new MinorFiles(tree)
-    this.#tidying = new TidyingOps(tree)
   }
 
   /** Call it for the ops in their order. */
@@ -61,7 +60,7 @@ export class ArrivingChanges {
     const folders = places.flatMap(
       (ino) => this.folders.around(ino) ?? this.folders.around(this.#successorOf(ino)) ?? [],
     )
-    return folders.length > 0 && (isMinor(tree, this.#minor, op, here) || this.#tidying.isCertain(op)) ? [] : folders
+    return folders.length > 0 && isMinor(tree, this.#minor, op, here) ? [] : folders
   }
 
   /** For an inode in a removed folder, the folder that has taken its place. A merge would unite the two. */
@@ -81,8 +80,6 @@ export class ArrivingChanges {
 export class OwnChanges {
   /** The counter of the last op that has changed each folder, among those from `#from` to before `#to`. */
   readonly #last = new Map<number, number>()
-  /** The same without the ops that are likely to be tidying. */
-  readonly #lastWork = new Map<number, number>()
   #from = 0
   #to = 0
 
@@ -92,14 +89,13 @@ export class OwnChanges {
   ) {}
 
   /** Whether an op from the counter `from` on has changed the folder. dfs's own tidying is no change. */
-  hasChanged(folder: Inode, from: number, folders: WholeFolders, isMixed: boolean): boolean {
+  hasChanged(folder: Inode, from: number, folders: WholeFolders): boolean {
     if (from < this.#from || from > this.#to) {
       this.#last.clear()
-      this.#lastWork.clear()
       this.#from = this.#to = from
     }
     const { tree, applier } = this.replica
-    const [order, minor, tidying] = [applier.order.to, new MinorFiles(tree), new TidyingOps(tree)]
+    const [order, minor] = [applier.order.to, new MinorFiles(tree)]
     for (; ; this.#to++) {
       const id = this.inc * INO_HIGH + this.#to
       const op = order.unsettled.opOf(id) ?? order.openOp(id)
@@ -107,10 +103,9 @@ export class OwnChanges {
       // Choosing a version counts as a change, so that the opposite choice on another device cannot delete it.
       const places = op.type === 'rename' && isConflictName(op.name) ? [op.ino] : placesOf(tree, op)
       const changed = places.flatMap((ino) => folders.around(ino) ?? [])
-      if (tidying.isCertain(op) || changed.length === 0 || isMinor(tree, minor, op)) continue
+      if (changed.length === 0 || isMinor(tree, minor, op)) continue
       for (const { ino } of changed) this.#last.set(ino, this.#to)
-      if (!tidying.isLikely(op)) for (const { ino } of changed) this.#lastWork.set(ino, this.#to)
     }
-    return ((isMixed ? this.#lastWork : this.#last).get(folder.ino) ?? -1) >= from
+    return (this.#last.get(folder.ino) ?? -1) >= from
   }
 }

@@ -2,12 +2,14 @@
 import { slicer } from '../clock.js'
 import { GitFolders, type GitFolder } from '../git/directories.js'
 import { isObject } from '../git/pruned-objects.js'
-import { plainName } from '../tree/conflict-name.js'
+import { isConflictName, plainName } from '../tree/conflict-name.js'
 import { INO_HIGH, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { entriesOf } from '../tree/walk.js'
 import { MinorFiles } from '../tree/minor-files.js'
-import { isTidyingName } from './tidying-ops.js'
+
+/** A conflict branch, or a reflog that is named like one (`conflictRef`). */
+const CONFLICT_REF = /-conflict-[\w-]{1,40}-[0-9a-f]{5,16}$/
 
 const logOf = (id: number): number => Math.floor(id / INO_HIGH)
 
@@ -48,11 +50,13 @@ export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonl
 }
 
 /**
- * Besides making branches and copies, dfs brings back objects and creates folders. A program could do the latter too, but
- * an object is of use only once a ref or the index has changed.
+ * The ops and their reasons may be gone by now, so this goes by names. Besides making branches and copies, dfs brings back
+ * objects and creates folders. A program could do the latter too, but an object is of use only once a ref or the index has
+ * changed.
  */
 function mayBeTidying({ path }: GitFolder, name: Buffer, inode: Inode): boolean {
-  return inode.isDir || (inode.isFile && (isTidyingName(name) || isObject(path + name.toString('latin1'))))
+  const text = name.toString('latin1')
+  return inode.isDir || (inode.isFile && (isConflictName(name) || CONFLICT_REF.test(text) || isObject(path + text)))
 }
 
 function hasSameContents(tree: Tree, a: Inode, b: Inode): boolean {

@@ -182,9 +182,8 @@ export class VersionSaver implements MergeGate, MergeFollower {
       const minor = new MinorFiles(tree)
       const isWork = (file: Inode): boolean =>
         file.nlink > 0 && folders.around(file.ino)?.ino === folder.ino && !minor.roleOf(file)
-      const isMixed = this.#isMixed(folder)
       const isChanged =
-        [...unseen].some(([inc, from]) => this.#changesOf(inc).hasChanged(folder, from, folders, isMixed)) ||
+        [...unseen].some(([inc, from]) => this.#changesOf(inc).hasChanged(folder, from, folders)) ||
         [...files.dirtyFiles()].some(({ inode }) => isWork(inode))
       if (!isChanged && !this.#mustWaitFor(folder)) return []
       const savedBy = this.#savingOps(folder)
@@ -213,14 +212,6 @@ export class VersionSaver implements MergeGate, MergeFollower {
 
   #changesOf(inc: number): OwnChanges {
     return this.#own.get(inc) ?? this.#own.set(inc, new OwnChanges(this.#host.replica, inc)).get(inc)!
-  }
-
-  /** Whether any device has an unresolved copy of the folder. */
-  #isMixed(folder: Inode): boolean {
-    const { tree, versions } = this.#host
-    return versions.folders.some(
-      (copy) => versionNoteOf(tree, copy)?.mixed === folderId(tree, folder) && isConflictName(folderName(tree, copy)),
-    )
   }
 
   /** The ops that have completed this device's unresolved copies of a folder. */
@@ -315,7 +306,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
       announce(to.name)
     } finally {
       instant.close()
-      await removeTree(host, parent.ino, temporary, () => this.#isClosed)
+      await removeTree(host, parent.ino, temporary, () => this.#isClosed, 'folder-version')
       if (!this.#isClosed) unfinished.ended(temporary)
       announce(temporary)
     }

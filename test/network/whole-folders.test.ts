@@ -170,10 +170,7 @@ for (const retention of IS_LONG ? ['auto', '0'] : ['0']) {
 }
 
 test('opposite choices on two devices lose neither version', async (t) => {
-  const { group, a, b } = await inConflict(t)
-  // If both devices tidy up at the same moment, each saves a further version for the other's changes.
-  const isSuspended = b.tasks.isSuspended.bind(b.tasks)
-  b.tasks.isSuspended = (task) => task === 'offline-work' || isSuspended(task)
+  const { group, a } = await inConflict(t)
   const keepMine = (drive: Drive) => drive.resolveConflict('/db', 'mine')
   await group.write(keepMine, keepMine)
   await hasVersions(group.drives)
