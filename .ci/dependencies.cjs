@@ -85,6 +85,10 @@ const INODE = '^lib/tree/inode\\.ts$'
 const NOT_IN_DAEMON =
   '^(lib/(keys/passphrase|service/launch|service/systemd/units|transfer/sync-file-system|gateway/thumbnails/render)\\.ts|mount/native/install\\.mjs)$'
 
+/** Besides the one writer, these only pass on or rearrange the content that a file has already. */
+const WRITES_CONTENT =
+  '^lib/(tree/(writer/tree-writer|introduce|basis-notes)|maintenance/repack/restore-sources|vfs/redundant-copies)\\.ts$'
+
 module.exports = {
   forbidden: [
     { name: 'no-circle', severity: 'error', from: {}, to: { circular: true } },
@@ -102,6 +106,13 @@ module.exports = {
       severity: 'error',
       from: { path: '^(lib|mount)/', pathNot: ['^lib/util/start-program\\.ts$', NOT_IN_DAEMON] },
       to: { path: '^(node:)?child_process$', dependencyTypesNot: ['type-only'] },
+    },
+    {
+      name: 'files-are-copied-by-the-one-writer',
+      comment: 'use TreeWriter (lib/tree/writer/)',
+      severity: 'error',
+      from: { path: '^(lib|mount|bin)/', pathNot: WRITES_CONTENT },
+      to: { path: '^lib/tree/clone-content\\.ts$' },
     },
     {
       name: 'merge-rules-know-no-local-state',

@@ -50,4 +50,17 @@ export default ts.config(
       ],
     },
   },
+  {
+    // These folders change files by themselves.
+    files: ['lib/{git,history,join,mailbox,offline-work,replica,whole-folders}/**/*.ts'],
+    rules: {
+      'no-restricted-syntax': [
+        'error',
+        ...[
+          "ObjectExpression > Property[key.name='type'][value.value='create']",
+          "CallExpression[callee.property.name=/^(make|makeUnlinked|makeWhole|perform)$/]:matches([callee.object.name='posix'], [callee.object.property.name='posix'])",
+        ].map((selector) => ({ selector, message: 'Create files with TreeWriter (lib/tree/writer/).' })),
+      ],
+    },
+  },
 )

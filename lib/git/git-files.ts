@@ -99,6 +99,7 @@ export class GitFiles {
     const [dir, name] = this.#placeOf(path)
     const access = accessFor(tree, sources, dir)
     const content = { data: Buffer.from(`${line}\n`), xattrs: [], mtime: clock.now(), access, facts: FACTS }
+    // eslint-disable-next-line no-restricted-syntax -- The content is new, and no copy of a file.
     return this.#created(dir, name, posix.makeWhole(dir.ino, name, access, content) ?? 'EBUSY')
   }
 
@@ -179,6 +180,7 @@ export class GitFiles {
       const folder = names.slice(0, depth).join('/')
       if (this.at(folder)) continue
       const [dir, name] = this.#placeOf(folder)
+      // eslint-disable-next-line no-restricted-syntax -- It is a new folder, and inherits like one that git creates.
       this.#created(dir, name, await this.#host.posix.make(dir.ino, name, dir.mode, 0, dir, { facts: FACTS }))
     }
   }

@@ -1,9 +1,7 @@
-/** Reads and lowers the permissions of inodes in a tree. permissions.ts decides by how much. */
-import type { Time } from '../clock.js'
-import type { SetAttrOp, XattrOp } from '../log/ops.js'
+/** Reads the permissions of inodes in a tree, and compares them by the rules of permissions.ts. */
 import { ACL_ACCESS, chmodAcl } from './acl.js'
 import { ROOT_INO, S_IFMT, type Inode } from './inode.js'
-import { closedBy, closedByFolders, closing, type Permissions } from './permissions.js'
+import { closedBy, closedByFolders, type Permissions } from './permissions.js'
 
 export interface PermissionsTree {
   get(ino: number): Inode | undefined
@@ -49,21 +47,6 @@ export function closedLike(sourceTree: NamedTree, source: Inode, tree: NamedTree
   for (const way of waysTo(tree, subject))
     closed |= formerWays.reduce((bits, former) => bits & closedByFolders(permissions, former, way), -1)
   return closed
-}
-
-/** The op that takes the `closed` bits from an inode, unless it has none of them. */
-export function closingOp(
-  tree: PermissionsTree,
-  inode: Inode,
-  closed: number,
-  ctime: Time,
-): SetAttrOp | XattrOp | undefined {
-  if (inode.isLink || (inode.mode & closed) === 0) return undefined
-  const [{ ino }, mode] = [inode, closing(inode.mode, closed) & 0o7777]
-  const acl = tree.getXattr(inode, ACL_ACCESS)
-  return acl
-    ? { type: 'xattr', ino, name: ACL_ACCESS, value: chmodAcl(acl, mode), mode, ctime }
-    : { type: 'setattr', ino, mode, ctime }
 }
 
 /** The kernel checks the ACL instead of the mode, so both must agree. */

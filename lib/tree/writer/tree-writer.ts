@@ -14,11 +14,12 @@ import { MAX_CREATE_XATTRS } from '../../limits.js'
 import type { Reason } from '../../log/facts.js'
 import { S_IFDIR, S_IFLNK, S_IFMT, S_IFREG } from '../../log/fields.js'
 import type { CreateOp, FactualOp, RenameOp } from '../../log/ops.js'
+import { ACL_ACCESS, chmodAcl } from '../acl.js'
 import { wholeContent } from '../clone-content.js'
 import { conflictName } from '../conflict-name.js'
-import { closingOp, foldersFrom, permissionsOf } from '../inode-permissions.js'
+import { foldersFrom, permissionsOf } from '../inode-permissions.js'
 import type { Inode } from '../inode.js'
-import { closedBy, closedByFolders, type Permissions } from '../permissions.js'
+import { closedBy, closedByFolders, closing, type Permissions } from '../permissions.js'
 import { isReservedXattr } from '../settings.js'
 import type { Outcome, Tree } from '../tree.js'
 import { attributesFor, type Exceptions } from './attributes.js'
@@ -248,9 +249,9 @@ export class TreeWriter<O extends Eventual = Outcome> {
     if (!inode) return 'ENOENT'
     if (this.#isTaken({ parent, name })) return 'EEXIST'
     const op: FactualOp = { type: 'link', ino, parent, name, time: this.#host.now() }
-    const closing = this.#close(inode, this.#closedAt(inode, left, parent))
+    const steps = this.#close(inode, this.#closedAt(inode, left, parent))
     // Other devices may have freed a file without a name, and would miss a change of its mode.
-    return inode.nlink === 0 ? (yield op) || (yield* closing) : (yield* closing) || (yield op)
+    return inode.nlink === 0 ? (yield op) || (yield* steps) : (yield* steps) || (yield op)
   }
 
   *#move(
@@ -292,8 +293,12 @@ export class TreeWriter<O extends Eventual = Outcome> {
   }
 
   *#close(inode: Inode, closed: number): Steps<Outcome> {
-    const op = closingOp(this.#tree, inode, closed, this.#host.now())
-    return op ? yield op : ''
+    if (inode.isLink || (inode.mode & closed) === 0) return ''
+    const [{ ino }, mode, ctime] = [inode, closing(inode.mode, closed) & 0o7777, this.#host.now()]
+    const acl = this.#tree.getXattr(inode, ACL_ACCESS)
+    return yield acl
+      ? { type: 'xattr', ino, name: ACL_ACCESS, value: chmodAcl(acl, mode), mode, ctime }
+      : { type: 'setattr', ino, mode, ctime }
   }
 
   *#all(ops: readonly FactualOp[]): Steps<Outcome> {
