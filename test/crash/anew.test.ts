@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { NetworkConfig } from '../../lib/config.js'
 import { Drive } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
+import { MAX_CREATE_XATTRS } from '../../lib/limits.js'
 import { Journal } from '../../lib/log/journal.js'
 import { ServedNetwork } from '../../lib/service/network.js'
 import { scratchDir } from '../helpers/scratch.js'
@@ -67,6 +68,8 @@ test('killed at each step of beginning anew', async (t) => {
   await write(b, '/both', 'of b')
   await b.mkdir('/new')
   await write(b, '/new/file', 'only here')
+  // The op that creates the file has no room for one more.
+  for (let i = 0; i < MAX_CREATE_XATTRS; i++) await b.setXattr('/new/file', Buffer.from(`user.${i}`), Buffer.from('x'))
   await b.setXattr('/new/file', Buffer.from('user.kept'), Buffer.from('with it'))
   await b.sync()
   // As if it had been silent for long: its log ends.
@@ -136,6 +139,7 @@ test('killed at each step of beginning anew', async (t) => {
     await opened(at('again'), async (drive) => {
       t.alike(await treeOf(drive), after, `${cut}: the rest is done, and nothing twice`)
       t.is((await drive.getXattr('/new/file', Buffer.from('user.kept'))).toString(), 'with it', cut)
+      t.is((await drive.listXattrs('/new/file')).length, MAX_CREATE_XATTRS + 1, cut)
     })
   }
 })
