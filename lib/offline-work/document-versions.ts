@@ -17,13 +17,15 @@ export interface Version {
   tip: number
 }
 
-/** The versions that have a name, in the order of their last ops. */
+/** The versions that have a name, in the order of their last ops. None if the document has not parted at this file. */
 export function versionsOf(scene: Scene, original: number): Version[] {
   const { ops } = scene
-  const successors = ops
-    .stepsFrom(original)
-    .flatMap((step) => (ops.isTidying(step.id) ? [] : chainsFrom(scene, [step])))
-  const all = [...successors.flatMap((steps) => succeeding(scene, steps) ?? []), ...unsucceeded(scene, original)]
+  const steps = ops.stepsFrom(original).filter(({ id }) => !ops.isTidying(id))
+  const isApart = (id: number): boolean => steps.every((step) => ops.areConcurrent(step.id, id))
+  // A document may have been saved thousands of times, so the chain is followed only from where it forks.
+  if (steps.length < 2 && !ops.writesTo(original).some(isApart)) return []
+  const chains = steps.flatMap((step) => chainsFrom(scene, [step]))
+  const all = [...chains.flatMap((chain) => succeeding(scene, chain) ?? []), ...unsucceeded(scene, original, isApart)]
   return all.filter(({ file }) => file.isFile && file.nlink > 0).sort((a, b) => ops.compare(a.tip, b.tip))
 }
 
@@ -86,10 +88,8 @@ function succeeding(scene: Scene, steps: Step[]): Version | undefined {
 }
 
 /** The original itself, if a device has moved it or written to it while it was being replaced elsewhere. */
-function unsucceeded(scene: Scene, ino: number): Version[] {
+function unsucceeded(scene: Scene, ino: number, isApart: (id: number) => boolean): Version[] {
   const { tree, ops, places } = scene
-  const steps = ops.stepsFrom(ino).filter(({ id }) => !ops.isTidying(id))
-  const isApart = (id: number): boolean => steps.every((step) => ops.areConcurrent(step.id, id))
   const file = tree.get(ino)
   const own = ops.writesTo(ino).filter(isApart)
   const tip = own.sort((a, b) => ops.compare(a, b)).at(-1)
