@@ -53,7 +53,7 @@ export interface Basis {
   keeps?: Kept[]
   /** The op gives a file the name of a conflict copy, as a resync does, and the file is listed as one. */
   isCopy?: true
-  /** The op removes one of several names of a file, and so does not mean to remove the content. */
+  /** The op removes or replaces one of several names of a file, and so does not mean to remove the content. */
   isLinked?: true
   /** The op is merged by the rules `merge-2` (docs/internals/merging.md, "Stored ops"). */
   isRevised?: true

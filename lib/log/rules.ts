@@ -18,6 +18,8 @@ export interface Rules {
   aliases?: readonly number[]
   /** For the removal of a conflict copy: dfs removes it only because its original has all its lines. */
   isJoined?: boolean
+  /** For a rename: the file has further names on its device. */
+  movesLink?: boolean
 }
 
 export const MAX_ALIASES = 4096
@@ -29,12 +31,14 @@ const MERGE_4 = 4
 const WRITTEN_NAME = 8
 const ALIASES = 16
 const JOINED = 32
-const KNOWN = REVIVES | MERGE_4 | WRITTEN_NAME | ALIASES | JOINED
+const MOVES_LINK = 64
+const KNOWN = REVIVES | MERGE_4 | WRITTEN_NAME | ALIASES | JOINED | MOVES_LINK
 
 /** `putId` writes the number of an inode or an op. */
 export function encodeRules(w: Writer, rules: Rules, putId: (id: number) => void): void {
-  const { revives, isMerge4, writtenName, aliases, isJoined } = rules
-  const fields = (writtenName ? WRITTEN_NAME : 0) | (aliases ? ALIASES : 0) | (isJoined ? JOINED : 0)
+  const { revives, isMerge4, writtenName, aliases, isJoined, movesLink } = rules
+  const fields =
+    (writtenName ? WRITTEN_NAME : 0) | (aliases ? ALIASES : 0) | (isJoined ? JOINED : 0) | (movesLink ? MOVES_LINK : 0)
   w.uint((revives ? REVIVES : 0) | (isMerge4 ? MERGE_4 : 0) | fields)
   if (revives) putId(revives)
   if (writtenName) {
@@ -56,6 +60,7 @@ export function decodeRules(flags: number, r: Reader, getId: () => number): Rule
   if (flags & WRITTEN_NAME) rules.writtenName = { parent: getId(), name: r.bytes(MAX_NAME_BYTES) }
   if (flags & ALIASES) rules.aliases = Array.from({ length: r.count(MAX_ALIASES) }, getId)
   if (flags & JOINED) rules.isJoined = true
+  if (flags & MOVES_LINK) rules.movesLink = true
   return rules
 }
 

@@ -1,5 +1,6 @@
 /** Adds the basis (lib/log/basis.ts) to the ops of this device, just before they are applied on a shared drive. */
 import { MAX_KEPT, type Basis } from '../log/basis.js'
+import { isTidying } from '../log/facts.js'
 import { isBased, type BasedOp, type ContentOp, type Op, type RenameOp, type UnlinkOp } from '../log/ops.js'
 import { MAX_ALIASES, type Rules } from '../log/rules.js'
 import { RecentMap } from '../util/recent-map.js'
@@ -61,10 +62,16 @@ export class BasisNotes {
     const writtenName = op.type === 'content' ? this.#usedNames.get(op.ino) : undefined
     if (writtenName) op.rules.writtenName = writtenName
     if (op.type === 'unlink' && op.facts?.reason === 'joined-log') op.rules.isJoined = true
+    if (op.type === 'rename' && this.#hasHardLinks(op.ino)) op.rules.movesLink = true
     const aliases = op.type === 'rename' ? this.#aliasesOf(op) : []
     // Under the earlier rules, a move takes all united directories along.
     if (aliases.length > MAX_ALIASES) op.rules = {}
     else if (aliases.length > 0) op.rules.aliases = aliases
+  }
+
+  #hasHardLinks(ino: number): boolean {
+    const inode = this.#rows.get(ino)
+    return inode !== undefined && !inode.isDir && inode.nlink > 1
   }
 
   /** The other numbers of the directories that an op moves. */
@@ -182,7 +189,11 @@ export class BasisNotes {
       return {}
     }
     const basis = over ? this.#removing(over) : this.#filling(op, op.newParent, op.newName)
-    if (over?.isFile && over.nlink > 1) basis.replaces = { ino: over.ino, since: 0 }
+    if (over?.isFile && over.nlink > 1) {
+      basis.replaces = { ino: over.ino, since: 0 }
+      // dfs counts on the other name to keep the contents, but another device may be removing that.
+      if (isTidying(op)) basis.isLinked = true
+    }
     this.#note(keyOf(op.parent, op.name), inode, id)
     const original = this.#originalOf(inode, op)
     if (!original) return basis

@@ -234,7 +234,8 @@ export class Merge {
     if (!source && inode.nlink > 0 && (inode.isDir || inode.nlink === 1)) {
       // Moved by another meanwhile: the later move is where it ends.
       const place = this.#state.placeOf(inode)
-      if (place) source = { dir: this.#state.get(place.parent)!, name: place.name }
+      // Another hard link that its device knew stays where it is.
+      if (place && !(op.rules?.movesLink && view.sees(Math.abs(place.op)))) source = { dir: this.#state.get(place.parent)!, name: place.name }
       if (source && source.dir !== from) leaveDirectory(this.#state, inode, source.dir, to)
     }
     let name = op.newName

@@ -24,8 +24,13 @@ check('a write or a move wins against a removal', FILE, [
   [['mv f g, mv g f', 'rm f'], 'f=1'],
 ])
 
+test('a move wins against the removal of a file that was moved elsewhere, and displaced there', (t) => {
+  t.is(outcomeOf(`${FILE}, 1 sync, 1 mv f g, 2 mv f h, 1 create h, 2 rm h`), 'g=1 h=')
+})
+
 check('a file goes only with its last hard link', `${FILE}, 1 ln f g`, [
   [['rm f', 'rm g'], 'f=1', 'g=1'],
+  [['rm f', 'mv f h'], 'g=1 h=1'],
   [['create tmp, mv tmp f', 'create tmp, mv tmp g'], 'f= g='],
 ])
 

@@ -40,6 +40,7 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
     [{ revives: INO_HIGH + 9 }, '12010109'],
     [{ isMerge4: true }, '1204'],
     [{ isMerge4: true, isJoined: true }, '1224'],
+    [{ isMerge4: true, movesLink: true }, '1244'],
     [{ isMerge4: true, writtenName: { parent: 1, name: op.name } }, '120c00010166'],
     [{ isMerge4: true, aliases: [INO_HIGH + 2, INO_HIGH + 3] }, '12140201020103'],
   ] as const) {
@@ -63,7 +64,7 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
   t.is(seen.take().toString('hex'), encoded)
   t.alike(decodeOp(new Reader(Buffer.from(encoded, 'hex')), codec), chmod)
   const malformed = {
-    'unknown rules': `1244${link}`,
+    'unknown rules': `128401${link}`,
     'a field of merge-4 without its mark': `120800010166${link}`,
     'a former mode of another op': `12020000${link}`,
     'rules after the basis': `11001200${link}`,

@@ -4,6 +4,7 @@
  */
 import type { BasedOp, RenameOp } from '../../log/ops.js'
 import { splitSuffix } from '../companions.js'
+import { placementsOf } from './placements.js'
 import type { MergeInode, MergeState, View } from './state.js'
 
 /** The op `id` has moved `inode`, and has to take effect again. */
@@ -28,7 +29,7 @@ export class MergeMoves {
     if (op.type === 'content' || !op.rules || op.basis?.keeps) return undefined
     const state = this.#state
     const move = this.#unseenMove(op.basis?.replaces?.ino ?? victimOf(op))
-    const by = move?.inode.nlink === 1 ? Math.abs(state.placeOf(move.inode)!.op) : 0
+    const by = move?.inode.nlink === 1 ? this.#lastMoveOf(move.inode) : 0
     if (!move || by === 0 || !view.sees(by) || state.compare(by, move.id) < 0) return undefined
     const winner = state.opOf(by)
     return winner?.type === 'rename' && winner.ino === move.op.ino ? move : undefined
@@ -47,6 +48,14 @@ export class MergeMoves {
       if (move) moves.push(move)
     }
     return moves
+  }
+
+  /** The op that has given a file its name, or under `merge-4`, the name from which a merge has displaced it. */
+  #lastMoveOf(inode: MergeInode): number {
+    const state = this.#state
+    const by = Math.abs(state.placeOf(inode)!.op)
+    const isDisplaced = state.isMerge4 && state.conflictOf(inode.ino)?.op === by
+    return (isDisplaced && placementsOf(state, inode.ino).at(-1)?.id) || by
   }
 
   /** The last concurrent move of a file, unless a device that knew of it has moved or removed the file since. */
