@@ -26,10 +26,10 @@ function noteHiding({ tree, ops, places, notice }: Scene, ino: number, hidings: 
   if (facts?.reason === 'moved-save' && facts.succession) notice({ kind: 'hidden', ino, op: move.id })
 }
 
-function check({ tree, ops, notice }: Scene, ino: number, hidings: Map<number, number>): void {
+function check({ tree, ops, places, notice }: Scene, ino: number, hidings: Map<number, number>): void {
   const inode = tree.get(ino)
   if (!inode?.nlink) return
-  for (const item of [inode, ...foldersUpFrom(tree, inode.parent)]) {
+  for (const item of [inode, ...foldersUpFrom(tree, places.parentOf(inode))]) {
     const hiding = hidings.get(item.ino)
     const isUnaware = (write: number): boolean =>
       !ops.isTidying(write) && !ops.isNaming(item.ino, write) && ops.areConcurrent(write, hiding!)

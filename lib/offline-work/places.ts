@@ -42,9 +42,15 @@ export class Places {
     return inode && { inode, op: Math.abs(entry.op) }
   }
 
+  /** The folder that has a name of a file or folder. A file's `parent` may be that of a hard link which is gone. */
+  parentOf(inode: Inode): number {
+    const name = inode.isDir || inode.nlink === 0 ? undefined : this.#tree.rows.findName(inode.parent, inode.ino)
+    return name?.parent ?? inode.parent
+  }
+
   /** The name of a file or folder that has one. */
   of(inode: Inode): Name {
-    const [tree, dir] = [this.#tree, inode.parent]
+    const [tree, dir] = [this.#tree, this.parentOf(inode)]
     const listing = this.#listings.get(dir)
     const name = this.#folderNames.get(inode.ino) ?? listing?.get(inode.ino)
     if (name !== undefined && this.at({ dir, name })?.inode === inode) return { dir, name }
@@ -62,7 +68,7 @@ export class Places {
   }
 
   pathOf(inode: Inode): Buffer {
-    const names = [inode, ...foldersUpFrom(this.#tree, inode.parent)].map((one) => `/${this.of(one).name}`)
+    const names = [inode, ...foldersUpFrom(this.#tree, this.parentOf(inode))].map((one) => `/${this.of(one).name}`)
     return bytesOf(names.reverse().join(''))
   }
 
@@ -77,7 +83,7 @@ export class Places {
 
   /** Whether a file or folder is in a trash, or is one. */
   isTrashed(inode: Inode): boolean {
-    return this.foldersInTrash(inode.isDir ? inode.ino : inode.parent).length > 0
+    return this.foldersInTrash(inode.isDir ? inode.ino : this.parentOf(inode)).length > 0
   }
 
   /** A folder and those above it, up to the outermost trash. Empty if there is none. */

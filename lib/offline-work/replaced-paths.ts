@@ -14,22 +14,39 @@ import type { Scene } from './scene.js'
 
 /** Call it for each file that has been written. Appended lines follow their file, as in a rotated log. */
 export function copyToFormerPath(scene: Scene, ino: number): void {
-  const { tree, ops, places, edits } = scene
+  const { tree, places, edits } = scene
   const file = tree.get(ino)
-  if (!file?.isFile || file.nlink !== 1 || file.size === 0 || tree.rows.conflicts.has(ino)) return
+  if (!file?.isFile || file.nlink === 0 || file.size === 0 || tree.rows.conflicts.has(ino)) return
   const write = rootOf(tree.rows, file)
-  const around = [file, ...foldersUpFrom(tree, file.parent)]
+  const around = [file, ...foldersUpFrom(tree, places.parentOf(file))]
   if (!around.some((inode) => placeBefore(scene, inode, write))) return
+  if (file.nlink > 1) return noticeTakenLinks(scene, file, write)
 
   const left = foldersAbove(tree, file)
   const place = pathOf(scene, file, write, left, new Set())
-  const there = place && places.at(place)
-  if (!place || !there?.inode.isFile || there.inode === file || ops.isTidying(write)) return
-  if (ops.hasSeen(there.op, write) || ops.isFilledAfter(place, write) || hasSameContent(tree, file, there.inode)) return
-  if (!places.isOrdinary(file, places.of(file)) || !places.isOrdinary(there.inode, place)) return
-  if (isKnownDocument(scene, there.inode, ino, write))
-    scene.notice({ kind: 'path-taken', ino, other: there.inode.ino, op: write })
+  const other = place && usurperAt(scene, place, file, write)
+  if (!place || !other) return
+  if (isKnownDocument(scene, other, ino, write)) scene.notice({ kind: 'path-taken', ino, other: other.ino, op: write })
   else edits.copy(file, edits.conflictNameAt(place, file), left)
+}
+
+/** A copy would not be one of the hard links, so the user is only told that their folder has been replaced. */
+function noticeTakenLinks(scene: Scene, file: Inode, write: number): void {
+  const { tree } = scene
+  for (const { parent, key, name } of tree.rows.namesOf(file)) {
+    const place = presentPlace(scene, { dir: parent, name: tree.openName(key, name).toString('latin1') }, write)
+    const other = place && usurperAt(scene, place, file, write)
+    if (other) scene.notice({ kind: 'path-taken', ino: file.ino, other: other.ino, op: write })
+  }
+}
+
+/** The different file that has taken the former path of `file`, without knowledge of `write`. */
+function usurperAt({ tree, ops, places }: Scene, place: Name, file: Inode, write: number): Inode | undefined {
+  const there = places.at(place)
+  if (!there?.inode.isFile || there.inode === file || ops.isTidying(write)) return undefined
+  const isKnown = ops.hasSeen(there.op, write) || ops.isFilledAfter(place, write)
+  if (isKnown || hasSameContent(tree, file, there.inode)) return undefined
+  return places.isOrdinary(file, places.of(file)) && places.isOrdinary(there.inode, place) ? there.inode : undefined
 }
 
 /**

@@ -14,7 +14,7 @@ export function moveBackRestored(scene: Scene, ino: number): void {
   const { tree, ops, places, edits } = scene
   const inode = tree.get(ino)
   if (!inode?.nlink) return
-  for (const item of [inode, ...foldersUpFrom(tree, inode.parent)]) {
+  for (const item of [inode, ...foldersUpFrom(tree, places.parentOf(inode))]) {
     const removal = ops.removals.get(item.ino)
     if (removal === undefined || tree.rows.conflicts.has(item.ino) || (!item.isDir && item.nlink > 1)) continue
     // If a third device has moved it, the move wins against the removal, and the write has plainly followed it.
@@ -25,7 +25,7 @@ export function moveBackRestored(scene: Scene, ino: number): void {
     if (!to || !tree.get(to.dir)?.nlink || places.at(to)) continue
     // The name is free only because a save has followed the item, as its conflict copy.
     const hasFollowed = ({ gained }: NameChange): boolean =>
-      gained?.dir === item.parent && isConflictName(bytesOf(gained.name))
+      gained?.dir === places.parentOf(item) && isConflictName(bytesOf(gained.name))
     if (ops.lossesAt(to).some(hasFollowed)) continue
     const from = places.of(item)
     if (places.isOrdinary(item, from) && places.isOrdinary(item, to))

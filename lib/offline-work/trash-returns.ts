@@ -110,7 +110,9 @@ export class TrashReturns {
     const { tree } = this.#scene
     const inode = tree.get(ino)
     if (!isPresent(tree, inode)) return []
-    return [inode, ...foldersUpFrom(tree, inode.parent)].filter((one) => this.#trashings.has(one.ino))
+    return [inode, ...foldersUpFrom(tree, this.#scene.places.parentOf(inode))].filter((one) =>
+      this.#trashings.has(one.ino),
+    )
   }
 
   /** Of the changes to the names of a trashed item itself, only a plain move counts. A copy that dfs has made is nobody's work. */
