@@ -59,6 +59,10 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     namespaces: { file: 'network/namespaces', about: 'three devices on a private network that is cut' },
     placement: { file: 'soak/placement', about: 'daemons that lose two of their number', threads: 32 },
     plans: { file: 'sim/placement/command', about: 'a simulation of placement plans' },
+    reviews: {
+      file: 'properties/review-seeds',
+      about: 'offline work with reused names, hard links and a storage device',
+    },
     self: { file: 'posix/self', about: 'building dfs on a mount' },
     sizes: { file: 'soak/sizes', about: 'large files, logs, databases, folders and merges on three daemons' },
     stress: { file: 'network/stress', about: 'random work on two connected devices' },

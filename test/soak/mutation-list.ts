@@ -1,7 +1,7 @@
 /** Small changes that each break one rule of the merge. The tests of the merge must notice all of them. */
 
 export interface Mutation {
-  /** Below lib/tree/, without `.ts`. */
+  /** Relative to lib/tree/, without `.ts`. */
   file: string
   /** Occurs once in the file. */
   from: string
@@ -81,5 +81,9 @@ export const MUTATIONS: Record<string, Mutation> = {
   ),
   'unjoined-log-goes': change('merge/lines', 'lines.every((one) => held.has(keyOf(one)))', 'true'),
   'late-log-ends-the-chain': change('merge/logs', '(at === log || !this.#state.isMerge4)', 'true'),
+  'move-takes-other-link': change('merge', 'op.rules?.movesLink && view.sees(Math.abs(place.op))', 'false'),
+  'displaced-move-is-lost': change('merge/moves', 'state.conflictOf(inode.ino)?.op === by', 'false'),
+  'any-successor-is-a-save': change('../offline-work/moved-saves', '.every(({ isSave }) => isSave)', '.length > 0'),
+  'review-replaces-last-link': omit('basis-notes', 'if (isTidying(op)) basis.isLinked = true'),
   'copy-is-hidden': change('merge/written-name', 'a.isHidden - b.isHidden', '0'),
 }

@@ -20,9 +20,10 @@ import { MUTATIONS, type Mutation } from './mutation-list.js'
  * what is right.
  */
 const TESTS = [
-  'properties/loss',
   'properties/outcomes',
   'properties/joined-logs',
+  'properties/reviewed-loss',
+  'properties/loss',
   'unit/private-merges',
   'properties/journals',
   'unit/merge',

@@ -6,9 +6,10 @@
 import type { Device } from './device.js'
 import type { Named } from './view.js'
 
-/** A call in the entry `seq` of a log has moved a file with this text. */
+/** A call in the entry `seq` of a log has moved a file with this text to `path`. */
 interface Move {
   text: number
+  path: string
   log: number
   seq: number
 }
@@ -33,13 +34,15 @@ export class MovedTexts {
     return this.#moves.map(({ text }) => text).filter((text) => !this.#replaced.has(text))
   }
 
-  moved(d: Device, seq: number, { lines }: Named): void {
-    for (const text of lines.filter(Boolean)) this.#moves.push({ text, log: d.id, seq })
+  moved(d: Device, seq: number, { lines }: Named, path: string): void {
+    for (const text of lines.filter(Boolean)) this.#moves.push({ text, path, log: d.id, seq })
   }
 
-  /** A removal cancels only the moves that its device knew of. */
-  removed(d: Device, text: number): void {
-    this.#moves = this.#moves.filter((move) => move.text !== text || (move.log !== d.id && d.head(move.log) < move.seq))
+  /** A removal cancels the moves that its device knew of, and those to the very path that it removes. */
+  removed(d: Device, text: number, names: Named[]): void {
+    const isCancelled = ({ path, log, seq }: Move): boolean =>
+      log === d.id || d.head(log) >= seq || names.some((name) => name.path === path)
+    this.#moves = this.#moves.filter((move) => move.text !== text || !isCancelled(move))
   }
 
   overwritten(text: number): void {

@@ -31,10 +31,10 @@ export class Whereabouts {
     }
   }
 
-  /** Throws if one of the `owed` texts that were written since the last check is out of place, and its file is not `noticed`. */
+  /** Throws if one of the `owed` texts that were written since the last check is out of place, and neither its file nor a folder above is `noticed`. */
   check(names: Named[], owed: ReadonlySet<number>, noticed: ReadonlySet<string>): void {
     const isListed = ({ id, above }: Named): boolean =>
-      noticed.has(id) || names.some((one) => one.isListed && [id, ...above].includes(one.id))
+      [id, ...above].some((item) => noticed.has(item) || names.some((one) => one.isListed && one.id === item))
     for (const text of [...this.#fresh].filter((one) => owed.has(one))) {
       const paths = this.#paths.get(text)!
       // A device that had the text has deleted it.

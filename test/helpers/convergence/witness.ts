@@ -60,7 +60,7 @@ export class Witness {
       this.#owed.delete(text)
       this.#moved.overwritten(text)
     }
-    if (action === 'mv') this.#moved.moved(d, seq, was[0])
+    if (action === 'mv') this.#moved.moved(d, seq, was[0], `/${argument}`)
     this.#moved.called(d, action, before, after)
     // A write or a link has given a name to an unnamed file, or to a conflict copy that a merge had removed.
     for (const text of was.length === 0 && is.length > 0 ? is[0].lines.filter(Boolean) : []) {
@@ -116,7 +116,7 @@ export class Witness {
       const isGone = taken.some(({ device }) => device !== d.id) && taken.some((link) => link.isReplaced)
       if (names.length > 1 && !isGone) continue
       this.#owed.delete(text)
-      this.#moved.removed(d, text)
+      this.#moved.removed(d, text, names)
     }
   }
 }

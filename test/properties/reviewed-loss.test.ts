@@ -1,0 +1,45 @@
+/** The review after a merge loses no text, attribute or hard link. Longer runs: `npm run soak -- reviews`. */
+import test, { type Assert } from 'brittle'
+import { CHANGES, SAVES } from '../helpers/convergence/everyday.js'
+import { failureOf, parse, type Script } from '../helpers/convergence/play.js'
+import { ATTACHMENTS, checkReviews, pairScripts, REUSES, storageScript } from '../helpers/convergence/reviews.js'
+import { IS_LONG } from '../helpers/long.js'
+
+function checkAll(t: Assert, scripts: Script[]): void {
+  for (const script of scripts)
+    t.is(
+      failureOf(() => checkReviews(script)),
+      undefined,
+      script.join(', '),
+    )
+}
+
+test('a document that was filed survives the reuse of its name', (t) => {
+  for (const reuse of Object.values(REUSES)) checkAll(t, pairScripts(ATTACHMENTS.nothing, reuse, CHANGES.file))
+})
+
+test('a file that the review brings back or copies keeps its attribute and its hard links', (t) => {
+  for (const [one, other] of [
+    ['mv d e/d', CHANGES['remove the folder']],
+    [SAVES['in place'], CHANGES['replace later']],
+    [SAVES['in place'], CHANGES['trash the folder']],
+  ])
+    checkAll(t, pairScripts(ATTACHMENTS['a hard link'], one, other))
+})
+
+test('a file with hard links is neither lost nor hidden when its other names go', (t) => {
+  const linked = '1 ln d/f d/link, 1 sync'
+  const scripts = [
+    `${linked}, 2 mv d/f e/f, 2 deposit, 1 mv d/f e/f, 1 create d/f, 2 rm d/link, 1 collect, 1 review`,
+    `${linked}, 1 mv d/f e/f, 1 write e/f 2, 1 rm e/f, 2 mkdir .trash, 2 mv d .trash/d`,
+    '1 create d/o, 1 write d/o 2, 1 rm d/f, 1 ln d/o d/f, 2 mv d e/d, 2 mkdir d, 2 create d/f',
+  ]
+  checkAll(t, scripts.map(parse))
+})
+
+test('devices that meet only through a storage device lose nothing', (t) => {
+  checkAll(
+    t,
+    Array.from({ length: IS_LONG ? 500 : 20 }, (_, i) => storageScript(i + 1, 4)),
+  )
+})
