@@ -1,5 +1,6 @@
 /** Reports mass deletions that a command collects while no daemon is running. */
-import { channelsOf, deliver, readSettings } from '../lib/alerts/channels.js'
+import { deliver } from '../lib/alerts/channels.js'
+import { channelsOf, readSettings } from '../lib/alerts/settings.js'
 import { MassChanges, type MassChange } from '../lib/alerts/mass-changes.js'
 import type { DriveApi } from '../lib/api.js'
 import { Drive } from '../lib/drive.js'

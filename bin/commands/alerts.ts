@@ -2,13 +2,14 @@ import { accessSync, constants, existsSync, statSync } from 'node:fs'
 import { delimiter, join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import type { AlertsReport } from '../../lib/alerts/alert.js'
+import { alertOfFailure } from '../../lib/alerts/channels.js'
 import {
-  alertOfFailure,
   changeSettings,
   channelsOf,
+  FOREIGN_COMMAND,
   readSettings,
   type AlertSettings,
-} from '../../lib/alerts/channels.js'
+} from '../../lib/alerts/settings.js'
 import { fail } from '../../lib/errors.js'
 import { storeMissing } from '../../lib/service/launch.js'
 import { leadsIntoDrive } from '../../lib/util/in-drive.js'
@@ -115,12 +116,14 @@ async function test(context: Context, isJson: boolean): Promise<void> {
 }
 
 async function show(context: Context, isJson: boolean): Promise<void> {
-  const { desktop = false, command = null } = readSettings(context.config.store)
+  const { desktop = false, command = null, foreignCommand } = readSettings(context.config.store)
+  const shown = (words: string[]): string => words.map((word) => shellWord(Buffer.from(word))).join(' ')
+  if (foreignCommand) context.warn(`${FOREIGN_COMMAND}. It was: ${visible(shown(foreignCommand))}`)
   const report = await (await context.daemon())?.alerts()
   if (isJson) return writeJson({ desktop, command, daemon: report !== undefined, conditions: [], sent: [], ...report })
   const lines = [
     `Desktop: ${desktop ? 'on' : 'off'}`,
-    `Command: ${command?.map((word) => shellWord(Buffer.from(word))).join(' ') ?? 'off'}`,
+    `Command: ${command ? shown(command) : 'off'}`,
     '',
     ...(report
       ? linesOf(report)

@@ -1,6 +1,6 @@
 import { rmdir } from 'node:fs/promises'
 import { Option, type Command } from 'commander'
-import { readSettings } from '../../lib/alerts/channels.js'
+import { readSettings } from '../../lib/alerts/settings.js'
 import { ALERTS_ARE_ON } from '../../lib/alerts/new-store.js'
 import { Client } from '../../lib/client/client.js'
 import { fail } from '../../lib/errors.js'

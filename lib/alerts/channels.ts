@@ -1,7 +1,4 @@
-/**
- * Where a device sends its alerts. The settings are a file in the store, and no API call changes them, because they name a
- * program to run. They need no passphrase, so that a daemon that cannot start can still be reported.
- */
+/** Delivers alerts to the desktop, and to the user's command. */
 import type { SpawnOptions } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
@@ -12,32 +9,11 @@ import { readNote, writeNote } from '../util/note-file.js'
 import { orElse } from '../util/processes.js'
 import type { Alert, Channel } from './alert.js'
 import { findProgram, interpreterOf, startProgram } from '../util/start-program.js'
-import { asOwnerOf, renameSync, writeFileSync } from '../util/store-fs.js'
+import { channelsOf, FOREIGN_COMMAND, readSettings, SETTINGS_FILE } from './settings.js'
+import { asOwnerOf } from '../util/store-fs.js'
 
-const SETTINGS = 'alerts.json'
 const TIMEOUT_MS = 30_000
 const FAILURE_EVERY_MS = 86_400_000
-
-export interface AlertSettings {
-  /** Absent until the user has decided. */
-  desktop?: boolean
-  /** The program and its arguments. */
-  command?: string[] | undefined
-}
-
-export function readSettings(store: string): AlertSettings {
-  return orElse({}, () => ({ ...(JSON.parse(readNote(join(store, SETTINGS))) as AlertSettings) }))
-}
-
-export function changeSettings(store: string, change: AlertSettings): void {
-  const path = join(store, SETTINGS)
-  writeFileSync(`${path}.new`, JSON.stringify({ ...readSettings(store), ...change }), { mode: 0o600, flush: true })
-  renameSync(`${path}.new`, path)
-}
-
-export function channelsOf({ desktop, command }: AlertSettings): Channel[] {
-  return [...(desktop ? ['desktop' as const] : []), ...(command?.length ? ['command' as const] : [])]
-}
 
 /** Returns why the alert could not be delivered, or null. */
 export function deliver(
@@ -45,12 +21,13 @@ export function deliver(
   channel: Channel,
   origin: { store: string; device: string },
 ): Promise<string | null> {
-  if (channel === 'command' && leadsIntoDrive(join(origin.store, SETTINGS)))
+  if (channel === 'command' && leadsIntoDrive(join(origin.store, SETTINGS_FILE)))
     return Promise.resolve('the store is in a drive, where other devices could change the command')
-  if (channel === 'command')
-    return run(readSettings(origin.store).command ?? [], `${JSON.stringify({ ...alert, ...origin })}\n`, () =>
-      asOwnerOf(origin.store),
-    )
+  if (channel === 'command') {
+    const { command = [], foreignCommand } = readSettings(origin.store)
+    if (foreignCommand) return Promise.resolve(FOREIGN_COMMAND)
+    return run(command, `${JSON.stringify({ ...alert, ...origin })}\n`, () => asOwnerOf(origin.store))
+  }
   // notify-send expands backslashes in the body, and notification daemons interpret markup.
   const escapes: Record<string, string> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '\\': '\\\\' }
   const body = `${alert.text}\n${alert.advice ?? ''}`.trim().replace(/[&<>\\]/g, (one) => escapes[one])

@@ -2,7 +2,7 @@
 import { fail } from '../errors.js'
 import { orElse } from '../util/processes.js'
 import { findProgram } from '../util/start-program.js'
-import { changeSettings, readSettings } from './channels.js'
+import { changeSettings, readSettings } from './settings.js'
 
 export const ALERTS_ARE_ON = 'Desktop notifications will tell you of problems. To turn them off, run `dfs alerts off`.'
 

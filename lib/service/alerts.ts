@@ -1,7 +1,8 @@
 /** Watches a daemon's drive, and sends its alerts (docs/reference/alerts.md). */
 import { join } from 'node:path'
 import type { Alert, AlertsReport, Channel, Condition, Delivery } from '../alerts/alert.js'
-import { channelsOf, deliver, readSettings } from '../alerts/channels.js'
+import { deliver } from '../alerts/channels.js'
+import { channelsOf, readSettings } from '../alerts/settings.js'
 import { conditionsOf } from '../alerts/conditions.js'
 import { MassChanges, type MassChange } from '../alerts/mass-changes.js'
 import { advance, type Schedule } from '../alerts/schedule.js'

@@ -28,7 +28,7 @@ import { isAny, Leaving } from './leaving.js'
 import { heldText, Mounts, type Mount, type Mounter } from './mounts.js'
 import { whileWriting } from './writing.js'
 import type { MountAnswer } from '../client/mounting.js'
-import { channelsOf, readSettings } from '../alerts/channels.js'
+import { channelsOf, FOREIGN_COMMAND, readSettings } from '../alerts/settings.js'
 import { checklistOf, type Surroundings } from '../status/checklist.js'
 
 export type { Mounted, Mounter } from './mounts.js'
@@ -158,11 +158,12 @@ export class Daemon implements ServiceApi {
 
   async status(): Promise<DriveStatus> {
     const [status, devices, program] = await Promise.all([this.drive.status(), this.drive.devices(), runningProgram(), this.look()])
-    const warnings = [...(status.warnings ?? []), ...this.warnings()]
+    const alerts = readSettings(status.store)
+    const warnings = [...(status.warnings ?? []), ...this.warnings(), ...(alerts.foreignCommand ? [FOREIGN_COMMAND] : [])]
     const servers = Object.fromEntries([...this.#servers].map(([kind, { address, publicUrl, fingerprint }]) => {
       return [kind, { url: `${fingerprint ? 'https' : 'http'}://${address}`, publicUrl, fingerprint }]
     }))
-    const checklist = checklistOf(status, devices, channelsOf(readSettings(status.store)).length > 0, this.#options.surroundings?.(devices))
+    const checklist = checklistOf(status, devices, channelsOf(alerts).length > 0, this.#options.surroundings?.(devices))
     return { ...status, checklist, verdict: status.verdict && verdictInDaemon(status.verdict), program, servers, http: this.#servers.get('http')?.address ?? null, s3: this.#servers.get('s3')?.address ?? null, webdav: this.#servers.get('webdav')?.address ?? null, mountpoints: this.mountpoints(), warnings } as DriveStatus
   }
 

@@ -5,6 +5,7 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import type { Check } from '../../bin/doctor/checks.js'
 import { deliver } from '../../lib/alerts/channels.js'
+import { changeSettings } from '../../lib/alerts/settings.js'
 import { StateFile } from '../../lib/client/daemon-state.js'
 import { makeCli } from '../helpers/cli.js'
 import { mountpoints } from '../helpers/mounts.js'
@@ -98,7 +99,7 @@ test('a drive that sudo -E creates is the user’s, with the data of etcd', { sk
 
 test('root runs the alert command of a user as that user', { skip }, async (t) => {
   const { home } = machine(t)
-  fs.writeFileSync(join(home, 'alerts.json'), JSON.stringify({ command: ['touch', join(home, 'ran')] }))
+  changeSettings(home, { command: ['touch', join(home, 'ran')] })
   const alert = { state: 'begun', code: 'failed', level: 'danger', title: '', text: '', atMs: 0 } as const
   t.is(await deliver(alert, 'command', { store: home, device: 'a' }), null)
   t.is(fs.statSync(join(home, 'ran')).uid, NOBODY)
