@@ -4,7 +4,7 @@
  */
 import type { Time } from '../clock.js'
 import { fail } from '../errors.js'
-import type { Inode } from '../tree/inode.js'
+import { S_IFDIR, type Inode } from '../tree/inode.js'
 import type { ContentThen } from '../tree/past.js'
 import type { Permissions } from '../tree/permissions.js'
 import type { Outcome, Tree } from '../tree/tree.js'
@@ -42,6 +42,14 @@ export class RestoreWriter {
     if (!parent) throw fail('ENOENT', `cannot create ${text(goal.path)}`)
     const original = originalOf(this.#tree, parent, [])
     return this.#create(goal, { ...original, xattrs: original.xattrs.filter(isAcl) })
+  }
+
+  /** Creates a folder that only the owner of `model` can open, unless there is a folder already. */
+  async makePrivateFolder(goal: Goal, model: Inode): Promise<number> {
+    const parent = this.#tree.get(goal.parent)
+    const there = parent && this.#tree.get(this.#tree.lookup(parent, goal.name))
+    if (there?.isDir) return there.ino
+    return this.#create(goal, { ...originalOf(this.#tree, model, []), mode: S_IFDIR | 0o700, xattrs: [] })
   }
 
   async #create(goal: Goal, original: Original): Promise<number> {
@@ -83,7 +91,12 @@ export class RestoreWriter {
     check(file ? await this.#writer.write(file, { ...content, chunk: chunksIn(this.#tree) }) : 'ENOENT', 'write', path)
   }
 
-  /** Renames a file to a free name. */
+  /** Removes a name of a file, or an empty folder. */
+  async remove(seen: Seen, goal: Goal): Promise<void> {
+    check(await this.#writer.remove(seen, goal), 'remove', goal.path)
+  }
+
+  /** Renames a file or folder to a free name. */
   async rename(ino: number, from: Goal, to: Goal): Promise<void> {
     check(await this.#writer.move(ino, from, to, []), 'rename', from.path)
   }

@@ -245,7 +245,7 @@ export class Restorer {
       const { onSkipped, dryRun } = this.#options
       const isOther = !this.#source.isPartial || (folderUnit(tree, there).top && this.#hasOtherFiles(there, children))
       if (isOther && onSkipped) return onSkipped(goal.path)
-      if (isOther) newer ??= new NewerFiles(this.#api, goal, this.report, dryRun)
+      if (isOther) newer ??= new NewerFiles(tree, this.#writer, goal, this.report, dryRun)
     }
     this.#folder = { listing, newer }
     if (there) await this.#closeAdded(there.ino, children, goal.path)

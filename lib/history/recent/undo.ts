@@ -10,7 +10,7 @@ import type { ContentThen } from '../../tree/past.js'
 import { TreeUnits } from '../../tree/tree-units.js'
 import { split } from '../../vfs/path-api.js'
 import { Folders } from '../folders.js'
-import { RestoreWriter } from '../restore-writer.js'
+import { RestoreWriter, type Goal } from '../restore-writer.js'
 import { Restorer } from '../restorer.js'
 import { upFrom, type Effect, type Spot } from './effects.js'
 import type { Task, UndoHost, UndoPlan } from './undo-plan.js'
@@ -28,6 +28,7 @@ export class Undo {
   readonly #host: UndoHost
   readonly #plan: UndoPlan
   readonly #restorer: Restorer
+  readonly #writer: RestoreWriter
   readonly #pause = slicer()
   /** It caches paths, so each move of a folder replaces it. */
   #folders: Folders
@@ -40,6 +41,7 @@ export class Undo {
   constructor(host: UndoHost, plan: UndoPlan) {
     this.#host = host
     this.#plan = plan
+    this.#writer = new RestoreWriter(host.paths, host)
     this.#folders = new Folders(host.tree, Buffer.from('/'))
     const source = {
       inode: (ino: number) => host.tree.get(ino) ?? expired(),
@@ -91,7 +93,7 @@ export class Undo {
   }
 
   async #try(task: Task): Promise<Outcome> {
-    const { paths, files } = this.#host
+    const { files } = this.#host
     const { what, found } = task
     const at = this.#find(task.at)
     if (what === 'deleted') return at ? this.#bringBack(task, at.path, at.there) : 'blocked'
@@ -100,16 +102,16 @@ export class Undo {
     if (what === 'moved') {
       const to = this.#find(task.from!)
       if (!to || to.there) return 'blocked'
-      await paths.rename(at.path, to.path, { noReplace: true })
+      await this.#writer.rename(there.ino, at, to)
       if (there.isDir) this.#folders = new Folders(this.#host.tree, Buffer.from('/'))
       return 'undone'
     }
     const open = files.find(there.ino)
     if (there.isFile && (there.version !== found.version || open?.isDirty || open?.writers)) return 'changed'
-    if (what === 'added') await paths.rm(at.path, { isEmptyDirectory: there.isDir })
+    if (what === 'added') await this.#writer.remove(there, at)
     // The new file's other names never had the former contents.
     else if (there.nlink > 1 && there.ino !== task.formerIno) return 'changed'
-    else await new RestoreWriter(paths, this.#host).write(there.ino, this.#former(task.formerIno), at.path)
+    else await this.#writer.write(there.ino, this.#former(task.formerIno), at.path)
     return 'undone'
   }
 
@@ -131,13 +133,13 @@ export class Undo {
   }
 
   /** The present path of a place, and what is there. Undefined if its folder is gone. */
-  #find({ folder: { ino, current }, name }: Spot): { path: Buffer; there: Inode | undefined } | undefined {
+  #find({ folder: { ino, current }, name }: Spot): (Goal & { there: Inode | undefined }) | undefined {
     const dir = this.#successors.get(ino) ?? current
     const folder = this.#host.tree.get(dir)?.nlink ? this.#folders.get(dir) : undefined
     if (!folder) return undefined
     const path = this.#folders.pathOf(folder, name)
     const goal = this.#restorer.goal(split(path))
-    if (goal.parent === folder.ino) return { path, there: this.#restorer.there(goal) }
+    if (goal.parent === folder.ino) return { ...goal, path, there: this.#restorer.there(goal) }
     // Somebody has moved a folder meanwhile.
     this.#folders = new Folders(this.#host.tree, Buffer.from('/'))
     return undefined
