@@ -1,14 +1,13 @@
 /** Downloads several files, or a folder, as a zip archive that is generated while it is sent. */
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { isUtf8 } from 'node:buffer'
-import { constants } from 'node:fs'
-import { posix } from 'node:path'
 import type { DriveApi, FileHandle, Stats } from '../api.js'
 import { ifThere } from '../errors.js'
 import { join } from '../transfer/host.js'
 import { percentEncode } from '../util/percent.js'
 import { checkScope, nameOf, parentOf, pathsInQuery } from './address.js'
 import { contentHeaders } from './content.js'
+import { isHiddenEntry } from './hidden.js'
 import { scopedTo } from './scoped-drive.js'
 import { refuseMixture } from './outgoing.js'
 import { sendStreamed } from './streamed.js'
@@ -39,45 +38,21 @@ export function addArchive(app: FastifyInstance, whole: () => DriveApi): void {
         await checkScope(whole(), request.scope, one, { isItself: true })
         await drive.lstat(one)
       }
-      return sendArchive(nameOf(paths.length === 1 ? paths[0] : parentOf(paths[0])), reply, () =>
-        selection(drive, paths),
-      )
+      return sendArchive(drive, paths, nameOf(paths.length === 1 ? paths[0] : parentOf(paths[0])), reply)
     },
   )
 }
 
-/**
- * For the visitor of a link. `name` is that of the archive. Omits symlinks that lead out of the selected folders,
- * because they reveal unshared paths.
- */
-export function sendSharedArchive(
+/** `name` is that of the archive, without .zip. */
+export function sendArchive(
   drive: DriveApi,
   paths: readonly Buffer[],
   name: Buffer,
   reply: FastifyReply,
 ): Promise<FastifyReply> {
-  const isRoot = paths.every((path) => path.length === 1)
-  const leadsOut = ({ name, mode, content }: ZipEntry): boolean => {
-    if ((mode & constants.S_IFMT) !== constants.S_IFLNK) return false
-    const target = (content as Buffer).toString('latin1')
-    // Every name begins with the name of a selected folder, unless that is the root.
-    const folders = name.split('/').slice(isRoot ? 0 : 1, -1)
-    return posix.isAbsolute(target) || posix.join(...folders, target).split('/')[0] === '..'
-  }
-  return sendArchive(name, reply, async function* () {
-    for await (const entry of selection(drive, paths)) if (!leadsOut(entry)) yield entry
-  })
-}
-
-/** `name` is that of the archive, without .zip. */
-function sendArchive(
-  name: Buffer,
-  reply: FastifyReply,
-  entries: () => AsyncGenerator<ZipEntry>,
-): Promise<FastifyReply> {
   const fileName = Buffer.concat([name.length > 0 ? name : Buffer.from('files'), Buffer.from('.zip')])
   const headers = { ...contentHeaders(fileName), 'cache-control': 'no-store' }
-  return sendStreamed(reply, headers, () => zip(entries()))
+  return sendStreamed(reply, headers, () => zip(selection(drive, paths)))
 }
 
 /** A folder of the archive: its path with a trailing slash (empty at the top), and the names that it has so far. */
@@ -96,7 +71,10 @@ async function* selection(drive: DriveApi, paths: readonly Buffer[]): AsyncGener
 }
 
 async function* children(drive: DriveApi, path: Buffer, into: Folder): AsyncGenerator<ZipEntry> {
-  for await (const { name, stats } of entriesOf(drive, path)) yield* tree(drive, join(path, name), stats, into)
+  for await (const { name, stats } of entriesOf(drive, path)) {
+    const child = join(path, name)
+    if (!isHiddenEntry(child)) yield* tree(drive, child, stats, into)
+  }
 }
 
 /** Leaves out sockets, pipes and devices, and files that are deleted before their turn comes. */

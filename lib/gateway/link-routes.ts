@@ -7,7 +7,7 @@ import { join } from '../transfer/host.js'
 import { nameFields } from '../util/names.js'
 import { absolute, checkScope, encodePath, nameOf, pathIn, pathsInQuery } from './address.js'
 import { pathFrom, statsFields } from './answers.js'
-import { sendSharedArchive } from './archive.js'
+import { sendArchive } from './archive.js'
 import { DEFAULT_ENTRIES, list, MAX_ENTRIES } from './files.js'
 import { cookieIn } from './guard.js'
 import { Confirmation } from './confirmation.js'
@@ -180,7 +180,7 @@ export function addLinks(app: FastifyInstance, { host, shares, watch, site, page
       const paths: Buffer[] = []
       for (const inner of pathsInQuery(request.originalUrl, 'path')) paths.push((await open(request, inner)).path)
       if (paths.length === 0) paths.push(top)
-      return sendSharedArchive(drive, paths, nameOf(paths.length === 1 ? paths[0] : top), reply)
+      return sendArchive(drive, paths, nameOf(paths.length === 1 ? paths[0] : top), reply)
     },
   )
   void app.register(async (raw) => {

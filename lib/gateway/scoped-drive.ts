@@ -3,22 +3,27 @@
  * could be swapped for a symlink between that check and the call. So each call is checked again here, in the same turn
  * of the event loop in which the drive resolves its paths. Nothing can change in between.
  */
-import type { DriveApi, Path, PlaceCheck, PlaceOptions, Placing } from '../api.js'
+import type { Dirent, DriveApi, Path, PlaceCheck, PlaceOptions, Placing } from '../api.js'
 import { fieldsOf, forEachGiven, type Call } from '../calls/call.js'
 import { DRIVE_CALLS } from '../calls/table.js'
 import { fail, isDfsError } from '../errors.js'
+import { join } from '../transfer/host.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
-import { DOT_DFS, TEMPORARY } from '../tree/system-folder.js'
+import { DOT_DFS } from '../tree/system-folder.js'
 import { PathApi, split } from '../vfs/path-api.js'
 import { error as pathError } from '../vfs/paths.js'
-import type { Confinement } from './address.js'
+import { absolute, type Confinement } from './address.js'
+import { isHiddenEntry } from './hidden.js'
 
 /** The methods that take a path, by name. */
 const PATH_CALLS = new Map<string | symbol, Call>(
   Object.entries<Call>(DRIVE_CALLS).filter(([, call]) => fieldsOf(call).some(([, field]) => field.path)),
 )
 
-/** Returns the drive itself if the token covers the whole drive. `also` is a top-level folder that is allowed too. */
+/**
+ * Returns the drive itself if the token covers the whole drive. `also` is a top-level folder that is allowed too.
+ * `isLink`: the drive has only the files and folders that the page of a share link shows.
+ */
 export function scopedTo(
   drive: DriveApi,
   { folder, isLink }: Confinement & { isLink?: boolean },
@@ -31,6 +36,7 @@ export function scopedTo(
   const check = (path: Path, isItself = false): void => {
     if (!also || !Buffer.from(path).toString('latin1').startsWith(`${also}/`)) checkNow(drive, folder, path, isItself)
     if (isRoot) refuseSnapshots(drive, path)
+    if (isLink) refuseHidden(folder, path)
   }
   const isAbove = (path: Path): boolean => {
     const [names, top] = [split(path), split(folder)]
@@ -45,9 +51,7 @@ export function scopedTo(
     },
     async *opendir(path, options) {
       check(path)
-      // The visitors of a link must not see unfinished uploads.
-      for await (const entry of drive.opendir(path, options))
-        if (!isLink || !entry.name.toString('latin1').startsWith(TEMPORARY)) yield entry
+      for await (const entry of drive.opendir(path, options)) if (!isLink || isShown(path, entry)) yield entry
     },
     async offerContent(parts, data) {
       for (const { path } of parts) check(path)
@@ -123,6 +127,19 @@ function checkNow({ tree }: PathApi, folder: Path, path: Path, isItself: boolean
     at = tree.get(tree.lookup(at, name))
     const isFollowed = !isItself || i < names.length - 1
     if (at?.isLink && isFollowed) throw fail('EACCES', 'a token that is limited to one folder cannot follow symlinks')
+  }
+}
+
+function isShown(folder: Path, { name, type }: Dirent): boolean {
+  return (type === 'file' || type === 'directory') && !isHiddenEntry(join(absolute(folder), name))
+}
+
+/** Checks only the names below the shared folder, which its owner has chosen. */
+function refuseHidden(folder: Path, path: Path): void {
+  let at = absolute(folder)
+  for (const name of split(path).slice(split(folder).length)) {
+    at = join(at, name)
+    if (isHiddenEntry(at)) throw pathError('ENOENT', path)
   }
 }
 

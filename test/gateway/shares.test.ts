@@ -28,10 +28,7 @@ test('a link leads to one folder, until it is ended', async (t) => {
   const { id, address } = await shared(node, { path: '/in' })
   const listing = (await node.ask('GET', address)).json<{ path: string; entries: { name: string; url: string }[] }>()
   t.is(listing.path, '/', 'nothing is told of where it lies')
-  t.alike(listing.entries.map(({ name, url }) => [name, url]).sort(), [
-    ['deep', `${address}/files/deep`],
-    ['up', `${address}/files/up`],
-  ])
+  t.alike(listing.entries.map(({ name, url }) => [name, url]).sort(), [['deep', `${address}/files/deep`]])
   t.is((await node.ask('GET', `${address}/files/deep/a%20b.txt`)).body.toString(), 'for you')
   t.is(
     (await node.ask('GET', `${address}/files/deep/a%20b.txt`, { headers: { range: 'bytes=4-6' } })).body.toString(),
