@@ -70,6 +70,13 @@ export function nameOf(path: Buffer): Buffer {
   return path.subarray(path.lastIndexOf(SLASH) + 1)
 }
 
+/** `/a.jpg` and 1 give `/a (1).jpg`. */
+export function numbered(path: Buffer, suffix: number | string): Buffer {
+  const dot = path.lastIndexOf('.')
+  const end = dot > path.lastIndexOf('/') + 1 ? dot : path.length
+  return Buffer.concat([path.subarray(0, end), Buffer.from(` (${suffix})`), path.subarray(end)])
+}
+
 /** Whether `path` is `folder` or lies below it. Symlinks are not resolved. */
 export function contains(folder: Buffer, path: Buffer): boolean {
   if (folder.length === 1) return true

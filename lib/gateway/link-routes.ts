@@ -18,6 +18,7 @@ import type { Page } from './page.js'
 import { scopedTo } from './scoped-drive.js'
 import type { ShareOptions } from './share-routes.js'
 import { idOf, LinkError, type Share } from './shares.js'
+import { VisitorError } from './strangers-files.js'
 import type { Size } from './thumbnails/job.js'
 import { sourceAt, THUMBNAIL_OPTION, ThumbnailError, VERSION_OPTION, type Thumbnails } from './thumbnails/thumbnails.js'
 import { UploadLinks } from './upload-links.js'
@@ -211,7 +212,7 @@ export function addLinks(app: FastifyInstance, { host, shares, watch, site, page
         const confirmation = new Confirmation(host.drive)
         const placed = await uploads.receive({
           find: () => find(request),
-          drive: scopedTo(host.drive, { folder }),
+          drive: host.drive,
           folder,
           name: innerPath(request).subarray(1),
           size: Number(headers['content-length']),
@@ -232,7 +233,7 @@ export function addLinks(app: FastifyInstance, { host, shares, watch, site, page
  */
 export function linkMessage(error: unknown, method: string): string {
   const { code, message } = understood(error)!
-  if (error instanceof LinkError || error instanceof ThumbnailError) return message
+  if (error instanceof VisitorError || error instanceof ThumbnailError) return message
   if (method === 'PUT') return `cannot store the file (${code})`
   return ['ENOENT', 'ENOTDIR', 'EACCES'].includes(code)
     ? 'no such file or folder in this share'

@@ -56,7 +56,7 @@ export async function shownStats(drive: DriveApi, path: Buffer): Promise<Stats> 
 }
 
 /** Returns undefined if nothing is at the path, including when one of its parents is a file. */
-export async function lstatIfAny(drive: DriveApi, path: Buffer): Promise<Stats | undefined> {
+export async function lstatIfAny(drive: Pick<DriveApi, 'lstat'>, path: Buffer): Promise<Stats | undefined> {
   try {
     return await drive.lstat(path)
   } catch (error) {

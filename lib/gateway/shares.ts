@@ -5,10 +5,11 @@
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
 import { promisify } from 'node:util'
 import type { DriveApi } from '../api.js'
-import { DfsError, fail } from '../errors.js'
+import { fail } from '../errors.js'
 import { pathFields } from '../util/names.js'
 import type { AccessFile } from './access-file.js'
 import type { Share, TokenRecord } from './access-records.js'
+import { refuseGitDirectory, VisitorError } from './strangers-files.js'
 import { earlier, originOf } from './tokens.js'
 
 export type { Share }
@@ -38,7 +39,7 @@ const REST_MS = 30_000
 const hashOf = promisify<string, string, number, Buffer>(scrypt)
 
 /** An error about a link itself, which its visitor may read. */
-export class LinkError extends DfsError {}
+export class LinkError extends VisitorError {}
 
 export class Shares {
   readonly #access: AccessFile
@@ -141,7 +142,7 @@ export class Shares {
 
 /** Throws unless this device can make a link to the path. `shown` is the path as the user gave it. */
 export async function checkShareable(
-  drive: Pick<DriveApi, 'stat' | 'status'>,
+  drive: Pick<DriveApi, 'stat' | 'lstat' | 'status'>,
   path: Buffer,
   { shown, isUpload }: { shown: string; isUpload: boolean },
 ): Promise<void> {
@@ -149,6 +150,7 @@ export async function checkShareable(
   if (type !== 'file' && type !== 'directory') throw fail('EOPNOTSUPP', `${shown} is a ${type}, which cannot be shared`)
   if (!isUpload) return
   if (type !== 'directory') throw fail('ENOTDIR', `an upload link requires a folder, but ${shown} is a file`)
+  await refuseGitDirectory(drive, path)
   if ((await drive.status()).keyKind !== 'full') throw fail('EROFS', 'an upload link requires a device that can write')
 }
 

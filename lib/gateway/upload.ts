@@ -3,7 +3,7 @@ import multipart from '@fastify/multipart'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { DriveApi } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
-import { checkScope, pathsInQuery } from './address.js'
+import { checkScope, numbered, pathsInQuery } from './address.js'
 import { join } from '../transfer/host.js'
 import { pathFields } from '../util/names.js'
 import { hashUrlOf, urlOf } from './answers.js'
@@ -124,13 +124,6 @@ export async function placeFreely(drive: DriveApi, file: NewFile, { size, hash }
     'EEXIST',
     `${wanted.toString()} and ${MAX_TRIES} numbered variants of it already exist; choose another name`,
   )
-}
-
-/** `/a.jpg` and 1 give `/a (1).jpg`. */
-export function numbered(path: Buffer, suffix: number | string): Buffer {
-  const dot = path.lastIndexOf('.')
-  const end = dot > path.lastIndexOf('/') + 1 ? dot : path.length
-  return Buffer.concat([path.subarray(0, end), Buffer.from(` (${suffix})`), path.subarray(end)])
 }
 
 /** The file name that a browser or curl sent, without its folders. Throws EINVAL unless it is a valid name. */
