@@ -806,6 +806,8 @@ export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, Invitation
   locality(path: Path): Promise<Locality>
   /** How many devices have the contents of a file. Reads no contents. EISDIR, EOPNOTSUPP for anything else than a regular file. */
   copiesOf(path: Path): Promise<FileCopies>
+  /** An id that tells this folder from any other that takes its name, or null if no folder is there. Follows no symlinks. */
+  folderId(path: Path): Promise<string | null>
   /** The chunks of a file, and who has them. EISDIR, EOPNOTSUPP for what is no file; EBUSY if it changes all the time. `onProgress` ends it by a throw. */
   chunksOf(path: Path, options?: FileChunksOptions, onProgress?: OnProgress): Promise<FileChunks>
   /**

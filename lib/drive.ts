@@ -50,6 +50,7 @@ import { planRemoval, removeDevice } from './removal/removals.js'
 import type { MemberName, RecoveredFiles, RemovalPlan, RemoveOptions } from './api/members.js'
 import { isHistoryNoRemedy } from './status/room-shortage.js'
 import type { MountedOn } from './status/stray-files.js'
+import { folderIdOf } from './vfs/folder-id.js'
 
 export type { CreateOptions }
 export type { DriveNetwork } from './swarm/host.js'
@@ -181,6 +182,8 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   setDevice(device: string, change: DeviceChange): Promise<void> { return this.placement.setDevice(device, change, () => collectLastChanges(this, change.isForced === true)) }
 
   async chunksOf(path: Path, options: FileChunksOptions = {}, onProgress?: OnProgress): Promise<FileChunks> { return chunksOfFile(this, this.fileAt(path), options, onProgress) }
+
+  async folderId(path: Path): Promise<string | null> { return folderIdOf(this.tree, path) }
 
   async copiesOf(path: Path): Promise<FileCopies> { return fileCopies(this, this.fileAt(path)) }
 

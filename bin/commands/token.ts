@@ -50,10 +50,13 @@ Examples:
           throw usage('--write, --folder, --expires and --s3 apply only to dfs token create')
         if (isCreating) {
           const expiresMs = parseExpiry(context, options.expires ?? 'never')
+          const folder = options.folder === undefined ? '/' : await folderIn(context, options.folder)
+          const folderId = folder === '/' ? null : await folderIdIn(context, folder)
           const { token, secret } = createToken(access, {
             name: name ?? '',
             mayWrite: options.write ?? false,
-            folder: options.folder === undefined ? '/' : await folderIn(context, options.folder),
+            folder,
+            ...(folderId && { folderId }),
             expiresMs,
             ...(options.s3 && { kind: 's3' as const }),
           })
@@ -84,6 +87,10 @@ Examples:
 /** Without a daemon, the drive has no mount to which the path could refer. */
 async function folderIn(context: Context, given: string): Promise<string> {
   return (await context.daemon()) ? (await context.path(given, 'followed')).toString() : given
+}
+
+async function folderIdIn(context: Context, folder: string): Promise<string | null> {
+  return ((await context.daemon()) ?? (await context.drive())).folderId(folder)
 }
 
 function row({ id, name, mayWrite, folder, expiresMs, kind }: Token): string[] {

@@ -211,6 +211,7 @@ export const DRIVE_CALLS = {
     params: [path],
     rest: { name: 'copies', summary: 'Count the devices that have the contents of a file' },
   },
+  folderId: { access: 'owner', params: [path] },
   chunksOf: {
     access: 'read-folder',
     params: [

@@ -40,6 +40,8 @@ export interface Origin {
 }
 
 export interface TokenRecord extends Token, Origin {
+  /** Identifies the folder of a token that is limited to one (token-folders.ts). Absent until the folder has been seen. */
+  folderId?: string
   /** SHA-256 of the secret, hex. */
   hash: string
   /** For an S3 key: the secret itself, which is needed to verify signatures. */

@@ -2,6 +2,7 @@
 import type { DriveApi, Path } from '../api.js'
 import { fail, ifThere } from '../errors.js'
 import { percentDecode, percentEncode } from '../util/percent.js'
+import type { FolderBinding } from './token-folders.js'
 import type { Scope } from './tokens.js'
 
 const MAX_PATH_BYTES = 4095
@@ -86,6 +87,7 @@ export function contains(folder: Buffer, path: Buffer): boolean {
 /** The folder of a token, or of a link. A Buffer can hold names that are not UTF-8. */
 export interface Confinement extends Partial<Omit<Scope, 'folder'>> {
   folder: Path
+  binding?: FolderBinding | undefined
 }
 
 /** Whether `path` is an ancestor of the token's folder. */
@@ -107,11 +109,12 @@ export function checkWhole({ folder }: Scope): void {
  */
 export async function checkScope(
   drive: DriveApi,
-  { folder }: Confinement,
+  { folder, binding }: Confinement,
   path: Buffer,
   { isItself = false }: { isItself?: boolean } = {},
 ): Promise<void> {
   if (folder === '/') return
+  binding?.check()
   if (!contains(absolute(folder), path)) throw fail('EACCES', 'the token does not grant access to this path')
   for (let at = path.indexOf(SLASH, 1); ; at = path.indexOf(SLASH, at + 1)) {
     if (at < 0 && isItself) return

@@ -14,7 +14,7 @@ import type { Host } from './host.js'
 import { permit } from './permit.js'
 import { scopedTo } from './scoped-drive.js'
 import type { Site } from './site.js'
-import type { Scope } from './tokens.js'
+import type { Grant } from './tokens.js'
 
 /** Limit on concurrent remote clients. */
 const MAX_CONNECTIONS = 256
@@ -76,7 +76,7 @@ export class ControlGate {
   }
 
   /** Calls that concern the daemon's machine are refused by `permit`, and again here as a safeguard. */
-  #serviceFor(request: IncomingMessage, { folder }: Scope): ServiceApi {
+  #serviceFor(request: IncomingMessage, { folder, binding }: Grant): ServiceApi {
     const { host } = this.#options
     const refused = (): Promise<never> =>
       Promise.reject(
@@ -88,7 +88,7 @@ export class ControlGate {
     return {
       // The token stays the same, and so does its folder.
       get drive() {
-        return scopedTo(host.drive, { folder })
+        return scopedTo(host.drive, { folder, binding })
       },
       ready: () => host.ready?.(),
       status: () => host.status(),

@@ -19,11 +19,13 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { isIP, type Socket } from 'node:net'
 import { userAt } from './peer-user.js'
 import type { Site } from './site.js'
+import type { TokenFolders } from './token-folders.js'
 import type { Grant, Scope, TokenBook } from './tokens.js'
 
 export interface GuardOptions {
   site: Site
   tokens: Pick<TokenBook, 'find'>
+  folders: TokenFolders
   /** The daemon's user id. */
   uid: number
 }
@@ -97,7 +99,7 @@ export class Guard {
   async #grantOf(secret: string, request: Asking): Promise<Grant | undefined> {
     const token = this.#options.tokens.find(secret)
     return token && (!token.isLocal || (await this.isOwnUser(request)))
-      ? { mayWrite: token.mayWrite, folder: token.folder, token }
+      ? { mayWrite: token.mayWrite, folder: token.folder, token, binding: this.#options.folders.of(token) }
       : undefined
   }
 

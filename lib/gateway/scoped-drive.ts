@@ -26,7 +26,7 @@ const PATH_CALLS = new Map<string | symbol, Call>(
  */
 export function scopedTo(
   drive: DriveApi,
-  { folder, isLink }: Confinement & { isLink?: boolean },
+  { folder, binding, isLink }: Confinement & { isLink?: boolean },
   also?: string,
 ): DriveApi {
   if (folder === '/') return drive
@@ -34,6 +34,7 @@ export function scopedTo(
   // Only a share link gets here with the root as its folder.
   const isRoot = split(folder).length === 0
   const check = (path: Path, isItself = false): void => {
+    binding?.check()
     if (!also || !Buffer.from(path).toString('latin1').startsWith(`${also}/`)) checkNow(drive, folder, path, isItself)
     if (isRoot) refuseSnapshots(drive, path)
     if (isLink) refuseHidden(folder, path)
@@ -42,6 +43,8 @@ export function scopedTo(
     const [names, top] = [split(path), split(folder)]
     return names.length < top.length && names.every((name, i) => name.equals(top[i]))
   }
+  const makeOne: DriveApi['mkdir'] = (path, options) =>
+    binding ? binding.making(path, () => drive.mkdir(path, options)) : drive.mkdir(path, options)
   const own: Partial<DriveApi> = {
     async lstat(path) {
       // Resolving a path, as realpath does, looks at each folder above the token's own.
@@ -84,14 +87,14 @@ export function scopedTo(
     async mkdir(path, options = {}) {
       if (!options.recursive) {
         check(path, true)
-        return drive.mkdir(path, options)
+        return makeOne(path, options)
       }
       // Create and check one level at a time. A recursive mkdir would resolve the later levels after the check.
       const names = split(path)
       for (let n = Math.max(1, split(folder).length); n <= names.length; n++) {
         const part = Buffer.concat(names.slice(0, n).flatMap((name) => [Buffer.from('/'), name]))
         check(part)
-        await drive.mkdir(part, { ...options, recursive: false }).catch((error: unknown) => {
+        await makeOne(part, { ...options, recursive: false }).catch((error: unknown) => {
           if (!isDfsError(error, 'EEXIST')) throw error
         })
       }

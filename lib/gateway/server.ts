@@ -33,6 +33,7 @@ import { addSession } from './session.js'
 import { addShares } from './share-routes.js'
 import { Shares } from './shares.js'
 import { Thumbnails } from './thumbnails/thumbnails.js'
+import { TokenFolders } from './token-folders.js'
 import { TokenBook, type Grant, type Scope } from './tokens.js'
 import { addUpload } from './upload.js'
 import { checkWritable } from './writable.js'
@@ -87,7 +88,7 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
   const { site } = app
   const metrics = new Metrics()
   const tokens = new TokenBook(access)
-  const guard = new Guard({ site, tokens, uid: process.getuid!() })
+  const guard = new Guard({ site, tokens, folders: new TokenFolders(options), uid: process.getuid!() })
   const drive = (): DriveApi => host.drive
   const page = new Page(site.base)
 

@@ -29,7 +29,8 @@ export function checkOrdinaryName(name: Buffer): void {
 /** Throws EACCES if the folder is in a git directory (gitrepository-layout(5)), where a new file can be a hook or a ref. */
 export async function refuseGitDirectory(drive: Pick<DriveApi, 'lstat'>, folder: Buffer): Promise<void> {
   for (let at = folder; ; at = parentOf(at)) {
-    const has = async (name: string): Promise<boolean> => (await lstatIfAny(drive, join(at, name))) !== undefined
+    const has = async (name: string): Promise<boolean> =>
+      (await lstatIfAny(drive, join(at, Buffer.from(name)))) !== undefined
     if (nameOf(at).toString() === '.git' || ((await has('HEAD')) && ((await has('refs')) || (await has('commondir')))))
       throw new VisitorError('EACCES', 'a folder in a git directory cannot accept uploads from visitors')
     // A work tree holds the user's own files, even if it lies inside a bare repository.

@@ -9,17 +9,21 @@ import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
 import { fail } from '../errors.js'
 import type { AccessFile } from './access-file.js'
 import type { AccessRecords, Origin, Scope, Token, TokenRecord } from './access-records.js'
+import type { FolderBinding } from './token-folders.js'
 
 export type { Scope, Token }
 
 /** The permissions of a request, and the token that grants them. A program of the daemon's own user has no token. */
 export interface Grant extends Scope {
   token?: TokenRecord
+  binding?: FolderBinding | undefined
 }
 
 export type TokenOptions = Partial<
   Pick<Token, 'name' | 'mayWrite' | 'folder' | 'expiresMs' | 'kind' | 'isLocal' | 'isOwner'>
 > & {
+  /** From `DriveApi.folderId`. */
+  folderId?: string | undefined
   /** The token that creates this one. */
   maker?: TokenRecord | undefined
 }
@@ -144,6 +148,7 @@ export class TokenBook {
           ...session,
           mayWrite: maker.mayWrite,
           folder: maker.folder,
+          folderId: maker.folderId,
           expiresMs,
           kind: 'session',
           ...(isLogin && maker.isOwner && (session.isLocal || isSecure) && { isOwner: true }),
@@ -201,7 +206,11 @@ function add(records: AccessRecords, options: TokenOptions): NewToken {
     ...(maker && maker.kind !== 'login' && { from: maker.id }),
     ...(isS3 && { accessKeyId: `DFS${randomBytes(S3_ID_BYTES).toString('hex').toUpperCase()}` }),
   }
-  records.tokens = [...all, { ...token, ...origin, hash, ...(isS3 && { secretAccessKey: secret }) }]
+  const { folderId } = options
+  records.tokens = [
+    ...all,
+    { ...token, ...origin, ...(folderId && { folderId }), hash, ...(isS3 && { secretAccessKey: secret }) },
+  ]
   return { token, secret }
 }
 
@@ -213,7 +222,7 @@ function match({ tokens }: AccessRecords, secret: string): TokenRecord | undefin
   return found && found.kind !== 's3' && isValid(found) ? found : undefined
 }
 
-function publicPart({ hash, secretAccessKey, makers, limitMs, ...token }: TokenRecord): Token {
+function publicPart({ hash, secretAccessKey, makers, limitMs, folderId, ...token }: TokenRecord): Token {
   return token
 }
 

@@ -1,7 +1,10 @@
 /** A link or a token for one folder gives access to what its page shows, and to nothing else. */
 import test from 'brittle'
+import { connect } from '../../lib/client/connect.js'
+import { createToken } from '../../lib/gateway/tokens.js'
 import { httpNode, namesIn, type Node } from '../helpers/http.js'
-import { fill } from '../helpers/webdav.js'
+import { keysFor, s3Node } from '../helpers/s3-gateway.js'
+import { davNode, fill } from '../helpers/webdav.js'
 
 async function linkTo(node: Node, body: object): Promise<string> {
   return (await node.ask('POST', '/shares', { body })).json<{ address: string }>().address
@@ -51,4 +54,62 @@ test('an upload link neither writes into a git directory nor makes one', async (
   await fill(node.drive, { '/later/HEAD': '' })
   t.is(await put(hooks, 'post-update'), 403, 'the folder has become part of a repository')
   t.alike(await namesIn(node, '/later/hooks'), ['a'])
+})
+
+async function replace({ drive }: Pick<Node, 'drive'>, folder: string): Promise<void> {
+  await drive.rename(folder, '/former')
+  await fill(drive, { [`${folder}/a`]: 'private' })
+}
+
+test('a token, its login and its open connection do not open a folder that takes the name', async (t) => {
+  const node = await httpNode(t)
+  await fill(node.drive, { '/in/a': 'shown' })
+  const folderId = (await node.drive.folderId('/in'))!
+  const [used, unused] = [undefined, folderId].map(
+    (id) => createToken(node.access, { folder: '/in', folderId: id }).secret,
+  )
+  const login = await node.ask('POST', '/session', { body: { secret: used } })
+  const remote = await connect(`http://${node.server.address}`, { token: used })
+  t.teardown(() => remote.close())
+  t.is(await remote.fs.readFile('/in/a', 'utf8'), 'shown')
+  const cookie = login.headers['set-cookie']![0].split(';')[0]
+  const statuses = async (): Promise<number[]> => {
+    const found = new Set<number>()
+    for (const headers of [{ cookie }, ...[used, unused].map((secret) => ({ authorization: `Bearer ${secret}` }))])
+      for (const path of [
+        '/files/in/a',
+        '/files/in',
+        '/archive?path=/in',
+        '/find?words=a&path=/in',
+        '/api/stat?path=/in/a',
+      ])
+        found.add((await node.ask('GET', path, { headers })).status)
+    return [...found]
+  }
+  await replace(node, '/in')
+  t.alike(await statuses(), [403])
+  await t.exception(remote.fs.readFile('/in/a'), /replaced/)
+  await node.drive.rename('/in', '/other')
+  await node.drive.rename('/former', '/in')
+  t.alike(await statuses(), [200], 'its own folder is back')
+})
+
+test('neither does a token for WebDAV or S3', async (t) => {
+  const dav = await davNode(t)
+  await fill(dav.drive, { '/in/a': 'shown' })
+  const headers = { authorization: `Bearer ${createToken(dav.access, { folder: '/in' }).secret}` }
+  t.is((await dav.ask('GET', '/in/a', { headers })).status, 200)
+  await replace(dav, '/in')
+  for (const method of ['GET', 'PROPFIND']) t.is((await dav.ask(method, '/in/a', { headers })).status, 403)
+
+  const node = await s3Node(t)
+  const keys = keysFor(node.access, { folder: '/bucket/in' })
+  await node.ok('PUT', '/bucket')
+  for (const round of ['first', 'after the prefix was empty']) {
+    await node.ok('PUT', '/bucket/in/a', { body: 'shown' })
+    t.is((await node.s3('GET', '/bucket/in/a', { keys })).status, 200, round)
+    await node.ok('DELETE', '/bucket/in/a')
+  }
+  await replace(node, '/bucket/in')
+  for (const path of ['/bucket/in/a', '/bucket?prefix=in/']) t.is((await node.s3('GET', path, { keys })).status, 403)
 })

@@ -106,7 +106,8 @@ export async function createBucket(call: Call, bucket: string): Promise<FastifyR
   if (!folderAt(drive, [bucket])) checkNewBucket(bucket)
   const path = pathOf(bucket)
   try {
-    await drive.mkdir(path)
+    const mkdir = (): Promise<void> => drive.mkdir(path)
+    await (call.gateway.tokenFolders.of(call.signed.token)?.making(path, mkdir) ?? mkdir())
   } catch (error) {
     if (!isDfsError(error, 'EEXIST')) throw error
     const fields = { BucketName: textOf(bucket) }

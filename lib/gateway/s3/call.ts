@@ -5,6 +5,7 @@ import type { DriveApi } from '../../api.js'
 import type { Host } from '../host.js'
 import { scopedTo } from '../scoped-drive.js'
 import type { Site } from '../site.js'
+import type { TokenFolders } from '../token-folders.js'
 import type { Scope } from '../tokens.js'
 import { XML_HEAD } from '../xml.js'
 import type { Signed } from './authorize.js'
@@ -19,6 +20,7 @@ export interface Gateway {
   host: Host
   site: Site
   folders: Folders
+  tokenFolders: TokenFolders
   digests: Digests
   uploads: Uploads
 }
@@ -44,7 +46,7 @@ const [MIN_TIME_MS, MAX_TIME_MS] = ['0001-01-01T00:00:00Z', '9999-12-31T23:59:59
  */
 export function driveFor({ gateway, signed }: Call, bucket: string, path: Buffer): DriveApi {
   checkFolder(signed.token, path)
-  return scopedTo(treeOf(gateway), { folder: `/${textOf(bucket)}` })
+  return scopedTo(treeOf(gateway), { folder: `/${textOf(bucket)}`, binding: gateway.tokenFolders.of(signed.token) })
 }
 
 export function checkFolder({ folder }: Scope, path: Buffer): void {

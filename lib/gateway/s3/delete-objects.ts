@@ -86,7 +86,8 @@ async function remove(call: Call, bucket: string, key: string, conditions: Incom
     await ifThere(object.inode.isFile ? drive.rm(path) : removeFolder(drive, path, object.note))
     return true
   })
-  if (wasThere) await prune(tree, drive, bucket, key)
+  // A token does not open a folder that somebody else creates in the place of its own.
+  if (wasThere) await prune(tree, drive, bucket, key, { isNeeded: (at) => call.gateway.tokenFolders.isNeeded(at) })
 }
 
 async function removeFolder(drive: DriveApi, path: Buffer, { folder }: Note): Promise<void> {

@@ -15,6 +15,7 @@ import {
   type Listening,
   type ListenOptions,
 } from '../listener.js'
+import { TokenFolders } from '../token-folders.js'
 import { TokenBook } from '../tokens.js'
 import { checkWritable } from '../writable.js'
 import { authorize, type Signed } from './authorize.js'
@@ -48,6 +49,7 @@ export async function serveS3(options: ListenOptions): Promise<Listening & { res
     host,
     site: app.site,
     folders: new Folders(),
+    tokenFolders: new TokenFolders(options),
     digests: new Digests(),
     uploads: new Uploads(host, onFault),
   }
@@ -132,6 +134,7 @@ function answer(
   const target = targetOf(path, signed.address.host, names)
   if (origin !== undefined) allowOrigin(drive, target.bucket, method, headers, reply)
   if (!isReading(method) && !signed.token.mayWrite) throw new S3Error('AccessDenied', 'the access key is read-only')
+  gateway.tokenFolders.of(signed.token)?.check()
   if (!isReading(method)) checkWritable(drive)
   moveToHeaders(query, headers)
   for (const name of ['if-match', 'if-none-match'] as const) {

@@ -37,7 +37,7 @@ export async function onTheWay<T>(
     await makeFolder()
     return await work(makeFolder)
   } catch (error) {
-    await prune(tree, drive, bucket, key, full).catch(() => {})
+    await prune(tree, drive, bucket, key, { but: full }).catch(() => {})
     throw error
   } finally {
     const left = underWay.get(full)! - 1
@@ -75,14 +75,20 @@ async function makeWay(tree: PathApi, drive: DriveApi, bucket: string, key: stri
 
 /**
  * Removes the empty parent folders of `key` that S3 created implicitly. `but` is the caller's own write in progress,
- * which does not keep them.
+ * which does not keep them. A folder for which `isNeeded` returns true stays.
  */
-export async function prune(tree: PathApi, drive: DriveApi, bucket: string, key: string, but?: string): Promise<void> {
+export async function prune(
+  tree: PathApi,
+  drive: DriveApi,
+  bucket: string,
+  key: string,
+  { but, isNeeded }: { but?: string; isNeeded?: (path: Buffer) => boolean },
+): Promise<void> {
   for (const parent of parentsOf(key).reverse()) {
     const full = `${bucket}/${parent}`
     for (const [one, count] of underWay) if (one.startsWith(full) && (one !== but || count > 1)) return
     const path = pathOf(bucket, parent)
-    if (objectAt(tree, path, true)?.note.folder !== 'way') return
+    if (objectAt(tree, path, true)?.note.folder !== 'way' || isNeeded?.(path)) return
     try {
       await drive.rm(path, { isEmptyDirectory: true })
     } catch (error) {

@@ -17,6 +17,7 @@ import {
   type ListenOptions,
 } from '../listener.js'
 import { locate, writtenAt } from '../locate.js'
+import { TokenFolders } from '../token-folders.js'
 import { TokenBook } from '../tokens.js'
 import { settle } from '../settle.js'
 import { checkWritable } from '../writable.js'
@@ -53,7 +54,12 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
   const { host, access, address, onFault } = options
   checkTokens(options)
   const app = await makeGateway(options)
-  const guard = new Guard({ site: app.site, tokens: new TokenBook(access), uid: process.getuid!() })
+  const guard = new Guard({
+    site: app.site,
+    tokens: new TokenBook(access),
+    folders: new TokenFolders(options),
+    uid: process.getuid!(),
+  })
   const locks = new Locks()
   const cors = new Cors(options.corsOrigins ?? [], ALLOW)
   for (const method of Object.keys(METHODS))
