@@ -47,7 +47,7 @@ export function exitCodeOf(code: DfsErrorCode): number {
 export const ADVICE: Partial<Record<DfsErrorCode, string>> = {
   STORE_LOCKED: 'wait for it to finish, or run dfs stop',
   MOUNTPOINT_BUSY: 'close the programs that are using it (in a shell, cd out of it), or use --lazy',
-  PASSPHRASE_WRONG: 'try again, or see --from-store in dfs help join if you have forgotten it',
+  PASSPHRASE_WRONG: 'try again, or enter the key of the drive in its place if you have forgotten it',
   PASSPHRASE_NEEDED: 'use --passphrase-file FILE or set DFS_PASSPHRASE_FILE',
   STORE_DAMAGED: 'restore the store from a backup',
   STORE_STOPPED: 'check daemon.log in the store, then mount the drive again',

@@ -26,6 +26,7 @@ import { enrollGuest, enrollInvited } from './invite/enroll.js'
 import { Invitations } from './invite/invitations.js'
 import { LocalFolders } from './local/local-folders.js'
 import { checkKey } from './membership/key-checks.js'
+import { followRecoveryKeys } from './membership/recovery-keys.js'
 import { TreeChecks } from './maintenance/comparison/tree-checks.js'
 import { fsck, hasDamagedTree, withComparisons } from './maintenance/fsck.js'
 import { fsOf, type DriveFs } from './node-fs/drive-fs.js'
@@ -86,7 +87,9 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   /** Makes a new drive in `storeDir`. STORE_EXISTS, STORE_LOCKED, USAGE (unknown order). */
   static async create(storeDir: string, options: CreateOptions = {}): Promise<Drive> {
     const { aside, graceMs, sequencer } = options
-    return new Drive(await createDrive(storeDir, options), { aside, graceMs, sequencer })
+    const drive = new Drive(await createDrive(storeDir, options), { aside, graceMs, sequencer })
+    await followRecoveryKeys(drive)
+    return drive
   }
 
   /** Opens the drive in `storeDir`. Throws as openDirectory; KEY_KIND for a storage peer's store (openStore opens both). */
@@ -110,6 +113,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
       parts.order.connect()
       const drive = new Drive(parts, options)
       await drive.local.start()
+      await followRecoveryKeys(drive)
       return drive
     })
   }

@@ -109,7 +109,7 @@ export const MAX_REDO_RECORD_BYTES = 128 * 1024
 /** Twice the longest key string with dashes and spaces between all characters; more is not a key. */
 export const MAX_KEY_TEXT_CHARS = 512
 /** Far above what a key file holds; a planted one must not fill memory. */
-export const MAX_KEY_FILE_BYTES = 16 * 1024
+export const MAX_KEY_FILE_BYTES = 1024 * 1024
 /** Longer input is a file given by mistake. */
 export const MAX_PASSPHRASE_BYTES = 1024
 /** About 0.7 s and 256 MiB: libsodium's MODERATE. */

@@ -6,6 +6,7 @@ import { isDfsError } from '../../lib/errors.js'
 import { changePassphrase, isKeyFileSealed } from '../../lib/keys/keyfile.js'
 import { normalPassphrase } from '../../lib/keys/passphrase-forms.js'
 import { readPassphrase } from '../../lib/keys/passphrase.js'
+import { recoveryKeysAmong } from '../../lib/membership/recovery-keys.js'
 import { storeMissing } from '../../lib/service/launch.js'
 import { unitOfStore } from '../../lib/service/systemd/install.js'
 import { passphraseOfUnit } from '../../lib/service/systemd/unit-file.js'
@@ -25,7 +26,8 @@ export function define(command: Command): void {
 stay mounted. Other devices have their own passphrases, and are not affected.
 
 dfs asks for the current passphrase, if there is one, and twice for the new one. In a script, give
-the current one with --passphrase-file and the new one with --new-passphrase-file.
+the current one with --passphrase-file and the new one with --new-passphrase-file. If you have
+forgotten the current one, give the key of the drive in its place.
 
 Copies and backups of the store that were made earlier still open as they did before.`,
     )
@@ -38,6 +40,7 @@ Copies and backups of the store that were made earlier still open as they did be
 Examples:
   dfs passphrase
   dfs passphrase --remove
+  dfs passphrase --passphrase-file drive.key
   dfs passphrase --passphrase-file old.txt --new-passphrase-file new.txt`,
     )
     .action((options: Options) => run(command, (context) => change(context, options, command.optsWithGlobals())))
@@ -71,7 +74,8 @@ async function change(context: Context, options: Options, globals: GlobalOptions
         chosen = normalPassphrase(typed)
         return typed
       }
-      await changePassphrase(path, { current: () => context.passphrase(), next })
+      const recoveryKeys = hadPassphrase ? [] : await validKeys(context)
+      await changePassphrase(path, { current: () => context.passphrase(), next, recoveryKeys })
       await tellOutdatedFiles(context, chosen, globals.passphraseFile === undefined ? passphraseFile : undefined)
     }
   } finally {
@@ -79,6 +83,19 @@ async function change(context: Context, options: Options, globals: GlobalOptions
   }
   if (options.json) return writeJson({ store, hadPassphrase, hasPassphrase: !remove })
   context.say(outcome(hadPassphrase, remove))
+}
+
+/** Empty if the store cannot be opened now. Its next opening adds them. */
+async function validKeys(context: Context): Promise<Buffer[]> {
+  try {
+    const drive = await context.drive()
+    return recoveryKeysAmong(await drive.memberKeys(), (await drive.status()).keyKind)
+  } catch (error) {
+    if (isDfsError(error)) return []
+    throw error
+  } finally {
+    await context.close()
+  }
 }
 
 async function readNew(file: string | undefined): Promise<Buffer> {
@@ -94,7 +111,7 @@ function outcome(hadPassphrase: boolean, isRemoved: boolean): string {
       : 'This store has no passphrase.'
   return hadPassphrase
     ? 'Changed the passphrase. Earlier copies of the store still open with the old one.'
-    : 'Set the passphrase. If you forget it, you need the key of the drive or another device; see `dfs key --print`.'
+    : 'Set the passphrase. If you forget it, the key of the drive opens the store in its place; see `dfs key --print`.'
 }
 
 /** A running daemon does not read the passphrase again, so an outdated file would go unnoticed until the next start. */

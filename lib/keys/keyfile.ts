@@ -20,6 +20,7 @@ import { DriveKeys } from './derive.js'
 import { anotherDevice, deviceFromSeed, deviceSeed, type Device } from './device.js'
 import { rescueAdvice } from './lost-key.js'
 import { normalPassphrase, passphraseForms } from './passphrase-forms.js'
+import { areBoxes, boxesFor, fileKeyFor, hasOwnBox, openWithKey, ownersOf, type Boxes } from './recovery-boxes.js'
 import { openSalt, saltKeys, sealSalt, type SaltKeys } from './sealed-salts.js'
 import { open, rename, rm } from '../util/store-fs.js'
 
@@ -56,6 +57,8 @@ interface KeyFile {
   kdf?: Kdf
   /** base64 of nonce || XChaCha20-Poly1305 of the secrets' JSON. */
   sealed?: string
+  /** The key of `sealed`, for the keys of the drive. */
+  recovery?: Boxes
 }
 
 /**
@@ -77,7 +80,7 @@ export async function createKeyFile(path: string, { keys, device, passphrase, co
   }
   const secrets: Secrets = { key: keys.capability(), deviceSeed: deviceSeed(device).toString('hex') }
   const head = { format: 'dfs-key-file', version: keys.epoch > 0 ? 2 : 1, incarnation: device.incarnation.toString('hex') } as const
-  await writeKeyFile(path, { ...head, ...await pack(secrets, passphrase, cost) })
+  await writeKeyFile(path, { ...head, ...await pack(secrets, passphrase, cost, []) })
 }
 
 /**
@@ -87,21 +90,26 @@ export async function createKeyFile(path: string, { keys, device, passphrase, co
  */
 export async function openKeyFile(path: string, options: { passphrase?: () => Promise<Buffer> } = {}): Promise<KeyFileContents> {
   const file = await readKeyFile(path)
-  const { secrets, opener } = await unpack(file, path, options.passphrase)
+  const { secrets, opener, fileKey } = await unpack(file, path, options.passphrase)
   const incarnation = hex(file.incarnation, 16, path)
   const seed = hex(secrets.deviceSeed, 32, path)
   try {
     let device = deviceFromSeed(seed, incarnation)
+    const first = device
     for (const salt of saltsIn(file, path, opener)) device = anotherDevice(device, hex(salt, SALT_BYTES, path), incarnation)
     const keys = keysOf(secrets, path)
     // A full or read-only disk must not keep the store from opening. The next opening tries again.
     if (opener && needsSealedSalts(file, opener.publicKey)) {
       await rewrite(path, (now) => now.sealed === file.sealed ? withSealedSalts(now, opener.publicKey, sealSalt) : now).catch(() => {})
     }
+    if (fileKey && !hasOwnBox(file.recovery, first, fileKey)) {
+      await rewrite(path, (now) => now.sealed === file.sealed ? { ...now, recovery: boxesFor(fileKey, [first.publicKey]) } : now).catch(() => {})
+    }
     return { keys, device, isSealed: file.sealed !== undefined }
   } finally {
     sodium.sodium_memzero(seed)
     opener?.secretKey.fill(0)
+    fileKey?.fill(0)
   }
 }
 
@@ -121,6 +129,20 @@ function withSalts({ another: _, sealedAnother: __, ...file }: KeyFile, salts: s
 /** Whether a passphrase is needed to open the file. Errors as openKeyFile. */
 export async function isKeyFileSealed(path: string): Promise<boolean> {
   return (await readKeyFile(path)).sealed !== undefined
+}
+
+/** Lets the keys with these public keys open a sealed file, and no others. Needs no passphrase. */
+export async function setRecoveryKeys(path: string, device: Device, publicKeys: readonly Buffer[]): Promise<void> {
+  const first = device.former?.[0] ?? device
+  const change = (file: KeyFile): KeyFile => {
+    const fileKey = file.sealed === undefined ? undefined : fileKeyFor(file.recovery, first)
+    if (!fileKey) return file
+    const recovery = boxesFor(fileKey, [first.publicKey, ...publicKeys], file.recovery)
+    fileKey.fill(0)
+    return { ...file, recovery }
+  }
+  const file = await readKeyFile(path)
+  if (JSON.stringify(change(file)) !== JSON.stringify(file)) await rewrite(path, change)
 }
 
 /** The device goes on as a new incarnation (16 bytes). Needs no passphrase. */
@@ -145,20 +167,22 @@ export async function setAnother(path: string, salt: Buffer, incarnation: Buffer
 /**
  * Sets, changes or removes the passphrase, also while a daemon has the store open. `current` is called only if the file
  * is sealed. `next` is called once the file has opened, and returns undefined to remove the passphrase. Both results
- * are wiped. Throws like openKeyFile, and EBUSY if another process changed the passphrase in the meantime.
+ * are wiped. The keys that have opened the file still do, and so do `recoveryKeys`. Throws like openKeyFile, and EBUSY if another process changed the passphrase in the meantime.
  */
-export async function changePassphrase(path: string, { current, next, cost }: {
+export async function changePassphrase(path: string, { current, next, cost, recoveryKeys = [] }: {
   current?: () => Promise<Buffer>
   next: () => Promise<Buffer | undefined>
+  recoveryKeys?: readonly Buffer[]
   cost?: PassphraseCost
 }): Promise<void> {
   // Typing and key derivation take long, so they happen before the lock is taken.
   const before = await readKeyFile(path)
-  const { secrets, opener } = await unpack(before, path, current)
+  const { secrets, opener, fileKey } = await unpack(before, path, current)
+  fileKey?.fill(0)
   const passphrase = await next()
-  const packed = await pack(secrets, passphrase, cost).finally(() => passphrase?.fill(0))
-  await rewrite(path, ({ secrets: plain, kdf: _, sealed, ...head }) => {
-    if (sealed !== before.sealed || JSON.stringify(plain) !== JSON.stringify(before.secrets)) {
+  const packed = await pack(secrets, passphrase, cost, [...ownersOf(fileKey && before.recovery), ...recoveryKeys]).finally(() => passphrase?.fill(0))
+  await rewrite(path, ({ secrets: plain, kdf: _, sealed, recovery, ...head }) => {
+    if (sealed !== before.sealed || JSON.stringify([plain, ownersOf(recovery)]) !== JSON.stringify([before.secrets, ownersOf(before.recovery)])) {
       throw fail('EBUSY', `another program changed the key file ${path} in the meantime; run the command again`)
     }
     return withSalts({ ...head, ...packed }, saltsIn(head, path, opener))
@@ -171,7 +195,7 @@ async function rewrite(path: string, change: (file: KeyFile) => KeyFile): Promis
   await withFileLock(`${path}-lock.db`, async () => writeKeyFile(path, change(await readKeyFile(path))))
 }
 
-async function pack(secrets: Secrets, passphrase?: Buffer, cost?: PassphraseCost): Promise<Pick<KeyFile, 'secrets' | 'kdf' | 'sealed'>> {
+async function pack(secrets: Secrets, passphrase: Buffer | undefined, cost: PassphraseCost | undefined, recoveryKeys: readonly Buffer[]): Promise<Pick<KeyFile, 'secrets' | 'kdf' | 'sealed' | 'recovery'>> {
   if (!passphrase) return { secrets }
   if (passphrase.length === 0) throw fail('PASSPHRASE_WRONG', 'the passphrase is empty')
   const salt = Buffer.alloc(SALT_BYTES)
@@ -191,11 +215,13 @@ async function pack(secrets: Secrets, passphrase?: Buffer, cost?: PassphraseCost
   sodium.randombytes_buf(nonce)
   sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(sealed.subarray(NONCE_BYTES), plain, associated(kdf), null, nonce, key)
   const { publicKey, secretKey } = saltKeys(key)
-  for (const secret of [key, plain, secretKey]) sodium.sodium_memzero(secret)
-  return { kdf: { ...kdf, publicKey }, sealed: sealed.toString('base64') }
+  const first = deviceFromSeed(Buffer.from(secrets.deviceSeed, 'hex'), Buffer.alloc(16))
+  const recovery = boxesFor(key, [first.publicKey, ...recoveryKeys])
+  for (const secret of [key, plain, secretKey, first.secretKey]) sodium.sodium_memzero(secret)
+  return { kdf: { ...kdf, publicKey }, sealed: sealed.toString('base64'), recovery }
 }
 
-async function unpack(file: KeyFile, path: string, ask?: () => Promise<Buffer>): Promise<{ secrets: Secrets; opener: SaltKeys | undefined }> {
+async function unpack(file: KeyFile, path: string, ask?: () => Promise<Buffer>): Promise<{ secrets: Secrets; opener: SaltKeys | undefined; fileKey?: Buffer }> {
   if (file.sealed === undefined) {
     if (!isSecrets(file.secrets)) throw damaged(path)
     return { secrets: file.secrets, opener: undefined }
@@ -207,34 +233,34 @@ async function unpack(file: KeyFile, path: string, ask?: () => Promise<Buffer>):
   if (!ask) throw fail('PASSPHRASE_NEEDED', `the key file ${path} is encrypted and requires a passphrase`)
   const passphrase = await ask()
   const forms = passphraseForms(passphrase)
+  const boxed = openWithKey(file.recovery, passphrase)
   sodium.sodium_memzero(passphrase)
   const plain = Buffer.alloc(sealed.length - NONCE_BYTES - TAG_BYTES)
-  let opener: SaltKeys | undefined
+  let fileKey = boxed instanceof Buffer ? unseal(plain, sealed, boxed, kdf) : undefined
   try {
-    for (const form of forms) if ((opener = await unseal(plain, sealed, form, kdf))) break
-    if (!opener) throw fail('PASSPHRASE_WRONG', `wrong passphrase for the key file ${path}`)
+    for (const form of forms) fileKey ??= unseal(plain, sealed, await stretch(form, kdf), kdf)
+    if (!fileKey && boxed === 'other-key') throw fail('PASSPHRASE_WRONG', `this key does not open the key file ${path}; use a valid key of this drive that gives at least the access of this device, or see --from-store in dfs help join`)
+    if (!fileKey) throw fail('PASSPHRASE_WRONG', `wrong passphrase for the key file ${path}`)
   } finally {
     for (const form of forms) sodium.sodium_memzero(form)
   }
   try {
     const secrets = JSON.parse(plain.toString('utf8')) as unknown
     if (!isSecrets(secrets)) throw damaged(path)
-    return { secrets, opener }
+    return { secrets, opener: saltKeys(fileKey), fileKey }
   } finally {
     sodium.sodium_memzero(plain)
   }
 }
 
-/** Into `plain`; undefined if it is not the passphrase. */
-async function unseal(plain: Buffer, sealed: Buffer, passphrase: Buffer, kdf: Kdf): Promise<SaltKeys | undefined> {
-  const key = await stretch(passphrase, kdf)
+/** Into `plain`. Returns `key` if it fits, and wipes it otherwise. */
+function unseal(plain: Buffer, sealed: Buffer, key: Buffer, kdf: Kdf): Buffer | undefined {
   try {
     sodium.crypto_aead_xchacha20poly1305_ietf_decrypt(plain, null, sealed.subarray(NONCE_BYTES), associated(kdf), sealed.subarray(0, NONCE_BYTES), key)
-    return saltKeys(key)
+    return key
   } catch {
-    return undefined
-  } finally {
     sodium.sodium_memzero(key)
+    return undefined
   }
 }
 
@@ -295,6 +321,8 @@ async function readKeyFile(path: string): Promise<KeyFile> {
   for (const salts of [file.another, file.sealedAnother]) {
     if (salts !== undefined && !(Array.isArray(salts) && salts.every((salt) => typeof salt === 'string'))) throw damaged(path)
   }
+  // The passphrase still opens a file with damaged boxes, and opening it writes new ones.
+  if (!areBoxes(file.recovery)) delete file.recovery
   return file as KeyFile
 }
 

@@ -1,7 +1,7 @@
 /** How the secrets of epochs travel in membership records, and which epoch is safe to use. */
 import { Epoch } from '../keys/epochs.js'
 import { openRandom, sealRandom } from '../seal/random-nonce.js'
-import { openBox, sealBox, type KeyPair } from './identities.js'
+import { openBox, sealBox, type KeyPair } from '../keys/key-pairs.js'
 import { NO_BYTES, type CarriedEpoch, type Grant, type Member, type MembershipRecord } from './record.js'
 import { hex, type Standing } from './standing.js'
 

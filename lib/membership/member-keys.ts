@@ -5,7 +5,7 @@ import { fail } from '../errors.js'
 import { TICKET_SEED_BYTES, type KeyKind } from '../keys/capability.js'
 import { DriveKeys } from '../keys/derive.js'
 import { encodeZ32 } from '../keys/zbase32.js'
-import { originalKeyPairs, ticketKeyPair } from './identities.js'
+import { originalKeyPairs, ticketKeyPair } from '../keys/key-pairs.js'
 import type { Membership } from './membership.js'
 import type { Member } from './record.js'
 

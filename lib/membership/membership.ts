@@ -17,7 +17,8 @@ import { Signal } from '../util/signal.js'
 import { checkpointDraft, withoutFutureGenerations } from './checkpoint.js'
 import { openEpochs, preferredEpoch, privateEpoch, Reach, unsafeEpochs } from './epoch-secrets.js'
 import { planFollowing, type Following } from './following.js'
-import { identitiesOf, issuerOf, originalKeys, signPass, type KeyPair, type OwnDevice } from './identities.js'
+import { type KeyPair } from '../keys/key-pairs.js'
+import { identitiesOf, issuerOf, originalKeys, signPass, type OwnDevice } from './identities.js'
 import { Isolation } from './isolation.js'
 import {
   ancestors,

@@ -3,7 +3,7 @@ import type { Clock } from '../clock.js'
 import type { DriveKeys } from '../keys/derive.js'
 import type { Epoch } from '../keys/epochs.js'
 import { carry, grant, Reach } from './epoch-secrets.js'
-import type { KeyPair } from './identities.js'
+import type { KeyPair } from '../keys/key-pairs.js'
 import { heads, withoutUnusedCopies } from './merge-records.js'
 import { NO_BYTES, signRecord, type LogEnd, type Member, type MembershipRecord } from './record.js'
 

@@ -24,6 +24,7 @@ import { Database } from '../store/index/database.js'
 import { Unreadable, unreadable } from './unreadable.js'
 import { type OpenDirectoryOptions, type StoreDirectory, openDirectory } from '../store/segments/directory.js'
 import { issueKey, keyIdentifier } from '../membership/member-keys.js'
+import { followRecoveryKeys } from '../membership/recovery-keys.js'
 
 export interface StoragePeerOptions extends OpenDirectoryOptions {
   /** As OpenOptions.graceMs of a drive. */
@@ -49,6 +50,7 @@ export class StoragePeer extends withDeviceCalls(Unreadable) implements DriveApi
       if (opened.keys.canRead) throw fail('KEY_KIND', 'this store is not a storage device: its key can read the drive')
       const peer = new StoragePeer(assembleStorage(openDisk(systemPlatform(opened.dir), opened, life), options), options)
       await peer.space.refill()
+      await followRecoveryKeys(peer)
       return peer
     })
   }
