@@ -226,6 +226,7 @@ export class Filesystem implements Operations {
     if (size !== undefined) change.size = size
     if (atime) change.atime = atime
     if (mtime) change.mtime = mtime
+    if (set.mtime === 'now' || set.ctime) change.mayBeTimeOfWrite = true
     if (killSuidGid) change.killSuidGid = true
     return mapped(this.#drive.posix.setattr(ino, change), (inode) => {
       if (size !== undefined) {

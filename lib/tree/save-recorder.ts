@@ -36,6 +36,8 @@ interface NewFile {
   /** Later files have higher numbers. */
   serial: number
   createdSec: number
+  /** A program has set its modification time. */
+  isDated?: boolean
 }
 
 /** The file that has lost a name, as it was at that moment. */
@@ -61,6 +63,12 @@ export class SaveRecorder {
   /** A program has created a file without a name. */
   created(ino: number, createdSec: number, creator: Program | undefined): void {
     this.#newFiles.set(ino, { creator, createdSec, serial: this.#serial++ })
+  }
+
+  /** A program sets the modification time of a file. */
+  dating(ino: number): void {
+    const file = this.#newFiles.get(ino)
+    if (file) file.isDated = true
   }
 
   creating(op: CreateOp, program: Program | undefined): void {
@@ -106,11 +114,11 @@ export class SaveRecorder {
     caller?: Program,
   ): void {
     if (!former || former.ino === ino || this.#superseded.has(former.ino)) return
-    const { creator, createdSec } = this.#newFiles.get(ino)!
+    const { creator, createdSec, isDated } = this.#newFiles.get(ino)!
     const isOneProgram = creator !== undefined && creator === caller
     const isKnown = creator?.hasOpened(former.ino) === true || (isOneProgram && former.author === creator)
-    // A file that is dated before its creation is a copy from elsewhere. rsync opens the old file only to transfer less.
-    const isSave = isKnown && mtime >= createdSec
+    // A file with a date of its own is a copy from elsewhere. rsync opens the old file only to transfer less.
+    const isSave = isKnown && !isDated && mtime >= createdSec
     // Nothing connects the two files if somebody merely renames one after the other, as in renumbering them.
     if (!isSave && former.isRenamed && op.type !== 'create' && !isOneProgram) return
     if (isSave) creator.opened(ino)
@@ -138,6 +146,8 @@ export class SaveRecorder {
 
   #free({ parent, name, time, facts }: UnlinkOp | RenameOp, inode: Inode, isRenamed: boolean): void {
     const former = this.#formerOf(inode, time.sec, isRenamed)
+    // A downloader deletes the file that it wrote earlier, and has never read.
+    if (former && !isRenamed) former.author = undefined
     // If the file has left the name to replace another, that was a temporary name, which the next save may use again.
     if (!former || facts?.succession) return
     this.#freeNames.set(keyOf(parent, name), former)

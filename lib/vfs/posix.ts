@@ -75,6 +75,8 @@ export interface AttrChange {
   size?: number
   atime?: Time
   mtime?: Time
+  /** The program may not have chosen `mtime`: the kernel sends one with a truncation, and under the writeback cache. */
+  mayBeTimeOfWrite?: boolean
   /** Clear suid and sgid as a write by somebody without CAP_FSETID does. */
   killSuidGid?: boolean
   /** Asked about a sgid file that the group may not execute: whether the caller is in its group, or root. */
@@ -389,6 +391,7 @@ export class Posix {
     if (change.gid !== undefined) op.gid = change.gid
     if (change.atime) op.atime = nearestTime(change.atime)
     if (change.mtime) op.mtime = nearestTime(change.mtime)
+    if (change.mtime && !change.mayBeTimeOfWrite) this.saves.dating(ino)
     const kills = change.killSuidGid || ((change.uid !== undefined || change.gid !== undefined) && !inode.isDir)
     if (kills) {
       const mode = op.mode ?? inode.mode & 0o7777

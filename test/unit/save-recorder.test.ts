@@ -21,6 +21,7 @@ function successions(script: string): string[] {
     else if (call === 'wait') sec += SAVE_GAP_SECONDS + 1
     else if (call === 'exit') program = new Program()
     else if (call === 'backdate') file.mtime = 0
+    else if (call === 'date') recorder.dating(file.ino)
     else if (call === 'write') {
       recorder.creating(Object.assign(op, { type: 'create', mode: S_IFREG }), program)
       files.set(a, file)
@@ -51,6 +52,8 @@ const CASES: [title: string, script: string, ...expected: string[]][] = [
   ['a backup that replaces the last one', 'read f; mv f b; write f; rm b; mv f b; write f', 'saves f', 'saves f'],
   ['a download', 'read f; exit; write t; mv t f', 'replaces f'],
   ['a copy with its own date', 'read f; write t; backdate t; mv t f', 'replaces f'],
+  ['a copy of a file that was just written', 'read f; write t; date t; mv t f', 'replaces f'],
+  ['a second download by one process', 'write g; wait; rm g; write g', 'replaces g'],
   ['an exchange by another program', 'write t; exit; swap t f', 'replaces f'],
   ['an exporter with one temporary name', 'write t; mv t a; write t; mv t b', 'replaces t'],
   ['an editor with one temporary name', 'read f; write t; mv t f; write t', 'saves f'],
