@@ -50,7 +50,7 @@ import { folderName } from '../tree/tree-units.js'
 import { versionNoteOp } from '../tree/whole-folders.js'
 import { namesBelow, takeDivergedFolders, type DivergedFoldersHost } from './diverged-folders.js'
 import { Contests, leaveTrashedAlone, type Copy } from './contests.js'
-import { noteUnapplied } from './unapplied-changes.js'
+import { noteHidden, noteUnapplied } from './resync-notices.js'
 import { outdatedIndexes } from './git-indexes.js'
 
 /** Added to an inode number, it notes the copy that a repair has made. */
@@ -161,6 +161,7 @@ class Rebase {
       if (this.#changes.touched.get(was.ino)!.origin) unapplied.push(successor.ino)
     }
     noteUnapplied(this.#m, unapplied)
+    noteHidden(this.#m, this.#old, this.#changes)
     // The permissions of the folders come first, because they decide whether a file has to be closed.
     kept.sort((a, b) => Number(pairOf(b)[0].isDir) - Number(pairOf(a)[0].isDir))
     for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!)

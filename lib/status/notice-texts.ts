@@ -22,8 +22,8 @@ const PREDICATES: Record<NoticeKind, [one: string, many: string]> = {
     'have changes that were saved under their former paths, where another device has put different files',
   ],
   unapplied: [
-    'was not moved or removed as on this device, because another device changed it while this one was away',
-    'were not moved or removed as on this device, because another device changed them while this one was away',
+    'was not moved, linked, replaced or removed as on this device, because another device changed it while this one was away',
+    'were not moved, linked, replaced or removed as on this device, because another device changed them while this one was away',
   ],
 }
 

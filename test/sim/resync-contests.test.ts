@@ -64,6 +64,8 @@ const CASES: [before: string, theirs: string, ours: string, result: string][] = 
   [OTHER, 'mv d/f d/g, mv d/e d/f', 'write d/f ours', 'd/f=other d/g*=ours d/g=old'],
   ['', 'mv d e, mkdir d, create d/f, write d/f theirs', SED('ours'), 'd/f*=ours d/f=theirs e/f=old'],
   ['', 'mv d e, mkdir d, create d/f, write d/f theirs', EMACS('ours'), 'd/f*=ours d/f=theirs e/f=old'],
+  ['', 'mv d .old', 'create d/n, write d/n ours', '.old/f=old .old/n=ours'],
+  ['', 'mv d .old', 'create n', '.old/f=old n='],
 ]
 
 const TIMED = CASES.findIndex(([, , ours]) => ours.includes('touch'))
@@ -165,7 +167,8 @@ test('theirs stays as it is, and ours goes beside it', async (t) => {
   const notices = new Notices(bob.s.replica)
   const reported = notices.list().flatMap(({ kind, path }) => (kind === 'unapplied' ? String(path) : []))
   t.alike(reported.sort(), REPORTED.split(' ').sort())
-  t.ok(notices.summaries(3).map(noticeWarning).join().includes('not moved or removed'))
+  t.alike(notices.summaries(3).find(({ kind }) => kind === 'hidden')?.paths, ['/40/.old'])
+  t.ok(notices.summaries(3).map(noticeWarning).join().includes('not moved, linked'))
 })
 
 for (const ours of ['ours', 'old'])
