@@ -78,7 +78,8 @@ function join(scene: Scene, stray: Version, home: Home): void {
   if (!rival) return
   if (!places.at(path)) edits.move(rival, places.of(rival), path, [])
   // Its author would find the namesake, and miss the save (see replaced-paths.ts).
-  if (!isDifferent && file.nlink > 0 && stray.steps.length > 0) edits.copy(file, edits.conflictNameAt(path, file), left)
+  if (!isDifferent && rival.isFile && file.nlink > 0 && stray.steps.length > 0)
+    edits.copy(file, edits.conflictNameAt(path, file), left)
 }
 
 /** Leaves one file at the home, if the other has nothing of its own. Returns whether it did. */
@@ -96,7 +97,7 @@ function unite(scene: Scene, stray: Version, from: Name, home: Home, isRecorded:
   }
   if (isHomeOld) return replace(scene, stray, from, there, home.place, home.place)
   const isEqual = there.nlink === 1 && hasSameContent(tree, stray.file, there)
-  return isEqual && edits.move(stray.file, from, home.place, foldersFrom(tree, from.dir), there)
+  return isEqual && moveOver(scene, stray, from, there, home.place)
 }
 
 /** Whether `old` is the original, with the contents that the device of `save` has replaced. */
@@ -122,16 +123,27 @@ function changesBy({ ops }: Scene, save: Version, old: Pick<Version, 'file' | 't
 /** Moves a save from `from` to `to`, the place of its original `old`. If its device has kept that as a backup, so does this. */
 function replace(scene: Scene, save: Version, from: Name, old: Inode, to: Name, home: Name): boolean {
   const { tree, ops, places, edits } = scene
-  const left = foldersFrom(tree, from.dir)
   const [step, oldTip] = [save.steps[0], places.at(to)!.op]
   const changes = changesBy(scene, save, { file: old, tip: oldTip })
-  if (old.nlink > 1 || changes.at(-1)?.discarded) return edits.move(save.file, from, to, left, old)
+  if (old.nlink > 1 || changes.at(-1)?.discarded) return moveOver(scene, save, from, old, to)
   const kept = changes.findLast(({ gained }) => gained)?.gained
   if (!kept) return false
   const isBeside = ops.isSame({ dir: kept.dir, name: step.place.name }, step.place)
   const backup = isBeside ? { dir: home.dir, name: kept.name } : kept
   if (places.at(backup) || !tree.get(backup.dir)?.nlink) return false
-  return edits.move(old, to, backup, foldersFrom(tree, to.dir)) && edits.move(save.file, from, to, left)
+  if (!edits.move(old, to, backup, foldersFrom(tree, to.dir))) return false
+  inherit(scene, save, old)
+  return edits.move(save.file, from, to, foldersFrom(tree, from.dir))
+}
+
+function moveOver(scene: Scene, version: Version, from: Name, old: Inode, to: Name): boolean {
+  inherit(scene, version, old)
+  return scene.edits.move(version.file, from, to, foldersFrom(scene.tree, from.dir), old)
+}
+
+/** A program copies the attributes that it sees to its new file, and so misses those that another device has changed. */
+function inherit({ ops, edits }: Scene, { file, steps, tip }: Version, old: Inode): void {
+  for (const change of ops.attributesUnseenBy(old.ino, steps.at(0)?.id ?? tip)) edits.repeat(file, change)
 }
 
 function noticeBoth(scene: Scene, stray: Version, home: Version, there: Inode): void {
@@ -149,7 +161,7 @@ function noticeTakenPath(scene: Scene, { file, steps, moves }: Version): void {
   const hasLeft = last && steps.length > 0 && places.at(last.place)?.inode !== file
   const path = hasLeft ? presentPlace(scene, last.place, last.id) : undefined
   const other = path && places.at(path)?.inode
-  if (!last || !other || other === file || file.nlink === 0 || tree.rows.conflicts.has(file.ino)) return
+  if (!last || !other?.isFile || other === file || file.nlink === 0 || tree.rows.conflicts.has(file.ino)) return
   const hasCopy = rivalsOf(scene, { file: other, steps: [] }).some((copy) => hasSameContent(tree, copy, file))
   if (!hasCopy && ops.writesTo(other.ino).some((id) => ops.areConcurrent(id, last.id)))
     scene.notice({ kind: 'path-taken', ino: file.ino, other: other.ino, op: last.id })

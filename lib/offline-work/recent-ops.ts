@@ -1,6 +1,14 @@
 /** An index of the ops around a merge. It tells which ops were concurrent, and what each did as its own device saw it. */
 import { isTidying, type Facts, type Succession } from '../log/facts.js'
-import { INO_HIGH, type CreateOp, type LinkOp, type Op, type RenameOp } from '../log/ops.js'
+import {
+  INO_HIGH,
+  type CreateOp,
+  type LinkOp,
+  type Op,
+  type RenameOp,
+  type SetAttrOp,
+  type XattrOp,
+} from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
 import { hasSeen, type Order } from '../replica/concurrency.js'
 import { plainName } from '../tree/conflict-name.js'
@@ -37,6 +45,7 @@ export class RecentOps {
   readonly #losses = new Map<string, NameChange[]>()
   readonly #stepsFrom = new Map<number, Step[]>()
   readonly #stepsTo = new Map<number, Step[]>()
+  readonly #attributeOps = new Map<number, { id: number; op: SetAttrOp | XattrOp }[]>()
   readonly #facts = new Map<number, Facts>()
 
   /** It reads from the start of the `window` to the end of the logs. */
@@ -85,6 +94,12 @@ export class RecentOps {
   /** Whether the op `id` has changed a name of this file or folder. */
   isNaming(ino: number, id: number): boolean {
     return this.#changes.get(ino)?.some((change) => change.id === id) ?? false
+  }
+
+  /** The changes of a file's attributes that the op `by` had not seen, in their order. */
+  attributesUnseenBy(ino: number, by: number): (SetAttrOp | XattrOp)[] {
+    const unseen = this.#attributeOps.get(ino)?.filter(({ id }) => !this.hasSeen(by, id)) ?? []
+    return unseen.sort((a, b) => this.compare(a.id, b.id)).map(({ op }) => op)
   }
 
   factsOf(id: number): Facts | undefined {
@@ -149,6 +164,8 @@ export class RecentOps {
 
   #read(op: Op, id: number): void {
     if ('facts' in op && op.facts) this.#facts.set(id, op.facts)
+    if (op.type === 'xattr' || (op.type === 'setattr' && (op.mode ?? op.uid ?? op.gid) !== undefined))
+      add(this.#attributeOps, op.ino, { id, op })
     const step = this.#stepOf(op, id)
     if (step) add(this.#stepsFrom, step.predecessor, step)
     if (step) add(this.#stepsTo, step.ino, step)

@@ -1,5 +1,6 @@
 /** The changes with which offline work is put in its place, in the terms of a review. `TreeWriter` makes them. */
 import type { Reason } from '../log/facts.js'
+import type { SetAttrOp, XattrOp } from '../log/ops.js'
 import { logOf } from '../replica/concurrency.js'
 import type { Inode } from '../tree/inode.js'
 import type { Permissions } from '../tree/permissions.js'
@@ -71,6 +72,13 @@ export class TreeEdits {
   /** Makes a file as private as it would be below the folders `left`. */
   keepPrivate(file: Inode, left: Permissions[]): void {
     this.#writer.keepPrivate(file, left)
+  }
+
+  /** Repeats on `file` a change of the mode, the owner or an extended attribute of another file. */
+  repeat(file: Inode, change: SetAttrOp | XattrOp): void {
+    this.#host.reserve()
+    const op = { ...change, ino: file.ino, ctime: this.#host.now(), facts: undefined }
+    this.#writer.submit(op.type === 'setattr' ? { ...op, atime: undefined, mtime: undefined } : op)
   }
 
   remove(file: Inode, place: Name): void {

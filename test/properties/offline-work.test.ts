@@ -3,9 +3,10 @@
  * checks that, and also checks for loss and exposure, and that the reviews come to rest.
  */
 import test from 'brittle'
+import { find } from '../helpers/convergence/calls.js'
 import { CAN, CHANGES, everydayScript, on, restingAfter, SAVES, START } from '../helpers/convergence/everyday.js'
 import { failureOf, parse, playing, type Script } from '../helpers/convergence/play.js'
-import { namesOf } from '../helpers/convergence/view.js'
+import { linesOf, namesOf } from '../helpers/convergence/view.js'
 import { IS_LONG } from '../helpers/long.js'
 
 const THREE = [undefined, undefined, undefined]
@@ -45,6 +46,17 @@ test('a save follows a document that was moved or renamed', (t) => {
   }
   t.alike(resultsOf('with a backup', 'file'), ['e/f=2 e/f~=1'])
   t.alike(resultsOf('with a backup', 'file and remove'), ['d/f=2 d/f~=1'])
+})
+
+test('a save gets the attributes that its document was given in the new place', (t) => {
+  for (const save of ['by rename', 'with a backup'])
+    for (const steps of bothOrders(SAVES[save], 'mv d/f e/f, chmod e/f 0o750, chown e/f 4, setxattr e/f 3'))
+      playing([{ reviews: true }, { reviews: true }], (play) => {
+        for (const step of [...parse(START), ...steps, '1 rest']) play.step(step)
+        const [d] = play.devices
+        const file = find(d, 'e/f').inode!
+        t.alike([linesOf(d, file), file.mode & 0o777, file.uid, d.tree.xattrNames(file).length], [[2], 0o750, 4, 1])
+      })
 })
 
 test('only a recorded save replaces a moved file', (t) => {
