@@ -23,12 +23,18 @@ export class Attachments {
       if (bare && this.#attributed.has(text)) throw new Error(`${bare.path} has lost its extended attribute`)
       if (!bare) this.#attributed.add(text)
       const linked = holders.filter((name) => this.#links.get(text)?.has(baseOf(name)))
-      const parted = linked.find((name) => name.id !== linked[0].id && baseOf(name) !== baseOf(linked[0]))
+      const parted = linked.find((name) => haveParted(name, linked[0]))
       if (parted) throw new Error(`${linked[0].path} and ${parted.path} are no longer one file`)
       if (holders.every(({ id }) => id === holders[0].id)) links.set(text, new Set(holders.map(baseOf)))
     }
     this.#links = links
   }
+}
+
+/** If an edit meets a save, the edited file becomes a conflict copy, and the save's backup keeps the old text. */
+function haveParted(a: Named, b: Named): boolean {
+  const isBackup = (a.isListed || b.isListed) && a.lines.join() !== b.lines.join()
+  return a.id !== b.id && baseOf(a) !== baseOf(b) && !isBackup
 }
 
 function baseOf({ path }: Named): string {
