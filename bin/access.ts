@@ -23,6 +23,10 @@ export async function openAccess(context: Context): Promise<AccessFile> {
   return access
 }
 
+export async function accessThrough(daemon: Pick<DriveApi, 'status' | 'key'>, store: string): Promise<AccessFile> {
+  return new AccessFile(store, DriveKeys.fromCapability(await originalKey(daemon)).accessKey)
+}
+
 /** The key that seals the access file, even if it no longer admits devices. */
 async function originalKey(daemon: Pick<DriveApi, 'status' | 'key'>): Promise<string> {
   const { keyKind } = await daemon.status()

@@ -28,10 +28,7 @@ const collect = (value: string, all: string[] | undefined): string[] => [...(all
 export function addServerOptions(command: Command): Command {
   return command
     .option('--allow-host <name>', 'a host name that clients may use to reach the server; can be repeated', collect)
-    .option(
-      '--public-url <url>',
-      'the URL of a proxy or tunnel in front of the server; every request then needs a token',
-    )
+    .option('--public-url <url>', 'the URL of a proxy or tunnel in front of the server, for use in links')
     .option('--tls', 'use HTTPS with a self-signed certificate, and print its fingerprint')
     .option('--tls-cert <file>', 'use HTTPS with this certificate (PEM), which is reloaded when it changes')
     .option('--tls-key <file>', 'the private key for --tls-cert (PEM)')

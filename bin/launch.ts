@@ -32,6 +32,7 @@ export async function startDaemon(context: Context, options: GlobalOptions, { wa
   if (deviceName) process.env.NODE_ID = deviceName
   passOnPassphraseFiles(context.config)
   return reachDaemon({
+    isNode: context.config.isNode,
     ...wishes, freezeMs, store, network, ...(cache !== undefined && { cache }), ...(replication !== undefined && { replication }), script: SCRIPT, signal: context.signal,
     onRunning: async (client) => {
       await tellRunning(client, options)
@@ -98,6 +99,7 @@ export async function serveHere(context: Context, wishes: Pick<Wishes, 'create' 
       if (client) throw runsAlready(store, client.pid)
       const { order, passphrase } = await orderOf({
         ...(wishes.mount && { mount: wishes.mount }), ...(wishes.cache !== undefined && { cache: wishes.cache }), refuseMounts: wishes.refuseMounts ?? false, ...(wishes.http && { http: wishes.http }), ...(wishes.gateways && { gateways: wishes.gateways }),
+        isNode: context.config.isNode,
         store, network, create: wishes.create, ...(replication !== undefined && { replication }), lifetime: 'until-stopped', foreground: true, freezeMs: freezeLimitMs(),
         passphrase: () => context.passphrase(), newPassphrase: () => context.newPassphrase(false),
       })

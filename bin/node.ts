@@ -6,6 +6,7 @@ import { Client } from '../lib/client/client.js'
 import { fail } from '../lib/errors.js'
 import { decodeText } from '../lib/util/text.js'
 import type { Context } from './context.js'
+import { ownCurl } from './own-curl.js'
 
 /** A key has about 70 characters, but may be part of a longer note. */
 const MAX_KEY_FILE_BYTES = 64 * 1024
@@ -68,6 +69,7 @@ export async function tellNode(context: Context, created: boolean): Promise<void
       context.say(
         `HTTP: ${url}, for example curl -F 'file=@photo.jpg' ${url.replace('//127.0.0.1:', '//localhost:')}/upload`,
       )
+    if (url) context.say(`Other requests need a token, except on the socket: ${ownCurl(store, '/files/')}`)
     if (deviceName !== undefined && deviceName !== status.deviceName)
       context.notice(
         `NODE_ID is ${deviceName}, but this device is already named ${status.deviceName}; change its name with dfs devices rename`,

@@ -45,7 +45,7 @@ export function serversOf(options: ServedOptions, config: Config): { http?: Http
   if (!kinds.includes('s3') && options.s3PublicUrl !== undefined) throw usage('--s3-public-url requires --s3')
   const gateways = kinds.map((kind) => {
     const own = options[`${kind}PublicUrl`]
-    // One path cannot be that of several servers, but none of them may trust the local user.
+    // One path cannot be that of several servers, but all of them are behind the proxy.
     const shared = settings.publicUrl && count > 1 ? new URL(settings.publicUrl).origin : settings.publicUrl
     const publicUrl = own === undefined ? shared : publicUrlIn(own, `--${kind}-public-url`)
     const its: ServerSettings = {

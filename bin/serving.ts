@@ -181,7 +181,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
     startHttp: async (host, address, settings, kind) => {
       // What was not loaded yet would be of another version than the rest.
       if (!served.has(kind) && isProgramReplaced()) throw fail('EOPNOTSUPP', `dfs was upgraded while the daemon (process ${process.pid}) was running; restart it with dfs stop and dfs mount, or with dfs service restart`)
-      const options = { ...settings, host, access, address, onFault }
+      const options = { ...settings, host, access, address, onFault, isNode: order.isNode }
       const start = await STARTERS[kind]()
       served.add(kind)
       if (kind !== 'http') return start(options)

@@ -4,6 +4,7 @@ import { SERVER_TITLES, type ServerKind } from '../lib/client/http-request.js'
 import { fail } from '../lib/errors.js'
 import { run, usage, type GlobalOptions } from './context.js'
 import { gatewayRequest, httpRequest, serverSettings, type ServerOptions } from './http-options.js'
+import { ownCurl } from './own-curl.js'
 
 export type Options = GlobalOptions & ServerOptions
 
@@ -37,6 +38,12 @@ export function turnServer(
       `Serving ${SERVER_TITLES[kind]} on ${scheme}://${answer.address}${settings.publicUrl ? ` (public URL: ${settings.publicUrl})` : ''}`,
     )
     if (answer.fingerprint) context.say(`The SHA-256 fingerprint of the TLS certificate is ${answer.fingerprint}`)
+    if (kind === 'http')
+      context.say(
+        `Your own programs need no token on its socket:\n  ${ownCurl(context.config.store, '/files/')}\nOn the port, send a token from \`dfs token create\`. For a browser, run \`dfs web\`.`,
+      )
+    if (kind === 'webdav')
+      context.say('Log in with any user name, and with a token from `dfs token create --write` as the password.')
     context.say(`As long as it has ${CREDENTIALS[kind]}, it starts with the daemon, until you run \`dfs ${kind} off\`.`)
   })
 }

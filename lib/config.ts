@@ -284,7 +284,7 @@ export function socketPath(store: string): string {
 
 /** Where HTTP connections that came to the port of the devices are passed on to the HTTP server; as safe as the control socket. */
 export function httpSocketPath(store: string): string {
-  return join(store, 'http.sock')
+  return join(store, 'relay.sock')
 }
 
 /** The daemon's log. Holds no names of files in the drive: it lies beside sealed data. */

@@ -1,6 +1,9 @@
 /** Starts, stops and kills the nodes of a cluster. */
 import { Client } from '../../lib/client/client.js'
 import { canonicalDir, makeMountpoint } from '../../lib/service/mountpoint.js'
+import { fail } from '../../lib/errors.js'
+import type { AccessFile } from '../../lib/gateway/access-file.js'
+import { accessThrough } from '../access.js'
 import type { Context } from '../context.js'
 import { httpRequest } from '../http-options.js'
 import { startDaemon } from '../launch.js'
@@ -79,6 +82,14 @@ export async function killNode(node: Node): Promise<boolean> {
 async function clearMount({ mountpoint }: Node): Promise<void> {
   await freeFolder(mountpoint)
   await clearDeadMount(await canonicalDir(mountpoint))
+}
+
+/** The tokens and links of a running node. */
+export async function accessOfNode(node: Node): Promise<AccessFile> {
+  const access = await withNode(node, (client) => accessThrough(client, node.store))
+  if (!access)
+    throw fail('DAEMON_UNREACHABLE', `${node.name} has stopped; start it with dfs cluster start ${node.number}`)
+  return access
 }
 
 /** Runs `work` with a client of the node's daemon. Returns undefined if the node is not running. */

@@ -5,13 +5,16 @@
 import { randomBytes } from 'node:crypto'
 import { createInterface } from 'node:readline/promises'
 import { fail } from '../../lib/errors.js'
+import { encodePath } from '../../lib/gateway/address.js'
+import { createToken, LOGIN_MS, revokeToken } from '../../lib/gateway/tokens.js'
 import type { Context } from '../context.js'
 import { formatBytes } from '../output.js'
+import { ownCurl } from '../own-curl.js'
 import { writeTable } from '../table.js'
 import { sha256 } from '../../lib/util/sigv4.js'
 import type { Cluster, ClusterOptions } from './cluster.js'
 import type { Node } from './folder.js'
-import { withNode } from './nodes.js'
+import { accessOfNode, withNode } from './nodes.js'
 
 /** About ten chunks. */
 const FILE_BYTES = 1 << 20
@@ -54,10 +57,10 @@ async function show(
   context.say(`\n3. Killed ${first.name} with kill -9 to simulate a crash.`)
   try {
     if (!(await ask(context, 'Do you want to download the file? (yes/y) '))) return context.say('Skipped the download.')
-    const url = `http://localhost:${second.port}/files${path}`
-    const got = await request(context, url)
+    const target = `/files${encodePath(Buffer.from(path))}`
+    const got = await request(context, second, target)
     const isSame = got.equals(content)
-    context.say(`\n4. Downloaded it from ${second.name}: curl ${url}`)
+    context.say(`\n4. Downloaded it from ${second.name}: ${ownCurl(second.store, target)}`)
     context.say(`   uploaded    sha256 ${sha256(content)}\n   downloaded  sha256 ${sha256(got)}`)
     if (!isSame) throw fail('EIO', 'the downloaded file differs from the uploaded file')
     context.say('   The files are identical.')
@@ -68,14 +71,27 @@ async function show(
 }
 
 /** Returns the path of the uploaded file in the drive. */
-async function upload(context: Context, { port }: Node, content: Buffer): Promise<string> {
+async function upload(context: Context, node: Node, content: Buffer): Promise<string> {
   const form = new FormData()
   form.append('file', new Blob([content]), NAME)
-  const answer = await request(context, `http://localhost:${port}/upload`, { method: 'POST', body: form })
+  const answer = await request(context, node, '/upload', { method: 'POST', body: form })
   return (JSON.parse(answer.toString()) as { path: string }).path
 }
 
-async function request(context: Context, url: string, init: RequestInit = {}): Promise<Buffer> {
+/** Logs in with a token that exists only for this request. */
+async function request(context: Context, node: Node, target: string, init: RequestInit = {}): Promise<Buffer> {
+  const access = await accessOfNode(node)
+  const expiresMs = Date.now() + LOGIN_MS
+  const { token, secret } = createToken(access, { name: 'dfs cluster tour', mayWrite: true, expiresMs })
+  try {
+    const headers = { authorization: `Bearer ${secret}` }
+    return await bodyAt(context, `http://localhost:${node.port}${target}`, { ...init, headers })
+  } finally {
+    revokeToken(access, token.id)
+  }
+}
+
+async function bodyAt(context: Context, url: string, init: RequestInit): Promise<Buffer> {
   const answer = await fetch(url, { ...init, signal: context.signal }).catch((error: unknown) => {
     throw context.signal.aborted ? fail('EINTR', 'interrupted') : fail('EIO', `${url} is not responding`, error)
   })

@@ -1,6 +1,8 @@
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
+import { ownerLogin } from '../../lib/gateway/tokens.js'
 import { Cluster, type ClusterOptions } from '../cluster/cluster.js'
+import { accessOfNode } from '../cluster/nodes.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { formatBytes, writeJson } from '../output.js'
 import { writeTable } from '../table.js'
@@ -60,7 +62,7 @@ Examples:
   dfs cluster up 3 --order raft
   curl -F 'file=@photo.jpg' http://localhost:4000/upload
   dfs cluster kill 1
-  curl http://localhost:4001/files/photo.jpg -o copy.jpg
+  curl --unix-socket dfs-cluster/node2/.dfs/http.sock http://localhost/files/photo.jpg -o copy.jpg
   dfs cluster down --delete`,
     )
     .action((action: string | undefined, number: string | undefined, options: Options) =>
@@ -95,7 +97,11 @@ async function act(context: Context, action: string, number: string | undefined,
     case 'up': {
       if (number !== undefined && !/^[1-9]\d{0,3}$/.test(number))
         throw usage(`dfs cluster up expects a number of nodes, not '${number}'`)
-      await cluster.up(number === undefined ? undefined : Number(number), wishes)
+      const [first] = await cluster.up(number === undefined ? undefined : Number(number), wishes)
+      const { secret } = ownerLogin(await accessOfNode(first))
+      context.say(
+        `This link to the web page of ${first.name} works once; for another, run dfs web in a node's folder:\n  http://localhost:${first.port}/#login=${secret}`,
+      )
       return context.say(
         `The drive's key is in ${cluster.dir}/drive.key. List the nodes with dfs cluster status, and stop them with dfs cluster down.`,
       )

@@ -7,7 +7,8 @@ export function define(command: Command): void {
     .description(
       `Turns the daemon's HTTP server on or off. The server provides the web page, share links, downloads
 and uploads, metrics, and an API. ACTION is on or off. ADDRESS is PORT or HOST:PORT, by default
-127.0.0.1:4000. Other users and other machines need a token (see \`dfs token\`).
+127.0.0.1:4000. Requests to that address need a token (see \`dfs token\`), a login or a link. Your own
+programs need no token on the Unix socket http.sock in the store.
 
 As long as tokens, share links or logins from other machines exist, the server starts again with the
 daemon, until you run \`dfs http off\`. \`dfs serve --http\` starts it in any case.`,
@@ -17,8 +18,8 @@ daemon, until you run \`dfs http off\`. \`dfs serve --http\` starts it in any ca
       `
 Examples:
   dfs http on
-  curl -F 'file=@photo.jpg' http://localhost:4000/upload
-  curl http://localhost:4000/files/photo.jpg
+  curl --unix-socket ~/.local/share/dfs/http.sock -F 'file=@photo.jpg' http://localhost/upload
+  curl -H "Authorization: Bearer $TOKEN" http://localhost:4000/files/photo.jpg
   dfs http on 0.0.0.0:4000 --allow-host nas.local --tls
   dfs http on --public-url https://files.example
   dfs http off`,

@@ -12,8 +12,8 @@ type Options = GlobalOptions & { write?: boolean; folder?: string; expires?: str
 export function define(command: Command): void {
   command
     .description(
-      `Creates, lists and revokes access tokens for this device's HTTP, WebDAV and S3 servers. Other
-users and other machines need a token to connect. By default, a token can read the whole drive and
+      `Creates, lists and revokes access tokens for this device's HTTP, WebDAV and S3 servers. Clients
+need a token to connect over TCP. By default, a token can read the whole drive and
 never expires. It is shown only once, when you create it.
 
 HTTP clients send the token in the header \`Authorization: Bearer TOKEN\`, and WebDAV clients use it

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { spawn } from 'node:child_process'
-import { createToken, LOGIN_MS } from '../../lib/gateway/tokens.js'
+import { ownerLogin } from '../../lib/gateway/tokens.js'
 import { openAccess } from '../access.js'
 import { programFolder } from '../../lib/util/program-folder.js'
 import { run, type GlobalOptions } from '../context.js'
@@ -31,14 +31,8 @@ Examples:
       run(command, async (context) => {
         const access = await openAccess(context)
         const { local, outer } = await httpBase(context, access)
-        const expiresMs = Date.now() + LOGIN_MS
-        const { secret } = createToken(access, {
-          name: 'dfs web',
-          mayWrite: true,
-          kind: 'login',
-          isOwner: true,
-          expiresMs,
-        })
+        const { secret, token } = ownerLogin(access)
+        const { expiresMs } = token
         const url = `${local}/#login=${secret}`
         if (options.json) return writeJson({ url, expiresMs, ...(outer && { outerUrl: `${outer}/#login=${secret}` }) })
         // Always print the address, because there may be no browser here. A script that reads the output gets nothing

@@ -9,7 +9,7 @@ import type { Result } from './results.js'
  *
  *   read-folder, write-folder   any token (with write permission, for writes), if the paths are in its folder
  *   read-drive, write-drive     the same, but only a token for the whole drive
- *   login                       only the daemon's own user, or a browser that `dfs web` has logged in
+ *   login                       only a program on a Unix socket, or a browser that `dfs web` has logged in
  *   owner                       never allowed with a token
  *   process                     only the process that has opened the store
  *

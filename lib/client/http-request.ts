@@ -1,4 +1,5 @@
 /** The requests that commands send to the daemon to control its HTTP servers. */
+import { join } from 'node:path'
 
 /** The server of docs/reference/http.md, and the gateways of s3.md and webdav.md beside it. */
 export const SERVERS = ['http', 's3', 'webdav'] as const
@@ -11,7 +12,7 @@ export type TlsSettings = 'own' | { cert: string; key: string }
 export interface ServerSettings {
   /** Host names that the server accepts in addition to those of this machine. */
   allowHosts?: string[]
-  /** The address of a proxy or tunnel in front of the server. If it is set, every request needs a token. */
+  /** The address of a proxy or tunnel in front of the server. */
   publicUrl?: string
   tls?: TlsSettings
   /** WebDAV only: the origins of web pages that may use the server. */
@@ -34,3 +35,8 @@ export interface HttpAnswer {
 export const DEFAULT_HTTP_HOST = '127.0.0.1'
 export const DEFAULT_HTTP_PORT = '4000'
 export const DEFAULT_PORTS: Record<ServerKind, string> = { http: DEFAULT_HTTP_PORT, s3: '4001', webdav: '4002' }
+
+/** The Unix socket on which the user's own programs reach a server without a token. */
+export function ownSocketPath(store: string, kind: 'http' | 'webdav'): string {
+  return join(store, `${kind}.sock`)
+}

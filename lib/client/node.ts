@@ -13,7 +13,7 @@ const MAX_REFUSAL_BYTES = 64 * 1024
 export interface NodeAddress {
   /** `http://HOST:PORT` or `https://HOST:PORT`, with a path if a proxy has one. */
   url: string
-  /** A secret from `dfs token create`. Without one, only programs of the daemon's own user are accepted. */
+  /** A secret from `dfs token create`. The node refuses a client without one. */
   token?: string
   /**
    * The SHA-256 fingerprint of the node's certificate. If set, only that certificate is accepted, regardless of its

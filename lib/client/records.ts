@@ -52,7 +52,7 @@ export class FileMaxLenReachedError extends Error {
   }
 }
 
-/** `token`: from `dfs token create`. A node on this machine needs none from its own user. */
+/** `token`: from `dfs token create`. It is required with the URL of a node. */
 export interface InitializeOptions {
   token?: string
   /** The fingerprint of the certificate, for a node with `--tls`. */

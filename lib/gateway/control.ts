@@ -5,12 +5,12 @@
  */
 import { type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
-import { TLSSocket } from 'node:tls'
 import { fail } from '../errors.js'
 import type { ServiceApi } from '../service/calls.js'
 import { Connections } from '../service/connections.js'
 import type { Guard, Verdict } from './guard.js'
 import type { Host } from './host.js'
+import { serveAsItIs } from './own-socket.js'
 import { permit } from './permit.js'
 import { scopedTo } from './scoped-drive.js'
 import type { Site } from './site.js'
@@ -20,6 +20,7 @@ import type { Grant } from './tokens.js'
 const MAX_CONNECTIONS = 256
 /** Idle connections are allowed. TCP keep-alive detects those whose client has disappeared. */
 const KEEP_ALIVE_MS = 60_000
+const NO_TOKEN = 'a token is required; create one there with dfs token create, and put it in DFS_TOKEN'
 
 export interface ControlGateOptions {
   server: Server
@@ -58,7 +59,10 @@ export class ControlGate {
     if (request.headers.upgrade?.toLowerCase() !== 'dfs' || path !== '/control')
       return this.#asUsual(request, socket, head)
     const verdict = await this.#judge(request)
-    if (!('scope' in verdict)) return refuse(socket, verdict.status, verdict.message)
+    if (!('scope' in verdict)) {
+      const lacksToken = verdict.status === 401 && request.headers.authorization === undefined
+      return refuse(socket, verdict.status, lacksToken ? NO_TOKEN : verdict.message)
+    }
     if (this.#connections.count >= MAX_CONNECTIONS)
       return refuse(socket, 503, `too many connections (the limit is ${MAX_CONNECTIONS}); try again later`)
     socket.setTimeout(0)
@@ -70,7 +74,7 @@ export class ControlGate {
     this.#connections.accept(socket, this.#serviceFor(request, verdict.scope))
   }
 
-  /** Judges the request as a write, for which a browser needs a token. */
+  /** Judges the request as a write, which a browser may send only from the server's own page. */
   #judge({ headers, socket }: IncomingMessage): Promise<Verdict> {
     return this.#options.guard.judge({ method: 'POST', headers, socket })
   }
@@ -114,7 +118,7 @@ export class ControlGate {
     for (let i = 0; i < rawHeaders.length; i += 2)
       if (rawHeaders[i].toLowerCase() !== 'upgrade') lines.push(`${rawHeaders[i]}: ${rawHeaders[i + 1]}`)
     socket.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]))
-    this.#options.server.emit(socket instanceof TLSSocket ? 'secureConnection' : 'connection', socket)
+    serveAsItIs(this.#options.server, socket)
   }
 }
 

@@ -12,13 +12,15 @@
  *   ignore ports, so another server on this machine sees it too. A session that was issued to the daemon's user on
  *   this machine is therefore valid only for that user's programs.
  * - The page itself and shared links are open to everyone who can reach the server, even by a link on another site.
- * - Without a token, only programs of the daemon's own user are served, over loopback, and browsers may only read.
- *   A proxy may run as that user, so a request that may have come through one always needs a token (site.ts).
+ * - Over TCP, every other request needs a token. The owner of a connection proves nothing, because it may be a tunnel.
+ *   The only exception is in node-upload.ts.
+ * - Programs on the server's Unix socket (own-socket.ts) need no token, unless they are browsers or proxies.
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { isIP, type Socket } from 'node:net'
+import { isOwnSocket } from './own-socket.js'
 import { userAt } from './peer-user.js'
-import type { Site } from './site.js'
+import { isForwarded, type Site } from './site.js'
 import type { TokenFolders } from './token-folders.js'
 import type { Grant, Scope, TokenBook } from './tokens.js'
 
@@ -39,7 +41,6 @@ export type Verdict = { scope: Grant } | Refusal
 type Asking = Pick<IncomingMessage, 'method' | 'headers' | 'socket'>
 
 const ALL: Scope = { mayWrite: true, folder: '/' }
-const READING: Scope = { mayWrite: false, folder: '/' }
 
 /** Whether this method is read-only. */
 export function isReading(method: string): boolean {
@@ -82,18 +83,11 @@ export class Guard {
         ? { scope: session }
         : { status: 403, message: 'a browser session can change data only from the web page of this server' }
     }
-    if (!(await this.isOwnUser(request)))
-      return {
-        status: 401,
-        message: 'a token is required; create one with dfs token create, and send it as Authorization: Bearer TOKEN',
-      }
-    const isBrowser = origin !== undefined || site !== undefined
-    if (!isReading(method) && isBrowser)
-      return {
-        status: 403,
-        message: 'this browser is not logged in and cannot change anything; log in by running dfs web',
-      }
-    return { scope: isBrowser ? READING : ALL }
+    if (isOwnSocket(request.socket) && !isBrowser(headers) && !isForwarded(headers)) return { scope: ALL }
+    return {
+      status: 401,
+      message: 'a token is required; create one with dfs token create, and send it as Authorization: Bearer TOKEN',
+    }
   }
 
   async #grantOf(secret: string, request: Asking): Promise<Grant | undefined> {
@@ -148,13 +142,23 @@ export class Guard {
     return this.#isOurs(from) || (from === host && (isIP(nameOf(host)) !== 0 || this.#options.site.isMachineName(host)))
   }
 
-  /** Whether the daemon's own user is at the other end, on this machine. */
+  /** Whether a request without credentials comes over loopback from a program of the daemon's user, which may be a tunnel. */
+  async isTokenlessProgram(request: Asking): Promise<boolean> {
+    const { headers } = request
+    return headers.authorization === undefined && !isBrowser(headers) && (await this.isOwnUser(request))
+  }
+
+  /** Whether the daemon's own user is at the other end of a TCP connection. It does not tell who has made the request. */
   async isOwnUser({ headers, socket }: Asking): Promise<boolean> {
     if (this.#options.site.mayBeProxied(headers)) return false
     let isOwn = this.#isOwn.get(socket)
     if (isOwn === undefined) this.#isOwn.set(socket, (isOwn = (await userAt(socket)) === this.#options.uid))
     return isOwn
   }
+}
+
+function isBrowser(headers: IncomingHttpHeaders): boolean {
+  return headers.origin !== undefined || headers['sec-fetch-site'] !== undefined
 }
 
 function secretIn(authorization: string): string | undefined {

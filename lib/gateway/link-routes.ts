@@ -9,7 +9,7 @@ import { absolute, checkScope, encodePath, nameOf, pathIn, pathsInQuery } from '
 import { pathFrom, statsFields } from './answers.js'
 import { sendArchive } from './archive.js'
 import { DEFAULT_ENTRIES, list, MAX_ENTRIES } from './files.js'
-import { cookieIn } from './guard.js'
+import { cookieIn, isReading } from './guard.js'
 import { Confirmation } from './confirmation.js'
 import { digestIn } from './incoming.js'
 import { leaveBody } from './listener.js'
@@ -157,7 +157,7 @@ export function addLinks(app: FastifyInstance, { host, shares, watch, site, page
         .code(204)
         .header(
           'set-cookie',
-          `${cookieOf(share)}=${proof}; Path=${site.base}/s/${share.secret}; HttpOnly; SameSite=Lax${site.isSecure(request.headers) ? '; Secure' : ''}`,
+          `${cookieOf(share)}=${proof}; Path=${site.base}/s/${share.secret}; HttpOnly; SameSite=Lax${site.isSecure(request) ? '; Secure' : ''}`,
         )
         .send()
     },
@@ -234,7 +234,7 @@ export function addLinks(app: FastifyInstance, { host, shares, watch, site, page
 export function linkMessage(error: unknown, method: string): string {
   const { code, message } = understood(error)!
   if (error instanceof VisitorError || error instanceof ThumbnailError) return message
-  if (method === 'PUT') return `cannot store the file (${code})`
+  if (!isReading(method)) return `cannot store the file (${code})`
   return ['ENOENT', 'ENOTDIR', 'EACCES'].includes(code)
     ? 'no such file or folder in this share'
     : `cannot read the shared file or folder (${code})`

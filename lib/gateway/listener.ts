@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Server as HttpsServer } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
 import { Readable } from 'node:stream'
-import type { ServerSettings } from '../client/http-request.js'
+import { ownSocketPath, type ServerSettings } from '../client/http-request.js'
 import { systemTimers } from '../clock.js'
 import { fail } from '../errors.js'
 import { HTTP_LINGER_MS } from '../limits.js'
@@ -13,6 +13,7 @@ import { Alarm } from '../util/alarm.js'
 import type { AccessFile } from './access-file.js'
 import type { Host, OnFault } from './host.js'
 import { lingeringClose } from './lingering-close.js'
+import { listenOnOwnSocket } from './own-socket.js'
 import { isLoopback } from './peer-user.js'
 import { Site } from './site.js'
 import { Certificate } from './tls.js'
@@ -32,6 +33,8 @@ export interface ListenOptions extends ServerSettings {
   access: AccessFile
   /** HOST:PORT. Port 0 picks a free port. */
   address: string
+  /** The device is a node (docs/reference/cluster.md). */
+  isNode?: boolean | undefined
   /** A connection that is idle for this long is closed. The default is 2 minutes. */
   idleMs?: number
   onFault: OnFault
@@ -174,6 +177,20 @@ export async function listen(app: FastifyInstance, address: string, what: string
     throw fail('USAGE', `the address ${address} for ${what} ${why}; choose another HOST:PORT`, error)
   }
   return listening(app, formatAddress({ host, port: (app.server.address() as AddressInfo).port }))
+}
+
+/** Adds the Unix socket of a server that is listening. Closes the app if that fails. */
+export async function addOwnSocket(
+  app: FastifyInstance,
+  { access }: ListenOptions,
+  kind: 'http' | 'webdav',
+): Promise<void> {
+  try {
+    await listenOnOwnSocket(app, ownSocketPath(access.store, kind))
+  } catch (error) {
+    await app.close()
+    throw error
+  }
 }
 
 export function listening(app: FastifyInstance, address: string): Listening {

@@ -7,6 +7,7 @@ import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { protectSocket, rmSync } from '../util/store-fs.js'
+import { isOwnSocket } from './own-socket.js'
 
 const HEADER = /^PROXY TCP[46] (\S+) (\S+) (\d+) (\d+)\r\n/
 /** The maximum length of a PROXY line. */
@@ -20,7 +21,7 @@ export async function listenRelayed(app: FastifyInstance, path: string): Promise
   const known = new WeakSet<Socket>()
   server.on('connection', (socket: Socket) => {
     // control.ts hands a connection back after it has declined an upgrade. Its PROXY line has been read already.
-    if (known.has(socket)) return serve.forEach((listener) => listener.call(server, socket))
+    if (known.has(socket) || isOwnSocket(socket)) return serve.forEach((listener) => listener.call(server, socket))
     socket.on('error', () => {})
     socket.once('data', (first: Buffer) => {
       socket.pause()

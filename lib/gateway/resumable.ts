@@ -10,7 +10,8 @@ import { join } from '../transfer/host.js'
 import { failureOf, urlOf, FAULT } from './answers.js'
 import { DriveUploads, mtimeIn } from './drive-uploads.js'
 import { digestField, digestIn } from './incoming.js'
-import { folderFor, nameIn, targetOptions, type Target } from './upload.js'
+import { nameIn } from './form-files.js'
+import { folderFor, targetOptions, type Target } from './upload.js'
 
 const PATH = '/uploads'
 const DAY_MS = 86_400_000

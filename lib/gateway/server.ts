@@ -20,8 +20,9 @@ import { addFind } from './find.js'
 import { Guard, isReading, type Verdict } from './guard.js'
 import { addLinks, linkMessage } from './link-routes.js'
 import { LinkWatch } from './link-watch.js'
-import { leaveBody, listen, listening, makeApp, type Listening, type ListenOptions } from './listener.js'
+import { addOwnSocket, leaveBody, listen, listening, makeApp, type Listening, type ListenOptions } from './listener.js'
 import { Metrics } from './metrics.js'
+import { NodeUploads, TOKENLESS } from './node-upload.js'
 import { addOwnerRoutes } from './owner-routes.js'
 import { Page } from './page.js'
 import { addPlots } from './plots.js'
@@ -73,6 +74,7 @@ export async function serveHttp(options: HttpOptions): Promise<Listening & { res
   const { app, control } = await build(options)
   if (relayedTo !== undefined) await listenRelayed(app, relayedTo)
   const server = relayedTo === undefined ? await listen(app, address, 'HTTP') : listening(app, address)
+  await addOwnSocket(app, options, 'http')
   return Object.assign(server, {
     reset: () => control.reset(),
     async close() {
@@ -101,6 +103,11 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
       ? (guard.refusePublic(request.raw) ?? { scope: NOTHING })
       : await guard.judge(request.raw)
     if (!('scope' in verdict)) {
+      const isNodeUpload = options.isNode && verdict.status === 401 && request.routeOptions.url === '/upload'
+      if (isNodeUpload && (await guard.isTokenlessProgram(request.raw))) {
+        request.scope = TOKENLESS
+        return host.ready?.()
+      }
       if (verdict.status === 401) reply.header('www-authenticate', 'Bearer')
       // Close the connection instead of reading the body of a refused request.
       reply.header('connection', 'close')
@@ -126,7 +133,9 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
     if (failure)
       return reply.code(failure.status).send({
         ...failure.body,
-        ...(request.routeOptions.config.isLink && { message: linkMessage(error, request.method) }),
+        ...((request.routeOptions.config.isLink || request.scope === TOKENLESS) && {
+          message: linkMessage(error, request.method),
+        }),
       })
     const { statusCode = 500, message } = error as { statusCode?: number; message: string }
     if (statusCode < 500) return reply.code(statusCode).send({ code: 'USAGE', message })
@@ -192,7 +201,9 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
   addLinks(app, { ...links, page, thumbnails })
   await app.register(async (owner) => addOwnerRoutes(owner, host))
   addArchive(app, drive)
-  await app.register(async (upload) => addUpload(upload.addHook('onRequest', refuseUnlessWritable), drive))
+  await app.register(async (upload) =>
+    addUpload(upload.addHook('onRequest', refuseUnlessWritable), drive, new NodeUploads(access.store)),
+  )
   await app.register(async (resumable) =>
     addResumable(resumable.addHook('onRequest', refuseUnlessWritable), {
       drive,

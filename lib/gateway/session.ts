@@ -67,7 +67,7 @@ export function addSession(app: FastifyInstance, { guard, tokens, access, site, 
       const isLocal = await guard.isOwnUser(request.raw)
       const session = tokens.logIn(request.body.secret, {
         name: browserOf(headers['user-agent']),
-        isSecure: site.hasHttps,
+        isSecure: site.isHttps(request),
         ...(isLocal && { isLocal }),
       })
       if (!session)
@@ -113,7 +113,7 @@ function setCookie(
   token: Pick<Token, 'expiresMs'> | undefined,
 ): void {
   const seconds = token ? Math.round(((token.expiresMs ?? 0) - Date.now()) / 1000) : 0
-  const attributes = `Path=${site.base || '/'}; Max-Age=${seconds}; HttpOnly; SameSite=Strict${site.isSecure(request.headers) ? '; Secure' : ''}`
+  const attributes = `Path=${site.base || '/'}; Max-Age=${seconds}; HttpOnly; SameSite=Strict${site.isSecure(request) ? '; Secure' : ''}`
   reply.header('set-cookie', `${cookieName(request.headers.host)}=${value}; ${attributes}`)
 }
 

@@ -1,8 +1,13 @@
 /** How clients see a server: under which names and path, whether through a proxy, and whether over TLS. */
 import type { IncomingHttpHeaders } from 'node:http'
+import type { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
 import { hostname } from 'node:os'
 import type { ServerSettings } from '../client/http-request.js'
 import { parseAddress } from '../swarm/net/address.js'
+import { isOwnSocket } from './own-socket.js'
+
+type Asking = { headers: IncomingHttpHeaders; socket: Socket }
 
 const LOCAL_NAMES = ['localhost', '127.0.0.1', '[::1]']
 /** Headers that only a proxy or a tunnel adds. */
@@ -15,18 +20,15 @@ export class Site {
   readonly publicUrl: URL | undefined
   /** The configured names of the server, in lower case and without a port. */
   readonly names: ReadonlySet<string>
-  /** Whether the owner has set up HTTPS, on this server or on a proxy. Any client can claim it in a header. */
-  readonly hasHttps: boolean
   /** The configured names by which other machines reach the server. */
   readonly #outerNames: ReadonlySet<string>
   /** The machine's own names. They are not in `names`, so that a new host name does not replace a pinned certificate. */
   readonly #machineNames: ReadonlySet<string>
 
   /** `address` is HOST:PORT, where the server listens. */
-  constructor(address: string, { allowHosts = [], publicUrl, tls }: ServerSettings) {
+  constructor(address: string, { allowHosts = [], publicUrl }: ServerSettings) {
     this.publicUrl = publicUrl === undefined ? undefined : new URL(publicUrl)
     this.base = this.publicUrl?.pathname.replace(/\/+$/, '') ?? ''
-    this.hasHttps = tls !== undefined || this.publicUrl?.protocol === 'https:'
     const { host } = parseAddress(address, 0)
     const outer = [...allowHosts, ...(this.publicUrl ? [this.publicUrl.hostname] : [])].map(nameIn)
     this.#outerNames = new Set(outer.filter((name) => !LOCAL_NAMES.includes(name)))
@@ -50,21 +52,27 @@ export class Site {
     if (this.publicUrl || (this.#outerNames.size > 0 && this.#outerNames.has(nameIn(headers.host ?? '')))) return true
     // Anybody on the local network can answer for such a name, and so serve a page under it before pointing it here.
     if (this.isMachineName(headers.host ?? '')) return true
-    for (const name in headers) if (FORWARDING.test(name)) return true
-    return false
+    return isForwarded(headers)
+  }
+
+  /** Whether a request came over HTTPS, to this server or to the proxy that the owner has named. Headers prove nothing. */
+  isHttps({ socket }: Asking): boolean {
+    return socket instanceof TLSSocket || this.publicUrl?.protocol === 'https:'
   }
 
   /** Whether the client seems to use HTTPS. Use it only for cookies and addresses, where a lie harms only the liar. */
-  isSecure(headers: IncomingHttpHeaders): boolean {
+  isSecure(request: Asking): boolean {
+    const { headers } = request
     const proto = `${String(headers['x-forwarded-proto'])} ${/\bproto="?(\w+)/i.exec(headers.forwarded ?? '')?.[1]}`
-    return this.hasHttps || /\bhttps\b/i.test(proto)
+    return this.isHttps(request) || /\bhttps\b/i.test(proto)
   }
 
   /** The address of the server's root for the client of a request, without a slash at its end. */
-  urlFor(headers: IncomingHttpHeaders): string {
+  urlFor(request: Asking): string {
+    if (isOwnSocket(request.socket)) return `http://${request.headers.host}${this.base}`
     return this.publicUrl
       ? this.publicUrl.origin + this.base
-      : `${this.isSecure(headers) ? 'https' : 'http'}://${headers.host}`
+      : `${this.isSecure(request) ? 'https' : 'http'}://${request.headers.host}`
   }
 
   /**
@@ -93,6 +101,11 @@ export class Site {
     const rest = url.slice(this.base.length)
     return rest.startsWith('/') ? rest : /^($|\?)/.test(rest) ? `/${rest}` : url
   }
+}
+
+/** Whether a request says that a proxy has passed it on. */
+export function isForwarded(headers: IncomingHttpHeaders): boolean {
+  return Object.keys(headers).some((name) => FORWARDING.test(name))
 }
 
 /** The name in a Host header. */

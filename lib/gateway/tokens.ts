@@ -13,7 +13,7 @@ import type { FolderBinding } from './token-folders.js'
 
 export type { Scope, Token }
 
-/** The permissions of a request, and the token that grants them. A program of the daemon's own user has no token. */
+/** The permissions of a request, and the token that grants them. A program on the Unix socket has no token. */
 export interface Grant extends Scope {
   token?: TokenRecord
   binding?: FolderBinding | undefined
@@ -50,6 +50,12 @@ export const LOGIN_MS = 10 * 60_000
 /** Returns the secret, which cannot be shown again. Throws USAGE, or EACCES if `maker` has just been revoked. */
 export function createToken(access: AccessFile, options: TokenOptions): NewToken {
   return access.update((records) => add(records, options))
+}
+
+/** The one-time secret with which a command logs its user's browser in. */
+export function ownerLogin(access: AccessFile): NewToken {
+  const expiresMs = Date.now() + LOGIN_MS
+  return createToken(access, { name: 'dfs web', mayWrite: true, kind: 'login', isOwner: true, expiresMs })
 }
 
 export function listTokens(access: AccessFile): Token[] {

@@ -8,15 +8,16 @@ import { join } from '../transfer/host.js'
 import { pathFields } from '../util/names.js'
 import { hashUrlOf, urlOf } from './answers.js'
 import { Confirmation } from './confirmation.js'
+import { filesIn } from './form-files.js'
 import { hashOf, receive, type Received } from './incoming.js'
 import { writtenAt } from './locate.js'
 import type { NewFile, Placed } from './new-file.js'
+import { TOKENLESS, type NodeUploads } from './node-upload.js'
 import { scopedTo } from './scoped-drive.js'
 
 /** Limits the search for a free name: `a.jpg`, then `a (1).jpg`, and so on. */
 const MAX_TRIES = 10_000
 const MAX_FILES = 1000
-const MAX_NAME_BYTES = 255
 
 /** The destination of an upload. */
 export interface Target {
@@ -33,7 +34,7 @@ export const targetOptions = {
   },
 }
 
-export async function addUpload(app: FastifyInstance, whole: () => DriveApi): Promise<void> {
+export async function addUpload(app: FastifyInstance, whole: () => DriveApi, nodeUploads: NodeUploads): Promise<void> {
   await app.register(multipart, {
     limits: { fileSize: Infinity, files: MAX_FILES, fields: 0, headerPairs: 100 },
     throwFileSizeLimit: false,
@@ -45,31 +46,28 @@ export async function addUpload(app: FastifyInstance, whole: () => DriveApi): Pr
       schema: {
         summary: 'Upload files from a multipart form',
         description:
-          'Returns {path, size, hash, url, hashUrl} for one file, or an array of these for several. If a file with the same name but different contents exists, the new file gets an unused name, such as `photo (1).jpg`.',
+          'Returns {path, size, hash, url, hashUrl} for one file, or an array of these for several. If a file with the same name but different contents exists, the new file gets an unused name, such as `photo (1).jpg`. A node accepts this request from its own user without a token, and then omits `path`.',
         consumes: ['multipart/form-data'],
         querystring: targetOptions,
       },
     },
     async (request, reply) => {
-      if (!request.isMultipart())
-        throw fail('USAGE', "expected a multipart form; send one with curl -F 'file=@photo.jpg'")
+      if (request.scope === TOKENLESS) return nodeUploads.receive(whole(), request, reply)
       const { replace = false } = request.query
       const drive = (): DriveApi => scopedTo(whole(), request.scope)
       const folder = await folderFor(whole(), request)
-      const here = app.site.urlFor(request.headers)
+      const here = app.site.urlFor(request)
       const confirmation = new Confirmation(whole())
       const files: (Placed & Received)[] = []
-      for await (const part of refusingMalformed(() => request.files())) {
-        const wanted = join(folder, nameIn(part.filename))
+      for await (const { name, content } of filesIn(request)) {
+        const wanted = join(folder, name)
         const path = replace ? await writtenAt(drive(), wanted) : wanted
-        const content = refusingMalformed(() => part.file)
         const placed = await receive(drive(), path, content, undefined, async (file, received) => {
           await confirmation.waitForContent(file, reply.raw)
           return replace ? file.place('replace') : placeFreely(drive(), file, received)
         })
         files.push(replace ? { ...placed, path: wanted } : placed)
       }
-      if (files.length === 0) throw fail('USAGE', "the form contains no file; add one with curl -F 'file=@photo.jpg'")
       await confirmation.wait(files, reply.raw)
       const stored = files.map(({ path, size, hash }) => ({
         ...pathFields(path),
@@ -81,16 +79,6 @@ export async function addUpload(app: FastifyInstance, whole: () => DriveApi): Pr
       return reply.code(201).send(stored.length === 1 ? stored[0] : stored)
     },
   )
-}
-
-/** The parser of forms throws plain errors for a malformed one, which would count as faults of the daemon. */
-async function* refusingMalformed<T>(read: () => AsyncIterable<T>): AsyncGenerator<T> {
-  try {
-    yield* read()
-  } catch (error) {
-    if ((error as { statusCode?: number }).statusCode !== undefined) throw error
-    throw fail('EINVAL', `the form is malformed or incomplete: ${(error as Error).message}`, error)
-  }
 }
 
 /** The folder that `to` names. */
@@ -124,13 +112,4 @@ export async function placeFreely(drive: DriveApi, file: NewFile, { size, hash }
     'EEXIST',
     `${wanted.toString()} and ${MAX_TRIES} numbered variants of it already exist; choose another name`,
   )
-}
-
-/** The file name that a browser or curl sent, without its folders. Throws EINVAL unless it is a valid name. */
-export function nameIn(filename: string | undefined): Buffer {
-  const name = Buffer.from((filename ?? '').replace(/^.*[/\\]/s, ''))
-  const text = name.toString()
-  if (text === '' || text === '.' || text === '..' || text.includes('\0') || name.length > MAX_NAME_BYTES)
-    throw fail('EINVAL', 'a file in the form has a missing or invalid name')
-  return name
 }

@@ -45,6 +45,8 @@ export interface Order {
   freezeMs?: number | undefined
   /** Nothing is mounted, whoever asks. */
   refuseMounts?: boolean
+  /** The device is configured as a node. */
+  isNode?: boolean
   /** Serve HTTP there. */
   http?: HttpRequest
   gateways?: HttpRequest[]
@@ -173,6 +175,7 @@ export async function orderOf(options: Omit<LaunchOptions, 'script' | 'signal' |
     ...(options.cache !== undefined && { cache: options.cache }),
     ...(options.replication !== undefined && { replication: options.replication }),
     ...(options.refuseMounts && { refuseMounts: true }),
+    ...(options.isNode && { isNode: true }),
     ...(options.http && { http: options.http }),
     ...(options.gateways?.length && { gateways: options.gateways }),
     ...(passphrase && { passphrase: passphrase.toString('base64') }),

@@ -7,7 +7,7 @@ import { closeSync, constants, existsSync, openSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { fail } from '../errors.js'
 
-const MAX_ADDRESS_BYTES = 107
+export const MAX_ADDRESS_BYTES = 107
 
 export interface SocketAddress {
   /** To hand to listen or connect. */

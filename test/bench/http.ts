@@ -24,6 +24,7 @@ import { curl, wrk } from './http-load.js'
 import { nginx, rclone, type WebServer } from './web-servers.js'
 import { recordWhile } from './profile.js'
 import { median } from './report.js'
+import { accessOf, tokenOf } from '../helpers/http.js'
 
 const MIB = 1 << 20
 const SMALL_BYTES = 4096
@@ -86,7 +87,11 @@ async function main(): Promise<void> {
     const on = await mount.dfs('http', 'on', address)
     if (on.code !== 0) throw new Error(on.stderr)
     const servers: Record<Name, WebServer> = {
-      dfs: { url: `http://${address}/files`, dir: mount.dir, close: async () => {} },
+      dfs: {
+        url: `http://dfs:${tokenOf(await accessOf(mount.store!))}@${address}/files`,
+        dir: mount.dir,
+        close: async () => {},
+      },
       nginx: await nginx(scratch),
       rclone: await rclone(mount.dir),
     }

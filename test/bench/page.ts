@@ -10,6 +10,7 @@ import { landscape } from '../helpers/photos.js'
 import { freePort } from '../helpers/ports.js'
 import { sleep } from '../helpers/run.js'
 import { runAlone } from '../soak/fleet.js'
+import { accessOf, writerOf } from '../helpers/http.js'
 
 const HELP = `npm run bench -- page [OPTION...]
   --photos N  the number of photos in the folder (300)
@@ -59,7 +60,7 @@ async function measure(page: Page, url: string): Promise<string> {
 }
 
 /** The time that the server alone takes for the last thumbnails of a folder, over as many connections as a browser has. */
-async function withoutBrowser(folderUrl: string): Promise<string> {
+async function withoutBrowser(folderUrl: string, headers: Record<string, string>): Promise<string> {
   const urls = Array.from(
     { length: SCREEN_TILES },
     (_, i) => `${folderUrl}/IMG_${Number(values.photos) - 1 - i}.jpg?thumbnail=small`,
@@ -67,7 +68,7 @@ async function withoutBrowser(folderUrl: string): Promise<string> {
   const startMs = performance.now()
   const work = async (): Promise<void> => {
     for (let url = urls.pop(); url; url = urls.pop()) {
-      const answer = await fetch(url)
+      const answer = await fetch(url, { headers })
       if (!answer.ok) throw new Error(await answer.text())
       await answer.arrayBuffer()
     }
@@ -104,10 +105,17 @@ runAlone(join(tmpdir(), 'dfs-page-'), async (parent) => {
       await sleep(SETTLE_MS)
       // A new server has no running renderers.
       await device.dfs('http', 'on', new URL(origin).host)
-      console.log(`without a browser: ${await withoutBrowser(`${origin}/files/album-${round}`)}`)
+      console.log(
+        `without a browser: ${await withoutBrowser(`${origin}/files/album-${round}`, writerOf(await accessOf(device.store)))}`,
+      )
       await device.dfs('http', 'off')
       await device.dfs('http', 'on', new URL(origin).host)
-      const { page } = await openPage(opened, `${origin}/openapi.json`)
+      const { page } = await openPage(
+        opened,
+        (await device.dfs('web', '--no-open')).trim().replace('localhost', '127.0.0.1'),
+      )
+      await page.waitForURL(({ hash }) => !hash.includes('login'))
+      await page.goto(`${origin}/openapi.json`)
       await page.evaluate(`localStorage.setItem('view', 'grid')`)
       const url = `${origin}/#/album-${round}`
       console.log(`first visit: ${await measure(page, url)}; second visit: ${await measure(page, url)}`)

@@ -16,7 +16,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { pathToFileURL } from 'node:url'
 import { createToken } from '../../lib/gateway/tokens.js'
-import { accessOf } from '../helpers/http.js'
+import { accessOf, tokenOf } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
 import { hasProgram, need } from '../helpers/programs.js'
 import { must, REPOSITORY } from '../helpers/run.js'
@@ -88,7 +88,8 @@ async function main(): Promise<void> {
       const address = `127.0.0.1:${await freePort()}`
       const { code, stderr } = await mount.dfs(kind, 'on', address)
       if (code !== 0) throw new Error(stderr)
-      return { url: `http://${address}`, dir: mount.dir, close: async () => {} }
+      const login = kind === 'webdav' ? `dfs:${tokenOf(await accessOf(mount.store!))}@` : ''
+      return { url: `http://${login}${address}`, dir: mount.dir, close: async () => {} }
     }
     const s3Side = (title: string, server: WebServer, isOurs: boolean, keys: Keys): Side => ({
       title,

@@ -13,6 +13,7 @@ import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { freePort } from '../helpers/ports.js'
 import { until } from '../helpers/until.js'
 import { median } from './report.js'
+import { accessOf, tokenOf } from '../helpers/http.js'
 
 const FILE_BYTES = 4096
 const CONNECTIONS = [1, 16, 64]
@@ -34,13 +35,13 @@ function put(url: string, agent: Agent): Promise<void> {
   })
 }
 
-async function measure(address: string, connections: number, seconds: number): Promise<Measured> {
+async function measure(origin: string, connections: number, seconds: number): Promise<Measured> {
   const agent = new Agent({ keepAlive: true })
   const latencies: number[] = []
   const startMs = performance.now()
   const client = async (): Promise<void> => {
     for (let sentMs = startMs; sentMs < startMs + seconds * 1000; sentMs = performance.now()) {
-      await put(`http://${address}/files/${randomBytes(8).toString('hex')}`, agent)
+      await put(`${origin}/files/${randomBytes(8).toString('hex')}`, agent)
       latencies.push(performance.now() - sentMs)
     }
   }
@@ -73,17 +74,18 @@ try {
   await node.mount()
   await node.ok('config', 'set', 'replication', '2')
   await node.ok('http', 'on', address)
+  const origin = `http://dfs:${tokenOf(await accessOf(node.store))}@${address}`
   await joinDrive(node, holder)
   await holder.mount()
   await until('both devices take part', async () => (await node.status()).placement?.possible === 2)
-  await measure(address, 16, 2)
+  await measure(origin, 16, 2)
   for (const connections of CONNECTIONS) {
     const results = new Map(SETTINGS.map((setting): [string, Measured[]] => [setting, []]))
     for (let round = 0; round < rounds; round++)
       for (const setting of round % 2 ? [...SETTINGS].reverse() : SETTINGS) {
         await node.ok('config', 'set', 'upload-copies', setting)
         await node.ok('sync', '--wait')
-        results.get(setting)!.push(await measure(address, connections, seconds))
+        results.get(setting)!.push(await measure(origin, connections, seconds))
       }
     for (const [setting, measured] of results) {
       const rate = median(measured.map(({ filesPerSecond }) => filesPerSecond)).toFixed(0)

@@ -13,6 +13,7 @@ import { need } from '../helpers/programs.js'
 import { errnoOf } from '../helpers/refused.js'
 import { must, REPOSITORY, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
+import { askOwn } from '../helpers/http.js'
 
 let files = 0
 
@@ -65,7 +66,7 @@ const PROVOKE: Record<Exclude<Task, 'receiving'>, (a: TestDevice, b: TestDevice)
   'whole-folders': (a, b) => Promise.all([writeTo(a), writeTo(b)]),
   mailboxes: (_, b) => b.dfs(['mailbox', 'sync']),
   alerts: (a) => writeTo(a),
-  thumbnails: async (_, b) => (await fetch(`http://${(await b.status()).http}/files/a.png?thumbnail=small`)).text(),
+  thumbnails: (_, b) => askOwn(b.store, 'GET', '/files/a.png?thumbnail=small'),
 }
 
 type Provoked = keyof typeof PROVOKE

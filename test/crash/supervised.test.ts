@@ -17,6 +17,7 @@ import { errnoOf } from '../helpers/refused.js'
 import { must, run, sleep } from '../helpers/run.js'
 import { isTried, triedOf } from '../helpers/steps.js'
 import { until } from '../helpers/until.js'
+import { askOwn } from '../helpers/http.js'
 
 const IS_ROOT = process.geteuid!() === 0
 const CAN_MOUNT_BENEATH = IS_ROOT && release().localeCompare('6.5', 'en', { numeric: true }) >= 0
@@ -54,7 +55,7 @@ test('the drive comes back with its mounts, options and servers', async (t) => {
     t.is(/bug in dfs/.test(status.warnings!.join()), cause !== 'killed')
     t.ok(/hidden\.txt/.test(status.warnings!.join()))
   }
-  const metrics = await (await fetch(`${servers!.http!.url}/metrics`)).text()
+  const metrics = (await askOwn(a.store, 'GET', '/metrics')).body.toString()
   t.ok(metrics.split('\n').includes(`dfs_restarts ${tried.length}`))
   t.is(mountpoints().filter((dir) => dir === a.dir).length, 1)
   await a.ok('stop')

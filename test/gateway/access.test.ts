@@ -42,7 +42,7 @@ async function share(node: Node, headers: Headers): Promise<Link> {
   return (await node.ask('POST', '/shares', { headers, body: { path: '/', expiresMs: null } })).json()
 }
 
-test('a request that may have come through a proxy needs a token', async (t) => {
+test('a request that has come to the socket through a proxy needs a token', async (t) => {
   const http = await httpNode(t, ['nas.example'])
   const dav = await served(t, (options) => serveWebDav({ ...options, allowHosts: ['nas.example'] }))
   const marks = [
@@ -61,10 +61,7 @@ test('a request that may have come through a proxy needs a token', async (t) => 
     await writeFile(node.drive, '/f', 'private')
     const token = bearer(createToken(node.access, {}).secret)
     t.is(await statusOf(node, path), 200)
-    for (const headers of [
-      { host: 'NAS.example:8443' },
-      ...marks.map((name) => ({ [name]: '192.0.2.7' })),
-    ] as Headers[]) {
+    for (const headers of marks.map((name) => ({ [name]: '192.0.2.7' }))) {
       t.alike(
         [await statusOf(node, path, headers), await statusOf(node, path, { ...headers, ...token })],
         [401, 200],
@@ -80,7 +77,7 @@ test('with a public URL nobody is trusted, and addresses begin with it', async (
   const node = await httpNode(t, [], PUBLIC)
   const { secret } = createToken(node.access, { mayWrite: true })
   await writeFile(node.drive, '/f', 'private')
-  t.is(await statusOf(node, '/files/f'), 401)
+  t.is((await node.visit('GET', '/files/f')).status, 401)
   t.is(await codeOf(() => connect(`http://${node.server.address}/drive`)), 'EACCES')
   for (const path of ['/files/f', '/drive/files/f'])
     t.is(await statusOf(node, path, { host: 'nas.example', ...bearer(secret) }), 200, path)

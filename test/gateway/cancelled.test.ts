@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { FileHandle } from '../../lib/api.js'
 import { writeFile } from '../../lib/client/whole-file.js'
 import { fail } from '../../lib/errors.js'
-import { form, httpNode, namesIn } from '../helpers/http.js'
+import { form, httpNode, namesIn, tokenOf, writerOf } from '../helpers/http.js'
 import { until } from '../helpers/until.js'
 import { contents, davNode, fill, type AnyNode } from '../helpers/webdav.js'
 
@@ -32,11 +32,20 @@ function watchFiles({ drive }: AnyNode, beforeRead = async (): Promise<void> => 
 }
 
 /** Sends requests and reads no response. */
-function send({ server }: AnyNode, requests: string[], body: Buffer | string = ''): Socket {
+function send({ server, access }: AnyNode, requests: string[], body: Buffer | string = ''): Socket {
   const socket = connect(Number(server.address.split(':')[1]), '127.0.0.1').on('error', () => {})
   for (const request of requests) {
     const [line, ...headers] = request.split('\n')
-    socket.write([`${line} HTTP/1.1`, `Host: ${server.address}`, ...headers, '', ''].join('\r\n'))
+    socket.write(
+      [
+        `${line} HTTP/1.1`,
+        `Host: ${server.address}`,
+        `Authorization: Bearer ${tokenOf(access)}`,
+        ...headers,
+        '',
+        '',
+      ].join('\r\n'),
+    )
   }
   socket.write(body)
   return socket
@@ -144,12 +153,12 @@ test('a form that is cut short or malformed is refused, and stores no part of a 
 })
 
 test('a download is cut if its file is overwritten, but not if it grows', async (t) => {
-  const { drive, server } = await httpNode(t)
+  const { drive, server, access } = await httpNode(t)
   await writeFile(drive, '/f', LARGE)
   const file = await drive.open('/f', 'r+')
   t.teardown(() => file.close())
   const survives = async (path: string, offset: number) => {
-    const response = await fetch(`http://${server.address}${path}`)
+    const response = await fetch(`http://${server.address}${path}`, { headers: writerOf(access) })
     await file.write(offset, Buffer.from('x'))
     await file.sync()
     return response.arrayBuffer().then(

@@ -31,7 +31,12 @@ test('the commands on files work on the drive of a node, with a token', async (t
   await far('rm', '-r', '/backup/photos')
   t.is((JSON.parse(await far('status', '--json')) as { drive: string }).drive, (await node.drive.status()).drive)
   t.ok((await far('fsck')).includes('no problems found'))
-  t.is(await cli.ok('--node', url, 'ls'), 'backup\n', 'the option does the same, here as the same user')
+  t.is(
+    (await cli.dfs(['--node', url, 'ls'], { env: { DFS_TOKEN: secret } })).stdout,
+    'backup\n',
+    'the option does the same',
+  )
+  t.ok((await cli.fails('--node', url, 'ls'))[1].includes('DFS_TOKEN'), 'the same user needs a token too')
   t.alike(node.faults, [])
 })
 

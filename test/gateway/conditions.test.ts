@@ -2,7 +2,7 @@
 import test from 'brittle'
 import { readFile, writeFile } from '../../lib/client/whole-file.js'
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
-import { ask, httpNode, namesIn, served } from '../helpers/http.js'
+import { ask, httpNode, namesIn, served, writerOf } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
 import { nginx } from '../helpers/proxies.js'
 import { s3Node } from '../helpers/s3-gateway.js'
@@ -84,10 +84,15 @@ test('behind an nginx that compresses, If-Match requires gzip off, and caching w
     await writeFile(node.drive, '/a.txt', 'text '.repeat(1000))
     const port = await freePort()
     const address = `127.0.0.1:${port}`
+    const token = writerOf(node.access)
     const location = `location / { proxy_pass http://${node.server.address}; }`
     await nginx(t, port, `gzip on; gzip_types text/plain; server { listen ${address}; gzip ${gzip}; ${location} }`)
-    const etag = (await ask(address, 'GET', '/a.txt', { headers: { 'accept-encoding': 'gzip' } })).headers.etag!
-    t.is((await ask(address, 'GET', '/a.txt', { headers: { 'if-none-match': etag } })).status, 304)
-    t.is((await ask(address, 'PUT', '/a.txt', { body: 'after', headers: { 'if-match': etag } })).status, expected)
+    const etag = (await ask(address, 'GET', '/a.txt', { headers: { ...token, 'accept-encoding': 'gzip' } })).headers
+      .etag!
+    t.is((await ask(address, 'GET', '/a.txt', { headers: { ...token, 'if-none-match': etag } })).status, 304)
+    t.is(
+      (await ask(address, 'PUT', '/a.txt', { body: 'after', headers: { ...token, 'if-match': etag } })).status,
+      expected,
+    )
   }
 })

@@ -9,16 +9,16 @@ import { connect } from '../../lib/client/connect.js'
 import { readFile, writeFile } from '../../lib/client/whole-file.js'
 import { isDfsError } from '../../lib/errors.js'
 import { createToken, revokeToken, type TokenOptions } from '../../lib/gateway/tokens.js'
-import { ask, httpNode, type Node } from '../helpers/http.js'
+import { ask, httpNode, type Node, writerOf } from '../helpers/http.js'
 import { codeOf } from '../helpers/scratch.js'
 
 /** Connects with a token or, without `options`, as a program of the same user. */
 async function reach(
   t: { teardown(close: () => Promise<void>): void },
   { server, access }: Node,
-  options?: TokenOptions,
+  options: TokenOptions = { mayWrite: true },
 ): Promise<Client> {
-  const drive = await connect(`http://${server.address}`, options && { token: createToken(access, options).secret })
+  const drive = await connect(`http://${server.address}`, { token: createToken(access, options).secret })
   t.teardown(() => drive.close())
   return drive as Client
 }
@@ -205,10 +205,10 @@ test('who is not let in hears why', async (t) => {
   t.is(
     (await ask(node.server.address, 'GET', '/control', { headers: { ...upgrade, origin: 'http://localhost:4000' } }))
       .status,
-    403,
+    401,
     'a page has no business there without a token',
   )
-  t.is((await ask(node.server.address, 'GET', '/control')).status, 426)
+  t.is((await node.ask('GET', '/control')).status, 426)
 
   const other = createServer((_, answer) => answer.end('hello'))
   await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve))
@@ -223,8 +223,9 @@ test('who is not let in hears why', async (t) => {
 })
 
 test('programs that offer HTTP/2 are answered as ever, with and without a body', async (t) => {
-  const { server, drive } = await httpNode(t)
+  const { server, drive, access } = await httpNode(t)
   const headers = {
+    ...writerOf(access),
     connection: 'Upgrade, HTTP2-Settings',
     upgrade: 'h2c',
     'http2-settings': 'AAMAAABkAAQCAAAAAAIAAAAA',

@@ -3,7 +3,7 @@ import test from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { httpNode } from '../helpers/http.js'
+import { httpNode, tokenOf } from '../helpers/http.js'
 
 const MIB = 1 << 20
 const sum = (bytes: Buffer): string => createHash('sha256').update(bytes).digest('hex')
@@ -33,7 +33,7 @@ test('a connection that was kept serves the next request; a slow client gets all
   await file.close()
   await node.drive.sync()
   const [host, port] = node.server.address.split(':')
-  const request = 'GET /files/large HTTP/1.1\r\nHost: localhost\r\n\r\n'
+  const request = `GET /files/large HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${tokenOf(node.access)}\r\n\r\n`
   const socket = connect(Number(port), host)
   t.teardown(() => socket.destroy())
   const parts: Buffer[] = []

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { lingeringClose } from '../../lib/gateway/lingering-close.js'
 import { serveHttp } from '../../lib/gateway/server.js'
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
-import { form, httpNode, namesIn, served, statusAfterSending, type Node } from '../helpers/http.js'
+import { form, httpNode, namesIn, served, statusAfterSending, writerOf, type Node } from '../helpers/http.js'
 import { s3Node, signed } from '../helpers/s3-gateway.js'
 import { smallDisk } from '../helpers/small-disk.js'
 import { until } from '../helpers/until.js'
@@ -28,10 +28,15 @@ test('an upload that is refused at once gets its response', async (t) => {
     for (const [status, method, url, headers] of [
       [401, 'PUT', `http://${http.server.address}/files/a`, STRANGER],
       [401, 'PUT', `https://${tls.server.address}/files/a`, STRANGER],
-      [404, 'PUT', `http://${http.server.address}/files/missing/a`, {}],
+      [404, 'PUT', `http://${http.server.address}/files/missing/a`, writerOf(http.access)],
       [413, 'PUT', `http://${http.server.address}${link}/files/a`, {}],
       [413, 'PUT', `http://${http.server.address}${link}/files/a`, { expect: '100-continue' }],
-      [413, 'POST', `http://${http.server.address}/shares`, { 'content-type': 'application/json' }],
+      [
+        413,
+        'POST',
+        `http://${http.server.address}/shares`,
+        { ...writerOf(http.access), 'content-type': 'application/json' },
+      ],
       [401, 'PUT', `http://${dav.server.address}/a`, STRANGER],
       [403, 'PUT', `http://${s3.server.address}/bucket/a`, {}],
     ] as const)
@@ -49,7 +54,10 @@ test('a body that turns out to be malformed gets its response', async (t) => {
   for (const connection of CONNECTIONS) {
     t.is(await statusAfterSending('PUT', `http://${host}/bucket/a`, { ...chunked, connection }, BODY), 400)
     const url = `http://${http.server.address}/upload`
-    t.is(await statusAfterSending('POST', url, { ...headers, connection }, body as Buffer), 400)
+    t.is(
+      await statusAfterSending('POST', url, { ...headers, ...writerOf(http.access), connection }, body as Buffer),
+      400,
+    )
   }
   t.alike([await namesIn(http), await namesIn(s3, '/bucket')], [[], []])
 })
@@ -60,7 +68,7 @@ test('an upload that fills the disk gets its response, and leaves no file', asyn
   const node = await served(t, serveHttp, join(disk, 'store'))
   started.push(node)
   const large = randomBytes(160 << 20)
-  t.is(await statusAfterSending('PUT', `http://${node.server.address}/files/a`, {}, large), 507)
+  t.is(await statusAfterSending('PUT', `http://${node.server.address}/files/a`, writerOf(node.access), large), 507)
   t.alike(await namesIn(node), [])
 })
 
@@ -73,6 +81,7 @@ test('an internal error in the middle of an upload is answered and reported', as
   node.drive.createUnnamed = async (...args) =>
     Object.assign(await create(...args), { write: () => Promise.reject(fault) })
   const resumable = {
+    ...writerOf(node.access),
     'tus-resumable': '1.0.0',
     'upload-length': String(BODY.length),
     'upload-metadata': `filename ${btoa('a')}`,

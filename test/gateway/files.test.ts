@@ -7,7 +7,7 @@ import { connect } from 'node:net'
 import { Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { readFile, writeFile } from '../../lib/client/whole-file.js'
-import { form, httpNode, namesIn } from '../helpers/http.js'
+import { form, httpNode, namesIn, tokenOf } from '../helpers/http.js'
 import { spoil, spotsOf } from '../helpers/spoil.js'
 
 const sha256 = (data: Buffer): string => createHash('sha256').update(data).digest('hex')
@@ -93,7 +93,7 @@ test('content that is not what its digest says, or breaks off, leaves what was t
   for (const head of ['PUT /files/a', 'PUT /files/new', 'POST /upload']) {
     const socket = connect(Number(port), host)
     socket.write(
-      `${head} HTTP/1.1\r\nHost: localhost\r\nContent-Type: multipart/form-data; boundary=b\r\nContent-Length: 1000000\r\n\r\n--b\r\nContent-Disposition: form-data; name="f"; filename="new"\r\n\r\n${'x'.repeat(300_000)}`,
+      `${head} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${tokenOf(node.access)}\r\nContent-Type: multipart/form-data; boundary=b\r\nContent-Length: 1000000\r\n\r\n--b\r\nContent-Disposition: form-data; name="f"; filename="new"\r\n\r\n${'x'.repeat(300_000)}`,
     )
     await sleep(100)
     socket.destroy()

@@ -36,7 +36,7 @@ test("the machine's own names are accepted, but only with a token", async (t) =>
   const node = await httpNode(t)
   const token = bearer(secretOf(node, {})).headers
   const status = async (headers: Record<string, string>): Promise<number> =>
-    (await node.ask('GET', '/files/', { headers })).status
+    (await node.visit('GET', '/files/', { headers })).status
   const local = `${hostname().split('.')[0].toLowerCase()}.local:4000`
   for (const host of [hostname().toUpperCase(), local]) t.is(await status({ host, ...token }), 200, host)
   t.is(await status({ host: local, origin: `http://${local}`, ...token }), 200)
@@ -79,7 +79,7 @@ test('pages of other sites can neither read nor send a form', async (t) => {
   for (const headers of own) {
     t.is(
       (await node.ask('POST', '/upload', { ...upload, headers: { ...upload.headers, ...headers } })).status,
-      403,
+      401,
       'nor does a browser write without a token',
     )
   }
@@ -87,9 +87,9 @@ test('pages of other sites can neither read nor send a form', async (t) => {
   t.is((await node.ask('POST', '/upload', upload)).status, 201, 'a program of the same user may')
 })
 
-/** Returns the status of a request made by another local user. */
+/** Returns the status of an upload made by another local user. */
 function asNobody(address: string, headers: Record<string, string>): Promise<string> {
-  const code = `fetch('http://${address}/files/', { headers: ${JSON.stringify(headers)} }).then((r) => console.log(r.status))`
+  const code = `const body = new FormData(); body.append('file', new Blob(['x']), 'a'); fetch('http://${address}/upload', { method: 'POST', body, headers: ${JSON.stringify(headers)} }).then((r) => console.log(r.status))`
   const child = spawn(process.execPath, ['-e', code], {
     uid: 65534,
     gid: 65534,
@@ -102,16 +102,22 @@ function asNobody(address: string, headers: Record<string, string>): Promise<str
   return new Promise((resolve, reject) => child.on('error', reject).on('close', () => resolve(output.trim())))
 }
 
-test('other users of the machine need a token', { skip: process.getuid!() !== 0 }, async (t) => {
-  const node = await httpNode(t)
-  t.is(await asNobody(node.server.address, {}), '401')
-  t.is(await asNobody(node.server.address, bearer(secretOf(node, {})).headers), '200')
-})
+test(
+  'other users of the machine need a token, also to upload to a node',
+  { skip: process.getuid!() !== 0 },
+  async (t) => {
+    const node = await httpNode(t, [], { isNode: true })
+    t.is(await asNobody(node.server.address, {}), '401')
+    t.is(await asNobody(node.server.address, bearer(secretOf(node, { mayWrite: true })).headers), '201')
+  },
+)
 
 test('who has gone before the server looks is nobody, not root', { skip: process.getuid!() !== 0 }, async (t) => {
-  const node = await httpNode(t)
+  const node = await httpNode(t, [], { isNode: true })
   const [host, port] = node.server.address.split(':')
-  const code = `const s = require('net').connect(${port}, '${host}', () => s.write('PUT /files/a HTTP/1.1\\r\\nHost: localhost\\r\\nContent-Length: 1\\r\\n\\r\\nx', () => process.exit()))`
+  const { headers, body } = form([{ name: 'a', data: 'x' }]) as { headers: Record<string, string>; body: Buffer }
+  const request = `POST /upload HTTP/1.1\r\nHost: localhost\r\nContent-Type: ${headers['content-type']}\r\nContent-Length: ${body.length}\r\n\r\n${body.toString()}`
+  const code = `const s = require('net').connect(${port}, '${host}', () => s.write(${JSON.stringify(request)}, () => process.exit()))`
   // Block this process, and so the server, until the client has exited and the kernel has forgotten the socket's owner.
   const { status } = spawnSync('/bin/sh', ['-c', '"$0" -e "$1" && sleep 0.5', process.execPath, code], {
     uid: 65534,

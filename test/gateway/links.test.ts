@@ -10,7 +10,7 @@ import { AccessFile } from '../../lib/gateway/access-file.js'
 import { MAX_EMPTY_MS } from '../../lib/gateway/link-watch.js'
 import { serveHttp } from '../../lib/gateway/server.js'
 import { makeCli } from '../helpers/cli.js'
-import { ask, httpNode } from '../helpers/http.js'
+import { ask, askOwn, httpNode } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
 import { put, Saver } from '../helpers/saving.js'
 import { first, joined } from '../helpers/storing.js'
@@ -94,8 +94,9 @@ for (const where of ['here', 'on another device']) {
     t.teardown(() => server.close(), { order: -1, force: true })
     for (const i of cases.keys())
       links.push(
-        (await ask(server.address, 'POST', '/shares', { body: { path: `/${i}/f` } })).json<{ address: string }>()
-          .address,
+        (await askOwn(options.access.store, 'POST', '/shares', { body: { path: `/${i}/f` } })).json<{
+          address: string
+        }>().address,
       )
     await server.close()
     for (const [i, [, change]] of cases.entries())
@@ -113,7 +114,7 @@ for (const where of ['here', 'on another device']) {
       })
       t.is(title in SAVES ? body.toString() : status, title in SAVES ? 'new' : 404, title)
     }
-    const listed = (await ask(server.address, 'GET', '/shares')).json<{ endedMs: number | null }[]>()
+    const listed = (await askOwn(options.access.store, 'GET', '/shares')).json<{ endedMs: number | null }[]>()
     t.alike(
       listed.map(({ endedMs }) => endedMs === null),
       cases.map(([title]) => title in SAVES),

@@ -9,14 +9,15 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from '../../lib/client/client.js'
 import { writeFile } from '../../lib/client/whole-file.js'
 import { makeCli } from '../helpers/cli.js'
-import { ask, httpNode, namesIn } from '../helpers/http.js'
+import { accessOf, askOwn, httpNode, namesIn, tokenOf } from '../helpers/http.js'
 import { isAlive } from '../helpers/mount.js'
 import { freePort } from '../helpers/ports.js'
 import { onSmallDisk } from '../helpers/small-disk.js'
 import { until } from '../helpers/until.js'
 
 const DOWNLOADS = 20
-const UPLOAD = 'Host: localhost\r\nContent-Length: 1000000\r\n\r\n'
+const uploadWith = (token: string): string =>
+  `Host: localhost\r\nAuthorization: Bearer ${token}\r\nContent-Length: 1000000\r\n\r\n`
 
 /** Opens a connection and sends `text`. The connection ends with the test. */
 function begun(address: string, text: string): Promise<{ socket: Socket; ended: Promise<unknown> }> {
@@ -35,11 +36,12 @@ test('a thousand connections that stall keep nobody waiting, and end after their
   const idleMs = 10_000
   const node = await httpNode(t, [], { idleMs })
   await writeFile(node.drive, '/a', 'content')
+  const upload = uploadWith(tokenOf(node.access))
   const starts = [
     '',
     'GET /files/a HT',
-    `PUT /files/b HTTP/1.1\r\n${UPLOAD}half`,
-    `POST /upload HTTP/1.1\r\nContent-Type: multipart/form-data; boundary=b\r\n${UPLOAD}--b\r\n`,
+    `PUT /files/b HTTP/1.1\r\n${upload}half`,
+    `POST /upload HTTP/1.1\r\nContent-Type: multipart/form-data; boundary=b\r\n${upload}--b\r\n`,
   ]
   const stalled = await Promise.all(
     Array.from({ length: 1000 }, (_, i) => begun(node.server.address, starts[i % starts.length])),
@@ -66,14 +68,14 @@ test(
     const address = `127.0.0.1:${await freePort()}`
     t.is((await m.dfs('http', 'on', address)).code, 0)
     const names = async (): Promise<string[]> =>
-      (await ask(address, 'GET', '/files/')).json<{ entries: { name: string }[] }>().entries.map(({ name }) => name)
-    const large = await ask(address, 'PUT', '/files/large', { body: randomBytes(120 << 20) })
+      (await askOwn(m.store!, 'GET', '/files/')).json<{ entries: { name: string }[] }>().entries.map(({ name }) => name)
+    const large = await askOwn(m.store!, 'PUT', '/files/large', { body: randomBytes(120 << 20) })
     t.is(large.status, 507)
     t.is(large.json<{ code: string }>().code, 'ENOSPC')
     t.alike(await names(), [])
     const small = randomBytes(1 << 20)
-    t.is((await ask(address, 'PUT', '/files/small', { body: small })).status, 201, 'what fits is stored')
-    t.ok((await ask(address, 'GET', '/files/small')).body.equals(small))
+    t.is((await askOwn(m.store!, 'PUT', '/files/small', { body: small })).status, 201, 'what fits is stored')
+    t.ok((await askOwn(m.store!, 'GET', '/files/small')).body.equals(small))
   },
 )
 
@@ -83,7 +85,7 @@ test('a daemon that is killed during uploads has no half file when it starts aga
   await cli.serve()
   const address = `127.0.0.1:${await freePort()}`
   await cli.ok('http', 'on', address)
-  t.is((await ask(address, 'PUT', '/files/whole', { body: 'x' })).status, 201)
+  t.is((await askOwn(cli.store, 'PUT', '/files/whole', { body: 'x' })).status, 201)
   const data = randomBytes(9_000_000)
   const tus = { 'tus-resumable': '1.0.0', 'content-type': 'application/offset+octet-stream' }
   const wish = {
@@ -92,9 +94,9 @@ test('a daemon that is killed during uploads has no half file when it starts aga
   }
   const {
     headers: { location = '' },
-  } = await ask(address, 'POST', '/uploads', { headers: { 'tus-resumable': '1.0.0', ...wish } })
+  } = await askOwn(cli.store, 'POST', '/uploads', { headers: { 'tus-resumable': '1.0.0', ...wish } })
   const patch = (from: number, to: number) =>
-    ask(address, 'PATCH', location, {
+    askOwn(cli.store, 'PATCH', location, {
       headers: { ...tus, 'upload-offset': String(from) },
       body: data.subarray(from, to),
     })
@@ -103,7 +105,7 @@ test('a daemon that is killed during uploads has no half file when it starts aga
   // Only a large upload gets a temporary name.
   const upload = await begun(
     address,
-    `PUT /files/half HTTP/1.1\r\nHost: localhost\r\nContent-Length: 90000000\r\n\r\n${'x'.repeat(16 << 20)}`,
+    `PUT /files/half HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${tokenOf(await accessOf(cli.store))}\r\nContent-Length: 90000000\r\n\r\n${'x'.repeat(16 << 20)}`,
   )
   const client = (await Client.connect(cli.store))!
   const names = async (drive: Client): Promise<string[]> => {
@@ -124,10 +126,10 @@ test('a daemon that is killed during uploads has no half file when it starts aga
   await cli.ok('http', 'on', address)
   const again = (await Client.connect(cli.store))!
   await until('the half files are gone', async () => (await names(again)).length === 2)
-  const offset = Number((await ask(address, 'HEAD', location, { headers: tus })).headers['upload-offset'])
+  const offset = Number((await askOwn(cli.store, 'HEAD', location, { headers: tus })).headers['upload-offset'])
   t.ok(offset >= 3_000_000, `what the client was told has come is there; ${offset} bytes`)
   t.is((await patch(offset, data.length)).status, 204)
-  t.ok((await ask(address, 'GET', '/files/later')).body.equals(data))
+  t.ok((await askOwn(cli.store, 'GET', '/files/later')).body.equals(data))
   t.alike(await names(again), ['later', 'whole'])
   await again.close()
 })

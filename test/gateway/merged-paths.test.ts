@@ -3,7 +3,7 @@ import test from 'brittle'
 import { AccessFile } from '../../lib/gateway/access-file.js'
 import { moveWithin } from '../../lib/gateway/relocate.js'
 import { serveHttp } from '../../lib/gateway/server.js'
-import { ask } from '../helpers/http.js'
+import { ask, askOwn } from '../helpers/http.js'
 import { MountedDevices } from '../helpers/mounted-devices.js'
 
 test('a link follows concurrent saves, but serves nothing that merely has the same name', async (t) => {
@@ -18,7 +18,7 @@ test('a link follows concurrent saves, but serves nothing that merely has the sa
   })
   t.teardown(() => server.close(), { order: -1, force: true })
   const share = async (path: string) =>
-    (await ask(server.address, 'POST', '/shares', { body: { path } })).json<{ address: string }>().address
+    (await askOwn(drive.dir, 'POST', '/shares', { body: { path } })).json<{ address: string }>().address
   const get = async (link: string) => {
     const { status, body } = await ask(server.address, 'GET', link)
     return status === 200 ? body.toString().trim() : status

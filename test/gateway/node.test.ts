@@ -9,8 +9,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { writeFile } from '../../lib/client/whole-file.js'
 import { serveHttp } from '../../lib/gateway/server.js'
 import { makeCli } from '../helpers/cli.js'
-import { ask, httpNode } from '../helpers/http.js'
+import { accessOf, ask, askOwn, httpNode, writerOf } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
+import { shell } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
 interface Document {
@@ -92,7 +93,9 @@ test('a fault in long work is noted, and ends the events', async (t) => {
     onFault: (_, error) => faults.push(error),
   })
   t.teardown(() => server.close(), { order: 1 })
-  const { body } = await ask(server.address, 'GET', '/api/status', { headers: { accept: 'text/event-stream' } })
+  const { body } = await ask(server.address, 'GET', '/api/status', {
+    headers: { ...writerOf(access), accept: 'text/event-stream' },
+  })
   t.ok(body.toString().startsWith('event: failed\ndata: {"code":"DAEMON_FAILED"'))
   t.alike(faults, [fault])
 })
@@ -131,10 +134,12 @@ test('commands turn it on and off, and make tokens', async (t) => {
   const address = /http:\/\/(\S+)/.exec(on)![1]
   const file = join(cli.dir, 'in.txt')
   writeFileSync(file, 'over HTTP')
-  t.is((await ask(address, 'PUT', '/files/in.txt', { body: readFileSync(file) })).status, 201)
+  t.is((await ask(address, 'GET', '/files/')).status, 401)
+  t.is((await askOwn(cli.store, 'PUT', '/files/in.txt', { body: readFileSync(file) })).status, 201)
   t.is(await cli.ok('cat', '/in.txt'), 'over HTTP')
+  t.ok((await shell(/^ +(.*curl .*)$/m.exec(on)![1])).includes('in.txt'), 'the printed command works')
   t.ok((await cli.ok('status')).includes(`http://${address}`))
-  t.is((await ask(address, 'GET', '/api/status')).json<{ http: string }>().http, address)
+  t.is((await askOwn(cli.store, 'GET', '/api/status')).json<{ http: string }>().http, address)
 
   const secret = (await cli.ok('token', 'create', 'phone', '--folder', '/photos', '--expires', '7d')).trim()
   t.is((await ask(address, 'GET', '/files/', { headers: { authorization: `Bearer ${secret}` } })).status, 403)
@@ -158,10 +163,11 @@ test('an upload that reaches the shared port while the daemon starts waits for t
       socket.on('error', () => resolve(false))
     })
   await cli.ok('create')
+  const headers = writerOf(await accessOf(cli.store))
   const serving = cli.serve('--port', String(port), '--http', String(port))
   await until('the port is open', isOpen)
   const body = Buffer.alloc(1 << 20, 'early')
-  t.is((await ask(`127.0.0.1:${port}`, 'PUT', '/files/early', { body })).status, 201)
+  t.is((await ask(`127.0.0.1:${port}`, 'PUT', '/files/early', { body, headers })).status, 201)
   await serving
-  t.ok((await ask(`127.0.0.1:${port}`, 'GET', '/files/early')).body.equals(body))
+  t.ok((await ask(`127.0.0.1:${port}`, 'GET', '/files/early', { headers })).body.equals(body))
 })

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import type { DriveStatus } from '../../lib/api.js'
 import { DFS, runDfs } from '../helpers/commands.js'
 import { TestDevice } from '../helpers/devices.js'
-import { ask, statusAfterSending } from '../helpers/http.js'
+import { accessOf, ask, askOwn, statusAfterSending, writerOf, type Answer, type Question } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
 import { shell, sleep, type Ran } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
@@ -25,6 +25,10 @@ interface Folder {
 interface Served {
   said(): string
   end(): Promise<number | null>
+}
+
+function askNode({ dir }: Folder, method: string, path: string, question?: Question): Promise<Answer> {
+  return askOwn(join(dir, '.dfs'), method, path, question)
 }
 
 /** Creates a folder whose .env has a free port and `lines`. `home` is the user's home directory. */
@@ -75,18 +79,17 @@ test('a folder with a .env is a node, and curl uploads to it; the next one joins
   writeFileSync(join(first.dir, 'photo.jpg'), photo)
   const answer = JSON.parse(
     await shell(`curl -sS -X POST -F 'file=@photo.jpg' http://localhost:${first.port}/upload`, { cwd: first.dir }),
-  ) as { path: string; size: number }
-  t.alike([answer.path, answer.size], ['/photo.jpg', photo.length])
-  t.ok((await ask(`127.0.0.1:${first.port}`, 'GET', '/files/photo.jpg')).body.equals(photo))
+  ) as { size: number }
+  t.is(answer.size, photo.length)
+  t.is((await ask(`127.0.0.1:${first.port}`, 'GET', '/files/photo.jpg')).status, 401)
+  t.ok((await askNode(first, 'GET', '/files/photo.jpg')).body.equals(photo))
   t.is((await first.dfs('config', 'get', 'replication')).stdout, '3\n')
 
   writeFileSync(join(home, 'drive.key'), (await first.dfs('key')).stdout)
   const second = await folder(t, home, 'node2', ['DFS_KEY_FILE=../drive.key', `DFS_PEERS=127.0.0.1:${first.port}`])
   await second.serve()
-  t.ok((await ask(`127.0.0.1:${second.port}`, 'GET', '/files/photo.jpg')).body.equals(photo), 'it has the drive')
-  const names = (await ask(`127.0.0.1:${second.port}`, 'GET', '/api/devices'))
-    .json<{ name: string }[]>()
-    .map(({ name }) => name)
+  t.ok((await askNode(second, 'GET', '/files/photo.jpg')).body.equals(photo), 'it has the drive')
+  const names = (await askNode(second, 'GET', '/api/devices')).json<{ name: string }[]>().map(({ name }) => name)
   t.alike(names.sort(), ['node1', 'node2'])
 
   t.is(await served.end(), 143)
@@ -98,7 +101,11 @@ test('a folder with a .env is a node, and curl uploads to it; the next one joins
   )
   const again = await first.serve()
   t.is(
-    (await ask(`127.0.0.1:${port}`, 'GET', '/files/photo.jpg')).status,
+    (
+      await ask(`127.0.0.1:${port}`, 'GET', '/files/photo.jpg', {
+        headers: writerOf(await accessOf(join(first.dir, '.dfs'))),
+      })
+    ).status,
     200,
     'another port counts from the next start',
   )
@@ -111,12 +118,11 @@ test('a first node that has lost its store does not become a new drive', async (
   const home = scratchDir(t)
   const first = await folder(t, home, 'node1')
   const served = await first.serve()
-  await ask(`127.0.0.1:${first.port}`, 'PUT', '/files/kept', { body: 'text' })
+  await askNode(first, 'PUT', '/files/kept', { body: 'text' })
   writeFileSync(join(home, 'drive.key'), (await first.dfs('key')).stdout)
   const second = await folder(t, home, 'node2', ['DFS_KEY_FILE=../drive.key', `DFS_PEERS=127.0.0.1:${first.port}`])
   const other = await second.serve()
-  const hasFile = async ({ port }: Folder) =>
-    (await ask(`127.0.0.1:${port}`, 'GET', '/files/kept')).body.toString() === 'text'
+  const hasFile = async (node: Folder) => (await askNode(node, 'GET', '/files/kept')).body.toString() === 'text'
   await until('the second node has the file', () => hasFile(second))
   await served.end()
 
@@ -144,7 +150,7 @@ test('a first node that has lost its store does not become a new drive', async (
   await other.end()
   await second.serve()
   await until('without any sign, the calls of the other node are noticed', async () => {
-    const { verdict } = (await ask(`127.0.0.1:${first.port}`, 'GET', '/api/status')).json<DriveStatus>()
+    const { verdict } = (await askNode(first, 'GET', '/api/status')).json<DriveStatus>()
     return verdict?.code === 'other-drive'
   })
   await fresh.end()
@@ -195,7 +201,7 @@ async function checkDevice(t: Assert, node: Folder): Promise<void> {
   await before.ok('join', (await node.dfs('key')).stdout.trim(), '--peer', `127.0.0.1:${node.port}`)
   await before.mount()
   writeFileSync(before.path('a'), 'of before')
-  const hasFile = async () => (await ask(`127.0.0.1:${node.port}`, 'GET', '/files/a')).body.toString() === 'of before'
+  const hasFile = async () => (await askNode(node, 'GET', '/files/a')).body.toString() === 'of before'
   t.ok(await until('the node has its file', hasFile))
 }
 

@@ -175,7 +175,7 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   await rowOf(guest.page, 'day 1').getByText('day 1').click()
   await guest.page.getByText('a"b\'c&d #?%.txt').click()
   await guest.page.getByText('odd', { exact: true }).waitFor()
-  t.is((await guest.page.request.get(new URL('/files/', link).href)).status(), 200, 'on this machine its user may read')
+  t.is((await guest.page.request.get(new URL('/files/', link).href)).status(), 401, 'the link opens nothing else')
   await page.keyboard.press('Escape')
   await go(page, 'Share links')
   t.alike(await complaints(page), [], 'links')

@@ -3,7 +3,7 @@ import test from 'brittle'
 import { AccessFile } from '../../lib/gateway/access-file.js'
 import { serveHttp } from '../../lib/gateway/server.js'
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
-import { ask, type Answer, type Question } from '../helpers/http.js'
+import { ownAsker, type Answer, type Question } from '../helpers/http.js'
 import { orderedDrives, TestQuorum } from '../helpers/quorum.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
@@ -12,16 +12,17 @@ test('If-Match, If-None-Match and Overwrite hold between devices and protocols',
   const drives = await orderedDrives(t, 2, new TestQuorum({ delayMs: 20 }))
   const nodes = await Promise.all(
     drives.map(async (drive, i) => {
+      const store = scratchDir(t)
       const server = await [serveHttp, serveWebDav][i]({
         host: { drive, status: () => drive.status() },
-        access: new AccessFile(scratchDir(t), drive.keys.accessKey),
+        access: new AccessFile(store, drive.keys.accessKey),
         address: '127.0.0.1:0',
         onFault: (what) => t.fail(what),
       })
       t.teardown(() => server.close(), { order: -1, force: true })
       const base = ['/files', ''][i]
       const send = (method: string, path: string, question?: Question) =>
-        ask(server.address, method, base + path, question)
+        ownAsker(server.address, store, i === 0 ? 'http' : 'webdav')(method, base + path, question)
       return { base, send, name: `from-${i}` }
     }),
   )

@@ -7,7 +7,7 @@ import { Upload, type UploadOptions } from 'tus-js-client'
 import { readFile, writeFile } from '../../lib/client/whole-file.js'
 import { serveHttp } from '../../lib/gateway/server.js'
 import { createToken } from '../../lib/gateway/tokens.js'
-import { ask, httpNode, namesIn, type Node } from '../helpers/http.js'
+import { httpNode, namesIn, type Node, writerOf } from '../helpers/http.js'
 
 const TUS = { 'tus-resumable': '1.0.0' }
 const named = (name: string): Record<string, string> => ({
@@ -17,7 +17,7 @@ const named = (name: string): Record<string, string> => ({
 
 /** Returns the Content-Location of the last response. */
 function upload(
-  { server }: Node,
+  { server, access }: Node,
   data: Buffer,
   options: Partial<UploadOptions> = {},
   query = '',
@@ -29,6 +29,7 @@ function upload(
       chunkSize: 1_000_000,
       retryDelays: null,
       ...options,
+      headers: { ...writerOf(access), ...options.headers },
       onError: reject,
       onSuccess: ({ lastResponse }) => resolve(lastResponse.getHeader('content-location')),
     }).start()
@@ -36,7 +37,7 @@ function upload(
 }
 
 /** Sends only part of the announced body, then disconnects. */
-function breakOff({ server }: Node, path: string, announced: number, part: Buffer): Promise<void> {
+function breakOff({ server, access }: Node, path: string, announced: number, part: Buffer): Promise<void> {
   const [host, port] = server.address.split(':')
   return new Promise((resolve) => {
     const sent = request({
@@ -47,6 +48,7 @@ function breakOff({ server }: Node, path: string, announced: number, part: Buffe
       agent: false,
       headers: {
         ...TUS,
+        ...writerOf(access),
         'upload-offset': '0',
         'content-type': 'application/offset+octet-stream',
         'content-length': String(announced),
@@ -158,7 +160,7 @@ test('uploads go on at the next server of the drive', async (t) => {
   }
   const server = await serveHttp(options)
   t.teardown(() => server.close(), { order: 1 })
-  const next: Node = { ...node, server, ask: (method, path, question) => ask(server.address, method, path, question) }
+  const next: Node = { ...node, server }
   const { headers } = await next.ask('HEAD', half, { headers: TUS })
   t.is(headers['upload-length'], String(data.length))
   t.ok(Number(headers['upload-offset']) > 0, 'a part is there')

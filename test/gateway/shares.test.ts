@@ -96,11 +96,11 @@ test('a browser logs in with what works once, and writes from the page alone', a
   t.is(await put({ cookie, 'sec-fetch-site': 'cross-site', origin: 'http://evil.example' }), 403)
   t.is(await put({ cookie, origin: `http://${node.server.address}` }), 200, 'an old browser')
   t.is(await put({ cookie, origin: 'http://localhost:1' }), 403)
-  t.is(await put(own), 403, 'nor without the cookie')
+  t.is(await put(own), 401, 'nor without the cookie')
   const mine = await node.ask('GET', '/session', { headers: { cookie, ...own } })
   t.is(mine.json<{ mayWrite: boolean }>().mayWrite, true)
   t.is((await node.ask('DELETE', '/session', { headers: { cookie, ...own } })).status, 204)
-  t.is(await put({ cookie, ...own }), 403, 'logged out')
+  t.is(await put({ cookie, ...own }), 401, 'logged out')
 })
 
 test('a session ends with the token that it was begun with', async (t) => {
@@ -114,7 +114,7 @@ test('a session ends with the token that it was begun with', async (t) => {
     node.ask('PUT', `/files${path}`, { headers: { cookie, ...own }, body: 'x' }).then(({ status }) => status)
   t.alike([await put('/in/a'), await put('/a')], [201, 403])
   revokeToken(node.access, token.id)
-  t.is(await put('/in/b'), 403)
+  t.is(await put('/in/b'), 401)
 })
 
 test('an archive has all that is in a folder, under any name', async (t) => {

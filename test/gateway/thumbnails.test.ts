@@ -13,7 +13,7 @@ import { Renderer } from '../../lib/gateway/thumbnails/renderer.js'
 import { createToken } from '../../lib/gateway/tokens.js'
 import { driveElsewhere } from '../helpers/elsewhere.js'
 import { mutated } from '../helpers/fuzzing.js'
-import { ask, httpNode, type Node } from '../helpers/http.js'
+import { askOwn, httpNode, type Node } from '../helpers/http.js'
 import { isAlive, kill } from '../helpers/mount.js'
 import { describePicture, landscape, redAndBlue, withExifThumbnail } from '../helpers/photos.js'
 import { need } from '../helpers/programs.js'
@@ -205,7 +205,7 @@ test('a photo on another device is not downloaded for its small thumbnail', asyn
     onFault: (what) => t.fail(what),
   })
   t.teardown(() => server.close(), { order: 1 })
-  const node = { ask: (method: string, path: string) => ask(server.address, method, path) }
+  const node = { ask: (method: string, path: string) => askOwn(store, method, path) }
   t.is(await shown(node, '/files/camera.jpg', 'small'), 'webp 120x160 red red blue')
   t.ok((await shown(node, '/files/plain.jpg', 'small')).endsWith('has no embedded thumbnail'))
   t.ok((await shown(node, '/files/film.mp4', 'small')).endsWith('is on another device'))

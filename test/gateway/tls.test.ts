@@ -13,7 +13,7 @@ import { CERTIFICATE_FILE } from '../../lib/gateway/tls.js'
 import { createToken } from '../../lib/gateway/tokens.js'
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
 import { makeCli } from '../helpers/cli.js'
-import { httpNode, type Node } from '../helpers/http.js'
+import { httpNode, tokenOf, type Node, writerOf } from '../helpers/http.js'
 import { need } from '../helpers/programs.js'
 import { makeCertificate } from '../helpers/proxies.js'
 import { must } from '../helpers/run.js'
@@ -111,11 +111,20 @@ test('a client accepts only the certificate that it was given', async (t) => {
   await node.drive.mkdir('/there')
   const cli = makeCli(t)
   t.ok((await cli.fails('--node', url, 'ls'))[1].includes('DFS_FINGERPRINT'))
-  t.is((await cli.dfs(['--node', url, 'ls'], { env: { DFS_FINGERPRINT: fingerprint } })).stdout, 'there\n')
   t.is(
-    (await get(address, '/files/', { connection: 'upgrade', upgrade: 'h2c' })).status,
+    (await cli.dfs(['--node', url, 'ls'], { env: { DFS_FINGERPRINT: fingerprint, DFS_TOKEN: tokenOf(node.access) } }))
+      .stdout,
+    'there\n',
+  )
+  t.is(
+    (await get(address, '/files/', { ...writerOf(node.access), connection: 'upgrade', upgrade: 'h2c' })).status,
     200,
     'another upgrade is declined',
+  )
+  t.is(
+    (await node.ask('GET', '/files/', { headers: { connection: 'upgrade', upgrade: 'h2c' } })).status,
+    200,
+    'the socket has no TLS',
   )
 
   const silent = connectTcp(portOf(address), '127.0.0.1').on('error', () => {})

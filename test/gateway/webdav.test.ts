@@ -9,7 +9,7 @@ import { createToken } from '../../lib/gateway/tokens.js'
 import { Locks } from '../../lib/gateway/webdav/locks.js'
 import type { Listening } from '../../lib/gateway/listener.js'
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
-import { namesIn, served } from '../helpers/http.js'
+import { namesIn, served, tokenOf } from '../helpers/http.js'
 import { lacks } from '../helpers/programs.js'
 import { must, run } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
@@ -20,7 +20,9 @@ const basic = (secret: string): string => `Basic ${Buffer.from(`anybody:${secret
 
 test('litmus', { skip: lacks('litmus') }, async (t) => {
   const node = await davNode(t)
-  const { stdout } = await run('litmus', ['-k', `http://${node.server.address}/`], { cwd: scratchDir(t) })
+  const { stdout } = await run('litmus', ['-k', `http://${node.server.address}/`, 'anybody', tokenOf(node.access)], {
+    cwd: scratchDir(t),
+  })
   const summaries = [...stdout.matchAll(/summary for `(\w+)': of (\d+) tests run: (\d+) passed/g)]
   t.alike(
     summaries.map(([, suite]) => suite),
@@ -41,6 +43,7 @@ test('cadaver', { skip: lacks('cadaver') }, async (t) => {
   const node = await davNode(t)
   const dir = scratchDir(t)
   writeFileSync(join(dir, 'a b.txt'), 'content')
+  writeFileSync(join(dir, '.netrc'), `machine 127.0.0.1 login anybody password ${tokenOf(node.access)}\n`)
   const { stdout } = await run('cadaver', [`http://${node.server.address}/`], {
     cwd: dir,
     env: { PATH: process.env.PATH, HOME: dir },
@@ -59,7 +62,6 @@ test('davfs2', { skip: lacks('mount.davfs') || process.getuid!() !== 0 }, async 
   for (const name of ['src/d', 'mnt']) mkdirSync(join(dir, name), { recursive: true })
   writeFileSync(join(dir, 'src/d/big'), randomBytes(3_000_000))
   writeFileSync(join(dir, 'src/ü'), 'x')
-  // davfs2 connects as its own user, so it needs a token.
   writeFileSync(
     join(dir, 'secrets'),
     `http://${node.server.address}/ anybody ${createToken(node.access, { mayWrite: true }).secret}`,

@@ -1,13 +1,16 @@
 /** A test drive behind an HTTP server, and a client that lets tests set every header, which fetch does not allow. */
 import type { Assert } from 'brittle'
+import { existsSync } from 'node:fs'
 import { request, type IncomingHttpHeaders } from 'node:http'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
+import { ownSocketPath } from '../../lib/client/http-request.js'
 import { Drive } from '../../lib/drive.js'
 import { AccessFile } from '../../lib/gateway/access-file.js'
 import { serveHttp, type HttpOptions } from '../../lib/gateway/server.js'
+import { createToken } from '../../lib/gateway/tokens.js'
 import { openKeyFile } from '../../lib/keys/keyfile.js'
 import { scratchDir } from './scratch.js'
 
@@ -18,6 +21,7 @@ export interface Answer {
   json: <T = unknown>() => T
 }
 export interface Question {
+  socketPath?: string
   headers?: Record<string, string>
   body?: Buffer | string | Readable | object
 }
@@ -28,7 +32,10 @@ export interface Node {
   access: AccessFile
   server: Awaited<ReturnType<typeof serveHttp>>
   faults: unknown[]
+  /** Asks like a program of the daemon's user: on the server's Unix socket, unless the request has credentials. */
   ask(method: string, path: string, question?: Question): Promise<Answer>
+  /** Asks over TCP. */
+  visit(method: string, path: string, question?: Question): Promise<Answer>
 }
 
 export async function httpNode(
@@ -52,14 +59,43 @@ export async function served<S extends { address: string; close(): Promise<void>
   const access = new AccessFile(store, drive.keys.accessKey)
   const server = await start({ host, access, address: '127.0.0.1:0', onFault: (_, error) => faults.push(error) })
   t.teardown(() => server.close(), { order: 1 })
+  const kind = (['http', 'webdav'] as const).find((one) => existsSync(ownSocketPath(store, one)))
   return {
     drive,
     store,
     access,
     server,
     faults,
-    ask: (method, path, question) => ask(server.address, method, path, question),
+    ask: ownAsker(server.address, store, kind),
+    visit: (method, path, question) => ask(server.address, method, path, question),
   }
+}
+
+/** As `Node.ask`. Without `kind`, the server has no socket. */
+export function ownAsker(address: string, store: string, kind: 'http' | 'webdav' | undefined): Node['ask'] {
+  return (method, path, question = {}) => {
+    const { authorization, cookie } = question.headers ?? {}
+    const isOwn = kind && (authorization ?? cookie) === undefined && !/^\/(s\/|session$)/.test(path)
+    return ask(address, method, path, { ...question, ...(isOwn && { socketPath: ownSocketPath(store, kind) }) })
+  }
+}
+
+/** Asks the HTTP server of a store on its Unix socket. */
+export function askOwn(store: string, method: string, path: string, question?: Question): Promise<Answer> {
+  return ownAsker('localhost:80', store, 'http')(method, path, question)
+}
+
+const secrets = new WeakMap<AccessFile, string>()
+
+/** A token that may read and write the whole drive. */
+export function tokenOf(access: AccessFile): string {
+  if (!secrets.has(access)) secrets.set(access, createToken(access, { mayWrite: true }).secret)
+  return secrets.get(access)!
+}
+
+/** The header that sends `tokenOf(access)`. */
+export function writerOf(access: AccessFile): { authorization: string } {
+  return { authorization: `Bearer ${tokenOf(access)}` }
 }
 
 /** The tokens and links of a store that has no passphrase. */
@@ -78,7 +114,7 @@ export function ask(
   address: string,
   method: string,
   path: string,
-  { headers = {}, body }: Question = {},
+  { headers = {}, body, socketPath }: Question = {},
 ): Promise<Answer> {
   const [host, port] = address.split(':')
   const isPlain = typeof body === 'string' || Buffer.isBuffer(body) || body instanceof Readable || body === undefined
@@ -90,6 +126,7 @@ export function ask(
         port,
         method,
         path,
+        ...(socketPath && { socketPath }),
         agent: false,
         headers: { ...(!isPlain && { 'content-type': 'application/json' }), ...headers },
       },

@@ -43,7 +43,8 @@ export async function s3NodeFor(t: Pick<Assert, 'teardown'>, drive: Drive): Prom
   const host = { drive, status: () => drive.status() }
   const server = await serveS3({ host, access, address: '127.0.0.1:0', onFault: (_, error) => faults.push(error) })
   t.teardown(() => server.close(), { order: -1, force: true })
-  return withClient({ drive, store, access, server, faults, ask: (...question) => ask(server.address, ...question) })
+  const visit: Node['visit'] = (...question) => ask(server.address, ...question)
+  return withClient({ drive, store, access, server, faults, ask: visit, visit })
 }
 
 function withClient(node: Omit<S3Node, 'keys' | 's3' | 'ok'>): S3Node {

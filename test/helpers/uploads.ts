@@ -6,7 +6,7 @@ import { writeFile } from '../../lib/client/whole-file.js'
 import type { Drive } from '../../lib/drive.js'
 import { serveHttp } from '../../lib/gateway/server.js'
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
-import { ask, form, type Answer, type Question } from './http.js'
+import { ask, form, writerOf, type Answer, type Question } from './http.js'
 import { s3NodeFor, uploadParts, type S3Node } from './s3-gateway.js'
 
 /** Sends the request that completes an upload. */
@@ -45,7 +45,8 @@ export async function serversOf(t: Assert, drive: Drive): Promise<Servers> {
         onFault: (what, error) => t.fail(`${what}: ${(error as Error).stack}`),
       })
       t.teardown(() => server.close(), { order: -1, force: true })
-      return (...question) => ask(server.address, ...question)
+      return (method, path, question) =>
+        ask(server.address, method, path, { ...question, headers: { ...writerOf(s3.access), ...question?.headers } })
     }),
   )
   await drive.mkdir(SOURCES)

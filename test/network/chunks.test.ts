@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import type { FileChunk, FileChunks } from '../../lib/api.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { fixPlan } from '../helpers/fixed-plan.js'
-import { ask, form } from '../helpers/http.js'
+import { askOwn, form } from '../helpers/http.js'
 import { until } from '../helpers/until.js'
 
 interface Shown {
@@ -36,8 +36,9 @@ test('each chunk of a file is listed with the two devices that have it, also whe
 
   const data = randomBytes(6_000_000)
   const hash = createHash('sha256').update(data).digest('hex')
-  const http = /http:\/\/(\S+)/.exec(await a.ok('http', 'on', '127.0.0.1:0'))![1]
-  t.is((await ask(http, 'POST', '/upload', form([{ name: 'photo.jpg', data }]))).json<{ hash: string }>().hash, hash)
+  await a.ok('http', 'on', '127.0.0.1:0')
+  const uploaded = await askOwn(a.store, 'POST', '/upload', form([{ name: 'photo.jpg', data }]))
+  t.is(uploaded.json<{ hash: string }>().hash, hash)
   await a.ok('sync', '--wait')
 
   const shown = (d: TestDevice): Promise<Shown> => d.json('status', '/photo.jpg', '--chunks')
@@ -114,9 +115,9 @@ test('each chunk of a file is listed with the two devices that have it, also whe
   t.ok(text.includes(hash) && text.includes('anna, carl'), text.split('\n').slice(0, 9).join('\n'))
 
   // Download by hash from a device other than the uploader, which has to fetch the missing chunks.
-  const other = /http:\/\/(\S+)/.exec(await b.ok('http', 'on', '127.0.0.1:0'))![1]
-  t.ok((await ask(other, 'GET', `/hash/${hash}`)).body.equals(data))
-  const page = (await ask(other, 'GET', '/api/chunks?path=/photo.jpg&limit=3')).json<FileChunks>()
+  await b.ok('http', 'on', '127.0.0.1:0')
+  t.ok((await askOwn(b.store, 'GET', `/hash/${hash}`)).body.equals(data))
+  const page = (await askOwn(b.store, 'GET', '/api/chunks?path=/photo.jpg&limit=3')).json<FileChunks>()
   t.alike(
     page.chunks.map(({ id }) => id),
     where.chunks.slice(0, 3).map(({ id }) => id),

@@ -6,7 +6,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { DeviceStatus } from '../../lib/api.js'
 import { DFS } from '../helpers/cli.js'
-import { ask } from '../helpers/http.js'
+import { askOwn } from '../helpers/http.js'
 import { longTest } from '../helpers/long-test.js'
 import { isMounted, processesOf } from '../helpers/mount.js'
 import { run, type Ran } from '../helpers/run.js'
@@ -81,7 +81,7 @@ async function interrupted(
   return { code: await ended, output }
 }
 
-const addressOf = ({ url }: Row) => url.replace('http://localhost', '127.0.0.1')
+const storeOf = (dir: string, { node }: Row) => join(dir, node, '.dfs')
 
 longTest('three nodes: one dies and comes back, one leaves, all end', async (t) => {
   const cluster = makeCluster(t)
@@ -96,7 +96,7 @@ longTest('three nodes: one dies and comes back, one leaves, all end', async (t) 
   writeFileSync(join(cluster.dir, 'node1/drive/a'), 'of node1')
   await until(
     'it is on the others',
-    async () => (await ask(addressOf(rows[2]), 'GET', '/files/a')).body.toString() === 'of node1',
+    async () => (await askOwn(storeOf(cluster.dir, rows[2]), 'GET', '/files/a')).body.toString() === 'of node1',
   )
 
   await cluster.ok('kill', '2')
@@ -114,7 +114,7 @@ longTest('three nodes: one dies and comes back, one leaves, all end', async (t) 
   const large = randomBytes(24 << 20)
   writeFileSync(join(cluster.dir, 'node1/drive/large'), large)
   const isLeaving = async () =>
-    (await ask(addressOf(rows[1]), 'GET', '/api/devices'))
+    (await askOwn(storeOf(cluster.dir, rows[1]), 'GET', '/api/devices'))
       .json<DeviceStatus[]>()
       .some(({ placement }) => placement?.isLeaving)
   const { code, output } = await interrupted(cluster, ['remove', '1'], isLeaving)
@@ -123,13 +123,16 @@ longTest('three nodes: one dies and comes back, one leaves, all end', async (t) 
   t.is((await cluster.rows()).length, 3)
 
   await cluster.ok('remove', '1')
-  t.ok((await ask(addressOf(rows[1]), 'GET', '/files/large')).body.equals(large), 'others have what it alone had')
+  t.ok(
+    (await askOwn(storeOf(cluster.dir, rows[1]), 'GET', '/files/large')).body.equals(large),
+    'others have what it alone had',
+  )
   t.alike(
     (await cluster.rows()).map(({ node }) => node),
     ['node2', 'node3'],
   )
   t.absent(existsSync(join(cluster.dir, 'node1')))
-  t.is((await ask(addressOf(rows[1]), 'GET', '/files/a')).body.toString(), 'of node1')
+  t.is((await askOwn(storeOf(cluster.dir, rows[1]), 'GET', '/files/a')).body.toString(), 'of node1')
 
   await cluster.ok('down')
   t.alike(

@@ -12,6 +12,7 @@ import {
 } from '../../lib/client/records.js'
 import { TestDevice } from '../helpers/devices.js'
 import { until } from '../helpers/until.js'
+import { accessOf, tokenOf } from '../helpers/http.js'
 
 test('two devices: one chain, confirmed fsync, proofs, coins and records', async (t) => {
   const a = new TestDevice(t, 'ada')
@@ -63,7 +64,9 @@ test('two devices: one chain, confirmed fsync, proofs, coins and records', async
   t.is(await a.ok('records', 'read', 'visits'), 'hello\nagain\n')
 
   await a.ok('http', 'on', '127.0.0.1:0')
-  const rfs = await Initialize('127.0.0.1', `http://${(await a.status()).http!}`)
+  const rfs = await Initialize('127.0.0.1', `http://${(await a.status()).http!}`, {
+    token: tokenOf(await accessOf(a.store)),
+  })
   t.alike(await rfs.ListFiles(), ['visits'])
   await rfs.CreateFile('other')
   t.is(await rfs.AppendRec('other', Buffer.from('x')), 0)

@@ -64,7 +64,7 @@ test('after a busy session of root and a crash, the whole store belongs to its o
   await root('backup', 'add', 'usb', join(cli.dir, 'backup'))
   await root('backup', 'run')
   await root('gc')
-  t.alike(rootsFiles(), ['share/dfs/control.sock'])
+  t.alike(rootsFiles(), ['share/dfs/control.sock', 'share/dfs/http.sock'])
   t.ok((await user('status')).stderr.includes('sudo dfs --store'))
 
   const first = new StateFile(store).read()!
@@ -81,7 +81,7 @@ test('after a busy session of root and a crash, the whole store belongs to its o
 
   for (const one of [keeper as number, pid]) process.kill(one, 'SIGKILL')
   await until('the end of the daemon', () => !fs.existsSync(`/proc/${pid}/exe`))
-  t.alike(rootsFiles(), ['share/dfs/control.sock'])
+  t.alike(rootsFiles(), ['share/dfs/control.sock', 'share/dfs/http.sock'])
   const { code, stderr } = await user('fsck')
   t.is(code, 0, stderr)
 })

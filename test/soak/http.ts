@@ -9,7 +9,7 @@ import { randomFillSync } from 'node:crypto'
 import { request, type IncomingMessage } from 'node:http'
 import { Readable } from 'node:stream'
 import { parseArgs } from 'node:util'
-import { ask } from '../helpers/http.js'
+import { accessOf, ask, writerOf } from '../helpers/http.js'
 import { makeMount, memoryOf } from '../helpers/mount.js'
 import { freePort } from '../helpers/ports.js'
 
@@ -38,16 +38,17 @@ async function main(): Promise<boolean> {
     const address = `127.0.0.1:${await freePort()}`
     const { code, stderr } = await mount.dfs('http', 'on', address)
     if (code !== 0) throw new Error(stderr)
+    const token = writerOf(await accessOf(mount.store!))
     const pid = await mount.pid()
     const peaks = [
       await watched(pid, `uploading ${values.gb} GB`, async () => {
         const { status, body } = await ask(address, 'PUT', '/files/large', {
           body: Readable.from(content(bytes), { objectMode: false, highWaterMark: BLOCK_BYTES }),
-          headers: { 'content-length': String(bytes) },
+          headers: { ...token, 'content-length': String(bytes) },
         })
         if (status !== 201) throw new Error(`${status} ${body.toString()}`)
       }),
-      await watched(pid, `${downloads} downloads at once`, () => download(address, bytes, downloads)),
+      await watched(pid, `${downloads} downloads at once`, () => download(address, token, bytes, downloads)),
     ]
     return peaks.every((peak) => peak < limitMb * MB)
   } finally {
@@ -66,7 +67,7 @@ function* content(bytes: number): Generator<Buffer> {
 }
 
 /** No body is read until all responses have begun, so that the server has data pending for each download. */
-async function download(address: string, fileBytes: number, count: number): Promise<void> {
+async function download(address: string, token: object, fileBytes: number, count: number): Promise<void> {
   const [host, port] = address.split(':')
   const answers = await Promise.all(
     Array.from(
@@ -80,7 +81,7 @@ async function download(address: string, fileBytes: number, count: number): Prom
               port,
               path: '/files/large',
               agent: false,
-              headers: { range: `bytes=${from}-${from + PART_BYTES - 1}` },
+              headers: { ...token, range: `bytes=${from}-${from + PART_BYTES - 1}` },
             },
             resolve,
           )

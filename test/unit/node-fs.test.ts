@@ -8,7 +8,7 @@ import { pipeline } from 'node:stream/promises'
 import { connect } from '../../lib/client/connect.js'
 import { Drive } from '../../lib/drive.js'
 import type { DriveFs } from '../../lib/node-fs/drive-fs.js'
-import { httpNode } from '../helpers/http.js'
+import { httpNode, tokenOf } from '../helpers/http.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 /** The functions that both implementations have. */
@@ -347,7 +347,7 @@ test('drive.fs does what node:fs/promises does', async (t) => {
 
 test('watch tells of all changes, here and at a node elsewhere, until it is aborted', async (t) => {
   const served = await httpNode(t)
-  const remote = await connect(`http://${served.server.address}`)
+  const remote = await connect(`http://${served.server.address}`, { token: tokenOf(served.access) })
   t.teardown(() => remote.close())
   for (const { fs } of [served.drive, remote]) {
     await fs.mkdir('/w/below', { recursive: true })
@@ -377,7 +377,7 @@ test('watch tells of all changes, here and at a node elsewhere, until it is abor
 
 test('isomorphic-git works in a drive, through a store and over the network', async (t) => {
   const served = await httpNode(t)
-  const remote = await connect(`http://${served.server.address}`)
+  const remote = await connect(`http://${served.server.address}`, { token: tokenOf(served.access) })
   t.teardown(() => remote.close())
   for (const [name, { fs }] of Object.entries({ store: served.drive, network: remote })) {
     const dir = `/${name}`

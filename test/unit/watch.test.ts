@@ -7,7 +7,7 @@ import { MAX_CALLS } from '../../lib/client/protocol.js'
 import { Drive } from '../../lib/drive.js'
 import { createToken, revokeToken } from '../../lib/gateway/tokens.js'
 import { WatchBuffer } from '../../lib/node-fs/watch-buffer.js'
-import { httpNode } from '../helpers/http.js'
+import { httpNode, tokenOf } from '../helpers/http.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 /** The events up to and without the one for the name `last`. */
@@ -22,8 +22,8 @@ async function eventsBefore(watch: Watch, last: string): Promise<string[]> {
 }
 
 test('a watch is told of each change, however short-lived', async (t) => {
-  const { drive, server, faults } = await httpNode(t)
-  const remote = await connect(`http://${server.address}`)
+  const { drive, server, access, faults } = await httpNode(t)
+  const remote = await connect(`http://${server.address}`, { token: tokenOf(access) })
   t.teardown(() => remote.close())
   for (const api of [drive, remote] as DriveApi[]) {
     await drive.mkdir('/w/sub', { recursive: true })

@@ -73,7 +73,7 @@ test('commands, the daemon, a second device, HTTP and WebDAV work', async (t) =>
 
   for (const url of [`http://${http}/files/photo`, `http://${webdav}/photo`]) {
     const anonymous = await until(url, () => fetch(url))
-    t.is(anonymous.status, 401, 'the local user is unknown, so a token is required')
+    t.is(anonymous.status, 401, 'a token is required')
     t.ok(content.equals(Buffer.from(await (await fetch(url, { headers })).arrayBuffer())), url)
   }
   t.is((await fetch(`http://${webdav}/copy`, { method: 'PUT', headers, body: content })).status, 201)

@@ -51,7 +51,7 @@ export interface FrameProps {
 }
 
 export function Frame({ hash, session, onEnded }: FrameProps): JSX.Element {
-  const { status, devices, isAway, refresh } = useDrive(session, onEnded)
+  const { status, devices, isAway, refresh } = useDrive(session)
   const views = session.folder === '/' ? VIEWS : VIEWS.slice(0, 3)
   const [current, , title] = views.find(([to]) => to === hash) ?? views[0]
   useEffect(() => {
@@ -162,14 +162,15 @@ interface DriveState {
 }
 
 /** Polls the status, and notices when the session ends. */
-function useDrive(session: Session, onEnded: (why: string) => void): DriveState & { refresh(): void } {
+function useDrive(session: Session): DriveState & { refresh(): void } {
   const [state, set] = useState<DriveState>({ devices: [], isAway: false })
   const look = useRef(async () => {
     try {
-      // On the daemon's own machine, a revoked browser gets no error. It is left with read-only access.
-      const { isLoggedIn } = await get<Session>(addressOf('/session'))
-      if (session.isLoggedIn && !isLoggedIn) return onEnded(SESSION_ENDED)
-      if (session.folder !== '/') return set({ devices: [], isAway: false })
+      if (session.folder !== '/') {
+        // Any request notices that the session has ended, but this login may not ask for the status.
+        await get<Session>(addressOf('/session'))
+        return set({ devices: [], isAway: false })
+      }
       const [status, devices] = await Promise.all([get<Status>(queryOf('status')), get<Device[]>(queryOf('devices'))])
       setDevices(devices)
       set({ status, devices, isAway: false })

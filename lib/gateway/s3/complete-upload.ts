@@ -37,7 +37,7 @@ const elementFor = (algorithm: Checksum): string => `Checksum${algorithm.toUpper
 const PART_FIELDS = ['PartNumber', 'ETag', 'Size', 'LastModified', ...CHECKSUMS.map(elementFor)]
 
 export async function completeUpload(call: Call, bucket: string, key: string): Promise<FastifyReply> {
-  const { gateway, query, headers } = call
+  const { gateway, query } = call
   const { uploads } = gateway
   const path = pathOf(bucket, key)
   checkFolder(call.signed.token, path)
@@ -48,7 +48,7 @@ export async function completeUpload(call: Call, bucket: string, key: string): P
     uploads.completed(id, bucket, key) ??
     (await uploads.complete(id, bucket, key, (upload) => join(call, upload, wanted, confirmation)))
   await confirmation.wait([placed], call.reply.raw)
-  const location = gateway.site.urlFor(headers) + percentEncode(path, true)
+  const location = gateway.site.urlFor(call.request) + percentEncode(path, true)
   return sendXml(
     call,
     'CompleteMultipartUploadResult',

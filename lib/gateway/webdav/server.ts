@@ -7,6 +7,7 @@ import { checkScope, isAbove } from '../address.js'
 import { failureOf } from '../answers.js'
 import { Guard, isReading } from '../guard.js'
 import {
+  addOwnSocket,
   checkTokens,
   goOn,
   leaveBody,
@@ -117,7 +118,9 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
     },
   })
   await app.ready()
-  return listen(app, address, 'WebDAV')
+  const server = await listen(app, address, 'WebDAV')
+  await addOwnSocket(app, options, 'webdav')
+  return server
 }
 
 async function lock(call: Call): Promise<FastifyReply> {

@@ -27,7 +27,7 @@ const FILES = [
   ...[
     'daemon.state',
     'daemon.busy',
-    'http.sock.starting',
+    ...['webdav.sock', 'relay.sock', 'relay.sock.starting', 'http.sock.starting'],
     ...SERVERS.map(offMark),
     'faults.json',
     'mountpoints.json',
