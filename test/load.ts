@@ -2,6 +2,7 @@
  * The process in which run.ts runs test files: `node load.js [--quick] [--keep-threads] FILE...`. It loads one file
  * after another, and follows each with a test named `end of FILE`, by which the runner divides the output.
  */
+import './helpers/no-session.js'
 import './helpers/sparse-reserves.js'
 import test, { configure, Test, type Assert } from 'brittle'
 import childProcess, { ChildProcess } from 'node:child_process'

@@ -325,9 +325,6 @@ function environment(mark: string): NodeJS.ProcessEnv {
   const { DFS_STORE: _, DFS_PASSPHRASE_FILE: __, NODE_ID: ___, NODE_OPTIONS: ____, NODE_PORT: _____, DFS_BOOTSTRAP: ______, ...rest } = process.env
   // Each process would read them when it starts, which takes longer than all else; none asks anybody whom they vouch for.
   delete rest.NODE_EXTRA_CA_CERTS
-  // New stores would send their alerts to that desktop.
-  delete rest.DISPLAY
-  delete rest.WAYLAND_DISPLAY
   const [name, value] = mark.split('=')
   // No test tells the world of its drives.
   // Tests write to mounts that their own process serves, which must not start an inhibitor (mount/kernel/sleep.ts).

@@ -7,6 +7,7 @@ import { fork, type ChildProcess } from 'node:child_process'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import type { CommandAnswer, CommandRequest } from './command-child.js'
+import { withoutSession } from './no-session.js'
 import { REPOSITORY, run, type Ran, type RunOptions } from './run.js'
 
 export const DFS = join(REPOSITORY, 'dist/bin/dfs.js')
@@ -72,7 +73,7 @@ class CommandProcess {
     this.#keepAlive('ref')
     this.#child.send({
       argv: [process.execPath, DFS, ...args],
-      env: { ...(env ?? process.env) },
+      env: { ...withoutSession(env) },
       cwd: cwd ?? process.cwd(),
       input: Buffer.from(input ?? ''),
     } satisfies CommandRequest)
