@@ -88,7 +88,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   static async create(storeDir: string, options: CreateOptions = {}): Promise<Drive> {
     const { aside, graceMs, sequencer } = options
     const drive = new Drive(await createDrive(storeDir, options), { aside, graceMs, sequencer })
-    await followRecoveryKeys(drive)
+    await followRecoveryKeys(drive, drive.settings)
     return drive
   }
 
@@ -113,7 +113,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
       parts.order.connect()
       const drive = new Drive(parts, options)
       await drive.local.start()
-      await followRecoveryKeys(drive)
+      await followRecoveryKeys(drive, drive.settings)
       return drive
     })
   }

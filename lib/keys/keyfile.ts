@@ -18,14 +18,15 @@ import { needsSealedSalts, withSealedSalts } from '../migrations/plain-salts.js'
 import { withFileLock } from '../util/file-lock.js'
 import { DriveKeys } from './derive.js'
 import { anotherDevice, deviceFromSeed, deviceSeed, type Device } from './device.js'
+import { isKeyringId, keyringSecret } from './keyring.js'
 import { rescueAdvice } from './lost-key.js'
 import { normalPassphrase, passphraseForms } from './passphrase-forms.js'
 import { areBoxes, boxesFor, fileKeyFor, hasOwnBox, openWithKey, ownersOf, type Boxes } from './recovery-boxes.js'
 import { openSalt, saltKeys, sealSalt, type SaltKeys } from './sealed-salts.js'
 import { open, rename, rm } from '../util/store-fs.js'
 
-/** Version 2 has the layout of version 1. It marks a key of a later epoch, so that an older dfs asks for an upgrade. Version 3 has `sealedAnother`. */
-const MAX_VERSION = 3
+/** Version 2 has the layout of version 1. It marks a key of a later epoch, so that an older dfs asks for an upgrade. Version 3 has `sealedAnother`, and version 4 has `keyring`. */
+const MAX_VERSION = 4
 const SALT_BYTES = 16
 const NONCE_BYTES = 24
 const TAG_BYTES = 16
@@ -40,6 +41,9 @@ export interface KeyFileContents {
 
 /** What one Argon2id costs. Stored in the file. */
 export interface PassphraseCost { passes: number; memoryBytes: number }
+
+/** For a passphrase that is a random key, where stretching would gain nothing. */
+export const NO_STRETCHING: PassphraseCost = { passes: 1, memoryBytes: 8192 }
 
 interface Kdf { algorithm: string; passes: number; memoryBytes: number; salt: string; publicKey?: string }
 interface Secrets { key: string; deviceSeed: string }
@@ -59,6 +63,10 @@ interface KeyFile {
   sealed?: string
   /** The key of `sealed`, for the keys of the drive. */
   recovery?: Boxes
+  /** The passphrase is in the desktop's keyring, under this id. */
+  keyring?: string
+  /** Not sealed yet: the keyring seals it once the user has checked a copy of the key. */
+  awaitsKeyring?: boolean
 }
 
 /**
@@ -84,7 +92,7 @@ export async function createKeyFile(path: string, { keys, device, passphrase, co
 }
 
 /**
- * Opens a key file. `passphrase` is asked once, and only if the file is sealed; what it gives is wiped.
+ * Opens a key file. `passphrase` is asked once, and only if the file is sealed and the keyring does not open it; what it gives is wiped.
  * STORE_MISSING, EACCES (readable by others: says which chmod to run), PASSPHRASE_NEEDED (sealed, and no way to ask),
  * PASSPHRASE_WRONG, STORE_NEWER, STORE_DAMAGED. A sealed file of an older dfs is brought up to date if it can be written.
  */
@@ -131,13 +139,27 @@ export async function isKeyFileSealed(path: string): Promise<boolean> {
   return (await readKeyFile(path)).sealed !== undefined
 }
 
-/** Lets the keys with these public keys open a sealed file, and no others. Needs no passphrase. */
-export async function setRecoveryKeys(path: string, device: Device, publicKeys: readonly Buffer[]): Promise<void> {
+/** How the file is protected. Errors as openKeyFile. */
+export async function sealOf(path: string): Promise<{ isSealed: boolean; keyring: string | undefined; awaitsKeyring: boolean }> {
+  const { sealed, keyring, awaitsKeyring } = await readKeyFile(path)
+  return { isSealed: sealed !== undefined, keyring, awaitsKeyring: awaitsKeyring === true && sealed === undefined }
+}
+
+export async function setAwaitsKeyring(path: string, awaits: boolean): Promise<void> {
+  await rewrite(path, ({ awaitsKeyring: _, ...file }) => awaits ? { ...file, awaitsKeyring: true } : file)
+}
+
+/**
+ * Lets the keys with these public keys open a sealed file, and no others. Needs no passphrase. The keyring can be lost,
+ * so its files also keep their earlier keys until the user has saved one of these.
+ */
+export async function setRecoveryKeys(path: string, device: Device, publicKeys: readonly Buffer[], isOneSaved: () => boolean): Promise<void> {
   const first = device.former?.[0] ?? device
   const change = (file: KeyFile): KeyFile => {
     const fileKey = file.sealed === undefined ? undefined : fileKeyFor(file.recovery, first)
     if (!fileKey) return file
-    const recovery = boxesFor(fileKey, [first.publicKey, ...publicKeys], file.recovery)
+    const earlier = file.keyring !== undefined && !isOneSaved() ? ownersOf(file.recovery) : []
+    const recovery = boxesFor(fileKey, [first.publicKey, ...publicKeys, ...earlier], file.recovery)
     fileKey.fill(0)
     return { ...file, recovery }
   }
@@ -169,10 +191,12 @@ export async function setAnother(path: string, salt: Buffer, incarnation: Buffer
  * is sealed. `next` is called once the file has opened, and returns undefined to remove the passphrase. Both results
  * are wiped. The keys that have opened the file still do, and so do `recoveryKeys`. Throws like openKeyFile, and EBUSY if another process changed the passphrase in the meantime.
  */
-export async function changePassphrase(path: string, { current, next, cost, recoveryKeys = [] }: {
+export async function changePassphrase(path: string, { current, next, cost, recoveryKeys = [], keyring }: {
   current?: () => Promise<Buffer>
   next: () => Promise<Buffer | undefined>
   recoveryKeys?: readonly Buffer[]
+  /** The id under which `next` has saved the passphrase in the keyring. */
+  keyring?: string
   cost?: PassphraseCost
 }): Promise<void> {
   // Typing and key derivation take long, so they happen before the lock is taken.
@@ -181,11 +205,12 @@ export async function changePassphrase(path: string, { current, next, cost, reco
   fileKey?.fill(0)
   const passphrase = await next()
   const packed = await pack(secrets, passphrase, cost, [...ownersOf(fileKey && before.recovery), ...recoveryKeys]).finally(() => passphrase?.fill(0))
-  await rewrite(path, ({ secrets: plain, kdf: _, sealed, recovery, ...head }) => {
+  await rewrite(path, ({ secrets: plain, kdf: _, sealed, recovery, keyring: former, awaitsKeyring: __, ...head }) => {
     if (sealed !== before.sealed || JSON.stringify([plain, ownersOf(recovery)]) !== JSON.stringify([before.secrets, ownersOf(before.recovery)])) {
       throw fail('EBUSY', `another program changed the key file ${path} in the meantime; run the command again`)
     }
-    return withSalts({ ...head, ...packed }, saltsIn(head, path, opener))
+    if (former !== undefined) head.version = keysOf(secrets, path).epoch > 0 ? 2 : 1
+    return withSalts({ ...head, ...packed, ...(keyring !== undefined && { keyring }) }, saltsIn(head, path, opener))
   }).finally(() => opener?.secretKey.fill(0))
 }
 
@@ -230,8 +255,8 @@ async function unpack(file: KeyFile, path: string, ask?: () => Promise<Buffer>):
   const kdf = checkCost(file.kdf)
   const sealed = Buffer.from(file.sealed, 'base64')
   if (sealed.length < NONCE_BYTES + TAG_BYTES) throw damaged(path)
-  if (!ask) throw fail('PASSPHRASE_NEEDED', `the key file ${path} is encrypted and requires a passphrase`)
-  const passphrase = await ask()
+  if (!ask && file.keyring === undefined) throw fail('PASSPHRASE_NEEDED', `the key file ${path} is encrypted and requires a passphrase`)
+  const passphrase = await (file.keyring === undefined ? ask!() : keyringSecret(file.keyring, ask))
   const forms = passphraseForms(passphrase)
   const boxed = openWithKey(file.recovery, passphrase)
   sodium.sodium_memzero(passphrase)
@@ -240,6 +265,7 @@ async function unpack(file: KeyFile, path: string, ask?: () => Promise<Buffer>):
   try {
     for (const form of forms) fileKey ??= unseal(plain, sealed, await stretch(form, kdf), kdf)
     if (!fileKey && boxed === 'other-key') throw fail('PASSPHRASE_WRONG', `this key does not open the key file ${path}; use a valid key of this drive that gives at least the access of this device, or see --from-store in dfs help join`)
+    if (!fileKey && file.keyring !== undefined) throw fail('PASSPHRASE_WRONG', `the key file ${path} is sealed with the keyring, and has no passphrase; unlock the keyring, or give the key of the drive`)
     if (!fileKey) throw fail('PASSPHRASE_WRONG', `wrong passphrase for the key file ${path}`)
   } finally {
     for (const form of forms) sodium.sodium_memzero(form)
@@ -321,6 +347,7 @@ async function readKeyFile(path: string): Promise<KeyFile> {
   for (const salts of [file.another, file.sealedAnother]) {
     if (salts !== undefined && !(Array.isArray(salts) && salts.every((salt) => typeof salt === 'string'))) throw damaged(path)
   }
+  if (file.keyring !== undefined && !isKeyringId(file.keyring)) throw damaged(path)
   // The passphrase still opens a file with damaged boxes, and opening it writes new ones.
   if (!areBoxes(file.recovery)) delete file.recovery
   return file as KeyFile
@@ -332,7 +359,7 @@ async function writeKeyFile(path: string, file: KeyFile): Promise<void> {
   try {
     const handle = await open(temporary, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL, 0o600)
     try {
-      await handle.writeFile(JSON.stringify(file, null, 2) + '\n')
+      await handle.writeFile(JSON.stringify(file.keyring === undefined ? file : { ...file, version: 4 }, null, 2) + '\n')
       await handle.sync()
     } finally {
       await handle.close()

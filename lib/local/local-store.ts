@@ -6,7 +6,7 @@ import { existsSync, lstatSync } from 'node:fs'
 import { join } from 'node:path'
 import type { DriveApi } from '../api.js'
 import { deviceSeed, type Device } from '../keys/device.js'
-import type { PassphraseCost } from '../keys/keyfile.js'
+import { NO_STRETCHING, type PassphraseCost } from '../keys/keyfile.js'
 import { subkey } from '../keys/subkey.js'
 import type { Journal } from '../log/journal.js'
 import type { Replica } from '../replica/replica.js'
@@ -16,9 +16,6 @@ import { ROOT_INO } from '../tree/inode.js'
 import { LOCAL_STORE, REMOVED_LOCAL_STORE } from './store-names.js'
 import type { Side } from './side.js'
 import { mkdirSync, rename, rm } from '../util/store-fs.js'
-
-/** The passphrase is a random key, so stretching it would gain nothing. */
-const NO_STRETCHING: PassphraseCost = { passes: 1, memoryBytes: 8192 }
 
 export interface LocalDrive extends Side, Pick<DriveApi, 'status' | 'fsck' | 'gc' | 'close'> {
   readonly dir: string

@@ -7,8 +7,10 @@ import type { Device } from '../keys/device.js'
 import { setRecoveryKeys } from '../keys/keyfile.js'
 import { decodeZ32 } from '../keys/zbase32.js'
 import type { Lifetime } from '../util/lifetime.js'
+import type { Signal } from '../util/signal.js'
 import type { Warnings } from '../util/warnings.js'
-import { listKeys, type MemberKeysHost } from './member-keys.js'
+import { isKeyChecked, type KeyRecordHost } from './key-checks.js'
+import { keyIdentifier, listKeys, type MemberKeysHost } from './member-keys.js'
 
 const WARNING = 'recovery-keys'
 const WRITE_ERRORS = ['ENOSPC', 'EIO', 'EBUSY']
@@ -21,6 +23,9 @@ export interface RecoveryKeysHost extends MemberKeysHost {
   readonly warnings: Warnings
 }
 
+/** The settings of a drive, which record the keys that the user has checked. */
+type CheckedKeys = KeyRecordHost['settings'] & { readonly changed: Signal }
+
 /** A weaker key must not open a store, because the store has the stronger key. */
 export function opensStore(key: KeyKind, store: KeyKind): boolean {
   return STRENGTH[key] >= STRENGTH[store]
@@ -32,12 +37,14 @@ export function recoveryKeysAmong(valid: readonly MemberName[], store: KeyKind):
 }
 
 /** Updates the key file now, and after each change of the membership until the store closes. Never rejects. */
-export function followRecoveryKeys(host: RecoveryKeysHost): Promise<void> {
+export function followRecoveryKeys(host: RecoveryKeysHost, settings?: CheckedKeys): Promise<void> {
   const { dir, device, keys, membership, life, warnings } = host
+  const isOneSaved = (): boolean => !settings || isKeyChecked(keyIdentifier(host), { settings })
   const update = async (): Promise<void> => {
     if (membership.isAwaited) return
     try {
-      await setRecoveryKeys(join(dir, 'keys'), device, recoveryKeysAmong(listKeys(membership), keys.kind))
+      const valid = recoveryKeysAmong(listKeys(membership), keys.kind)
+      await setRecoveryKeys(join(dir, 'keys'), device, valid, isOneSaved)
       warnings.clear(WARNING)
     } catch (error) {
       // Other errors mean that the file cannot be read, which the next start reports.
@@ -47,7 +54,10 @@ export function followRecoveryKeys(host: RecoveryKeysHost): Promise<void> {
   }
   let updated = update()
   const schedule = (): void => void (updated = updated.then(update))
-  membership.changed.on(schedule)
-  life.defer('order', () => updated)
+  const ends = [membership.changed.on(schedule), settings?.changed.on(schedule)]
+  life.defer('order', () => {
+    for (const end of ends) end?.()
+    return updated
+  })
   return updated
 }

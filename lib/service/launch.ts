@@ -16,7 +16,8 @@ import { Client } from '../client/client.js'
 import { logPath, type NetworkConfig } from '../config.js'
 import { DfsError, fail, isDfsError, type DfsErrorCode } from '../errors.js'
 import { explained, explainedText } from '../util/system-errors.js'
-import { isKeyFileSealed } from '../keys/keyfile.js'
+import { keyringSecret } from '../keys/keyring.js'
+import { sealOf } from '../keys/keyfile.js'
 import { HEAP_FLAGS, knownFlags } from './heap-flags.js'
 import type { HttpRequest } from '../client/http-request.js'
 import type { MountRequest } from '../client/mounting.js'
@@ -168,7 +169,8 @@ export async function orderOf(options: Omit<LaunchOptions, 'script' | 'signal' |
   const keys = join(store, 'keys')
   const exists = existsSync(keys)
   if (!exists && !options.create) throw storeMissing(store)
-  const passphrase = !exists ? await options.newPassphrase() : (await isKeyFileSealed(keys)) ? await options.passphrase() : undefined
+  const seal = exists ? await sealOf(keys) : undefined
+  const passphrase = !seal ? await options.newPassphrase() : seal.keyring !== undefined ? await keyringSecret(seal.keyring, options.passphrase) : seal.isSealed ? await options.passphrase() : undefined
   const order: Order = {
     store, create: options.create, lifetime: options.lifetime, network: options.network, foreground: options.foreground, freezeMs: options.freezeMs,
     ...(options.mount && { mount: options.mount }),

@@ -81,7 +81,7 @@ test('newer, damaged, missing and greedy key files are told apart', async (t) =>
   const good = JSON.parse(readFileSync(path, 'utf8'))
   const put = (file: unknown) => writeFileSync(path, typeof file === 'string' ? file : JSON.stringify(file), { mode: 0o600 })
   const code = () => codeOf(() => openKeyFile(path, { passphrase: say('one') }))
-  put({ ...good, version: 4 })
+  put({ ...good, version: 5 })
   t.is(await code(), 'STORE_NEWER')
   put({ ...good, kdf: { ...good.kdf, algorithm: 'argon3' } })
   t.is(await code(), 'STORE_NEWER')
