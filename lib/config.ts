@@ -229,7 +229,7 @@ function credential(env: NodeJS.ProcessEnv): Pick<Config, 'passphraseFile'> {
 }
 
 /** XDG Base Directory specification: a relative XDG_DATA_HOME is invalid and ignored. */
-function defaultStore(env: NodeJS.ProcessEnv): string {
+export function defaultStore(env: NodeJS.ProcessEnv): string {
   const data = env.XDG_DATA_HOME
   return data && isAbsolute(data) ? join(data, 'dfs') : join(env.HOME || homedir(), '.local', 'share', 'dfs')
 }

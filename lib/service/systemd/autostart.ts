@@ -1,6 +1,7 @@
 /** Finds out whether a drive comes back after a reboot. The daemon asks, so nothing here may touch its own mounts. */
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
+import { defaultStore } from '../../config.js'
 import { unescape } from '../../util/mount-table.js'
 import { readNote } from '../../util/note-file.js'
 import { outsideOwnMounts, readLocalFile } from '../../util/own-mounts.js'
@@ -39,6 +40,19 @@ function enabledUnitsOf(store: string): string[] {
       .map((name) => orElse('', () => readLocalFile(join(dir, name)).toString()))
       .filter((text) => storeOfUnit(text) === own)
   })
+}
+
+/** Whether a line of `fstab` names `store`, whatever its options are. The source `dfs` is root's default store. */
+export function isStoreInFstab(store: string, fstab = '/etc/fstab'): boolean {
+  const real = (path: string): string => orElse(path, () => realpathSync(path))
+  return readNote(fstab)
+    .split('\n')
+    .map((line) => line.trim().split(/\s+/))
+    .some(([source, , type = '']) => {
+      if (source.startsWith('#') || !/^(fuse\.)?dfs$/.test(type)) return false
+      if (source.startsWith('/')) return real(unescape(source)) === real(store)
+      return process.geteuid!() === 0 && real(defaultStore(process.env)) === real(store)
+    })
 }
 
 function isInFstab(text: string, dirs: readonly string[]): boolean {

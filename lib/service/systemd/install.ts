@@ -4,12 +4,13 @@ import { join, resolve } from 'node:path'
 import { Client } from '../../client/client.js'
 import { DISCOVERIES, type Config } from '../../config.js'
 import { fail } from '../../errors.js'
-import { isKeyFileSealed, openKeyFile } from '../../keys/keyfile.js'
+import { isKeyFileSealed, openKeyFile, sealOf } from '../../keys/keyfile.js'
 import { POOL_THREADS, storeMissing } from '../launch.js'
 import { nameOfUser, removeUnit, Systemd, unitsIn, writeUnit, type Unit, type UnitState } from './units.js'
 import { canonicalDir } from '../mountpoint.js'
 import { unmarkOff } from '../servers-off.js'
 import type { Inherited } from './inherited.js'
+import { requireKeyringInService } from './keyring-start.js'
 import { takeOver, type Predecessor } from './takeover.js'
 import { programWords } from './program-words.js'
 import { STOP_MS, unitName, unitText, type Limits, type Passphrase, type Scope } from './unit-file.js'
@@ -46,6 +47,7 @@ export interface Plan {
   user: string | undefined
   kind: 'open' | 'shut'
   mount: string | undefined
+  usesKeyring: boolean
 }
 
 /**
@@ -53,13 +55,20 @@ export interface Plan {
  * STORE_MISSING, PASSPHRASE_NEEDED, PASSPHRASE_WRONG, USAGE.
  */
 export async function planInstall(options: InstallOptions): Promise<Plan> {
-  const { config, scope, limits } = options
+  const { scope, limits } = options
+  let { config } = options
   checkLimits(limits, scope)
   const isDefault = config.storeFrom === 'default'
   const keys = join(config.store, 'keys')
   if (!existsSync(keys)) throw storeMissing(config.store)
   const store = realpathSync(config.store)
-  const passphrase = await passphraseOf(options, keys)
+  const { keyring } = await sealOf(keys)
+  if (keyring !== undefined) {
+    await requireKeyringInService(keyring, scope)
+    // What opens the store for this command may be the drive's key, which must not reach the unit.
+    config = { ...config, passphraseCommand: '' }
+  }
+  const passphrase = keyring === undefined ? await passphraseOf(options, keys) : undefined
   // What only stores can not be mounted. An encrypted passphrase is systemd's to open.
   const stores = !passphrase?.isEncrypted && (await openKeyFile(keys, { passphrase: options.passphrase })).keys.kind === 'storage'
   if (stores && options.mount) throw fail('KEY_KIND', 'this is a storage device, which cannot mount the drive; install the service without --mount')
@@ -85,7 +94,7 @@ export async function planInstall(options: InstallOptions): Promise<Plan> {
     ...(mount !== undefined && { mount }),
     ...(scope === 'system' && passphrase && { passphrase }),
   })
-  return { scope, store, name: unitName({ store, isDefault, ...(options.name !== undefined && { chosen: options.name }) }), text, user, kind, mount }
+  return { scope, store, name: unitName({ store, isDefault, ...(options.name !== undefined && { chosen: options.name }) }), text, user, kind, mount, usesKeyring: keyring !== undefined }
 }
 
 /** What the environment and a `.env` file say here does not reach a service: it is written out. */
