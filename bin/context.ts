@@ -14,6 +14,7 @@ import { explained } from '../lib/util/system-errors.js'
 import { onlooker } from '../lib/service/onlooker.js'
 import { pathOf } from './arguments.js'
 import { exit } from './exit.js'
+import type { NewSeal } from './new-store-seal.js'
 import { checkStore, refuseNode, storeCommands } from './here.js'
 import { ADVICE, EXIT, exitCodeOf } from './exit-codes.js'
 import { pathsOf, storeOfPaths } from './other-drives.js'
@@ -41,6 +42,9 @@ export class Context {
   #paths: PathArguments | undefined
   #onlooker: ((line: string) => void) | undefined
   #passphrase: Promise<Buffer> | undefined
+  #newSeal: Promise<NewSeal> | undefined
+  /** Set it if the next start could not ask for a passphrase, so that a new store is not offered one. */
+  isUnattended = false
   #exitCode: number = EXIT.ok
   /** What to say of a path with wildcards that is not there. */
   #onWildcards: string | undefined
@@ -164,7 +168,7 @@ export class Context {
     }))
   }
 
-  /** Of an existing drive: from the file that the settings name, else from the terminal. */
+  /** Of an existing drive: from the file that the settings name, else from the keyring or the terminal. */
   async passphrase(): Promise<Buffer> {
     // Who gets it wipes it, and a store that was joined is opened twice.
     return Buffer.from(await (this.#passphrase ??= this.#readPassphrase()))
@@ -176,15 +180,33 @@ export class Context {
     if (command) return readPassphrase({ from: 'command', command: programFolder() ? `cd / || exit\n${command}` : command })
     if (path === '-') return readPassphrase({ from: 'stdin' })
     if (path) return readPassphrase({ from: 'file', path })
+    const { keyringIdOf, unlockOrAskForKey } = await import('./keyring-unlock.js')
+    const id = await keyringIdOf(this.config.store)
+    if (id !== undefined) return unlockOrAskForKey(this, id)
     return readPassphrase({ from: 'prompt', prompt: `Passphrase for ${this.config.store}: ` })
   }
 
   /** For a new drive: undefined if none is wanted. A file given is a wish. */
   async newPassphrase(isWanted: boolean): Promise<Buffer | undefined> {
     if (this.config.passphraseFile || this.config.passphraseCommand) return this.checkNewPassphrase(await this.passphrase())
-    if (!isWanted) return undefined
+    if (!isWanted) return this.#offerPassphrase()
     const { readPassphrase } = await import('../lib/keys/passphrase.js')
     return readPassphrase({ from: 'prompt', prompt: 'New passphrase: ', confirm: true })
+  }
+
+  async #offerPassphrase(): Promise<Buffer | undefined> {
+    if (this.isUnattended) return undefined
+    const seal = await (this.#newSeal ??= import('./new-store-seal.js').then(({ chooseSeal }) => chooseSeal(this.config)))
+    if (seal.by !== 'passphrase') return undefined
+    this.#passphrase ??= Promise.resolve(seal.passphrase)
+    return this.passphrase()
+  }
+
+  /** Call it once the store exists for which `newPassphrase` was called. Returns whether the keyring is going to seal it. */
+  async noteNewStore(): Promise<boolean> {
+    if ((await this.#newSeal)?.by !== 'keyring') return false
+    await (await import('../lib/keys/keyfile.js')).setAwaitsKeyring(`${this.config.store}/keys`, true)
+    return true
   }
 
   /** Taking only the first line of a file would make a key in PEM form worthless, so all of it counts. */

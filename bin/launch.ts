@@ -11,6 +11,7 @@ import { Client } from '../lib/client/client.js'
 import { isKeyFileSealed } from '../lib/keys/keyfile.js'
 import { fail, isDfsError } from '../lib/errors.js'
 import { usage, type Context, type GlobalOptions } from './context.js'
+import { waitForKeyring } from './keyring-unlock.js'
 import { passOnPassphraseFiles } from './needed-paths.js'
 import { checkFirstMount, refuseUncreatable, requireMountSupport } from './mount-checks.js'
 import { joinByKeyFile, tellNode } from './node.js'
@@ -44,7 +45,10 @@ export async function startDaemon(context: Context, options: GlobalOptions, { wa
   }).catch((error: unknown) => {
     if (isCreating) tellIfCreated(context)
     throw error
-  }).finally(() => rememberNode(context.config))
+  }).finally(async () => {
+    await rememberNode(context.config)
+    if (isCreating && hasDrive(context)) await context.noteNewStore()
+  })
 }
 
 /** Checks the mount, and joins the drive of DFS_KEY_FILE. Returns whether the daemon is going to create a drive. */
@@ -91,6 +95,7 @@ export async function serveHere(context: Context, wishes: Pick<Wishes, 'create' 
   process.umask(0o077)
   process.chdir('/')
   setHeapFlags()
+  if (process.env.NOTIFY_SOCKET) await waitForKeyring(context)
   const { serve } = await import('./serving.js')
   for (let deadlineMs = performance.now() + LOCKED_TIMEOUT_MS; ;) {
     try {

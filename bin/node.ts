@@ -25,6 +25,7 @@ export async function joinByKeyFile(context: Context): Promise<void> {
     ...(passphrase && { passphrase }),
     ...(deviceName && { deviceName }),
   })
+  await context.noteNewStore()
   context.say(`Joined the drive ${drive} in ${store}.`)
   if (wantsAlerts && startDesktopAlerts(store)) context.say(ALERTS_ARE_ON)
 }

@@ -27,6 +27,7 @@ export async function rescue(
     rescueStore(store, key.trim(), { source, passphrase, onProgress, signal }),
   )
   await rememberStore(store)
+  await context.noteNewStore()
   for (const text of omitted) context.notice(`${source} also has ${text}, which cannot be copied without its key file`)
   if (options.json)
     return writeJson({

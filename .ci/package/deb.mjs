@@ -33,6 +33,7 @@ export function buildDeb({ work, root, version, date, out }) {
     'Installed-Size': files.reduce((kib, file) => kib + Math.ceil(statSync(join(root, file)).size / 1024), 0),
     // Never `fuse`: on some releases of Ubuntu, installing it removes fuse3 and the desktop with it.
     Depends: `fuse3, ${libraries(work, root, files)}`,
+    Recommends: 'libsecret-tools',
     Suggests:
       'etcd-server, ffmpeg, libfuse2t64 | libfuse2, libheif-examples, libnotify-bin, libsodium23, python3, xdg-utils',
     Section: 'utils',

@@ -7,6 +7,7 @@ import { rootOwners } from '../root-owners.js'
 import { writeJson } from '../output.js'
 import { decodeText } from '../../lib/util/text.js'
 import { ALERTS_ARE_ON, startDesktopAlerts, wantsDesktopAlerts } from '../../lib/alerts/new-store.js'
+import { KEYRING_IS_NEXT } from '../new-store-seal.js'
 import { rememberStore } from '../known-stores.js'
 
 interface Options extends GlobalOptions { name?: string; order?: string; chain?: string; locks?: string; retention?: string; passphrase?: boolean; backend?: string; json?: boolean }
@@ -17,8 +18,8 @@ export function define(command: Command): void {
 command to choose options, because \`dfs mount\` creates a drive if there is none.
 
 File contents, names, symlink targets and extended attributes are encrypted. The key is saved in
-the store, so anyone who can read that folder can read the drive. With --passphrase the key is
-encrypted too, and every command that opens the store asks for the passphrase.`)
+the store. On a desktop, your keyring seals it once \`dfs key --check\` has passed. Elsewhere, dfs
+offers a passphrase if it runs on a terminal, and asks for it whenever it opens the store.`)
     .option('--name <name>', 'a display name for the drive')
     .option('--order <order>', 'the ordering mode: causal, raft, chain, or the address of an etcd cluster; cannot be changed later', 'causal')
     .option('--chain <file>', 'with --order chain: a JSON file with the settings of the chain (see docs/reference/chain.md)')
@@ -69,12 +70,14 @@ Examples:
       const status = await drive.status()
       await drive.close()
       await rememberStore(store)
+      const awaitsKeyring = await context.noteNewStore()
       const hasAlerts = wantsAlerts && startDesktopAlerts(store)
       if (options.json) return writeJson({ drive: status.drive, name: status.name, store, order: status.order, device: status.device, hasPassphrase: passphrase !== undefined })
       context.say(`Created a drive in ${store}.`)
       context.say(passphrase
         ? 'Its key is encrypted with your passphrase. Run `dfs key` and keep a copy in a safe place: if you forget the passphrase, only the key can open the drive.'
-        : 'Its key is in that folder too, so anyone who can read the folder can read the drive (see --passphrase).\nRun `dfs key` and keep a copy of the key in a safe place.')
+        : `Its key is in that folder too, so anyone who can read the folder can read the drive${awaitsKeyring ? '' : ' (see --passphrase)'}.\nRun \`dfs key\` and keep a copy of the key in a safe place.`)
+      if (awaitsKeyring) context.say(KEYRING_IS_NEXT)
       if (hasAlerts) context.say(ALERTS_ARE_ON)
       context.say('Next: dfs mount DIR')
     }))

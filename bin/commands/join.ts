@@ -99,10 +99,10 @@ Examples:
       const invitation = looksLikeWords(text) ? parseWords(text) : undefined
       if (invitation && from) throw usage('--from requires the key of the drive, not an invitation')
       if (!invitation && (options.discovery ?? options.bootstrap) !== undefined) throw usage('--discovery and --bootstrap apply only to the words of an invitation; with a key, pass them to dfs mount or dfs serve')
-      const passphrase = await untilAborted(context.signal, context.newPassphrase(options.passphrase ?? false))
       const { prepareJoin } = await import('../../lib/join/join.js')
       const { parseKey } = await import('../../lib/keys/capability.js')
       if (!invitation) parseKey(text)
+      const passphrase = await untilAborted(context.signal, context.newPassphrase(options.passphrase ?? false))
       process.umask(0o077)
       let room: Room | undefined = isTaken && !invitation ? await makeRoom(context) : undefined
       const wishes = {
@@ -124,6 +124,7 @@ Examples:
       }).catch(undo)
       const { drive, kind } = restored ?? invited ?? await prepareJoin(store, text.trim(), wishes).catch(undo)
       await rememberStore(store)
+      const awaitsKeyring = await context.noteNewStore()
       const hasAlerts = wantsAlerts && startDesktopAlerts(store)
       const json = options.json ? { drive, store, keyKind: kind, peers: network.peers, hasPassphrase: passphrase !== undefined } : undefined
       const tellRoom = () => { if (room && !json) context.say(`The store held an empty drive, which was moved to ${room.aside}. You can delete it unless you gave its key to someone.`) }
@@ -132,6 +133,7 @@ Examples:
       context.say(`Joined the drive ${drive} in ${store}. ${MEANING[kind as keyof typeof MEANING]}`)
       tellRoom()
       if (hasAlerts) context.say(ALERTS_ARE_ON)
+      if (awaitsKeyring && kind !== 'storage') context.say('If `dfs key --check` has passed on any device, the next mount seals the store with your keyring.')
       if (kind === 'storage') context.say('Next: run `dfs serve` and leave it running.')
       else context.say(`Next: run \`dfs mount ${room?.mountpoints[0] ?? 'DIR'}\`. The first time, another device must be online with \`dfs mount\` or \`dfs serve\`.`)
     }, { onInterrupt: 'command' }))

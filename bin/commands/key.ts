@@ -1,5 +1,4 @@
 import type { Command } from 'commander'
-import { fail, isDfsError } from '../../lib/errors.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { isFileInDrive } from '../file-in-drive.js'
 import { writeJson, writeLine } from '../output.js'
@@ -24,7 +23,8 @@ file, dfs makes that file private.
 
 If all devices are lost, you need the full key to recover the drive from a backup or a storage
 device. Put it on paper with --print, then type it in with --check to make sure that the copy is
-right. \`dfs status\` reminds you until you have done that.
+right. \`dfs status\` reminds you until you have done that. A store that was created on a desktop
+is then sealed with your keyring.
 
 Once a removal has ended the original key, each call issues a new key. \`dfs devices --keys\` lists
 the keys, and \`dfs devices remove\` ends one.`)
@@ -69,27 +69,10 @@ async function check(context: Context, options: Options): Promise<void> {
   if (other) throw usage(`--check cannot be combined with ${other}; it accepts every kind of key, and tells you which kind it is`)
   if (await isFileInDrive(context, 0)) throw usage(`${IN_DRIVE}, and check it there`)
   // The store is opened afterwards: it must not stay locked while a person types, or while `dfs key` feeds the pipe.
-  const text = process.stdin.isTTY ? await typedKey() : await (await import('../key-input.js')).keyFromInput(context)
+  const text = process.stdin.isTTY ? await (await import('../typed-key.js')).typedKey() : await (await import('../key-input.js')).keyFromInput(context)
   const result = await (await context.drive()).checkKey(text)
   if (result.whyNotRecorded !== undefined) context.notice(`the check was not recorded, so dfs status may go on reminding you: ${result.whyNotRecorded}`)
-  if (options.json) return writeJson(result)
-  context.say(`This is a valid ${result.kind} key of this drive.${result.kind === 'full' ? '' : ' To recover the drive, you need the full key.'}`)
-}
-
-/** A key on paper has several lines, so Enter ends the input only if the key is complete or the line is empty. */
-async function typedKey(): Promise<string> {
-  const { parseKey } = await import('../../lib/keys/capability.js')
-  const { readHiddenLines } = await import('../../lib/keys/passphrase.js')
-  const text = await readHiddenLines('Key (not shown): ', (typed) => {
-    if (/(^|\n)[ \t]*\n$/.test(typed)) return undefined
-    try {
-      parseKey(typed)
-      return undefined
-    } catch (error) {
-      if (!isDfsError(error)) throw error
-      return 'Next line, or Enter if that was all: '
-    }
-  })
-  if (text.trim() === '') throw fail('KEY_INVALID', 'no key was entered')
-  return text
+  if (options.json) await writeJson(result)
+  else context.say(`This is a valid ${result.kind} key of this drive.${result.kind === 'full' ? '' : ' To recover the drive, you need the full key.'}`)
+  await (await import('../keyring-seal.js')).sealIfDue(context, { checked: result.kind, isJson: options.json ?? false })
 }

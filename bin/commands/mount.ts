@@ -28,6 +28,8 @@ import { shellWord } from '../../lib/util/shell-word.js'
 import { isSupervisionOn } from '../supervision.js'
 import { pathPastAutofs } from '../../mount/kernel/automount.js'
 import { refuseVanishedStore, rememberStore } from '../known-stores.js'
+import { sealOf } from '../../lib/keys/keyfile.js'
+import { isOnDesktop, KEYRING_IS_NEXT } from '../new-store-seal.js'
 import { sudoNotice } from '../sudo.js'
 
 interface Options extends GlobalOptions { foreground?: boolean; supervise: boolean; options: string[]; driver: string; passphrase?: boolean; cache?: string; json?: boolean; fstab?: 'check' | 'create' }
@@ -90,6 +92,7 @@ async function mount(command: Command, context: Context, path: string, options: 
   request.via = await pathPastAutofs(request.dir)
   const isNewFolder = await makeMountpoint(request.dir)
   const isFirst = process.platform === 'linux' && !wasMounted(context.config.store)
+  context.isUnattended = options.fstab !== undefined
   let reached: Reached
   try {
     reached = await startDaemon(context, options, { create: true, lifetime: 'while-mounted', mount: request, foreground, isSupervised, wantsPassphrase: options.passphrase ?? false, cache: parseCache(options.cache) })
@@ -103,6 +106,7 @@ async function mount(command: Command, context: Context, path: string, options: 
   if (created && options.fstab) context.notice(`created a new, empty drive in ${context.config.store}; run dfs key and keep a copy of the key, or unmount it and check the path if you expected an existing drive`)
   await tell(context, request, answer, { created, json: options.json ?? false })
   if (isFirst && !options.json && !options.fstab && !startsByItself(context.config.store, [request.dir])) context.say(autostartAdvice(request.dir))
+  if (!created && !options.fstab && isOnDesktop(context.config)) await (await import('../keyring-seal.js')).sealIfDue(context, { isJson: options.json ?? false })
   const sudo = options.fstab ? undefined : sudoNotice(context.config, request.dir, created)
   if (sudo) context.notice(sudo)
   if (answer.already && !options.json && (options.cache !== undefined || options.peer?.length)) context.say('The new settings have been applied.')
@@ -159,6 +163,7 @@ async function tell(context: Context, { dir, options, ...request }: MountRequest
   context.say('')
   context.say('Run `dfs key` to see the key of the drive, and keep a copy in a safe place.')
   context.say('Anyone who has the key can read and change all your files.')
+  if ((await sealOf(`${store}/keys`)).awaitsKeyring) context.say(KEYRING_IS_NEXT)
   context.say('To add a device, run `dfs invite`.')
 }
 

@@ -3,7 +3,8 @@ import { stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { isDfsError } from '../../lib/errors.js'
-import { changePassphrase, isKeyFileSealed } from '../../lib/keys/keyfile.js'
+import { findSecret } from '../../lib/keys/keyring.js'
+import { changePassphrase, sealOf, setAwaitsKeyring } from '../../lib/keys/keyfile.js'
 import { normalPassphrase } from '../../lib/keys/passphrase-forms.js'
 import { readPassphrase } from '../../lib/keys/passphrase.js'
 import { recoveryKeysAmong } from '../../lib/membership/recovery-keys.js'
@@ -11,13 +12,17 @@ import { storeMissing } from '../../lib/service/launch.js'
 import { unitOfStore } from '../../lib/service/systemd/install.js'
 import { passphraseOfUnit } from '../../lib/service/systemd/unit-file.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
+import { moveToKeyring, SEALED } from '../keyring-seal.js'
 import { writeJson } from '../output.js'
 
 interface Options extends GlobalOptions {
   remove?: boolean
+  keyring?: boolean
   newPassphraseFile?: string
   json?: boolean
 }
+
+const UNPROTECTED = 'Anyone who can read the store now has its key.'
 
 export function define(command: Command): void {
   command
@@ -29,9 +34,13 @@ dfs asks for the current passphrase, if there is one, and twice for the new one.
 the current one with --passphrase-file and the new one with --new-passphrase-file. If you have
 forgotten the current one, give the key of the drive in its place.
 
+With --keyring, your desktop's keyring takes the place of a passphrase, and opens the store when you
+log in. Run \`dfs key --check\` first, because only the key opens the store if the keyring is lost.
+
 Copies and backups of the store that were made earlier still open as they did before.`,
     )
-    .option('--remove', 'remove the passphrase')
+    .option('--keyring', "seal the store with your desktop's keyring")
+    .option('--remove', 'remove the passphrase, or stop using the keyring')
     .option('--new-passphrase-file <file>', 'read the new passphrase from this file, or - for standard input')
     .option('--json', 'print one JSON object')
     .addHelpText(
@@ -39,6 +48,7 @@ Copies and backups of the store that were made earlier still open as they did be
       `
 Examples:
   dfs passphrase
+  dfs passphrase --keyring
   dfs passphrase --remove
   dfs passphrase --passphrase-file drive.key
   dfs passphrase --passphrase-file old.txt --new-passphrase-file new.txt`,
@@ -53,7 +63,16 @@ async function change(context: Context, options: Options, globals: GlobalOptions
   if (newPassphraseFile === '') throw usage('--new-passphrase-file requires a file name, but its value is empty')
   const path = join(store, 'keys')
   if (!existsSync(path)) throw storeMissing(store)
-  const hadPassphrase = await isKeyFileSealed(path)
+  const { isSealed: hadPassphrase, keyring, awaitsKeyring } = await sealOf(path)
+  if (options.keyring) {
+    if (remove || newPassphraseFile !== undefined)
+      throw usage('--keyring cannot be combined with --remove or --new-passphrase-file')
+    const isDone = keyring !== undefined && (await findSecret(keyring)).state === 'found'
+    if (!isDone) await moveToKeyring(context)
+    if (options.json) return writeJson({ store, hadPassphrase, hasPassphrase: true, usesKeyring: true })
+    return context.say(isDone ? 'The store is already sealed with your keyring.' : SEALED)
+  }
+  if (remove && awaitsKeyring) await setAwaitsKeyring(path, false)
   if (hadPassphrase && passphraseFile === '-' && newPassphraseFile === '-')
     throw usage('cannot read both passphrases from standard input; put one of them in a file')
   if (
@@ -82,7 +101,8 @@ async function change(context: Context, options: Options, globals: GlobalOptions
     chosen?.fill(0)
   }
   if (options.json) return writeJson({ store, hadPassphrase, hasPassphrase: !remove })
-  context.say(outcome(hadPassphrase, remove))
+  if (keyring !== undefined) context.say('The store no longer uses the keyring.')
+  context.say(keyring !== undefined && remove ? UNPROTECTED : outcome(hadPassphrase && keyring === undefined, remove))
 }
 
 /** Empty if the store cannot be opened now. Its next opening adds them. */
@@ -105,10 +125,7 @@ async function readNew(file: string | undefined): Promise<Buffer> {
 }
 
 function outcome(hadPassphrase: boolean, isRemoved: boolean): string {
-  if (isRemoved)
-    return hadPassphrase
-      ? 'Removed the passphrase. Anyone who can read the store now has its key.'
-      : 'This store has no passphrase.'
+  if (isRemoved) return hadPassphrase ? `Removed the passphrase. ${UNPROTECTED}` : 'This store has no passphrase.'
   return hadPassphrase
     ? 'Changed the passphrase. Earlier copies of the store still open with the old one.'
     : 'Set the passphrase. If you forget it, the key of the drive opens the store in its place; see `dfs key --print`.'

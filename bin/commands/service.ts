@@ -12,6 +12,7 @@ import { parseSize } from '../amounts.js'
 import { confirmCacheLimit } from '../history-loss.js'
 import { cacheOption, parseCache } from '../cache-option.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
+import { sealIfDue } from '../keyring-seal.js'
 import { MountedDaemon } from '../mounted-daemon.js'
 import { addNetworkOptions } from '../network-options.js'
 import { formatBytes, write, writeJson, writeLine } from '../output.js'
@@ -163,6 +164,7 @@ async function doInstall(context: Context, options: InstallWords): Promise<void>
   for (const { dir } of predecessor?.setup.mounts ?? []) {
     context.say(dir === plan.mount ? `The service has taken over the mount on ${dir}.` : `The drive stays mounted on ${dir} too, but only until the service stops.`)
   }
+  await sealIfDue(context, { isJson: false })
 }
 
 function tellInstalled(context: Context, plan: Plan, { path, change, state, lingers, timeToEnd }: Installed): void {
@@ -170,7 +172,8 @@ function tellInstalled(context: Context, plan: Plan, { path, change, state, ling
   context.say({ written: `Wrote ${path} (${whose}).`, replaced: `Replaced ${path} (${whose}).`, none: `${path} is already up to date (${whose}).` }[change])
   tellState(context, plan, state)
   if (plan.kind === 'shut') context.say(`The service does not mount the drive${plan.scope === 'system' ? ', and can only write to its store' : ''}.`)
-  if (!lingers) context.say(`The service runs only while you are logged in. To start it at boot instead, run: loginctl enable-linger ${userInfo().username}`)
+  if (plan.usesKeyring) context.say('The service starts when you log in, as soon as your keyring is unlocked.')
+  else if (!lingers) context.say(`The service runs only while you are logged in. To start it at boot instead, run: loginctl enable-linger ${userInfo().username}`)
   if (timeToEnd) context.say(`At logout and shutdown, systemd gives your services only ${timeToEnd} to stop. See docs/reference/service.md for how to allow more time.`)
 }
 

@@ -26,7 +26,7 @@ export interface CopyFacts {
 
 export async function checkCopies(store: string, mountpoints: readonly string[]): Promise<Outcome> {
   if (mountpoints.length === 0) return skipped('The drive is not mounted.')
-  if (!(await isKeyFileSealed(join(store, 'keys')).catch(() => false))) return skipped('The store has no passphrase.')
+  if (!(await isKeyFileSealed(join(store, 'keys')).catch(() => false))) return skipped('The store is not sealed.')
   const { XDG_CURRENT_DESKTOP: desktop = '', XDG_CACHE_HOME: cache } = process.env
   return copiesOutcome({
     mountpoints,
@@ -54,7 +54,7 @@ export function copiesOutcome(facts: CopyFacts): Outcome {
   for (const { name, fix } of facts.indexers) found.push([`${name} keeps an index of the drive.`, fix])
   if (found.length === 0) return ok('Found no program that copies files or their names out of the mount.')
   return warning(
-    `The passphrase does not protect what other programs copy out of the mount. ${found.map(([text]) => text).join(' ')}`,
+    `Sealing the store does not protect what other programs copy out of the mount. ${found.map(([text]) => text).join(' ')}`,
     `Encrypt the system's disk, or prevent the copies. ${found.map(([, fix]) => fix).join(' ')}`,
   )
 }

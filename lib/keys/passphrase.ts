@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { openSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { isatty, ReadStream } from 'node:tty'
-import { codeOf, fail } from '../errors.js'
+import { codeOf, fail, isDfsError } from '../errors.js'
 import { MAX_PASSPHRASE_BYTES } from '../limits.js'
 import { standardInput } from '../util/standard-input.js'
 import { normalPassphrase, passphraseText } from './passphrase-forms.js'
@@ -33,15 +33,26 @@ export async function readPassphrase(source: PassphraseSource): Promise<Buffer> 
     case 'stdin': return check(await firstLine(standardInput()))
     case 'prompt': {
       const first = check(await ask(source.prompt ?? 'Passphrase: ', { option: source.option }))
-      if (!source.confirm) return first
-      const second = await ask('Again: ')
-      const isSame = normalPassphrase(first).equals(normalPassphrase(second))
-      second.fill(0)
-      if (isSame) return first
-      first.fill(0)
-      throw fail('PASSPHRASE_WRONG', 'the passphrases do not match')
+      return source.confirm ? confirmed(first) : first
     }
   }
+}
+
+/** A new passphrase, typed twice. Undefined after an empty answer, or if no key is pressed for `idleMs`. */
+export async function offerPassphrase(prompt: string, idleMs: number): Promise<Buffer | undefined> {
+  const first = await ask(prompt, { idleMs }).then(check).catch((error: unknown) => {
+    if (!isDfsError(error, 'PASSPHRASE_NEEDED')) throw error
+  })
+  return first && passphraseText(first)?.trim() !== '' ? confirmed(first, idleMs) : undefined
+}
+
+async function confirmed(first: Buffer, idleMs?: number): Promise<Buffer> {
+  const second = await ask('Again: ', { idleMs })
+  const isSame = normalPassphrase(first).equals(normalPassphrase(second))
+  second.fill(0)
+  if (isSame) return first
+  first.fill(0)
+  throw fail('PASSPHRASE_WRONG', 'the passphrases do not match; run the command again')
 }
 
 async function fromFile(path: string): Promise<Buffer> {
@@ -101,7 +112,7 @@ const MAX_HIDDEN_BYTES = 16 * 1024
 interface Lines { promptAfter(text: string): string | undefined; limitBytes: number }
 
 /** Raw mode: the terminal echoes nothing, and Ctrl-C arrives as a byte. */
-async function ask(prompt: string, { lines, option = '--passphrase-file' }: { lines?: Lines; option?: string } = {}): Promise<Buffer> {
+async function ask(prompt: string, { lines, option = '--passphrase-file', idleMs }: { lines?: Lines; option?: string; idleMs?: number | undefined } = {}): Promise<Buffer> {
   let input: ReadStream
   try {
     input = new ReadStream(openSync('/dev/tty', 'r+'))
@@ -112,9 +123,12 @@ async function ask(prompt: string, { lines, option = '--passphrase-file' }: { li
   input.setRawMode(true)
   process.stderr.write(prompt)
   const typed: number[] = []
+  // As if the user had pressed Ctrl-U and Enter.
+  const idle = idleMs === undefined ? undefined : setTimeout(() => input.push(Buffer.from([21, 13])), idleMs)
   try {
     // The stream must outlive the loop: a destroyed one cannot leave raw mode.
     for await (const part of input.iterator({ destroyOnReturn: false })) {
+      idle?.refresh()
       for (const [i, byte] of (part as Buffer).entries()) {
         if (byte === 3) throw fail('EINTR', 'interrupted')
         if (lines && (byte === 13 || byte === 10) && typed.length < lines.limitBytes) {
@@ -135,6 +149,7 @@ async function ask(prompt: string, { lines, option = '--passphrase-file' }: { li
     }
     throw fail('PASSPHRASE_NEEDED', 'the terminal was closed before a passphrase was entered')
   } finally {
+    clearTimeout(idle)
     typed.fill(0)
     input.setRawMode(false)
     input.destroy()

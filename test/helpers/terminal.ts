@@ -7,9 +7,10 @@ import { until } from './until.js'
 
 /** Types each answer once its prompt has appeared. `screen` is everything that the terminal has shown. */
 export async function onTerminal(
-  device: TestDevice,
+  device: Pick<TestDevice, 'program' | 'store' | 'scratch'> & { env?: NodeJS.ProcessEnv },
   args: string[],
   dialog: [prompt: string, answer: string][],
+  user: { uid?: number; gid?: number } = {},
 ): Promise<{ code: number | null; screen: string }> {
   need('script')
   const command = [process.execPath, device.program, '--store', device.store, ...args]
@@ -17,7 +18,7 @@ export async function onTerminal(
     .join(' ')
   const { PATH, TEST_RUN } = process.env
   const env = { PATH, TEST_RUN, HOME: device.scratch, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', ...device.env }
-  const child = spawn('script', ['-qec', command, '/dev/null'], { env, cwd: device.scratch })
+  const child = spawn('script', ['-qec', command, '/dev/null'], { env, cwd: device.scratch, ...user })
   const ended = new Promise<number | null>((resolve) => child.once('close', resolve))
   let screen = ''
   child.stdout.setEncoding('utf8').on('data', (part: string) => (screen += part))

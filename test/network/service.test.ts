@@ -7,8 +7,9 @@ import type { DriveStatus } from '../../lib/api.js'
 import { DriveKeys } from '../../lib/keys/derive.js'
 import { execWords, word } from '../../lib/service/systemd/unit-file.js'
 import { DFS } from '../helpers/cli.js'
+import { busConfig } from '../helpers/keyring.js'
 import { longTest } from '../helpers/long-test.js'
-import { hasProgram } from '../helpers/programs.js'
+import { hasProgram, need } from '../helpers/programs.js'
 import { releasedDfs } from '../helpers/released.js'
 import { sleep, type Ran } from '../helpers/run.js'
 import { Machine, USER, whyNoMachine } from '../helpers/systemd.js'
@@ -169,6 +170,66 @@ test('a service takes over a mounted drive, and a takeover that fails leaves it 
   t.alike([await seen(), await sh('cat "$1/f"'), (await status()).pid], [before, 'first\nsecond\n', (await state()).pid])
   t.ok(await startsByItself())
   t.ok((await ok('service', 'install', '--name', 'box')).includes('already up to date'))
+})
+
+longTest('a service waits for the keyring at login, and a start at boot is refused with the remedy', OPTIONS, async (t) => {
+  need('dbus-daemon', 'gnome-keyring-daemon', 'secret-tool')
+  const { machine, store, mnt, dfs, ok, state, isMounted } = await makeBox(t, { as: USER.id })
+  const as = { as: USER.id, env: { DFS_STORE: store, DFS_DISCOVERY: 'none', DFS_ALERTS: 'off', WAYLAND_DISPLAY: 'none' } }
+  const onDesktop = (args: string[], input = '') => machine.run([process.execPath, DFS, ...args], { ...as, input })
+  const password = join(machine.home, 'password')
+  writeFileSync(password, 'login password', { mode: 0o644 })
+  const [runtime, config] = [`/run/user/${USER.id}`, join(machine.dir, 'bus.conf')]
+  writeFileSync(config, busConfig(`${runtime}/bus`))
+  const startBus = async () => {
+    await machine.must(['systemd-run', 'dbus-daemon', `--config-file=${config}`, '--nofork'])
+    await until('the bus runs', async () => (await machine.run(['chown', USER.name, `${runtime}/bus`])).code === 0)
+  }
+  const startKeyring = async (...args: string[]) => {
+    await machine.run(['systemctl', 'stop', 'keyring'])
+    await machine.must(['systemd-run', '--unit=keyring', '--collect', `--uid=${USER.id}`, `--setenv=XDG_RUNTIME_DIR=${runtime}`, '-p', `StandardInput=file:${password}`, 'gnome-keyring-daemon', '--foreground', '--components=secrets', ...args])
+    await until('the keyring answers', async () => (await machine.run(['secret-tool', 'search', 'a', 'b'], as)).code === 0)
+  }
+  const linger = (isOn: boolean) => machine.must(['sh', '-c', `mkdir -p /var/lib/systemd/linger; ${isOn ? 'touch' : 'rm'} /var/lib/systemd/linger/${USER.name}`])
+  await startBus()
+  await startKeyring('--unlock')
+  const first = await onDesktop(['mount', mnt])
+  t.ok(first.stdout.includes('seals the store with your keyring'), first.stderr)
+  await machine.must(['sh', '-c', 'echo first > "$1/f"', 'sh', mnt], as)
+  await ok('service', 'install', '--name', 'box')
+  const key = await ok('key')
+  await linger(true)
+  t.ok((await onDesktop(['key', '--check'], key)).stderr.includes('starts this store at boot'))
+  await linger(false)
+  t.ok((await onDesktop(['key', '--check'], key)).stdout.includes('Sealed the store'))
+
+  const system = await machine.run([process.execPath, DFS, '--store', store, 'service', 'install'])
+  t.ok(system.code === 6 && system.stderr.includes('install a user service'), system.stderr)
+  await linger(true)
+  t.ok((await dfs('service', 'install', '--name', 'box')).stderr.includes('disable-linger'))
+  await linger(false)
+  t.ok((await ok('service', 'install', '--name', 'box')).includes('as soon as your keyring is unlocked'))
+
+  // The key has been checked, so a device that joins is sealed at its first start.
+  const peer = `127.0.0.1:${(JSON.parse(await ok('status', '--json')) as DriveStatus).network!.port}`
+  for (const [name, start, end] of [['second', ['mount', `${mnt}2`], ['stop']], ['third', ['service', 'install'], ['service', 'uninstall']]] as const) {
+    const other = ['--store', join(machine.home, name)]
+    await onDesktop([...other, 'join', '-', '--peer', peer], key)
+    const { stdout, stderr } = await onDesktop([...other, ...start])
+    t.ok(stdout.includes('Sealed the store'), `${name}: ${stderr}`)
+    await onDesktop([...other, ...end])
+  }
+
+  await machine.reboot()
+  await machine.must(['systemctl', 'start', `manager@${USER.id}.service`])
+  await startBus()
+  await startKeyring()
+  await until('the service waits', async () => (await machine.must(['journalctl', '--no-pager'])).includes('waiting, because the keyring is locked'))
+  t.is((await state()).active, 'activating')
+  await startKeyring('--unlock')
+  await until('the service runs', async () => (await state()).active === 'active')
+  t.ok(await isMounted())
+  t.alike([await machine.must(['cat', join(mnt, 'f')], as), (await state()).restarts], ['first\n', 0])
 })
 
 longTest('after a reboot, a service has the mount that it took over, and no server that was turned off', OPTIONS, async (t) => {
