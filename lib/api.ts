@@ -184,7 +184,7 @@ export interface Finding {
 export interface Verdict extends Finding { others: Finding[] }
 
 /** Something that a safe drive needs. `advice` says how to get it, with commands in backticks. */
-export interface ChecklistItem { code: 'key' | 'device' | 'backup' | 'alerts' | 'service'; title: string; isDone: boolean; advice: string }
+export interface ChecklistItem { code: 'key' | 'seal' | 'device' | 'backup' | 'alerts' | 'service'; title: string; isDone: boolean; advice: string }
 
 export interface DriveStatus {
   /** Only from a daemon. */

@@ -2,9 +2,13 @@
 import type { ChecklistItem, DeviceStatus, DriveStatus } from '../api.js'
 import { isDependable } from './backup-warnings.js'
 
+const SEAL_ADVICE = 'Run `dfs passphrase --keyring` on a desktop, or `dfs passphrase` elsewhere.'
+
 /** What only the daemon knows. */
 export interface Surroundings {
   isBackedUpElsewhere?: boolean
+  /** Whether a passphrase or the keyring protects the key file. */
+  isSealed?: boolean
   /** Whether the drive comes back after a reboot. Absent if dfs cannot tell. */
   autostart?: Pick<ChecklistItem, 'isDone' | 'advice'>
 }
@@ -13,7 +17,7 @@ export function checklistOf(
   status: DriveStatus,
   devices: readonly DeviceStatus[],
   hasAlerts: boolean,
-  { isBackedUpElsewhere = false, autostart }: Surroundings = {},
+  { isBackedUpElsewhere = false, isSealed, autostart }: Surroundings = {},
 ): ChecklistItem[] {
   if (status.keyKind !== 'full' || status.backupCopyMs !== undefined) return []
   const { backups = [] } = status
@@ -24,6 +28,9 @@ export function checklistOf(
       isDone: status.isKeyChecked === true,
       advice: 'Keep the output of `dfs key` somewhere else, then run `dfs key --check`.',
     },
+    ...(isSealed === undefined
+      ? []
+      : [{ code: 'seal' as const, title: 'A sealed store', isDone: isSealed, advice: SEAL_ADVICE }]),
     {
       code: 'device',
       title: 'A second device',

@@ -30,6 +30,9 @@ test('the first mount asks once, and the answer seals the store', async (t) => {
   const { code, screen } = await mount('sesame')
   t.ok(code === 0 && screen.split(PROMPT).length === 2 && !screen.includes('sesame'), screen)
   t.ok(await isSealed(anna))
+  t.ok((await anna.status()).checklist!.find((item) => item.code === 'seal')!.isDone)
+  await anna.ok('passphrase', '--remove', '--passphrase-command', 'echo sesame')
+  t.absent((await anna.status()).checklist!.find((item) => item.code === 'seal')!.isDone)
 })
 
 test('an empty answer means no passphrase', async (t) => {
