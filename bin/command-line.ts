@@ -53,6 +53,7 @@ Environment variables, which can also be set in a .env file in the current folde
   NODE_ID               the name of this device
   NODE_HOST, NODE_PORT  the address and port on which to listen for other devices
   HTTP_PORT             the port, or HOST:PORT, of the HTTP server
+  DFS_TLS               off to serve other machines without encryption
   REPLICATION_FACTOR    the number of copies for a new drive
   DFS_PEERS             the addresses of other devices, separated by commas
   DFS_DISCOVERY         how to find other devices: dht, lan, dht,lan or none
@@ -62,7 +63,7 @@ Environment variables that are never read from a .env file:
   DFS_PASSPHRASE_COMMAND  the default for --passphrase-command
   DFS_NODE              the default for --node
   DFS_TOKEN             the access token for that remote device
-  DFS_FINGERPRINT       the fingerprint of its certificate, if it uses --tls`)
+  DFS_FINGERPRINT       the fingerprint of its certificate, if that is self-signed`)
 
 process.argv.splice(2, Infinity, ...asOptions((await ofMount(process.argv.slice(2))) ?? process.argv.slice(2)))
 const wanted = commandOf(process.argv.slice(2))

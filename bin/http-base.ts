@@ -1,9 +1,9 @@
 /** Finds the HTTP server of a store's daemon, for commands that print its URLs. */
 import type { Client } from '../lib/client/client.js'
-import type { ServerSettings } from '../lib/client/http-request.js'
 import { fail } from '../lib/errors.js'
 import type { AccessFile } from '../lib/gateway/access-file.js'
 import { reachOf } from '../lib/gateway/reach.js'
+import type { Endpoint } from '../lib/gateway/transport.js'
 import type { Context } from './context.js'
 import { httpRequest } from './http-options.js'
 
@@ -20,17 +20,22 @@ export async function runningDaemon(context: Context): Promise<Client> {
 }
 
 /** Starts the server if it is off. */
-export async function httpBase(context: Context, access: AccessFile): Promise<HttpBase & { daemon: Client }> {
+export async function httpBase(context: Context, access: AccessFile): Promise<HttpBase & { isShared: boolean }> {
   const daemon = await runningDaemon(context)
-  const address = (await daemon.status()).http ?? (await daemon.http(httpRequest(undefined, context.config))).address!
-  return { daemon, ...baseOf(address, access.read().http) }
+  const { http, servers } = await daemon.status()
+  const { address, isShared = false } = http
+    ? { ...servers?.http, address: http }
+    : await daemon.http(httpRequest(undefined, context.config))
+  return { isShared, ...baseOf({ ...access.read().http, address: address!, isShared }) }
 }
 
-export function baseOf(address: string, settings: ServerSettings = {}): HttpBase {
-  const { local, outer } = reachOf(address, settings)
+export function baseOf(endpoint: Endpoint): HttpBase {
+  const { local, outer } = reachOf(endpoint)
   return { local, outer: outer[0] ?? null }
 }
 
-/** Explains why other machines cannot connect, and how to change that. */
-export const OPEN_NETWORK =
-  'this link works only on this machine; to allow access from your network, run dfs http on 0.0.0.0:4000 --tls'
+/** Says that other machines cannot use a link, and how to change that. */
+export function localLinkNotice(isShared: boolean): string {
+  const port = isShared ? '4443' : '4000'
+  return `this link works only on this machine; to allow access from your network, run dfs http on 0.0.0.0:${port}`
+}

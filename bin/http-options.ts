@@ -28,8 +28,12 @@ const collect = (value: string, all: string[] | undefined): string[] => [...(all
 export function addServerOptions(command: Command): Command {
   return command
     .option('--allow-host <name>', 'a host name that clients may use to reach the server; can be repeated', collect)
-    .option('--public-url <url>', 'the URL of a proxy or tunnel in front of the server, for use in links')
-    .option('--tls', 'use HTTPS with a self-signed certificate, and print its fingerprint')
+    .option(
+      '--public-url <url>',
+      'the URL of a proxy or tunnel in front of the server, which then needs no TLS of its own',
+    )
+    .option('--tls', 'use HTTPS with a self-signed certificate, which is the default on a network address')
+    .option('--no-tls', 'serve other machines without encryption (as with DFS_TLS=off)')
     .option('--tls-cert <file>', 'use HTTPS with this certificate (PEM), which is reloaded when it changes')
     .option('--tls-key <file>', 'the private key for --tls-cert (PEM)')
 }
@@ -44,11 +48,13 @@ export function corsOption(): Option {
 /** Returns only the settings that the options specify. Throws USAGE for invalid options. */
 export function serverSettings({ allowHost, publicUrl, tls, tlsCert, tlsKey, cors }: ServerOptions): ServerSettings {
   if ((tlsCert === undefined) !== (tlsKey === undefined)) throw usage('--tls-cert and --tls-key must be used together')
+  if (tls === false && tlsCert !== undefined) throw usage('use either --no-tls or --tls-cert, not both')
   const files = tlsCert !== undefined && { cert: resolve(tlsCert), key: resolve(tlsKey!) }
   return {
     ...(allowHost && { allowHosts: allowHost }),
     ...(publicUrl !== undefined && { publicUrl: publicUrlIn(publicUrl, '--public-url') }),
     ...((files || tls) && { tls: files || 'own' }),
+    ...(tls === false && { tls: 'off' }),
     ...(cors && { corsOrigins: cors.map(originIn) }),
   }
 }
@@ -86,16 +92,29 @@ export function httpRequest(
 ): HttpRequest & { address: string } {
   const { host = DEFAULT_HTTP_HOST, port } = config.network
   const text = given ?? config.http ?? (config.isNode && port ? formatAddress({ host, port }) : DEFAULT_HTTP_PORT)
-  return { ...settings, address: addressIn(text, given === undefined ? 'HTTP_PORT' : 'HTTP') }
+  return { ...defaultsOf(config), ...settings, address: addressIn(text, given === undefined ? 'HTTP_PORT' : 'HTTP') }
 }
 
 /** Like `httpRequest`, for S3 and WebDAV, which have their own ports. */
 export function gatewayRequest(
   kind: Exclude<ServerKind, 'http'>,
-  given = DEFAULT_PORTS[kind],
+  given: string | undefined,
+  config: Config,
   settings: ServerSettings = {},
 ): HttpRequest & { address: string } {
-  return { ...settings, kind, address: addressIn(given, SERVER_TITLES[kind]) }
+  return {
+    ...defaultsOf(config),
+    ...settings,
+    kind,
+    address: addressIn(given ?? DEFAULT_PORTS[kind], SERVER_TITLES[kind]),
+  }
+}
+
+/** The settings that the environment gives to every server. Throws USAGE if they are invalid. */
+function defaultsOf({ tls }: Config): Pick<ServerSettings, 'tls'> {
+  if (tls === undefined) return {}
+  if (tls !== 'off') throw usage(`DFS_TLS expects off, not '${tls}'; leave it out to use TLS on network addresses`)
+  return { tls }
 }
 
 function addressIn(text: string, what: string): string {

@@ -49,6 +49,16 @@ function keyIn(path: string): string {
   return decodeText(bytes).trim()
 }
 
+function tellHttp(context: Context, url: string, publicUrl: string | undefined): void {
+  // Uploads without a token need a loopback connection, which needs no TLS, and no proxy.
+  const port = /\/\/(?:127\.0\.0\.1|localhost|0\.0\.0\.0|\[::1?\]):(\d+)$/.exec(url)?.[1]
+  const takesUploads = port !== undefined && publicUrl === undefined
+  const example = takesUploads ? `, for example curl -F 'file=@photo.jpg' http://localhost:${port}/upload` : ''
+  context.say(`HTTP: ${url}${example}`)
+  const own = ownCurl(context.config.store, '/files/')
+  context.say(`${takesUploads ? 'Other requests' : 'Requests'} need a token, except on the socket: ${own}`)
+}
+
 /** After `dfs serve` has started, prints the node's address and any of its settings that differ from the drive's. */
 export async function tellNode(context: Context, created: boolean): Promise<void> {
   const { isNode, store, deviceName, replication, keyFile } = context.config
@@ -66,11 +76,7 @@ export async function tellNode(context: Context, created: boolean): Promise<void
         'the new drive is empty; if this node belongs to an existing cluster, set DFS_KEY_FILE and DFS_PEERS, and start it with an empty store',
       )
     const url = status.servers?.http?.url
-    if (url)
-      context.say(
-        `HTTP: ${url}, for example curl -F 'file=@photo.jpg' ${url.replace('//127.0.0.1:', '//localhost:')}/upload`,
-      )
-    if (url) context.say(`Other requests need a token, except on the socket: ${ownCurl(store, '/files/')}`)
+    if (url) tellHttp(context, url, status.servers?.http?.publicUrl)
     if (deviceName !== undefined && deviceName !== status.deviceName)
       context.notice(
         `NODE_ID is ${deviceName}, but this device is already named ${status.deviceName}; change its name with dfs devices rename`,

@@ -39,7 +39,7 @@ export function serversOf(options: ServedOptions, config: Config): { http?: Http
   const kinds = (['s3', 'webdav'] as const).filter((kind) => options[kind] !== undefined)
   const count = kinds.length + Number(wantsHttp)
   if (count === 0 && Object.keys(settings).length > 0)
-    throw usage('--allow-host, --public-url and --tls require --http, --s3 or --webdav')
+    throw usage('--allow-host, --public-url and the options for TLS require --http, --s3 or --webdav')
   if (!kinds.includes('webdav') && (corsOrigins || options.webdavPublicUrl !== undefined))
     throw usage('--cors and --webdav-public-url require --webdav')
   if (!kinds.includes('s3') && options.s3PublicUrl !== undefined) throw usage('--s3-public-url requires --s3')
@@ -53,7 +53,7 @@ export function serversOf(options: ServedOptions, config: Config): { http?: Http
       ...(publicUrl && { publicUrl }),
       ...(kind === 'webdav' && corsOrigins && { corsOrigins }),
     }
-    return gatewayRequest(kind, options[kind] === true ? undefined : options[kind], its)
+    return gatewayRequest(kind, options[kind] === true ? undefined : options[kind], config, its)
   })
   return {
     gateways,
@@ -64,10 +64,12 @@ export function serversOf(options: ServedOptions, config: Config): { http?: Http
 /** The options as arguments for a `dfs serve` that runs in another folder and environment. Throws like `serversOf`. */
 export function servedArguments(options: ServedOptions, config: Config): string[] {
   const given = { ...options, ...(options.http === true && { http: httpRequest(undefined, config).address }) }
-  serversOf(given, { ...config, http: undefined, isNode: false })
+  const { http, gateways } = serversOf(given, { ...config, http: undefined, isNode: false })
+  if ((http ?? gateways[0])?.tls === 'off') given.tls = false
   return addServedOptions(new Command()).options.flatMap((option) =>
-    [given[option.attributeName() as keyof ServedOptions] ?? []].flat().map((value) => {
-      if (typeof value !== 'string') return option.long!
+    [given[option.attributeName() as keyof ServedOptions] ?? []].flat().flatMap((value) => {
+      // --tls and --no-tls have the same attribute.
+      if (typeof value !== 'string') return value === option.negate ? [] : option.long!
       return `${option.long}=${option.flags.endsWith('<file>') ? resolve(value) : value}`
     }),
   )

@@ -5,6 +5,7 @@ import { fail } from '../lib/errors.js'
 import { run, usage, type GlobalOptions } from './context.js'
 import { gatewayRequest, httpRequest, serverSettings, type ServerOptions } from './http-options.js'
 import { ownCurl } from './own-curl.js'
+import { tellTransport } from './transport-notices.js'
 
 export type Options = GlobalOptions & ServerOptions
 
@@ -30,7 +31,9 @@ export function turnServer(
     if (!daemon)
       throw fail('DAEMON_UNREACHABLE', `the daemon is not running; start it with dfs serve --${kind} or dfs mount DIR`)
     const on =
-      kind === 'http' ? httpRequest(address, context.config, settings) : gatewayRequest(kind, address, settings)
+      kind === 'http'
+        ? httpRequest(address, context.config, settings)
+        : gatewayRequest(kind, address, context.config, settings)
     const answer = await daemon.http(action === 'on' ? on : { address: null, kind })
     if (!answer.address) return context.say(`${SERVER_TITLES[kind]} is off.`)
     const scheme = answer.fingerprint ? 'https' : 'http'
@@ -38,6 +41,7 @@ export function turnServer(
       `Serving ${SERVER_TITLES[kind]} on ${scheme}://${answer.address}${settings.publicUrl ? ` (public URL: ${settings.publicUrl})` : ''}`,
     )
     if (answer.fingerprint) context.say(`The SHA-256 fingerprint of the TLS certificate is ${answer.fingerprint}`)
+    tellTransport(context, { ...on, isShared: answer.isShared })
     if (kind === 'http')
       context.say(
         `Your own programs need no token on its socket:\n  ${ownCurl(context.config.store, '/files/')}\nOn the port, send a token from \`dfs token create\`. For a browser, run \`dfs web\`.`,

@@ -218,8 +218,8 @@ export interface DriveStatus {
   /** The same of its gateways. */
   s3?: string | null
   webdav?: string | null
-  /** Of each of these servers that is on: its address, its public URL if it has one, and the fingerprint if it uses TLS. */
-  servers?: Partial<Record<'http' | 's3' | 'webdav', { url: string; publicUrl?: string; fingerprint?: string }>>
+  /** Of each of these servers that is on: its address, its public URL if it has one, the fingerprint if it uses TLS, and `isShared` if it shares the port of the devices. */
+  servers?: Partial<Record<'http' | 's3' | 'webdav', { url: string; publicUrl?: string; fingerprint?: string; isShared?: boolean }>>
   /** Connected now. */
   peers: PeerStatus[]
   /** Addresses that were given for devices of the drive, and are remembered. */

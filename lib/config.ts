@@ -17,7 +17,7 @@ import { isFromDeadMount } from './util/system-errors.js'
 /** The credential by which systemd hands over a passphrase. */
 export const PASSPHRASE_CREDENTIAL = 'passphrase'
 /** Only these are taken from a `.env` file: the rest of it belongs to other programs. */
-const VARIABLES = ['DFS_STORE', 'DFS_PASSPHRASE_FILE', 'DFS_BOOTSTRAP', 'DFS_DISCOVERY', 'NODE_ID', 'NODE_PORT', 'REPLICATION_FACTOR', 'HTTP_PORT', 'NODE_HOST', 'DFS_PEERS', 'DFS_KEY_FILE'] as const
+const VARIABLES = ['DFS_STORE', 'DFS_PASSPHRASE_FILE', 'DFS_BOOTSTRAP', 'DFS_DISCOVERY', 'NODE_ID', 'NODE_PORT', 'REPLICATION_FACTOR', 'HTTP_PORT', 'NODE_HOST', 'DFS_PEERS', 'DFS_KEY_FILE', 'DFS_TLS'] as const
 /** These from the environment alone: a `.env` file may be somebody else's, and a passphrase is never taken from either. */
 const NOT_FROM_FILE: Record<string, string> = {
   DFS_NODE: 'it can only be set in the environment', DFS_TOKEN: 'it can only be set in the environment',
@@ -53,6 +53,8 @@ export interface Config {
   replication?: string
   /** HTTP_PORT: a port, or HOST:PORT. */
   http?: string
+  /** DFS_TLS: `off` stands for --no-tls. */
+  tls?: string
   network: NetworkConfig
   /** For people: settings that seem to be meant for dfs, and are not obeyed. */
   notices: string[]
@@ -120,6 +122,7 @@ export function loadConfig({ options = {}, env = process.env, cwd = process.cwd(
   const deviceName = pick(undefined, 'NODE_ID')
   const replication = pick(undefined, 'REPLICATION_FACTOR')
   const http = pick(undefined, 'HTTP_PORT')
+  const tls = pick(undefined, 'DFS_TLS')
   const port = pick(options.port, 'NODE_PORT')
   const host = pick(undefined, 'NODE_HOST')
   const peers = pick(undefined, 'DFS_PEERS')
@@ -141,6 +144,7 @@ export function loadConfig({ options = {}, env = process.env, cwd = process.cwd(
     ...(deviceName && { deviceName: deviceName.value }),
     ...(replication && { replication: replication.value }),
     ...(http && { http: http.value }),
+    ...(tls && { tls: tls.value }),
     network: {
       peers: [...(options.peer ?? []).map((address) => addressIn(address, '--peer')), ...listIn(peers?.value ?? '').map((address) => addressIn(address, 'DFS_PEERS'))],
       ...(host && { host: hostIn(host.value) }),

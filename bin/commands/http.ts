@@ -20,7 +20,7 @@ Examples:
   dfs http on
   curl --unix-socket ~/.local/share/dfs/http.sock -F 'file=@photo.jpg' http://localhost/upload
   curl -H "Authorization: Bearer $TOKEN" http://localhost:4000/files/photo.jpg
-  dfs http on 0.0.0.0:4000 --allow-host nas.local --tls
+  dfs http on 0.0.0.0:4000 --allow-host nas.local
   dfs http on --public-url https://files.example
   dfs http off`,
     )

@@ -19,7 +19,7 @@ Examples:
   dfs s3 on
   export $(dfs token create --s3 --write)
   aws --endpoint-url http://127.0.0.1:4001 s3 ls
-  dfs s3 on 0.0.0.0:4001 --allow-host nas.local --tls
+  dfs s3 on 0.0.0.0:4001 --allow-host nas.local
   dfs s3 on --public-url https://s3.example
   dfs s3 off`,
     )

@@ -12,6 +12,7 @@ import { addServedOptions, serversOf, type ServedOptions } from '../served-optio
 import { tellNode } from '../node.js'
 import { addNetworkOptions } from '../network-options.js'
 import { tellActivity } from '../serve-activity.js'
+import { tellServers } from '../transport-notices.js'
 
 interface Options extends GlobalOptions, ServedOptions { cache?: string; mount?: string | false; options?: string[]; fork: boolean }
 
@@ -61,20 +62,13 @@ async function serve(context: Context, options: Options): Promise<number> {
     }
     context.say(`The daemon for ${config.store} is running (process ${reached.pid}).`)
     await tellNode(context, reached.created)
-    if (options.tls) await tellFingerprint(context)
+    await tellServers(context, [servers.http, ...servers.gateways])
     if (process.stdout.isTTY && !context.quiet) void tellActivity(context)
     return await waitForForeground(context, reached.child)
   } catch (error) {
     if (mount?.isNewFolder) await rmdir(mount.request.dir).catch(() => {})
     throw error
   }
-}
-
-async function tellFingerprint(context: Context): Promise<void> {
-  const client = await Client.connect(context.config.store)
-  const { servers = {} } = await client?.status().finally(() => client.close()) ?? {}
-  const [{ fingerprint } = {}] = Object.values(servers)
-  if (fingerprint) context.say(`The SHA-256 fingerprint of the TLS certificate is ${fingerprint}`)
 }
 
 async function requestOf({ mount, options }: Options): Promise<{ request: MountRequest; isNewFolder: boolean } | undefined> {

@@ -9,7 +9,7 @@ import { NOT_UTF8 } from '../../lib/util/text.js'
 import { openAccess } from '../access.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { parseExpiry, parseSize } from '../amounts.js'
-import { baseOf, httpBase, OPEN_NETWORK, runningDaemon } from '../http-base.js'
+import { baseOf, httpBase, localLinkNotice, runningDaemon } from '../http-base.js'
 import { httpRequest } from '../http-options.js'
 import { formatBytes, visible, writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
@@ -39,7 +39,7 @@ With --upload, anyone with the link can add files to a folder instead. They cann
 the files that are in it.
 
 By default, links work only on this machine. To use them from other machines, first run \`dfs http
-on 0.0.0.0:4000 --tls\`. On a terminal, the link is then also shown as a QR code.`,
+on 0.0.0.0:4000\`. On a terminal, the link is then also shown as a QR code.`,
     )
     .option('--expires <time>', 'how long the link works, such as 30min, 12h, 7d, 4w or never', '7d')
     .option('--password', 'protect the link with a password, which you type twice')
@@ -85,7 +85,7 @@ Examples:
           ...(password !== undefined && { password }),
         })
         // The server starts last, so that a command that fails does not leave it running.
-        const { local, outer } = await httpBase(context, access).catch((error: unknown) => {
+        const { local, outer, isShared } = await httpBase(context, access).catch((error: unknown) => {
           shares.end(idOf(share))
           throw error
         })
@@ -93,15 +93,15 @@ Examples:
         if (options.json) return writeJson({ id: idOf(share), url, expiresMs, upload: share.upload })
         if (process.stdout.isTTY && outer) process.stdout.write(`${(await import('uqr')).renderUnicodeCompact(url)}\n`)
         await writeLine(url)
-        if (!outer) context.notice(OPEN_NETWORK)
+        if (!outer) context.notice(localLinkNotice(isShared))
       }),
     )
 }
 
 async function list(context: Context, access: AccessFile, { json }: Options): Promise<void> {
-  const served = (await (await context.daemon())?.status())?.http
-  const { http } = access.read()
-  const { local, outer } = baseOf(served ?? http?.address ?? httpRequest(undefined, context.config).address, http)
+  const { http: served, servers } = (await (await context.daemon())?.status()) ?? {}
+  const last = access.read().http ?? httpRequest(undefined, context.config)
+  const { local, outer } = baseOf({ ...last, address: served ?? last.address, isShared: servers?.http?.isShared })
   const rows = new Shares(access).list().map((share) => ({
     id: idOf(share),
     path: share.path,

@@ -34,7 +34,7 @@ Actions:
 
 Examples:
   dfs token create phone --folder /photos --write --expires 4w
-  curl -H "Authorization: Bearer $TOKEN" http://nas.local:4000/files/photos/
+  curl -H "Authorization: Bearer $TOKEN" --cacert tls-cert.pem https://nas.local:4000/files/photos/
   dfs token create backup --s3 --write --folder /backups
   dfs token list
   dfs token revoke phone`,

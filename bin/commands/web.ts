@@ -16,7 +16,7 @@ export function define(command: Command): void {
 previous versions, resolve conflicts, manage share links, and check that the drive is in sync. The
 command prints a login link that works once, within ten minutes. The daemon must be running; its
 HTTP server is turned on if necessary. For a phone or another computer, first turn it on with
-\`dfs http on\`, an address that they can reach, and --tls.`,
+\`dfs http on\` and an address that they can reach.`,
     )
     .option('--no-open', 'only print the link')
     .option('--json', 'print one JSON object')
@@ -25,7 +25,7 @@ HTTP server is turned on if necessary. For a phone or another computer, first tu
       `
 Examples:
   dfs web
-  dfs http on 0.0.0.0:4000 --tls && dfs web --no-open`,
+  dfs http on 0.0.0.0:4000 && dfs web --no-open`,
     )
     .action((options: Options) =>
       run(command, async (context) => {

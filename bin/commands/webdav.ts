@@ -20,7 +20,7 @@ As long as tokens exist, the server starts again with the daemon, until you run 
 Examples:
   dfs webdav on
   dfs token create phone --write
-  dfs webdav on 0.0.0.0:4002 --allow-host nas.local --tls
+  dfs webdav on 0.0.0.0:4002 --allow-host nas.local
   dfs webdav on --public-url https://dav.example
   dfs webdav off`,
     )

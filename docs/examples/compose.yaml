@@ -3,6 +3,7 @@
 #   docker compose -f docs/examples/compose.yaml exec node1 curl -F 'file=@/etc/hostname' http://localhost:4000/upload
 # The host reaches the nodes on localhost, ports 4000 to 4002. Each requires a token of its own:
 #   docker compose -f docs/examples/compose.yaml exec node1 dfs token create host --write
+# To a node, the host is another machine, so DFS_TLS allows plain HTTP. The ports are published only on the host's loopback.
 name: dfs
 
 x-node: &node
@@ -39,6 +40,7 @@ services:
       NODE_ID: node1
       NODE_PORT: '4000'
       DFS_DISCOVERY: none
+      DFS_TLS: 'off'
       DFS_KEY_FILE: /keys/drive.key
       DFS_PEERS: node2:4000,node3:4000
     ports: ['127.0.0.1:4000:4000']
@@ -50,6 +52,7 @@ services:
       NODE_ID: node2
       NODE_PORT: '4000'
       DFS_DISCOVERY: none
+      DFS_TLS: 'off'
       DFS_KEY_FILE: /keys/drive.key
       DFS_PEERS: node1:4000
     ports: ['127.0.0.1:4001:4000']
@@ -61,6 +64,7 @@ services:
       NODE_ID: node3
       NODE_PORT: '4000'
       DFS_DISCOVERY: none
+      DFS_TLS: 'off'
       DFS_KEY_FILE: /keys/drive.key
       DFS_PEERS: node1:4000,node2:4000
     ports: ['127.0.0.1:4002:4000']

@@ -427,10 +427,10 @@ export const DRIVE_CALLS = {
 const handle = arg('handle', count)
 const leaveOptions = options({ lazy: flag, waitMs: optional(count), notices: flag, signal, onProgress, onNotice })
 const tlsFiles = options({ cert: text, key: text })
-const tls: Field<'own' | { cert: string; key: string } | undefined> = {
+const tls: Field<'own' | 'off' | { cert: string; key: string } | undefined> = {
   unpack(value, _name, request) {
     if (!value) return undefined
-    return value === 'own' ? value : tlsFiles.unpack({ ...request, args: value as Args })
+    return value === 'own' || value === 'off' ? value : tlsFiles.unpack({ ...request, args: value as Args })
   },
 }
 const server = {

@@ -24,7 +24,7 @@ export interface ConnectOptions {
   passphrase?: () => Promise<Buffer>
   /** For a remote node: the token that `dfs token create` printed there. */
   token?: string
-  /** For a node with `--tls`: the fingerprint of its certificate, as `dfs status` shows it there. */
+  /** For a node with a self-signed certificate: its fingerprint, as `dfs status` shows it there. */
   fingerprint?: string
 }
 

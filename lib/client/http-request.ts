@@ -14,7 +14,8 @@ export interface ServerSettings {
   allowHosts?: string[]
   /** The address of a proxy or tunnel in front of the server. */
   publicUrl?: string
-  tls?: TlsSettings
+  /** 'off': the user has declined TLS. If it is absent, lib/gateway/transport.ts decides. */
+  tls?: TlsSettings | 'off'
   /** WebDAV only: the origins of web pages that may use the server. */
   corsOrigins?: string[]
 }
@@ -29,6 +30,8 @@ export interface HttpRequest extends ServerSettings {
 export interface HttpAnswer {
   address: string | null
   fingerprint?: string
+  /** Set if the server shares the port of the devices. */
+  isShared?: boolean
 }
 
 /** The default address to listen on. */

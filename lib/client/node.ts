@@ -39,7 +39,7 @@ export function parseNodeUrl(text: string): URL {
   } catch {
     throw fail(
       'USAGE',
-      `expected the URL of a remote device, such as http://nas.local:4000, not '${text.replace(/\/\/[^/]*@/, '//')}'`,
+      `expected the URL of a remote device, such as https://nas.local:4000, not '${text.replace(/\/\/[^/]*@/, '//')}'`,
     )
   }
   if (url.username || url.password || url.search || url.hash)

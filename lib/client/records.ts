@@ -55,7 +55,7 @@ export class FileMaxLenReachedError extends Error {
 /** `token`: from `dfs token create`. It is required with the URL of a node. */
 export interface InitializeOptions {
   token?: string
-  /** The fingerprint of the certificate, for a node with `--tls`. */
+  /** The fingerprint of the node's certificate, if that is self-signed. */
   fingerprint?: string
 }
 

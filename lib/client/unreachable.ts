@@ -4,7 +4,7 @@ import { fail, type DfsError } from '../errors.js'
 export function unreachable({ origin }: URL, error: NodeJS.ErrnoException): DfsError {
   const why = error.code ?? error.message
   if (/CERT|UNABLE_TO_VERIFY/.test(why)) {
-    const advice = 'if it was created by --tls, set DFS_FINGERPRINT to the fingerprint that dfs status shows there'
+    const advice = 'if dfs has created it, set DFS_FINGERPRINT to the fingerprint that dfs status shows there'
     return fail('DAEMON_UNREACHABLE', `the certificate of ${origin} is not trusted (${why}); ${advice}`, error)
   }
   return fail(

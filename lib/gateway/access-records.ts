@@ -85,6 +85,6 @@ export interface AccessRecords {
   http?: ServerSettings & { address: string; isOn: boolean }
   /** The servers that commands have turned on, and not off again. */
   kept?: Partial<Record<ServerKind, HttpRequest>>
-  /** The certificate of `--tls`, and its private key, as PEM. */
+  /** The self-signed certificate, and its private key, as PEM. */
   certificate?: { cert: string; key: string }
 }

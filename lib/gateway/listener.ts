@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Server as HttpsServer } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
 import { Readable } from 'node:stream'
-import { ownSocketPath, type ServerSettings } from '../client/http-request.js'
+import { ownSocketPath } from '../client/http-request.js'
 import { systemTimers } from '../clock.js'
 import { fail } from '../errors.js'
 import { HTTP_LINGER_MS } from '../limits.js'
@@ -14,10 +14,11 @@ import type { AccessFile } from './access-file.js'
 import type { Host, OnFault } from './host.js'
 import { lingeringClose } from './lingering-close.js'
 import { listenOnOwnSocket } from './own-socket.js'
-import { isLoopback } from './peer-user.js'
+import { detectPlainHttp, type RefusalFormat } from './plain-http.js'
 import { Site } from './site.js'
 import { Certificate } from './tls.js'
 import { listTokens } from './tokens.js'
+import { isNetworkAddress, tlsOf, type Endpoint } from './transport.js'
 
 const RENEWAL_CHECK_MS = 3_600_000
 
@@ -28,12 +29,11 @@ declare module 'fastify' {
   }
 }
 
-export interface ListenOptions extends ServerSettings {
+/** Port 0 in `address` picks a free port. */
+export interface ListenOptions extends Endpoint {
   host: Host
   access: AccessFile
-  /** HOST:PORT. Port 0 picks a free port. */
-  address: string
-  /** The device is a node (docs/reference/cluster.md). */
+  /** The device is a node (docs/reference/cluster.md). It serves plain HTTP to its own machine, even with TLS. */
   isNode?: boolean | undefined
   /** A connection that is idle for this long is closed. The default is 2 minutes. */
   idleMs?: number
@@ -53,8 +53,13 @@ const sentUrls = new WeakMap<IncomingMessage, string>()
  * `request.originalUrl` is the target without the path of the public URL, and `routeOf` maps it to a route. Throws
  * USAGE if the certificate cannot be used.
  */
-export async function makeApp(options: ListenOptions, routeOf: (url: string) => string): Promise<FastifyInstance> {
-  const { address, access, tls, idleMs = IDLE_MS, onFault } = options
+export async function makeApp(
+  options: ListenOptions,
+  routeOf: (url: string) => string,
+  format?: RefusalFormat,
+): Promise<FastifyInstance> {
+  const { address, access, isNode = false, idleMs = IDLE_MS, onFault } = options
+  const tls = tlsOf(options)
   const site = new Site(address, options)
   const certificate = tls && (await Certificate.open(tls, access, site.names))
   const http = { maxHeaderSize: MAX_HEADER_BYTES, ...lingeringClose(HTTP_LINGER_MS) }
@@ -75,7 +80,10 @@ export async function makeApp(options: ListenOptions, routeOf: (url: string) => 
   })
   app.server.maxConnections = MAX_CONNECTIONS
   app.decorate('site', site).decorate('certificate', certificate)
-  if (certificate) keepTls(app, certificate, onFault)
+  if (certificate) {
+    detectPlainHttp(app, { servesLoopback: isNode, idleMs, format })
+    keepTls(app, certificate, onFault)
+  }
   return app
 }
 
@@ -116,8 +124,8 @@ function keepTls(app: FastifyInstance, certificate: Certificate, onFault: OnFaul
  * streams. A client that sends Expect: 100-continue is either told to continue by `goOn`, or gets a response without
  * having sent its body.
  */
-export async function makeGateway(options: ListenOptions): Promise<FastifyInstance> {
-  const app = await makeApp(options, () => '/')
+export async function makeGateway(options: ListenOptions, format?: RefusalFormat): Promise<FastifyInstance> {
+  const app = await makeApp(options, () => '/', format)
   app.server.on('checkContinue', (request, response) => app.server.emit('request', request, response))
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', (_request, payload, done) => done(null, payload))
@@ -142,8 +150,7 @@ export function leaveBody({ raw, headers }: FastifyRequest, reply: FastifyReply)
 
 /** Throws USAGE if other machines can reach the address but no token exists that would let them in. */
 export function checkTokens({ address, access }: ListenOptions): void {
-  const { host } = parseAddress(address, 0)
-  if (!isLoopback(host) && host !== 'localhost' && listTokens(access).length === 0) {
+  if (isNetworkAddress(address) && listTokens(access).length === 0) {
     throw fail(
       'USAGE',
       `${address} is reachable from other machines, which need a token, but no token exists; create one with dfs token create`,

@@ -19,7 +19,7 @@ export function addOwnerRoutes(app: FastifyInstance, host: Host): void {
     if (!scope.token?.isOwner)
       throw fail(
         'EACCES',
-        'this requires a browser that was logged in by dfs web, on the same machine or over HTTPS (--tls, or --public-url with https)',
+        'this requires a browser that was logged in by dfs web, on the same machine or over HTTPS (TLS on the server, or --public-url with https)',
       )
   })
   const role = { type: 'string', enum: ['full', 'read-only', 'storage'] }

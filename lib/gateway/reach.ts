@@ -1,6 +1,6 @@
 /** Derives the URLs of the HTTP server from the address that it listens on. */
-import type { ServerSettings } from '../client/http-request.js'
 import { formatAddress, isLoopback, ownAddresses, parseAddress } from '../swarm/net/address.js'
+import { refusesNetwork, tlsOf, type Endpoint } from './transport.js'
 
 export interface Reach {
   /** The URL for this machine. */
@@ -9,11 +9,15 @@ export interface Reach {
   outer: string[]
 }
 
-export function reachOf(address: string, { publicUrl, tls }: ServerSettings = {}): Reach {
+export function reachOf(endpoint: Endpoint): Reach {
+  const { address, publicUrl } = endpoint
   if (publicUrl !== undefined) return { local: publicUrl, outer: [publicUrl] }
   const { host, port } = parseAddress(address, 0)
   const isAny = host === '0.0.0.0' || host === '::'
   const hosts = (isAny ? ownAddresses(host) : [host]).filter((one) => one !== 'localhost' && !isLoopback(one))
-  const urlOf = (one: string): string => `${tls ? 'https' : 'http'}://${formatAddress({ host: one, port })}`
-  return { local: urlOf(isAny || hosts.length === 0 ? 'localhost' : host), outer: hosts.map(urlOf) }
+  const urlOf = (one: string): string => `${tlsOf(endpoint) ? 'https' : 'http'}://${formatAddress({ host: one, port })}`
+  return {
+    local: urlOf(isAny || hosts.length === 0 ? 'localhost' : host),
+    outer: refusesNetwork(endpoint) ? [] : hosts.map(urlOf),
+  }
 }

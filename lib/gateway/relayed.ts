@@ -8,13 +8,17 @@ import type { Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { protectSocket, rmSync } from '../util/store-fs.js'
 import { isOwnSocket } from './own-socket.js'
+import { isFromLoopback, type Refuser } from './plain-http.js'
 
 const HEADER = /^PROXY TCP[46] (\S+) (\S+) (\d+) (\d+)\r\n/
 /** The maximum length of a PROXY line. */
 const MAX_HEADER_BYTES = 107
 
-/** Listens on the Unix socket `path`, replacing one left by a killed daemon. Only the daemon's user can connect. */
-export async function listenRelayed(app: FastifyInstance, path: string): Promise<void> {
+/**
+ * Listens on the Unix socket `path`, replacing one left by a killed daemon. Only the daemon's user can connect. If
+ * `refuse` is given, it gets the connections of other machines.
+ */
+export async function listenRelayed(app: FastifyInstance, path: string, refuse: Refuser | undefined): Promise<void> {
   const server: Server = app.server
   const serve = server.listeners('connection') as ((socket: Socket) => void)[]
   server.removeAllListeners('connection')
@@ -27,7 +31,8 @@ export async function listenRelayed(app: FastifyInstance, path: string): Promise
       socket.pause()
       if (!nameCaller(socket, first)) return socket.destroy()
       known.add(socket)
-      for (const listener of serve) listener.call(server, socket)
+      if (refuse && !isFromLoopback(socket)) refuse(socket)
+      else for (const listener of serve) listener.call(server, socket)
       socket.resume()
     })
   })

@@ -25,6 +25,7 @@ import { Metrics } from './metrics.js'
 import { NodeUploads, TOKENLESS } from './node-upload.js'
 import { addOwnerRoutes } from './owner-routes.js'
 import { Page } from './page.js'
+import { plainRefuser, type Refuser } from './plain-http.js'
 import { addPlots } from './plots.js'
 import { reachOf, type Reach } from './reach.js'
 import { sendRefusedHost } from './refused-host.js'
@@ -36,6 +37,7 @@ import { Shares } from './shares.js'
 import { Thumbnails } from './thumbnails/thumbnails.js'
 import { TokenFolders } from './token-folders.js'
 import { TokenBook, type Grant, type Scope } from './tokens.js'
+import { refusesNetwork, tlsOf } from './transport.js'
 import { addUpload } from './upload.js'
 import { checkWritable } from './writable.js'
 import { Tasks } from '../faults/tasks.js'
@@ -51,7 +53,7 @@ declare module 'fastify' {
   }
 }
 
-export interface HttpOptions extends ListenOptions {
+export interface HttpOptions extends Omit<ListenOptions, 'isShared'> {
   /** A resumable upload expires after being idle for this long (default: one day). */
   uploadExpiryMs?: number
   /** Set if HTTP shares the peer-to-peer port: the Unix socket to which its connections are relayed (relayed.ts). */
@@ -64,18 +66,20 @@ const NOTHING: Scope = { mayWrite: false, folder: '/nothing' }
  * Throws USAGE if the address or the certificate cannot be used. Call `reset` when the drive is being replaced: it
  * disconnects the clients that have something open in it.
  */
-export async function serveHttp(options: HttpOptions): Promise<Listening & { reset(): void }> {
-  const { address, tls, relayedTo } = options
-  if (tls && relayedTo !== undefined)
+export async function serveHttp(given: HttpOptions): Promise<Listening & { isShared: boolean; reset(): void }> {
+  const { address, relayedTo } = given
+  const options = { ...given, isShared: relayedTo !== undefined }
+  if (options.isShared && tlsOf(options))
     throw fail(
       'USAGE',
       `${address} is the port that other devices connect to, and cannot be used with TLS; choose another port for HTTP`,
     )
-  const { app, control } = await build(options)
-  if (relayedTo !== undefined) await listenRelayed(app, relayedTo)
+  const { app, control, refuse } = await build(options)
+  if (relayedTo !== undefined) await listenRelayed(app, relayedTo, refuse)
   const server = relayedTo === undefined ? await listen(app, address, 'HTTP') : listening(app, address)
   await addOwnSocket(app, options, 'http')
   return Object.assign(server, {
+    isShared: options.isShared,
     reset: () => control.reset(),
     async close() {
       await control.close()
@@ -84,7 +88,14 @@ export async function serveHttp(options: HttpOptions): Promise<Listening & { res
   })
 }
 
-async function build(options: HttpOptions): Promise<{ app: FastifyInstance; control: ControlGate }> {
+interface Built {
+  app: FastifyInstance
+  control: ControlGate
+  /** Set if other machines are refused. */
+  refuse: Refuser | undefined
+}
+
+async function build(options: HttpOptions & ListenOptions): Promise<Built> {
   const { host, access, address, relayedTo, uploadExpiryMs, onFault } = options
   const app = await makeApp(options, routeOf)
   const { site } = app
@@ -180,12 +191,13 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
   addChanges(app, drive, guard)
   addPlots(app, host)
   const reach = (): Reach =>
-    reachOf(
-      relayedTo === undefined
-        ? formatAddress({ host: parseAddress(address, 0).host, port: (app.server.address() as AddressInfo).port })
-        : address,
-      options,
-    )
+    reachOf({
+      ...options,
+      address:
+        relayedTo === undefined
+          ? formatAddress({ host: parseAddress(address, 0).host, port: (app.server.address() as AddressInfo).port })
+          : address,
+    })
   addSession(app, { guard, tokens, access, site, host, reach })
   page.add(app)
   const watch = new LinkWatch(host, access, onFault)
@@ -234,6 +246,7 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
           metrics: `${site.base}/metrics`,
         },
   )
+  const refuse = refusesNetwork(options) ? plainRefuser(app, 'shared-port') : undefined
   await app.ready()
-  return { app, control }
+  return { app, control, refuse }
 }

@@ -1,6 +1,6 @@
 /** The TLS certificate of a server: one that dfs generates for this store, or files that the user names. */
 import { KeyObject, randomBytes, webcrypto, X509Certificate } from 'node:crypto'
-import { statSync } from 'node:fs'
+import { existsSync, readFileSync, statSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
@@ -153,7 +153,9 @@ async function ownCertificate(access: AccessFile, given: Iterable<string>): Prom
     access.update((records) => {
       records.certificate = pem
     })
-  writeFileSync(join(access.store, CERTIFICATE_FILE), pem.cert)
+  // A server must also start on a full disk.
+  const copy = join(access.store, CERTIFICATE_FILE)
+  if (!existsSync(copy) || readFileSync(copy, 'utf8') !== pem.cert) writeFileSync(copy, pem.cert)
   return pem
 }
 

@@ -39,6 +39,8 @@ export interface SideServer {
   readonly publicUrl?: string | undefined
   /** Of its certificate, if it uses TLS. */
   readonly fingerprint?: string | undefined
+  /** It shares the port of the devices. */
+  readonly isShared?: boolean
   /** The drive is being replaced. */
   reset?(): void
   close(): Promise<void>
@@ -160,8 +162,8 @@ export class Daemon implements ServiceApi {
     const [status, devices, program] = await Promise.all([this.drive.status(), this.drive.devices(), runningProgram(), this.look()])
     const alerts = readSettings(status.store)
     const warnings = [...(status.warnings ?? []), ...this.warnings(), ...(alerts.foreignCommand ? [FOREIGN_COMMAND] : [])]
-    const servers = Object.fromEntries([...this.#servers].map(([kind, { address, publicUrl, fingerprint }]) => {
-      return [kind, { url: `${fingerprint ? 'https' : 'http'}://${address}`, publicUrl, fingerprint }]
+    const servers = Object.fromEntries([...this.#servers].map(([kind, { address, publicUrl, fingerprint, isShared }]) => {
+      return [kind, { url: `${fingerprint ? 'https' : 'http'}://${address}`, publicUrl, fingerprint, ...(isShared && { isShared }) }]
     }))
     const checklist = checklistOf(status, devices, channelsOf(alerts).length > 0, this.#options.surroundings?.(devices))
     return { ...status, checklist, verdict: status.verdict && verdictInDaemon(status.verdict), program, servers, http: this.#servers.get('http')?.address ?? null, s3: this.#servers.get('s3')?.address ?? null, webdav: this.#servers.get('webdav')?.address ?? null, mountpoints: this.mountpoints(), warnings } as DriveStatus
@@ -186,8 +188,8 @@ export class Daemon implements ServiceApi {
         if (!isStartup) this.#options.onHttpOn?.(this.#serverRequests.get(kind)!)
       } else this.#options.onHttpOff?.(kind)
       this.#mounts.warnings.clear(`server ${kind}`)
-      const { address: served = null, fingerprint } = this.#servers.get(kind) ?? {}
-      return { address: served, ...(fingerprint && { fingerprint }) }
+      const { address: served = null, fingerprint, isShared } = this.#servers.get(kind) ?? {}
+      return { address: served, ...(fingerprint && { fingerprint }), ...(isShared && { isShared }) }
     }
     const turn = this.#httpTurn.then(change).finally(() => this.#options.onServed?.({ servers: this.served.servers }))
     this.#httpTurn = turn.catch(() => {})

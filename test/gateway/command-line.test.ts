@@ -125,7 +125,7 @@ test('a token that may not, an address that is none', async (t) => {
   t.is(refused.stderr, 'dfs: the token does not grant access to this path\n')
   t.alike(await cli.fails('--node', 'nas:4000', 'ls'), [
     2,
-    "expected the URL of a remote device, such as http://nas.local:4000, not 'nas:4000'",
+    "expected the URL of a remote device, such as https://nas.local:4000, not 'nas:4000'",
   ])
   t.is((await cli.fails('--node', 'http://127.0.0.1:1', '--store', 'x', 'ls'))[0], 2)
   const { stderr } = await cli.dfs(['stop'], { env })

@@ -51,11 +51,8 @@ export function OpenNetwork(): JSX.Element {
           dfs accepts connections only from this computer, so this address does not work on other devices. To allow
           access from your network, run:
         </p>
-        <pre>dfs http on 0.0.0.0:{location.port || '80'} --tls</pre>
-        <p>
-          Browsers will ask once whether to trust the certificate. Without <code>--tls</code>, the connection is not
-          encrypted.
-        </p>
+        <pre>dfs http on 0.0.0.0:{location.port || '80'}</pre>
+        <p>Browsers will ask once whether to trust the certificate.</p>
       </div>
     </div>
   )

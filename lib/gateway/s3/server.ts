@@ -44,7 +44,10 @@ export async function serveS3(options: ListenOptions): Promise<Listening & { res
   const { host, access, address, onFault } = options
   checkTokens(options)
   treeOf({ host })
-  const app = await makeGateway(options)
+  const app = await makeGateway(options, (message) => ({
+    type: 'application/xml',
+    body: new S3Error('AccessDenied', message).xml('/', ''),
+  }))
   const gateway: Gateway = {
     host,
     site: app.site,
