@@ -2,7 +2,7 @@
 import type { DriveApi, Path } from '../api.js'
 import { fail, ifThere } from '../errors.js'
 import { percentDecode, percentEncode } from '../util/percent.js'
-import type { FolderBinding } from './token-folders.js'
+import type { FolderBinding } from './folder-binding.js'
 import type { Scope } from './tokens.js'
 
 const MAX_PATH_BYTES = 4095

@@ -3,23 +3,16 @@
  * works again if its folder returns. A token whose folder does not exist yet is bound when a server first sees one, and a
  * folder that a token creates at its own path becomes its folder.
  */
-import type { Path } from '../api.js'
 import { fail } from '../errors.js'
 import { identityAt } from '../vfs/folder-id.js'
 import { PathApi } from '../vfs/path-api.js'
 import type { AccessFile } from './access-file.js'
 import type { TokenRecord } from './access-records.js'
 import { absolute } from './address.js'
+import type { FolderBinding } from './folder-binding.js'
 import type { Host, OnFault } from './host.js'
 
 type Bound = Pick<TokenRecord, 'id' | 'folder' | 'folderId'>
-
-export interface FolderBinding {
-  /** Throws EACCES if something else than the token's folder is at its path. */
-  check(): void
-  /** Runs `mkdir`, which creates a folder at `path` on behalf of the token. */
-  making(path: Path, mkdir: () => Promise<void>): Promise<void>
-}
 
 export class TokenFolders {
   readonly #access: AccessFile

@@ -9,7 +9,7 @@ import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
 import { fail } from '../errors.js'
 import type { AccessFile } from './access-file.js'
 import type { AccessRecords, Origin, Scope, Token, TokenRecord } from './access-records.js'
-import type { FolderBinding } from './token-folders.js'
+import type { FolderBinding } from './folder-binding.js'
 
 export type { Scope, Token }
 
