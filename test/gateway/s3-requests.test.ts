@@ -243,7 +243,8 @@ test('a key for a folder inside a bucket can do everything in that folder', asyn
   const objects = [...listed, 'key'].map((key) => `<Object><Key>${key}</Key></Object>`).join('')
   const deleted = await node.ok('POST', '/bucket?delete', { keys, body: `<Delete>${objects}</Delete>` })
   t.alike(textsOf(deleted, 'Code'), ['AccessDenied'])
-  t.alike(await namesIn(node, '/bucket'), ['key'])
+  t.alike(await namesIn(node, '/bucket'), ['key', 'people'])
+  t.alike(await namesIn(node, own), [], 'only the folder to which the key is bound stays')
   for (const query of ['acl', 'tagging']) t.is((await node.s3('GET', `/bucket/key?${query}`, { keys })).status, 403)
   for (const [method, path] of [
     ['DELETE', '/bucket'],
