@@ -136,6 +136,10 @@ export class HorizonState implements MergeState {
     return ino === 0 ? [] : this.#order.to.unsettled.nameChangesBefore(this.#noted(ino), this.#id)
   }
 
+  unseenPlacements(ino: number): number[] {
+    return this.#order.to.unsettled.placementsBefore(this.#noted(ino), this.#id)
+  }
+
   hasUnseenRepeat(id: number): boolean {
     const origin = this.originOf(id)
     return origin !== undefined && this.#order.to.unsettled.repeatsBefore(origin, id).length > 0
@@ -273,6 +277,11 @@ export class HorizonState implements MergeState {
     if (!numbers) return []
     const copies = [...numbers].flatMap((copy) => this.linked(copy) ?? [])
     return this.#rules ? copies.sort((a, b) => this.#compareIds(a.ino, b.ino)) : copies
+  }
+
+  everyCopyOf(ino: number): Inode[] {
+    const numbers = [...(this.#rows.conflictsOf(ino) ?? [])]
+    return numbers.sort((a, b) => this.#compareIds(a, b)).flatMap((copy) => this.get(copy) ?? [])
   }
 
   droppedCopiesOf(ino: number): Inode[] {

@@ -23,6 +23,8 @@ export interface UnsettledOps {
   choicesBefore(ino: number, id: number): Choice[]
   /** The same for the ops that rename or remove `ino`. */
   nameChangesBefore(ino: number, id: number): number[]
+  /** The same for the ops that create or rename `ino`. */
+  placementsBefore(ino: number, id: number): number[]
   /** The same for the appends that repeat or move the lines with this origin. */
   repeatsBefore(origin: number, id: number): number[]
   readonly namings: Namings
@@ -66,6 +68,7 @@ export const NO_ORDER: MergeOrder = {
     replacementsBefore: () => [],
     choicesBefore: () => [],
     nameChangesBefore: () => [],
+    placementsBefore: () => [],
     repeatsBefore: () => [],
     namings: { of: () => [], in: () => [] },
   },

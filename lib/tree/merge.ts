@@ -21,6 +21,7 @@ import { INO_HIGH, type BasedOp, type ChunkRef, type ContentOp, type CreateOp, t
 import { ACL_ACCESS } from './acl.js'
 import { MergeChoices } from './merge/choices.js'
 import { MergeCopies } from './merge/copies.js'
+import { MergeJoinedLogs } from './merge/joined-logs.js'
 import { isJoined, withoutHeld } from './merge/lines.js'
 import { linkedCopies, listCopies, listIfMarked } from './merge/listing.js'
 import { MergeLogs } from './merge/logs.js'
@@ -49,6 +50,7 @@ export class Merge {
   readonly #saves: MergeSaves
   readonly #choices: MergeChoices
   readonly #logs: MergeLogs
+  readonly #joinedLogs: MergeJoinedLogs
   readonly #removals: MergeRemovals
   readonly #moves: MergeMoves
   readonly #names: MergeNames
@@ -66,6 +68,7 @@ export class Merge {
     this.#saves = new MergeSaves(state, steps)
     this.#choices = new MergeChoices(state, steps)
     this.#logs = new MergeLogs(state, steps)
+    this.#joinedLogs = new MergeJoinedLogs(state, steps)
     this.#removals = new MergeRemovals(state)
     this.#moves = new MergeMoves(state)
     this.#namesakes = new MergeNamesakes(state, steps)
@@ -75,10 +78,13 @@ export class Merge {
   apply(op: BasedOp, id: number, chunkNumber: (ref: ChunkRef) => number, view: View): Outcome {
     const linked = linkedCopies(this.#state, op)
     const overridden = this.#moves.overridden(op, view)
+    const left = op.type === 'rename' || op.type === 'link' ? this.#joinedLogs.separate(op, view) : []
     const outcome = this.#apply(op, id, chunkNumber, view)
     if (outcome !== '') return outcome
+    const time = op.type === 'content' ? op.ctime : op.time
+    for (const logs of left) this.#joinedLogs.settle(logs, id, time)
     listCopies(this.#state, op, id, linked)
-    for (const move of this.#moves.toRepeat(op, view, overridden)) this.#repeat(move, id, view, op.type === 'content' ? op.ctime : op.time)
+    for (const move of this.#moves.toRepeat(op, view, overridden)) this.#repeat(move, id, view, time)
     if (op.type === 'unlink') restoreTwin(this.#state, this.#names, op, id, view)
     return ''
   }

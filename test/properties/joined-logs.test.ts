@@ -49,6 +49,11 @@ test('a repetition has no effect after a move of its line', (t) => {
   t.is(outcomeOf(`${JOINED}, 3 pull 1, 2 append @ 3, 3 ahead, 3 repeat 2, 2 gather, 2 retire`), 'f=1+2+3')
 })
 
+test('a move leaves behind the lines of a log that was open when it was joined', (t) => {
+  t.is(outcomeOf(`${JOINED}, 2 append @ 3, 2 gather, 2 retire, 1 mv f g`), 'f=1+3 g=2')
+  t.is(outcomeOf(`${JOINED}, 1 mv f g, 2 retire`), 'f=1 g=2')
+})
+
 const PROGRAMS = [
   ['open f', 'append @'],
   ['append @'],

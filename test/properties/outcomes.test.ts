@@ -98,6 +98,30 @@ check('logs that are created under one name become one file', '', [
   [['create f, append f 1', 'create f, append f 2'], 'f=1+2', 'f=2+1'],
 ])
 
+const LOG = 'create d/f, append d/f 1'
+
+check('a moved log leaves the lines of its namesake behind', '1 mkprivate d', [
+  [[LOG, 'create d/f, append d/f 2, mv d/f f'], 'd/f=1 f=2'],
+  [[LOG, 'create d/f, mv d/f f, append f 2'], 'd/f=1 f=2'],
+  [[`${LOG}, mv d/f g`, 'create d/f, append d/f 2, mv d/f f'], 'f=2 g=1'],
+])
+
+test('a log that is linked or exchanged leaves the lines of its namesake in a conflict copy', (t) => {
+  const start = '1 mkprivate d, 1 create g, 1 sync, 1 create d/f, 1 append d/f 1, 2 create d/f'
+  t.is(outcomeOf(`${start}, 2 append d/f 2, 2 ln d/f f, 1 append d/f 3`), 'd/f*=1+3 d/f=2 f=2 g=')
+  t.is(outcomeOf(`${start}, 2 ln d/f f, 2 append d/f 2`), 'd/f*=1 d/f=2 f=2 g=')
+  t.is(outcomeOf(`${start}, 2 append d/f 2, 2 swap g d/f`), 'd/f*=1 d/f= g=2')
+})
+
+test('a log takes along the lines of those that its device knew, and the others stay joined', (t) => {
+  const start = [1, 2, 3].map((d) => `${d} create f, ${d} append f ${d}`).join(', ') + ', 1 append f 4'
+  t.is(outcomeOf(`${start}, 1 mv f g, 2 append f 5`), 'f=2+3+5 g=1+4')
+  t.is(outcomeOf(`${start}, 2 mv f g, 1 append f 5`), 'f=1+3+4+5 g=2')
+  t.is(outcomeOf(`${start}, 3 mv f g, 1 append f 5`), 'f=1+2+4+5 g=3')
+  t.is(outcomeOf(`${start}, 3 pull 2, 3 mv f g`), 'f=1+4 g=2+3')
+  t.is(outcomeOf(`${start}, 2 pull 1, 2 mv f g`), 'f=3 g=1+2+4')
+})
+
 test('a file that was written to is not joined as a log', (t) => {
   t.is(outcomeOf('1 create f, 1 write f 1, 1 empty f, 1 append f 3, 2 create f, 2 append f 2'), 'f*=3 f=2')
 })

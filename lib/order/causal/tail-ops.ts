@@ -1,5 +1,6 @@
 /** Looks up the ops that are not final on this device. */
 import { INO_HIGH, type Op } from '../../log/ops.js'
+import { placementsBy } from '../../tree/merge/placements.js'
 import { replacementBy } from '../../tree/merge/saves.js'
 import type { Choice, Replacement, View } from '../../tree/merge/state.js'
 import type { UnsettledOps } from '../../tree/merge-order.js'
@@ -19,6 +20,7 @@ export class TailOps implements UnsettledOps {
   readonly #replacements: ByInode<Replacement> = new Map()
   readonly #choices: ByInode<Choice> = new Map()
   readonly #nameChanges: ByInode<{ id: number }> = new Map()
+  readonly #placements: ByInode<{ id: number }> = new Map()
   /** By origin instead. */
   readonly #repeats: ByInode<{ id: number }> = new Map()
   /** For each log, the range of entries that was read into these maps. */
@@ -65,6 +67,10 @@ export class TailOps implements UnsettledOps {
     return this.#unseenBefore(this.#nameChanges, ino, id).map((change) => change.id)
   }
 
+  placementsBefore(ino: number, id: number): number[] {
+    return this.#unseenBefore(this.#placements, ino, id).map((placement) => placement.id)
+  }
+
   repeatsBefore(origin: number, id: number): number[] {
     return this.#unseenBefore(this.#repeats, origin, id).map((repeat) => repeat.id)
   }
@@ -72,7 +78,7 @@ export class TailOps implements UnsettledOps {
   /** Call this when entries have become final. */
   settled(): void {
     this.namings.clear()
-    for (const index of [this.#replacements, this.#choices, this.#nameChanges, this.#repeats]) {
+    for (const index of [this.#replacements, this.#choices, this.#nameChanges, this.#placements, this.#repeats]) {
       for (const [ino, all] of index) {
         for (const id of all.keys()) if (this.isFinal(id)) all.delete(id)
         if (all.size === 0) index.delete(ino)
@@ -81,7 +87,15 @@ export class TailOps implements UnsettledOps {
   }
 
   clear(): void {
-    for (const map of [this.#replacements, this.#choices, this.#nameChanges, this.#repeats, this.#read]) map.clear()
+    for (const map of [
+      this.#replacements,
+      this.#choices,
+      this.#nameChanges,
+      this.#placements,
+      this.#repeats,
+      this.#read,
+    ])
+      map.clear()
     this.namings.clear()
     this.#current = undefined
   }
@@ -119,6 +133,7 @@ export class TailOps implements UnsettledOps {
       const id = entry.inc * INO_HIGH + entry.first + i
       if (op.type === 'rename' || op.type === 'unlink') add(this.#nameChanges, op.ino, { id })
       if (op.type === 'rename' && op.over !== 0) add(this.#nameChanges, op.over, { id })
+      if (op.type !== 'link') for (const { ino } of placementsBy(op, id)) add(this.#placements, ino, { id })
       if (op.type === 'content') {
         if (op.again) add(this.#repeats, op.again, { id })
         for (const { origin } of op.moved ?? []) add(this.#repeats, origin, { id })

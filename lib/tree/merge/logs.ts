@@ -36,6 +36,10 @@ export class MergeLogs {
     const state = this.#state
     const others = this.#displacedBy(log)
       .filter((other) => other.nlink === 1 && sizeOf(other) > 0 && state.rootOf(other) === 0)
+      // A move or a hard link must not take the lines to another directory.
+      .filter(
+        (other) => !state.isMerge4 || (log.nlink === 1 && state.placeOf(log)?.parent === state.placeOf(other)?.parent),
+      )
       .map((other) => ({ other, parts: split(state, other, view) }))
       .filter(({ parts }) => parts.seen.size === 0)
       .filter(({ other }) => admitContents(state, log, other))

@@ -128,6 +128,8 @@ export interface MergeState {
   unseenChoices(ino: number): Choice[]
   /** The same for the ops that rename or remove it. */
   unseenNameChanges(ino: number): number[]
+  /** The same for the ops that create or rename it. */
+  unseenPlacements(ino: number): number[]
   /** Whether an earlier op that the append `id` had not seen repeats or moves its lines. */
   hasUnseenRepeat(id: number): boolean
   /** All earlier ops that give `ino` a name or take one, in their order. It reads every op, so use it rarely. */
@@ -172,6 +174,8 @@ export interface MergeState {
   setConflict(ino: number, to: Conflict | null): void
   /** The conflict copies of `ino` that have a name. */
   conflictsOf(ino: number): MergeInode[]
+  /** The same, with those that were dropped. */
+  everyCopyOf(ino: number): MergeInode[]
   /** Those that were dropped because they equalled it, and have an unseen version or `unseenNameChanges`. */
   droppedCopiesOf(ino: number): MergeInode[]
 

@@ -163,10 +163,27 @@ export class MergeVersions {
 
   /** Removes the runs that another file has too. */
   dropShared(inode: MergeInode, other: MergeInode): void {
+    const shared = new Set(this.#state.runs(other).map(({ op }) => op))
+    this.remove(inode, ({ op }) => shared.has(op))
+  }
+
+  /** Removes and returns runs, as if they had never been appended. */
+  remove(inode: MergeInode, isRemoved: (run: Run) => boolean): Appendix[] {
     const state = this.#state
-    const [root, shared] = [state.rootOf(inode), new Set(state.runs(other).map(({ op }) => op))]
-    const taken = this.#take(inode, ({ op }) => shared.has(op))
+    const root = state.rootOf(inode)
+    const taken = this.#take(inode, isRemoved)
     if (taken.some(({ op }) => op === inode.version)) inode.version = state.runs(inode).at(-1)?.op ?? root
+    return taken
+  }
+
+  /** Adds runs, as if they had been appended to this file. */
+  extend(inode: MergeInode, runs: Appendix[]): void {
+    for (const run of runs) {
+      this.#state.touch(inode)
+      this.lay(inode, run, inode.version, false)
+      inode.flags |= WAS_APPENDED_TO
+      inode.version = run.op
+    }
   }
 
   /** Appends runs again, after a write that had not seen them. */

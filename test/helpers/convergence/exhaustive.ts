@@ -26,6 +26,11 @@ export const FAMILIES: Record<string, Family> = {
   },
   logs: { start: '1 create f &, 1 append f', calls: 'append f, patch f, download f, empty f, rm f' },
   'new-logs': { start: '1 create f &, 1 append f &, 1 mv f f.1', calls: 'create f, append f, mv f f.1, append f.1' },
+  'private-logs': {
+    start: '1 mkprivate d',
+    unsynced: '1 create d/f &, 1 append d/f, 2 create d/f',
+    calls: 'append d/f, mv d/f f, ln d/f f, append f, rm d/f',
+  },
   choices: { start: `${FILE}, 1 sync, 1 write f 2, 2 write f 3`, calls: 'rm 0, rm f, mv 0 f, write f 2, patch 0' },
   journals: {
     start: '1 create f-wal &, 1 write f-wal',

@@ -5,6 +5,8 @@
 import type { Device } from './device.js'
 import { describeUsers, type Named, type Users } from './view.js'
 
+export const MOVES = new Set(['mv', 'swap', 'ln'])
+
 /** Reading a file takes both: permission for the file, and a way through the folders above it. */
 interface Access {
   file: Users
@@ -16,9 +18,21 @@ interface Opening extends Access {
   id: string
   log: number
   seq: number
+  /** Whether another file or folder was created at the same path as this one, without the knowledge of that device. */
+  isStranger: (id: string) => boolean
+  isMovedFile: boolean
+}
+
+/** The entry `seq` of a log has created a file or folder. */
+interface Creation {
+  path: string
+  log: number
+  seq: number
 }
 
 interface Marker extends Access {
+  /** The file to which it was written, and the folders above that. */
+  home: string[]
   /** The files and folders in which it has been. */
   ids: Set<string>
   /** The openings that its author knew of. They have no effect beyond the permissions that the author saw. */
@@ -31,11 +45,16 @@ export class Exposure {
   /** Several writes have one text only if a script says so. */
   readonly #markers = new Map<number, Marker[]>()
   readonly #openings: Opening[] = []
+  readonly #creations = new Map<string, Creation>()
   readonly #copies = new Set<string>()
   /** By device and id, the users whom a conflict copy has admitted since the device last changed its permissions. */
   readonly #copyAccess = new Map<string, Users>()
   /** By id, the users whom a change of the file's ACL or owner has shut out. Its copies do not follow such a change. */
   readonly #shutOut = new Map<string, Users>()
+
+  created(d: Device, seq: number, { id, path }: Named): void {
+    this.#creations.set(id, { path, log: d.id, seq })
+  }
 
   /** A device has written `text` to the file with these names. */
   written(d: Device, text: number, names: Named[], isAppend: boolean): void {
@@ -44,11 +63,17 @@ export class Exposure {
       // A change of its original may have closed a copy on this device only.
       file: admits | (this.#copyAccess.get(`${d.id} ${id}`) ?? 0),
       path: reaching(names),
+      home: [id, ...names[0].above],
       ids: new Set(names.flatMap(({ above }) => [id, ...above])),
       known: new Set(this.#openings.filter(({ log, seq }) => log === d.id || d.head(log) >= seq)),
       inCopies: isAppend ? (this.#shutOut.get(id) ?? 0) : 0,
     }
     this.#markers.set(text, [...(this.#markers.get(text) ?? []), marker])
+  }
+
+  /** A device has edited a file in place, and has kept these lines in it. From now on, they belong to that file. */
+  kept({ id, lines }: Named): void {
+    for (const marker of lines.flatMap((text) => this.#markers.get(text) ?? [])) marker.home[0] = id
   }
 
   /** The call `action` in the device's entry `seq` has moved a file or folder, or changed its permissions. */
@@ -58,7 +83,14 @@ export class Exposure {
     const admitted = (admits & ~was[0].admits) | (owner & ~was[0].owner)
     const reached = reaching(is) & ~reaching(was)
     const access = isFolder ? { file: 0, path: admitted | reached } : { file: admitted, path: reached }
-    this.#openings.push({ id, log: d.id, seq, ...access })
+    const known = new Set(
+      [...this.#creations].flatMap(([other, { log, seq }]) => (log === d.id || d.head(log) >= seq ? other : [])),
+    )
+    const path = this.#creations.get(id)?.path
+    const isStranger = (other: string): boolean =>
+      path !== undefined && this.#creations.get(other)?.path === path && !known.has(other)
+    const isMovedFile = !isFolder && MOVES.has(action)
+    this.#openings.push({ id, log: d.id, seq, isStranger, isMovedFile, ...access })
     const [shutOut, key] = [was[0].admits & ~admits, `${d.id} ${id}`]
     this.#copyAccess.set(key, (this.#copyAccess.get(key) ?? 0) & ~shutOut)
     if (action !== 'chmod') this.#shutOut.set(id, (this.#shutOut.get(id) ?? 0) | shutOut)
@@ -84,9 +116,11 @@ export class Exposure {
     }
   }
 
-  #readersOf({ file, path, ids, known, inCopies }: Marker, isInCopy: boolean): Users {
+  #readersOf({ file, path, home, ids, known, inCopies }: Marker, isInCopy: boolean): Users {
     for (const opening of this.#openings) {
       if (!ids.has(opening.id) || known.has(opening)) continue
+      // A move takes along nothing of a namesake that its device did not know.
+      if (opening.isMovedFile && opening.isStranger(home[0])) continue
       file |= opening.file
       path |= opening.path
     }

@@ -7,7 +7,7 @@
 import { Attachments } from './attachments.js'
 import { find } from './calls.js'
 import type { Device } from './device.js'
-import { Exposure } from './exposure.js'
+import { Exposure, MOVES } from './exposure.js'
 import { MovedTexts } from './moved-texts.js'
 import { admittedTo, linesOf, namesOf, type Named } from './view.js'
 import { Whereabouts } from './whereabouts.js'
@@ -20,7 +20,7 @@ const OVERWRITES: Record<string, ((lines: number[]) => number[]) | undefined> = 
   shorten: (lines) => lines.slice(-1),
 }
 const WRITES = new Set(['write', 'patch', 'append', 'download'])
-const MOVES = new Set(['mv', 'swap', 'ln'])
+const CREATES = new Set(['create', 'mkdir', 'mkprivate'])
 const CHANGES_ACCESS = new Set([...MOVES, 'chmod', 'chown', 'share'])
 
 export class Witness {
@@ -54,6 +54,7 @@ export class Witness {
     const after = namesOf(d)
     const is = namesWith(after, id)
 
+    if (CREATES.has(action)) this.#exposure.created(d, seq, namesWith(after, d.globalId(find(d, file).inode!.ino))[0])
     if (action === 'rm') this.#unnamed(d, was, false)
     if (action === 'mv') this.#unnamed(d, namesWith(before, otherId), true)
     for (const text of OVERWRITES[action]?.(lines) ?? []) {
@@ -73,6 +74,7 @@ export class Witness {
       if (was.length > 0) this.#attachments.written(Number(argument), was[0])
       if (wasAt.length > 0) this.#exposure.written(d, Number(argument), wasAt, action === 'append')
     }
+    if (is.length > 0 && (OVERWRITES[action] || action === 'download')) this.#exposure.kept(is[0])
     if (CHANGES_ACCESS.has(action)) this.#exposure.changed(d, seq, action, wasAt, orFormer(is))
     if (action === 'swap') this.#exposure.changed(d, seq, action, namesWith(before, otherId), namesWith(after, otherId))
     this.#whereabouts.called(before, after, action === 'append' ? Number(argument) : 0)
