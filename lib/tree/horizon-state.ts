@@ -19,13 +19,17 @@ import {
   type CreateOp,
   type Op,
   type Rules,
+  type SetAttrOp,
+  type XattrOp,
 } from '../log/ops.js'
 import type { Port } from '../util/port.js'
+import { earlierAttributes } from './earlier-attributes.js'
 import { earlierVersion, type EarlierVersion } from './earlier-version.js'
 import { permissionsOf, setMode } from './inode-permissions.js'
 import { NEVER_LINKED, ROOT_INO, type Inode } from './inode.js'
 import { LAST, type MergeOrder, type Position } from './merge-order.js'
 import type {
+  Attributes,
   Choice,
   Conflict,
   Entry,
@@ -155,6 +159,10 @@ export class HorizonState implements MergeState {
     return this.#known(this.#order.to.unsettled.namings.in(dir, this.#id))
   }
 
+  attributeChangesOf(ino: number): number[] {
+    return this.#known(this.#order.to.unsettled.namings.attributeChangesOf(this.#noted(ino), this.#id))
+  }
+
   #known(ids: number[]): number[] {
     return ids.filter((id) => !this.#hides(id))
   }
@@ -261,6 +269,23 @@ export class HorizonState implements MergeState {
   copyXattrs(from: Inode, to: Inode): void {
     const tree = this.#tree
     for (const name of tree.xattrNames(from)) tree.putXattr(to, name, tree.getXattr(from, name)!)
+  }
+
+  attributesBefore(ino: number, ops: number[]): Attributes | undefined {
+    const records = ops.map((op) => this.#order.to.recordOf(op) ?? [])
+    return earlierAttributes(this.#tree, this.#sealer, ino, records)
+  }
+
+  setAttributes(inode: Inode, { mode, uid, gid, xattrs = [] }: Attributes): void {
+    const tree = this.#tree
+    this.#rows.touch(inode)
+    Object.assign(inode, { mode, uid, gid })
+    for (const name of tree.xattrNames(inode)) this.#rows.setXattr(inode.ino, tree.xattrKey(inode, name), null)
+    for (const [name, value] of xattrs) tree.putXattr(inode, name, value)
+  }
+
+  changeAttributes(op: SetAttrOp | XattrOp): void {
+    this.#tree.applyNew(op, this.#id, () => 0)
   }
 
   conflictOf(ino: number): Conflict | undefined {

@@ -3,12 +3,13 @@ import type { Op } from '../log/ops.js'
 import type { Choice, Replacement, View } from './merge/state.js'
 import type { UndoRecord } from './undo-record.js'
 
-/** The ops that are not final, come before the op `id`, and change names. The results are in their order. */
+/** The ops that are not final, come before the op `id`, and change names or attributes. The results are in their order. */
 export interface Namings {
   /** Those that give `ino` a name or take one. */
   of(ino: number, id: number): number[]
   /** Those that put a name into the directory `dir`. */
   in(dir: number, id: number): number[]
+  attributeChangesOf(ino: number, id: number): number[]
 }
 
 /** The ops that are not final yet on this device. */
@@ -70,6 +71,6 @@ export const NO_ORDER: MergeOrder = {
     nameChangesBefore: () => [],
     placementsBefore: () => [],
     repeatsBefore: () => [],
-    namings: { of: () => [], in: () => [] },
+    namings: { of: () => [], in: () => [], attributeChangesOf: () => [] },
   },
 }

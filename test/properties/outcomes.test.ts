@@ -1,6 +1,10 @@
 /** The results that docs/internals/merging.md promises. outcomes.ts explains their notation. */
 import test from 'brittle'
+import { ATTRIBUTE, find } from '../helpers/convergence/calls.js'
 import { orders, outcomeOf, outcomesOf } from '../helpers/convergence/outcomes.js'
+import { parse, playing } from '../helpers/convergence/play.js'
+import { namesOf } from '../helpers/convergence/view.js'
+import { Witness } from '../helpers/convergence/witness.js'
 
 /** The calls of each device, and the results of all their orders. */
 type Case = [calls: string[], ...results: string[]]
@@ -153,6 +157,53 @@ checkNamesakes('files that had one name in namesake folders part with them', [
   ['create d/f, write d/f 1', 'create d/f, write d/f 2', 'd/f=1 e/f=2'],
   ['create d/f, write d/f 1', 'create d/f, write d/f 1', 'd/f=1 e/f=1'],
 ])
+
+/** The mode, owner and extended attributes of each folder below the root. */
+function foldersAfter(script: string): string {
+  return playing([{}, {}, {}], (play) => {
+    play.witness = new Witness()
+    for (const step of parse(script)) if (!play.step(step)) throw new Error(`${step} is impossible`)
+    play.finish()
+    const [d] = play.devices
+    const folders = namesOf(d).filter(({ isFolder, path }) => isFolder && path)
+    const described = folders.map(({ path }) => {
+      const inode = find(d, path.slice(1)).inode!
+      const xattrs = d.tree.xattrNames(inode).map((name) => (name.equals(ATTRIBUTE) ? '+attribute' : '+acl'))
+      return `${path.slice(1)}=${(inode.mode & 0o777).toString(8)}:${inode.uid}${xattrs.sort().join('')}`
+    })
+    return described.sort().join(' ')
+  })
+}
+
+test('namesake folders part with their own attributes', (t) => {
+  for (const [left, moved, result] of [
+    ['mkdir d, chown d 5', 'mkprivate d, create d/f, write d/f', 'd=755:5 e=700:0'],
+    ['mkprivate d, chmod d 0o750, chown d 5', 'mkprivate d, chown d 6', 'd=750:5 e=700:6'],
+    ['mkdir d, share d 5', 'mkdir d, setxattr d 1', 'd=640:0+acl e=755:0+attribute'],
+    ['mkdir d, mkdir d/s, chown d/s 5', 'mkdir d, mkprivate d/s', 'd/s=755:5 d=755:0 e/s=700:0 e=755:0'],
+  ]) {
+    const scripts = orders(parse(left), parse(`${moved}, mv d e`))
+    t.alike([...new Set(scripts.map((steps) => foldersAfter(steps.join(', '))))], [result], `${left} | ${moved}`)
+  }
+})
+
+test('an old folder and its replacement part with their own attributes', (t) => {
+  const start = '1 mkprivate d, 1 setxattr d 1, 1 create d/f, 1 sync'
+  const [write, replace] = ['1 write d/f', '2 rm d/f, 2 rm d, 2 mkdir d, 2 chown d 5, 2 share d 6']
+  for (const steps of [`${write}, ${replace}`, `${replace}, ${write}`])
+    t.is(foldersAfter(`${start}, ${steps}, 2 mv d e`), 'd=700:0+attribute e=640:5+acl', steps)
+})
+
+test('a device that knew of the union has changed both folders, and may rely on its mode', (t) => {
+  const start = '1 mkdir d, 2 mkprivate d, 1 pull 2'
+  t.is(foldersAfter(`${start}, 1 chown d 5, 2 mv d e`), 'd=755:5 e=700:5')
+  t.is(foldersAfter(`${start}, 1 create d/f, 1 write d/f, 2 mv d e`), 'd=700:0 e=700:0')
+})
+
+test('the namesakes that stay united keep each other private', (t) => {
+  const start = '1 mkdir d, 2 mkdir d, 3 mkprivate d, 3 create d/f, 3 write d/f, 3 chown d 6'
+  t.is(foldersAfter(`${start}, 1 mv d e`), 'd=700:6 e=755:0')
+})
 
 test('a joined log parts with its namesake folder', (t) => {
   const start = '1 mkdir d, 2 mkdir d, 1 create d/f, 1 append d/f 1, 2 create d/f, 2 append d/f 2, 1 append d/f 3'

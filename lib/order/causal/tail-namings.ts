@@ -1,4 +1,4 @@
-/** Finds the ops that have changed names and are not final. Few merges ask, so it reads the entries only on demand. */
+/** Finds the ops that have changed names or attributes and are not final. Few merges ask, so it reads entries on demand. */
 import { INO_HIGH } from '../../log/ops.js'
 import type { Namings } from '../../tree/merge-order.js'
 import { placementsBy, removedBy } from '../../tree/merge/placements.js'
@@ -14,6 +14,7 @@ export class TailNamings implements Namings {
   readonly #records: PlacedRecords
   readonly #byInode: Index = new Map()
   readonly #byDirectory: Index = new Map()
+  readonly #attributeChanges: Index = new Map()
   /** For each log, the last entry that was read. */
   readonly #read = new Map<number, number>()
 
@@ -30,8 +31,12 @@ export class TailNamings implements Namings {
     return this.#before(this.#byDirectory, dir, id)
   }
 
+  attributeChangesOf(ino: number, id: number): number[] {
+    return this.#before(this.#attributeChanges, ino, id)
+  }
+
   clear(): void {
-    for (const map of [this.#byInode, this.#byDirectory, this.#read]) map.clear()
+    for (const map of [this.#byInode, this.#byDirectory, this.#attributeChanges, this.#read]) map.clear()
   }
 
   #before(index: Index, ino: number, id: number): number[] {
@@ -55,6 +60,7 @@ export class TailNamings implements Namings {
         add(this.#byDirectory, parent, id)
       }
       if (removedBy(op) !== 0) add(this.#byInode, removedBy(op), id)
+      if (op.type === 'setattr' || op.type === 'xattr') add(this.#attributeChanges, op.ino, id)
     }
     this.#read.set(entry.inc, entry.seq)
   }

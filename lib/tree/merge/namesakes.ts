@@ -7,8 +7,8 @@
 import type { Time } from '../../clock.js'
 import { INO_HIGH, type RenameOp } from '../../log/ops.js'
 import { endClashes, type Parted } from './clashes.js'
+import { OwnAttributes } from './own-attributes.js'
 import { markOf, placementsOf, wasRemoved } from './placements.js'
-import { ceilingOf, withCeiling } from './privacy.js'
 import { Sides, type Side } from './sides.js'
 import type { Conflict, Entry, MergeInode, MergeState, Place } from './state.js'
 import type { MergeSteps } from './steps.js'
@@ -26,6 +26,7 @@ interface Halves {
   dirs: Record<Side, MergeInode>
   /** The union was listed as a conflict copy. */
   conflict: Conflict | undefined
+  attributes: OwnAttributes
 }
 
 interface Target {
@@ -91,28 +92,25 @@ export class MergeNamesakes {
     return { halves: top, place }
   }
 
-  /** Makes an alias a directory again. It has no name yet, and gets the attributes of the union. */
+  /** Makes an alias a directory again, which has no name yet. */
   #halve(united: MergeInode, sides: Sides, time: Time): Halves {
     const state = this.#state
     const kept = sides.numbers.get(united.ino)!
-    const [ino, ...aliases] = sides.numbersOn(kept === 'moved' ? 'left' : 'moved')
+    const attributes = new OwnAttributes(state, sides, united)
+    const [ino, ...aliases] = attributes.numbersOn(kept === 'moved' ? 'left' : 'moved')
     state.redirect(ino, 0)
     for (const alias of aliases) state.redirect(alias, ino)
     for (const alias of sides.numbersOn(kept).slice(1)) state.redirect(alias, united.ino)
     const dir = state.add(ino, time)
     dir.mode = united.mode
-    dir.uid = united.uid
-    dir.gid = united.gid
-    dir.flags = withCeiling(0, ceilingOf(united))
-    state.copyXattrs(united, dir)
     const conflict = state.conflictOf(united.ino)
     if (conflict) state.setConflict(ino, conflict)
     const dirs = kept === 'moved' ? { moved: united, left: dir } : { moved: dir, left: united }
-    return { sides, united, dirs, conflict }
+    return { sides, united, dirs, conflict, attributes }
   }
 
-  /** Gives the halves their names. `former` is the name of the union. */
-  #place({ united, dirs }: Halves, former: Place, places: Record<Side, Target>, time: Time): void {
+  /** Gives the halves their names and attributes. `former` is the name of the union. */
+  #place({ united, dirs, attributes }: Halves, former: Place, places: Record<Side, Target>, time: Time): void {
     const state = this.#state
     const [kept, added] = dirs.moved === united ? BOTH : BOTH.toReversed()
     this.#move({ ...former, ino: united.ino }, state.get(former.parent)!, places[kept], time)
@@ -121,6 +119,7 @@ export class MergeNamesakes {
     const mark = former.op < 0 ? former.op : markOf(placementsOf(state, dirs[added].ino).at(-1))
     state.name(dirs[added], dir, name, mark, time)
     state.stamp(dir, time)
+    for (const side of BOTH) attributes.restore(dirs[side], side, time)
   }
 
   /** Moves the names of one side into the new directory. Returns the subdirectories that had to be halved. */

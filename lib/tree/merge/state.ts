@@ -7,7 +7,7 @@
  */
 import type { Time } from '../../clock.js'
 import type { DfsErrorCode } from '../../errors.js'
-import type { ChunkRef, ContentOp, CreateOp, Op } from '../../log/ops.js'
+import type { ChunkRef, ContentOp, CreateOp, Op, SetAttrOp, XattrOp } from '../../log/ops.js'
 import type { Inode } from '../inode.js'
 import type { Permissions } from '../permissions.js'
 
@@ -20,6 +20,8 @@ export type MergeInode = Pick<
   Inode,
   'ino' | 'mode' | 'nlink' | 'uid' | 'gid' | 'parent' | 'version' | 'flags' | 'stored' | 'isDir' | 'isFile'
 >
+
+export type Attributes = Pick<CreateOp, 'mode' | 'uid' | 'gid' | 'xattrs'>
 
 /** The ops that the device of an op had applied before it made that op. */
 export interface View {
@@ -136,6 +138,8 @@ export interface MergeState {
   namingsOf(ino: number): number[]
   /** The same for the ops that put a name into the directory with this very number. */
   namingsIn(dir: number): number[]
+  /** The same for the ops that change the attributes of the inode with this very number. */
+  attributeChangesOf(ino: number): number[]
   /** The name of the device that writes a log. */
   author(log: number): string
 
@@ -170,6 +174,12 @@ export interface MergeState {
   /** Also adjusts the ACL. */
   setMode(inode: MergeInode, mode: number): void
   copyXattrs(from: MergeInode, to: MergeInode): void
+  /** The attributes of `ino` before the given ops. For an alias, they must include the op that has made it one. */
+  attributesBefore(ino: number, ops: number[]): Attributes | undefined
+  /** Replaces all of them. */
+  setAttributes(inode: MergeInode, attributes: Attributes): void
+  /** Applies a change as it is. */
+  changeAttributes(op: SetAttrOp | XattrOp): void
   conflictOf(ino: number): Conflict | undefined
   setConflict(ino: number, to: Conflict | null): void
   /** The conflict copies of `ino` that have a name. */

@@ -59,6 +59,11 @@ export const FAMILIES: Record<string, Family> = {
     calls: 'repack f 2, append f, patch f, shorten f, rm f',
   },
   folders: { start: '1 mkdir d &, 1 mkdir e', calls: 'mkdir d, rm d, create d/f, rm d/f, mv d e/d, mv e d/e' },
+  'private-namesakes': {
+    start: '1 mkdir e',
+    unsynced: '1 mkdir d, 2 mkprivate d &, 2 create d/f &, 2 write d/f',
+    calls: 'chown d 5, chmod d 0o750, share d 6, create d/g, mv d e/d',
+  },
   namesakes: {
     start: '1 mkdir e',
     unsynced: '1 mkdir d &, 1 mkdir d/s &, 1 create d/f, 2 mkdir d &, 2 create d/f &, 2 append d/f',

@@ -3,7 +3,7 @@
  * docs/internals/merging.md states under "Permissions".
  */
 import type { Device } from './device.js'
-import { describeUsers, type Named, type Users } from './view.js'
+import { describeUsers, EVERYBODY, type Named, type Users } from './view.js'
 
 export const MOVES = new Set(['mv', 'swap', 'ln'])
 
@@ -20,7 +20,8 @@ interface Opening extends Access {
   seq: number
   /** Whether another file or folder was created at the same path as this one, without the knowledge of that device. */
   isStranger: (id: string) => boolean
-  isMovedFile: boolean
+  isMove: boolean
+  isFolder: boolean
 }
 
 /** The entry `seq` of a log has created a file or folder. */
@@ -33,6 +34,8 @@ interface Creation {
 interface Marker extends Access {
   /** The file to which it was written, and the folders above that. */
   home: string[]
+  /** Those folders and their namesakes, as far as its author knew them. */
+  united: string[]
   /** The files and folders in which it has been. */
   ids: Set<string>
   /** The openings that its author knew of. They have no effect beyond the permissions that the author saw. */
@@ -59,11 +62,13 @@ export class Exposure {
   /** A device has written `text` to the file with these names. */
   written(d: Device, text: number, names: Named[], isAppend: boolean): void {
     const { id, admits } = names[0]
+    const paths = names[0].above.map((folder) => this.#creations.get(folder)?.path)
     const marker = {
       // A change of its original may have closed a copy on this device only.
       file: admits | (this.#copyAccess.get(`${d.id} ${id}`) ?? 0),
       path: reaching(names),
       home: [id, ...names[0].above],
+      united: [...this.#knownTo(d)].filter((one) => paths.includes(this.#creations.get(one)!.path)),
       ids: new Set(names.flatMap(({ above }) => [id, ...above])),
       known: new Set(this.#openings.filter(({ log, seq }) => log === d.id || d.head(log) >= seq)),
       inCopies: isAppend ? (this.#shutOut.get(id) ?? 0) : 0,
@@ -83,14 +88,11 @@ export class Exposure {
     const admitted = (admits & ~was[0].admits) | (owner & ~was[0].owner)
     const reached = reaching(is) & ~reaching(was)
     const access = isFolder ? { file: 0, path: admitted | reached } : { file: admitted, path: reached }
-    const known = new Set(
-      [...this.#creations].flatMap(([other, { log, seq }]) => (log === d.id || d.head(log) >= seq ? other : [])),
-    )
+    const known = this.#knownTo(d)
     const path = this.#creations.get(id)?.path
     const isStranger = (other: string): boolean =>
       path !== undefined && this.#creations.get(other)?.path === path && !known.has(other)
-    const isMovedFile = !isFolder && MOVES.has(action)
-    this.#openings.push({ id, log: d.id, seq, isStranger, isMovedFile, ...access })
+    this.#openings.push({ id, log: d.id, seq, isStranger, isMove: MOVES.has(action), isFolder, ...access })
     const [shutOut, key] = [was[0].admits & ~admits, `${d.id} ${id}`]
     this.#copyAccess.set(key, (this.#copyAccess.get(key) ?? 0) & ~shutOut)
     if (action !== 'chmod') this.#shutOut.set(id, (this.#shutOut.get(id) ?? 0) | shutOut)
@@ -108,7 +110,7 @@ export class Exposure {
         let strangers = admits & name.reachedBy
         for (const marker of this.#markers.get(text) ?? []) {
           for (const one of [id, ...above]) marker.ids.add(one)
-          strangers &= ~this.#readersOf(marker, this.#copies.has(id))
+          strangers &= ~this.#readersOf(marker, name)
         }
         if (strangers !== 0)
           throw new Error(`device ${d.id} shows ${describeUsers(strangers)} the text ${text} in ${path}`)
@@ -116,15 +118,25 @@ export class Exposure {
     }
   }
 
-  #readersOf({ file, path, home, ids, known, inCopies }: Marker, isInCopy: boolean): Users {
+  /** The files and folders whose creation a device has seen. */
+  #knownTo(d: Device): Set<string> {
+    return new Set([...this.#creations].flatMap(([id, { log, seq }]) => (log === d.id || d.head(log) >= seq ? id : [])))
+  }
+
+  #readersOf({ file, path, home, united, ids, known, inCopies }: Marker, { id, above }: Named): Users {
     for (const opening of this.#openings) {
-      if (!ids.has(opening.id) || known.has(opening)) continue
+      if (known.has(opening)) continue
+      // The move has parted folders whose union the author knew, and they have their own modes again.
+      if (opening.isMove && united.includes(opening.id) && united.some(opening.isStranger)) path = EVERYBODY
+      if (!ids.has(opening.id)) continue
       // A move takes along nothing of a namesake that its device did not know.
-      if (opening.isMovedFile && opening.isStranger(home[0])) continue
+      if (opening.isMove && !opening.isFolder && opening.isStranger(home[0])) continue
+      // A folder that has parted from its namesake has no say in the files of that.
+      if (![...home, id, ...above].includes(opening.id) && home.slice(1).some(opening.isStranger)) continue
       file |= opening.file
       path |= opening.path
     }
-    return (isInCopy ? file | inCopies : file) & path
+    return (this.#copies.has(id) ? file | inCopies : file) & path
   }
 }
 

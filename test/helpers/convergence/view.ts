@@ -17,7 +17,7 @@ interface User {
 
 /** Scripts give files to the users 1 to 9. All files belong to group 0. */
 const USERS: User[] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 1000].flatMap((uid) => [0, 1000].map((gid) => ({ uid, gid })))
-const EVERYBODY: Users = 2 ** USERS.length - 1
+export const EVERYBODY: Users = 2 ** USERS.length - 1
 
 const [READ, SEARCH] = [4, 1]
 const ACL_NAME = Buffer.from('system.posix_acl_access')
