@@ -84,6 +84,21 @@ check('an edit of a file that is saved with a backup becomes a conflict copy', F
   [['append f 2', 'mv f f.1, create f'], 'f.1=1+2 f='],
 ])
 
+test('appended lines follow a log that another device has rotated twice', (t) => {
+  for (const [f, f1, f2] of [
+    ['f', 'f.1', 'f.2'],
+    ['f.log', 'f.1.log', 'f.2.log'],
+  ]) {
+    const rotate = (d: number, text: number) => `${d} mv ${f} ${f1}, ${d} create ${f}, ${d} append ${f} ${text}`
+    const start = `1 create ${f}, 1 append ${f} 1, 1 sync`
+    const once = `1 append ${f} 2, ${rotate(1, 3)}`
+    const twice = `2 append ${f} 4, ${rotate(2, 5)}, 2 mv ${f1} ${f2}, ${rotate(2, 6)}`
+    t.is(outcomeOf(`${start}, ${once}, ${twice}`), `${f1}=5 ${f2}=1+2+4 ${f}=3+6`)
+    t.is(outcomeOf(`${start}, ${twice}, 1 append ${f} 2`), `${f1}=5 ${f2}=1+4+2 ${f}=6`)
+    t.is(outcomeOf(`${start}, ${twice}, ${once}`).match(/\d(?![.\d*=])/g)!.length, 6, 'each line is there once')
+  }
+})
+
 check('every version that a resolution keeps survives', conflictOf(FILE), [
   [['rm 0', 'rm 0'], 'f=3'],
   [['mv 0 f', 'mv 0 f'], 'f=2'],

@@ -32,6 +32,9 @@ export class MergeMoves {
     const by = move?.inode.nlink === 1 ? this.#lastMoveOf(move.inode) : 0
     if (!move || by === 0 || !view.sees(by) || state.compare(by, move.id) < 0) return undefined
     const winner = state.opOf(by)
+    // The op's device has had the file at that very name, and has moved it on, as in a second rotation of a log.
+    if (state.isMerge4 && op.basis?.replaces && winner?.type === 'rename' && startsAtEndOf(winner, move.op))
+      return undefined
     return winner?.type === 'rename' && winner.ino === move.op.ino ? move : undefined
   }
 
@@ -74,6 +77,10 @@ export class MergeMoves {
     }
     return undefined
   }
+}
+
+function startsAtEndOf({ parent, name }: RenameOp, earlier: RenameOp): boolean {
+  return parent === earlier.newParent && name.equals(earlier.newName)
 }
 
 /** The file whose content an op removes or changes, or 0. */

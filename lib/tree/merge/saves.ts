@@ -31,6 +31,9 @@ import type { MergeSteps } from './steps.js'
 /** The suffix that logrotate and similar tools add to the name of a log: `.1`, `-20250131`, `.2025-01-31`. */
 export const ROTATION_SUFFIX = /^[.\-_]\d[\d.\-_T]*$/
 
+/** Such a number or date anywhere in a name, as in `app.1.log`. */
+const ROTATION_MARKS = /[.\-_]\d[\d\-_T]*/g
+
 /** The replacement that the op `id` makes, if any. */
 export function replacementBy(op: Op, id: number, state: Pick<MergeState, 'opOf'>): Replacement | undefined {
   const replaces = 'basis' in op ? op.basis?.replaces : undefined
@@ -123,7 +126,11 @@ export class MergeSaves {
    */
   #isRotation({ since, name }: Replacement): boolean {
     const move = this.#state.opOf(since)
-    if (move?.type !== 'rename' || !move.newName.subarray(0, name.length).equals(name)) return false
+    if (move?.type !== 'rename') return false
+    const [stem, newStem] = [name, move.newName].map((one) => one.toString('latin1').replace(ROTATION_MARKS, ''))
+    // A later rotation renumbers the log.
+    if (this.#state.isMerge4 && stem === newStem && !name.equals(move.newName)) return true
+    if (!move.newName.subarray(0, name.length).equals(name)) return false
     return ROTATION_SUFFIX.test(move.newName.toString('latin1', name.length))
   }
 
