@@ -35,6 +35,8 @@ export class MovedTexts {
   }
 
   moved(d: Device, seq: number, { lines }: Named, path: string): void {
+    // A move into a trash is a deletion.
+    if (/\/\.trash.*\//i.test(path)) return
     for (const text of lines.filter(Boolean)) this.#moves.push({ text, path, log: d.id, seq })
   }
 
@@ -43,6 +45,11 @@ export class MovedTexts {
     const isCancelled = ({ path, log, seq }: Move): boolean =>
       log === d.id || d.head(log) >= seq || names.some((name) => name.path === path)
     this.#moves = this.#moves.filter((move) => move.text !== text || !isCancelled(move))
+  }
+
+  /** A device has removed one of several hard links, and with it the moves to that path. */
+  unlinked(path: string): void {
+    this.#moves = this.#moves.filter((move) => move.path !== path)
   }
 
   overwritten(text: number): void {

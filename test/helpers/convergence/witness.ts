@@ -55,6 +55,7 @@ export class Witness {
     const is = namesWith(after, id)
 
     if (CREATES.has(action)) this.#exposure.created(d, seq, namesWith(after, d.globalId(find(d, file).inode!.ino))[0])
+    if (action === 'rm' && was.length > 1) this.#moved.unlinked(`/${file}`)
     if (action === 'rm') this.#unnamed(d, was, false)
     if (action === 'mv') this.#unnamed(d, namesWith(before, otherId), true)
     for (const text of OVERWRITES[action]?.(lines) ?? []) {
