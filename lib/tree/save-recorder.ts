@@ -38,6 +38,8 @@ interface NewFile {
   createdSec: number
   /** A program has set its modification time. */
   isDated?: boolean
+  /** The file whose name it has taken. */
+  predecessor?: number
 }
 
 /** The file that has lost a name, as it was at that moment. */
@@ -114,7 +116,10 @@ export class SaveRecorder {
     caller?: Program,
   ): void {
     if (!former || former.ino === ino || this.#superseded.has(former.ino)) return
-    const { creator, createdSec, isDated } = this.#newFiles.get(ino)!
+    const file = this.#newFiles.get(ino)!
+    // It is moved to the backup name that its predecessor has got.
+    if (file.predecessor === former.ino) return
+    const { creator, createdSec, isDated } = file
     const isOneProgram = creator !== undefined && creator === caller
     const isKnown = creator?.hasOpened(former.ino) === true || (isOneProgram && former.author === creator)
     // A file with a date of its own is a copy from elsewhere. rsync opens the old file only to transfer less.
@@ -123,6 +128,7 @@ export class SaveRecorder {
     if (!isSave && former.isRenamed && op.type !== 'create' && !isOneProgram) return
     if (isSave) creator.opened(ino)
     if (isSave && !former.isLinked) this.#superseded.set(former.ino, true)
+    file.predecessor = former.ino
     const succession: Succession = { ino, predecessor: former.ino, isSave }
     op.facts = { ...op.facts, succession }
   }
