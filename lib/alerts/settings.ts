@@ -6,15 +6,7 @@
  * the very file into which `changeSettings` has written it, on this machine and for this user.
  */
 import { createHash } from 'node:crypto'
-import {
-  closeSync,
-  constants,
-  fstatSync,
-  fsyncSync,
-  openSync as openPlainly,
-  readFileSync,
-  writeFileSync,
-} from 'node:fs'
+import { closeSync, constants, fstatSync, fsyncSync, readFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { readNote } from '../util/note-file.js'
 import { orElse } from '../util/processes.js'
@@ -40,7 +32,7 @@ export interface StoredSettings extends AlertSettings {
 
 export function readSettings(store: string): StoredSettings {
   return orElse({}, () => {
-    const fd = openPlainly(join(store, SETTINGS_FILE), constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)
+    const fd = openSync(join(store, SETTINGS_FILE), constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)
     try {
       const { desktop, command, setIn } = JSON.parse(readFileSync(fd, 'utf8')) as AlertSettings & { setIn?: string }
       const settings = desktop === undefined ? {} : { desktop }
@@ -59,7 +51,8 @@ export function changeSettings(store: string, change: AlertSettings): void {
   const fd = openSync(`${path}.new`, 'w', 0o600)
   try {
     const command = 'command' in settings ? { setIn: identityOf(fd) } : { command: foreignCommand }
-    writeFileSync(fd, JSON.stringify({ ...settings, ...command }))
+    const bytes = Buffer.from(JSON.stringify({ ...settings, ...command }))
+    for (let done = 0; done < bytes.length;) done += writeSync(fd, bytes, done)
     fsyncSync(fd)
   } finally {
     closeSync(fd)
