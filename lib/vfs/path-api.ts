@@ -343,7 +343,7 @@ export class PathApi {
     if (name.length > MAX_XATTR_NAME_BYTES) throw error('ERANGE', path)
     if (value.length > MAX_XATTR_VALUE_BYTES) throw error('E2BIG', path)
     const inode = this.#inode(path, false)
-    await this.#ok(this.posix.setXattr(inode.ino, name, name.equals(ACL_DEFAULT) && value.equals(EMPTY_ACL) ? null : value, 0, false), path)
+    await this.#ok(this.posix.setXattr(inode.ino, name, (name.equals(ACL_DEFAULT) || name.equals(ACL_ACCESS)) && value.equals(EMPTY_ACL) ? null : value, 0, false), path)
     this.#changedAttributes(inode)
   }
 
