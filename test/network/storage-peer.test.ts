@@ -136,7 +136,7 @@ test('a storage peer takes no entry that a device of the drive has not written',
   t.ok(named.every((id) => s.chunks.get(s.chunks.findById(id))!.seg === ELSEWHERE))
   t.alike((await s.fsck()).problems, [])
 
-  function flippedSealed(e: { signed: Buffer; sealed: Buffer }) { return { ...e, sealed: flipped(e.sealed, 50) } }
+  function flippedSealed(e: { signed: Buffer; sealed: Buffer }) { return { ...e, sealed: flipped(e.sealed, e.sealed.length - 1) } }
 })
 
 test('an entry is taken, and said to be here, only after all that it has seen', async (t) => {

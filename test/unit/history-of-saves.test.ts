@@ -34,6 +34,7 @@ const WAYS: Record<string, (drive: Drive, text: string) => Promise<unknown>> = {
     await fs.rm('/scratch')
   },
   async 'removing and creating'({ fs }, text) {
+    await fs.readFile('/draft')
     await fs.rm('/draft')
     await fs.writeFile('/draft', text)
   },

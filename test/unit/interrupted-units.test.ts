@@ -46,12 +46,12 @@ test('a restore that fails after any file leaves no database beside a journal of
   }
   await write('old')
   await drive.createSnapshot('first')
-  const make = drive.posix.make.bind(drive.posix)
+  const perform = drive.posix.perform.bind(drive.posix)
   const states = []
   for (let room = 0; room < 3; room++) {
     await write('new')
     let left = room
-    drive.posix.make = (...args) => (left-- > 0 ? make(...args) : 'ENOSPC')
+    drive.posix.perform = (op) => (op.type !== 'create' || left-- > 0 ? perform(op) : 'ENOSPC')
     await codeOf(() => drive.restore('/', { snapshot: 'first' }))
     const files = await driveFiles(drive)
     states.push(`${files.db.slice(-3)} ${files['db-wal'].slice(-3)}`)
