@@ -7,6 +7,7 @@
  *   .dfs/snapshots   the folder in the tree, or an empty placeholder until the first snapshot is created
  */
 import type { Drive } from '../lib/drive.js'
+import { ACL_ACCESS } from '../lib/tree/acl.js'
 import { ROOT_INO, S_IFDIR } from '../lib/tree/inode.js'
 import { DOT_DFS, SNAPSHOTS } from '../lib/tree/system-folder.js'
 import type { MountLocks } from '../lib/vfs/locks/mount-locks.js'
@@ -99,7 +100,9 @@ export class DotDfs extends ReadOnly implements Omit<Operations, 'statfs'> {
   }
 
   getxattr(node: number, name: Buffer): Reply<Buffer> {
-    return isFixed(node) ? E.ENODATA : this.#past.withInode(node, (inode) => storedXattr(this.#drive.tree, inode, name))
+    if (isFixed(node)) return E.ENODATA
+    if (name.equals(ACL_ACCESS)) return this.#past.acl(node)
+    return this.#past.withInode(node, (inode) => storedXattr(this.#drive.tree, inode, name))
   }
 
   listxattr(node: number, caller: Caller): Reply<Buffer> {

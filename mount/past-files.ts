@@ -93,6 +93,14 @@ export class PastFiles {
     return this.#with(node, (_view, inode) => use(inode))
   }
 
+  /** The kernel checks the access ACL instead of the mode. */
+  acl(node: number): Reply<Buffer> {
+    return this.#with(
+      node,
+      async ({ atMs }, inode) => (await this.#drive.pastFolders.permissions(atMs, inode)).acl ?? E.ENODATA,
+    )
+  }
+
   /** `above`: the node of `.dfs/at`. */
   readdir(node: number, cookie: number, sink: DirSink, above: number): Reply<0> {
     return this.#with<0>(node, async (view, dir, dirIno): Promise<Errno> => {
@@ -175,7 +183,7 @@ export class PastFiles {
 
   async #attr(view: View, inode: Inode, ino: number): Promise<Attr> {
     const then = await this.#drive.pastFolders.attributes(view.atMs, inode)
-    const { mode, uid, gid, rdev } = inode
+    const { mode, uid, gid } = await this.#drive.pastFolders.permissions(view.atMs, inode)
     const { mtime, mtimeNs } = then
     const times = { atime: mtime, atimeNs: mtimeNs, ctime: mtime, ctimeNs: mtimeNs }
     return {
@@ -183,7 +191,7 @@ export class PastFiles {
       mode,
       uid,
       gid,
-      rdev,
+      rdev: inode.rdev,
       ...then,
       ...times,
       ttlSeconds: TTL_SECONDS,

@@ -5,17 +5,24 @@ import { fail } from '../errors.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Inode } from '../tree/inode.js'
 import type { ContentThen } from '../tree/past.js'
+import type { Permissions } from '../tree/permissions.js'
 import { statsOf } from '../vfs/path-api.js'
+
+export interface Former {
+  inode: Inode
+  content: ContentThen
+  permissions: Permissions
+}
 
 export class FormerFile implements FileHandle {
   readonly #content: ContentThen
   readonly #stats: Stats
   readonly #reader: ReadEngine
 
-  constructor({ inode, content }: { inode: Inode; content: ContentThen }, reader: ReadEngine) {
+  constructor({ inode, content, permissions: { mode, uid } }: Former, reader: ReadEngine) {
     this.#content = content
     const mtimeMs = toMs(content.mtime.sec, content.mtime.nsec)
-    this.#stats = { ...statsOf(inode), size: content.size, mtimeMs, ctimeMs: mtimeMs }
+    this.#stats = { ...statsOf(inode), mode, uid, size: content.size, mtimeMs, ctimeMs: mtimeMs }
     this.#reader = reader
   }
 

@@ -11,6 +11,7 @@ import { knob } from '../knobs.js'
 import type { Replica } from '../replica/replica.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import { Past, type ContentThen, type NameThen } from '../tree/past.js'
+import type { Permissions } from '../tree/permissions.js'
 import { Alarm } from '../util/alarm.js'
 import { BoundedMap } from '../util/bounded-map.js'
 import { firstIndex } from '../util/search.js'
@@ -18,6 +19,7 @@ import { split, text } from '../vfs/paths.js'
 import type { Posix } from '../vfs/posix.js'
 import { statsOf } from '../vfs/stats.js'
 import { checkPastTime, checkReach, listThen } from './past-listing.js'
+import { PermissionsThen } from './permissions-then.js'
 import { timeText } from '../util/parse-time.js'
 
 const SLICE_MS = 10
@@ -103,6 +105,15 @@ export class PastFolders {
     return this.#withPast(isInOpenBatch, (past) => past.content(ino, atMs))
   }
 
+  /** The permissions with which a file or folder is shown. */
+  permissions(atMs: number, inode: Inode): Promise<Permissions> {
+    const { tree, engine } = this.#p.replica
+    // An op of the open batch may have opened it. Such an op has set its change time.
+    const mayBeInOpenBatch = (): boolean =>
+      engine.isShared && Math.abs(this.#p.clock.nowMs() - toMs(inode.ctime, inode.ctimeNs)) < UNFLUSHED_MS
+    return this.#withPast(mayBeInOpenBatch, (past) => new PermissionsThen(tree, past, atMs).of(inode))
+  }
+
   /** As DriveApi.opendirThen. */
   async *opendir(path: Path, time: number, { after = 0 }: { after?: number } = {}): AsyncIterable<Dirent> {
     const { tree, history } = this.#p.replica
@@ -120,8 +131,9 @@ export class PastFolders {
       const then = inode && (await this.attributes(atMs, inode))
       checkReach(history, atMs)
       if (!then) continue
+      const { mode, uid } = await this.permissions(atMs, inode)
       const mtimeMs = toMs(then.mtime, then.mtimeNs)
-      const stats = { ...statsOf(inode), ino, size: then.size, nlink: then.nlink, mtimeMs, ctimeMs: mtimeMs }
+      const stats = { ...statsOf(inode), ino, mode, uid, size: then.size, nlink: then.nlink, mtimeMs, ctimeMs: mtimeMs }
       yield { name, ino, type: stats.type, stats, place: cookie }
     }
   }

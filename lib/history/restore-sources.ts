@@ -11,6 +11,7 @@ import { RecentMap } from '../util/recent-map.js'
 import { split, text } from '../vfs/path-api.js'
 import { DocumentTrail } from './document-trail.js'
 import { checkPastTime, listThen, lookupThen, stepsSince, type Reading } from './past-listing.js'
+import { PermissionsThen, presentPermissions } from './permissions-then.js'
 import { currentContent, type Named, type Source } from './restorer.js'
 import { stepsBefore } from './steps-before.js'
 import { entriesOf } from '../tree/walk.js'
@@ -43,6 +44,7 @@ export interface PastHost {
 }
 
 export class PastState implements StateSource {
+  readonly permissions: PermissionsThen
   readonly #host: PastHost
   readonly #atMs: number
   readonly #slicer: () => Promise<void> | undefined
@@ -52,6 +54,7 @@ export class PastState implements StateSource {
   private constructor(host: PastHost, atMs: number) {
     this.#host = host
     this.#atMs = atMs
+    this.permissions = new PermissionsThen(host.tree, host.past, atMs)
     this.#slicer = slicer(SLICE_MS, host.timers)
   }
 
@@ -201,6 +204,7 @@ export function snapshotState({ tree, timers }: PastHost, snapshot: string): Sta
       if (inode && tree.get(top)?.parent === folder?.ino) return inode
       throw fail('ENOENT', `the snapshot '${snapshot}' has just been removed`)
     },
+    permissions: presentPermissions(tree),
     pause: slicer(SLICE_MS, timers),
     content: (inode) => currentContent(tree, inode),
     async list(dir) {

@@ -31,9 +31,9 @@ export class RestoreWriter {
     this.#writer = posixWriter(host, 'restore')
   }
 
-  /** Creates an inode with the attributes of `model`, without content. `model` was below the folders `left`. */
-  make(goal: Goal, model: Inode, left: readonly Permissions[]): Promise<number> {
-    return this.#create(goal, originalOf(this.#tree, model, left))
+  /** Creates an inode with the attributes of `model` and this mode and owner, without content. It was below the folders `left`. */
+  make(goal: Goal, model: Inode, { mode, uid }: Permissions, left: readonly Permissions[]): Promise<number> {
+    return this.#create(goal, { ...originalOf(this.#tree, model, left), mode, uid })
   }
 
   /** Creates a folder that has only the owner and the permissions of its parent. */

@@ -5,11 +5,11 @@
 import type { OnProgress, RestoreOptions, RestoreReport } from '../api.js'
 import { fail } from '../errors.js'
 import { withSuffix, type Suffix } from '../tree/companions.js'
-import { ROOT_INO, S_IFMT, type Inode } from '../tree/inode.js'
-import type { ContentThen } from '../tree/past.js'
+import { ROOT_INO, S_IFMT } from '../tree/inode.js'
 import { split, text, type PathApi } from '../vfs/path-api.js'
 import { ContentCheck } from './content-check.js'
 import type { FormerAvailability } from './former-availability.js'
+import type { Former } from './former-file.js'
 import { PastState, snapshotState, type PastHost, type Place, type StateSource } from './restore-sources.js'
 import { sibling, type Goal } from './restore-writer.js'
 import { below, liveJournals, Restorer, type Named, type RestorerHost } from './restorer.js'
@@ -38,18 +38,14 @@ export async function restore(
   return new Restore(api, host, source, { ...options, onProgress }).run(path)
 }
 
-/** The content of a file at a past time, and its inode as it is now. */
-export async function contentAt(
-  host: RestoreParts,
-  path: Buffer,
-  atMs: number,
-): Promise<{ inode: Inode; content: ContentThen }> {
+/** The content of a file at a past time, its inode as it is now, and the permissions that the version may have. */
+export async function contentAt(host: RestoreParts, path: Buffer, atMs: number): Promise<Former> {
   if (host.canWrite) await host.posix.sync()
   const source = await PastState.at(host, atMs)
   const inode = source.inode((await source.resolve(path, { followsMoves: false })).at(-1)!)
   if (!inode.isFile)
     throw fail(inode.isDir ? 'EISDIR' : 'EOPNOTSUPP', `${text(path)} was not a regular file at that time`)
-  return { inode, content: source.content(inode, path) }
+  return { inode, content: source.content(inode, path), permissions: source.permissions.of(inode) }
 }
 
 type Options = RestoreOptions & { onProgress: OnProgress | undefined }

@@ -2,8 +2,8 @@
  * Brings files and folders from the history back into the tree. Files that were added to a folder are kept, unless
  * it is a unit. An interruption takes effect between two files, but not between a database and its journal.
  *
- * A file is written in place only if it is the very inode that is restored, and has no name outside the restore. Any
- * other file is replaced, so that its hard links and its permissions have no effect on the result.
+ * A file is written in place only if it is the very inode that is restored, has no name outside the restore, and
+ * admits no new reader. Any other file is replaced, so that its hard links and its permissions have no effect on the result.
  *
  * It holds inode numbers rather than inodes, because an inode may be evicted while other work runs.
  */
@@ -23,6 +23,7 @@ import { readUnit, unitOf, type Listing } from '../tree/units.js'
 import { split, text, type PathApi } from '../vfs/path-api.js'
 import type { PosixWriterHost } from '../vfs/posix-writer.js'
 import { NewerFiles } from './newer-files.js'
+import type { PermissionsThen } from './permissions-then.js'
 import { RestoreWriter, sibling, type Goal } from './restore-writer.js'
 import { haveSameBytes } from './same-bytes.js'
 
@@ -46,6 +47,7 @@ export interface Source {
   list(dir: number): Iterable<Named> | Promise<Iterable<Named>>
   /** It lists only the deleted entries of a folder. */
   readonly isPartial?: boolean
+  readonly permissions: PermissionsThen
   /** Exact until other work runs. */
   content(inode: Inode, path: Buffer): ContentThen
   /** Lets other work run now and then. */
@@ -172,7 +174,9 @@ export class Restorer {
   ): Promise<void> {
     const goal = this.goal(names)
     const models = way.isSame ? way.inos : []
-    const above = way.inos.slice(0, -1).map((dir) => permissionsOf(this.#host.tree, this.#source.inode(dir)))
+    const { permissions } = this.#source
+    const above = way.inos.slice(0, -1).map((dir) => permissions.of(this.#source.inode(dir)))
+    above.push(...permissions.above(this.#source.inode(ino), way.inos.at(-2) ?? ROOT_INO))
     let parent = ROOT_INO
     let path: Buffer = EMPTY
     for (const [i, name] of names.slice(0, -1).entries()) {
@@ -228,7 +232,7 @@ export class Restorer {
       this.#resetFolders.push(permissionsOf(tree, there))
       await this.#change(goal, 'directories', () => this.#writer.setAttributes(model, there, goal.path))
     } else if (there) this.report.unchanged++
-    const [own, mtime] = [permissionsOf(tree, model), { sec: model.mtime, nsec: model.mtimeNs }]
+    const [own, mtime] = [this.#source.permissions.of(model), { sec: model.mtime, nsec: model.mtimeNs }]
     const children = [...(await this.#source.list(ino))]
     const byName = new Map(children.map((child) => [child.name.toString('latin1'), child.ino]))
     const outer = this.#folder
@@ -287,7 +291,7 @@ export class Restorer {
   }
 
   #create(goal: Goal, model: Inode): Promise<number> {
-    return this.#writer.make(goal, model, this.#formerFolders)
+    return this.#writer.make(goal, model, this.#source.permissions.of(model), this.#formerFolders)
   }
 
   /** Whether `ino` is a journal whose database does not come back, because a newer one has its name. */
@@ -314,7 +318,7 @@ export class Restorer {
       return
     }
     const seen = occupant && { ino: occupant.ino, version: occupant.version }
-    const { file, isCurrent } = await this.#choose(ino, occupant, content)
+    const { file, isCurrent } = await this.#choose(ino, occupant, goal.parent, content)
     const isInPlace = file !== undefined && file === there
     if (occupant && !isInPlace && this.#losesWrites(occupant))
       throw fail('EBUSY', `a program is writing to ${goal.path.toString()}; close it, and repeat the restore`)
@@ -341,6 +345,7 @@ export class Restorer {
   async #choose(
     ino: number,
     occupant: Inode | undefined,
+    dir: number,
     contentOf: () => ContentThen,
   ): Promise<{ file?: number; isCurrent: boolean }> {
     const { namesInPlace } = this.#options
@@ -352,11 +357,14 @@ export class Restorer {
     }
     const names = model.nlink > 0 ? namesInPlace(model) : undefined
     if (names !== undefined && (await isCurrent(model))) return { file: ino, isCurrent: true }
-    if (names === model.nlink) return { file: ino, isCurrent: false }
+    // A reader may have the file open, so lowering its mode would not be enough.
+    const keepsPrivate = (file: Inode): boolean =>
+      !this.#source.permissions.exposes(file, dir, model, this.#formerFolders)
+    if (names === model.nlink && keepsPrivate(model)) return { file: ino, isCurrent: false }
     const isFree = occupant && !namesInPlace(occupant) && !this.#adopted.has(occupant.ino)
     if (!isFree || !this.#writer.hasAttributes(model, occupant)) return { isCurrent: false }
     if (!(await isCurrent(occupant)))
-      return { isCurrent: false, ...(this.#losesWrites(occupant) && { file: occupant.ino }) }
+      return { isCurrent: false, ...(this.#losesWrites(occupant) && keepsPrivate(occupant) && { file: occupant.ino }) }
     if (occupant.nlink > 1) this.#adopted.add(occupant.ino)
     return { file: occupant.ino, isCurrent: true }
   }

@@ -6,6 +6,7 @@ import type { OnProgress, Path } from '../api/basics.js'
 import type { TrashApi, TrashEntry, TrashListing, TrashOptions, UndeleteOptions, UndeleteReport } from '../api/trash.js'
 import { slicer, type Clock } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'
+import { Past } from '../tree/past.js'
 import type { Files } from '../file/files.js'
 import type { Replica } from '../replica/replica.js'
 import type { Database } from '../store/index/database.js'
@@ -19,6 +20,7 @@ import { BURST_GAP_MS } from './deletion.js'
 import { deviceOfOp } from './device-of-op.js'
 import type { FormerAvailability } from './former-availability.js'
 import { Folders } from './folders.js'
+import { PermissionsThen } from './permissions-then.js'
 import { Removals, type Removal } from './removals.js'
 import { below, currentContent, liveJournals, Restorer } from './restorer.js'
 import type { Named, RestorerHost, Source } from './restorer.js'
@@ -122,7 +124,7 @@ export class Trash implements TrashApi {
       }
       if (++skipped <= MAX_SKIPPED_PATHS) skippedPaths.push(at)
     }
-    const source = this.#source(plan)
+    const source = await this.#source(plan, plan instanceof UndeletePlan ? plan.startMs : plan.items.at(-1)!.timeMs)
     const restorer: Restorer = new Restorer(paths, { ...this.#host, tree: replica.tree }, source, {
       force,
       onSkipped: force ? undefined : skip,
@@ -331,8 +333,18 @@ export class Trash implements TrashApi {
     return new Removals({ db: this.#host.db, tree, history, engine, journal }, folders)
   }
 
-  #source(plan: Pick<UntrashPlan, 'list'>): Source {
-    const { tree } = this.#host.replica
+  async #source(plan: Pick<UntrashPlan, 'list'>, deletedMs: number): Promise<Source> {
+    const { tree, history, engine, journal } = this.#host.replica
+    const past = new Past({
+      tree,
+      history,
+      engine,
+      nowMs: () => this.#host.clock.nowMs(),
+      commit: () => journal.commit(),
+    })
+    const pause = slicer()
+    while (!past.sync(() => true)) await pause()
+    const permissions = new PermissionsThen(tree, past, Math.floor(deletedMs) - 1)
     const inode = (ino: number): Inode => {
       const found = tree.get(ino)
       if (found) return found
@@ -342,7 +354,7 @@ export class Trash implements TrashApi {
       )
     }
     const content: Source['content'] = (file) => currentContent(tree, file)
-    return { inode, isPartial: true, list: (dir) => plan.list(dir), content, pause: slicer() }
+    return { inode, isPartial: true, list: (dir) => plan.list(dir), content, permissions, pause }
   }
 
   #entry(folders: Folders, { removal, ...totals }: Item): TrashEntry {

@@ -25,6 +25,7 @@ import { RetentionClock } from '../store/retention-clock.js'
 import { RecentMap } from '../util/recent-map.js'
 import { CLOCK_TOLERANCE_MS, EntryArrivals, type ArrivedEntry } from './arrivals.js'
 import { HistoryFacts } from './history-facts.js'
+import { HistoryPermissions, permissionStepsOf } from './history-permissions.js'
 import { UnwrittenHistory, type HistoryRow as Row } from './history-rows.js'
 import { movedTo, replacedIn } from './repack.js'
 import type { Rows } from './rows.js'
@@ -115,6 +116,7 @@ export class History {
   isRealOrder = false
   readonly time: RetentionClock
   readonly facts: HistoryFacts
+  readonly permissions: HistoryPermissions
   readonly #p: HistoryParts
   readonly #arrivals: EntryArrivals
   readonly #isFolder = (ino: number): boolean => this.#p.rows.get(ino)?.isDir === true
@@ -149,6 +151,7 @@ export class History {
     this.#p = parts
     this.time = new RetentionClock({ ...parts, retentionMs: () => this.retentionMs() })
     this.facts = new HistoryFacts(parts.db)
+    this.permissions = new HistoryPermissions(parts.db)
     this.#arrivals = new EntryArrivals(parts.db)
     const p = (text: string) => parts.db.sql.prepare(text) as unknown as Statement
     const q = (text: string) => parts.db.sql.prepare(text).raw(true) as unknown as Statement
@@ -329,8 +332,19 @@ export class History {
       if (steps.some((s) => s.tMs !== naturalMs)) for (let n = from; n < to; n++) this.#naturalMs.set(n, naturalMs)
       return (toMs) => this.#move(from, to, toMs)
     } })
+    this.#notePermissions(op, record, evidence, nowMs)
     // By identity: an op may come to an offset twice.
     for (const im of record) if (im.t === 'extent' && im.old && !kept.has(im.old)) chunks.ref(im.old.chunk, -1)
+  }
+
+  #notePermissions(op: Op, record: UndoRecord, evidence: Evidence, nowMs: number): void {
+    for (const step of permissionStepsOf(op, record)) {
+      const last = this.#isEmpty ? undefined : this.#lastOf(step.ino, Infinity)
+      step.tMs = this.#clock.timeOf(op, evidence, last?.tMs)
+      // Programs set the mode of a new file last, and it has no earlier version to protect.
+      const isNewFile = last?.what === 'birth' && step.tMs - last.tMs <= this.grain.burstMs && !this.#isFolder(step.ino)
+      if (!isNewFile) this.permissions.add(step, nowMs)
+    }
   }
 
   /** A repack gets no row. The file's last row gets the old boundaries of the extents, within the new chunk (see `withRepacks`). */
@@ -453,8 +467,19 @@ export class History {
     this.flush()
     if (this.isOn()) this.time.read()
     this.#followClock()
+    if (this.#dropPermissions(isOver)) return true
     if (this.#isEmpty) return false
     return this.#drop(isOver) || this.#thin(isOver)
+  }
+
+  #dropPermissions(isOver: () => boolean): boolean {
+    const recordedMs = this.#isOn ? this.time.read().trustedMs - this.retentionMs() : Infinity
+    for (let fromMs; (fromMs = this.permissions.expire(this.fromMs, recordedMs)) !== undefined;) {
+      if (fromMs > this.fromMs) this.#p.db.setMeta('history_from', (this.#fromMs = fromMs))
+      this.#p.touched()
+      if (isOver()) return true
+    }
+    return false
   }
 
   #drop(isOver: () => boolean): boolean {

@@ -11,6 +11,7 @@
 import type { Op } from '../log/ops.js'
 import type { Time } from '../clock.js'
 import { keptFactsOf, type KeptFacts } from './history-facts.js'
+import { permissionStepsOf, type PermissionStep } from './history-permissions.js'
 import type { History } from './history.js'
 import { countAt } from './moments.js'
 import { noteRepack, withRepacks, type Replaced } from './repack.js'
@@ -44,6 +45,8 @@ export class Past {
   readonly #facts = new Map<number, KeptFacts>()
   /** The inodes that have lost their last name in the tail. */
   readonly #deleted = new Set<number>()
+  /** By inode. */
+  readonly #permissions = new Map<number, PermissionStep[]>()
   /** By file. */
   readonly #repacks = new Map<number, Replaced[]>()
   /** So many entries of it are in there. */
@@ -66,6 +69,7 @@ export class Past {
       this.#together.clear()
       this.#facts.clear()
       this.#deleted.clear()
+      this.#permissions.clear()
       this.#repacks.clear()
       this.#known = 0
       this.#clock = undefined
@@ -80,8 +84,13 @@ export class Past {
         }
         const steps = stepsOf(op, id, record, 0)
         const move = (toMs: number): void => { for (const s of steps) s.tMs = toMs }
-        clock.place(op, steps, history.evidence(id, e.key), { lastMs: (ino) => this.#lastMs(ino), record: () => move })
+        const evidence = history.evidence(id, e.key)
+        clock.place(op, steps, evidence, { lastMs: (ino) => this.#lastMs(ino), record: () => move })
         for (const s of steps) this.#add(s)
+        for (const s of permissionStepsOf(op, record)) {
+          s.tMs = clock.timeOf(op, evidence, this.#lastMs(s.ino))
+          if (!this.#permissions.get(s.ino)?.push(s)) this.#permissions.set(s.ino, [s])
+        }
         const facts = keptFactsOf(op, steps)
         if (facts) this.#facts.set(id, facts)
         const names = steps.filter((s) => s.what === 'name')
@@ -119,6 +128,11 @@ export class Past {
 
   birthOf(ino: number): (Step & { what: 'birth' }) | undefined {
     return this.#p.history.birthOf(ino) ?? this.#tail.get(ino)?.find((s) => s.what === 'birth')
+  }
+
+  /** The permissions and folders that an inode has lost since a time, in order. */
+  permissionsAfter(ino: number, atMs: number): PermissionStep[] {
+    return [...this.#p.history.permissions.after(ino, atMs), ...(this.#permissions.get(ino) ?? []).filter(({ tMs }) => tMs > atMs)]
   }
 
   factsOf(op: number): KeptFacts | undefined { return this.#facts.get(op) ?? this.#p.history.facts.of(op) }

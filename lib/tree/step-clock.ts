@@ -77,10 +77,7 @@ export class StepClock {
 
   /** Sets the times of the steps of the next op in the order, and has them recorded. */
   place(op: Op, steps: readonly Step[], evidence: Evidence, recorder: StepRecorder): void {
-    const { arrival, nowMs } = evidence
-    const statedMs = Math.max(statedTime(op) ?? evidence.keyMs, (arrival?.clockMs ?? -Infinity) - MAX_LAG_MS)
-    const isBelieved = this.#isCredible(statedMs, evidence)
-    const tMs = Math.floor(Math.min(statedMs + (isBelieved ? 0 : (arrival?.offsetMs ?? 0)), arrival?.atMs ?? nowMs))
+    const { tMs, isBelieved } = this.#judge(op, evidence)
     if (isBelieved && this.#estimates.length > 0) this.#makeRoom(tMs)
     if (steps.length === 0) return
     const proposedMs = isBelieved ? tMs : Math.max(tMs, this.#latestMs + 1)
@@ -91,6 +88,20 @@ export class StepClock {
     if (isBelieved) this.#believedMs = Math.max(this.#believedMs, tMs)
     else if (this.#estimates.push({ tMs: lastMs, move }) > MAX_ESTIMATES.value)
       this.#estimates.splice(0, MAX_ESTIMATES.value >> 1)
+  }
+
+  /** The time of a change of permissions by the op that was placed last. `lastMs` is that of the inode's last step. */
+  timeOf(op: Op, evidence: Evidence, lastMs: number | undefined): number {
+    const { tMs, isBelieved } = this.#judge(op, evidence)
+    return notBefore(isBelieved ? tMs : Math.max(tMs, this.#latestMs + 1), lastMs)
+  }
+
+  #judge(op: Op, evidence: Evidence): { tMs: number; isBelieved: boolean } {
+    const { arrival, nowMs } = evidence
+    const statedMs = Math.max(statedTime(op) ?? evidence.keyMs, (arrival?.clockMs ?? -Infinity) - MAX_LAG_MS)
+    const isBelieved = this.#isCredible(statedMs, evidence)
+    const tMs = Math.floor(Math.min(statedMs + (isBelieved ? 0 : (arrival?.offsetMs ?? 0)), arrival?.atMs ?? nowMs))
+    return { tMs, isBelieved }
   }
 
   /** Dates the steps at `proposedMs`, or just after the steps that they must follow. Returns the latest of their times. */

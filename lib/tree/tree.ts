@@ -490,6 +490,8 @@ export class Tree {
     return this.rows.setAuthor(Math.floor(id / INO_HIGH), op.name.toString()) ? '' : 'EEXIST'
   }
 
+  openXattrValue(inode: Inode, sealed: Buffer): Buffer { return this.#sealer.openValue('xattr-value', this.globalId(inode), sealed) }
+
   putXattr(inode: Inode, name: Buffer, value: Buffer): void {
     inode.flags |= HAS_XATTRS
     const context = this.globalId(inode)

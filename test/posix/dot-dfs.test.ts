@@ -48,6 +48,17 @@ async function storeWithPast(t: Assert): Promise<{ store: string; time: string }
   return { store, time }
 }
 
+test('a past file has the mode and the ACL that keep out whom it kept out then', async (t) => {
+  const [store, dir] = [scratchDir(t), await mountpoint(t)]
+  await (await Drive.create(store, { retention: '30d' })).close()
+  await ServedMount.start(t, { store, dir, driver: DRIVERS[0], options: '', lifeMs: 300_000 })
+  await output(dir, 'umask 077; mkdir d; echo secret > d/f')
+  const time = await quietMoment()
+  await output(dir, 'echo public > d/f; chmod 755 d; chmod 644 d/f; setfacl -m u:5:r d/f')
+  const shown = await output(dir, `cd .dfs/at/${time}; stat -c %a d d/f; getfacl -c d/f | grep -e mask -e other`)
+  t.is(shown, '700\n600\nmask::---\nother::---')
+})
+
 for (const driver of DRIVERS) {
   test(`${driver}: the past and snapshots can be read, but not found or changed`, async (t) => {
     const { store, time } = await storeWithPast(t)

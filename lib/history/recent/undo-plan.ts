@@ -12,6 +12,7 @@ import { fileUnit, TreeUnits } from '../../tree/tree-units.js'
 import { entriesOf } from '../../tree/walk.js'
 import { ContentCheck } from '../content-check.js'
 import { Folders } from '../folders.js'
+import { PermissionsThen } from '../permissions-then.js'
 import { currentContent } from '../restorer.js'
 import { haveSameBytes } from '../same-bytes.js'
 import type { TrashHost } from '../trash.js'
@@ -33,11 +34,15 @@ export interface Task extends Effect {
 }
 
 export interface UndoPlan {
+  /** Those from just before the change. */
+  permissions: PermissionsThen
   /** The latest change first. */
   tasks: Task[]
   kept: { effect: Effect; why: KeptItem['why'] }[]
   contents: ChangeContents
 }
+
+type Tasks = Omit<UndoPlan, 'permissions'>
 
 /** 'done': the item is as it was before the change. */
 type Verdict = Task | KeptItem['why'] | 'done'
@@ -52,7 +57,8 @@ export async function planUndo(host: UndoHost, range: OpRange, check: () => void
   while (!past.sync(() => true)) await pause()
   const folders = new Folders(tree, Buffer.from('/'))
   const effects = await effectsOf(tree, folders, trails, pause)
-  return new Planner(host, folders, effects, new ChangeContents(past, range, startMs), pause).plan()
+  const plan = await new Planner(host, folders, effects, new ChangeContents(past, range, startMs), pause).plan()
+  return { ...plan, permissions: new PermissionsThen(tree, past, Math.floor(startMs) - 1) }
 }
 
 class Planner {
@@ -81,8 +87,8 @@ class Planner {
     this.#former = new Map(effects.filter(({ what }) => what !== 'added').map((one) => [idOf(one.at), one]))
   }
 
-  async plan(): Promise<UndoPlan> {
-    const plan: UndoPlan = { tasks: [], kept: [], contents: this.contents }
+  async plan(): Promise<Tasks> {
+    const plan: Tasks = { tasks: [], kept: [], contents: this.contents }
     for (const effect of this.effects) {
       await this.pause()
       const verdict = this.#isWanted(effect) ? await this.#judge(effect) : 'done'
@@ -95,7 +101,7 @@ class Planner {
   }
 
   /** A git directory or a whole folder is reported in place of its files. */
-  #keep({ kept }: UndoPlan, effect: Effect, why: KeptItem['why']): void {
+  #keep({ kept }: Tasks, effect: Effect, why: KeptItem['why']): void {
     const unit = this.#unitOf(effect.at)
     const top = unit === undefined ? undefined : this.folders.get(unit)
     if (!top?.parent) return void kept.push({ effect, why })
@@ -172,7 +178,7 @@ class Planner {
   }
 
   /** A git directory or a whole folder that the change has added is deleted entirely, or not at all. */
-  async #keepChangedUnits(plan: UndoPlan): Promise<void> {
+  async #keepChangedUnits(plan: Tasks): Promise<void> {
     const removed = new Set(plan.tasks.flatMap(({ what, found }) => (what === 'added' ? found!.ino : [])))
     const isRemoved = async (dir: number): Promise<boolean> => {
       for (const { ino } of entriesOf(this.host.tree, dir)) {

@@ -46,6 +46,7 @@ export class Undo {
     const source = {
       inode: (ino: number) => host.tree.get(ino) ?? expired(),
       content: ({ ino }: Inode) => this.#former(ino),
+      permissions: plan.permissions,
       list: () => [],
       pause: () => undefined,
       isPartial: true,
@@ -111,7 +112,23 @@ export class Undo {
     if (what === 'added') await this.#writer.remove(there, at)
     // The new file's other names never had the former contents.
     else if (there.nlink > 1 && there.ino !== task.formerIno) return 'changed'
-    else await this.#writer.write(there.ino, this.#former(task.formerIno), at.path)
+    else return this.#overwrite(there, at, this.#host.tree.get(task.formerIno) ?? expired())
+    return 'undone'
+  }
+
+  /** Gives `file` the former contents of `model`, or replaces it if it admits new readers. */
+  async #overwrite(file: Inode, at: Goal, model: Inode): Promise<Outcome> {
+    const { permissions } = this.#plan
+    const left = permissions.above(model, at.parent)
+    const write = async (ino: number): Promise<number> => {
+      await this.#writer.write(ino, this.#former(model.ino), at.path)
+      return ino
+    }
+    const create = async (goal: Goal): Promise<number> =>
+      write(await this.#writer.make(goal, model, permissions.of(model), left))
+    if (!permissions.exposes(file, at.parent, model, left)) await write(file.ino)
+    else if (file.nlink > 1) return 'changed'
+    else await this.#writer.replace(at, { ino: file.ino, version: file.version }, create)
     return 'undone'
   }
 

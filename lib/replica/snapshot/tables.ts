@@ -83,6 +83,7 @@ export const TABLES: Table[] = [
   { name: 'repack', columns: ['n', 'op', 'ino', 'chunk'], query: 'SELECT n,op,ino,chunk FROM repack' },
   { name: 'repack_source', columns: ['n', 'off', 'len', 'chunk', 'coff'], query: 'SELECT n,off,len,chunk,coff FROM repack_source' },
   { name: 'history_fact', columns: ['op', 't', 'reason', 'ino', 'predecessor', 'is_save'], query: 'SELECT op,t,reason,ino,predecessor,is_save FROM history_fact' },
+  { name: 'history_permission', columns: ['n', 'ino', 't', 'since', 'mode', 'uid', 'gid', 'parent', 'acl'], query: 'SELECT n,ino,t,since,mode,uid,gid,parent,acl FROM history_permission' },
 ]
 
 /** Rows that are read in one turn of the loop: some milliseconds. */
@@ -192,6 +193,7 @@ const NONSENSE: [what: string, query: string][] = [
   ['a directory entry is malformed or refers to a missing inode', "SELECT 1 FROM dentry d WHERE typeof(name) != 'blob' OR typeof(key) != 'blob' OR NOT EXISTS (SELECT 1 FROM inode i WHERE i.ino = d.ino)"],
   ['a history extent is malformed or refers to missing data', "SELECT 1 FROM history_extent h WHERE typeof(off) != 'integer' OR typeof(len) != 'integer' OR typeof(coff) != 'integer' OR off < 0 OR len < 0 OR coff < 0 OR (len > 0 AND NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = h.chunk)) OR NOT EXISTS (SELECT 1 FROM history s WHERE s.n = h.n AND s.what = 1)"],
   ['a history record is malformed', "SELECT 1 FROM history WHERE n < 1 OR what NOT IN (0, 1, 2) OR how NOT IN (0, 1, 2, 3, 4) OR typeof(t) != 'integer' OR typeof(since) != 'integer' OR typeof(size) != 'integer' OR size < 0 OR typeof(mtime) != 'integer' OR typeof(mtime_ns) != 'integer' OR typeof(was) != 'integer' OR (what = 2 AND (typeof(key) != 'blob' OR length(key) != 16 OR typeof(name) != 'blob'))"],
+  ['former permissions are malformed', `SELECT 1 FROM history_permission WHERE ${['ino', 't', 'since', 'mode', 'uid', 'gid', 'parent'].map((column) => `typeof(${column}) != 'integer'`).join(' OR ')} OR typeof(acl) NOT IN ('blob', 'null')`],
   ['a fact of the history is malformed', "SELECT 1 FROM history_fact WHERE typeof(t) != 'integer' OR typeof(reason) NOT IN ('integer', 'null') OR typeof(ino) NOT IN ('integer', 'null') OR typeof(predecessor) != typeof(ino) OR is_save NOT IN (0, 1)"],
   ['the start of the history is invalid', "SELECT 1 FROM meta WHERE key IN ('history_on', 'history_first', 'history_from') AND typeof(value) NOT IN ('integer', 'real')"],
   ['an extent is malformed or refers to missing data', "SELECT 1 FROM extent e WHERE NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = e.chunk) OR NOT EXISTS (SELECT 1 FROM inode i WHERE i.ino = e.ino)"],

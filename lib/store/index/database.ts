@@ -115,11 +115,14 @@ CREATE TABLE IF NOT EXISTS history_extent(n INTEGER NOT NULL, off INTEGER NOT NU
   coff INTEGER NOT NULL, PRIMARY KEY(n, off)) WITHOUT ROWID;
 `
 
-/** Since version 7: the facts of the ops in the history (lib/tree/history-facts.ts). */
+/** Since version 7: the facts of the ops in the history, and former permissions (history-facts.ts and history-permissions.ts in lib/tree). */
 const HISTORY_FACTS = `
 -- reason: its position in REASONS. ino, predecessor and is_save: the succession. NULL: the op has none.
 CREATE TABLE IF NOT EXISTS history_fact(op INTEGER PRIMARY KEY, t INTEGER NOT NULL, reason INTEGER, ino INTEGER, predecessor INTEGER, is_save INTEGER NOT NULL);
 CREATE INDEX IF NOT EXISTS history_fact_save ON history_fact(predecessor) WHERE is_save = 1;
+-- acl: sealed; empty: there was none; NULL: the op has not changed it.
+CREATE TABLE IF NOT EXISTS history_permission(n INTEGER PRIMARY KEY, ino INTEGER NOT NULL, t INTEGER NOT NULL, since INTEGER NOT NULL, mode INTEGER NOT NULL, uid INTEGER NOT NULL, gid INTEGER NOT NULL, parent INTEGER NOT NULL, acl BLOB);
+CREATE INDEX IF NOT EXISTS history_permission_ino ON history_permission(ino, t);
 `
 
 /** Since version 5: what ops that may yet change their places have appended (lib/tree/appended.ts). */

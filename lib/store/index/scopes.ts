@@ -86,6 +86,7 @@ export const TABLE_SCOPE = {
     'history',
     'history_extent',
     'history_fact',
+    'history_permission',
     'block',
     'block_place',
     'stamp',
