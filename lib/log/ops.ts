@@ -76,6 +76,8 @@ export interface SeenMode {
   formerMode?: number | undefined
   /** With `formerMode`: the digest of the ACL that its device saw, if there was one. */
   formerAcl?: number | undefined
+  /** With `formerMode`, under the rules `merge-4`. */
+  rules?: Rules | undefined
 }
 
 /** Only fields that are present change. */
@@ -341,15 +343,14 @@ export function encodeOp(w: Writer, op: Op, codec: InodeCodec): void {
     w.byte(FACTS)
     encodeFacts(w, op.facts, (id) => putIno(w, id, codec))
   }
-  if ('rules' in op && op.rules) {
-    w.byte(RULES)
-    encodeRules(w, op.rules, (id) => putIno(w, id, codec))
-  }
   if ('formerMode' in op && op.formerMode !== undefined) {
     w.byte(RULES)
-    w.uint(FORMER_MODE)
+    encodeRules(w, op.rules ?? {}, (id) => putIno(w, id, codec), FORMER_MODE)
     w.uint(op.formerMode)
     w.uint(op.formerAcl ?? 0)
+  } else if (isBased(op) && op.rules) {
+    w.byte(RULES)
+    encodeRules(w, op.rules, (id) => putIno(w, id, codec))
   }
   if ('basis' in op && op.basis) {
     w.byte(BASIS)
@@ -471,7 +472,7 @@ export function decodeOp(r: Reader, codec: InodeCodec): Op {
 
 function decodeMarked(type: number, r: Reader, codec: InodeCodec): Op {
   const flags = type === RULES ? r.uint() : undefined
-  if (flags === FORMER_MODE) return decodeWithFormerMode(r, codec)
+  if (flags !== undefined && flags & FORMER_MODE) return decodeWithFormerMode(flags - FORMER_MODE, r, codec)
   const rules = flags === undefined ? undefined : decodeRules(flags, r, () => getIno(r, codec))
   if (rules) type = r.byte()
   const basis = type === BASIS ? decodeBasis(r, () => getIno(r, codec)) : undefined
@@ -484,10 +485,11 @@ function decodeMarked(type: number, r: Reader, codec: InodeCodec): Op {
   return op
 }
 
-function decodeWithFormerMode(r: Reader, codec: InodeCodec): Op {
+function decodeWithFormerMode(flags: number, r: Reader, codec: InodeCodec): Op {
+  const rules = flags === 0 ? undefined : decodeRules(flags, r, () => getIno(r, codec))
   const [formerMode, formerAcl, type] = [r.uint(), r.uint(), r.byte()]
-  if (formerMode > 0o777 || (type !== TYPE.setattr && type !== TYPE.xattr)) throw fail('EIO', 'log entry: unknown merge rules')
-  return { ...decodeFields(type, r, codec) as SetAttrOp | XattrOp, formerMode, ...(formerAcl !== 0 && { formerAcl }) }
+  if (formerMode > 0o777 || rules?.revives || (type !== TYPE.setattr && type !== TYPE.xattr)) throw fail('EIO', 'log entry: unknown merge rules')
+  return { ...decodeFields(type, r, codec) as SetAttrOp | XattrOp, formerMode, ...(formerAcl !== 0 && { formerAcl }), ...(rules && { rules }) }
 }
 
 function decodeFields(type: number, r: Reader, codec: InodeCodec): Op {

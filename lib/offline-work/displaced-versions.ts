@@ -1,6 +1,7 @@
 /**
  * If a device moves a file, writes to it and creates another under the former name, the merge takes that for a save. A
- * concurrent edit then brings the file back as a conflict copy, with contents that were written in another folder.
+ * concurrent edit then brings the file back as a conflict copy, with contents that were written in another folder. The
+ * rules `merge-4` make that copy private at once, but the ops of release 1.2 must keep their result.
  */
 import { foldersFrom } from '../tree/inode-permissions.js'
 import { isMove } from './recent-ops.js'

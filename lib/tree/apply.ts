@@ -8,6 +8,7 @@ import { NEVER_LINKED, type Inode } from './inode.js'
 import { Merge } from './merge.js'
 import { linesFrom } from './merge/lines.js'
 import { linkedCopies, listCopies } from './merge/listing.js'
+import { changeVersions } from './merge/inherited-permissions.js'
 import { mergePermissions } from './merge/permission-changes.js'
 import { replacedBy } from './merge/repacks.js'
 import type { Content, MergeState } from './merge/state.js'
@@ -38,7 +39,7 @@ export class OpApplier {
    */
   apply(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, position = LAST): Outcome {
     const tree = this.#tree
-    if (!isBased(op)) return this.#applyUnbased(op, opId, chunkNumber, LAST)
+    if (!isBased(op)) return this.#applyUnbased(op, opId, chunkNumber, op.type === 'repack' ? LAST : position)
     tree.rows.changes?.applied(op)
     if (op.type === 'content' && !op.isFlush) countRewrite(tree.get(op.ino), op)
     if (this.#concernsCopy(op)) return this.merge(op, opId, chunkNumber, position)
@@ -71,9 +72,11 @@ export class OpApplier {
       applyRepack(tree, op, opId, chunkNumber, old)
       return ''
     }
-    if ((op.type === 'setattr' || op.type === 'xattr') && op.formerMode !== undefined)
-      return mergePermissions(this.#plainState, op, (plain) => tree.applyNew(plain, opId, chunkNumber))
-    return tree.applyNew(op, opId, chunkNumber)
+    if ((op.type !== 'setattr' && op.type !== 'xattr') || op.formerMode === undefined) return tree.applyNew(op, opId, chunkNumber)
+    const change = (): Outcome => mergePermissions(this.#plainState, op, (plain) => tree.applyNew(plain, opId, chunkNumber))
+    if (!op.rules) return change()
+    this.#state.begin(op, opId, position)
+    return changeVersions(this.#state, op, position, change)
   }
 
   /** The `moved` field of an append that moves the bytes of `log` from an offset on. */

@@ -11,6 +11,7 @@ import { isConflictName, plainName } from './conflict-name.js'
 import type { Inode } from './inode.js'
 import { copyOf } from './merge/numbers.js'
 import { aclDigest, changesPermissions } from './merge/permission-changes.js'
+import { PermissionNotes } from './permission-notes.js'
 import type { Rows } from './rows.js'
 import { describe, extentsOf } from './seen-file.js'
 import { SystemFolder } from './system-folder.js'
@@ -27,6 +28,7 @@ export class BasisNotes {
   readonly #tree: Tree
   readonly #rows: Rows
   readonly #systemFolder: SystemFolder
+  readonly #permissions: PermissionNotes
   /** Keyed by the name that has become free, or by inode after an exchange, which frees no name. */
   readonly #moved = new RecentMap<string | number, Moved>(MAX_MOVED)
   readonly #usedNames = new RecentMap<number, Rules['writtenName']>(MAX_USED_NAMES)
@@ -36,6 +38,7 @@ export class BasisNotes {
     this.#tree = tree
     this.#rows = tree.rows
     this.#systemFolder = new SystemFolder(tree)
+    this.#permissions = new PermissionNotes(tree)
   }
 
   /** Sets the basis of an op that is about to get the id `id`. An op that is submitted again loses its former basis. */
@@ -55,6 +58,7 @@ export class BasisNotes {
       const acl = inode && op.formerMode === undefined ? this.#tree.getXattr(inode, ACL_ACCESS) : undefined
       if (acl) op.formerAcl = aclDigest(acl)
       if (inode || op.formerMode !== undefined) op.formerMode = inode && (op.formerMode ?? inode.mode & 0o777)
+      if (op.formerMode !== undefined) op.rules = this.#permissions.rulesFor(op)
     }
     if (!isBased(op)) return
     const revives = this.removalBefore(op)
@@ -63,6 +67,7 @@ export class BasisNotes {
     if (writtenName) op.rules.writtenName = writtenName
     if (op.type === 'unlink' && op.facts?.reason === 'joined-log') op.rules.isJoined = true
     if (op.type === 'rename' && this.#hasHardLinks(op.ino)) op.rules.movesLink = true
+    this.#permissions.addTo(op.rules, op)
     const aliases = op.type === 'rename' ? this.#aliasesOf(op) : []
     // Under the earlier rules, a move takes all united directories along.
     if (aliases.length > MAX_ALIASES) op.rules = {}
@@ -133,6 +138,7 @@ export class BasisNotes {
   forget(): void {
     this.#moved.clear()
     this.#usedNames.clear()
+    this.#permissions.forget()
   }
 
   /** Whether the op creates a conflict name in a directory where the plain name exists. */

@@ -10,24 +10,27 @@
  * therefore avoid it if the answer is the same for every horizon. Ops of releases up to 1.0 have no horizon, and see all
  * that this device still has.
  */
+import { isDeepStrictEqual } from 'node:util'
 import type { Time } from '../clock.js'
 import {
   INO_HIGH,
-  type BasedOp,
   type ChunkRef,
   type ContentOp,
   type CreateOp,
+  type FactualOp,
   type Op,
   type Rules,
   type SetAttrOp,
   type XattrOp,
 } from '../log/ops.js'
+import type { SeenPermissions } from '../log/rules.js'
 import type { Port } from '../util/port.js'
 import { earlierAttributes } from './earlier-attributes.js'
 import { earlierVersion, type EarlierVersion } from './earlier-version.js'
 import { permissionsOf, setMode } from './inode-permissions.js'
 import { NEVER_LINKED, ROOT_INO, type Inode } from './inode.js'
 import { LAST, type MergeOrder, type Position } from './merge-order.js'
+import { seenPermissions } from './merge/permission-changes.js'
 import type {
   Attributes,
   Choice,
@@ -56,7 +59,7 @@ export class HorizonState implements MergeState {
   readonly #order: Port<MergeOrder>
   /** The op that is being applied. */
   #id = 0
-  #op: BasedOp | undefined
+  #op: FactualOp | undefined
   #subject = 0
   #rules: Rules | undefined
   #position = LAST
@@ -71,7 +74,7 @@ export class HorizonState implements MergeState {
   }
 
   /** Call it before the rules get an op. */
-  begin(op: BasedOp, id: number, position: Position): void {
+  begin(op: FactualOp, id: number, position: Position): void {
     this.#id = id
     this.#op = op
     this.#subject = op.ino
@@ -105,6 +108,11 @@ export class HorizonState implements MergeState {
     return order.compare(id, this.#id) > 0 || this.#hides(id)
       ? undefined
       : (order.unsettled.opOf(id) ?? order.openOp(id))
+  }
+
+  rulesOf(id: number): Rules | undefined {
+    const op = this.opOf(id)
+    return op && 'rules' in op ? op.rules : undefined
   }
 
   viewOf(id: number): View | undefined {
@@ -142,6 +150,19 @@ export class HorizonState implements MergeState {
 
   unseenPlacements(ino: number): number[] {
     return this.#order.to.unsettled.placementsBefore(this.#noted(ino), this.#id)
+  }
+
+  unseenSuccessions(ino: number): number[] {
+    return this.#order.to.unsettled.successionsBefore(this.#noted(ino), this.#id)
+  }
+
+  unseenReliances(dir: number): number[] {
+    return this.#order.to.unsettled.reliancesBefore(this.#noted(dir), this.#id)
+  }
+
+  predecessorOf(ino: number): number {
+    const succession = this.#known(this.#order.to.unsettled.namings.successionsBy(this.#noted(ino), this.#id)).at(0)
+    return succession === undefined ? 0 : this.rulesOf(succession)!.predecessor!.ino
   }
 
   hasUnseenRepeat(id: number): boolean {
@@ -260,6 +281,12 @@ export class HorizonState implements MergeState {
 
   permissionsOf(inode: Inode): Permissions {
     return permissionsOf(this.#tree, inode)
+  }
+
+  hasOtherPermissions(ino: number, seen: SeenPermissions): boolean {
+    this.#rows.recorder?.uses.write(ino)
+    const inode = this.#rows.get(ino)
+    return !!inode && !isDeepStrictEqual(seenPermissions(this.permissionsOf(inode)), seen) && this.#exists(inode)
   }
 
   setMode(inode: Inode, mode: number): void {

@@ -10,6 +10,8 @@ export interface Namings {
   /** Those that put a name into the directory `dir`. */
   in(dir: number, id: number): number[]
   attributeChangesOf(ino: number, id: number): number[]
+  /** Those that give the new file `ino` the name of another. A new op of this device has no need of them, and gets none. */
+  successionsBy(ino: number, id: number): number[]
 }
 
 /** The ops that are not final yet on this device. */
@@ -26,6 +28,10 @@ export interface UnsettledOps {
   nameChangesBefore(ino: number, id: number): number[]
   /** The same for the ops that create or rename `ino`. */
   placementsBefore(ino: number, id: number): number[]
+  /** The same for the ops that give the name of `ino` to a new file. */
+  successionsBefore(ino: number, id: number): number[]
+  /** The same for the ops that list `dir` among their unions. */
+  reliancesBefore(dir: number, id: number): number[]
   /** The same for the appends that repeat or move the lines with this origin. */
   repeatsBefore(origin: number, id: number): number[]
   readonly namings: Namings
@@ -70,7 +76,9 @@ export const NO_ORDER: MergeOrder = {
     choicesBefore: () => [],
     nameChangesBefore: () => [],
     placementsBefore: () => [],
+    successionsBefore: () => [],
+    reliancesBefore: () => [],
     repeatsBefore: () => [],
-    namings: { of: () => [], in: () => [], attributeChangesOf: () => [] },
+    namings: { of: () => [], in: () => [], attributeChangesOf: () => [], successionsBy: () => [] },
   },
 }

@@ -21,6 +21,7 @@ import { INO_HIGH, type BasedOp, type ChunkRef, type ContentOp, type CreateOp, t
 import { ACL_ACCESS } from './acl.js'
 import { MergeChoices } from './merge/choices.js'
 import { MergeCopies } from './merge/copies.js'
+import { inheritPermissions, restrictReplaced } from './merge/inherited-permissions.js'
 import { MergeJoinedLogs } from './merge/joined-logs.js'
 import { isJoined, withoutHeld } from './merge/lines.js'
 import { linkedCopies, listCopies, listIfMarked } from './merge/listing.js'
@@ -35,6 +36,7 @@ import { MergeSaves } from './merge/saves.js'
 import { WAS_APPENDED_TO, type Appendix, type MergeInode as Inode, type MergeState, type Outcome, type View } from './merge/state.js'
 import type { MergeSteps } from './merge/steps.js'
 import { restoreTwin } from './merge/twins.js'
+import { keepUnionPrivacy } from './merge/union-privacy.js'
 import { MergeVersions } from './merge/versions.js'
 import { MergeWrites, type Write } from './merge/writes.js'
 
@@ -79,8 +81,12 @@ export class Merge {
     const linked = linkedCopies(this.#state, op)
     const overridden = this.#moves.overridden(op, view)
     const left = op.type === 'rename' || op.type === 'link' ? this.#joinedLogs.separate(op, view) : []
+    // Other files that get the written lines become as private as this one.
+    if (op.type === 'content') keepUnionPrivacy(this.#state, op)
     const outcome = this.#apply(op, id, chunkNumber, view)
     if (outcome !== '') return outcome
+    if (op.rules?.predecessor) inheritPermissions(this.#state, op.rules.predecessor)
+    keepUnionPrivacy(this.#state, op)
     const time = op.type === 'content' ? op.ctime : op.time
     for (const logs of left) this.#joinedLogs.settle(logs, id, time)
     listCopies(this.#state, op, id, linked)
@@ -289,6 +295,7 @@ export class Merge {
     // Who took its last name had seen what it holds: that need not be kept.
     const wasGone = inode.nlink === 0
     const write: Write = { op, id, view, chunkNumber, isSuperseded: wasGone }
+    if (this.#state.isMerge4) restrictReplaced(this.#state, inode)
     if (op.basis && !op.unnamed) {
       const log = op.appends && this.#logs.successorOf(inode, op.basis, view)
       // Both get the lines: a program may still have the file open.

@@ -331,6 +331,8 @@ export class Rows {
     this.#aliasesOf.set(target, (this.#aliasesOf.get(target) ?? new Set<number>()).add(ino))
   }
 
+  get hasAliases(): boolean { return this.#aliases.size > 0 }
+
   /** The numbers that stand for a directory, also through one another. */
   aliasesOf(ino: number): number[] {
     const all = [ino]

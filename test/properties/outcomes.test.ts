@@ -215,6 +215,13 @@ test('a device that knew of the union has changed both folders, and may rely on 
   t.is(foldersAfter(`${start}, 1 create d/f, 1 write d/f, 2 mv d e`), 'd=700:0 e=700:0')
 })
 
+test("root's private folder keeps out the owner of its namesake, unless root gives it to that user", (t) => {
+  const theirs = '1 mkprivate d, 1 chown d 5, 2 mkprivate d, 2 create d/f, 2 write d/f'
+  t.is(foldersAfter(theirs), 'd=700:0')
+  t.is(foldersAfter(`${theirs}, 2 chown d 5`), 'd=700:5')
+  t.is(foldersAfter(`${theirs}, 2 chown d 6`), 'd=700:0')
+})
+
 test('the namesakes that stay united keep each other private', (t) => {
   const start = '1 mkdir d, 2 mkdir d, 3 mkprivate d, 3 create d/f, 3 write d/f, 3 chown d 6'
   t.is(foldersAfter(`${start}, 1 mv d e`), 'd=700:6 e=755:0')

@@ -22,6 +22,7 @@ import { MUTATIONS, type Mutation } from './mutation-list.js'
 const TESTS = [
   'properties/outcomes',
   'properties/joined-logs',
+  'properties/inherited-permissions',
   'properties/reviewed-loss',
   'properties/loss',
   'unit/private-merges',

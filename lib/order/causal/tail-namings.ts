@@ -1,5 +1,5 @@
 /** Finds the ops that have changed names or attributes and are not final. Few merges ask, so it reads entries on demand. */
-import { INO_HIGH } from '../../log/ops.js'
+import { INO_HIGH, isBased } from '../../log/ops.js'
 import type { Namings } from '../../tree/merge-order.js'
 import { placementsBy, removedBy } from '../../tree/merge/placements.js'
 import type { PlacedRecords } from './placed-records.js'
@@ -15,6 +15,7 @@ export class TailNamings implements Namings {
   readonly #byInode: Index = new Map()
   readonly #byDirectory: Index = new Map()
   readonly #attributeChanges: Index = new Map()
+  readonly #successions: Index = new Map()
   /** For each log, the last entry that was read. */
   readonly #read = new Map<number, number>()
 
@@ -35,8 +36,13 @@ export class TailNamings implements Namings {
     return this.#before(this.#attributeChanges, ino, id)
   }
 
+  successionsBy(ino: number, id: number): number[] {
+    return this.#timeline.findOp(id) ? this.#before(this.#successions, ino, id) : []
+  }
+
   clear(): void {
-    for (const map of [this.#byInode, this.#byDirectory, this.#attributeChanges, this.#read]) map.clear()
+    for (const map of [this.#byInode, this.#byDirectory, this.#attributeChanges, this.#successions, this.#read])
+      map.clear()
   }
 
   #before(index: Index, ino: number, id: number): number[] {
@@ -61,6 +67,7 @@ export class TailNamings implements Namings {
       }
       if (removedBy(op) !== 0) add(this.#byInode, removedBy(op), id)
       if (op.type === 'setattr' || op.type === 'xattr') add(this.#attributeChanges, op.ino, id)
+      if (isBased(op) && op.rules?.predecessor) add(this.#successions, op.rules.predecessor.successor, id)
     }
     this.#read.set(entry.inc, entry.seq)
   }

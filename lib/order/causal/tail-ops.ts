@@ -1,5 +1,5 @@
 /** Looks up the ops that are not final on this device. */
-import { INO_HIGH, type Op } from '../../log/ops.js'
+import { INO_HIGH, isBased, type Op } from '../../log/ops.js'
 import { placementsBy } from '../../tree/merge/placements.js'
 import { replacementBy } from '../../tree/merge/saves.js'
 import type { Choice, Replacement, View } from '../../tree/merge/state.js'
@@ -21,8 +21,19 @@ export class TailOps implements UnsettledOps {
   readonly #choices: ByInode<Choice> = new Map()
   readonly #nameChanges: ByInode<{ id: number }> = new Map()
   readonly #placements: ByInode<{ id: number }> = new Map()
+  readonly #successions: ByInode<{ id: number }> = new Map()
+  readonly #reliances: ByInode<{ id: number }> = new Map()
   /** By origin instead. */
   readonly #repeats: ByInode<{ id: number }> = new Map()
+  readonly #indexes = [
+    this.#replacements,
+    this.#choices,
+    this.#nameChanges,
+    this.#placements,
+    this.#successions,
+    this.#reliances,
+    this.#repeats,
+  ]
   /** For each log, the range of entries that was read into these maps. */
   readonly #read = new Map<number, { from: number; to: number }>()
   /** The entry that is being applied, whose context the tables may not have yet. */
@@ -71,6 +82,14 @@ export class TailOps implements UnsettledOps {
     return this.#unseenBefore(this.#placements, ino, id).map((placement) => placement.id)
   }
 
+  successionsBefore(ino: number, id: number): number[] {
+    return this.#unseenBefore(this.#successions, ino, id).map((succession) => succession.id)
+  }
+
+  reliancesBefore(dir: number, id: number): number[] {
+    return this.#unseenBefore(this.#reliances, dir, id).map((reliance) => reliance.id)
+  }
+
   repeatsBefore(origin: number, id: number): number[] {
     return this.#unseenBefore(this.#repeats, origin, id).map((repeat) => repeat.id)
   }
@@ -78,7 +97,7 @@ export class TailOps implements UnsettledOps {
   /** Call this when entries have become final. */
   settled(): void {
     this.namings.clear()
-    for (const index of [this.#replacements, this.#choices, this.#nameChanges, this.#placements, this.#repeats]) {
+    for (const index of this.#indexes) {
       for (const [ino, all] of index) {
         for (const id of all.keys()) if (this.isFinal(id)) all.delete(id)
         if (all.size === 0) index.delete(ino)
@@ -87,15 +106,7 @@ export class TailOps implements UnsettledOps {
   }
 
   clear(): void {
-    for (const map of [
-      this.#replacements,
-      this.#choices,
-      this.#nameChanges,
-      this.#placements,
-      this.#repeats,
-      this.#read,
-    ])
-      map.clear()
+    for (const map of [...this.#indexes, this.#read]) map.clear()
     this.namings.clear()
     this.#current = undefined
   }
@@ -129,8 +140,11 @@ export class TailOps implements UnsettledOps {
   #readEntry(entry: PlacedEntry): void {
     if (entry.count === 0) return
     this.#records.opsOf(entry).forEach((op, i) => {
-      if (!('basis' in op) || !op.basis) return
+      if (!isBased(op)) return
       const id = entry.inc * INO_HIGH + entry.first + i
+      if (op.rules?.predecessor) add(this.#successions, op.rules.predecessor.ino, { id })
+      for (const { numbers } of op.rules?.unions ?? []) for (const dir of numbers) add(this.#reliances, dir, { id })
+      if (!op.basis) return
       if (op.type === 'rename' || op.type === 'unlink') add(this.#nameChanges, op.ino, { id })
       if (op.type === 'rename' && op.over !== 0) add(this.#nameChanges, op.over, { id })
       if (op.type !== 'link') for (const { ino } of placementsBy(op, id)) add(this.#placements, ino, { id })

@@ -12,11 +12,14 @@ import { markOf, placementsOf, wasRemoved } from './placements.js'
 import { Sides, type Side } from './sides.js'
 import type { Conflict, Entry, MergeInode, MergeState, Place } from './state.js'
 import type { MergeSteps } from './steps.js'
+import { keepUnionPrivacy } from './union-privacy.js'
 
 /** The namesake of a moved directory waits under a conflict name until `place` is free. */
 export interface Waiting {
   halves: Halves
   place: Place
+  /** The unseen ops that have relied on the permissions of a union. */
+  reliances: Set<number>
 }
 
 /** A united directory that has become two, of which `united` has all names at first. */
@@ -65,8 +68,9 @@ export class MergeNamesakes {
   }
 
   /** After the rename: gives a namesake the name that the move has freed. */
-  settle({ halves, place }: Waiting, id: number, time: Time): void {
+  settle({ halves, place, reliances }: Waiting, id: number, time: Time): void {
     const state = this.#state
+    for (const op of reliances) keepUnionPrivacy(state, state.opOf(op))
     const [dir, parent] = [halves.dirs.left, state.get(place.parent)!]
     if (dir.nlink === 0) return
     if (!state.at(parent, place.name)) {
@@ -89,7 +93,8 @@ export class MergeNamesakes {
     for (const halves of all) for (const below of this.#distribute(halves, time)) all.push(below)
     for (const halves of all.slice(1).reverse())
       for (const side of BOTH) this.#removeIfAbandoned(halves, side, id, time)
-    return { halves: top, place }
+    const reliances = all.flatMap(({ dirs }) => BOTH.flatMap((side) => state.unseenReliances(dirs[side].ino)))
+    return { halves: top, place, reliances: new Set(reliances) }
   }
 
   /** Makes an alias a directory again, which has no name yet. */

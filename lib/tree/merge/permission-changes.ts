@@ -4,9 +4,10 @@
  * changed, so it needs no horizon.
  */
 import type { SetAttrOp, XattrOp } from '../../log/ops.js'
+import type { SeenPermissions } from '../../log/rules.js'
 import { blake3 } from '../../util/blake3.js'
 import { ACL_ACCESS, aclMode, chmodAcl } from '../acl.js'
-import { ALL_READERS, closedBy, closing, readingBits } from '../permissions.js'
+import { ALL_READERS, closedBy, closing, readingBits, type Permissions } from '../permissions.js'
 import { isCopyNumber } from './numbers.js'
 import { ceilingOf, withCeiling } from './privacy.js'
 import type { MergeInode, MergeState, Outcome } from './state.js'
@@ -20,6 +21,10 @@ export function changesPermissions(op: SetAttrOp | XattrOp): boolean {
 /** Identifies the entries of an ACL, leaving out the bits that the mode shows. It is 0 only if there is no ACL. */
 export function aclDigest(acl: Buffer | undefined): number {
   return acl ? blake3(chmodAcl(acl, 0)).readUInt32LE(0) || 1 : 0
+}
+
+export function seenPermissions({ mode, uid, gid, acl }: Permissions): SeenPermissions {
+  return { mode: mode & 0o777, uid, gid, acl: aclDigest(acl) }
 }
 
 /** `apply` makes a change as it is. */

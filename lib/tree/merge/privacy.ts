@@ -15,6 +15,7 @@ import { ROOT_INO, type MergeInode, type MergeState } from './state.js'
 
 /** The flags of a directory hold its ceiling from this bit on. */
 const CEILING_SHIFT = 3
+const ROOT_UID = 0
 const OWN_FOLDERS = Buffer.from('.dfs')
 
 /** The bits that a directory lacked when another was last merged into it. Changes to that other one cannot set them. */
@@ -34,12 +35,22 @@ export function uniteDirectories(state: MergeState, target: MergeInode, other: P
   if (!state.keepsPrivate) return true
   const own = state.permissionsOf(target)
   // Root creates the folders of a copy with mode 700 before it sets their owners, and dfs needs its own folders united.
-  const isExempt = other.uid === 0 || name.subarray(0, OWN_FOLDERS.length).equals(OWN_FOLDERS)
-  if (!isExempt && letsOwnerIn(own, other)) return false
+  const isExposed = letsOwnerIn(own, other) && !name.subarray(0, OWN_FOLDERS.length).equals(OWN_FOLDERS)
+  if (isExposed && other.uid !== ROOT_UID) return false
   state.touch(target)
+  if (isExposed && state.isMerge4) target.uid = ROOT_UID
   target.flags = withCeiling(target.flags, readingBits(own.mode) & ~own.mode)
   close(state, target, closedBy(own, other))
   return true
+}
+
+/** Before root gives its folder `alias` to `uid`: if the union has taken the directory from that user, it goes back. */
+export function returnToOwner(state: MergeState, dir: MergeInode, alias: number, uid: number | undefined): void {
+  if (uid === undefined || dir.ino === alias || dir.uid !== ROOT_UID || ceilingOf(dir) === 0) return
+  const creation = state.namingsOf(alias).at(0)
+  if (creation === undefined || state.attributesBefore(dir.ino, [creation])?.uid !== uid) return
+  state.touch(dir)
+  dir.uid = uid
 }
 
 /** Prepares `file` for getting the contents of `source`. Returns false if no mode can keep them private there. */
@@ -58,10 +69,17 @@ export function leaveDirectory(
   from: MergeInode | undefined,
   to: MergeInode,
 ): void {
-  if (!state.keepsPrivate || from === to) return
-  const closed = from
-    ? closedByFolders(state.permissionsOf(inode), upFrom(state, from), upFrom(state, to))
-    : ALL_READERS
+  if (state.keepsPrivate && from !== to) leaveFolders(state, inode, from && upFrom(state, from), to)
+}
+
+/** Keeps `inode`, which is in the directory `to`, as private as it was below the folders `left`. Either may be unknown. */
+export function leaveFolders(
+  state: MergeState,
+  inode: MergeInode,
+  left: Permissions[] | undefined,
+  to: MergeInode | undefined,
+): void {
+  const closed = left && to ? closedByFolders(state.permissionsOf(inode), left, upFrom(state, to)) : ALL_READERS
   close(state, inode, closed)
 }
 

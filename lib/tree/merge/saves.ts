@@ -17,6 +17,7 @@ import {
 } from '../../log/ops.js'
 import { sizeOf, slice } from './contents.js'
 import { isCopyNumber, opOfSpare, spareOf } from './numbers.js'
+import { leaveDirectory } from './privacy.js'
 import {
   authorOf,
   type Content,
@@ -146,6 +147,9 @@ export class MergeSaves {
     const collision = state.conflictOf(inode.ino)
     const backups = places.filter(({ op }) => !editor.sees(Math.abs(op)) || Math.abs(op) === collision?.op)
     const standIn = backups.length > 0 ? this.#standIn(inode, replacement) : undefined
+    // The device that has moved the file may write to it in its new folder.
+    const left = inode.nlink === 0 ? [state.graveOf(inode)] : backups
+    for (const place of state.isMerge4 ? left : []) leaveDirectory(state, inode, state.get(place?.parent ?? 0), dir)
     if (standIn && collision) state.setConflict(standIn.ino, collision)
     for (const place of standIn ? backups : []) {
       const [parent, name] = [state.get(place.parent)!, place.name]

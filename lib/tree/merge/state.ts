@@ -7,7 +7,8 @@
  */
 import type { Time } from '../../clock.js'
 import type { DfsErrorCode } from '../../errors.js'
-import type { ChunkRef, ContentOp, CreateOp, Op, SetAttrOp, XattrOp } from '../../log/ops.js'
+import type { ChunkRef, ContentOp, CreateOp, Op, Rules, SetAttrOp, XattrOp } from '../../log/ops.js'
+import type { SeenPermissions } from '../../log/rules.js'
 import type { Inode } from '../inode.js'
 import type { Permissions } from '../permissions.js'
 
@@ -119,6 +120,7 @@ export interface MergeState {
   readonly isReordered: boolean
   isBeforeHorizon(op: number): boolean
   opOf(id: number): Op | undefined
+  rulesOf(id: number): Rules | undefined
   viewOf(id: number): View | undefined
   /** The origin of an op that appends (lib/log/origin.ts). */
   originOf(id: number): number | undefined
@@ -132,6 +134,12 @@ export interface MergeState {
   unseenNameChanges(ino: number): number[]
   /** The same for the ops that create or rename it. */
   unseenPlacements(ino: number): number[]
+  /** The same for the ops that give its name to a new file, and state it as the predecessor. */
+  unseenSuccessions(ino: number): number[]
+  /** The same for the ops that list this number among their unions. */
+  unseenReliances(dir: number): number[]
+  /** The file whose name an earlier op has given to the new file `ino`, or 0. It reads every op, so use it rarely. */
+  predecessorOf(ino: number): number
   /** Whether an earlier op that the append `id` had not seen repeats or moves its lines. */
   hasUnseenRepeat(id: number): boolean
   /** All earlier ops that give `ino` a name or take one, in their order. It reads every op, so use it rarely. */
@@ -171,6 +179,8 @@ export interface MergeState {
   /** Whether the rules in privacy.ts apply to the current op. */
   readonly keepsPrivate: boolean
   permissionsOf(inode: MergeInode): Permissions
+  /** False if the inode does not exist. The op depends on all others that use the inode, even if they only read it. */
+  hasOtherPermissions(ino: number, seen: SeenPermissions): boolean
   /** Also adjusts the ACL. */
   setMode(inode: MergeInode, mode: number): void
   copyXattrs(from: MergeInode, to: MergeInode): void

@@ -50,6 +50,10 @@ export const FAMILIES: Record<string, Family> = {
     start: `${FILE}, 1 sync, 1 write f 2, 2 write f 3`,
     calls: 'chmod f 0o600, chmod f 0o755, write f, mv 0 g, chmod 0 0o644',
   },
+  'private-saves': {
+    start: `${FILE} &, 1 create g &, 1 write g &, 1 mkprivate d`,
+    calls: 'chmod f 0o600, share f 5, write f, mv g f, mv f d/f, create f',
+  },
   repacks: {
     start: `${FILE} &, 1 download f &, 1 download f`,
     calls: 'repack f, patch f, shorten f, rm f, mv f g',

@@ -1,9 +1,9 @@
 /**
- * Checks that no device lets more users read a marker than could where it was written. The exceptions are the gaps that
- * docs/internals/merging.md states under "Permissions".
+ * Checks that no device lets more users read a marker than could where it was written. The exception is a file or folder
+ * that somebody opens on purpose (docs/internals/merging.md, "Permissions").
  */
 import type { Device } from './device.js'
-import { describeUsers, EVERYBODY, type Named, type Users } from './view.js'
+import { describeUsers, type Named, type Users } from './view.js'
 
 export const MOVES = new Set(['mv', 'swap', 'ln'])
 
@@ -34,14 +34,10 @@ interface Creation {
 interface Marker extends Access {
   /** The file to which it was written, and the folders above that. */
   home: string[]
-  /** Those folders and their namesakes, as far as its author knew them. */
-  united: string[]
   /** The files and folders in which it has been. */
   ids: Set<string>
   /** The openings that its author knew of. They have no effect beyond the permissions that the author saw. */
   known: Set<Opening>
-  /** The users who may also read it in a conflict copy. */
-  inCopies: Users
 }
 
 export class Exposure {
@@ -49,29 +45,24 @@ export class Exposure {
   readonly #markers = new Map<number, Marker[]>()
   readonly #openings: Opening[] = []
   readonly #creations = new Map<string, Creation>()
-  readonly #copies = new Set<string>()
-  /** By device and id, the users whom a conflict copy has admitted since the device last changed its permissions. */
-  readonly #copyAccess = new Map<string, Users>()
-  /** By id, the users whom a change of the file's ACL or owner has shut out. Its copies do not follow such a change. */
-  readonly #shutOut = new Map<string, Users>()
+  /** By device and path, the file that was there last. */
+  readonly #holders = new Map<string, string>()
+  /** For each file, those whose path it has taken. A save gets the permissions that somebody gives to them. */
+  readonly #predecessors = new Map<string, Set<string>>()
 
   created(d: Device, seq: number, { id, path }: Named): void {
     this.#creations.set(id, { path, log: d.id, seq })
   }
 
   /** A device has written `text` to the file with these names. */
-  written(d: Device, text: number, names: Named[], isAppend: boolean): void {
+  written(d: Device, text: number, names: Named[]): void {
     const { id, admits } = names[0]
-    const paths = names[0].above.map((folder) => this.#creations.get(folder)?.path)
     const marker = {
-      // A change of its original may have closed a copy on this device only.
-      file: admits | (this.#copyAccess.get(`${d.id} ${id}`) ?? 0),
+      file: admits,
       path: reaching(names),
       home: [id, ...names[0].above],
-      united: [...this.#knownTo(d)].filter((one) => paths.includes(this.#creations.get(one)!.path)),
       ids: new Set(names.flatMap(({ above }) => [id, ...above])),
       known: new Set(this.#openings.filter(({ log, seq }) => log === d.id || d.head(log) >= seq)),
-      inCopies: isAppend ? (this.#shutOut.get(id) ?? 0) : 0,
     }
     this.#markers.set(text, [...(this.#markers.get(text) ?? []), marker])
   }
@@ -93,19 +84,13 @@ export class Exposure {
     const isStranger = (other: string): boolean =>
       path !== undefined && this.#creations.get(other)?.path === path && !known.has(other)
     this.#openings.push({ id, log: d.id, seq, isStranger, isMove: MOVES.has(action), isFolder, ...access })
-    const [shutOut, key] = [was[0].admits & ~admits, `${d.id} ${id}`]
-    this.#copyAccess.set(key, (this.#copyAccess.get(key) ?? 0) & ~shutOut)
-    if (action !== 'chmod') this.#shutOut.set(id, (this.#shutOut.get(id) ?? 0) | shutOut)
   }
 
   /** Throws if one of the device's names shows a marker to a stranger. */
   check(d: Device, names: Named[]): void {
     for (const name of names) {
       const { path, id, above, admits } = name
-      if (path.includes('(conflict')) {
-        this.#copies.add(id)
-        this.#copyAccess.set(`${d.id} ${id}`, (this.#copyAccess.get(`${d.id} ${id}`) ?? 0) | admits)
-      }
+      if (!name.isFolder) this.#noteHolder(d, name)
       for (const text of name.lines.filter(Boolean)) {
         let strangers = admits & name.reachedBy
         for (const marker of this.#markers.get(text) ?? []) {
@@ -118,17 +103,24 @@ export class Exposure {
     }
   }
 
+  #noteHolder(d: Device, { path, id }: Named): void {
+    const former = this.#holders.get(`${d.id} ${path}`)
+    this.#holders.set(`${d.id} ${path}`, id)
+    if (former === undefined || former === id) return
+    const earlier = [former, id].flatMap((one) => [...(this.#predecessors.get(one) ?? [])])
+    this.#predecessors.set(id, new Set([former, ...earlier]))
+  }
+
   /** The files and folders whose creation a device has seen. */
   #knownTo(d: Device): Set<string> {
     return new Set([...this.#creations].flatMap(([id, { log, seq }]) => (log === d.id || d.head(log) >= seq ? id : [])))
   }
 
-  #readersOf({ file, path, home, united, ids, known, inCopies }: Marker, { id, above }: Named): Users {
+  #readersOf({ file, path, home, ids, known }: Marker, { id, above }: Named): Users {
     for (const opening of this.#openings) {
       if (known.has(opening)) continue
-      // The move has parted folders whose union the author knew, and they have their own modes again.
-      if (opening.isMove && united.includes(opening.id) && united.some(opening.isStranger)) path = EVERYBODY
-      if (!ids.has(opening.id)) continue
+      const isInherited = !opening.isMove && [...ids].some((one) => this.#predecessors.get(one)?.has(opening.id))
+      if (!ids.has(opening.id) && !isInherited) continue
       // A move takes along nothing of a namesake that its device did not know.
       if (opening.isMove && !opening.isFolder && opening.isStranger(home[0])) continue
       // A folder that has parted from its namesake has no say in the files of that.
@@ -136,7 +128,7 @@ export class Exposure {
       file |= opening.file
       path |= opening.path
     }
-    return (this.#copies.has(id) ? file | inCopies : file) & path
+    return file & path
   }
 }
 

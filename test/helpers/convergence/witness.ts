@@ -67,13 +67,13 @@ export class Witness {
     // A write or a link has given a name to an unnamed file, or to a conflict copy that a merge had removed.
     for (const text of was.length === 0 && is.length > 0 ? is[0].lines.filter(Boolean) : []) {
       this.#owed.add(text)
-      if (action === 'ln') this.#exposure.written(d, text, is, false)
+      if (action === 'ln') this.#exposure.written(d, text, is)
     }
     if (WRITES.has(action)) {
       this.#writes.set(Number(argument), (this.#writes.get(Number(argument)) ?? 0) + 1)
       if (was.length > 0) this.#owed.add(Number(argument))
       if (was.length > 0) this.#attachments.written(Number(argument), was[0])
-      if (wasAt.length > 0) this.#exposure.written(d, Number(argument), wasAt, action === 'append')
+      if (wasAt.length > 0) this.#exposure.written(d, Number(argument), wasAt)
     }
     if (is.length > 0 && (OVERWRITES[action] || action === 'download')) this.#exposure.kept(is[0])
     if (CHANGES_ACCESS.has(action)) this.#exposure.changed(d, seq, action, wasAt, orFormer(is))
