@@ -77,7 +77,7 @@ function filesOf(room) {
 /** The merge rules, and the modules without state that they may use. Everything else reaches them through MergeState. */
 const MERGE_RULES = '^lib/tree/merge(\\.ts$|/)'
 const STATELESS =
-  '^lib/(limits|log/(basis|facts|fields|ops)|tree/(acl|companions|conflict-name|permissions)|util/(blake3|search))\\.ts$'
+  '^lib/(limits|log/(basis|facts|fields|ops|rules)|tree/(acl|companions|conflict-name|permissions)|util/(blake3|search))\\.ts$'
 const TYPES = '^lib/(clock|errors)\\.ts$'
 const INODE = '^lib/tree/inode\\.ts$'
 

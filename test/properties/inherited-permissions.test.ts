@@ -99,7 +99,7 @@ test('a version that was written in a private folder comes back private', (t) =>
 test('contents stay private if the union of two folders that protected them parts', (t) => {
   const [mine, theirs] = ['1 mkdir d, 1 create d/f, 1 write d/f 1', '2 mkprivate d']
   for (const calls of ['2 write d/f 2', '2 create d/g, 2 write d/g 2', '2 create g, 2 write g 2, 2 mv g d/g']) {
-    t.execution(() => permissionsAfter(`${mine}, ${theirs}, 2 pull 1, ${calls}, 1 mv d e`))
+    t.ok(permissionsAfter(`${mine}, ${theirs}, 2 pull 1, ${calls}, 1 mv d e`).includes('2=6'), 'the witness checks who reads it')
     t.ok(permissionsAfter(`${mine}, ${theirs}, 2 pull 1, 1 mv d e, ${calls}`).includes('2=600'), calls)
     t.ok(permissionsAfter(`${mine}, 2 pull 1, 2 chmod d 0o700, ${calls}, 1 mv d e`).includes('2=644'), 'no union')
   }

@@ -114,7 +114,7 @@ test('past files and listings show the former mode', async (t) => {
   await drive.chmod('/d/e/f', 0o644)
   t.is((await (await drive.openThen('/d/e/f', atMs)).stat()).mode & 0o777, 0o600)
   const modes: number[] = []
-  for await (const { stats } of drive.opendirThen('/d/e', atMs)) modes.push(stats!.mode & 0o777)
+  for await (const { stats } of drive.opendirThen('/d/e', atMs)) modes.push(stats.mode & 0o777)
   t.alike(modes, [0o600])
 })
 
