@@ -5,13 +5,18 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { sealOf } from '../lib/keys/keyfile.js'
 import { findOrUnlockSecret, findSecret, keyringRefusal, unlockSecret } from '../lib/keys/keyring.js'
 import { canAsk } from './ask.js'
-import type { Context } from './context.js'
 import { typedKey } from './typed-key.js'
 
 const FIRST_POLL_MS = 250
 const LONGEST_POLL_MS = 10_000
 /** A login unlocks the keyring soon after services have started. An automatic login does not, so dfs asks then. */
 const LOGIN_MS = 30_000
+
+/** The part of a command's context that these functions use. */
+interface Context {
+  readonly config: { readonly store: string }
+  notice(text: string): void
+}
 
 /** Undefined unless the keyring has sealed the store. */
 export async function keyringIdOf(store: string): Promise<string | undefined> {
