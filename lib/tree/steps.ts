@@ -56,15 +56,16 @@ export function stepsOf(op: Op, id: number, record: UndoRecord, tMs: number): St
   const how = howOf(op)
   const known = new Set<number>()
   const written = writtenBy(op, id, record)
+  const parted = partedBy(op, record)
   const contents = new Map<number, ContentStep>()
   for (const im of record) {
     if (im.t === 'inode') {
       if (known.has(im.ino)) continue
       known.add(im.ino)
       if (isBirth(im, record)) out.push({ what: 'birth', ino: im.ino, op: id, tMs, how, after: written.includes(im.ino) ? id : 0 })
-      else if ((written.includes(im.ino) || isEmptiedBy(op, im)) && im.row && !(im.row[FLAGS]! & NEVER_LINKED)) {
+      else if ((written.includes(im.ino) || parted.has(im.ino) || isEmptiedBy(op, im)) && im.row && !(im.row[FLAGS]! & NEVER_LINKED)) {
         const row = im.row
-        contents.set(im.ino, { what: 'content', ino: im.ino, op: id, tMs, version: row[VERSION]!, after: op.type === 'create' ? 0 : id, size: row[SIZE]!, mtime: row[MTIME]!, mtimeNs: row[MTIME_NS]!, extents: new Map() })
+        contents.set(im.ino, { what: 'content', ino: im.ino, op: id, tMs, version: row[VERSION]!, after: op.type === 'create' ? 0 : parted.get(im.ino) ?? id, size: row[SIZE]!, mtime: row[MTIME]!, mtimeNs: row[MTIME_NS]!, extents: new Map() })
       }
     } else if (im.t === 'dentry') {
       // An op may come to a name twice: what it found first is what was there.
@@ -92,6 +93,15 @@ function writtenBy(op: Op, id: number, record: UndoRecord): number[] {
   if (op.type !== 'content') return []
   const appended = op.appends ? record.flatMap((im) => (im.t === 'run' && im.op === id && !im.old ? im.ino : [])) : []
   return appended.length > 0 ? appended : [op.ino]
+}
+
+/** The logs whose lines a move has parted (merge/joined-logs.ts), each with the version that it has afterwards. */
+function partedBy(op: Op, record: UndoRecord): Map<number, number> {
+  const versions = new Map<number, number>()
+  if ((op.type !== 'rename' && op.type !== 'link') || !op.rules?.isMerge4) return versions
+  for (const im of record) if (im.t === 'run') versions.set(im.ino, 0)
+  for (const im of record) if (im.t === 'inode' && im.row && versions.has(im.ino)) versions.set(im.ino, im.row[VERSION]!)
+  return versions
 }
 
 /** A removed file that comes back too late is created again under its number, and starts without content. */

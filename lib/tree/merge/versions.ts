@@ -173,6 +173,8 @@ export class MergeVersions {
     const root = state.rootOf(inode)
     const taken = this.#take(inode, isRemoved)
     if (taken.some(({ op }) => op === inode.version)) inode.version = state.runs(inode).at(-1)?.op ?? root
+    // The history takes the resulting version from the last image of the inode (lib/tree/steps.ts).
+    if (taken.length > 0) state.touch(inode)
     return taken
   }
 
@@ -184,6 +186,7 @@ export class MergeVersions {
       inode.flags |= WAS_APPENDED_TO
       inode.version = run.op
     }
+    if (runs.length > 0) this.#state.touch(inode)
   }
 
   /** Appends runs again, after a write that had not seen them. */
