@@ -1,14 +1,15 @@
 /**
- * The functions of node:fs for files in a store. They differ only for root in another user's store: whatever it creates
- * belongs to the owner of the folder, and it follows none of that user's links (held-path.ts). The owner is changed only
- * for a file or folder that has just been created or copied, by a path that the user cannot redirect. The test
- * unit/store-fs keeps other code from using the originals.
+ * The functions of node:fs for files in a store. They write to no file through a symlink, because the store may have come
+ * from somebody else. Otherwise they differ only for root in another user's store: whatever it creates belongs to the owner
+ * of the folder, and it follows none of that user's links (held-path.ts). The owner is changed only for a file or folder
+ * that has just been created or copied, by a path that the user cannot redirect. The test unit/store-fs keeps other code
+ * from using the originals.
  */
 import * as fs from 'node:fs'
 import * as promises from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import { promisify } from 'node:util'
-import { codeOf } from '../errors.js'
+import { codeOf, fail } from '../errors.js'
 import { Held, holdFolder, isRoot, linkRefused, type Owner } from './held-path.js'
 
 const { O_CREAT, O_DIRECTORY, O_EXCL, O_NOFOLLOW, O_RDONLY, O_WRONLY } = fs.constants
@@ -43,6 +44,8 @@ class Access {
     const { at, owner } = this.entry(path)
     if (rootsOwn.size >= MAX_REMEMBERED || at !== path) rootsOwn.clear()
     if (at === path) rootsOwn.add(dirname(path))
+    if (!owner && !isRead && fs.lstatSync(at, { throwIfNoEntry: false })?.isSymbolicLink())
+      throw fail('EACCES', `${path} is a symlink, and dfs does not write through one; remove it`)
     if (!owner) return [at, flags]
     const isText = typeof flags === 'string'
     if (isText ? /[wa]/.test(flags) : flags & O_CREAT)

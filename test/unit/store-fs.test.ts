@@ -102,6 +102,19 @@ test("a link to the owner's own folder works, and the lock of the store holds", 
   t.ok(fs.readFileSync('/proc/locks', 'utf8').includes(`:${ino} `), 'the kernel still has the lock')
 })
 
+test("a link in a store does not make dfs write to a shell's startup file", async (t) => {
+  const dir = scratchDir(t)
+  const [link, profile] = [join(dir, 'daemon.log'), join(dir, 'profile')]
+  fs.symlinkSync(profile, link)
+  for (const write of [
+    () => store.openSync(link, 'a'),
+    () => store.writeFileSync(link, 'touch x'),
+    () => store.copyFile(process.execPath, link),
+  ])
+    t.is(await codeOf(write), 'EACCES')
+  t.absent(fs.existsSync(profile))
+})
+
 /** Code that changes files outside a store, or creates the folder of a new store, which belongs to its creator. */
 const OUTSIDE = [
   /^lib\/(transfer|service\/systemd)\//,
