@@ -25,6 +25,7 @@ import { fail } from './errors.js'
 import { enrollGuest, enrollInvited } from './invite/enroll.js'
 import { Invitations } from './invite/invitations.js'
 import { LocalFolders } from './local/local-folders.js'
+import { ReplayFailure } from './log/intents/trial.js'
 import { checkKey } from './membership/key-checks.js'
 import { followRecoveryKeys } from './membership/recovery-keys.js'
 import { TreeChecks } from './maintenance/comparison/tree-checks.js'
@@ -99,6 +100,13 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   /** The drive in a store that was opened for it: that is closed if this fails. */
   static over(opened: StoreDirectory, options: OpenOptions = {}): Promise<Drive> {
+    return Drive.#over(opened, options).catch((error: unknown) => {
+      if (!(error instanceof ReplayFailure)) throw error
+      return Drive.open(opened.dir, { ...options, unlocked: { keys: opened.keys, device: opened.device } })
+    })
+  }
+
+  static #over(opened: StoreDirectory, options: OpenOptions): Promise<Drive> {
     const life = lifetimeOf(opened)
     return life.open(async () => {
       if (!opened.keys.canRead) throw unreadable()

@@ -33,6 +33,7 @@ import type { VerifiedHead } from './replica/snapshot/manifest.js'
 import { pauseReason, type PausesHost } from './traffic/paused-devices.js'
 import type { TrafficRules } from './traffic/traffic-rules.js'
 import { within } from './util/wait.js'
+import { skippedWarnings } from './vfs/skipped-changes.js'
 import { DIVERGED, type Warnings } from './util/warnings.js'
 import { countAll, type Counts } from './store/counts.js'
 import { countMissing } from './maintenance/missing-chunks.js'
@@ -155,7 +156,7 @@ interface StatusHost extends DeviceList {
 
 export interface DriveStatusHost extends StatusHost, Pick<FreeableHost, 'chunks' | 'collector'> {
   /** Absent where a device has no mounts. */
-  readonly local?: { status(): Promise<DriveStatus['local']>; readonly tracked: { warnings(): Promise<string[]> } }
+  readonly local?: { status(): Promise<DriveStatus['local']>; skippedWarnings(): Promise<string[]>; readonly tracked: { warnings(): Promise<string[]> } }
   /** Absent in the simulator. */
   readonly treeChecks?: { differences(): TreeDifference[] }
   readonly offlineWork: { readonly notices: Pick<Notices, 'summaries'> }
@@ -294,6 +295,7 @@ async function count(d: DriveStatusHost, mayRepeat = true): Promise<Counts & { d
 }
 
 export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
+  const skipped = [...skippedWarnings(d), ...await d.local?.skippedWarnings() ?? []]
   const [strays, local, split = [], conflicts] = await Promise.all([strayFindings(d.dir, d.mountpoints, d.clock.nowMs()), d.local?.status(), d.local?.tracked.warnings(), d.allConflicts.counts()])
   const reftables = await d.repositories.withReftables()
   const shortage = await shortageWithRemedy(d)
@@ -303,7 +305,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const common = await commonStatus(d, d.order.voter)
   const backups = d.backupJobs.list()
   const mailboxes = d.mailboxJobs.list()
-  const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : []), ...(d.replica.removedLogs.hasRejected && !d.membership.isRemoved ? [HAS_REJECTED] : []), ...backupWarnings(backups), ...(local?.isDamaged ? [LOCAL_DAMAGED] : []), ...split]
+  const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : []), ...(d.replica.removedLogs.hasRejected && !d.membership.isRemoved ? [HAS_REJECTED] : []), ...backupWarnings(backups), ...(local?.isDamaged ? [LOCAL_DAMAGED] : []), ...split, ...skipped]
   // This note and the one about history stay for long, so they do not count as problems.
   const { copyNote } = d.replica
   const history = d.historyBudget.status()

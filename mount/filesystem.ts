@@ -457,11 +457,10 @@ export class Filesystem implements Operations {
     if (what !== 0 && what !== FALLOC_ZERO_RANGE && (what !== FALLOC_PUNCH_HOLE || !keep)) return E.ENOTSUP
     // Nothing is set aside ahead: content is stored where it is sealed, not where it was. The room is checked.
     if (what === 0) space.take(length, files.dirtyBytes)
-    else files.punch(inode, offset, end)
-    if (!keep && end > inode.size) files.truncate(inode, end, true)
-    else files.touch(inode)
+    const punched = what === 0 ? undefined : files.punch(inode, offset, end)
+    const sized = !keep && end > inode.size ? files.truncate(inode, end, true) : files.touch(inode)
     this.#kernel.changed(inode.ino, offset, 0)
-    return this.#killed(inode, caller)
+    return punched || sized ? Promise.all([punched, sized]).then(() => this.#killed(inode, caller)) : this.#killed(inode, caller)
   }
 
   lseek(ino: number, _fh: number, offset: number, whence: number): Reply<{ offset: number }> {

@@ -2,9 +2,10 @@
 import { servicesOf } from '../order-services/services-of.js'
 import type { OrderOptions, OrderServices } from '../order-services/order-services.js'
 import { Alarm } from '../util/alarm.js'
-import { openContent, recover, type Content, type ContentOptions } from './content.js'
+import { openContent, type Content, type ContentOptions } from './content.js'
 import type { Disk } from './disk.js'
 import { openMetadata, startMetadata, type Metadata, type MetadataOptions } from './metadata.js'
+import { recover } from './recover.js'
 import { openUpkeep, type Upkeep, type UpkeepOptions } from './upkeep.js'
 
 /** Retry interval while the order engine defers upkeep. */

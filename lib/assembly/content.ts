@@ -1,11 +1,10 @@
 /** The content layer: open files, flushing, reading, and the POSIX calls on top of them. */
-import { fail } from '../errors.js'
 import { SourceSlot, type ChunkSource } from '../file/fetch.js'
 import { Files } from '../file/files.js'
 import { FlushEngine } from '../file/flush.js'
-import { opOfAppends, opOfWrite } from '../file/lost-writes.js'
 import { NamedContent } from '../file/named-content.js'
 import { ReadEngine } from '../file/read.js'
+import { RecordedChanges } from '../file/recorded-changes.js'
 import { SyncedAppends } from '../file/synced-appends.js'
 import { UnflushedFiles } from '../file/unflushed-files.js'
 import { READ_DEADLINE_MS } from '../limits.js'
@@ -13,6 +12,7 @@ import { ChunkSealer } from '../seal/chunk.js'
 import type { SealPool } from '../seal/pool.js'
 import { Arrivals } from '../swarm/chunks/received-chunks.js'
 import { Receipts } from '../swarm/receipts.js'
+import type { Inode } from '../tree/inode.js'
 import { ContentHashes } from '../vfs/content-hashes.js'
 import { revealEdits } from '../vfs/hidden-edits.js'
 import { MergedFiles } from '../vfs/merged-files.js'
@@ -55,6 +55,7 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
     'disk',
     keys.epochs.changed.on(() => {
       for (const part of [pool, sealer]) part.setKeys(keys.forWorkers())
+      journal.intents.renewKey()
     }),
   )
   const source = new SourceSlot(options.source ?? null)
@@ -82,6 +83,9 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   })
   const named = new NamedContent({ space, engine, replica, flusher })
   files.connect(flusher, named, new SyncedAppends({ flusher, journal, space, timers }))
+  const isSpecial = (inode: Inode): boolean =>
+    posix.views.to.divertsWrites(inode) || replica.localLog.isTakenBack(inode.ino)
+  files.recorder = new RecordedChanges({ files, journal, timers, isSpecial })
   const posix: Posix = new Posix({
     tasks: below.tasks,
     keys,
@@ -139,24 +143,4 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
     unfinished,
     readDeadlineMs,
   }
-}
-
-/** Applies the changes that only the redo file has after a crash. Call it before any part starts. */
-export function recover(parts: Disk & Metadata & Content): void {
-  const {
-    platform: { redoPath },
-    journal,
-    replica,
-  } = parts
-  if (redoPath)
-    journal.recover(
-      redoPath,
-      (op, id) => replica.redo(op, id),
-      (write) => opOfWrite(parts, write),
-      (write) => {
-        const op = opOfAppends(parts, write)
-        const outcome = op && replica.engine.ownLog!.submitNow(op)
-        if (outcome) throw fail('STORE_DAMAGED', `the redo file ${redoPath} does not match the index (${outcome})`)
-      },
-    )
 }

@@ -5,6 +5,7 @@ import { formerIndexIn, type FormerIndex } from '../join/resync.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { setIncarnation } from '../keys/keyfile.js'
 import { Checkpointer } from '../log/checkpoint.js'
+import { DiskRingFile, INTENTS_FILE, type RingFile } from '../log/intents/ring-file.js'
 import type { Journal } from '../log/journal.js'
 import { checkIndexAside } from '../maintenance/index-check.js'
 import type { ScrubParts } from '../maintenance/scrub.js'
@@ -23,6 +24,8 @@ export interface Platform {
   readonly redoPath: string | undefined
   /** Replaces the target of every mailbox. */
   readonly mailboxBackend?: Backend | undefined
+  /** Undefined if there is no intent ring, so that a change is safe only after its commit. */
+  openRing(): RingFile | undefined
   makeFaultLog(): FaultLog
   makeSpace(parts: SpaceParts): Space
   makeSealPool(keys: DriveKeys): SealPool
@@ -44,6 +47,7 @@ export function systemPlatform(dir: string, clock: Clock = new SystemClock(), fa
     clock,
     timers: systemTimers,
     redoPath: join(dir, 'redo'),
+    openRing: () => new DiskRingFile(join(dir, INTENTS_FILE)),
     makeFaultLog: () => faultLog ?? new FaultLog(dir, clock),
     makeSpace: (parts) => new Space(dir, parts),
     makeSealPool: (keys) => new SealPool(keys.forWorkers()),

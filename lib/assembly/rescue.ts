@@ -19,10 +19,11 @@ import { storedSegments } from '../store/object-table.js'
 import { openSegments, syncPath } from '../store/segments/directory.js'
 import { fsyncPath } from '../util/fsync-path.js'
 import { Lifetime } from '../util/lifetime.js'
-import { openContent, recover } from './content.js'
+import { openContent } from './content.js'
 import { openDisk, type OpenStore } from './disk.js'
 import { openMetadata } from './metadata.js'
 import { systemPlatform } from './platform.js'
+import { recover } from './recover.js'
 import { copyFile, mkdirSync as mkdirInStore, rmSync } from '../util/store-fs.js'
 
 /** The files of a store that a copy cannot use, and what they hold. */
@@ -76,7 +77,7 @@ async function fill(copy: { dir: string; keys: DriveKeys; device: Device }, opti
   const { dir, keys, device } = copy
   const { source } = options
   const clock = new SystemClock()
-  const metadata = ['index.db', 'index.db-wal', 'redo'].filter((name) => existsSync(join(source, name)))
+  const metadata = ['index.db', 'index.db-wal', 'redo', 'intents'].filter((name) => existsSync(join(source, name)))
   await copyFiles(metadata, dir, options)
   const db = Database.open(join(dir, 'index.db'))
   try {
@@ -91,7 +92,7 @@ async function fill(copy: { dir: string; keys: DriveKeys; device: Device }, opti
     const segments = readdirSync(join(source, 'segments')).map((name) => join('segments', name))
     await copyFiles(segments, dir, options)
     fsyncPath(join(dir, 'segments'))
-    await replayRedo({ ...copy, db })
+    await recoverCopy({ ...copy, db })
 
     // The copy keeps only the read-only key, which may have been removed.
     if (keys.canWrite && membership.digest && membership.standing.isOpen)
@@ -114,17 +115,17 @@ async function copyFiles(names: string[], dir: string, { source, onProgress, sig
   }
 }
 
-/** Applies what was synced just before a crash. The entry gets an invalid signature, but no other device will see it. */
-async function replayRedo(opened: Omit<OpenStore, 'store'>): Promise<void> {
+/** Applies what was written just before a crash. The entry gets an invalid signature, but no other device will see it. */
+async function recoverCopy(opened: Omit<OpenStore, 'store'>): Promise<void> {
   const { dir, keys, db } = opened
   const life = new Lifetime()
   await life.open(() => {
     const store = life.own('disk', openSegments(dir, keys.driveId, storedSegments(db)))
     const disk = openDisk(systemPlatform(dir), { ...opened, store }, life)
     const metadata = { ...disk, ...openMetadata(disk, {}) }
-    recover({ ...metadata, ...openContent(metadata, {}) })
+    recover({ ...metadata, ...openContent(metadata, {}) }, true)
     return Promise.resolve()
   })
   await life.close()
-  rmSync(join(dir, 'redo'), { force: true })
+  for (const name of ['redo', 'intents']) rmSync(join(dir, name), { force: true })
 }

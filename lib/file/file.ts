@@ -8,6 +8,7 @@
  * Flushes of one file are applied in the order in which they were taken, so that
  * after a crash the file holds a prefix of its writes.
  */
+import type { Mark } from '../log/intents/unflushed-changes.js'
 import type { Inode } from '../tree/inode.js'
 import { DirtyMap, type DirtyRange } from './dirty.js'
 import type { RemoteRuns } from './prefetch/remote-runs.js'
@@ -23,6 +24,8 @@ export interface FileFlush {
   appendedAt?: number | undefined
   /** It has what the redo file has of the file up to this record. */
   readonly journaledTo?: number
+  /** It has these changes of the intent ring. */
+  readonly mark?: Mark | undefined
   /** Its op is on its way to the quorum, before all that comes from here on. */
   isSubmitted?: boolean
   /** It completes a version that its writers have closed. */

@@ -11,7 +11,7 @@
  * move (`rebase`).
  */
 import { DfsError, fail, isDfsError } from '../errors.js'
-import type { Clock, Timers } from '../clock.js'
+import type { Clock, Time, Timers } from '../clock.js'
 import { knob } from '../knobs.js'
 import { MAX_FILE_BYTES } from '../limits.js'
 import { copyInto } from '../util/block-pool.js'
@@ -20,6 +20,7 @@ import type { Inode } from '../tree/inode.js'
 import type { Space } from '../store/space.js'
 import { OpenFile, type FileFlush } from './file.js'
 import { FlushSchedule, SMALL_CLOSED_BYTES } from './flush-schedule.js'
+import type { RecordedChanges } from './recorded-changes.js'
 import { noteWritten, unjournaledOf } from './unjournaled.js'
 import { SLAB_BYTES, SlabPool, type Slab } from './slab.js'
 import { Signal } from '../util/signal.js'
@@ -110,6 +111,7 @@ export class Files {
   readonly saving = new Signal<[ino: number, event: SaveEvent]>()
   named: NamedFiles | null = null
   appends: JournaledAppends | null = null
+  recorder: RecordedChanges | null = null
 
   constructor(o: FilesHost) {
     this.#host = o
@@ -212,7 +214,7 @@ export class Files {
 
   /**
    * Takes all of `data` (copied before it returns). A promise means: taken, but
-   * answer the writer only when it settles, since too much waits for the disk.
+   * answer the writer only when it settles, since too much waits for the disk, or the intent ring could not take it.
    * Throws EFBIG, ENOSPC. `answer` may be called before the bytes are copied: nothing fails or waits after that.
    */
   write(inode: Inode, off: number, data: Uint8Array, answer?: () => void): void | Promise<void> {
@@ -232,9 +234,10 @@ export class Files {
     const end = off + data.length
     if (end > MAX_FILE_BYTES) throw fail('EFBIG', `file too large: the maximum size is ${MAX_FILE_BYTES} bytes`)
     try {
-      this.#space.take(data.length, this.#dirtyBytes)
+      if (!this.recorder?.replaying) this.#space.take(data.length, this.#dirtyBytes)
     } catch (error) {
-      const room = isDfsError(error, 'ENOSPC') ? this.#space.roomMaker.to.makeRoom(data.length) : undefined
+      const makeRoom = () => this.#space.roomMaker.to.makeRoom(data.length)
+      const room = isDfsError(error, 'ENOSPC') ? this.recorder?.shrinkRing()?.then((isMade) => isMade || makeRoom()) ?? makeRoom() : undefined
       const refuse = (): never => {
         this.saving.emit(inode.ino, 'refused')
         throw error
@@ -250,14 +253,18 @@ export class Files {
     // Without room, a flush would begin in the middle of this write.
     if (appends?.file?.inode === inode && !(this.#hasRoom(appends.file, data.length) && appends.mayAdd(data)))
       appends.submit()
-    const file = this.#change(inode, at === undefined && this.#host.engine.isShared ? 'append' : 'write')
-    const time = this.#clock.now()
-    if (answer && this.#hasRoom(file, data.length)) answer()
+    const kind = at === undefined && this.#host.engine.isShared ? 'append' : 'write'
+    const file = this.#change(inode, kind)
+    const time = this.#now()
+    // A flush that begins in the middle of the write must not count its record as done, so that comes last otherwise.
+    const isAnswered = answer && this.#hasRoom(file, data.length) && this.recorder?.record(file, kind, time, off, 0, data) !== false
+    if (isAnswered) answer()
     if (off < inode.size) inode.rewrites++
     this.#put(file, off, data)
     if (file.unjournaled) noteWritten(file, off, data.length)
     this.#stamp(file, time)
     file.nextWrite = end
+    if (!isAnswered && this.recorder?.record(file, kind, time, off, 0, data) === false) return this.recorder.flush(file)
     const dirty = file.dirty
     if (
       dirty.freshBytes >= FLUSH_BYTES ||
@@ -269,8 +276,8 @@ export class Files {
     if (this.#dirtyBytes > this.#limit) return this.#throttle(file)
   }
 
-  /** Sets the size; what is new reads as zeros. EFBIG. `isLeast`: the file is only made longer, and stays as it is where others did more. */
-  truncate(inode: Inode, size: number, isLeast = false): void {
+  /** Sets the size; what is new reads as zeros. EFBIG. `isLeast`: the file is only made longer, and stays as it is where others did more. A promise is as for `write`. */
+  truncate(inode: Inode, size: number, isLeast = false): Promise<void> | undefined {
     checkOffset(size)
     if (size > MAX_FILE_BYTES) throw fail('EFBIG', `file too large: the maximum size is ${MAX_FILE_BYTES} bytes`)
     if (size < inode.size) this.#schedule.beforeCut(this.#open.get(inode.ino))
@@ -282,13 +289,11 @@ export class Files {
       if (size < file.cut) file.cut = size
     } else if (this.cutsUnseen && !isLeast && size < file.cut) file.cut = size
     inode.size = size
-    file.unjournaled = null
-    file.resized = true
-    this.#stamp(file)
+    return this.#resized(file, 'truncate', size)
   }
 
   /** Makes [from, to) a hole, within the size. */
-  punch(inode: Inode, from: number, to: number): void {
+  punch(inode: Inode, from: number, to: number): Promise<void> | undefined {
     checkOffset(from)
     checkOffset(to)
     const file = this.#change(inode, 'write')
@@ -298,17 +303,24 @@ export class Files {
       this.#carve(file, from, end)
       file.dirty.insert({ off: from, len: end - from, slab: null, pos: 0, flush: null })
     }
-    file.unjournaled = null
-    file.resized = true
-    this.#stamp(file)
+    return this.#resized(file, 'punch', from, to)
   }
 
   /** The content counts as changed: mtime and ctime move. */
-  touch(inode: Inode): void {
-    const file = this.#change(inode, 'write')
+  touch(inode: Inode): Promise<void> | undefined {
+    return this.#resized(this.#change(inode, 'write'), 'touch')
+  }
+
+  #resized(file: OpenFile, kind: 'truncate' | 'punch' | 'touch', from = 0, to = 0): Promise<void> | undefined {
+    const time = this.#now()
     file.unjournaled = null
     file.resized = true
-    this.#stamp(file)
+    this.#stamp(file, time)
+    return this.recorder?.record(file, kind, time, from, to) === false ? this.recorder.flush(file) : undefined
+  }
+
+  #now(): Time {
+    return this.recorder?.replaying?.time ?? this.#clock.now()
   }
 
   /** Others have changed the file: what was appended and is not in the tree yet comes behind what that has now. */
@@ -333,6 +345,7 @@ export class Files {
     const file = this.#open.get(ino)
     if (!file || file.inode === to) return
     const from = file.inode
+    if (ino !== to.ino && this.recorder?.intents.changes.renumber(ino, to.ino)) this.recorder.intents.commitBeforeReply()
     this.#open.delete(ino)
     this.#open.set(to.ino, file)
     from.pins--
@@ -474,6 +487,8 @@ export class Files {
       this.#schedule.changed(file)
     } else {
       file.dirty.settle(flush)
+      // Its op may have bypassed the log.
+      if (flush.mark) this.recorder?.intents.cover(flush.mark)
     }
     for (const r of flush.ranges) if (r.slab) this.pool.release(r.slab)
     this.#dirtyBytes += file.dirty.bytes - before
@@ -514,6 +529,7 @@ export class Files {
     const file = this.#open.get(ino)
     if (!file) return
     this.named?.forget(file)
+    this.recorder?.intents.changes.drop(ino)
     this.#carve(file, 0, Infinity)
     this.taken(file)
     file.inode.pending = null
@@ -567,6 +583,7 @@ export class Files {
 
   /** The state of a file that is about to change. */
   #change(inode: Inode, kind: 'write' | 'append'): OpenFile {
+    this.recorder?.intents.secure()
     const known = this.#open.get(inode.ino)
     // A flush may end the state of a file that nobody has open.
     if (known?.isDirty) this.#flushBefore(known, kind)
@@ -592,7 +609,7 @@ export class Files {
   }
 
   /** The change is made: the times, and the file is due for a flush (one may have been taken half-way). */
-  #stamp(file: OpenFile, t = this.#clock.now()): void {
+  #stamp(file: OpenFile, t: Time): void {
     this.#schedule.changed(file)
     const i = file.inode
     i.mtime = t.sec

@@ -91,6 +91,7 @@ class Flush implements FileFlush {
   appendedAt: number | undefined
   again: number | undefined
   readonly journaledTo: number
+  readonly mark: FileFlush['mark']
   isSubmitted = false
   isClosed: boolean
   hasOp = false
@@ -101,8 +102,9 @@ class Flush implements FileFlush {
   /** Settles when it has ended. */
   ending: Promise<unknown> = Promise.resolve()
 
-  constructor(file: OpenFile) {
+  constructor(file: OpenFile, mark: FileFlush['mark']) {
     this.file = file
+    this.mark = mark
     this.cut = file.cut
     this.size = file.inode.size
     this.appendedAt = file.appendedAt
@@ -297,7 +299,7 @@ export class FlushEngine implements Flusher {
   }
 
   #take(file: OpenFile): Flush {
-    const flush = new Flush(file)
+    const flush = new Flush(file, this.#files.recorder?.intents.mark(file.inode.ino))
     flush.ranges = file.dirty.claim(flush)
     file.flushes = pushed(file.flushes, flush)
     this.#files.taken(file)
@@ -403,6 +405,7 @@ export class FlushEngine implements Flusher {
       mtime: { sec: inode.mtime, nsec: inode.mtimeNs },
       ctime: { sec: inode.ctime, nsec: inode.ctimeNs },
       isFlush: true,
+      mark: flush.mark,
     }
     flush.hasOp = true
     if (flush.isClosed) op.facts = CLOSED

@@ -300,7 +300,7 @@ function exchangeIndex(dir: string): void {
   renameSync(taken, index)
   fsyncPath(dir)
   // Of the index before.
-  rmSync(join(dir, 'redo'), { force: true })
+  for (const name of ['redo', 'intents']) rmSync(join(dir, name), { force: true })
 }
 
 /** When a store is opened: clears what is left of an attempt that did not come to its end. Gives the index of before, if what only it had is still to be done. */

@@ -182,7 +182,7 @@ export class FolderCopy {
           this.#job.onProgress?.({ phase: 'copying', done: this.#copiedBytes, total: this.bytes, unit: 'bytes' })
         }
       }
-      if (target.inode.size < size) to.files.truncate(target.inode, size)
+      if (target.inode.size < size) await to.files.truncate(target.inode, size)
     } catch (error) {
       throw isDfsError(error, 'EIO')
         ? fail('EIO', `cannot copy ${this.#pathOf(entry)}: ${error.message}`, error)

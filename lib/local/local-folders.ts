@@ -20,6 +20,7 @@ import { filesBelow } from '../tree/walk.js'
 import { Alarm } from '../util/alarm.js'
 import { Signal } from '../util/signal.js'
 import type { Warnings } from '../util/warnings.js'
+import { skippedWarnings } from '../vfs/skipped-changes.js'
 import type { PathApi } from '../vfs/path-api.js'
 import { DOTDOT, error, split, text } from '../vfs/paths.js'
 import { Anchors, type Anchor, type SharedSide } from './anchors.js'
@@ -138,6 +139,20 @@ export class LocalFolders<D extends LocalDrive> {
     if (counts.folders === 0) return undefined
     const { files, logicalBytes, dirtyBytes, damaged } = await this.opened.local.status()
     return { ...counts, files, bytes: logicalBytes, dirtyBytes, isDamaged: damaged > 0 }
+  }
+
+  /** The warning about changes in local folders that a crash has cost, if there are any. */
+  async skippedWarnings(): Promise<string[]> {
+    if (!this.opened || skippedWarnings(this.opened.local).length === 0) return []
+    const { local, anchors } = this.opened
+    const tops = (await anchors.list()).flatMap(({ ino, path }) => {
+      const top = local.tree.get(ino)
+      return top ? { inside: local.tree.dirPath(top), path: path.toString() } : []
+    })
+    return skippedWarnings(local, (path) => {
+      const top = tops.find(({ inside }) => `${path}/`.startsWith(`${inside}/`))
+      return top ? top.path + path.slice(top.inside.length) : path
+    })
   }
 
   /** Adds the check of the local store to the report of the shared drive. */

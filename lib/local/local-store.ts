@@ -13,11 +13,12 @@ import type { Replica } from '../replica/replica.js'
 import { Database } from '../store/index/database.js'
 import { isStore } from '../store/segments/directory.js'
 import { ROOT_INO } from '../tree/inode.js'
+import type { SkippedChangesHost } from '../vfs/skipped-changes.js'
 import { LOCAL_STORE, REMOVED_LOCAL_STORE } from './store-names.js'
 import type { Side } from './side.js'
 import { mkdirSync, rename, rm } from '../util/store-fs.js'
 
-export interface LocalDrive extends Side, Pick<DriveApi, 'status' | 'fsck' | 'gc' | 'close'> {
+export interface LocalDrive extends Side, SkippedChangesHost, Pick<DriveApi, 'status' | 'fsck' | 'gc' | 'close'> {
   readonly dir: string
   readonly journal: Pick<Journal, 'failed' | 'stopped'>
   readonly replica: Pick<Replica, 'localLog'>

@@ -40,6 +40,7 @@ export interface Committer {
   readonly incarnation: number
   readonly nextOpCounter: number
   readonly pending: Port<PendingContent>
+  readonly intents: { beforeRedo(): boolean }
   check(): void
   takeOwed(): void
   touched(): void
@@ -220,9 +221,14 @@ export class Durability {
 
   /** Prepares a record of the changes that the redo file lacks. Returns false if the record does not fit. */
   #record(writes: JournaledWrite[] = []): boolean {
+    if (!this.#p.redo.isOpen || !this.#journal.intents.beforeRedo()) return false
     const batch = this.#p.batch.forRedo(this.#journal.nextOpCounter)
     const room = this.#p.redo.record(batch, writes, this.#commits + 1, this.#durableCommit)
-    if (room === 'none') return false
+    if (room === 'none') {
+      // The ring has announced this record's number, so no other record may get it before a durable commit.
+      this.#journal.touched()
+      return false
+    }
     if (room === 'turned') this.#due = true
     // Deferred until after the reply to the caller.
     if (this.#due)

@@ -12,7 +12,8 @@ import { Pace } from '../util/adaptive-delay.js'
 import { Alarm } from '../util/alarm.js'
 import { CommitSize, type CommitRoom } from './commit-size.js'
 import { InMaking } from './in-making.js'
-import type { JournaledWrite, JournaledWrites } from './journaled-writes.js'
+import { Intents } from './intents/intents.js'
+import type { JournaledWrite, JournaledWrites, LostWrites } from './journaled-writes.js'
 import type { Log } from './log.js'
 import { firstInoCounter } from './first-ino-counter.js'
 import { INO_HIGH, type Op } from './ops.js'
@@ -79,6 +80,13 @@ export interface JournalParts extends OpBatchParts {
   batchesWrites?: () => boolean
 }
 
+/** The steps in which `recover` replays the intent ring. `redo` has the writes of the redo file, and `last` is its last record. */
+export interface IntentReplay {
+  ops(redo: LostWrites | undefined, last: number): void
+  files(redo: LostWrites | undefined): void
+  commit(): void
+}
+
 export type { EntryPlace }
 
 export class Journal {
@@ -114,6 +122,7 @@ export class Journal {
   readonly #redo: RedoTail
   readonly #batch: OpBatch
   readonly #durability: Durability
+  readonly intents: Intents
   /** As Durability.synced. */
   readonly synced: Durability['synced']
 
@@ -175,6 +184,7 @@ export class Journal {
     this.#commit = o.db.sql.prepare('COMMIT')
     this.#setCounters = o.db.sql.prepare('INSERT OR REPLACE INTO counter VALUES (?, ?, ?)')
     this.#batch = new OpBatch(o, o.incarnation)
+    this.intents = new Intents(this, { ...o, redo: this.#redo, batch: this.#batch })
     this.#durability = new Durability(this, {
       ...o,
       redo: this.#redo,
@@ -188,6 +198,9 @@ export class Journal {
 
   get stopped(): Error | null {
     return this.#stopped
+  }
+  get isTogether(): boolean {
+    return this.#isTogether
   }
   /** Local index of our own incarnation. */
   get incarnation(): number {
@@ -250,6 +263,7 @@ export class Journal {
     this.#batch.add(op)
     this.#nextOp++
     if (op.type === 'content') this.#redo.add(op)
+    this.intents.appended(op)
     if (this.#isLive) this.#making.note(op)
     this.#change(this.#isLive && this.#trickles.note(op, this.#timers.nowMs()))
     if (!this.#isTogether) this.#endIfFull()
@@ -260,7 +274,7 @@ export class Journal {
   #split(): void {
     this.#writeEntry()
     this.#isForced = true
-    this.#durability.changedWithoutOp()
+    this.#changedWithoutOp()
   }
 
   /** What `work` appends comes into one commit. It must not wait. */
@@ -343,7 +357,7 @@ export class Journal {
    * unnamed inodes that are gone), should a crash lose it. `incidental`: the same, and it is not worth a commit of its own.
    */
   touched(what: 'local' | 'derived' | 'incidental' = 'local'): void {
-    if (what === 'local') this.#durability.changedWithoutOp()
+    if (what === 'local') this.#changedWithoutOp()
     this.#change(what === 'incidental')
     if (this.#stopped) return
     this.#size.countRows(this.#rows.dirtyCount)
@@ -358,6 +372,11 @@ export class Journal {
         /* stopped; every caller learns from check() */
       }
     })
+  }
+
+  #changedWithoutOp(): void {
+    this.#durability.changedWithoutOp()
+    this.intents.block()
   }
 
   /** Whether the next small change to this file will wait for others. */
@@ -506,7 +525,7 @@ export class Journal {
       this.check()
       this.takeOwed()
       this.#writeEntry()
-      this.#durability.changedWithoutOp()
+      this.#changedWithoutOp()
       following()
     }
     this.commit()
@@ -528,6 +547,7 @@ export class Journal {
       this.#cut(this.#making.clear())
       this.#setCounters.run(this.incarnation, this.#nextOp, this.#nextIno)
       if (!this.#held) this.#redo.note(this.#mayBeBehind())
+      this.intents.note()
       this.#commit.run()
       this.#begin.run()
       this.#changed = false
@@ -590,7 +610,7 @@ export class Journal {
     const ops = this.#batch.takeBack()
     const first = (this.#nextOp -= ops.length)
     this.#redo.giveUp()
-    this.#durability.changedWithoutOp()
+    this.#changedWithoutOp()
     this.#change()
     return { ops, first }
   }
@@ -606,7 +626,7 @@ export class Journal {
       this.#nextOp = this.#nextIno = 1
       this.#batch.reset(incarnation)
       this.#redo.rebind()
-      this.#durability.changedWithoutOp()
+      this.#changedWithoutOp()
       this.#change()
     }
     const held = this.#held
@@ -618,50 +638,67 @@ export class Journal {
   // --- redo -----------------------------------------------------------------
 
   /**
-   * Once, before anything else: applies what the redo file at `path` has and the index has not, and uses the file from
-   * then on. `apply` applies an op of our own with its id; `written` makes the op of a write that had none, if its file is
+   * Once, before anything else: applies what the redo file at `path` and the intent ring have and the index has not, and uses
+   * them from then on. `apply` applies an op of our own with its id; `written` makes the op of a write that had none, if its file is
    * there, and `appended` submits one for appends on a drive with other devices. STORE_DAMAGED if one is refused that was not.
    */
   recover(
-    path: string,
+    path: string | undefined,
     apply: (op: Op, id: number) => string,
     written: (write: JournaledWrite) => Op | undefined,
     appended: (write: JournaledWrite) => void,
+    replay?: IntentReplay,
   ): void {
     const from = this.#nextOp
-    const lost = this.#redo.lost(path, from)
-    if (!lost) return
+    const lost = path === undefined ? undefined : this.#redo.lost(path, from)
     const redo = (op: Op) => {
-      const outcome = apply(op, this.newOpId())
+      const outcome = this.redo(op, apply)
       if (outcome !== '')
         throw fail(
           'STORE_DAMAGED',
           `the redo file ${path} does not match the index (${op.type}: ${outcome}); restore the store from a backup`,
         )
-      if (op.type === 'create' && Math.floor(op.ino / INO_HIGH) === this.incarnation && !isSpare(op.ino)) {
-        this.#nextIno = Math.max(this.#nextIno, (op.ino % INO_HIGH) + 1)
+    }
+    const together = (work: () => void) => {
+      this.#isTogether = true
+      try {
+        work()
+      } finally {
+        this.#isTogether = false
       }
-      this.append(op)
     }
     this.#isRecovering = true
-    lost.ops.forEach(redo)
-    for (const write of lost.writes) {
+    lost?.ops.forEach(redo)
+    together(() => replay?.ops(lost?.writes, lost?.last ?? 0))
+    for (const write of lost?.writes.all ?? []) {
       const op = written(write)
       if (op) redo(op)
     }
     // In one commit with the note that they are recovered: after another crash, they must not be appended again.
-    this.#isTogether = true
-    try {
-      lost.appends.forEach(appended)
-    } finally {
-      this.#isTogether = this.#isRecovering = false
-    }
-    if (this.#nextOp === from) return
-    this.#redo.recovered(lost.last)
-    noteRecovered(this.#db, { incarnation: this.incarnation, from, to: this.#nextOp - 1 })
-    this.commit()
+    together(() => {
+      lost?.writes.appends.forEach(appended)
+      if (lost) this.#redo.recovered(lost.last)
+      replay?.files(lost?.writes)
+    })
+    this.#isRecovering = false
+    const isRecovered = this.#nextOp > from
+    if (isRecovered) noteRecovered(this.#db, { incarnation: this.incarnation, from, to: this.#nextOp - 1 })
+    if (replay) replay.commit()
+    else if (isRecovered) this.commit()
+    if (!isRecovered) return
     this.#durability.cancelSync()
     this.#db.syncWalNow()
+  }
+
+  /** During `recover`: applies and appends an op that the index has lost, and returns its outcome. */
+  redo(op: Op, apply: (op: Op, id: number) => string): string {
+    const outcome = apply(op, this.newOpId())
+    if (outcome !== '') return outcome
+    if (op.type === 'create' && Math.floor(op.ino / INO_HIGH) === this.incarnation && !isSpare(op.ino)) {
+      this.#nextIno = Math.max(this.#nextIno, (op.ino % INO_HIGH) + 1)
+    }
+    this.append(op)
+    return ''
   }
 
   /** Commits, lets `work` run with no transaction open (a checkpoint), and starts the next. */
@@ -689,11 +726,14 @@ export class Journal {
   /** The last commit; the connection is left without a transaction. */
   close(): void {
     if (!this.#stopped) {
+      if (this.intents.hasSpareRecords) this.#changed = true
       this.commit()
       this.#commit.run()
       this.#hasLeftTransaction = true
       this.#stopped = new Error('closed')
+      this.intents.shrink()
     }
+    this.intents.close()
     this.#redo.close()
     this.#durability.cancelSync()
     this.#timer.cancel()

@@ -45,6 +45,19 @@ export class OpBatch {
     for (const chunk of chunksOf(op)) this.#chunks.push(chunk.id)
   }
 
+  get table(): readonly number[] {
+    return this.#table
+  }
+
+  /** The encoded ops from byte `start` on, followed by `next`, which is not added. Valid until the batch changes. */
+  encodedSince(start: number, next?: Op): Buffer {
+    const { length } = this.#ops
+    if (next) encodeOp(this.#ops, next, this.#codec)
+    const encoded = this.#ops.since(start)
+    this.#ops.truncate(length)
+    return encoded
+  }
+
   /** `nextOp` is the counter of the op after the batch. */
   forRedo(nextOp: number): Parameters<RedoTail['record']>[0] {
     return { opCount: this.count, nextOp, ops: this.#ops, table: this.#table }

@@ -19,6 +19,7 @@ import { Reader, Writer } from '../util/codec.js'
 import { decodeBasis, DIGEST_BYTES, encodeBasis, type Basis } from './basis.js'
 import { decodeFacts, encodeFacts, type Factual } from './facts.js'
 import { isMode, MAX_U32, nameFault } from './fields.js'
+import type { Mark } from './intents/unflushed-changes.js'
 import { decodeRules, encodeRules, FORMER_MODE, type Rules } from './rules.js'
 
 /** An op that may state its basis, and is then merged by the rules `saves`. */
@@ -130,6 +131,8 @@ export interface ContentOp extends Pick<SeenContent, 'beside'>, Based {
   moved?: readonly Lines[]
   /** Not in the log. It has what was written to the file up to this record of the redo file (journaled-writes.ts). */
   covers?: number
+  /** Not in the log. It has these changes of the intent ring (intents/unflushed-changes.ts). */
+  mark?: Mark | undefined
   /** Not in the log, except through the basis. A program appended these bytes, but they are not lines of text. */
   isRaw?: boolean
   /** Not in the log. Programs on this device can read these writes already. */

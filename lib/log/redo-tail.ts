@@ -23,8 +23,7 @@ export interface OpenBatch extends Pick<Batch, 'opCount' | 'table'> {
 /** The changes that the index lost in a crash. `last` is the number of the last record. */
 export interface Lost {
   ops: Op[]
-  writes: JournaledWrite[]
-  appends: JournaledWrite[]
+  writes: LostWrites
   last: number
 }
 
@@ -61,6 +60,10 @@ export class RedoTail {
   /** The number of the last record written. */
   get number(): number {
     return this.#last
+  }
+
+  get isOpen(): boolean {
+    return this.#file !== null
   }
 
   hasAll(opCount: number): boolean {
@@ -181,7 +184,7 @@ export class RedoTail {
       for (const write of record.writes) writes.add(write, record.number)
       if (record.firstOp === next) ops.push(...record.ops)
     }
-    return { ops, writes: writes.all, appends: writes.appends, last }
+    return { ops, writes, last }
   }
 
   /** Notes that the next commit covers all records up to `last`. */

@@ -13,6 +13,7 @@ declare module 'sodium-native' {
     crypto_generichash(out: Bytes, input: Bytes, key?: Bytes): void
     crypto_generichash_batch(out: Bytes, inputs: Bytes[], key?: Bytes): void
     crypto_kdf_derive_from_key(subkey: Bytes, subkeyId: number, context: Bytes, key: Bytes): void
+    crypto_aead_chacha20poly1305_ietf_encrypt(out: Bytes, plain: Bytes, ad: Bytes | null, nsec: null, nonce: Bytes, key: Bytes): number
     crypto_aead_xchacha20poly1305_ietf_encrypt(out: Bytes, plain: Bytes, ad: Bytes | null, nsec: null, nonce: Bytes, key: Bytes): number
     /** Throws when the tag does not match. */
     crypto_aead_xchacha20poly1305_ietf_decrypt(out: Bytes, nsec: null, sealed: Bytes, ad: Bytes | null, nonce: Bytes, key: Bytes): number

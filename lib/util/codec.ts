@@ -34,6 +34,11 @@ export class Writer {
     if (this.#buf.length > 1 << 20) this.#buf = Buffer.allocUnsafe(4096)
   }
 
+  /** Takes back what was written from `length` on. */
+  truncate(length: number): void {
+    this.#at = length
+  }
+
   byte(v: number): void {
     this.#room(1)
     this.#buf[this.#at++] = v

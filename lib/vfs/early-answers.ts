@@ -1,7 +1,7 @@
 /**
  * After a reply, a program takes a few microseconds to wake up and send its next request. So the reply is sent as soon
- * as the op is certain to succeed, and the remaining work overlaps with the wake-up. The difference is not observable,
- * because this thread does nothing else until the op is applied and logged.
+ * as the op is certain to succeed and is in the intent ring. The remaining work overlaps with the wake-up. That is not
+ * observable, because this thread does nothing else until the op is applied and logged.
  */
 import type { Journal } from '../log/journal.js'
 import type { Op } from '../log/ops.js'
@@ -11,7 +11,7 @@ import type { Outcome, Tree } from '../tree/tree.js'
 export interface EarlyAnswersHost {
   readonly tree: Pick<Tree, 'accepted'>
   readonly engine: Pick<OrderEngine, 'submit'>
-  readonly journal: Pick<Journal, 'stop'>
+  readonly journal: Pick<Journal, 'stop' | 'intents'>
 }
 
 export class EarlyAnswers {
@@ -25,7 +25,7 @@ export class EarlyAnswers {
     host.tree.accepted.on((op) => {
       if (op !== this.#op) return
       this.#op = undefined
-      this.#answer?.()
+      if (this.#answer && host.journal.intents.accepted(op)) this.#answer()
     })
   }
 

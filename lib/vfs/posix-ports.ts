@@ -37,6 +37,8 @@ export interface OpenViews {
   mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean
   received(changes: ChangeSet): void
   written(inode: Inode, op: ContentOp): Outcome | Promise<Outcome> | undefined
+  /** Whether `written` may do more with a flush of this inode than let it pass. */
+  divertsWrites(inode: Inode): boolean
   withCommit<T>(file: Inode, submit: () => T): T
   originalOf(ino: number): Inode | undefined
   isLocked(ino: number): boolean
@@ -70,6 +72,7 @@ export const NO_VIEWS: OpenViews = {
   isLocked: () => false,
   received: nothing,
   written: nothing,
+  divertsWrites: () => false,
   withCommit: (_file, submit) => submit(),
   originalOf: nothing,
   released: nothing,

@@ -86,6 +86,7 @@ export interface AttrChange {
 /** What a rename brings along without waiting for the disk: sealed on the spot, kept in the index. */
 const RENAME_INLINE_BYTES = 128 << 10
 const DAY_S = 86_400
+const NO_TIME = { sec: 0, nsec: 0 }
 
 export interface PosixHost extends OpenCopiesHost, SyncHost {
   readonly tasks: Tasks
@@ -171,6 +172,7 @@ export class Posix {
     if (!parent.isDir) return 'ENOTDIR'
     if (parent.nlink === 0) return 'ENOENT'
     this.#writable(parent)
+    journal.intents.unblock()
     this.#p.space.takeMeta()
     if (extra.target && extra.target.length > MAX_SYMLINK_BYTES) return 'ENAMETOOLONG'
     const fresh = freshAttributes(this.#p, parent, mode, umask, owner, extra.access)
@@ -229,9 +231,17 @@ export class Posix {
     const op: LinkOp = { type: 'link', ino, parent: parentIno, name: copyOf(name), time: this.#p.clock.now() }
     if (facts) op.facts = facts
     this.saves.linking(op, inode, program)
-    const go = () => after(inode.nlink > 0 ? this.#p.engine.submit(op) : this.introduce(inode, parentIno, op.name, op.facts), () => inode)
+    const go = () => after(inode.nlink > 0 ? this.#p.engine.submit(op) : this.#linkUnnamed(inode, op), () => inode)
     const wait = this.#before(ino, inode.nlink > 0, mayLag)
     return wait ? wait.then(go) : go()
+  }
+
+  /** The intent ring has no record of what was written to it while the link was waiting. */
+  #linkUnnamed(inode: Inode, op: LinkOp): Soon<Outcome> {
+    const { files, journal } = this.#p
+    const outcome = this.introduce(inode, op.parent, op.name, op.facts)
+    const file = outcome === '' && journal.intents.isOn ? files.find(inode.ino) : undefined
+    return (file?.isDirty ? files.recorder?.flush(file)?.then(() => outcome) : undefined) ?? outcome
   }
 
   /** Gives a first name to an inode that others have never heard of: it is logged as made now, with what the tree has of it. */
@@ -358,6 +368,7 @@ export class Posix {
     const { tree, files, journal } = this.#p
     const inode = tree.get(ino)
     if (!inode) return 'ENOENT'
+    let truncated: Promise<void> | undefined
     // Permissions belong to the file, whichever version it shows.
     const file = this.#fileBehind(inode)
     if (file !== inode && change.size === undefined && !change.mtime && !change.atime) {
@@ -374,11 +385,11 @@ export class Posix {
       // The truncation would take effect later, while the rest of the program's work fails.
       if (this.#p.engine.isRefusing && inode.nlink > 0) return 'EROFS'
       if (change.size > inode.size) this.#p.space.takeMeta()
-      files.truncate(inode, change.size)
+      truncated = files.truncate(inode, change.size)
     }
     // A write that is replayed after a crash would bring its own time back.
     const wait = change.mtime && journal.writes.has(ino) ? files.leaveJournal(ino, RENAME_INLINE_BYTES) : undefined
-    if (wait) return wait.then(() => this.#setattr(inode, change))
+    if (wait || truncated) return Promise.all([wait, truncated]).then(() => this.#setattr(inode, change))
     return this.#setattr(inode, change)
   }
 
@@ -436,6 +447,17 @@ export class Posix {
 
   /** The attributes of a frozen file are set on the file in the tree, too. */
   #submitAttributes(op: SetAttrOp | XattrOp): Soon<Outcome> {
+    const outcome = this.#applyAttributes(op)
+    if (outcome !== '' || op.type !== 'setattr' || !op.mtime) return outcome
+    // A replay of the file's unflushed writes would bring their own time back.
+    const { recorder } = this.#p.files
+    const file = this.#p.files.find(op.ino)
+    if (!file || !recorder) return outcome
+    recorder.intents.secure()
+    return recorder.recordEvent(file, 'date', op.mtime) ? outcome : recorder.flush(file)?.then(() => outcome) ?? outcome
+  }
+
+  #applyAttributes(op: SetAttrOp | XattrOp): Soon<Outcome> {
     const original = this.views.to.originalOf(op.ino)
     const { engine, replica, tree } = this.#p
     // Others hear of it with the name.
@@ -576,7 +598,10 @@ export class Posix {
   }
 
   /** The file's writers have finished, so other devices may take what it has now for a whole version. */
-  finish(file: OpenFile): void { recordClose(this.#p, file) }
+  finish(file: OpenFile): void {
+    if (file.version === 'open') this.#p.files.recorder?.recordEvent(file, 'close', NO_TIME)
+    recordClose(this.#p, file)
+  }
 
   /** A handle is closed, which was opened to write or not. */
   release(file: OpenFile, mayWrite: boolean): void {

@@ -12,6 +12,7 @@
  *   could not be delivered is forgotten here.
  */
 import { isDfsError } from '../../lib/errors.js'
+import { prepareReply } from '../../lib/util/before-reply.js'
 import { Views } from '../../lib/util/views.js'
 import { EINTR, EINVAL, EIO, ENAMETOOLONG, ENOENT, ENOSYS, ERANGE, errnoOf } from '../errno.js'
 import { READ_IN_ADDON, type Attr, type Caller, type Created, type Notifier, type Opened, type Operations, type Reply, type SetAttr } from '../operations.js'
@@ -137,6 +138,7 @@ export class Session {
     let reply: number
     try {
       reply = this.#dispatch(this.#in, this.#base, lo, hi, length)
+      prepareReply()
     } catch (error) {
       reply = this.#error(lo, hi, this.#errno(error, this.#in[this.#base + In.OPCODE]!))
     }

@@ -3,6 +3,7 @@
  * Each module has a header of its own, and includes only the headers of the modules that it uses.
  */
 #include "replay.h"
+#include "ring.h"
 #include "seal.h"
 #include "send.h"
 #include "session.h"
@@ -27,6 +28,7 @@ NAPI_MODULE_INIT() {
   session_init(env, exports);
   system_init(env, exports);
   seal_init(env, exports);
+  ring_init(env, exports);
   send_init(env, exports);
   replay_init(env, exports);
   return exports;

@@ -8,24 +8,12 @@
  */
 #include "seal.h"
 
-#include <dlfcn.h>
+#include "openssl.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 enum { AD = 40, LAST = 38, KEY = 32, HASH = 32, NONCE = 12 };
-/* EVP_CTRL_AEAD_GET_TAG and EVP_CTRL_AEAD_SET_TAG of openssl/evp.h */
-enum { GET_TAG = 0x10, SET_TAG = 0x11 };
-
-typedef struct evp_cipher_ctx_st cipher;
-static struct {
-  cipher *(*new)(void);
-  void (*free)(cipher *);
-  const void *(*chacha)(void);
-  int (*init)(cipher *, const void *type, void *engine, const uint8_t *key, const uint8_t *nonce, int encrypt);
-  int (*control)(cipher *, int type, int length, void *bytes);
-  int (*update)(cipher *, uint8_t *out, int *length, const uint8_t *in, int in_length);
-  int (*final)(cipher *, uint8_t *out, int *length);
-} evp;
 
 /* Each JavaScript thread has its own. */
 typedef struct ciphers { cipher *sealing, *opening; } ciphers;
@@ -190,23 +178,6 @@ static void free_ciphers(void *data) {
   if (own->sealing != NULL) evp.free(own->sealing);
   if (own->opening != NULL) evp.free(own->opening);
   free(own);
-}
-
-static bool find_openssl(void) {
-  const struct { const char *name; void *place; } functions[] = {
-    { "EVP_CIPHER_CTX_new", &evp.new }, { "EVP_CIPHER_CTX_free", &evp.free }, { "EVP_chacha20_poly1305", &evp.chacha },
-    { "EVP_CipherInit_ex", &evp.init }, { "EVP_CIPHER_CTX_ctrl", &evp.control }, { "EVP_CipherUpdate", &evp.update },
-    { "EVP_CipherFinal_ex", &evp.final },
-  };
-  for (size_t i = 0; i < sizeof functions / sizeof *functions; i++) {
-    void *found = dlsym(RTLD_DEFAULT, functions[i].name);
-    if (found == NULL) {
-      memset(&evp, 0, sizeof evp);
-      return false;
-    }
-    memcpy(functions[i].place, &found, sizeof found);
-  }
-  return true;
 }
 
 void seal_init(napi_env env, napi_value exports) {

@@ -14,7 +14,7 @@ export async function drive(t: Assert): Promise<{
   open(path?: string): Promise<Drive>
   /** Saves the index as it is on disk now. `of` selects another store. */
   keep(of?: string): void
-  /** Copies the store as a power cut would leave it, with all index changes since `keep` lost. Returns the path. */
+  /** Copies the store as a power cut would leave it, without the intent ring and the index changes since `keep`. Returns the path. */
   cut(name: string, of?: string): Promise<string>
 }> {
   const dir = scratchDir(t)
@@ -41,7 +41,7 @@ export async function drive(t: Assert): Promise<{
     },
     cut: async (name: string, of = store) => {
       const path = join(dir, name)
-      cpSync(of, path, { recursive: true, filter: (f) => !/index\.db|lock/.test(f) })
+      cpSync(of, path, { recursive: true, filter: (f) => !/index\.db|lock|intents/.test(f) })
       for (const f of ['index.db', 'index.db-wal']) copyFileSync(join(kept, f), join(path, f))
       return path
     },

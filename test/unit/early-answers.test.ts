@@ -41,7 +41,11 @@ class Program {
 }
 
 async function program(t: Assert): Promise<Program> {
-  return new Program(await (await drive(t)).open())
+  const d = await (await drive(t)).open()
+  // The history stores its clock with the first change. No early answer is possible until that is committed.
+  await d.mkdir('/first')
+  await d.rm('/first', { recursive: true })
+  return new Program(d)
 }
 
 test('create, write and rename are answered early, and done when they return', async (t) => {

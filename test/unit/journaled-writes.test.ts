@@ -56,7 +56,7 @@ for (const seed of IS_LONG ? Array.from({ length: 40 }, () => randomInt(1e9)) : 
           const size = below(now.length + 1000)
           const next = Buffer.alloc(size)
           now.copy(next)
-          d.files.truncate(inode, size)
+          void d.files.truncate(inode, size)
           known.push(next)
         } else if (dice < 80) {
           void d.files.flushAll()
@@ -205,4 +205,14 @@ test('a store that was killed with a redo file of version 2 opens whole; one of 
     (await contentOf(d, '/log')).toString(),
     `begun\n${Array.from({ length: 20 }, (_, i) => `line ${i}\n`).join('')}`,
   )
+})
+
+test('a store that was killed with an intent ring of version 1 opens whole', async (t) => {
+  const dir = scratchDir(t)
+  await must('tar', ['-xJf', join(REPOSITORY, 'test/fixtures/intents-1/store.tar.xz'), '-C', dir])
+  const d = await Drive.open(join(dir, 'store'))
+  t.teardown(() => d.close(), { force: true, order: -1 })
+  const contents = await Promise.all(['dirty', 'inline', 'segment', 'last'].map((name) => contentOf(d, `/dir/${name}`)))
+  t.alike(contents.map(String), ['committed before the commit, and after it', 'inline', 's'.repeat(50_000), 'last'])
+  t.is((await d.stat('/dir/dirty')).mtimeMs, 5000)
 })

@@ -139,7 +139,7 @@ test('a clone shows one instant, with unflushed writes, whatever happens afterwa
   await open.truncate(400_000)
   await open.write(100, Buffer.from('not flushed'))
   await open.write(500_000, Buffer.from('after a hole'))
-  drive.files.punch(drive.tree.get((await open.stat()).ino)!, 200_000, 300_000)
+  void drive.files.punch(drive.tree.get((await open.stat()).ino)!, 200_000, 300_000)
   const instant = new Instant(drive, treeSealer(drive.keys))
   t.teardown(() => instant.close(), { order: -2 })
   const before = await describeTree(drive)

@@ -140,7 +140,7 @@ export class TreeClone {
     for (const { off, len, data } of this.#instant.writes(inode)) {
       const copy = tree.get(ino)!
       if (data) await files.write(copy, off, data)
-      else files.punch(copy, off, off + len)
+      else await files.punch(copy, off, off + len)
     }
     const file = files.find(ino)
     if (file) await files.flush(file)

@@ -36,7 +36,7 @@ const FILES = [
     'alerts.failed',
     ...withTemporary('alerts.json'),
   ],
-  ...['quorum', 'backend-cache', 'backup-scratch', 'thumbnails', 'redo', LOCAL_STORE, REMOVED_LOCAL_STORE],
+  ...['quorum', 'backend-cache', 'backup-scratch', 'thumbnails', 'redo', 'intents', LOCAL_STORE, REMOVED_LOCAL_STORE],
   ...['anew.db', 'before.db', 'index.db'].flatMap(withJournals),
 ]
 const SEGMENT_FILE = /^(\d{8,}\.seg|clean\.json(\.new)?)$/

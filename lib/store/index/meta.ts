@@ -31,6 +31,10 @@ export interface Meta {
   redo_session: Buffer
   /** Writes in the redo file that are in no op yet (lib/log/journaled-writes.ts), JSON. */
   redo_writes: string
+  /** What the last commit says about the intent ring (lib/log/intents/note.ts), JSON. */
+  intents: string
+  /** The paths whose changes a replay has skipped (lib/vfs/skipped-changes.ts), sealed. */
+  intents_skipped: Buffer
   /** Ops that were recovered from the redo file after the last 16 crashes, JSON. */
   recovered: string
   /** The local indexes of the logs that rollovers have led through, ending with the current one, JSON. */

@@ -80,7 +80,7 @@ export function clearUnfinished(dir: string): void {
   const path = join(dir, 'index.db')
   if (!existsSync(path)) return
   if (isFinished(dir, path)) throw fail('STORE_EXISTS', `${dir} contains a drive, but its "keys" file is missing; ${rescueAdvice(dir)}`)
-  for (const name of ['segments', 'index.db', 'index.db-wal', 'index.db-shm', 'redo', 'quorum']) rmSync(join(dir, name), { recursive: true, force: true })
+  for (const name of ['segments', 'index.db', 'index.db-wal', 'index.db-shm', 'redo', 'intents', 'quorum']) rmSync(join(dir, name), { recursive: true, force: true })
 }
 
 function isFinished(dir: string, index: string): boolean {

@@ -295,6 +295,13 @@ export class FileViews {
       : submit()
   }
 
+  divertsWrites(inode: Inode): boolean {
+    if (inode.nlink === 0 && this.#removedFrom.has(inode.ino)) return true
+    if (this.#byNode.size === 0 || !this.#engine.isShared) return false
+    const view = this.#byNode.get(this.nodes.nodeOf(inode.ino))
+    return this.isClone(inode.ino) || (view?.isLocked === true && this.#replays.isReplay(view))
+  }
+
   /**
    * Runs `submit`, which removes or changes a file. For a rollback journal that is the commit. A device that has all
    * pages but not the commit rolls them back, so the entry must also write to the database, to make that a conflict.

@@ -27,6 +27,11 @@ export class JournalReplays {
     return true
   }
 
+  /** Whether a write to the main file replays a journal of another device. */
+  isReplay(view: FileView): boolean {
+    return view.isDatabase && this.#foreignJournals(view).length > 0
+  }
+
   /** The journals of other devices that a write to the main file replays. */
   #foreignJournals(view: FileView): Inode[] {
     const members = view.members()

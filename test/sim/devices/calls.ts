@@ -25,7 +25,7 @@ export function write(device: SimDevice, ino: number, off: number, data: Buffer,
     posix.standIns.to.adopt(inode.ino)
     const file = files.open(inode, true)
     try {
-      if (cut < inode.size) files.truncate(inode, cut)
+      if (cut < inode.size) void files.truncate(inode, cut)
       const wait = files.write(inode, off, data)
       if (wait) await wait
       if (world.chance(0.3)) await posix.fsync(inode)

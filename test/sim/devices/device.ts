@@ -392,6 +392,18 @@ export class SimDevice {
     this.world.crashed(this)
   }
 
+  /** The process dies. The index keeps its commits, which the next process syncs when it opens the store. */
+  kill(): void {
+    const { state } = this
+    const { db } = this.s
+    this.#down()
+    db.sql.exec('ROLLBACK')
+    db.syncWalNow()
+    halt(state)
+    this.world.trace(`${this.name} is killed`)
+    this.world.count('kill')
+  }
+
   /** The process ends by itself, and leaves nothing behind. */
   leave(): void {
     const { peers, replica, timers } = this.s

@@ -11,6 +11,7 @@ import type { SegmentRecord } from '../../../lib/store/segments/batch.js'
 import type { Place, SegmentStore } from '../../../lib/store/segments/segments.js'
 import { Database } from '../../../lib/store/index/database.js'
 import { Signal } from '../../../lib/util/signal.js'
+import type { SimRing } from './ring.js'
 import { Sqlite, type SqliteStatement } from '../../../lib/util/sqlite.js'
 
 /** A segment takes so many chunks. */
@@ -35,6 +36,8 @@ export class SimDisk {
   /** Written, and not acknowledged yet; oldest first. */
   underWay: Image[] = []
   chunks = new Map<string, Stored>()
+  /** Only the devices of kills.ts have one. */
+  ring: SimRing | undefined
   /** Of the last sync: its length, milliseconds. */
   syncMs: () => number = () => 2
   /** Told when it has another index durably; then images know their chunks. */
@@ -52,6 +55,7 @@ export class SimDisk {
     const n = Math.floor(keep * (this.underWay.length + 1))
     const image = n > 0 ? this.underWay[n - 1] : undefined
     this.underWay = []
+    this.ring?.cut()
     for (const [at, chunk] of this.chunks) if (!chunk.isDurable) this.chunks.delete(at)
     if (image) this.install(image)
   }

@@ -52,6 +52,7 @@ export function simPlatform(
     clock,
     timers,
     redoPath: undefined,
+    openRing: () => disk.ring?.open(),
     mailboxBackend: world.provider?.backend(timers),
     makeFaultLog: () =>
       new (class extends FaultLog {

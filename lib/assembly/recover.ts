@@ -1,0 +1,28 @@
+/** Recovers what the index has lost in a crash, from the redo file and the intent ring. */
+import { fail } from '../errors.js'
+import { opOfAppends, opOfWrite } from '../file/lost-writes.js'
+import type { Content } from './content.js'
+import type { Disk } from './disk.js'
+import type { Metadata } from './metadata.js'
+import { Replay } from './replay.js'
+
+/** Call it before any part starts. After a ReplayFailure, open the store again. */
+export function recover(parts: Disk & Metadata & Content, mayHaveWritten = parts.keys.canWrite): void {
+  const { platform, life, journal, engine, replica } = parts
+  const { redoPath } = platform
+  // With strong order, other devices may have taken over the locks under which the changes were made.
+  const ring = engine.ownLog && mayHaveWritten ? platform.openRing() : undefined
+  if (ring) life.own('release', ring)
+  journal.intents.isReplayComplete = !mayHaveWritten
+  journal.recover(
+    redoPath,
+    (op, id) => replica.redo(op, id),
+    (write) => opOfWrite(parts, write),
+    (write) => {
+      const op = opOfAppends(parts, write)
+      const outcome = op && engine.ownLog!.submitNow(op)
+      if (outcome) throw fail('STORE_DAMAGED', `the redo file ${redoPath} does not match the index (${outcome})`)
+    },
+    ring && new Replay(parts, ring),
+  )
+}

@@ -1,0 +1,269 @@
+/**
+ * Replays the intent ring (lib/log/intents/) when a store is opened. Its ops are applied as they were, under the same
+ * numbers. The changes that no op contains then become unflushed changes again, and keep their records.
+ *
+ * The replay can be interrupted at any point: the index has either the old note with some of the ops, or the new note.
+ */
+import { SMALL_FILE_BYTES, type OpenFile } from '../file/file.js'
+import { lostIntents, type LostChange, type LostFile, type LostIntents, type LostOp } from '../log/intents/lost.js'
+import { openRuns, readNote, type Note } from '../log/intents/note.js'
+import type { FileChange } from '../log/intents/records.js'
+import type { RingFile } from '../log/intents/ring-file.js'
+import { COMMIT_STEP, Trial } from '../log/intents/trial.js'
+import type { FileChanges } from '../log/intents/unflushed-changes.js'
+import type { IntentReplay } from '../log/journal.js'
+import type { LostWrites } from '../log/journaled-writes.js'
+import type { Op, PlacedChunk } from '../log/ops.js'
+import { sealedLength } from '../seal/chunk.js'
+import { EntrySealer } from '../seal/entry.js'
+import { NEVER_LINKED, ROOT_INO } from '../tree/inode.js'
+import { NameFinder } from '../vfs/name-finder.js'
+import { noteSkipped } from '../vfs/skipped-changes.js'
+import type { Content } from './content.js'
+import type { Disk } from './disk.js'
+import type { Metadata } from './metadata.js'
+
+/** Small files are flushed with the replay's commit, up to this many bytes, so that none appears without its content. */
+const INLINE_BYTES = 4 << 20
+/** If this many starts have replayed changes and ended before they were flushed, the flush may be what ends them. */
+const MAX_STARTS = 2
+
+type Parts = Disk & Metadata & Content
+
+export class Replay implements IntentReplay {
+  readonly #p: Parts
+  readonly #file: RingFile
+  readonly #note: Note | undefined
+  readonly #trial: Trial
+  #lost: LostIntents | undefined
+  /** For each file in the records, the first record that no replayed op contains. */
+  readonly #covered = new Map<number, number>()
+  /** The files whose content ops cannot be applied, because an earlier one was skipped. */
+  readonly #broken = new Set<number>()
+  /** The broken files whose content the records of their writes do not restore either. */
+  readonly #incomplete = new Set<number>()
+  /** For each file, the numbers of the records in which it has got a name. */
+  readonly #named = new Map<number, number[]>()
+  /** The paths of files and folders whose creation was skipped. */
+  readonly #uncreated = new Map<number, string>()
+  readonly #replayed: LostFile[] = []
+  #inlineBytes = 0
+  #isComplete = true
+
+  constructor(parts: Parts, file: RingFile) {
+    this.#p = parts
+    this.#file = file
+    this.#note = readNote(parts.db)
+    this.#trial = new Trial(file, this.#note?.runs[0]?.key ?? '')
+  }
+
+  /** Whether a commit of many steps has failed, so that each step is committed by itself. */
+  get #isCareful(): boolean {
+    return this.#trial.isSkipped(COMMIT_STEP)
+  }
+
+  // --- ops ------------------------------------------------------------------
+
+  ops(redo: LostWrites | undefined, lastRedo: number): void {
+    const { keys, journal } = this.#p
+    const note = this.#note
+    if (!note) return
+    const lost = lostIntents(this.#file, note, openRuns(new EntrySealer(keys), note.runs), lastRedo)
+    this.#lost = lost && (lost.ops[0]?.counter ?? 0) <= journal.nextOpCounter ? lost : undefined
+    this.#isComplete = this.#lost !== undefined
+    for (const one of this.#lost?.ops ?? []) {
+      const { op, cover, number } = one
+      if (!this.#apply(one)) continue
+      if (cover) this.#covered.set(cover.file, cover.before)
+      if (op.type === 'content' && op.covers) redo?.cover({ ino: op.ino, upTo: op.covers })
+      const named = op.type === 'rename' ? [op.ino, op.exchange ? op.over : 0] : op.type === 'link' ? [op.ino] : []
+      for (const ino of named) this.#named.set(ino, [...(this.#named.get(ino) ?? []), number])
+    }
+  }
+
+  /** Returns whether the tree has the op now. */
+  #apply(lost: LostOp): boolean {
+    const { journal, replica } = this.#p
+    const { op, counter } = lost
+    const step = `op ${counter}`
+    const isSkipped = this.#trial.isSkipped(step) || this.#buildsOnSkipped(op)
+    // The redo file or an earlier attempt has applied it.
+    if (counter < journal.nextOpCounter) return !isSkipped || this.#skip(lost)
+    const redo = (one: Op): boolean => journal.redo(one, (...given) => replica.redo(...given)) === ''
+    const isApplied =
+      !isSkipped &&
+      this.#hasChunks(op) &&
+      this.#trial.run(step, () => {
+        const isRedone = redo(op)
+        if (this.#isCareful) journal.commit()
+        return isRedone
+      })
+    if (isApplied) return true
+    // This op changes nothing. It keeps the numbers of the later ones, by which they refer to each other.
+    redo({ type: 'close', ino: ROOT_INO })
+    return this.#skip(lost)
+  }
+
+  /** A file that lacks some of its content must not replace another. */
+  #buildsOnSkipped(op: Op): boolean {
+    if (op.type === 'content' || op.type === 'repack') return this.#broken.has(op.ino)
+    return op.type === 'rename' && op.over !== 0 && this.#incomplete.has(op.ino)
+  }
+
+  /** A copy of a store in use may lack the end of a segment. */
+  #hasChunks(op: Op): boolean {
+    const chunks = op.type === 'content' ? (op.chunks as PlacedChunk[]) : []
+    return chunks.every(({ seg, off, len }) => seg === 0 || this.#p.store.holds(seg, off, sealedLength(len)))
+  }
+
+  #skip({ op, cover }: LostOp): false {
+    if (op.type === 'content') {
+      this.#broken.add(op.ino)
+      // The file's records still have these writes.
+      if (cover) return false
+      this.#incomplete.add(op.ino)
+    }
+    if (op.type === 'create') this.#uncreated.set(op.ino, this.#pathAt(op.parent, op.name))
+    if (op.type === 'rename') this.#report(this.#pathAt(op.newParent, op.newName))
+    if ('parent' in op) this.#report(this.#pathAt(op.parent, op.name))
+    else if (op.type === 'content' || op.type === 'setattr' || op.type === 'xattr') this.#report(this.#pathOf(op.ino))
+    return false
+  }
+
+  // --- changes to files -----------------------------------------------------
+
+  files(redo: LostWrites | undefined): void {
+    const { journal, space } = this.#p
+    const appended = new Map(redo?.appends.map(({ ino, pieces }) => [ino, sum(pieces.map(({ data }) => data))]))
+    const due: [LostFile, FileChanges][] = []
+    for (const lost of this.#lost?.files ?? []) {
+      const { file, ino } = lost
+      const changes = this.#lacking(lost, appended.get(ino) ?? 0)
+      const last = changes.findLast(isContent)
+      if (!last || !this.#mayReplay(ino)) continue
+      const from = changes[0].place
+      due.push([
+        { file, ino, changes },
+        { file, ino, from, last: last.place.number, replaying: from },
+      ])
+    }
+    for (const [, changes] of due) journal.intents.changes.inherit(changes)
+    const freeBytes = (): number => space.freeBytes(this.#p.files.dirtyBytes)
+    journal.intents.start({ file: this.#file, before: this.#note, next: this.#lost?.next, freeBytes })
+    // Files with new names come first, while no flush in the background can take half of one.
+    due.sort(([a], [b]) => Number(this.#named.has(b.ino)) - Number(this.#named.has(a.ino)))
+    for (const [lost, changes] of due) {
+      this.#trial.run(stepOf(lost.ino), () => this.#replay(lost, changes))
+      this.#replayed.push(lost)
+    }
+  }
+
+  /** The changes that neither an op nor the `appendedBytes` from the redo file contain. Its other writes can be repeated. */
+  #lacking({ file, changes }: LostFile, appendedBytes: number): LostChange[] {
+    let leftBytes = appendedBytes
+    const lacking = changes
+      .filter(({ place }) => place.number >= (this.#covered.get(file) ?? 0))
+      .filter(({ change }) => change.kind !== 'append' || (leftBytes -= change.data!.length) < 0)
+    return lacking.slice(Math.max(0, lacking.findIndex(isContent)))
+  }
+
+  #mayReplay(ino: number): boolean {
+    const inode = this.#p.tree.get(ino)
+    // It was deleted, or has been reported.
+    if (!inode?.isFile) return false
+    // A view has taken over these writes, and ended with its process.
+    if (!this.#trial.isSkipped(stepOf(ino)) && !(inode.flags & NEVER_LINKED)) return true
+    this.#report(this.#pathOf(ino))
+    return false
+  }
+
+  #replay({ ino, changes }: LostFile, records: FileChanges): void {
+    const { files, posix, tree } = this.#p
+    // As long as the file has a writer, no flush takes it for a complete version.
+    const file = files.open(tree.get(ino)!, true)
+    const names = [...(this.#named.get(ino) ?? [])]
+    changes.forEach(({ place, change }, i) => {
+      for (; names[0] < place.number; names.shift()) this.#flush(file, SMALL_FILE_BYTES)
+      files.recorder!.replaying = { time: change.time, done: () => (records.replaying = changes[i + 1]?.place) }
+      this.#repeat(file, change)
+      files.recorder!.replaying = undefined
+    })
+    records.replaying = undefined
+    if (changes.findLast(({ change }) => change.kind !== 'date')!.change.isClosed) posix.finish(file)
+    else file.version = 'cut off'
+    this.#inlineBytes += file.isSmall ? file.dirty.freshBytes : 0
+    const isInline = names.length > 0 || (this.#inlineBytes <= INLINE_BYTES && !this.#p.space.isLow)
+    if (isInline && !this.#isCareful) this.#flush(file, SMALL_FILE_BYTES)
+    files.release(file, true)
+  }
+
+  #repeat({ inode }: OpenFile, { kind, time, from, to, data }: FileChange): void {
+    const { files } = this.#p
+    const { stored } = inode
+    const isLater = time.sec > stored.ctime || (time.sec === stored.ctime && time.nsec > stored.ctimeNs)
+    const { ctime, ctimeNs } = stored
+    // A writer would wait for the flush, whose failure leaves the change in the ring.
+    if (kind === 'write') files.write(inode, from, data!)?.catch(() => {})
+    else if (kind === 'append') files.append(inode, data!)?.catch(() => {})
+    else if (kind === 'truncate') void files.truncate(inode, from)
+    else if (kind === 'punch') void files.punch(inode, from, to)
+    else if (kind === 'touch') void files.touch(inode)
+    else if (kind === 'date' && inode.pending) Object.assign(inode, { mtime: time.sec, mtimeNs: time.nsec })
+    // The ops that came after this change have been applied before it.
+    if (!isLater) Object.assign(inode, { ctime, ctimeNs })
+  }
+
+  /** Flushes the file now if it is small enough. */
+  #flush(file: OpenFile, limitBytes: number): void {
+    if (file.isFresh) this.#p.flusher.inline(file, limitBytes)
+  }
+
+  // --- the end --------------------------------------------------------------
+
+  commit(): void {
+    const { journal, files, space } = this.#p
+    if (this.#isCareful || (!this.#lost?.ops.length && this.#replayed.length === 0)) journal.commit()
+    else this.#trial.run(COMMIT_STEP, () => journal.commit())
+    const isOnTrial = this.#isCareful || (this.#note?.starts ?? 0) >= MAX_STARTS
+    for (const { ino } of isOnTrial ? this.#replayed : []) {
+      const file = files.find(ino)
+      if (!file) continue
+      this.#trial.run(stepOf(ino), () => {
+        this.#flush(file, space.isLow ? SMALL_FILE_BYTES : Infinity)
+        journal.commit()
+      })
+    }
+    journal.intents.isReplayComplete = this.#isComplete
+  }
+
+  #report(path: string | undefined): void {
+    this.#isComplete = false
+    if (path !== undefined) noteSkipped(this.#p, path)
+  }
+
+  #pathAt(dir: number, name: Buffer): string {
+    return `${(this.#pathOf(dir) ?? '?').replace(/\/$/, '')}/${name.toString()}`
+  }
+
+  /** Returns undefined for a file that was deleted. */
+  #pathOf(ino: number): string | undefined {
+    const { tree } = this.#p
+    const inode = tree.get(ino)
+    if (!inode) return this.#uncreated.get(ino)
+    if (inode.isDir) return tree.dirPath(inode)
+    const entry = new NameFinder(tree).entryOf(inode)
+    return entry ? this.#pathAt(entry.dir, entry.name) : inode.flags & NEVER_LINKED ? 'an open file' : undefined
+  }
+}
+
+function stepOf(ino: number): string {
+  return `file ${ino}`
+}
+
+function isContent({ change: { kind } }: LostChange): boolean {
+  return kind !== 'date' && kind !== 'close'
+}
+
+function sum(buffers: Buffer[]): number {
+  return buffers.reduce((bytes, { length }) => bytes + length, 0)
+}

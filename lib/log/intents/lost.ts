@@ -1,0 +1,71 @@
+/**
+ * Reads from the intent ring what the index has lost.
+ *
+ * After the death of a process, the ring has everything. After a power cut, any of its pages may be older or newer than
+ * the index. It is then used only as far as it continues the index without a gap, and only if that reaches at least as
+ * far as the redo file. Otherwise an old write could replace a newer one that an fsync has confirmed.
+ */
+import type { Note } from './note.js'
+import { decodeIntent, type FileChange, type Intent, type RecordedOp } from './records.js'
+import type { RingFile } from './ring-file.js'
+import { recordsOf, type Place, type Run } from './ring.js'
+
+export interface LostOp extends RecordedOp {
+  counter: number
+  /** The number of its record. */
+  number: number
+}
+
+export interface LostChange {
+  place: Place
+  change: FileChange
+}
+
+export interface LostFile {
+  /** Its number in the records. */
+  file: number
+  ino: number
+  changes: LostChange[]
+}
+
+export interface LostIntents {
+  /** All ops since the commit. The redo file may have some of them too. */
+  ops: LostOp[]
+  /** The changes that the commit lacks. An op in `ops` may cover some of them. */
+  files: LostFile[]
+  /** Where the next record goes. */
+  next: Place
+}
+
+/** `redo` is the number of the last record in the redo file. Returns undefined if the ring must not be used. */
+export function lostIntents(file: RingFile, note: Note, runs: readonly Run[], redo: number): LostIntents | undefined {
+  const still = new Map(note.still.map(([id, from, ino]) => [id, { from, ino }]))
+  const files = new Map<number, LostFile>()
+  const ops: LostOp[] = []
+  let [next, redoReached] = [note.tail, note.redo]
+  for (const record of recordsOf(file, runs, note.tail)) {
+    const { place } = record
+    const intent = decoded(record.plain)
+    const isLater = place.number > note.last
+    // The record may build on a later commit, which a power cut has taken.
+    if (!intent || (isLater && intent.commit !== note.commit)) break
+    next = record.next
+    if (intent.type === 'change' && (isLater || place.number >= (still.get(intent.file)?.from ?? Infinity))) {
+      const id = intent.file
+      if (!files.has(id)) files.set(id, { file: id, ino: still.get(id)?.ino ?? id, changes: [] })
+      files.get(id)!.changes.push({ place, change: intent.change })
+    } else if (intent.type === 'ops' && isLater) {
+      intent.ops.forEach((op, i) => ops.push({ ...op, counter: intent.firstOp + i, number: place.number }))
+      redoReached = Math.max(redoReached, intent.redo)
+    }
+  }
+  return next.number > note.last && redoReached >= redo ? { ops, files: [...files.values()], next } : undefined
+}
+
+function decoded(plain: Buffer): Intent | undefined {
+  try {
+    return decodeIntent(plain)
+  } catch {
+    return undefined
+  }
+}
