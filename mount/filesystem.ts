@@ -419,9 +419,10 @@ export class Filesystem implements Operations {
     })
   }
 
-  /** Sent with -o flush or -o cto alone. */
-  flush(_ino: number, fh: number): Reply<0> {
+  flush(_ino: number, fh: number, isUnasked = false): Reply<0> {
     const file = this.#handles.file(fh)
+    const decided = file && this.#handles.mayWrite(fh) && !this.#isCloseToOpen ? this.#drive.posix.closing(file) : undefined
+    if (decided || isUnasked) return decided?.then(() => 0 as const) ?? 0
     if (this.#isCloseToOpen && file?.writers) return this.#drive.posix.fsync(file.inode).then(() => 0)
     return file?.isDirty ? this.#drive.files.flush(file).then(() => 0) : 0
   }

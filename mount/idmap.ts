@@ -191,7 +191,7 @@ class Mapped implements Operations {
   forget(ino: number, nlookup: number): void { this.#to.forget(ino, nlookup) }
   readlink(ino: number): Reply<Buffer> { return this.#to.readlink(ino) }
   read(ino: number, fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]> { return this.#to.read(ino, fh, offset, size, signal) }
-  flush(ino: number, fh: number): Reply<0> { return this.#to.flush(ino, fh) }
+  flush(ino: number, fh: number, isUnasked?: boolean): Reply<0> { return this.#to.flush(ino, fh, isUnasked) }
   release(ino: number, fh: number): Reply<0> { return this.#to.release(ino, fh) }
   fsync(ino: number, fh: number, dataOnly: boolean, signal: Interrupt): Reply<0> { return this.#to.fsync(ino, fh, dataOnly, signal) }
   fsyncdir(ino: number, signal: Interrupt): Reply<0> { return this.#to.fsyncdir(ino, signal) }

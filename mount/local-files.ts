@@ -158,8 +158,8 @@ export class LocalFiles implements Operations {
     return this.#to.write(inoOf(node), fh - FIRST_HANDLE, offset, data, how)
   }
 
-  flush(node: number, fh: number): Reply<0> {
-    return this.#to.flush(inoOf(node), fh - FIRST_HANDLE)
+  flush(node: number, fh: number, isUnasked?: boolean): Reply<0> {
+    return this.#to.flush(inoOf(node), fh - FIRST_HANDLE, isUnasked)
   }
 
   release(node: number, fh: number): Reply<0> {

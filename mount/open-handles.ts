@@ -23,6 +23,10 @@ export class OpenHandles {
     return this.#handles[fh]?.file
   }
 
+  mayWrite(fh: number): boolean {
+    return this.#handles[fh]?.mayWrite === true
+  }
+
   isDirect(fh: number): boolean {
     return this.#handles[fh]?.isDirect === true
   }

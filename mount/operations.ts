@@ -175,7 +175,8 @@ export interface Operations {
   read(ino: number, fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]>
   /** All of `data` is taken or none. */
   write(ino: number, fh: number, offset: number, data: Buffer, how: Writing): Reply<0>
-  flush(ino: number, fh: number): Reply<0>
+  /** `isUnasked`: the mount has neither -o flush nor -o cto, and the request came for the sake of locks. */
+  flush(ino: number, fh: number, isUnasked?: boolean): Reply<0>
   /** The last close of this open file; errors are not seen by anyone. */
   release(ino: number, fh: number): Reply<0>
   fsync(ino: number, fh: number, dataOnly: boolean, signal: Interrupt): Reply<0>

@@ -196,8 +196,8 @@ class Router implements Operations {
     return this.#of(node).write(node, fh, offset, data, how)
   }
 
-  flush(node: number, fh: number): Reply<0> {
-    return this.#of(node).flush(node, fh)
+  flush(node: number, fh: number, isUnasked?: boolean): Reply<0> {
+    return this.#of(node).flush(node, fh, isUnasked)
   }
 
   release(node: number, fh: number): Reply<0> {

@@ -19,6 +19,7 @@ import {
 } from './order-services.js'
 import { QuorumRemoval } from './quorum-removal.js'
 import { Quorum } from './quorum.js'
+import { UnsentWrites } from './unsent-writes.js'
 
 /** How long closing waits for a quorum that does not answer. */
 const MAX_ASKED_MS = 10_000
@@ -45,6 +46,7 @@ export class QuorumServices extends QuorumReaderServices {
   override readonly strictLocks: FileLocks
   readonly #founding: Founding | undefined
   readonly #removal: QuorumRemoval
+  readonly #unsent: UnsentWrites
 
   constructor(host: OrderHost, engine: QuorumEngine, { sequencer, founding }: OrderOptions) {
     super(host)
@@ -57,6 +59,7 @@ export class QuorumServices extends QuorumReaderServices {
     const giveUp = life.own('order', new Alarm(timers))
     this.strictLocks = life.own('order', new FileLocks(host, engine, quorum))
     this.#removal = life.own('order', new QuorumRemoval(host, this))
+    this.#unsent = new UnsentWrites(host, engine)
     engine.stagedLinks.names.bind(stagingNames(host))
     engine.fileReplaced.on((ino) => stopWriters(host, ino))
     quorum.eraChanged.on(({ cluster }) => void voter?.leaveUnless(cluster))
@@ -75,6 +78,7 @@ export class QuorumServices extends QuorumReaderServices {
     // The voter of a new drive is running already.
     if (!this.#founding) this.voter?.start()
     this.follower.start()
+    this.#unsent.start()
   }
 
   override historyCheck(): (taken: Database) => void {

@@ -12,7 +12,7 @@ import { statsOf } from './stats.js'
 import type { SyncWishes } from './sync-wishes.js'
 
 export interface HandleHost {
-  readonly posix: Pick<Posix, 'setattr' | 'fsync' | 'release' | 'nextData' | 'standIns' | 'watchers'>
+  readonly posix: Pick<Posix, 'setattr' | 'fsync' | 'closing' | 'release' | 'nextData' | 'standIns' | 'watchers'>
   readonly files: Pick<Files, 'append' | 'write'>
   readonly reader: Pick<ReadEngine, 'read' | 'send'>
   readonly contentHashes: Pick<ContentHashes, 'digestOf'>
@@ -127,6 +127,7 @@ export class Handle implements FileHandle {
     this.#closed = true
     this.#api.posix.release(this.file, this.#writes)
     if (this.#writes && !this.#isQuiet) this.#api.posix.watchers.events.changed('closed', this.file.inode.ino)
+    if (this.#writes) await this.#api.posix.closing(this.file)
   }
 }
 

@@ -549,6 +549,9 @@ export class Posix {
   /** Everything written to `inode` so far survives power loss when it resolves; with `wish`, on other devices too. */
   fsync(inode: Inode, wish?: AckOptions, inlineBytes?: number): Promise<void> { return this.#syncs.file(inode, wish, inlineBytes) }
 
+  /** As Syncs.closing. */
+  closing(file: OpenFile): Promise<void> | undefined { return this.#syncs.closing(file) }
+
   /** The whole drive. */
   sync(wish?: AckOptions): Promise<void> { return this.#syncs.drive(wish) }
 

@@ -90,6 +90,17 @@ export class Syncs {
   }
 
   /**
+   * Call it before a writer closes the file. A drive with strong order has no intent ring, so the close waits until a
+   * majority has the file's content and attributes. Returns undefined if there is nothing to wait for.
+   */
+  closing(file: OpenFile): Promise<void> | undefined {
+    const { engine, files } = this.#p
+    if (engine.ownLog || file.inode.nlink === 0 || !(file.isDirty || file.inode.decided)) return undefined
+    const flushed = files.flush(file)
+    return this.#inTime(Promise.all([flushed, engine.settled()]).then(() => {}))
+  }
+
+  /**
    * Whether the last few fsyncs were all for this file or came one after the other, and no bulk write is in progress.
    * Otherwise, concurrent syncs share a commit.
    */

@@ -207,7 +207,8 @@ export class Session {
         if (ops.locks) {
           const fh = getU64(w, body)
           const unlocked = flushed(ops.locks, this.#lockers, node, w, body)
-          return this.#answer(lo, hi, this.#flushes ? Promise.resolve(unlocked).then((errno) => errno || ops.flush(node, fh)) : unlocked, done)
+          const flush = (errno: number) => errno || ops.flush(node, fh, !this.#flushes)
+          return this.#answer(lo, hi, typeof unlocked === 'number' ? flush(unlocked) : unlocked.then(flush), done)
         }
         if (this.options.noflush && !this.#kernel.hasNoflush) return this.#error(lo, hi, ENOSYS)
         return this.#answer(lo, hi, ops.flush(node, getU64(w, body)), done)

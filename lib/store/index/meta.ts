@@ -54,6 +54,8 @@ export interface Meta {
   predates_sharing: number
   /** The holders of locks, on a quorum drive, JSON. */
   locks: string
+  /** The files whose writes found no majority before a stop (lib/order-services/unsent-writes.ts), sealed. */
+  unsent_writes: Buffer
   /** The cluster that decides the order. */
   quorum_cluster: string
   /** An era that this device has begun (lib/order/quorum/era.ts), JSON. */

@@ -40,7 +40,15 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
     'backup_damage',
   ),
   ...all('device', 'anew_at', 'anew_times', 'copy_of', 'copy_ms', 'isolation', 'rejoined', 'joined_by_key'),
-  ...all('device', 'anchor_unproven', 'device_versions', 'isolation_enrolled', 'mailboxes', 'intents_skipped'),
+  ...all(
+    'device',
+    'anchor_unproven',
+    'device_versions',
+    'isolation_enrolled',
+    'mailboxes',
+    'intents_skipped',
+    'unsent_writes',
+  ),
 
   ...all('index', 'index_version', 'index_at', 'opened', 'finished', 'joining', 'from_keeper', 'nearest_times'),
   ...all(
