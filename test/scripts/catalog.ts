@@ -52,6 +52,7 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     gc: { file: 'soak/gc', about: 'garbage collection while programs share chunks', threads: 96 },
     http: { file: 'soak/http', about: "the daemon's memory during large HTTP transfers" },
     kill: { file: 'crash/kill', about: 'kill -9 of a daemon while programs write' },
+    kills: { file: 'soak/kills', about: 'real programs that do not sync, while their daemon is killed 200 times' },
     large: { file: 'posix/large', about: 'a very large file, written and read back' },
     lines: { file: 'soak/lines', about: 'appends to shared files while devices fail', threads: 96 },
     merge: { file: 'properties/merge-seeds', about: 'many seeds of concurrent changes to a tree' },
