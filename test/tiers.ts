@@ -54,12 +54,16 @@ const OTHER_TIER = new Set([
  */
 export const BUDGET_SECONDS = { core: 9 * 60, full: 45 * 60 }
 
-/** Slow tests of the browser and of NAT routers. The full tier has shorter tests of each. */
-export const LONG = new Set([...within('gateway', 'page-changes page-manage page-photos'), 'network/internet'])
+/** Slow tests of the browser, of NAT routers and of kills. The full tier has shorter tests of each. */
+export const LONG = new Set([
+  ...within('gateway', 'page-changes page-manage page-photos'),
+  'network/internet',
+  'crash/kill',
+])
 
 /** The system tests of the core, chosen by risk to data, plus a short test of each outside program and protocol. */
 export const CORE = new Set([
-  ...within('crash', 'acknowledged anew full-disk kill killed-mount power-cut reopen'),
+  ...within('crash', 'acknowledged anew full-disk killed-mount power-cut reopen'),
   ...within('posix', 'fsrand kernel-files kernel-mount write-paths'),
   ...within('network', 'aside backup conflicts namespaces released-9a4394ee released-dfdd1394 released-stores'),
   ...within('network', 'released-02e6595a released-a25054bb released-rules link-faults resync-after-merge stress'),

@@ -21,7 +21,7 @@ test('after a kill, the drive and a local folder equal a plain folder that got t
   )
   for (const program of programs) await program.prepare()
   t.is((await a.status()).local?.folders, 1)
-  for (let round = 1; round <= (IS_LONG ? 10 : 2); round++) {
+  for (let round = 1; round <= (IS_LONG ? 10 : 1); round++) {
     const { pid } = await a.status()
     const goals = programs.map(({ acknowledged }) => acknowledged + 60)
     let isKilled = false

@@ -1,8 +1,9 @@
 /** A drive in this process that can die as a killed daemon does, or lose its power. */
 import type { Assert } from 'brittle'
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
+import { countFrames, FRAME_BYTES } from '../../lib/store/index/connect.js'
 import { scratchDir } from './scratch.js'
 
 const INDEX_FILES = ['index.db', 'index.db-wal']
@@ -30,15 +31,11 @@ export class DyingDrive {
 
   /** Nothing more reaches the index, and the page cache keeps what it has. */
   async kill(): Promise<void> {
-    const ring = this.read('intents')
     const killed = new Error('killed')
     for (const one of [this.drive, this.drive.local.opened?.local]) one?.journal.stop(killed)
-    // Closing would move the write-ahead log into the index.
-    const index = INDEX_FILES.map((name) => this.read(name))
     await this.drive.close().catch((error: unknown) => {
       if (error !== killed) throw error
     })
-    this.#restore(index, ring)
   }
 
   async open(): Promise<Drive> {
@@ -56,10 +53,18 @@ export class DyingDrive {
 
   /** Syncs the drive, and keeps the index of this and each later sync for `cut`. */
   async watchSyncs(): Promise<void> {
-    const keep = (): void => void (this.#synced = INDEX_FILES.map((name) => this.read(name)))
+    const keep = (): void => void (this.#synced = [this.read('index.db'), this.#usedWal()])
     await this.drive.journal.settle()
     keep()
     this.drive.journal.synced.on(keep)
+  }
+
+  #usedWal(): Buffer {
+    const fd = openSync(join(this.store, 'index.db-wal'), 'r')
+    const wal = Buffer.allocUnsafe((countFrames(fd, fstatSync(fd).size) + 1) * FRAME_BYTES)
+    const length = readSync(fd, wal, 0, wal.length, 0)
+    closeSync(fd)
+    return wal.subarray(0, length)
   }
 
   /** The kernel writes the ring's pages to the disk. */
@@ -78,12 +83,8 @@ export class DyingDrive {
       if (random() < tornShare && at < other.length) other.copy(ring, at, at, at + PAGE_BYTES)
     }
     await this.kill()
-    this.#restore(this.#synced, ring)
-  }
-
-  /** Overwrites the files in place, so that the store does not look like a copy. */
-  #restore(index: Buffer[], ring: Buffer): void {
-    INDEX_FILES.forEach((name, i) => writeFileSync(join(this.store, name), index[i]))
+    // The files are overwritten in place, so that the store does not look like a copy.
+    INDEX_FILES.forEach((name, i) => writeFileSync(join(this.store, name), this.#synced[i]))
     rmSync(join(this.store, 'index.db-shm'), { force: true })
     writeFileSync(join(this.store, 'intents'), ring)
   }

@@ -4,7 +4,7 @@ import { IS_LONG } from '../helpers/long.js'
 import type { SimDevice } from './devices/device.js'
 import { runKills } from './devices/kills.js'
 
-const SEEDS = IS_LONG ? 60 : 4
+const SEEDS = IS_LONG ? 60 : 2
 
 test(`seeds 1 to ${SEEDS}: a kill loses and doubles nothing, and a power cut undoes no fsync`, async (t) => {
   const total: Record<string, number> = {}

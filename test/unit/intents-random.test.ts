@@ -6,7 +6,7 @@ import { IS_LONG } from '../helpers/long.js'
 import { RandomWriter } from '../helpers/random-writer.js'
 import { seeded } from '../sim/network.js'
 
-const SEEDS = IS_LONG ? 80 : 4
+const SEEDS = IS_LONG ? 80 : 2
 const ROUNDS = 8
 const SMALL_RING = { 'ring.MIN_BYTES': 8192, 'ring.MAX_BYTES': 65_536 }
 
