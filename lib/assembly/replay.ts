@@ -7,7 +7,7 @@
 import { SMALL_FILE_BYTES, type OpenFile } from '../file/file.js'
 import { lostIntents, type LostChange, type LostFile, type LostIntents, type LostOp } from '../log/intents/lost.js'
 import { openRuns, readNote, type Note } from '../log/intents/note.js'
-import type { FileChange } from '../log/intents/records.js'
+import type { FileChange, RecordedOp } from '../log/intents/records.js'
 import type { RingFile } from '../log/intents/ring-file.js'
 import { COMMIT_STEP, Trial } from '../log/intents/trial.js'
 import type { FileChanges } from '../log/intents/unflushed-changes.js'
@@ -65,12 +65,15 @@ export class Replay implements IntentReplay {
   // --- ops ------------------------------------------------------------------
 
   ops(redo: LostWrites | undefined, lastRedo: number): void {
-    const { keys, journal } = this.#p
+    const { keys, journal, replica } = this.#p
     const note = this.#note
     if (!note) return
     const lost = lostIntents(this.#file, note, openRuns(new EntrySealer(keys), note.runs), lastRedo)
     this.#lost = lost && (lost.ops[0]?.counter ?? 0) <= journal.nextOpCounter ? lost : undefined
-    this.#isComplete = this.#lost !== undefined
+    const givenUp = replica.heldOps.recover(journal.nextOpCounter)
+    // The ops of a hold come back only when that ends.
+    this.#isComplete = this.#lost !== undefined && !replica.heldOps.inherited
+    for (const op of givenUp) this.#skip({ op })
     for (const one of this.#lost?.ops ?? []) {
       const { op, cover, number } = one
       if (!this.#apply(one)) continue
@@ -116,7 +119,7 @@ export class Replay implements IntentReplay {
     return chunks.every(({ seg, off, len }) => seg === 0 || this.#p.store.holds(seg, off, sealedLength(len)))
   }
 
-  #skip({ op, cover }: LostOp): false {
+  #skip({ op, cover }: RecordedOp): false {
     if (op.type === 'content') {
       this.#broken.add(op.ino)
       // The file's records still have these writes.
@@ -169,7 +172,9 @@ export class Replay implements IntentReplay {
 
   #mayReplay(ino: number): boolean {
     const inode = this.#p.tree.get(ino)
-    // It was deleted, or has been reported.
+    const held = this.#p.replica.heldOps.inherited?.ops.find((op) => op.type === 'create' && op.ino === ino)
+    if (held?.type === 'create') this.#report(this.#pathAt(held.parent, held.name))
+    // Otherwise it was deleted, or has been reported.
     if (!inode?.isFile) return false
     // A view has taken over these writes, and ended with its process.
     if (!this.#trial.isSkipped(stepOf(ino)) && !(inode.flags & NEVER_LINKED)) return true
@@ -193,7 +198,8 @@ export class Replay implements IntentReplay {
     else file.version = 'cut off'
     this.#inlineBytes += file.isSmall ? file.dirty.freshBytes : 0
     const isInline = names.length > 0 || (this.#inlineBytes <= INLINE_BYTES && !this.#p.space.isLow)
-    if (isInline && !this.#isCareful) this.#flush(file, SMALL_FILE_BYTES)
+    // An entry must not be made before a hold has ended.
+    if (isInline && !this.#isCareful && !this.#p.replica.heldOps.inherited) this.#flush(file, SMALL_FILE_BYTES)
     files.release(file, true)
   }
 

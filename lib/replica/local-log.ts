@@ -22,6 +22,7 @@ import type { Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
 import { renumberFacts } from '../log/facts.js'
 import { INO_HIGH, writtenAt, type ContentOp, type LinkOp, type Op, type RenameOp } from '../log/ops.js'
+import type { HeldOps } from './held-ops.js'
 import type { Admission } from './members/admission.js'
 import { S_IFREG } from '../log/fields.js'
 import type { Database } from '../store/index/database.js'
@@ -51,6 +52,7 @@ export interface LocalLogParts {
   engine: DriveEngine
   tree: Tree
   admission: Admission
+  heldOps: HeldOps
   /** Whether a resync is under way, which starts a new log anyway. */
   isGivenUp(): boolean
 }
@@ -146,12 +148,13 @@ export class LocalLog {
   start(replaced?: () => void): void {
     const { db, canWrite, log, journal, admission } = this.#p
     if (!canWrite || !this.#p.engine.ownLog) return replaced?.()
+    if (this.#p.heldOps.inherited) this.#hold()
     // It ended while entries of ours were coming back: their numbers are taken.
     if (this.#p.engine.nextOp(journal.incarnation) > journal.nextOpCounter) this.renew()
     const isNew = log.head(journal.incarnation).seq === 0 && journal.nextOpCounter === 1
     if (isNew) admission.isBeginning = true
     // What a storage device keeps is not the newest: who has not seen what the others call final is not taken.
-    if (replaced || (isNew && db.getMeta('from_keeper') === 1)) this.#catchUp(replaced)
+    if (replaced || this.#held || (isNew && db.getMeta('from_keeper') === 1)) this.#catchUp(replaced)
     else if (isNew) this.#introduce()
   }
 
@@ -244,6 +247,11 @@ export class LocalLog {
     const { journal, tree } = this.#p
     this.#held = journal.hold()
     this.#ops.hold()
+    const { heldOps } = this.#p
+    // Recovery has committed, so the batch was empty.
+    if (heldOps.inherited) this.#held = heldOps.inherited
+    else if (journal.intents.isOn) heldOps.keep(this.#held)
+    heldOps.inherited = undefined
     if (this.#held.ops.some((op) => op.type === 'author')) tree.rows.removeAuthor(journal.incarnation)
     journal.commit()
   }
@@ -314,7 +322,9 @@ export class LocalLog {
     }
     // Of what has no name any more nothing is told to others, who may have nothing left of it.
     const isOfNothing = (op: Op): boolean => (op.type === 'setattr' || op.type === 'xattr') && tree.get(op.ino)?.nlink === 0
-    held.ops.forEach((op, i) => {
+    // In one commit, or a crash would repeat some of them.
+    this.#p.heldOps.forget()
+    journal.together(() => held.ops.forEach((op, i) => {
       // The new one has introduced itself.
       if (op.type === 'author' && inc !== old) return
       const made = op.type === 'create' ? op.ino : 0
@@ -325,7 +335,7 @@ export class LocalLog {
       const file = op.type === 'create' ? tree.get(op.ino) : undefined
       if (file) this.renumbered.emit(made, file)
       if (outcome !== '' && op.type !== 'unlink' && op.type !== 'repack') process.emitWarning(`cannot reapply a ${op.type} operation after recovering lost log entries (${outcome})`)
-    })
+    }))
     this.#ops.goOn((op) => (isOfNothing(again(op)) ? 'ENOENT' : this.#ops.submitNow(op)))
     journal.touched()
     journal.commit()

@@ -30,6 +30,7 @@ import type { ChunkRef } from '../log/ops.js'
 import { Liveness } from './members/liveness.js'
 import { writeHead, type SnapshotLog } from './snapshot/manifest.js'
 import { DroppedAttributes } from './dropped-attributes.js'
+import { HeldOps } from './held-ops.js'
 import { LocalLog } from './local-log.js'
 import { MAX_DEVICE_NAME_BYTES } from '../limits.js'
 import { EntrySealer, signEntry, verifyEntry } from '../seal/entry.js'
@@ -112,6 +113,7 @@ export class Replica {
   /** Applies ops to the tree. */
   readonly applier: OpApplier
   readonly localLog: LocalLog
+  readonly heldOps: HeldOps
   readonly history: History
   readonly #p: ReplicaParts
   #predatesSharing: boolean
@@ -203,8 +205,9 @@ export class Replica {
     journal.entryClosed.on((entry) => ownLog!.closed(entry))
     this.members = new Members(db, keys.driveId, p.membership, () => journal.touched('derived'), (key) => settings.ofDevice(key, 'name'))
     this.members.added.on(({ device: key, role }) => { if (role === 'full' && !key.equals(device.publicKey)) this.admission.meet(key) })
+    this.heldOps = new HeldOps(db, sealer)
     this.localLog = new LocalLog({
-      db, canWrite: keys.canWrite, device: device.publicKey, deviceName: () => this.deviceName, timers: p.timers,
+      heldOps: this.heldOps, db, canWrite: keys.canWrite, device: device.publicKey, deviceName: () => this.deviceName, timers: p.timers,
       log: this.log, journal, engine: this.engine, tree: this.tree, admission: this.admission,
       isGivenUp: () => this.#isGivenUp, givenName: () => settings.ofDevice(device.publicKey, 'name'),
     })

@@ -188,6 +188,29 @@ test('appends that the redo file has are not doubled', async (t) => {
   t.is(await textOf(await dying.restart(), '/log'), '1\n2\n3\n4\n')
 })
 
+test('changes that a held log has taken back survive, and those that were synced are not doubled', async (t) => {
+  const dying = await DyingDrive.create(t, { isShared: true })
+  const { fs, replica } = dying.drive
+  await fs.writeFile('/log', '1\n')
+  await dying.drive.sync()
+  await dying.drive.journal.settle()
+  await fs.appendFile('/log', '2\n')
+  await dying.drive.sync()
+  await fs.mkdir('/dir')
+  await fs.writeFile('/dir/new', 'text')
+  replica.localLog.hold()
+  await fs.appendFile('/log', '3\n')
+  t.alike(await namesIn(dying.drive), ['log'])
+  await dying.restart()
+  const d = await dying.restart()
+  t.ok(d.replica.localLog.isHeld)
+  d.replica.localLog.caughtUp()
+  await d.sync()
+  await dying.restart()
+  t.alike([await textOf(dying.drive, '/log'), await textOf(dying.drive, '/dir/new')], ['1\n2\n3\n', 'text'])
+  t.alike([dying.drive.replica.localLog.isHeld, await warningOf(dying.drive)], [false, undefined])
+})
+
 test('a ring that is behind the redo file does not undo an fsync', async (t) => {
   const dying = await DyingDrive.create(t)
   const file = await dying.drive.open('/file', 'w')

@@ -35,6 +35,8 @@ export interface Meta {
   intents: string
   /** The paths whose changes a replay has skipped (lib/vfs/skipped-changes.ts), sealed. */
   intents_skipped: Buffer
+  /** The ops that a hold has taken back (lib/replica/held-ops.ts), sealed. */
+  held_ops: Buffer
   /** Ops that were recovered from the redo file after the last 16 crashes, JSON. */
   recovered: string
   /** The local indexes of the logs that rollovers have led through, ending with the current one, JSON. */

@@ -57,6 +57,7 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
     'redo_session',
     'redo_writes',
     'intents',
+    'held_ops',
     'recovered',
     'lineage',
     'shared_seq',
