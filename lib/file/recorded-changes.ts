@@ -9,6 +9,8 @@ import type { Files } from './files.js'
 
 /** Up to this many bytes that the ring cannot take become an op without waiting for the disk. */
 const INLINE_BYTES = 32 << 10
+/** A longer write takes several records. An append must stay in one. */
+const PART_BYTES = 2 << 20
 /** To make room, the changes beyond this share of the ring are flushed. */
 const OLD_SHARE = 0.25
 
@@ -42,7 +44,13 @@ export class RecordedChanges {
     // A file that has never had a name ends with the process.
     if (inode.flags & NEVER_LINKED) return true
     const isClosed = kind === 'close' || file.writers === 0
-    return this.intents.recordChange(inode.ino, { kind, time, from, to, isClosed, data })
+    const put = (at: number, part: Uint8Array | undefined): boolean =>
+      this.intents.recordChange(inode.ino, { kind, time, from: from + at, to, isClosed, data: part })
+    if (kind !== 'write' || data!.length <= PART_BYTES) return put(0, data)
+    // A flush in its place would move the boundaries of chunks, and equal files would no longer share them.
+    for (let at = 0; at < data!.length; at += PART_BYTES)
+      if (!put(at, data!.subarray(at, at + PART_BYTES))) return false
+    return true
   }
 
   /** As `record`, for an event that matters only to the replay of the file's other changes. */

@@ -231,9 +231,9 @@ test('a stream that is larger than the ring survives, and the ring shrinks after
   const dying = await DyingDrive.create(t)
   const data = randomBytes(21 << 20)
   const file = await dying.drive.open('/large', 'w')
-  // The first write is too long for a record.
-  await file.write(0, data.subarray(0, 5 << 20))
-  for (let at = 5 << 20; at < data.length; at += 1 << 20) await file.write(at, data.subarray(at, at + (1 << 20)))
+  // The first write is too long for the ring.
+  await file.write(0, data.subarray(0, 9 << 20))
+  for (let at = 9 << 20; at < data.length; at += 1 << 20) await file.write(at, data.subarray(at, at + (1 << 20)))
   const ringBytes = (): number => statSync(join(dying.store, 'intents')).size
   t.is(ringBytes(), 8 << 20)
   // The second kill comes before the replayed writes are flushed.
