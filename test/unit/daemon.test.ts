@@ -1,5 +1,5 @@
 import test, { type Assert } from 'brittle'
-import { readFileSync, statSync } from 'node:fs'
+import { readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from '../../lib/client/client.js'
@@ -263,7 +263,7 @@ test('SQLite rolling back by itself is a crash', async (t) => {
   await client.mkdir('/durable')
   await client.sync()
   const first = own.drive
-  await client.mkdir('/lost')
+  await client.mkdir('/acknowledged')
   first.db.sql.exec('ROLLBACK')
   t.is(await codeOf(() => client.mkdir('/next')), 'STORE_STOPPED', 'nothing is built on it')
   await client.closed
@@ -271,7 +271,7 @@ test('SQLite rolling back by itself is a crash', async (t) => {
   t.teardown(() => again.close(), { force: true, order: -1 })
   const names: string[] = []
   for await (const { name } of again.opendir('/')) names.push(name.toString())
-  t.alike(names, ['durable'])
+  t.alike(names.sort(), ['acknowledged', 'durable'])
   t.alike((await again.fsck({ data: true })).problems, [])
 })
 
@@ -287,6 +287,8 @@ test('after SQLite has rolled back, a listing does not store the names that were
   })
   t.ok(drive.journal.stopped)
   await drive.close().catch(() => {})
+  // The replay would bring the name back.
+  rmSync(join(store, 'intents'))
   const again = await Drive.open(store)
   t.teardown(() => again.close(), { force: true, order: -1 })
   t.is(await codeOf(() => again.stat('/lost')), 'ENOENT')
