@@ -22,6 +22,8 @@ interface Opening extends Access {
   isStranger: (id: string) => boolean
   isMove: boolean
   isFolder: boolean
+  /** The folders that were above it. */
+  above: string[]
 }
 
 /** The entry `seq` of a log has created a file or folder. */
@@ -83,7 +85,7 @@ export class Exposure {
     const path = this.#creations.get(id)?.path
     const isStranger = (other: string): boolean =>
       path !== undefined && this.#creations.get(other)?.path === path && !known.has(other)
-    this.#openings.push({ id, log: d.id, seq, isStranger, isMove: MOVES.has(action), isFolder, ...access })
+    this.#openings.push({ id, log: d.id, seq, isStranger, isMove: MOVES.has(action), isFolder, above: was[0].above, ...access })
   }
 
   /** Throws if one of the device's names shows a marker to a stranger. */
@@ -117,6 +119,7 @@ export class Exposure {
   }
 
   #readersOf({ file, path, home, ids, known }: Marker, { id, above }: Named): Users {
+    const left = this.#openings.flatMap((move) => (move.isMove && ids.has(move.id) ? move.above : []))
     for (const opening of this.#openings) {
       if (known.has(opening)) continue
       const isInherited = !opening.isMove && [...ids].some((one) => this.#predecessors.get(one)?.has(opening.id))
@@ -124,7 +127,7 @@ export class Exposure {
       // A move takes along nothing of a namesake that its device did not know.
       if (opening.isMove && !opening.isFolder && opening.isStranger(home[0])) continue
       // A folder that has parted from its namesake has no say in the files of that.
-      if (![...home, id, ...above].includes(opening.id) && home.slice(1).some(opening.isStranger)) continue
+      if (![...home, id, ...above, ...left].includes(opening.id) && home.slice(1).some(opening.isStranger)) continue
       file |= opening.file
       path |= opening.path
     }
