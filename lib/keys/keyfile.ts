@@ -16,6 +16,7 @@ import {
 } from '../limits.js'
 import { needsSealedSalts, withSealedSalts } from '../migrations/plain-salts.js'
 import { withFileLock } from '../util/file-lock.js'
+import { checkJson, withChecksum } from './checked-json.js'
 import { DriveKeys } from './derive.js'
 import { anotherDevice, deviceFromSeed, deviceSeed, type Device } from './device.js'
 import { isKeyringId, keyringSecret } from './keyring.js'
@@ -25,8 +26,8 @@ import { areBoxes, boxesFor, fileKeyFor, hasOwnBox, openWithKey, ownersOf, type 
 import { openSalt, saltKeys, sealSalt, type SaltKeys } from './sealed-salts.js'
 import { open, rename, rm } from '../util/store-fs.js'
 
-/** Version 2 has the layout of version 1. It marks a key of a later epoch, so that an older dfs asks for an upgrade. Version 3 has `sealedAnother`, and version 4 has `keyring`. */
-const MAX_VERSION = 4
+/** Earlier versions have no checksum and no `keyring`. */
+const VERSION = 4
 const SALT_BYTES = 16
 const NONCE_BYTES = 24
 const TAG_BYTES = 16
@@ -87,7 +88,7 @@ export async function createKeyFile(path: string, { keys, device, passphrase, co
     throw fail('STORE_EXISTS', `the key file ${path} already exists`)
   }
   const secrets: Secrets = { key: keys.capability(), deviceSeed: deviceSeed(device).toString('hex') }
-  const head = { format: 'dfs-key-file', version: keys.epoch > 0 ? 2 : 1, incarnation: device.incarnation.toString('hex') } as const
+  const head = { format: 'dfs-key-file', version: VERSION, incarnation: device.incarnation.toString('hex') } as const
   await writeKeyFile(path, { ...head, ...await pack(secrets, passphrase, cost, []) })
 }
 
@@ -97,7 +98,7 @@ export async function createKeyFile(path: string, { keys, device, passphrase, co
  * PASSPHRASE_WRONG, STORE_NEWER, STORE_DAMAGED. A sealed file of an older dfs is brought up to date if it can be written.
  */
 export async function openKeyFile(path: string, options: { passphrase?: () => Promise<Buffer> } = {}): Promise<KeyFileContents> {
-  const file = await readKeyFile(path)
+  const { file, state } = await checkKeyFile(path)
   const { secrets, opener, fileKey } = await unpack(file, path, options.passphrase)
   const incarnation = hex(file.incarnation, 16, path)
   const seed = hex(secrets.deviceSeed, 32, path)
@@ -107,6 +108,8 @@ export async function openKeyFile(path: string, options: { passphrase?: () => Pr
     for (const salt of saltsIn(file, path, opener)) device = anotherDevice(device, hex(salt, SALT_BYTES, path), incarnation)
     const keys = keysOf(secrets, path)
     // A full or read-only disk must not keep the store from opening. The next opening tries again.
+    if (state !== 'intact') await rewrite(path, (now) => now).catch(() => {})
+    if (state === 'corrected') process.emitWarning(`a flipped bit in the key file ${path} was corrected; the disk or the memory of this machine may be failing`)
     if (opener && needsSealedSalts(file, opener.publicKey)) {
       await rewrite(path, (now) => now.sealed === file.sealed ? withSealedSalts(now, opener.publicKey, sealSalt) : now).catch(() => {})
     }
@@ -130,8 +133,8 @@ function saltsIn({ another = [], sealedAnother = [] }: KeyFile, path: string, op
 /** Replaces the salts of a file. They are sealed if the file is. */
 function withSalts({ another: _, sealedAnother: __, ...file }: KeyFile, salts: string[]): KeyFile {
   if (salts.length === 0) return file
-  if (file.sealed === undefined) return { ...file, version: Math.min(file.version, 2), another: salts }
-  return { ...file, version: 3, sealedAnother: salts.map((salt) => sealSalt(salt, file.kdf!.publicKey!)) }
+  if (file.sealed === undefined) return { ...file, another: salts }
+  return { ...file, sealedAnother: salts.map((salt) => sealSalt(salt, file.kdf!.publicKey!)) }
 }
 
 /** Whether a passphrase is needed to open the file. Errors as openKeyFile. */
@@ -182,7 +185,7 @@ export async function setAnother(path: string, salt: Buffer, incarnation: Buffer
     if (file.sealed === undefined) return { ...next, another: [...file.another ?? [], salt.toString('hex')] }
     const publicKey = file.kdf?.publicKey
     if (publicKey === undefined) throw fail('PASSPHRASE_NEEDED', `a new device key cannot be saved in ${path} without the passphrase; start dfs again`)
-    return { ...next, version: 3, sealedAnother: [...file.sealedAnother ?? [], sealSalt(salt.toString('hex'), publicKey)] }
+    return { ...next, sealedAnother: [...file.sealedAnother ?? [], sealSalt(salt.toString('hex'), publicKey)] }
   })
 }
 
@@ -205,11 +208,10 @@ export async function changePassphrase(path: string, { current, next, cost, reco
   fileKey?.fill(0)
   const passphrase = await next()
   const packed = await pack(secrets, passphrase, cost, [...ownersOf(fileKey && before.recovery), ...recoveryKeys]).finally(() => passphrase?.fill(0))
-  await rewrite(path, ({ secrets: plain, kdf: _, sealed, recovery, keyring: former, awaitsKeyring: __, ...head }) => {
+  await rewrite(path, ({ secrets: plain, kdf: _, sealed, recovery, keyring: __, awaitsKeyring: ___, ...head }) => {
     if (sealed !== before.sealed || JSON.stringify([plain, ownersOf(recovery)]) !== JSON.stringify([before.secrets, ownersOf(before.recovery)])) {
       throw fail('EBUSY', `another program changed the key file ${path} in the meantime; run the command again`)
     }
-    if (former !== undefined) head.version = keysOf(secrets, path).epoch > 0 ? 2 : 1
     return withSalts({ ...head, ...packed, ...(keyring !== undefined && { keyring }) }, saltsIn(head, path, opener))
   }).finally(() => opener?.secretKey.fill(0))
 }
@@ -318,6 +320,10 @@ function associated(kdf: Kdf): Buffer {
 }
 
 async function readKeyFile(path: string): Promise<KeyFile> {
+  return (await checkKeyFile(path)).file
+}
+
+async function checkKeyFile(path: string): Promise<{ file: KeyFile; state: 'intact' | 'corrected' | 'unchecked' }> {
   let handle: FileHandle
   try {
     handle = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW)
@@ -326,23 +332,25 @@ async function readKeyFile(path: string): Promise<KeyFile> {
     if (code === 'ENOENT' || code === 'ENOTDIR') throw fail('STORE_MISSING', `the key file ${path} does not exist`, e)
     throw fail('EACCES', `cannot open the key file ${path} (${code ?? String(e)})`, e)
   }
-  let text: string
+  let bytes: Buffer
   try {
     const stat = await handle.stat()
     if (!stat.isFile() || stat.size > MAX_KEY_FILE_BYTES) throw damaged(path)
     if ((stat.mode & 0o077) !== 0) throw fail('EACCES', `other users have access to the key file; run: chmod 600 ${path}`)
-    text = await handle.readFile('utf8')
+    bytes = await handle.readFile()
   } finally {
     await handle.close()
   }
-  let file: Partial<KeyFile>
+  const checked = checkJson(bytes)
+  if (checked.state === 'damaged') throw damaged(path)
+  let file: Partial<KeyFile> & { checksum?: unknown }
   try {
-    file = JSON.parse(text) as Partial<KeyFile>
+    file = JSON.parse(checked.text) as Partial<KeyFile>
   } catch (e) {
     throw damaged(path, e)
   }
   if (file === null || typeof file !== 'object' || file.format !== 'dfs-key-file' || typeof file.version !== 'number') throw damaged(path)
-  if (file.version > MAX_VERSION) throw fail('STORE_NEWER', `the key file has format ${file.version}, but this version of dfs supports only up to ${MAX_VERSION}; upgrade dfs`)
+  if (file.version > VERSION) throw fail('STORE_NEWER', `the key file has format ${file.version}, but this version of dfs supports only up to ${VERSION}; upgrade dfs`)
   if (typeof file.incarnation !== 'string' || (file.sealed !== undefined && typeof file.sealed !== 'string') || (file.kdf !== undefined && (file.kdf === null || typeof file.kdf !== 'object'))) throw damaged(path)
   for (const salts of [file.another, file.sealedAnother]) {
     if (salts !== undefined && !(Array.isArray(salts) && salts.every((salt) => typeof salt === 'string'))) throw damaged(path)
@@ -350,7 +358,9 @@ async function readKeyFile(path: string): Promise<KeyFile> {
   if (file.keyring !== undefined && !isKeyringId(file.keyring)) throw damaged(path)
   // The passphrase still opens a file with damaged boxes, and opening it writes new ones.
   if (!areBoxes(file.recovery)) delete file.recovery
-  return file as KeyFile
+  // A program has reformatted the file.
+  delete file.checksum
+  return { file: file as KeyFile, state: checked.state }
 }
 
 async function writeKeyFile(path: string, file: KeyFile): Promise<void> {
@@ -359,7 +369,7 @@ async function writeKeyFile(path: string, file: KeyFile): Promise<void> {
   try {
     const handle = await open(temporary, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL, 0o600)
     try {
-      await handle.writeFile(JSON.stringify(file.keyring === undefined ? file : { ...file, version: 4 }, null, 2) + '\n')
+      await handle.writeFile(withChecksum({ ...file, version: VERSION }))
       await handle.sync()
     } finally {
       await handle.close()

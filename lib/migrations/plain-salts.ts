@@ -5,7 +5,6 @@
 
 /** The fields of a sealed key file that the migration reads or changes. */
 interface SealedKeyFile {
-  version: number
   another?: string[]
   sealedAnother?: string[]
   kdf?: { publicKey?: string }
@@ -27,6 +26,6 @@ export function withSealedSalts<File extends SealedKeyFile>(
     ...file,
     another: undefined,
     kdf: { ...file.kdf, publicKey },
-    ...(salts.length > 0 && { version: 3, sealedAnother: salts }),
+    ...(salts.length > 0 && { sealedAnother: salts }),
   }
 }

@@ -64,7 +64,7 @@ test('an existing store moves only on request, after a check, and to a keyring t
   t.absent(hasPlainKey(desktop.store))
   await desktop.ok(['passphrase', '--remove'])
   const { version, ...rest } = JSON.parse(readFileSync(join(desktop.store, 'keys'), 'utf8')) as { version: number }
-  t.alike([version, Object.keys(rest)], [1, ['format', 'incarnation', 'secrets']])
+  t.alike([version, Object.keys(rest)], [4, ['format', 'incarnation', 'secrets', 'checksum']])
 })
 
 test('dfs does not seal for root by itself', { skip: process.geteuid!() !== 0 }, async (t) => {

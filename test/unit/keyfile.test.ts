@@ -127,7 +127,7 @@ test('a passphrase protects the key of a copy from the original, whenever it is 
     const opened = (await openKeyFile(path, { passphrase: say(passphrase) })).device
     const isSealed = passphrase !== 'none' && own !== device
     t.alike(
-      [opened.publicKey, opened.former?.length, passphrase !== 'none' && 'another' in file, file.version === 3],
+      [opened.publicKey, opened.former?.length, passphrase !== 'none' && 'another' in file, 'sealedAnother' in file],
       [own.publicKey, own.former?.length, false, isSealed],
       [first, a, b, c].join(' '),
     )
