@@ -1,5 +1,4 @@
 /** `dfs put --move`, and `--update` for `put` and `get`. `dfs adopt` uses the same move. */
-import { statfsSync } from 'node:fs'
 import type { DriveApi, DriveStatus, Path } from '../lib/api.js'
 import { Client } from '../lib/client/client.js'
 import { fail, isDfsError } from '../lib/errors.js'
@@ -22,6 +21,7 @@ import { comparable } from './local-text.js'
 import { neededPaths } from './needed-paths.js'
 import { formatBytes, pathFields, progressLine, visible, writeJson, writeLine } from './output.js'
 import { hostXattrs } from './xattrs.js'
+import { diskSize } from '../lib/util/disk-size.js'
 
 /** Downloads continue this long after the command has been killed. */
 const HOLD_MS = 60_000
@@ -104,7 +104,7 @@ export async function intoDrive(
     const text = move ? syncToolOf(folder.source, names) : undefined
     return text === undefined ? undefined : { reason: 'synced', text }
   }
-  const freeBytes = (): number => statfsSync(store).bavail * statfsSync(store).bsize
+  const freeBytes = (): number => diskSize(store).freeBytes
   const daemonPid = drive instanceof Client && !node ? drive.pid : undefined
   const needed = move ? new NeededFiles(neededPaths(context.config, status!, daemonPid)) : undefined
   const remover = needed ? new SourceRemover({ host, drive, comparer, needed, sync }) : undefined

@@ -1,5 +1,5 @@
 /** Works out what `dfs adopt` will do, and refuses what would do harm, before anything is changed. Paths are in Latin-1. */
-import { constants, readlinkSync, statfsSync, statSync, type Stats } from 'node:fs'
+import { constants, readlinkSync, statSync, type Stats } from 'node:fs'
 import { posix } from 'node:path'
 import { fail, ifThere } from '../../lib/errors.js'
 import { listOf } from '../../lib/status/wording.js'
@@ -18,6 +18,7 @@ import { moveContents, replacedAmong, requireShown, type Adoption, type AdoptWis
 import { readOrigins } from './origins.js'
 import { allows, entryAt, entryPath, linkedFolder, privateMode, word } from './places.js'
 import { survey, type Survey } from './survey.js'
+import { diskSize } from '../../lib/util/disk-size.js'
 
 export type Plan = Adoption &
   (
@@ -198,7 +199,7 @@ function risksOf({ keys, leavingLinks }: Survey, { force }: AdoptWishes): string
 
 async function warningsOf({ config }: Context, path: string, { hardLinks, bytes }: Survey): Promise<string[]> {
   const users = (await whoHolds(shown(path))).filter(({ pid }) => pid !== process.pid)
-  const { bavail, bsize } = statfsSync(config.store)
+  const { freeBytes } = diskSize(config.store)
   const isOtherDisk = statSync(config.store).dev !== statSync(bytesOf(path)).dev
   return [
     hardLinks.length > 0 &&
@@ -206,8 +207,8 @@ async function warningsOf({ config }: Context, path: string, { hardLinks, bytes 
     users.length > 0 &&
       `${shown(path)} is in use by ${listOf(users.map(({ command, pid }) => `${command} (process ${pid})`))}; afterwards, restart programs, and cd into the folder again in shells`,
     isOtherDisk &&
-      bytes > bavail * bsize &&
-      `${shown(path)} may not fit: the disk of the store has only ${formatBytes(bavail * bsize)} free`,
+      bytes > freeBytes &&
+      `${shown(path)} may not fit: the disk of the store has only ${formatBytes(freeBytes)} free`,
   ].filter((warning) => warning !== false)
 }
 

@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import { marginBytes } from '../../lib/store/space.js'
 import { formatBytes } from '../output.js'
 import { codeOf, failed, ok, warning, type Outcome } from './check.js'
+import { diskSize } from '../../lib/util/disk-size.js'
 
 const FULL_BYTES = 1 << 20
 const LOW_BYTES = 1 << 30
@@ -35,7 +36,10 @@ export async function checkStore(store: string): Promise<Outcome> {
     if (!stats.isDirectory())
       return failed(`The path of the store ${dir === store ? 'names' : 'leads through'} a file, not a folder.`, CHOOSE)
     await access(dir, constants.R_OK | constants.W_OK | constants.X_OK)
-    return (dir === store ? await checkKeyFile(store) : undefined) ?? checkDisk(await statfs(dir), dir === store)
+    const { type } = await statfs(dir)
+    return (
+      (dir === store ? await checkKeyFile(store) : undefined) ?? checkDisk({ type, ...diskSize(dir) }, dir === store)
+    )
   } catch (error) {
     const code = codeOf(error)
     return code === 'EACCES'
@@ -47,17 +51,14 @@ export async function checkStore(store: string): Promise<Outcome> {
   }
 }
 
-export function checkDisk(
-  disk: { type: number; bsize: number; blocks: number; bavail: number },
-  hasStore = true,
-): Outcome {
+export function checkDisk(disk: { type: number; totalBytes: number; freeBytes: number }, hasStore = true): Outcome {
   const [name, kind] = FILE_SYSTEMS.get(disk.type) ?? [`file system type 0x${disk.type.toString(16)}`, 'local']
   // As in the status, the margin is not free. A new store takes about as much again for its reserve.
-  const keptBytes = marginBytes(disk.blocks * disk.bsize) * (hasStore ? 1 : 2)
-  const freeBytes = Math.max(0, disk.bavail * disk.bsize - keptBytes)
+  const keptBytes = marginBytes(disk.totalBytes) * (hasStore ? 1 : 2)
+  const freeBytes = Math.max(0, disk.freeBytes - keptBytes)
   const free = `${formatBytes(freeBytes)} free on ${name}`
   const makeRoom = 'Free some space on it. `dfs status` says whether dfs can free any.'
-  if (disk.blocks > 0 && freeBytes < FULL_BYTES) return failed(`The disk is full: ${free}.`, makeRoom)
+  if (disk.totalBytes > 0 && freeBytes < FULL_BYTES) return failed(`The disk is full: ${free}.`, makeRoom)
   if (kind === 'memory') return warning(`The store is in memory (${name}), so a restart erases it.`, CHOOSE)
   if (kind === 'unsuitable')
     return warning(`The store is on ${name}, where locks, permissions or fsync may not be reliable.`, CHOOSE)

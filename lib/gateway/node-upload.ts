@@ -3,7 +3,6 @@
  * may be a tunnel, so it is treated like the visitor of an upload link to the top of the drive. The response does not
  * include the file's path, which would reveal whether the name was taken.
  */
-import { statfsSync } from 'node:fs'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { DriveApi } from '../api.js'
 import { join } from '../transfer/host.js'
@@ -14,6 +13,7 @@ import { receive, type Received } from './incoming.js'
 import type { Placed } from './new-file.js'
 import { checkOrdinaryName, placeAsStranger, refuseGitDirectory, VisitorError } from './strangers-files.js'
 import type { Grant } from './tokens.js'
+import { diskSize } from '../util/disk-size.js'
 
 /** The scope of such a request. It allows nothing on any other route. */
 export const TOKENLESS: Grant = { mayWrite: false, folder: '/nothing' }
@@ -81,9 +81,9 @@ export class NodeUploads {
   }
 
   #checkRoom(bytes: number): void {
-    const { bavail, blocks, bsize } = statfsSync(this.#store)
-    const keptBytes = Math.min(MAX_KEPT_BYTES, Math.max(MIN_KEPT_BYTES, blocks * bsize * KEPT_SHARE))
-    if (bavail * bsize - bytes < keptBytes)
+    const { totalBytes, freeBytes } = diskSize(this.#store)
+    const keptBytes = Math.min(MAX_KEPT_BYTES, Math.max(MIN_KEPT_BYTES, totalBytes * KEPT_SHARE))
+    if (freeBytes - bytes < keptBytes)
       throw new VisitorError('ENOSPC', `the disk has too little free space for an upload without a token; ${ADVICE}`)
   }
 }

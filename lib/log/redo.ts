@@ -15,7 +15,7 @@
  *
  * Owns its descriptor. Format: docs/internals/formats.md, "Redo file".
  */
-import { closeSync, constants, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, readFileSync, statfsSync, write, writeSync } from 'node:fs'
+import { closeSync, constants, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, readFileSync, write, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fail } from '../errors.js'
 import { FORMER_REDO_HALF_BYTES, MAX_REDO_RECORD_BYTES, REDO_HALF_BYTES } from '../limits.js'
@@ -27,6 +27,7 @@ import type { Covered, JournaledWrite } from './journaled-writes.js'
 import type { EntrySealer } from './log.js'
 import { decodeOp, type InodeCodec, type Op, type PlacedChunk } from './ops.js'
 import { openSync } from '../util/store-fs.js'
+import { diskSize } from '../util/disk-size.js'
 
 const MAGIC = 0x52534644 // 'DFSR'
 const VERSION = 2
@@ -81,8 +82,7 @@ export class RedoFile {
     const bytes = REDO_HALF_BYTES * 2
     const made = existsSync(path)
     if (!made) {
-      const fs = statfsSync(dirname(path))
-      if (fs.bavail * fs.bsize < bytes * FREE_TIMES) return undefined
+      if (diskSize(dirname(path)).freeBytes < bytes * FREE_TIMES) return undefined
     }
     // Overwriting what was written once changes no block map, so that a sync need not wait for the file system's journal.
     const fd = openSync(path, made ? 'r+' : 'w+', 0o600)

@@ -14,7 +14,7 @@
  * are held for it (`fitsCommit`), and changes are refused in this order as the disk fills up: content (`take`), new
  * names (`takeMeta`), other changes (`takeChange`, `hasRoomFor`), and last of all deletions (`takeRemoval`).
  */
-import { closeSync, existsSync, statfsSync } from 'node:fs'
+import { closeSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { fail } from '../errors.js'
@@ -22,6 +22,7 @@ import { Reserve } from './reserve.js'
 import { Port } from '../util/port.js'
 import { openSync } from '../util/store-fs.js'
 import { NO_ROOM_MAKER } from './room-maker.js'
+import { diskSize } from '../util/disk-size.js'
 
 /** Free bytes are asked for again after this much was taken or this long. */
 const ASK_BYTES = 4 << 20
@@ -93,8 +94,7 @@ export class Space {
     this.#dir = dir
     this.#index = index
     this.#segments = segments
-    const fs = statfsSync(dir)
-    const total = fs.blocks * fs.bsize
+    const total = diskSize(dir).totalBytes
     this.#margin = marginBytes(total)
     const reserve = Math.min(RESERVE_BYTES, Math.floor(total * SMALL_SHARE))
     this.#commitRoom = Math.floor(this.#margin * COMMIT_SHARE)
@@ -108,8 +108,7 @@ export class Space {
   static rescue(dir: string): void {
     for (const name of ['reserve', CONTENT]) {
       const path = join(dir, name)
-      const fs = statfsSync(dir)
-      if (fs.bavail * fs.bsize < NOTHING_BYTES && existsSync(path)) closeSync(openSync(path, 'w'))
+      if (diskSize(dir).freeBytes < NOTHING_BYTES && existsSync(path)) closeSync(openSync(path, 'w'))
     }
   }
 
@@ -180,8 +179,7 @@ export class Space {
   readonly roomMaker = new Port(NO_ROOM_MAKER)
 
   totalBytes(): number {
-    const fs = statfsSync(this.#dir)
-    return fs.blocks * fs.bsize
+    return diskSize(this.#dir).totalBytes
   }
 
   /** It will be full soon: time for a cache to become smaller. */
@@ -262,10 +260,10 @@ export class Space {
   }
 
   #ask(): void {
-    const fs = statfsSync(this.#dir)
+    const disk = diskSize(this.#dir)
     this.#growth = this.#index.isOpen ? this.#index.growthBytes() : 0
-    this.#free = fs.bavail * fs.bsize - this.#growth - this.#segments.appendingBytes
-    this.#hasInodes = fs.files === 0 || fs.ffree > 0
+    this.#free = disk.freeBytes - this.#growth - this.#segments.appendingBytes
+    this.#hasInodes = disk.hasFreeInodes
     this.logChanged()
     this.#taken = 0
     this.#askedAt = performance.now()

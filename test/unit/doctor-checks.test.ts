@@ -38,11 +38,11 @@ test('each obstacle to mounting has its own fix', (t) => {
 
 test('a full disk fails, and a small or unsuitable one is a warning', (t) => {
   const disk = (type: number, freeMiB: number): string =>
-    checkDisk({ type, bsize: 1 << 20, blocks: 100_000, bavail: freeMiB }).result
+    checkDisk({ type, totalBytes: 100_000 * 2 ** 20, freeBytes: freeMiB * 2 ** 20 }).result
   const [ext4, tmpfs, nfs, unknown] = [0xef53, 0x01021994, 0x6969, 0x1234]
   t.alike([disk(ext4, 5000), disk(unknown, 5000), disk(ext4, 500), disk(ext4, 5)], ['ok', 'ok', 'warning', 'failed'])
   t.alike([disk(tmpfs, 5000), disk(nfs, 5000)], ['warning', 'warning'])
-  const atFloor = { type: ext4, bsize: 1 << 20, blocks: 300, bavail: 39 }
+  const atFloor = { type: ext4, totalBytes: 300 << 20, freeBytes: 39 << 20 }
   t.ok(JSON.stringify(checkDisk(atFloor)).includes('nearly full: 15 MiB free'), 'the margin is not free')
   t.is(checkDisk(atFloor, false).result, 'failed', 'a new store needs its reserve too')
 })

@@ -4,10 +4,11 @@
  * The cache is optional: a file that cannot be read or written only has to be rendered again.
  */
 import { createHmac } from 'node:crypto'
-import { readdir, readFile, stat, statfs } from 'node:fs/promises'
+import { readdir, readFile, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { openRandom, sealRandom } from '../../seal/random-nonce.js'
 import { mkdirSync, rm, utimes, writeFile } from '../../util/store-fs.js'
+import { diskSize } from '../../util/disk-size.js'
 
 const LIMIT_BYTES = 256 << 20
 /** Nothing is added while the disk has less free space than this. */
@@ -55,8 +56,7 @@ export class ThumbnailCache {
     const sealed = sealRandom(this.#derive('key', id), picture, LABEL)
     const sizes = await (this.#sizes ??= this.#scan())
     try {
-      const { bavail, bsize } = await statfs(dirname(this.#dir))
-      if (bavail * bsize < MIN_FREE_BYTES) return
+      if (diskSize(dirname(this.#dir)).freeBytes < MIN_FREE_BYTES) return
       this.#forget(sizes, name)
       this.#count(sizes, name, sealed.length)
       for (const oldest of sizes.keys()) {

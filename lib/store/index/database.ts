@@ -9,7 +9,7 @@
  *
  * Nothing in it is readable without the keys but sizes, modes, owners and times.
  */
-import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, readSync, statfsSync, statSync, writeSync } from 'node:fs'
+import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, readSync, statSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { codeOf, fail, isDfsError } from '../../errors.js'
 import { migrateIndex, OLDEST_INDEX_VERSION } from '../../migrations/index-versions.js'
@@ -22,6 +22,7 @@ import { overwriteInPlace } from './in-place.js'
 import { connect, countFrames, FRAME_BYTES, mapsWalIndex, PAGE_BYTES } from './connect.js'
 import type { MetaKey, MetaValue } from './meta.js'
 import { openSync } from '../../util/store-fs.js'
+import { diskSize } from '../../util/disk-size.js'
 
 export { FRAME_BYTES } from './connect.js'
 
@@ -376,11 +377,11 @@ export class Database {
    * disk; so has the WAL-index, a block for so many frames.
    */
   #extendWal(): void {
-    const fs = statfsSync(dirname(this.path))
-    const bytes = this.#keptWalBytes = Math.min(WAL_BYTES, Math.floor(fs.blocks * fs.bsize * WAL_SHARE))
+    const disk = diskSize(dirname(this.path))
+    const bytes = this.#keptWalBytes = Math.min(WAL_BYTES, Math.floor(disk.totalBytes * WAL_SHARE))
     // A small disk needs back what the log has grown by.
     if (bytes < WAL_BYTES) this.sql.pragma(`journal_size_limit = ${bytes}`)
-    const affordable = Math.min(bytes, Math.floor(fs.bavail * fs.bsize / WAL_FREE_TIMES))
+    const affordable = Math.min(bytes, Math.floor(disk.freeBytes / WAL_FREE_TIMES))
     if (affordable < SHM_BLOCK_BYTES * 2) return
     extend(this.#walFd, affordable)
     fsyncSync(this.#walFd)

@@ -1,5 +1,5 @@
 /** The directory of a store: which files it has, who holds it, and what a `create` that was killed has left in it. */
-import { existsSync, statfsSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fail } from '../../errors.js'
 import type { DriveKeys } from '../../keys/derive.js'
@@ -14,6 +14,7 @@ import { Space } from '../space.js'
 import { fsyncPath } from '../../util/fsync-path.js'
 import { SegmentStore } from './segments.js'
 import { rmSync } from '../../util/store-fs.js'
+import { diskSize } from '../../util/disk-size.js'
 
 const MIN_SEGMENT_BYTES = 4 << 20
 /** A segment takes at most this part of the disk. */
@@ -62,8 +63,7 @@ export async function openDirectory(storeDir: string, { passphrase, unlocked }: 
 
 /** On a small disk segments are small too: compacting one needs room for what lives in it. */
 export function openSegments(dir: string, driveId: Buffer, stored: ReadonlyMap<number, number> = new Map()): SegmentStore {
-  const fs = statfsSync(dir)
-  const segmentBytes = Math.min(SEGMENT_BYTES, Math.max(MIN_SEGMENT_BYTES, Math.floor(fs.blocks * fs.bsize / SEGMENTS_A_DISK)))
+  const segmentBytes = Math.min(SEGMENT_BYTES, Math.max(MIN_SEGMENT_BYTES, Math.floor(diskSize(dir).totalBytes / SEGMENTS_A_DISK)))
   return SegmentStore.open(join(dir, 'segments'), { driveId, segmentBytes, stored })
 }
 
