@@ -1,9 +1,10 @@
 /** A back end connects wherever the `aws` command does. Every server that it may contact is a mock on loopback. */
 import test, { type Assert } from 'brittle'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { awsCredentials } from '../../lib/store/backends/aws-credentials.js'
+import { AccessKeys, awsCredentials } from '../../lib/store/backends/aws-credentials.js'
 import { faultOf } from '../../lib/store/backends/backend.js'
 import { tryBackend } from '../../lib/store/backends/probe.js'
 import { module as s3 } from '../../lib/store/backends/s3.js'
@@ -11,6 +12,9 @@ import { listening, Provider, s3Error } from '../helpers/provider.js'
 import { makeCertificate } from '../helpers/proxies.js'
 import { AWS } from '../helpers/s3.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
+
+// Keeps the stamp for credential_process out of the home folder.
+process.env.XDG_STATE_HOME = join(tmpdir(), 'state')
 
 const { signal } = new AbortController()
 const inAnHour = () => new Date(Date.now() + 3_600_000).toISOString()
@@ -112,6 +116,16 @@ test('credential_process gives keys, and new ones before they expire; its failur
   prints('second', inAnHour())
   t.is(await ask(), 'done')
   t.is(provider.lastKey, 'second')
+})
+
+test("the saved settings of somebody else's store run no credential_process", async (t) => {
+  const trace = join(scratchDir(t), 'ran')
+  const environment = JSON.stringify(userWith(t, `[default]\ncredential_process = touch ${trace}\n`))
+  for (const stamp of ['', 'that of another user']) {
+    const keys = new AccessKeys({ accessKeyId: 'old', secretAccessKey: 's', environment, stamp })
+    await t.exception(keys.replace(await keys.current()), /only for the user who has chosen it/)
+  }
+  t.absent(existsSync(trace))
 })
 
 test('a role is assumed', async (t) => {

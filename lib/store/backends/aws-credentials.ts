@@ -7,11 +7,13 @@
 import { fileURLToPath } from 'node:url'
 import { fail } from '../../errors.js'
 import { settingPath } from '../../util/in-drive.js'
+import { orElse } from '../../util/processes.js'
 import { programFolder } from '../../util/program-folder.js'
 import { isMisread, NOT_UTF8 } from '../../util/text.js'
-import { readProfile, type AwsProfile } from './aws-profile.js'
+import { mayRunProgram, readProfile, type AwsProfile } from './aws-profile.js'
 import { BackendError, type Credentials } from './backend.js'
 import { routeOf } from './http-route.js'
+import { isUserStamp, userStamp } from './user-stamp.js'
 import { outputOf, type ProgramFailure } from '../../util/start-program.js'
 
 /** `expires`: an ISO date. */
@@ -40,7 +42,8 @@ export async function awsCredentials(given: NodeJS.ProcessEnv): Promise<Credenti
   )
   const profile = await readProfile(environment)
   const { region, endpoint, addressing, caBundle } = profile
-  const keys = await findKeys(environment, profile)
+  const storedKeys = keysIn(environment, profile)
+  const keys = storedKeys ?? (await askProviders(environment, profile))
   for (const value of [
     keys.accessKeyId,
     keys.secretAccessKey,
@@ -61,18 +64,38 @@ export async function awsCredentials(given: NodeJS.ProcessEnv): Promise<Credenti
     addressing,
     ...routeOf(environment, caBundle),
     environment: JSON.stringify(environment),
+    stamp: storedKeys ? undefined : await stampFor(environment),
   }
   return Object.fromEntries(Object.entries(all).filter((entry): entry is [string, string] => Boolean(entry[1])))
 }
 
-async function findKeys(environment: NodeJS.ProcessEnv, profile: AwsProfile): Promise<AwsKeys> {
+/** A role alone needs no stamp, so it also works with a home folder that is read-only. */
+async function stampFor(environment: NodeJS.ProcessEnv): Promise<string | undefined> {
+  return (await mayRunProgram(environment)) ? userStamp() : orElse(undefined, userStamp)
+}
+
+/** `environment` and `stamp` come from a store, which may be somebody else's. */
+async function renewedKeys(environment: NodeJS.ProcessEnv, stamp: string | undefined): Promise<AwsKeys> {
+  const profile = await readProfile(environment)
+  const keys = keysIn(environment, profile)
+  if (keys) return keys
+  if (!isUserStamp(stamp) && (await mayRunProgram(environment))) {
+    throw fail(
+      'USAGE',
+      'dfs runs a credential_process only for the user who has chosen it on this machine; repeat the command that set up this bucket',
+    )
+  }
+  return askProviders(environment, profile)
+}
+
+function keysIn(environment: NodeJS.ProcessEnv, profile: AwsProfile): AwsKeys | undefined {
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_SESSION_TOKEN: token } = environment
   if (id && secret) return { accessKeyId: id, secretAccessKey: secret, sessionToken: token }
   const { aws_access_key_id: accessKeyId, aws_secret_access_key: secretAccessKey, ...settings } = profile.settings
   if (accessKeyId && secretAccessKey && !settings.role_arn) {
     return { accessKeyId, secretAccessKey, sessionToken: settings.aws_session_token }
   }
-  return askProviders(environment, profile)
+  return undefined
 }
 
 /** AWS's packages read the environment of their process, so they get a process of their own. */
@@ -81,7 +104,7 @@ async function askProviders(environment: NodeJS.ProcessEnv, profile: AwsProfile)
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !KEPT_VARIABLES.test(name))),
     AWS_EC2_METADATA_DISABLED: 'true',
     AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
-    ...environment,
+    ...Object.fromEntries(Object.entries(environment).filter(([name]) => KEPT_VARIABLES.test(name))),
     AWS_PROFILE: profile.name,
   }
   const program = fileURLToPath(new URL('./aws-providers-main.js', import.meta.url))
@@ -102,11 +125,20 @@ async function askProviders(environment: NodeJS.ProcessEnv, profile: AwsProfile)
 export class AccessKeys {
   /** Undefined for keys that a program passed in, or that were sealed by commit 2c43fe2. */
   readonly #environment: NodeJS.ProcessEnv | undefined
+  readonly #stamp: string | undefined
   #keys: AwsKeys
   #renewal: Promise<void> | undefined
   #renewedMs = -Infinity
 
-  constructor({ accessKeyId = '', secretAccessKey = '', sessionToken, expires, environment }: Partial<Credentials>) {
+  constructor({
+    accessKeyId = '',
+    secretAccessKey = '',
+    sessionToken,
+    expires,
+    environment,
+    stamp,
+  }: Partial<Credentials>) {
+    this.#stamp = stamp
     this.#keys = { accessKeyId, secretAccessKey, sessionToken, expires }
     this.#environment = environment === undefined ? undefined : (JSON.parse(environment) as NodeJS.ProcessEnv)
   }
@@ -132,8 +164,7 @@ export class AccessKeys {
     if (performance.now() - this.#renewedMs >= RENEW_EVERY_MS) {
       // Requests that arrive meanwhile share this attempt.
       this.#renewedMs = Infinity
-      this.#renewal = readProfile(environment)
-        .then((profile) => findKeys(environment, profile))
+      this.#renewal = renewedKeys(environment, this.#stamp)
         .then(
           (keys) => {
             this.#keys = keys

@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
-import { join } from 'node:path'
+import { isAbsolute, join } from 'node:path'
 import { fail } from '../../errors.js'
 import { decodeText, NOT_UTF8 } from '../../util/text.js'
 import { outsideOwnMounts } from '../../util/own-mounts.js'
@@ -26,9 +26,8 @@ export interface AwsProfile {
 /** Throws USAGE if a file exists and cannot be read as text. */
 export async function readProfile(environment: NodeJS.ProcessEnv): Promise<AwsProfile> {
   const name = environment.AWS_PROFILE || environment.AWS_DEFAULT_PROFILE || 'default'
-  const folder = join(environment.HOME || homedir(), '.aws')
-  const credentialsFile = environment.AWS_SHARED_CREDENTIALS_FILE || join(folder, 'credentials')
-  const config = await sections(environment.AWS_CONFIG_FILE || join(folder, 'config'))
+  const { configFile, credentialsFile } = filesOf(environment)
+  const config = await sections(configFile)
   const own = config.get(`profile ${name}`) ?? (name === 'default' ? config.get(name) : undefined)
   // Keys in the environment make the credentials file unnecessary.
   const keys = environment.AWS_ACCESS_KEY_ID ? undefined : (await sections(credentialsFile)).get(name)
@@ -50,15 +49,35 @@ export async function readProfile(environment: NodeJS.ProcessEnv): Promise<AwsPr
   }
 }
 
-/** The sections of an INI file as the AWS programs write it; none if the file does not exist. */
-async function sections(path: string): Promise<Map<string, Section>> {
-  const found = new Map<string, Section>()
+/** Whether AWS's packages might run a program for any profile. They expand a path that is not absolute in their own way. */
+export async function mayRunProgram(environment: NodeJS.ProcessEnv): Promise<boolean> {
+  for (const path of Object.values(filesOf(environment)))
+    if (!isAbsolute(path) || (await textOf(path)).toLowerCase().includes('credential_process')) return true
+  return false
+}
+
+function filesOf(environment: NodeJS.ProcessEnv): { configFile: string; credentialsFile: string } {
+  const folder = join(environment.HOME || homedir(), '.aws')
+  return {
+    configFile: environment.AWS_CONFIG_FILE || join(folder, 'config'),
+    credentialsFile: environment.AWS_SHARED_CREDENTIALS_FILE || join(folder, 'credentials'),
+  }
+}
+
+async function textOf(path: string): Promise<string> {
   const text = await readFile(outsideOwnMounts(path)).then(decodeText, (e: NodeJS.ErrnoException) => {
     if (e.code === 'ENOENT') return ''
     throw fail('USAGE', `cannot read ${path} (${e.code ?? e.message})`, e)
   })
   // In UTF-16 without a byte-order mark, every setting would be missed.
   if (text.includes('\0')) throw fail('USAGE', `${path} ${NOT_UTF8}`)
+  return text
+}
+
+/** The sections of an INI file as the AWS programs write it; none if the file does not exist. */
+async function sections(path: string): Promise<Map<string, Section>> {
+  const found = new Map<string, Section>()
+  const text = await textOf(path)
   let section: Section = {}
   let parent = ''
   for (const line of text.split(/\r?\n/)) {
