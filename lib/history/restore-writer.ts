@@ -32,8 +32,12 @@ export class RestoreWriter {
   }
 
   /** Creates an inode with the attributes of `model` and this mode and owner, without content. It was below the folders `left`. */
-  make(goal: Goal, model: Inode, { mode, uid }: Permissions, left: readonly Permissions[]): Promise<number> {
-    return this.#create(goal, { ...originalOf(this.#tree, model, left), mode, uid })
+  make(goal: Goal, model: Inode, permissions: Permissions, left: readonly Permissions[]): Promise<number> {
+    return this.#create(goal, this.#originalOf(model, permissions, left))
+  }
+
+  #originalOf(model: Inode, { mode, uid }: Permissions, left: readonly Permissions[]): Original {
+    return { ...originalOf(this.#tree, model, left), mode, uid }
   }
 
   /** Creates a folder that has only the owner and the permissions of its parent. */
@@ -101,9 +105,14 @@ export class RestoreWriter {
     check(await this.#writer.move(ino, from, to, []), 'rename', from.path)
   }
 
-  /** Gives an existing inode the mode, owner and extended attributes of `model`. */
-  async setAttributes(model: Inode, inode: Inode, path: Buffer): Promise<void> {
-    check(await this.#writer.setAttributes(inode.ino, originalOf(this.#tree, model, [])), 'set the attributes of', path)
+  /** Returns what gives an existing folder the attributes that `make` would give it, or undefined if it has them. */
+  resetOf(
+    folder: Inode,
+    ...like: [Inode, Permissions, readonly Permissions[]]
+  ): ((path: Buffer) => Promise<void>) | undefined {
+    const original = this.#originalOf(...like)
+    if (this.#writer.hasAttributes(folder, original)) return undefined
+    return async (path) => check(await this.#writer.setAttributes(folder.ino, original), 'set the attributes of', path)
   }
 
   async setTime(ino: number, mtime: Time, path: Buffer): Promise<void> {

@@ -228,11 +228,15 @@ export class Restorer {
     const model = this.#source.inode(ino)
     const { tree } = this.#host
     const resets = this.#resetFolders.length
-    if (there && this.#options.resetsFolders && !this.#writer.hasAttributes(model, there)) {
+    const own = this.#source.permissions.of(model)
+    // A folder that was never replaced keeps its attributes, and the files that are restored into it are closed instead.
+    const isReplaced = there && this.#options.resetsFolders && there.ino !== model.ino
+    const reset = isReplaced && this.#writer.resetOf(there, model, own, this.#formerFolders)
+    if (reset) {
       this.#resetFolders.push(permissionsOf(tree, there))
-      await this.#change(goal, 'directories', () => this.#writer.setAttributes(model, there, goal.path))
+      await this.#change(goal, 'directories', () => reset(goal.path))
     } else if (there) this.report.unchanged++
-    const [own, mtime] = [this.#source.permissions.of(model), { sec: model.mtime, nsec: model.mtimeNs }]
+    const mtime = { sec: model.mtime, nsec: model.mtimeNs }
     const children = [...(await this.#source.list(ino))]
     const byName = new Map(children.map((child) => [child.name.toString('latin1'), child.ino]))
     const outer = this.#folder

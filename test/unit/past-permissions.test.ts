@@ -81,6 +81,18 @@ test('a version that was public is restored in place', async (t) => {
   t.alike([(await drive.stat('/d/e/f')).ino, await modeOf(drive, '/d/e/f')], [ino, '755'])
 })
 
+test('a repeated restore does not open the folder that the first one has closed', async (t) => {
+  const { drive, later } = await openDrive(t)
+  await drive.chmod('/d', 0o700)
+  const atMs = await later()
+  await drive.rm('/d/e', { recursive: true })
+  await drive.chmod('/d', 0o755)
+  for (const time of ['first', 'second']) {
+    await drive.restore('/', { atMs })
+    t.alike([await modeOf(drive, '/d'), await modeOf(drive, '/d/e')], ['755', '700'], time)
+  }
+})
+
 test('a private version does not pass to a later owner', async (t) => {
   const { drive, later } = await openDrive(t)
   await drive.chown('/d/e/f', 5, 5)
