@@ -51,6 +51,7 @@ import { versionNoteOp } from '../tree/whole-folders.js'
 import { namesBelow, takeDivergedFolders, type DivergedFoldersHost } from './diverged-folders.js'
 import { Contests, leaveTrashedAlone, type Copy } from './contests.js'
 import { noteHidden, noteUnapplied } from './resync-notices.js'
+import { VersionLimits } from './version-limits.js'
 import { outdatedIndexes } from './git-indexes.js'
 
 /** Added to an inode number, it notes the copy that a repair has made. */
@@ -90,6 +91,7 @@ class Rebase {
   readonly #contests: Contests
   readonly #keys: DriveKeys
   readonly #writer: TreeWriter
+  #limits: VersionLimits | undefined
   #ops = 0
 
   constructor(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer) {
@@ -123,6 +125,8 @@ class Rebase {
     this.#changes.gather()
     this.#common.dropReapplied()
     const sides = this.#sides
+    this.#limits = new VersionLimits(sides)
+    for (const [file, closed] of this.#limits.closings) this.#close(file, closed)
     leaveTrashedAlone(sides)
     this.#places.notePending()
     const contests = this.#contests
@@ -406,6 +410,7 @@ class Rebase {
     const inode = this.#m.tree.get(ino)!
     if (copy && !this.#old.isEqual(was, inode)) this.#write(was, ino, copy.content)
     else if (copy) this.#keepPrivate(was, inode)
+    else if (was.isDir) this.#close(inode, this.#limits?.closedFor(was, inode) ?? 0)
     this.#writer.complete(ino, original, exceptions)
     this.#note(key, ino, true)
     return ino
@@ -443,7 +448,7 @@ class Rebase {
 
   /** Call it before `now` gets the contents of `was`. It may have other permissions, or lie below more open folders. */
   #keepPrivate(was: Inode, now: Inode): void {
-    const closed = closedLike(this.#old.tree, was, this.#m.tree, now)
+    const closed = closedLike(this.#old.tree, was, this.#m.tree, now) | (this.#limits?.closedFor(was, now) ?? 0)
     if (closed !== 0) this.#guarded.add(now.ino)
     this.#close(now, closed)
   }

@@ -83,3 +83,34 @@ test('a resync makes nothing readable to more people', async (t) => {
   )
   t.alike(await Promise.all(modes), [0o700, 0o700, 0o600])
 })
+
+test("a restriction reaches the other side's versions of its file in a resync", async (t) => {
+  const household = new Household(t)
+  const [home, lap] = [await household.add('home'), await household.add('lap')]
+  await home.drive.setConfig('retention', '1d')
+  const names = ['/by-home', '/by-lap', '/renamed', '/removed', '/public']
+  for (const name of names) await home.drive.fs.writeFile(name, 'one', { mode: 0o644 })
+  await home.drive.waitPlaced()
+  await household.setAside(home, await household.leave(lap))
+  const save = async ({ drive: { fs } }: Device, name: string, text: string): Promise<void> => {
+    await fs.readFile(name)
+    await fs.writeFile('/tmp', text, { mode: (await fs.stat(name)).mode & 0o777 })
+    await fs.rename('/tmp', name)
+  }
+  for (const name of ['/by-home', '/renamed', '/removed']) await home.drive.chmod(name, 0o600)
+  await home.drive.rm('/removed')
+  await save(home, '/by-lap', 'home')
+  await save(home, '/public', 'home')
+  await household.leave(home)
+  await household.comeBack(lap)
+  await lap.drive.chmod('/by-lap', 0o600)
+  await lap.drive.rename('/renamed', '/new-name')
+  for (const name of ['/by-home', '/by-lap', '/new-name', '/removed', '/public']) await save(lap, name, 'lap')
+  await household.leave(lap)
+  await household.comeBack(home)
+  await household.comeBack(lap, { resyncs: true })
+  const files = Object.keys(await filesOf(lap))
+  for (const name of files)
+    t.is((await lap.drive.stat(`/${name}`)).mode & 0o777, name.startsWith('public') ? 0o644 : 0o600, name)
+  t.ok(files.length >= names.length + 2, 'with two conflict copies')
+})
