@@ -85,7 +85,7 @@ export class Merge {
     if (op.type === 'content') keepUnionPrivacy(this.#state, op)
     const outcome = this.#apply(op, id, chunkNumber, view)
     if (outcome !== '') return outcome
-    if (op.rules?.predecessor) inheritPermissions(this.#state, op.rules.predecessor)
+    if (op.rules?.predecessor) inheritPermissions(this.#state, op, view)
     keepUnionPrivacy(this.#state, op)
     const time = op.type === 'content' ? op.ctime : op.time
     for (const logs of left) this.#joinedLogs.settle(logs, id, time)

@@ -58,6 +58,7 @@ check('an editor that sets the former mode last undoes no change', FILE, [
 
 check('a file that only takes the name gets only the restrictions', FILE, [
   ['chmod f 0o600', `stranger, ${byRename(2)}`, '2=600'],
+  ['chown f 5, chmod f 0o600', `stranger, ${byRename(2)}`, '2=600:5'],
   ['chmod f 0o755', `stranger, ${byRename(2)}`, '2=644'],
   ['chmod f 0o600', 'rm f, forget, create f, write f 2', '2=644'],
 ])
@@ -65,6 +66,9 @@ check('a file that only takes the name gets only the restrictions', FILE, [
 check('both sides of a conflict become private', FILE, [
   ['write f 2, chmod f 0o600', byRename(3), '2=600 3=600'],
   ['write f 2, chmod f 0o600', 'mv f f~, create f, write f 3', '1=600 2=600 3=600'],
+  [byRename(2), 'create tmp, chmod tmp 0o600, write tmp 3, mv tmp f', '2=600 3=600'],
+  [`${byRename(2)}, chmod f 0o600`, 'mv f f~, create f, write f 3', '1=600 2=600 3=600'],
+  ['write f 2, chown f 5, chmod f 0o600', 'write f 3', '2=600:5 3=600:5'],
   [`${byRename(2)}, chmod f 0o600`, 'write f 3', '2=600 3=600'],
   [`${byRename(2)}, chmod f 0o600`, byRename(3), '2=600 3=600'],
   [`${byRename(4)}, ${byRename(2)}, chmod f 0o600`, 'write f 5, write f 3', '2=600 3=600', '2=600 3=600 4=600'],
@@ -99,7 +103,10 @@ test('a version that was written in a private folder comes back private', (t) =>
 test('contents stay private if the union of two folders that protected them parts', (t) => {
   const [mine, theirs] = ['1 mkdir d, 1 create d/f, 1 write d/f 1', '2 mkprivate d']
   for (const calls of ['2 write d/f 2', '2 create d/g, 2 write d/g 2', '2 create g, 2 write g 2, 2 mv g d/g']) {
-    t.ok(permissionsAfter(`${mine}, ${theirs}, 2 pull 1, ${calls}, 1 mv d e`).includes('2=6'), 'the witness checks who reads it')
+    t.ok(
+      permissionsAfter(`${mine}, ${theirs}, 2 pull 1, ${calls}, 1 mv d e`).includes('2=6'),
+      'the witness checks who reads it',
+    )
     t.ok(permissionsAfter(`${mine}, ${theirs}, 2 pull 1, 1 mv d e, ${calls}`).includes('2=600'), calls)
     t.ok(permissionsAfter(`${mine}, 2 pull 1, 2 chmod d 0o700, ${calls}, 1 mv d e`).includes('2=644'), 'no union')
   }

@@ -222,6 +222,10 @@ test("root's private folder keeps out the owner of its namesake, unless root giv
   t.is(foldersAfter(`${theirs}, 2 chown d 6`), 'd=700:0')
 })
 
+test('two copies of a folder with an ACL keep it', (t) => {
+  t.is(foldersAfter('1 mkprivate d, 1 share d 5, 2 mkprivate d, 2 share d 5'), 'd=640:0+acl')
+})
+
 test('the namesakes that stay united keep each other private', (t) => {
   const start = '1 mkdir d, 2 mkdir d, 3 mkprivate d, 3 create d/f, 3 write d/f, 3 chown d 6'
   t.is(foldersAfter(`${start}, 1 mv d e`), 'd=700:6 e=755:0')

@@ -47,7 +47,7 @@ export const MUTATIONS: Record<string, Mutation> = {
   'recovered-file-is-open': omit('merge/names', 'leaveDirectory(this.#state, inode, undefined, dir)'),
   'owners-share-folder': omit('merge/privacy', 'if (isExposed && other.uid !== ROOT_UID) return false'),
   'root-shares-folder': omit('merge/privacy', 'target.uid = ROOT_UID'),
-  'save-undoes-chmod': omit('merge', 'inheritPermissions(this.#state, op.rules.predecessor)'),
+  'save-undoes-chmod': omit('merge', 'inheritPermissions(this.#state, op, view)'),
   'chmod-misses-save': omit('merge/inherited-permissions', 'follow(state, successor, change)'),
   'parted-union-exposes': change('merge/union-privacy', 'parted.length > 0', 'false'),
   'no-ceiling': change('merge/privacy', 'readingBits(own.mode) & ~own.mode', '0'),

@@ -1,12 +1,13 @@
 /**
  * Lets a change of permissions reach the concurrent versions of its file (docs/internals/merging.md, "Permissions"). A save by
- * rename gets the whole change, as if it had been written in place. Any other version gets only the restrictions. These rules
+ * rename gets the whole change, as if it had been written in place. Any other version gets only the owner, the group and
+ * the restrictions. These rules
  * apply only to ops with the mark `merge-4`.
  */
-import type { SetAttrOp, XattrOp } from '../../log/ops.js'
-import type { Predecessor, Rules, SeenPermissions } from '../../log/rules.js'
+import type { FactualOp, SetAttrOp, XattrOp } from '../../log/ops.js'
+import type { Rules, SeenPermissions } from '../../log/rules.js'
 import { ACL_ACCESS } from '../acl.js'
-import { closedBy, closing, letsOwnerIn, readingBits, type Permissions } from '../permissions.js'
+import { closedBy, closing, readingBits, type Permissions } from '../permissions.js'
 import { isCopyNumber, spareOf } from './numbers.js'
 import { seenPermissions } from './permission-changes.js'
 import { returnToOwner } from './privacy.js'
@@ -26,13 +27,22 @@ interface Successor {
 }
 
 /** After an op that gives a successor its name or its permissions: it catches up with the changes that its device had not seen. */
-export function inheritPermissions(state: MergeState, { ino, successor, isSave, seen }: Predecessor): void {
-  if (!state.hasOtherPermissions(ino, seen) && state.unseenSuccessions(ino).length === 0) return
-  const [old, file] = [state.get(ino), state.get(successor)]
-  if (!old?.isFile || !file?.isFile) return
+export function inheritPermissions(state: MergeState, op: FactualOp, view: View): void {
+  const { ino, successor, isSave, seen } = op.rules!.predecessor!
+  const hasNews = state.hasOtherPermissions(ino, seen) || state.unseenSuccessions(ino).length > 0
+  const file = state.get(successor)
+  if (!file?.isFile) return
+  const own = { before: seen, after: state.permissionsOf(file) }
+  // A file that is created under its name may get its permissions only afterwards.
+  const isStricter = (op.type === 'rename' || op.type === 'link') && isRestriction(own)
+  const old = hasNews || isStricter ? state.get(ino) : undefined
+  if (!old?.isFile) return
+  if (isStricter) for (const rival of rivalsFrom(state, old, view)) restrict(state, rival, own)
   follow(state, { file, isSave }, { before: seen, after: state.permissionsOf(old) })
-  for (const rival of unseenSuccessors(state, old))
-    restrict(state, file, { before: seen, after: state.permissionsOf(rival.file) })
+  for (const rival of unseenSuccessors(state, old)) {
+    // The old file may stay as a backup.
+    for (const one of [file, old]) restrict(state, one, { before: seen, after: state.permissionsOf(rival.file) })
+  }
 }
 
 /** Before a write: the file becomes as private as the files that have taken its place. */
@@ -54,7 +64,7 @@ export function changeVersions(state: MergeState, op: SetAttrOp | XattrOp, view:
   const outcome = apply()
   if (outcome !== '') return outcome
   spreadChange(state, file, before, rules, view)
-  if (rules.predecessor) inheritPermissions(state, rules.predecessor)
+  if (rules.predecessor) inheritPermissions(state, op, view)
   return ''
 }
 
@@ -62,27 +72,31 @@ function spreadChange(state: MergeState, file: MergeInode, before: SeenPermissio
   const change = { before, after: state.permissionsOf(file) }
   // Another device may have resolved the conflict, so the op lists the copies too.
   const listed = (rules.copies ?? []).flatMap((ino) => state.get(ino) ?? [])
-  for (const copy of [...listed, ...copiesOf(state, file)]) follow(state, { file: copy, isSave: false }, change)
+  for (const copy of [...listed, ...copiesOf(state, file)]) {
+    if (listed.includes(copy)) restrict(state, copy, change)
+    else follow(state, { file: copy, isSave: false }, change)
+  }
   for (const successor of unseenSuccessors(state, file)) {
     follow(state, successor, change)
     for (const copy of copiesOf(state, successor.file)) follow(state, { file: copy, isSave: false }, change)
   }
   // An editor that gives its new file the former permissions restricts nothing.
   if (!isRestriction(change) || !isRestriction({ ...change, before: rules.predecessor?.seen ?? before })) return
-  for (const rival of rivalsOf(state, file, view)) restrict(state, rival, change)
+  const old = state.get(state.predecessorOf(file.ino))
+  for (const rival of old ? rivalsFrom(state, old, view) : []) if (rival !== file) restrict(state, rival, change)
 }
 
-/** The files that derive from an earlier version of `file`, or have it as a conflict copy, without the knowledge of the op. */
-function* rivalsOf(state: MergeState, file: MergeInode, view: View): Generator<MergeInode> {
+/** The files that have `replaced` or an earlier version, or derive from one, without the knowledge of the op. */
+function* rivalsFrom(state: MergeState, replaced: MergeInode, view: View): Generator<MergeInode> {
   const isUnseenCopy = ({ ino }: MergeInode): boolean => !view.sees(state.conflictOf(ino)?.op ?? 0)
-  const earlier = new Set([file])
-  for (const { ino } of earlier) {
-    const old = state.get(state.predecessorOf(ino))
-    if (!old || earlier.has(old)) continue
-    earlier.add(old)
-    if (state.unseenRoot(old) !== undefined || state.unseenAppends(old).length > 0) yield old
+  const versions = new Set([replaced])
+  for (const old of versions) {
+    const isWritten = state.unseenRoot(old) !== undefined || state.unseenAppends(old).length > 0
+    if (isWritten || state.unseenNameChanges(old.ino).length > 0) yield old
     yield* [old, ...state.everyCopyOf(old.ino)].filter(isUnseenCopy)
     for (const successor of unseenSuccessors(state, old)) yield* [successor.file, ...copiesOf(state, successor.file)]
+    const earlier = state.get(state.predecessorOf(old.ino))
+    if (earlier) versions.add(earlier)
   }
 }
 
@@ -109,11 +123,9 @@ function copiesOf(state: MergeState, file: MergeInode): MergeInode[] {
 function follow(state: MergeState, { file, isSave }: Successor, change: Change): void {
   const { before, after } = change
   const own = seenPermissions(state.permissionsOf(file))
-  // No mode keeps the former owner out.
-  if (own.uid === before.uid && after.uid !== own.uid && (isSave || letsOwnerIn(file, after)))
-    setOwner(state, file, after.uid, file.gid)
+  if (own.uid === before.uid && after.uid !== own.uid) setOwner(state, file, after.uid, file.gid)
+  if (own.gid === before.gid && after.gid !== own.gid) setOwner(state, file, file.uid, after.gid)
   if (isSave) {
-    if (own.gid === before.gid && after.gid !== own.gid) setOwner(state, file, file.uid, after.gid)
     if (own.acl === before.acl && seenPermissions(after).acl !== own.acl) setAcl(state, file, after.acl)
     const [added, removed] = [after.mode & ~before.mode & 0o777, before.mode & ~after.mode]
     const mode = (file.mode | added) & ~removed
@@ -125,7 +137,10 @@ function follow(state: MergeState, { file, isSave }: Successor, change: Change):
 /** Shuts out of `file` whomever the change has shut out. */
 function restrict(state: MergeState, file: MergeInode, change: Change): void {
   const { before, after } = change
-  const closed = keepsClasses(change) ? before.mode & ~after.mode : closedBy(state.permissionsOf(file), after)
+  if (!isRestriction(change)) return
+  const own = state.permissionsOf(file)
+  const isAlike = keepsClasses(change) && keepsClasses({ before: seenPermissions(own), after })
+  const closed = isAlike ? before.mode & ~after.mode : closedBy(own, after)
   state.setMode(file, closing(file.mode, closed))
 }
 

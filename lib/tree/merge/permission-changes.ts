@@ -50,7 +50,13 @@ export function mergePermissions<Op extends SetAttrOp | XattrOp>(
     closed = ALL_READERS
   } else apply(op)
   // The op has replaced an ACL that its device had not seen, and that may have shut somebody out.
-  if (op.type === 'xattr' && aclDigest(present.acl) !== (op.formerAcl ?? 0))
+  // Two copies of one folder set the same ACL, and there the ceiling protects the other's files.
+  const isSameCopy =
+    op.rules &&
+    op.type === 'xattr' &&
+    op.ino !== inode.ino &&
+    aclDigest(op.value ?? undefined) === aclDigest(present.acl)
+  if (op.type === 'xattr' && !isSameCopy && aclDigest(present.acl) !== (op.formerAcl ?? 0))
     closed |= closedBy(state.permissionsOf(inode), present)
   state.setMode(inode, closing(inode.mode, closed | ceiling))
 
