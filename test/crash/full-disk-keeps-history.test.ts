@@ -34,6 +34,8 @@ async function setUp(t: Assert) {
     save,
     async fill(leftBytes = 0): Promise<void> {
       await drive.gc(undefined, { keepHistory: true })
+      // Otherwise the intent ring would give space back later.
+      await drive.files.recorder!.shrinkRing()
       const { bavail, bsize } = statfsSync(disk)
       const overfill = async (): Promise<void> => writeFileSync(filler, Buffer.alloc(bavail * bsize + 8 * MIB))
       const filling = t.exception(overfill(), /ENOSPC/)

@@ -29,7 +29,7 @@ const WAYS: Record<string, RingAddon | null> = {
 
 for (const [way, addon] of Object.entries(WAYS)) {
   test(`a ring returns the records that are needed, however it wraps (${way})`, (t) => {
-    setKnobs(t, { 'ring.MIN_BYTES': 8192, 'ring.MAX_BYTES': 65_536 })
+    setKnobs(t, { 'ring.MIN_BYTES': 8192, 'ring.MAX_BYTES': 65_536, 'ring.ROOMY_BYTES': 32_768 })
     const file = new DiskRingFile(join(scratchDir(t), 'intents'), addon)
     t.teardown(() => file.close())
     const ring = new Ring(file, FIRST, FIRST, () => Infinity)

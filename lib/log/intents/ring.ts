@@ -12,6 +12,9 @@ export const RING_START = 4096
 /** The size at rest. It keeps deleting fast on a full disk. */
 const MIN_BYTES = knob('ring.MIN_BYTES', 256 << 10, 2 * RING_START)
 const MAX_BYTES = knob('ring.MAX_BYTES', MAX_RING_BYTES, 16 * RING_START)
+/** From this size on, a ring that needs less than ROOMY_SHARE of it wraps instead of growing. Each page costs disk writes. */
+const ROOMY_BYTES = knob('ring.ROOMY_BYTES', 16 << 20, 8 * RING_START)
+const ROOMY_SHARE = 0.4
 /** The plaintext of a record is at most this long. A longer append would be split between two flushes. */
 export const MAX_RECORD_BYTES = 4 << 20
 /** The file grows only if the disk has this many times its new size free. */
@@ -73,7 +76,9 @@ export class Ring {
   /** The share of the ring that the records from offset `at` on take. By default, all that are needed. */
   shareFrom(at = this.#tailAt): number {
     const bytes = this.#headAt - at
-    return (bytes < 0 ? bytes + this.#file.size : bytes) / Math.max(this.#limit, this.#file.size)
+    const { size } = this.#file
+    // A ring that has wrapped cannot grow.
+    return (bytes < 0 ? bytes + size : bytes) / (this.#headAt < this.#tailAt ? size : Math.max(this.#limit, size))
   }
 
   /** Returns false if the record could not be written. */
@@ -104,8 +109,11 @@ export class Ring {
   #roomFor(length: number): number | undefined {
     const end = this.#headAt + length
     if (this.#headAt < this.#tailAt) return end < this.#tailAt ? this.#headAt : undefined
-    if (end <= this.#file.size || this.#grow(end)) return this.#headAt
-    return RING_START + length < this.#tailAt ? RING_START : undefined
+    const { size } = this.#file
+    if (end <= size) return this.#headAt
+    const mayWrap = RING_START + length < this.#tailAt
+    if (mayWrap && size >= ROOMY_BYTES.value && end - this.#tailAt < size * ROOMY_SHARE) return RING_START
+    return this.#grow(end) ? this.#headAt : mayWrap ? RING_START : undefined
   }
 
   #grow(leastBytes: number): boolean {
