@@ -4,6 +4,7 @@
  *
  * The replay can be interrupted at any point: the index has either the old note with some of the ops, or the new note.
  */
+import { isDiskError } from '../faults/causes.js'
 import { SMALL_FILE_BYTES, type OpenFile } from '../file/file.js'
 import { lostIntents, type LostChange, type LostFile, type LostIntents, type LostOp } from '../log/intents/lost.js'
 import { openRuns, readNote, type Note } from '../log/intents/note.js'
@@ -239,7 +240,18 @@ export class Replay implements IntentReplay {
         journal.commit()
       })
     }
+    if (isOnTrial) void this.#watchFlushes()
     journal.intents.isReplayComplete = this.#isComplete
+  }
+
+  /** Large files are flushed in the background. If the store stops meanwhile, the first unfinished one is blamed. */
+  async #watchFlushes(): Promise<void> {
+    const { files, journal } = this.#p
+    const isSound = (): boolean => !journal.stopped || isDiskError(journal.stopped)
+    for (const { ino } of this.#replayed) {
+      const file = files.find(ino)
+      if (file && !journal.stopped) await this.#trial.during(stepOf(ino), files.flush(file).then(isSound, isSound))
+    }
   }
 
   #report(path: string | undefined): void {

@@ -10,10 +10,12 @@ import { readNote } from '../../lib/log/intents/note.js'
 import { OpBatch } from '../../lib/log/op-batch.js'
 import type { Op } from '../../lib/log/ops.js'
 import { Replica } from '../../lib/replica/replica.js'
+import { OpApplier } from '../../lib/tree/apply.js'
 import { S_IFREG, type Inode } from '../../lib/tree/inode.js'
 import { contentOf, make, OWNER } from '../helpers/cut-store.js'
 import { DyingDrive } from '../helpers/dying-drive.js'
 import { setKnobs } from '../helpers/knobs.js'
+import { longTest } from '../helpers/long-test.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
@@ -83,6 +85,21 @@ test('writes whose flush throws are skipped and reported', async (t) => {
   const dying = await killedWithThreeFiles(t)
   poison(t, FlushEngine.prototype, 'sealInline', (plain) => plain.toString() === 'poison')
   await checkOthersSurvive(t, await dying.open())
+})
+
+longTest('a large file whose flush keeps stopping the store is skipped in the end', async (t) => {
+  const dying = await DyingDrive.create(t)
+  await dying.drive.mkdir('/dir')
+  for (const name of ['before', 'after']) await dying.drive.fs.writeFile(`/dir/${name}`, name)
+  await (await dying.drive.open('/dir/poison', 'w')).write(0, randomBytes(5 << 20))
+  poison(t, OpApplier.prototype, 'apply', (op) => op.type === 'content' && op.size > 1 << 20)
+  let stops = 0
+  for (await dying.restart(); dying.drive.files.dirtyBytes > 0 && stops < 6; await dying.restart()) {
+    await until('the store has stopped', () => dying.drive.journal.stopped)
+    stops++
+  }
+  t.is(stops, 4)
+  await checkOthersSurvive(t, dying.drive)
 })
 
 test('a step in which one process has died is repeated, and after two it is skipped', async (t) => {

@@ -135,7 +135,7 @@ export class Intents {
     if (op.type === 'content') this.#addContent(op)
     // The ring has the changes from which a flush can be repeated. Nobody waits for the other ops.
     if (op.type === 'close') this.#owe('wanted')
-    else if (isFactual(op) && !(op.type === 'content' && op.isFlush)) this.#owe('needed')
+    else if (op.type === 'record' || (isFactual(op) && !(op.type === 'content' && op.isFlush))) this.#owe('needed')
   }
 
   #addContent(op: ContentOp): void {

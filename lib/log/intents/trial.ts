@@ -59,6 +59,12 @@ export class Trial {
     }
   }
 
+  /** Notes a step that goes on in the background. It stays noted unless `work` resolves with true. */
+  async during(step: string, work: Promise<boolean>): Promise<void> {
+    this.#enter(step)
+    if (await work) this.#enter('')
+  }
+
   #enter(step: string): boolean {
     this.#state.step = step
     const text = JSON.stringify(this.#state)
