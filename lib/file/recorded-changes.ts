@@ -5,7 +5,6 @@ import type { FileChange } from '../log/intents/records.js'
 import type { Journal } from '../log/journal.js'
 import { NEVER_LINKED, type Inode } from '../tree/inode.js'
 import type { OpenFile } from './file.js'
-import type { Files } from './files.js'
 
 /** Up to this many bytes that the ring cannot take become an op without waiting for the disk. */
 const INLINE_BYTES = 32 << 10
@@ -15,7 +14,13 @@ const PART_BYTES = 2 << 20
 const OLD_SHARE = 0.25
 
 export interface RecordedChangesHost {
-  readonly files: Pick<Files, 'find' | 'flushSmall' | 'flushSoon' | 'flushAll'>
+  /** The part of Files that this module uses. */
+  readonly files: {
+    find(ino: number): OpenFile | undefined
+    flushSmall(file: OpenFile, limitBytes: number): Promise<void> | undefined
+    flushSoon(files: OpenFile[]): void
+    flushAll(): Promise<void>
+  }
   readonly journal: Pick<Journal, 'intents' | 'touched' | 'end' | 'stopped'>
   readonly timers: Pick<Timers, 'soon'>
   /** Whether a flush of this file does more than change it, so that a replay of its writes would not be the same. */

@@ -1,5 +1,4 @@
 /** Tracks which records of the intent ring have changes to files that no content op contains yet. */
-import type { Note } from './note.js'
 import type { Place } from './ring.js'
 
 /** The records of one file that are needed. */
@@ -86,7 +85,7 @@ export class UnflushedChanges {
     return oldest
   }
 
-  list(): Note['still'] {
+  list(): [file: number, from: number, ino: number][] {
     return [...this.#byIno.values()].map(({ file, from, ino }) => [file, from.number, ino])
   }
 }
