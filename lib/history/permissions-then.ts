@@ -68,7 +68,13 @@ export class PermissionsThen {
   }
 }
 
-/** For a snapshot, whose inodes have the permissions of their time. */
-export function presentPermissions(tree: Tree): PermissionsThen {
-  return new PermissionsThen(tree, { permissionsAfter: () => [] }, 0)
+/** A snapshot's inodes have the permissions of their time. The private folder that holds all snapshots was never above them. */
+export class SnapshotPermissions extends PermissionsThen {
+  constructor(tree: Tree) {
+    super(tree, { permissionsAfter: () => [] }, 0)
+  }
+
+  override above(): Permissions[] {
+    return []
+  }
 }

@@ -11,7 +11,7 @@ import { RecentMap } from '../util/recent-map.js'
 import { split, text } from '../vfs/path-api.js'
 import { DocumentTrail } from './document-trail.js'
 import { checkPastTime, listThen, lookupThen, stepsSince, type Reading } from './past-listing.js'
-import { PermissionsThen, presentPermissions } from './permissions-then.js'
+import { PermissionsThen, SnapshotPermissions } from './permissions-then.js'
 import { currentContent, type Named, type Source } from './restorer.js'
 import { stepsBefore } from './steps-before.js'
 import { entriesOf } from '../tree/walk.js'
@@ -204,7 +204,7 @@ export function snapshotState({ tree, timers }: PastHost, snapshot: string): Sta
       if (inode && tree.get(top)?.parent === folder?.ino) return inode
       throw fail('ENOENT', `the snapshot '${snapshot}' has just been removed`)
     },
-    permissions: presentPermissions(tree),
+    permissions: new SnapshotPermissions(tree),
     pause: slicer(SLICE_MS, timers),
     content: (inode) => currentContent(tree, inode),
     async list(dir) {

@@ -81,6 +81,14 @@ test('a version that was public is restored in place', async (t) => {
   t.alike([(await drive.stat('/d/e/f')).ino, await modeOf(drive, '/d/e/f')], [ino, '755'])
 })
 
+test('a public file comes back from a snapshot as it was', async (t) => {
+  const { drive } = await openDrive(t)
+  await drive.createSnapshot('s')
+  await drive.rm('/d', { recursive: true })
+  await drive.restore('/d', { snapshot: 's' })
+  t.alike([await modeOf(drive, '/d'), await modeOf(drive, '/d/e/f')], ['755', '644'])
+})
+
 test('a repeated restore does not open the folder that the first one has closed', async (t) => {
   const { drive, later } = await openDrive(t)
   await drive.chmod('/d', 0o700)
