@@ -7,8 +7,8 @@ export function define(command: Command): void {
     .description(
       `Turns the daemon's WebDAV server on or off. The server lets file managers and phones open the
 drive as a network folder. ACTION is on or off. ADDRESS is PORT or HOST:PORT, by default
-127.0.0.1:4002. Clients log in with any user name, and with a token from
-\`dfs token create\` as the password.
+127.0.0.1:4002. Clients log in with any user name, and with a token from \`dfs token create\` as the
+password.
 
 As long as tokens exist, the server starts again with the daemon, until you run \`dfs webdav off\`.
 \`dfs serve --webdav\` starts it in any case.`,
