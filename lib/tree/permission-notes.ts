@@ -8,7 +8,7 @@ import { permissionsOf } from './inode-permissions.js'
 import { ROOT_INO } from './inode.js'
 import { isCopyNumber } from './merge/numbers.js'
 import { seenPermissions } from './merge/permission-changes.js'
-import { SAVE_GAP_SECONDS } from './save-recorder.js'
+import { reusesTemporaryName, SAVE_GAP_SECONDS } from './save-recorder.js'
 import type { Tree } from './tree.js'
 
 const MAX_SUCCESSORS = 1024
@@ -26,7 +26,7 @@ export class PermissionNotes {
   /** For an op that changes a name or contents. */
   addTo(rules: Rules, op: BasedOp): void {
     const succession = op.facts?.succession
-    if (succession && op.type !== 'content') {
+    if (succession && op.type !== 'content' && !reusesTemporaryName(succession)) {
       this.#successions.set(succession.ino, { ...succession, sec: op.time.sec })
       this.#addPredecessor(rules, succession.ino, op.time)
     }

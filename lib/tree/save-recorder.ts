@@ -28,6 +28,13 @@ export class Program {
   }
 }
 
+const reuses = new WeakSet<Succession>()
+
+/** Whether the two files of a succession that was just recorded have only shared a temporary name. */
+export function reusesTemporaryName(succession: Succession): boolean {
+  return reuses.has(succession)
+}
+
 type NamingOp = CreateOp | LinkOp | RenameOp
 
 /** A file that has not been renamed since its creation. */
@@ -47,6 +54,8 @@ interface Former {
   ino: number
   sec: number
   isRenamed: boolean
+  /** It was renamed as soon as it was written, and had not taken this name from another file. */
+  isTemporary: boolean
   /** It has other names, under which it may be saved too. */
   isLinked: boolean
   /** The program that has created it under this name, and written to it. */
@@ -130,6 +139,7 @@ export class SaveRecorder {
     if (isSave && !former.isLinked) this.#superseded.set(former.ino, true)
     file.predecessor = former.ino
     const succession: Succession = { ino, predecessor: former.ino, isSave }
+    if (former.isTemporary && !isSave) reuses.add(succession)
     op.facts = { ...op.facts, succession }
   }
 
@@ -146,8 +156,9 @@ export class SaveRecorder {
     // A browser reserves the name of a download with an empty file, which is no document.
     // Nor is a file that is renamed as soon as it is written: an exporter may use that name for its next file.
     const isDocument = inode.size > 0 && !(isRenamed && this.#isNew(inode, sec))
+    const isTemporary = isRenamed && this.#isNew(inode, sec) && this.#newFiles.get(inode.ino)!.predecessor === undefined
     const author = isDocument ? this.#newFiles.get(inode.ino)?.creator : undefined
-    return { ino: inode.ino, sec, isRenamed, isLinked: inode.nlink > 1, author }
+    return { ino: inode.ino, sec, isRenamed, isTemporary, isLinked: inode.nlink > 1, author }
   }
 
   #free({ parent, name, time, facts }: UnlinkOp | RenameOp, inode: Inode, isRenamed: boolean): void {
