@@ -3,7 +3,6 @@ import test, { type Assert } from 'brittle'
 import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
-import { INDEX_VERSION } from '../../lib/store/index/database.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
 import { releasedDfs, unpacked } from '../helpers/released.js'
 import { must, run } from '../helpers/run.js'
@@ -45,7 +44,7 @@ test('release 1.2 refuses a store that crashed after its upgrade, and loses noth
   const redo = readFileSync(join(crashed, 'redo'))
 
   const { stderr } = await run(process.execPath, [program, '--store', crashed, 'ls'], { env })
-  t.ok(stderr.includes(`the index has format ${INDEX_VERSION}, but this version of dfs supports only up to 6`), stderr)
+  t.ok(stderr.includes('the key file has format 4, but this version of dfs supports only up to 3'), stderr)
   t.ok(readFileSync(join(crashed, 'redo')).equals(redo))
   const again = await open(t, crashed)
   t.is(await again.fs.readFile('/log', 'utf8'), 'in the WAL\nin the redo file\n')

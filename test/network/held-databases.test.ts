@@ -26,6 +26,10 @@ test('a transaction that waits for the log stays with its version of the databas
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all
   const { localLog } = a.drive.replica
+  // If its writes were flushed before the hold, the program waits in fsync, without an op.
+  let heldSyncs = 0
+  const durable = a.drive.journal.durable.bind(a.drive.journal)
+  a.drive.journal.durable = (...args) => ((heldSyncs += Number(a.drive.journal.isHeld)), durable(...args))
   let count = 0
   for (const [step, [before, waiting]] of Object.entries(STEPS)) {
     for (const [other, [theirs, theirVersion]] of Object.entries(OTHERS)) {
@@ -35,9 +39,10 @@ test('a transaction that waits for the log stays with its version of the databas
       const program = a.database(`${stem}.db`)
       await program.ask(`pragma cache_size = 5; ${before}`)
       await a.drive.journal.entered()
+      heldSyncs = 0
       localLog.hold()
       const asked = program.ask(`${waiting} ${add('a', 300)}`)
-      await until('the program waits', () => a.drive.engine.waiting > 0)
+      await until('the program waits', () => a.drive.engine.waiting + heldSyncs > 0)
       t.is(await b.sql(`${stem}.db`, theirs), '')
       await b.drive.journal.entered()
       await b.connect([await a.connect([])])
