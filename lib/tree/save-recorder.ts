@@ -47,6 +47,8 @@ interface NewFile {
   isDated?: boolean
   /** The file whose name it has taken. */
   predecessor?: number
+  /** That name was a temporary one. */
+  isAtTemporaryName?: boolean
 }
 
 /** The file that has lost a name, as it was at that moment. */
@@ -54,7 +56,7 @@ interface Former {
   ino: number
   sec: number
   isRenamed: boolean
-  /** It was renamed as soon as it was written, and had not taken this name from another file. */
+  /** It was renamed as soon as it was written, and had not taken this name from a document. */
   isTemporary: boolean
   /** It has other names, under which it may be saved too. */
   isLinked: boolean
@@ -139,7 +141,8 @@ export class SaveRecorder {
     if (isSave && !former.isLinked) this.#superseded.set(former.ino, true)
     file.predecessor = former.ino
     const succession: Succession = { ino, predecessor: former.ino, isSave }
-    if (former.isTemporary && !isSave) reuses.add(succession)
+    file.isAtTemporaryName = former.isTemporary && !isSave
+    if (file.isAtTemporaryName) reuses.add(succession)
     op.facts = { ...op.facts, succession }
   }
 
@@ -156,7 +159,8 @@ export class SaveRecorder {
     // A browser reserves the name of a download with an empty file, which is no document.
     // Nor is a file that is renamed as soon as it is written: an exporter may use that name for its next file.
     const isDocument = inode.size > 0 && !(isRenamed && this.#isNew(inode, sec))
-    const isTemporary = isRenamed && this.#isNew(inode, sec) && this.#newFiles.get(inode.ino)!.predecessor === undefined
+    const isTemporary =
+      isRenamed && this.#isNew(inode, sec) && (this.#newFiles.get(inode.ino)!.isAtTemporaryName ?? true)
     const author = isDocument ? this.#newFiles.get(inode.ino)?.creator : undefined
     return { ino: inode.ino, sec, isRenamed, isTemporary, isLinked: inode.nlink > 1, author }
   }
