@@ -64,7 +64,7 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
   t.is(seen.take().toString('hex'), encoded)
   t.alike(decodeOp(new Reader(Buffer.from(encoded, 'hex')), codec), chmod)
   const malformed = {
-    'unknown rules': `128401${link}`,
+    'unknown rules': `128408${link}`,
     'a field of merge-4 without its mark': `120800010166${link}`,
     'a former mode of another op': `12020000${link}`,
     'rules after the basis': `11001200${link}`,

@@ -69,16 +69,16 @@ test('the temporary file of a killed writer does not block the next one', async 
   t.ok((await open(path, 'one')).isSealed)
 })
 
-test('a key of a later epoch gets version 2, which every rewrite keeps', async (t) => {
+test('every rewrite gives the present version, with the associated data of the first', async (t) => {
   const later = { epoch: 1, capability: () => keys.capability() } as DriveKeys
   const path = join(scratchDir(t), 'keys')
   await createKeyFile(path, { keys: later, device, passphrase: Buffer.from('one'), cost })
   await setIncarnation(path, newIncarnation())
   await change(path, 'one', 'two')
-  t.is(fieldsOf(path).version, 2)
+  t.is(fieldsOf(path).version, 4)
   writeFileSync(path, JSON.stringify({ ...fieldsOf(path), version: 1 }))
   t.ok((await open(path, 'two')).isSealed, 'the associated data is that of version 1')
-  t.is(fieldsOf(await keyFile(t)).version, 1)
+  t.is(fieldsOf(await keyFile(t)).version, 4)
 })
 
 test("root leaves the files of another user's store to that user", { skip: process.geteuid!() !== 0 }, async (t) => {
