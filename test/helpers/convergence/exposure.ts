@@ -85,7 +85,16 @@ export class Exposure {
     const path = this.#creations.get(id)?.path
     const isStranger = (other: string): boolean =>
       path !== undefined && this.#creations.get(other)?.path === path && !known.has(other)
-    this.#openings.push({ id, log: d.id, seq, isStranger, isMove: MOVES.has(action), isFolder, above: was[0].above, ...access })
+    this.#openings.push({
+      id,
+      log: d.id,
+      seq,
+      isStranger,
+      isMove: MOVES.has(action),
+      isFolder,
+      above: was[0].above,
+      ...access,
+    })
   }
 
   /** Throws if one of the device's names shows a marker to a stranger. */
