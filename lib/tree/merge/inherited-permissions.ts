@@ -1,8 +1,7 @@
 /**
  * Lets a change of permissions reach the concurrent versions of its file (docs/internals/merging.md, "Permissions"). A save by
  * rename gets the whole change, as if it had been written in place. Any other version gets only the owner, the group and
- * the restrictions. These rules
- * apply only to ops with the mark `merge-4`.
+ * the restrictions. These rules apply only to ops with the mark `merge-4`.
  */
 import type { FactualOp, SetAttrOp, XattrOp } from '../../log/ops.js'
 import type { Rules, SeenPermissions } from '../../log/rules.js'
