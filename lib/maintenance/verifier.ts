@@ -111,7 +111,8 @@ export class Verifier {
   async #end(): Promise<void> {
     const worker = this.#worker
     this.#worker = null
-    await worker?.terminate()
+    // A late answer would unreference the thread, and the process could end before the thread has.
+    await worker?.removeAllListeners('message').terminate()
   }
 }
 

@@ -2,8 +2,10 @@
 import test from 'brittle'
 import type { Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Worker } from 'node:worker_threads'
 import type { Timers } from '../../lib/clock.js'
 import { Drive } from '../../lib/drive.js'
 import { Scrubber, SCRUB_EVERY_MS, SCRUB_RATE, type ScrubParts } from '../../lib/maintenance/scrub.js'
@@ -290,6 +292,23 @@ test('chunks that are removed, or moved by compaction, while they are looked at 
   t.is(pass.found, 0)
   t.is(drive.chunks.bad.size, 0)
   t.alike((await drive.fsck({ data: true })).problems, [])
+})
+
+test('an answer that arrives while the verifier closes does not let the process end first', async (t) => {
+  const drive = await openDrive(t, {})
+  const verifier = new Verifier()
+  const started = once(process, 'worker')
+  const verify = () => verifier.verify(join(drive.dir, 'keys'), [{ offset: 0, length: 1, id: Buffer.alloc(32) }])
+  await verify()
+  const [worker] = (await started) as [Worker]
+  let isHeld = true
+  worker.unref = () => { isHeld = false }
+  const refused = codeOf(verify)
+  const closing = verifier.close()
+  worker.emit('message', { token: 2, verdicts: new Uint8Array(1) })
+  t.ok(isHeld)
+  t.is(await refused, 'EBADF')
+  await closing
 })
 
 test('compaction keeps what is known to be damaged, finds what is not, and leaves what it cannot read', async (t) => {
