@@ -14,15 +14,15 @@ export function recover(parts: Disk & Metadata & Content, mayHaveWritten = parts
   const ring = engine.ownLog && mayHaveWritten ? platform.openRing() : undefined
   if (ring) life.own('release', ring)
   journal.intents.isReplayComplete = !mayHaveWritten
-  journal.recover(
-    redoPath,
-    (op, id) => replica.redo(op, id),
-    (write) => opOfWrite(parts, write),
-    (write) => {
+  journal.recover({
+    path: redoPath,
+    apply: (op, id) => replica.redo(op, id),
+    written: (write) => opOfWrite(parts, write),
+    appended: (write) => {
       const op = opOfAppends(parts, write)
       const outcome = op && engine.ownLog!.submitNow(op)
       if (outcome) throw fail('STORE_DAMAGED', `the redo file ${redoPath} does not match the index (${outcome})`)
     },
-    ring && new Replay(parts, ring),
-  )
+    replay: ring && new Replay(parts, ring),
+  })
 }

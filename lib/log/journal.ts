@@ -8,16 +8,15 @@ import type { Timers } from '../clock.js'
 import { knob } from '../knobs.js'
 import { COUNTER_LIMIT, ROLLOVER_AT } from '../limits.js'
 import type { Database } from '../store/index/database.js'
-import { Pace } from '../util/adaptive-delay.js'
-import { Alarm } from '../util/alarm.js'
+import { CommitSchedule, LOOK_AGAIN_MS } from './commit-schedule.js'
 import { CommitSize, type CommitRoom } from './commit-size.js'
 import { InMaking } from './in-making.js'
 import { Intents } from './intents/intents.js'
-import type { JournaledWrite, JournaledWrites, LostWrites } from './journaled-writes.js'
+import type { JournaledWrite, JournaledWrites } from './journaled-writes.js'
 import type { Log } from './log.js'
 import { firstInoCounter } from './first-ino-counter.js'
 import { INO_HIGH, type Op } from './ops.js'
-import { noteRecovered } from './recovered.js'
+import { recoverLost, type Recovery } from './recovery.js'
 import { RedoTail } from './redo-tail.js'
 import { isSpare, SpareNumbers } from './spare-numbers.js'
 import { Signal } from '../util/signal.js'
@@ -27,25 +26,14 @@ import { Durability, type EntryPlace } from './durability.js'
 import { OpBatch, type OpBatchParts } from './op-batch.js'
 import { Trickles } from './trickles.js'
 
-/** A commit comes at the latest this long after the first change in it. */
-const COMMIT_AFTER_MS = 1000
-/** With others listening: so soon after a change that comes alone, and at the latest while changes keep coming. */
-const LIVE_COMMIT_MS = 4
-const LIVE_COMMIT_LONGEST_MS = 80
-/** While many devices write, at the latest after this long. The commit is synced at once, so a power cut loses no more than otherwise. */
-const ROUND_COMMIT_MS = 3000
-/** The same for changes that may wait: a trickle, and bookkeeping. Any other change takes them along. */
-const PATIENT_COMMIT_MS = 3000
 /**
- * ...or when this many ops or bytes of them have gathered, so that a commit never
+ * A commit comes early when this many ops or bytes of them have gathered, so that it never
  * holds the loop for long. Not less: names and hashes are random keys, and each
  * commit writes every page that it touched.
  */
 const COMMIT_OPS = knob('journal.COMMIT_OPS', 12288)
 const COMMIT_BYTES = 2 << 20
-/** A program is making a file just when the batch is to end: it is looked again so soon, if the file is not closed before. */
-const LOOK_AGAIN_MS = 2
-/** What is to be committed for another reason waits so long for that. */
+/** Work that needs a commit waits this long for a program to finish the file that it is making. */
 export const WHOLE_MS = 100
 /** ...until the batch has so many times the ops that an entry is to have. */
 const OVERFULL_TIMES = 4
@@ -55,9 +43,6 @@ const EARLY_TIMES = 1.5
 export const KEEP_LOG_BYTES = 8 << 20
 /** The same for the only device of a drive when its disk is nearly full: otherwise deleting would take more than it frees. */
 const LOW_KEEP_LOG_BYTES = 64 << 10
-
-/** With others listening, where all that comes in can be had again from a quorum. */
-const KEPT_MS = 200
 
 /** Rows that are written behind: the tree's. */
 export interface WrittenBehind {
@@ -80,13 +65,6 @@ export interface JournalParts extends OpBatchParts {
   batchesWrites?: () => boolean
 }
 
-/** The steps in which `recover` replays the intent ring. `redo` has the writes of the redo file, and `last` is its last record. */
-export interface IntentReplay {
-  ops(redo: LostWrites | undefined, last: number): void
-  files(redo: LostWrites | undefined): void
-  commit(): void
-}
-
 export type { EntryPlace }
 
 export class Journal {
@@ -107,8 +85,7 @@ export class Journal {
   /** More ops come that belong to those in the batch. */
   #isTogether = false
   #maySplit = false
-  readonly #timer: Alarm
-  readonly #patientTimer: Alarm
+  readonly #schedule: CommitSchedule
   readonly #trickles: Trickles
   /** Invariant: a timer for `end` is set while it has files. */
   readonly #deferred = new Set<number>()
@@ -152,7 +129,6 @@ export class Journal {
   readonly #waiting = new Set<() => void>()
   /** Ops in an entry, at most. */
   maxOps = COMMIT_OPS.value
-  readonly #livePace = new Pace(LIVE_COMMIT_MS, LIVE_COMMIT_LONGEST_MS)
   /** Ops were taken back and wait to be put in again: until then nothing is durable. */
   #held: { over: Promise<void>; end: () => void } | null = null
   /** Sealed bytes of our own log that are kept; more than one device needs may be asked for. */
@@ -165,8 +141,7 @@ export class Journal {
     this.#rows = o.rows
     this.#log = o.log
     this.#timers = o.timers
-    this.#timer = new Alarm(o.timers)
-    this.#patientTimer = new Alarm(o.timers)
+    this.#schedule = new CommitSchedule(this, o.timers, () => this.#endIfDue())
     this.#trickles = new Trickles(o.batchesWrites)
     this.#incarnation = o.incarnation
     this.#size = new CommitSize(o.db)
@@ -394,36 +369,23 @@ export class Journal {
     if (this.#stopped) return
     this.#trickles.continued(ino, this.#timers.nowMs())
     this.#deferred.add(ino)
-    this.#commitPatiently()
+    this.#schedule.patiently()
   }
 
   /** Ends the longer delay for trickles and bookkeeping, and schedules an ordinary commit. */
   hurry(): void {
-    if (this.#patientTimer.isSet) this.#change()
-  }
-
-  #commitPatiently(): void {
-    if (!this.#patientTimer.isSet) this.#patientTimer.after(PATIENT_COMMIT_MS, () => this.#endSoon())
+    if (this.#schedule.hasPatientChanges) this.#change()
   }
 
   #change(mayWait = false): void {
     this.#changed = true
-    if (this.#timer.isSet) return
-    if (mayWait && this.#isLive) return this.#commitPatiently()
-    this.#timer.after(
-      !this.#isLive
-        ? COMMIT_AFTER_MS
-        : this.isKeptElsewhere
-          ? KEPT_MS
-          : Math.min(this.roundMs, ROUND_COMMIT_MS) || this.#livePace.next(this.#timers.nowMs()),
-      () => this.#endSoon(),
-    )
+    this.#schedule.changed(mayWait)
   }
 
   /** The time for the next entry has come. */
-  #endSoon(): void {
+  #endIfDue(): void {
     if (this.#stopped) return
-    if (!this.#making.mayEnd()) this.#timer.after(LOOK_AGAIN_MS, () => this.#endSoon())
+    if (!this.#making.mayEnd()) this.#schedule.lookAgain()
     else
       try {
         this.end()
@@ -512,6 +474,9 @@ export class Journal {
   }
 
   /** Whether others wait for what changes here: then commits come soon, and are made durable at once. */
+  get isLive(): boolean {
+    return this.#isLive
+  }
   set isLive(isLive: boolean) {
     if (this.#isLive && !isLive) this.#isFirstBatch = true
     this.#isLive = isLive
@@ -535,9 +500,7 @@ export class Journal {
   commit(): void {
     this.check()
     this.takeOwed()
-    this.#timer.cancel()
-    if (this.#deferred.size > 0) this.#commitPatiently()
-    else this.#patientTimer.cancel()
+    this.#schedule.committing(this.#deferred.size > 0)
     if (!this.#changed && this.#rows.dirtyCount === 0) return
     this.room.beforeCommit(this.#commitBytes)
     const isRedone = this.#redo.hasAll(this.#batch.count)
@@ -584,7 +547,7 @@ export class Journal {
 
   /** As `settle`, except for the changes that may wait. */
   settleUrgent(): Promise<void> {
-    return this.#patientTimer.isSet && !this.#timer.isSet ? this.#durability.syncCommitted() : this.settle()
+    return this.#schedule.hasOnlyPatientChanges ? this.#durability.syncCommitted() : this.settle()
   }
 
   get isSyncing(): boolean {
@@ -637,28 +600,9 @@ export class Journal {
 
   // --- redo -----------------------------------------------------------------
 
-  /**
-   * Once, before anything else: applies what the redo file at `path` and the intent ring have and the index has not, and uses
-   * them from then on. `apply` applies an op of our own with its id; `written` makes the op of a write that had none, if its file is
-   * there, and `appended` submits one for appends on a drive with other devices. STORE_DAMAGED if one is refused that was not.
-   */
-  recover(
-    path: string | undefined,
-    apply: (op: Op, id: number) => string,
-    written: (write: JournaledWrite) => Op | undefined,
-    appended: (write: JournaledWrite) => void,
-    replay?: IntentReplay,
-  ): void {
+  /** Once, before anything else: applies what the redo file and the intent ring have and the index has not, and uses them from then on. */
+  recover(recovery: Recovery): void {
     const from = this.#nextOp
-    const lost = path === undefined ? undefined : this.#redo.lost(path, from)
-    const redo = (op: Op) => {
-      const outcome = this.redo(op, apply)
-      if (outcome !== '')
-        throw fail(
-          'STORE_DAMAGED',
-          `the redo file ${path} does not match the index (${op.type}: ${outcome}); restore the store from a backup`,
-        )
-    }
     const together = (work: () => void) => {
       this.#isTogether = true
       try {
@@ -668,22 +612,10 @@ export class Journal {
       }
     }
     this.#isRecovering = true
-    lost?.ops.forEach(redo)
-    together(() => replay?.ops(lost?.writes, lost?.last ?? 0))
-    for (const write of lost?.writes.all ?? []) {
-      const op = written(write)
-      if (op) redo(op)
-    }
-    // In one commit with the note that they are recovered: after another crash, they must not be appended again.
-    together(() => {
-      lost?.writes.appends.forEach(appended)
-      if (lost) this.#redo.recovered(lost.last)
-      replay?.files(lost?.writes)
-    })
+    recoverLost({ journal: this, db: this.#db, tail: this.#redo, together }, recovery)
     this.#isRecovering = false
     const isRecovered = this.#nextOp > from
-    if (isRecovered) noteRecovered(this.#db, { incarnation: this.incarnation, from, to: this.#nextOp - 1 })
-    if (replay) replay.commit()
+    if (recovery.replay) recovery.replay.commit()
     else if (isRecovered) this.commit()
     if (!isRecovered) return
     this.#durability.cancelSync()
@@ -718,8 +650,7 @@ export class Journal {
     if (this.#stopped) return
     this.#stopped = e
     this.#durability.cancelSync()
-    this.#timer.cancel()
-    this.#patientTimer.cancel()
+    this.#schedule.cancel()
     this.failed.emit(e)
   }
 
@@ -736,8 +667,7 @@ export class Journal {
     this.intents.close()
     this.#redo.close()
     this.#durability.cancelSync()
-    this.#timer.cancel()
-    this.#patientTimer.cancel()
+    this.#schedule.cancel()
   }
 
   #writeEntry(): number {
