@@ -32,15 +32,15 @@ require() {
   done
 }
 
-# What `npm ci` and a mount need. Before Node 22.14, SQLite is compiled if no binary can be downloaded.
+# What `npm ci` and a mount need.
 require_build_tools() {
   require node:nodejs npm:npm gcc:gcc g++:g++ make:make python3:python3 /usr/include/stdio.h:libc6-dev \
     /etc/ssl/certs/ca-certificates.crt:ca-certificates fusermount3:fuse3
 }
 
 refuse_old_node() {
-  [ "${1%%[!0-9]*}" -ge 20 ] ||
-    fail "dfs requires Node 20 or later, but $2 is $1; install a newer Node from nodejs.org, then try again"
+  [ "${1%%[!0-9]*}" -ge 26 ] ||
+    fail "dfs requires Node 26 or later, but $2 is $1; install a newer Node from nodejs.org, then try again"
 }
 
 install_missing() {
@@ -65,7 +65,7 @@ build() {
     export npm_config_nodedir=$prefix
   fi
   echo 'Installing the dependencies and building dfs. This can take a few minutes.'
-  # npm 10 ignores allowScripts in package.json, and would compile SQLite even for a Node that does not need it.
+  # A failure to build fuse-native, which is optional, must not remove that package.
   npm ci --no-fund --no-audit --ignore-scripts
   npm rebuild --silent fuse-native || echo 'Cannot build fuse-native. Only dfs mount --driver fuse-native needs it.' >&2
   JOBS=${JOBS:-max} npm run --silent prepare

@@ -74,7 +74,7 @@ async function bundle(name, module) {
     splitting: true,
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     packages: 'external',
     chunkNames: 'part-[hash]',
     legalComments: 'none',

@@ -2,8 +2,7 @@
  * The `prepare` script, which builds dfs. npm runs it after `npm ci`, before `npm pack`, when it installs from a git
  * URL, and whenever `npx dfs` links the clone into its cache.
  */
-import { execFileSync, spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, lstatSync, mkdirSync, realpathSync, unlinkSync } from 'node:fs'
 import { join } from 'node:path'
 
@@ -64,38 +63,18 @@ function restoreGlobalFolder() {
   }
 }
 
-/**
- * Downloads or compiles better-sqlite3 12 if this Node needs it (lib/util/sqlite.ts). That takes minutes, so
- * package.json keeps npm from doing it for every Node. The temporary clone only builds dfs, and needs no SQLite.
- */
-async function buildSqlite() {
-  if (isFetched || Number(process.versions.napi) >= 10) return true
-  if (spawnSync(process.execPath, ['-e', 'require("better-sqlite3")(":memory:")']).status === 0) return true
-  const npm = spawn('npm', ['run', 'install', '--silent', '--prefix', 'node_modules/better-sqlite3'], {
-    // The compiler's commands fill pages, but its errors are shown.
-    stdio: ['ignore', 'ignore', 'inherit'],
-  })
-  const [code] = await once(npm, 'exit')
-  return code === 0
-}
-
 /** Users of a git URL need neither the tests nor the type check, which take most of the time. */
 function build() {
   if (!isFetched) return succeeds('npm', 'run', 'build')
   // npm runs this script twice in the temporary clone. The file is the last one that a build writes.
   if (existsSync('dist/packed/commit')) return true
-  const tsc = ['node_modules/typescript/bin/tsc', '--project', '.ci/tsconfig.install.json']
+  const tsc = ['node_modules/@typescript/native/bin/tsc', '--project', '.ci/tsconfig.install.json']
   return succeeds(process.execPath, ...tsc) && succeeds('npm', 'run', 'build:bundles')
 }
 
-// npm 10 runs this script for `npm pack` even with --ignore-scripts.
-const isUnwanted = process.env.npm_command === 'pack' && process.env.npm_config_ignore_scripts === 'true'
-if ((process.env.npm_command === 'exec' || isUnwanted) && existsSync('dist/bin/dfs.js')) process.exit(0)
+if (process.env.npm_command === 'exec' && existsSync('dist/bin/dfs.js')) process.exit(0)
 // npm accepts --allow-scripts only together with -g, and the commands below run in the clone.
 delete process.env.npm_config_allow_scripts
-if (!existsSync('node_modules/typescript')) installBuildTools()
+if (!existsSync('node_modules/@typescript/native')) installBuildTools()
 restoreGlobalFolder()
-const sqlite = buildSqlite()
-const isBuilt = succeeds(process.execPath, 'mount/native/install.mjs') && build()
-if (!(await sqlite)) quit('cannot compile SQLite; install g++, make and Python 3, or use Node 22.14 or later')
-if (!isBuilt) process.exit(1)
+if (!succeeds(process.execPath, 'mount/native/install.mjs') || !build()) process.exit(1)

@@ -23,8 +23,8 @@ function npm(what) {
   return path.basename(base) === 'lib' ? 'npm ' + what + ' -g' : 'npm ' + what + ' --prefix ' + base
 }
 
-if (Number(process.versions.node.split('.')[0]) < 20) {
-  quit('Node ' + process.versions.node + ' is too old; install Node 20 or later')
+if (Number(process.versions.node.split('.')[0]) < 26) {
+  quit('Node ' + process.versions.node + ' is too old; install Node 26 or later')
 }
 if (!fs.existsSync(program)) {
   quit(

@@ -59,8 +59,6 @@ const DRAIN_MS = 2000
  */
 const HEAP_FLAGS = knownFlags(['--min-semi-space-size=16', '--initial-old-space-size=256', '--single-threaded-gc',
   '--max-inlined-bytecode-size-cumulative=150', '--interrupt-budget=1000000'])
-/** In every thread, Node's pool of buffers gets the size that it has in Node 26, where it is eight times that of Node 20. */
-const LARGE_POOL = '--import=data:text/javascript,Buffer.poolSize=65600'
 
 interface Outcome { passed: number; failed: number; skipped: number; trouble: string | undefined; output: string; tookMs: number }
 
@@ -142,7 +140,7 @@ function runBatch(batch: Batch): Promise<string[]> {
   const scratch = mkdtempSync(join(scratchParent(batch.isOnDisk), 'dfs-'))
   // Tests act as other users, too.
   chmodSync(scratch, 0o1777)
-  const args = [...HEAP_FLAGS, LARGE_POOL, join(BUILT, 'load.js'), ...(batch.isQuick ? ['--quick'] : []), ...(batch.keepsThreads ? ['--keep-threads'] : []), ...batch.files]
+  const args = [...HEAP_FLAGS, join(BUILT, 'load.js'), ...(batch.isQuick ? ['--quick'] : []), ...(batch.keepsThreads ? ['--keep-threads'] : []), ...batch.files]
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], env: { ...environment(mark), TMPDIR: scratch, XDG_STATE_HOME: join(scratch, 'state') }, detached: true })
   running.add(child)
   const meter = new CpuMeter((pid) => hasMark(pid, mark))

@@ -1,7 +1,6 @@
 /** Selects the parts of node_modules that dfs needs at run time on this processor. */
 import { existsSync, readFileSync } from 'node:fs'
-import { basename, join } from 'node:path'
-import { SQLITE_PACKAGE } from '../../dist/lib/util/sqlite.js'
+import { join } from 'node:path'
 import { copy, filesIn, PackageError } from './files.mjs'
 
 const UNUSED = [
@@ -16,9 +15,7 @@ const UNUSED = [
 
 /** For some packages, the only files to keep. */
 const KEPT = {
-  'better-sqlite3': new RegExp(
-    `^(package\\.json$|lib/|build/Release/better_sqlite3\\.node$|prebuilds/linux-${process.arch}\\.node$)`,
-  ),
+  'better-sqlite3': new RegExp(`^(package\\.json$|lib/|prebuilds/linux-${process.arch}\\.node$)`),
   // The fuse-native driver uses the system's libfuse 2 instead of the copies in these packages.
   'fuse-native': new RegExp(`^(package\\.json|index\\.js|prebuilds/linux-${process.arch}/node\\.napi\\.node)$`),
   'fuse-shared-library-linux': /^[^/]+\.js(on)?$/,
@@ -32,8 +29,6 @@ export function runtimeModules() {
   const { packages } = JSON.parse(readFileSync('package-lock.json', 'utf8'))
   return Object.entries(packages).flatMap(([dir, { dev, optional, devOptional, version }]) => {
     if (dir === '' || dev || FOREIGN.test(dir)) return []
-    // The bundled Node can use only one of the two versions of SQLite.
-    if (basename(dir).startsWith('better-sqlite3') && basename(dir) !== SQLITE_PACKAGE) return []
     const isInstalled = existsSync(join(dir, 'package.json'))
     if (!isInstalled && (optional || devOptional)) return []
     if (!isInstalled || manifestOf(dir).version !== version)

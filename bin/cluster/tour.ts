@@ -73,7 +73,7 @@ async function show(
 /** Returns the path of the uploaded file in the drive. */
 async function upload(context: Context, node: Node, content: Buffer): Promise<string> {
   const form = new FormData()
-  form.append('file', new Blob([content]), NAME)
+  form.append('file', new Blob([new Uint8Array(content)]), NAME)
   const answer = await request(context, node, '/upload', { method: 'POST', body: form })
   return (JSON.parse(answer.toString()) as { path: string }).path
 }

@@ -1,6 +1,6 @@
 # Runs a dfs node without a mount. Build it from the root of the repository:
 #   docker build -t dfs -f docs/examples/Dockerfile .
-FROM node:22-bookworm
+FROM node:26
 WORKDIR /opt/dfs
 COPY . .
 RUN npm ci --ignore-scripts && npm run prepare \

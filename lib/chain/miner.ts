@@ -132,7 +132,7 @@ export class Miner {
           if (!this.#p.journal.stopped) process.emitWarning(`mining failed: ${e.message}`)
         }),
     )
-    worker.on('error', (e) => this.#failed(e))
+    worker.on('error', (e: Error) => this.#failed(e))
     return worker
   }
 

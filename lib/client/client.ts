@@ -102,7 +102,7 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
     this.#socket = socket
     this.#node = node
     this.pid = pid
-    socket.on('data', (bytes) => this.#receive(bytes))
+    socket.on('data', (bytes: Buffer) => this.#receive(bytes))
     socket.on('error', () => socket.destroy())
     this.closed = new Promise((resolve) => socket.on('close', () => {
       this.#fail(fail('DAEMON_UNREACHABLE', node === undefined ? 'the daemon exited before it responded; check daemon.log in the store' : `the connection to ${node} was closed; try again`))

@@ -1,5 +1,5 @@
 /** Parses XML from clients within limits, and escapes text for XML. DTDs and custom entities are not supported. */
-import sax from 'sax'
+import { parser as saxParser, type QualifiedTag } from 'sax'
 import type { Readable } from 'node:stream'
 import { fail } from '../errors.js'
 
@@ -47,7 +47,7 @@ export async function bodyText(body: Readable | AsyncIterable<Buffer>, limitByte
 export function parseXml(body: Buffer): Element | undefined {
   const text = decode(body)
   if (text.trim() === '') return undefined
-  const parser = sax.parser(true, { xmlns: true, position: false })
+  const parser = saxParser(true, { xmlns: true, position: false })
   const open: Element[] = []
   let root: Element | undefined
   let count = 0
@@ -70,8 +70,7 @@ export function parseXml(body: Buffer): Element | undefined {
   parser.ondoctype = () => {
     throw fail('EINVAL', 'the XML body must not contain a DOCTYPE')
   }
-  parser.onopentag = (node) => {
-    const tag = node as sax.QualifiedTag
+  parser.onopentag = (tag) => {
     if (root && open.length === 0) throw invalid('it has more than one root element')
     if (open.length >= MAX_DEPTH || ++count > MAX_ELEMENTS)
       throw fail('EINVAL', `the XML body exceeds the limit of ${MAX_DEPTH} levels or ${MAX_ELEMENTS} elements`)
@@ -96,7 +95,7 @@ export function parseXml(body: Buffer): Element | undefined {
 }
 
 /** Each tag declares its own namespace, so that any stored fragment of a document is self-contained. */
-function startTag(tag: sax.QualifiedTag, quoteSpace: (uri: string) => string): string {
+function startTag(tag: QualifiedTag, quoteSpace: (uri: string) => string): string {
   checkName(tag)
   if (tag.uri === XML_SPACE || tag.uri === XMLNS_SPACE) throw invalid(`the namespace of ${tag.name} is reserved`)
   let text = `<${tag.local} xmlns="${quoteSpace(tag.uri)}"`

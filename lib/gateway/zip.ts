@@ -2,9 +2,8 @@
  * Writes a zip archive as a stream, without compression (PKWARE's APPNOTE.TXT 6.3, whose sections are cited below).
  * Zip64 records appear only where a size, an offset or the number of entries needs them: older programs reject them.
  */
-import zlib from 'node:zlib'
+import { crc32 } from 'node:zlib'
 import { fail } from '../errors.js'
-import { Crc } from './s3/crc.js'
 
 export interface ZipEntry {
   /** The path in the archive. A folder's path ends with a slash. */
@@ -51,14 +50,13 @@ export async function* zip(entries: AsyncIterable<ZipEntry>): AsyncGenerator<Buf
     pending.add(localHeader(about))
     if (Buffer.isBuffer(entry.content)) pending.add(entry.content)
     else {
-      const checksum = crc32()
+      about.crc = 0
       for await (const block of entry.content.blocks) {
-        checksum.update(block)
+        about.crc = crc32(block, about.crc)
         about.size += block.length
         pending.add(block)
         yield pending.take()
       }
-      about.crc = checksum.value()
       pending.add(descriptor(about))
     }
     count++
@@ -101,9 +99,7 @@ function describe({ name, mode, mtimeMs, content }: ZipEntry, offset: number): D
   if (!Buffer.isBuffer(content)) {
     return { ...common, size: 0, crc: 0, hasDescriptor: true, isZip64: content.maxBytes >= MAX_32 }
   }
-  const checksum = crc32()
-  checksum.update(content)
-  return { ...common, size: content.length, crc: checksum.value(), hasDescriptor: false, isZip64: false }
+  return { ...common, size: content.length, crc: crc32(content), hasDescriptor: false, isZip64: false }
 }
 
 /** 4.3.7 */
@@ -190,22 +186,6 @@ function dosTime(mtimeMs: number): [time: number, date: number] {
     (at.getHours() << 11) | (at.getMinutes() << 5) | (at.getSeconds() >> 1),
     ((at.getFullYear() - 1980) << 9) | ((at.getMonth() + 1) << 5) | at.getDate(),
   ]
-}
-
-/** node:zlib has CRC-32 from Node 20.15 on. */
-function crc32(): { update(data: Buffer): void; value(): number } {
-  if (typeof zlib.crc32 !== 'function') {
-    const own = new Crc('crc32')
-    return { update: (data) => own.update(data), value: () => own.digest().readUInt32BE() }
-  }
-  let value = 0
-  // zlib resets the CRC when it gets the null pointer of an empty buffer.
-  return {
-    update: (data) => {
-      if (data.length > 0) value = zlib.crc32(data, value)
-    },
-    value: () => value,
-  }
 }
 
 function u16(...values: number[]): Buffer {

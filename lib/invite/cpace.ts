@@ -4,7 +4,7 @@
  * exchange, and an observer none. The comments give the draft's names.
  */
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
-import { ristretto255 } from '@noble/curves/ed25519.js'
+import { ristretto255, ristretto255_hasher } from '@noble/curves/ed25519.js'
 
 const { Point } = ristretto255
 const DSI = 'CPaceRistretto255'
@@ -92,7 +92,7 @@ function generator({ password, channel, session }: CpaceInputs): InstanceType<ty
   const dsi = Buffer.from(DSI)
   const padding = Buffer.alloc(Math.max(0, HASH_BLOCK_BYTES - 1 - lvCat(dsi, password).length))
   // Despite its name, this does not hash: it is the element derivation of RFC 9496, section 4.3.4.
-  return Point.hashToCurve(sha512(lvCat(dsi, password, padding, channel, session)))
+  return ristretto255_hasher.deriveToCurve!(sha512(lvCat(dsi, password, padding, channel, session)))
 }
 
 /** sample_scalar: 252 random bits, which is less than the order of the group. */

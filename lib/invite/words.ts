@@ -3,7 +3,7 @@
  * anyone can find it by trying all pairs. The last two are the password, and nothing public may be derived from them.
  */
 import { randomInt } from 'node:crypto'
-import { wordlist } from '@scure/bip39/wordlists/english'
+import { wordlist } from '@scure/bip39/wordlists/english.js'
 import { fail } from '../errors.js'
 import { INVISIBLE } from '../util/text.js'
 

@@ -36,6 +36,36 @@ class Typed {
   }
 }
 
+/** As in Node, these are computed on demand, and are not enumerable. */
+class Timed extends Typed {
+  readonly #stats: Stats
+  constructor(stats: Stats) {
+    super(stats.type)
+    this.#stats = stats
+  }
+
+  get atimeInstant(): Temporal.Instant {
+    return instantOf(this.#stats.atimeMs)
+  }
+  get mtimeInstant(): Temporal.Instant {
+    return instantOf(this.#stats.mtimeMs)
+  }
+  get ctimeInstant(): Temporal.Instant {
+    return instantOf(this.#stats.ctimeMs)
+  }
+  get birthtimeInstant(): Temporal.Instant {
+    return this.ctimeInstant
+  }
+}
+
+function nanosecondsOf(ms: number): bigint {
+  return BigInt(Math.trunc(ms)) * 1_000_000n + BigInt(Math.round((ms % 1) * 1e6))
+}
+
+function instantOf(ms: number): Temporal.Instant {
+  return Temporal.Instant.fromEpochNanoseconds(nanosecondsOf(ms))
+}
+
 /** A drive stores no birth time. Like Node in that case, report the ctime instead. */
 function times({ atimeMs, mtimeMs, ctimeMs }: Stats) {
   return { atimeMs, mtimeMs, ctimeMs, birthtimeMs: ctimeMs }
@@ -55,7 +85,7 @@ function numbers({ ino, mode, nlink, uid, gid, rdev, size }: Stats) {
 }
 
 export function nodeStats(stats: Stats): NodeStats {
-  return Object.assign(new Typed(stats.type), numbers(stats), times(stats), dates(stats))
+  return Object.assign(new Timed(stats), numbers(stats), times(stats), dates(stats))
 }
 
 export function bigFields(fields: Record<string, number>): Record<string, bigint> {
@@ -64,13 +94,10 @@ export function bigFields(fields: Record<string, number>): Record<string, bigint
 
 export function bigStats(stats: Stats): BigIntStats {
   const all = bigFields({ ...numbers(stats), ...times(stats) })
-  const ns = Object.entries(times(stats)).map(([name, ms]) => [
-    name.replace(/Ms$/, 'Ns'),
-    BigInt(Math.trunc(ms)) * 1_000_000n + BigInt(Math.round((ms % 1) * 1e6)),
-  ])
+  const ns = Object.entries(times(stats)).map(([name, ms]) => [name.replace(/Ms$/, 'Ns'), nanosecondsOf(ms)])
   return Object.assign(
-    new Typed(stats.type),
-    { ...all, ...Object.fromEntries(ns) } as Omit<BigIntStats, keyof Typed | 'atime' | 'mtime' | 'ctime' | 'birthtime'>,
+    new Timed(stats),
+    { ...all, ...Object.fromEntries(ns) } as Omit<BigIntStats, keyof Timed | 'atime' | 'mtime' | 'ctime' | 'birthtime'>,
     dates(stats),
   )
 }

@@ -110,7 +110,7 @@ class Connection {
     this.#onFault = onFault
     this.#budget = budget
     this.#session = new Session(service)
-    socket.on('data', (bytes) => this.#receive(bytes))
+    socket.on('data', (bytes: Buffer) => this.#receive(bytes))
     socket.on('drain', () => this.resumeIfRoom())
     socket.on('error', () => socket.destroy())
     this.closed = new Promise((resolve) => {

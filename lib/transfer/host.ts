@@ -52,7 +52,6 @@ export class HostFiles implements Files {
   }
 
   async *opendir(path: Path): AsyncIterable<Dirent> {
-    // Read at once: fs.opendir cannot give names as bytes (Node 20).
     const names = await named(path, () => fs.readdir(path, { encoding: 'buffer' }))
     // What the machine knows already it tells at once: to wait for another thread would cost ten times as much.
     let slow = 0

@@ -8,7 +8,7 @@ const NOT_BUILT = /Could not locate the bindings file|NODE_MODULE_VERSION|ERR_DL
 const MISSING = /ERR_MODULE_NOT_FOUND|MODULE_NOT_FOUND|Cannot find (?:module|package|native binding)/
 /** How far the chain of an error's causes is followed. */
 const MAX_DEPTH = 5
-/** The prebuilt sodium-native needs this version with any Node. */
+/** The prebuilt sodium-native needs this version. */
 const MIN_GLIBC = '2.33'
 const UPGRADE = 'upgrade the system, or run dfs in a container'
 
@@ -29,12 +29,12 @@ export function problemIn(text: string, root = packageRoot(), glibc = glibcVersi
   if (needed) {
     const present = glibc()
     if (present && present.localeCompare(MIN_GLIBC, 'en', { numeric: true }) < 0)
-      return `dfs needs glibc ${MIN_GLIBC} or later with any version of Node, but this system has ${present}; ${UPGRADE}`
+      return `dfs needs glibc ${MIN_GLIBC} or later, but this system has ${present}; ${UPGRADE}`
     if (dirname(process.execPath) === root)
       return `this package of dfs needs ${needed}, which this system lacks; ${UPGRADE}`
-    const sqlite = /^(.*better-sqlite3-13)\/prebuilds/.exec(file)?.[1]
+    const sqlite = /^(.*better-sqlite3)\/prebuilds/.exec(file)?.[1]
     if (sqlite)
-      return `the prebuilt SQLite needs ${needed}, which this system lacks; use Node 20, or compile it: npm run build-release --prefix ${sqlite}`
+      return `the prebuilt SQLite needs ${needed}, which this system lacks; compile it: npm run build-release --prefix ${sqlite}`
   }
   // The .deb and the tarball bring their own Node, and no npm.
   if (dirname(process.execPath) === root) return 'parts of dfs are missing or damaged; install the package again'

@@ -86,7 +86,7 @@ async function giver({ dir, mib, profile }: Setup): Promise<void> {
   await stop?.()
   await swarm.close()
   await drive.close()
-  process.disconnect()
+  process.disconnect!()
 }
 
 async function taker({ dir, mib, profile, key, port, what }: Setup): Promise<void> {
@@ -134,7 +134,7 @@ async function taker({ dir, mib, profile, key, port, what }: Setup): Promise<voi
   process.send!(figures)
   await swarm.close()
   await drive.close()
-  process.disconnect()
+  process.disconnect!()
 }
 
 async function fill(drive: Drive, path: string, mib: number): Promise<void> {

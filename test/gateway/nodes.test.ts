@@ -209,7 +209,7 @@ async function checkGate(t: Assert, node: Folder): Promise<void> {
   const talk = async (text: string, afterMs = 0) => {
     const socket = connect(node.port, '127.0.0.1')
     const parts: Buffer[] = []
-    socket.on('data', (part) => parts.push(part)).on('error', () => {})
+    socket.on('data', (part: Buffer) => parts.push(part)).on('error', () => {})
     await sleep(afterMs)
     if (text !== '') socket.write(text)
     await until('an answer', () => parts.length > 0 || socket.destroyed)

@@ -60,13 +60,13 @@ test('any Markdown yields only harmless elements, and any bytes can be decoded',
     const elements = elementsIn(rendered(text, FILE))
     return elements.every(isHarmless) && elements.length <= 2 * text.length + 1
   })
-  fc.assert(markdown, { numRuns: 1000 })
+  await fc.assert(markdown, { numRuns: 1000 })
   const bytes = fc.array(fc.constantFrom(0, 10, 13, 0x61, 0xc3, 0xa4, 0xd8, 0xfe, 0xff), { maxLength: 20 })
   const decoding = fc.property(bytes, fc.boolean(), (bytes, isCut) => {
     const text = decode(Uint8Array.from(bytes), isCut)?.text ?? ''
     return text.length <= bytes.length && !/[\r\0]/.test(text)
   })
-  fc.assert(decoding, { numRuns: 1000 })
+  await fc.assert(decoding, { numRuns: 1000 })
   t.pass()
 })
 
@@ -82,7 +82,7 @@ test('a file that may be edited is saved with the same bytes', async (t) => {
     met.add(decoded.isValid ? 'valid' : 'invalid')
     return decoded.isValid === bytes.equals(encode(decoded))
   })
-  fc.assert(saving, { numRuns: 2000 })
+  await fc.assert(saving, { numRuns: 2000 })
   t.is(met.size, 2)
 })
 

@@ -3,7 +3,7 @@
  * each time and prints it; `SEED=N` repeats that run.
  */
 // eslint-disable-next-line no-restricted-imports
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { randomInt } from 'node:crypto'
 import { IS_LONG } from './long.js'
 

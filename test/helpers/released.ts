@@ -8,7 +8,7 @@ import type { CausalEngine } from '../../lib/order/causal/engine.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { TestDevice } from './devices.js'
 import { listingOf } from './listing.js'
-import { linkModules } from './modules.js'
+import { linkModules, RELEASED_MODULES } from './modules.js'
 import { must, REPOSITORY } from './run.js'
 import { scratchDir } from './scratch.js'
 import { Device } from './storing.js'
@@ -53,7 +53,7 @@ export function unpackedInItsTime(t: Assert, release: Release, name: string): Pr
  */
 export async function releasedDfs(t: Assert, release: string = LAST_RELEASE): Promise<string> {
   const dir = await unpacked(t, release, 'dfs.tar.xz')
-  linkModules(dir)
+  linkModules(dir, RELEASED_MODULES)
   return join(dir, 'dist/bin/dfs.js')
 }
 

@@ -16,7 +16,7 @@ import { until } from '../helpers/until.js'
 /** Reads a socket to its end. An async iterator would close the socket, which may still be written to. */
 async function allOf(socket: Socket): Promise<Buffer> {
   const parts: Buffer[] = []
-  socket.on('data', (part) => {
+  socket.on('data', (part: Buffer) => {
     parts.push(part)
   })
   await once(socket, 'end')

@@ -3,10 +3,9 @@
  * an install unnoticed. Needs the npm registry. `npm run test:package` also runs the install scripts.
  */
 import test from 'brittle'
-import { cpSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { SQLITE_PACKAGE } from '../../lib/util/sqlite.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { manifestIn, nativeModulesOf, untested } from '../helpers/native-modules.js'
 import { npm } from '../helpers/npm.js'
@@ -30,12 +29,8 @@ test('a fresh install with npm has the tested native modules, mounts, and syncs 
   const modules = nativeModulesOf(home)
   t.is(untested(Object.entries(own).map((entry) => entry.join(' '))).length, 2, 'the project has other versions')
   t.alike(untested(modules), [])
-  for (const name of [...Object.keys(own), SQLITE_PACKAGE])
+  for (const name of [...Object.keys(own), 'better-sqlite3'])
     t.ok(modules.includes(`${name} ${manifestIn(join(REPOSITORY, 'node_modules', name)).version}`), name)
-
-  // Compiling this takes minutes, and the clone has a build of the same version.
-  const binary = 'node_modules/better-sqlite3/build/Release/better_sqlite3.node'
-  if (SQLITE_PACKAGE === 'better-sqlite3') cpSync(join(REPOSITORY, binary), join(project, binary))
 
   const [anna, bert] = ['anna', 'bert'].map(
     (name) => new TestDevice(t, name, {}, join(project, 'node_modules/.bin/dfs')),

@@ -6,7 +6,6 @@ import test, { type Assert } from 'brittle'
 import { copyFileSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { DriveStatus } from '../../lib/api.js'
-import { SQLITE_PACKAGE } from '../../lib/util/sqlite.js'
 import { must, REPOSITORY, shell } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 import { DebianRoot, USER, type Account } from './debian-root.js'
@@ -129,10 +128,8 @@ await step('the parts that are loaded on demand are complete', async (t) => {
   const names = Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies })
   const imports = names
     .filter((name) => name !== 'fuse-native')
-    // A package has only the version of SQLite that its Node can use.
-    .filter((name) => !name.startsWith('better-sqlite3') || name === SQLITE_PACKAGE)
     // The root module of @noble/curves throws.
-    .map((name) => `await import('${name === '@noble/curves' ? `${name}/ed25519` : name}')`)
+    .map((name) => `await import('${name === '@noble/curves' ? `${name}/ed25519.js` : name}')`)
   await system.must('root', `cd /usr/lib/dfs; ${node} "await import('reflect-metadata'); ${imports.join(';')}"`)
 })
 

@@ -20,8 +20,8 @@ function pieces(data: Buffer, average: number): string[] {
 const average = fc.constantFrom(4096, 8192, 16384)
 const data = fc.record({ seed: fc.nat(), length: fc.integer({ min: 1, max: 300_000 }) }).map(({ seed, length }) => noise(seed, length))
 
-test('the chunks are the data, within the bounds, and the same each time', (t) => {
-  fc.assert(fc.property(data, average, (bytes, avg) => {
+test('the chunks are the data, within the bounds, and the same each time', async (t) => {
+  await fc.assert(fc.property(data, average, (bytes, avg) => {
     const { min, max } = chunkSizes(avg)
     const lengths = chunker.cut(bytes, avg)
     const isWhole = lengths.reduce((a, b) => a + b, 0) === bytes.length
@@ -31,8 +31,8 @@ test('the chunks are the data, within the bounds, and the same each time', (t) =
   t.pass()
 })
 
-test('bytes before it do not change where a chunk ends', (t) => {
-  fc.assert(fc.property(data, average, fc.integer({ min: 1, max: 5000 }), (bytes, avg, shift) => {
+test('bytes before it do not change where a chunk ends', async (t) => {
+  await fc.assert(fc.property(data, average, fc.integer({ min: 1, max: 5000 }), (bytes, avg, shift) => {
     const moved = Buffer.concat([noise(9, shift), bytes])
     return chunker.next(moved, shift, moved.length, chunkSizes(avg)) === shift + chunker.next(bytes, 0, bytes.length, chunkSizes(avg))
   }), { numRuns: 100 })

@@ -65,8 +65,8 @@ function forgotten(d: TestDevice): void {
 
 const steps = fc.integer({ min: 1, max: 120 })
 
-test('a state of a drive with one device can be had back', (t) => {
-  fc.assert(fc.property(fc.integer(), steps, (seed, n) => {
+test('a state of a drive with one device can be had back', async (t) => {
+  await fc.assert(fc.property(fc.integer(), steps, (seed, n) => {
     drawKnobs(t, seed)
     const p = new Programs(seed)
     const d = device(1, false)
@@ -85,8 +85,8 @@ test('a state of a drive with one device can be had back', (t) => {
   t.pass()
 })
 
-test('the same on a drive of several, while it is not final, in part, and when it is', (t) => {
-  fc.assert(fc.property(fc.integer(), steps, (seed, n) => {
+test('the same on a drive of several, while it is not final, in part, and when it is', async (t) => {
+  await fc.assert(fc.property(fc.integer(), steps, (seed, n) => {
     drawKnobs(t, seed)
     const p = new Programs(seed)
     const [a, b] = [device(1, true), device(2, true)]
@@ -121,8 +121,8 @@ test('the same on a drive of several, while it is not final, in part, and when i
   t.pass()
 })
 
-test('devices that write at once keep the same, and tell the same of it before and after it is final', (t) => {
-  fc.assert(fc.property(fc.integer(), steps, fc.boolean(), fc.boolean(), (seed, n, crowded, coarse) => {
+test('devices that write at once keep the same, and tell the same of it before and after it is final', async (t) => {
+  await fc.assert(fc.property(fc.integer(), steps, fc.boolean(), fc.boolean(), (seed, n, crowded, coarse) => {
     drawKnobs(t, seed)
     const p = new Programs(seed, false, crowded)
     const devices = [1, 2, 3].map((inc) => device(inc, true, coarse ? { burstMs: 40, coarseBurstMs: -1, coarseAfterMs: Infinity } : FINE))
@@ -170,8 +170,8 @@ test('devices that write at once keep the same, and tell the same of it before a
   t.pass()
 })
 
-test('a state that all devices had can be recovered after later conflicting changes', (t) => {
-  fc.assert(fc.property(fc.integer(), fc.boolean(), (seed, crowded) => {
+test('a state that all devices had can be recovered after later conflicting changes', async (t) => {
+  await fc.assert(fc.property(fc.integer(), fc.boolean(), (seed, crowded) => {
     drawKnobs(t, seed)
     const p = new Programs(seed, false, crowded)
     const devices = [1, 2, 3].map((inc) => device(inc, true))
@@ -212,8 +212,8 @@ function rowsOf(d: TestDevice): string {
   ])
 }
 
-test('writes in a row are one step, at once or when they are old, and what was before them can be had back', (t) => {
-  fc.assert(fc.property(fc.integer(), steps, fc.boolean(), (seed, n, later) => {
+test('writes in a row are one step, at once or when they are old, and what was before them can be had back', async (t) => {
+  await fc.assert(fc.property(fc.integer(), steps, fc.boolean(), (seed, n, later) => {
     drawKnobs(t, seed)
     const p = new Programs(seed)
     const d = device(1, false, later ? { burstMs: -1, coarseBurstMs: 200, coarseAfterMs: 10_000 } : { burstMs: 200, coarseBurstMs: -1, coarseAfterMs: Infinity })

@@ -11,24 +11,24 @@ const course = (steps: number, settles: boolean, distinct: boolean) => fc.record
   devices: fc.integer({ min: 2, max: 4 }), steps: fc.integer({ min: 1, max: steps }), settles: fc.constant(settles), distinct: fc.constant(distinct),
 })
 
-test('devices that hold the same entries have the same tree', (t) => {
-  fc.assert(fc.property(fc.integer(), course(80, false, false), runCourse), { numRuns: 25 })
+test('devices that hold the same entries have the same tree', async (t) => {
+  await fc.assert(fc.property(fc.integer(), course(80, false, false), runCourse), { numRuns: 25 })
   t.pass()
 })
 
-test('the same with entries that become final on the way', (t) => {
-  fc.assert(fc.property(fc.integer(), course(150, true, false), runCourse), { numRuns: 15 })
+test('the same with entries that become final on the way', async (t) => {
+  await fc.assert(fc.property(fc.integer(), course(150, true, false), runCourse), { numRuns: 15 })
   t.pass()
 })
 
-test('no write is lost that nothing has seen', (t) => {
-  fc.assert(fc.property(fc.integer(), course(100, false, true), runCourse), { numRuns: 20 })
+test('no write is lost that nothing has seen', async (t) => {
+  await fc.assert(fc.property(fc.integer(), course(100, false, true), runCourse), { numRuns: 20 })
   t.pass()
 })
 
-test('the same where devices get in each other\'s way as much as they can', (t) => {
+test('the same where devices get in each other\'s way as much as they can', async (t) => {
   const crowded = fc.record({ devices: fc.integer({ min: 2, max: 4 }), steps: fc.integer({ min: 1, max: 120 }), settles: fc.boolean(), distinct: fc.boolean(), crowded: fc.constant(true) })
-  fc.assert(fc.property(fc.integer(), crowded, runCourse), { numRuns: 25 })
+  await fc.assert(fc.property(fc.integer(), crowded, runCourse), { numRuns: 25 })
   t.pass()
 })
 

@@ -41,7 +41,7 @@ const scenario = fc.record({
 test('whatever the sources, options and interruptions, every file is in the source or in the drive', async (t) => {
   const [drive, scratch] = [await newDrive(t), scratchDir(t)]
   let [runs, removed] = [0, 0]
-  const property = fc.asyncProperty(scenario, async ({ trees, sources, replaces, batchPairs, interruptions }) => {
+  const property = fc.property(scenario, async ({ trees, sources, replaces, batchPairs, interruptions }) => {
     const target = `/${runs++}`
     const dir = join(scratch, target)
     for (const [top, files] of Object.entries(trees)) {

@@ -68,7 +68,7 @@ const engines: Record<string, (a: TestTree, seed: number) => Subject> = {
 
 for (const [name, make] of Object.entries(engines)) {
   test(`${name}: the tree is what its order gives, refused ops leave no trace, and what is settled is decided`, async (t) => {
-    await fc.assert(fc.asyncProperty(fc.integer(), fc.integer({ min: 1, max: 120 }), async (seed, count) => {
+    await fc.assert(fc.property(fc.integer(), fc.integer({ min: 1, max: 120 }), async (seed, count) => {
       drawKnobs(t, seed)
       const a = new TestTree()
       const b = new TestTree()
@@ -107,8 +107,8 @@ for (const [name, make] of Object.entries(engines)) {
   })
 }
 
-test('undoing everything gives back the tree from before, at every step', (t) => {
-  fc.assert(fc.property(fc.integer(), (seed) => {
+test('undoing everything gives back the tree from before, at every step', async (t) => {
+  await fc.assert(fc.property(fc.integer(), (seed) => {
     drawKnobs(t, seed)
     const a = new TestTree()
     try {

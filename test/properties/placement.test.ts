@@ -22,8 +22,8 @@ const ordinary = fc.array(fc.record({ number: fc.nat(1_000_000), capacity: fc.co
 const takesPart = (d: PlacedDevice) => d.capacityBytes > 0 && !d.isDrained
 const zonesOf = (all: PlacedDevice[]) => new Set(all.map((d) => d.zone === '' ? d.key.toString('hex') : `zone ${d.zone}`)).size
 
-test('holders are different, take part, are as many as there can be, and in as many zones as there can be', (t) => {
-  fc.assert(fc.property(devices, copies, (all, wanted) => {
+test('holders are different, take part, are as many as there can be, and in as many zones as there can be', async (t) => {
+  await fc.assert(fc.property(devices, copies, (all, wanted) => {
     const placement = new Placement(all, wanted)
     const partakers = all.filter(takesPart)
     const expected = Math.min(wanted, partakers.length)
@@ -37,8 +37,8 @@ test('holders are different, take part, are as many as there can be, and in as m
   t.pass()
 })
 
-test('the order in which devices are given says nothing', (t) => {
-  fc.assert(fc.property(devices, copies, fc.infiniteStream(fc.nat()), (all, wanted, keys) => {
+test('the order in which devices are given says nothing', async (t) => {
+  await fc.assert(fc.property(devices, copies, fc.iterator(fc.nat()), (all, wanted, keys) => {
     const shuffled = all.map((d) => [keys.next().value as number, d] as const).sort((a, b) => a[0] - b[0]).map(([, d]) => d)
     const one = new Placement(all, wanted)
     const other = new Placement(shuffled, wanted)
@@ -56,8 +56,8 @@ test('groups asked for in any order have the same holders', (t) => {
   t.alike(Array.from({ length: 2000 }, (_, g) => other.holders(1999 - g).join()).reverse(), forwards)
 })
 
-test('shares are the capped ideal: at most 1, together the copies, and by capacity among those that nothing holds back', (t) => {
-  fc.assert(fc.property(devices, copies, (all, wanted) => {
+test('shares are the capped ideal: at most 1, together the copies, and by capacity among those that nothing holds back', async (t) => {
+  await fc.assert(fc.property(devices, copies, (all, wanted) => {
     const placement = new Placement(all, wanted)
     const sum = placement.shares.reduce((a, b) => a + b, 0)
     if (Math.abs(sum - placement.copies) > 1e-9 || placement.shares.some((s, i) => s < 0 || s > 1 || (s > 0) !== takesPart(placement.devices[i]!))) return false
@@ -76,8 +76,8 @@ test('shares are the capped ideal: at most 1, together the copies, and by capaci
   t.pass()
 })
 
-test('what devices hold is their share, as far as 65,536 draws show it', (t) => {
-  fc.assert(fc.property(devices, copies, (all, wanted) => {
+test('what devices hold is their share, as far as 65,536 draws show it', async (t) => {
+  await fc.assert(fc.property(devices, copies, (all, wanted) => {
     const placement = new Placement(all, wanted)
     return held(placement).every((part, i) => {
       const share = placement.shares[i]!
@@ -87,10 +87,10 @@ test('what devices hold is their share, as far as 65,536 draws show it', (t) => 
   t.pass()
 })
 
-test('fitted weights give the shares, however uneven', (t) => {
+test('fitted weights give the shares, however uneven', async (t) => {
   const capacities = fc.array(fc.oneof(fc.double({ min: 1, max: 20, noNaN: true }), fc.double({ min: 1e-6, max: 1e6, noNaN: true })), { minLength: 3, maxLength: 60 })
   let fitted = 0
-  fc.assert(fc.property(capacities, fc.integer({ min: 2, max: 12 }), (all, wanted) => {
+  await fc.assert(fc.property(capacities, fc.integer({ min: 2, max: 12 }), (all, wanted) => {
     if (wanted >= all.length) return true
     const shares = cappedShares(all.map((c) => [c]), wanted).zones
     const open = shares.filter((s) => s < 1)
@@ -106,9 +106,9 @@ test('fitted weights give the shares, however uneven', (t) => {
   t.ok(fitted > 50, `${fitted} of 500 had something to fit`)
 })
 
-test('a share that is too close to 1 for the fit still gives every group all its copies', (t) => {
+test('a share that is too close to 1 for the fit still gives every group all its copies', async (t) => {
   const others = fc.array(fc.integer({ min: 10, max: 10_000 }).map((gb) => gb * GB), { minLength: 4, maxLength: 9 })
-  fc.assert(fc.property(others, fc.integer({ min: 2, max: 4 }), fc.integer({ min: 7, max: 13 }), fc.constantFrom('', 'a'), (rest, wanted, digits, zone) => {
+  await fc.assert(fc.property(others, fc.integer({ min: 2, max: 4 }), fc.integer({ min: 7, max: 13 }), fc.constantFrom('', 'a'), (rest, wanted, digits, zone) => {
     const largest = Math.floor(rest.reduce((a, b) => a + b) / (wanted - 1) * (1 - 10 ** -digits))
     const placement = new Placement([largest, ...rest].map((bytes, n) => placed(n, bytes, zone)), wanted)
     for (let g = 0; g < SOME; g++) if (new Set(placement.holders(g)).size !== wanted) return false
@@ -117,9 +117,9 @@ test('a share that is too close to 1 for the fit still gives every group all its
   t.pass()
 })
 
-test('a device that comes, goes, is drained or grows moves little more than it must', (t) => {
+test('a device that comes, goes, is drained or grows moves little more than it must', async (t) => {
   const total = { moved: 0, least: 0 }
-  fc.assert(fc.property(ordinary, fc.integer({ min: 2, max: 3 }), fc.nat(1000), (all, wanted, which) => {
+  await fc.assert(fc.property(ordinary, fc.integer({ min: 2, max: 3 }), fc.nat(1000), (all, wanted, which) => {
     const before = new Placement(all, wanted)
     const victim = all[which % all.length]!
     const rest = all.filter((d) => d !== victim)

@@ -14,8 +14,8 @@ const sealer = new ChunkSealer(keys.forWorkers())
 const bytes = (max: number, min = 0) => fc.uint8Array({ minLength: min, maxLength: max }).map((a) => Buffer.from(a))
 const root = bytes(32, 32)
 
-test('any range of a chunk opens from its pieces alone', (t) => {
-  fc.assert(fc.property(fc.integer({ min: 1, max: 5 * PIECE }), fc.nat(), fc.nat(), fc.nat(255), (length, a, b, fill) => {
+test('any range of a chunk opens from its pieces alone', async (t) => {
+  await fc.assert(fc.property(fc.integer({ min: 1, max: 5 * PIECE }), fc.nat(), fc.nat(), fc.nat(255), (length, a, b, fill) => {
     const plain = Buffer.alloc(length)
     for (let i = 0; i < length; i++) plain[i] = (i * 31 + (i >> 8) + fill) & 255
     const h = sealer.contentHash(plain)
@@ -32,8 +32,8 @@ test('any range of a chunk opens from its pieces alone', (t) => {
   t.pass()
 })
 
-test('a flipped bit of a chunk, its h or its length is always noticed', (t) => {
-  fc.assert(fc.property(bytes(300, 1), fc.nat(), fc.constantFrom('sealed', 'h', 'length'), (plain, where, what) => {
+test('a flipped bit of a chunk, its h or its length is always noticed', async (t) => {
+  await fc.assert(fc.property(bytes(300, 1), fc.nat(), fc.constantFrom('sealed', 'h', 'length'), (plain, where, what) => {
     const h = sealer.contentHash(plain)
     const sealed = Buffer.alloc(sealedLength(plain.length))
     sealer.seal(plain, h, sealed)
@@ -50,9 +50,9 @@ test('a flipped bit of a chunk, its h or its length is always noticed', (t) => {
   t.pass()
 })
 
-test('OpenSSL and libsodium seal to the same bytes, and open what the other sealed', (t) => {
+test('OpenSSL and libsodium seal to the same bytes, and open what the other sealed', async (t) => {
   const ciphers = [openSslPieces()!, sodiumPieces].map((pieces) => new ChunkSealer(keys.forWorkers(), pieces))
-  fc.assert(fc.property(fc.integer({ min: 1, max: 3 * PIECE }), fc.nat(255), fc.nat(), (length, fill, flip) => {
+  await fc.assert(fc.property(fc.integer({ min: 1, max: 3 * PIECE }), fc.nat(255), fc.nat(), (length, fill, flip) => {
     const plain = Buffer.alloc(length, fill)
     const h = ciphers[0].contentHash(plain)
     const [one, other] = ciphers.map((cipher) => {
@@ -78,10 +78,10 @@ test('OpenSSL and libsodium seal to the same bytes, and open what the other seal
   t.pass()
 })
 
-test('names and values of any bytes open again', (t) => {
+test('names and values of any bytes open again', async (t) => {
   const names = new NameSealer(keys)
   const values = new ValueSealer(keys)
-  fc.assert(fc.property(bytes(24), bytes(255, 1), (parent, name) => {
+  await fc.assert(fc.property(bytes(24), bytes(255, 1), (parent, name) => {
     const hash = names.hash(parent, name)
     return names.open(hash, names.seal(hash, name)).equals(name) &&
       values.openValue('xattr-name', parent, values.sealValue('xattr-name', parent, name)).equals(name)
@@ -89,23 +89,23 @@ test('names and values of any bytes open again', (t) => {
   t.pass()
 })
 
-test('different (parent, name) have different hashes', (t) => {
+test('different (parent, name) have different hashes', async (t) => {
   const names = new NameSealer(keys)
-  fc.assert(fc.property(bytes(24), bytes(20, 1), bytes(24), bytes(20, 1), (p1, n1, p2, n2) =>
+  await fc.assert(fc.property(bytes(24), bytes(20, 1), bytes(24), bytes(20, 1), (p1, n1, p2, n2) =>
     names.hash(p1, n1).equals(names.hash(p2, n2)) === (p1.equals(p2) && n1.equals(n2))), { numRuns: 500 })
   t.pass()
 })
 
-test('any key survives its string form; any text is a key or KEY_INVALID', (t) => {
-  fc.assert(fc.property(root, fc.constantFrom('full', 'read-only', 'storage'), (r, kind) => {
+test('any key survives its string form; any text is a key or KEY_INVALID', async (t) => {
+  await fc.assert(fc.property(root, fc.constantFrom('full', 'read-only', 'storage'), (r, kind) => {
     const made = DriveKeys.fromRoot(r)
     const again = DriveKeys.fromCapability(made.capability(kind))
     return again.kind === kind && again.driveId.equals(made.driveId) && again.capability() === made.capability(kind)
   }))
-  fc.assert(fc.property(fc.string({ maxLength: 150 }).map((s) => 'dfs1-' + s), (text) => {
+  await fc.assert(fc.property(fc.string({ maxLength: 150 }).map((s) => 'dfs1-' + s), (text) => {
     try { parseKey(text) } catch (e) { return isDfsError(e, 'KEY_INVALID') }
     return true
   }), { numRuns: 500 })
-  fc.assert(fc.property(bytes(80), (b) => decodeZ32(encodeZ32(b)).equals(b)))
+  await fc.assert(fc.property(bytes(80), (b) => decodeZ32(encodeZ32(b)).equals(b)))
   t.pass()
 })

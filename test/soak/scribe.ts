@@ -84,7 +84,7 @@ export async function linesOf(dir: string): Promise<Map<string, string[]>> {
   const files = new Map<string, string[]>()
   for (const entry of await readdir(dir, { recursive: true, withFileTypes: true })) {
     if (!entry.isFile()) continue
-    const path = join(entry.parentPath ?? entry.path, entry.name)
+    const path = join(entry.parentPath, entry.name)
     files.set(relative(dir, path), (await readFile(path, 'utf8')).split('\n').slice(0, -1))
   }
   return files

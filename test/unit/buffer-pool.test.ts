@@ -1,4 +1,4 @@
-/** Node's shared pool of buffers is never reused, moved or freed. The runner gives it the size that it has in Node 26. */
+/** Node's shared pool of buffers is never reused, moved or freed. */
 import test from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
 import { Digests } from '../../lib/gateway/s3/digests.js'

@@ -22,7 +22,7 @@ function withChunks(dir: string, count: number): Database {
   return db
 }
 
-test('property: the order of eviction is that of the last uses, batch by batch, and pinned chunks are never in it', (t) => {
+test('property: the order of eviction is that of the last uses, batch by batch, and pinned chunks are never in it', async (t) => {
   const dir = scratchDir(t)
   const step = fc.oneof(
     fc.record({ type: fc.constant('use' as const), num: fc.integer({ min: 1, max: 12 }) }),
@@ -30,7 +30,7 @@ test('property: the order of eviction is that of the last uses, batch by batch, 
     fc.record({ type: fc.constant('reopen' as const) }),
     fc.record({ type: fc.constant('scan' as const), pinned: fc.uniqueArray(fc.integer({ min: 1, max: 12 }), { maxLength: 4 }) }),
   )
-  fc.assert(fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
     const db = withChunks(dir, 12)
     try {
       let chunkUse = new ChunkUse(db)

@@ -16,9 +16,9 @@ function readIn(bytes: Buffer, sizes: number[]): Frame[] {
   return frames
 }
 
-test('frames come out as they went in, however the stream is cut', (t) => {
+test('frames come out as they went in, however the stream is cut', async (t) => {
   const frame = fc.record({ header: fc.dictionary(fc.string(), fc.oneof(fc.string(), fc.integer(), fc.boolean())), payload: fc.uint8Array({ maxLength: 300 }) })
-  fc.assert(fc.property(fc.array(frame, { maxLength: 8 }), fc.array(fc.integer({ min: 1, max: 64 }), { minLength: 1, maxLength: 5 }), (frames, sizes) => {
+  await fc.assert(fc.property(fc.array(frame, { maxLength: 8 }), fc.array(fc.integer({ min: 1, max: 64 }), { minLength: 1, maxLength: 5 }), (frames, sizes) => {
     const bytes = Buffer.concat(frames.flatMap((f) => encodeFrame(f.header, Buffer.from(f.payload))))
     const read = readIn(bytes, sizes)
     return read.length === frames.length && read.every((f, i) =>
@@ -27,8 +27,8 @@ test('frames come out as they went in, however the stream is cut', (t) => {
   t.pass()
 })
 
-test('arbitrary bytes are refused or waited for, never more', (t) => {
-  fc.assert(fc.property(fc.uint8Array({ minLength: 1, maxLength: 400 }), fc.integer({ min: 1, max: 40 }), (bytes, size) => {
+test('arbitrary bytes are refused or waited for, never more', async (t) => {
+  await fc.assert(fc.property(fc.uint8Array({ minLength: 1, maxLength: 400 }), fc.integer({ min: 1, max: 40 }), (bytes, size) => {
     try {
       readIn(Buffer.from(bytes), [size])
       return true

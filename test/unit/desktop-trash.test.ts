@@ -89,12 +89,12 @@ test('without that rename, an absolute path loses its mount point', async (t) =>
   t.alike((await listed()).sort(), ['/d 1', '/docs/c 1'])
 })
 
-test('an original path never leaves the drive', (t) => {
+test('an original path never leaves the drive', async (t) => {
   const paths = fc
     .array(fc.constantFrom('/', '.', '..', '%2e', '%2F', '%00', '%', 'a', '\n'))
     .map((parts) => parts.join(''))
   const isInside = (path: string) => !/\/\.{0,2}(\/|$)|\0/.test(originIn(`Path=${path}`))
-  fc.assert(fc.property(paths, isInside))
+  await fc.assert(fc.property(paths, isInside))
   t.is(originIn('Path=a%20b/c'), '/a b/c')
 })
 

@@ -35,7 +35,9 @@ async function clientAt(t: Assert, port: number): Promise<EtcdClient> {
 }
 
 async function clientOf(t: Assert, answer: (stream: ServerHttp2Stream) => void): Promise<EtcdClient> {
-  const server = createServer().on('stream', (stream) => answer(stream.on('error', () => {}).resume()))
+  const server = createServer().on('stream', (stream: ServerHttp2Stream) =>
+    answer(stream.on('error', () => {}).resume()),
+  )
   await new Promise<void>((go) => {
     server.listen(0, '127.0.0.1', go)
   })

@@ -26,12 +26,13 @@ test('the programs of docs/examples do what they say, over the network', async (
     '--noEmit',
     '--allowJs',
     '--checkJs',
+    '--ignoreConfig',
     '--strict',
     '--skipLibCheck',
     '--module',
     'nodenext',
     '--target',
-    'es2022',
+    'esnext',
     '--types',
     'node',
     '--typeRoots',
@@ -39,7 +40,7 @@ test('the programs of docs/examples do what they say, over the network', async (
     '--preserveSymlinks',
   ]
   await must(process.execPath, [
-    join(REPOSITORY, 'node_modules/typescript/bin/tsc'),
+    join(REPOSITORY, 'node_modules/@typescript/native/bin/tsc'),
     ...options,
     ...names.map((name) => join(dir, name)),
   ])

@@ -33,7 +33,7 @@ test('any text can be read as a ref, as packed-refs and as a reflog', async (t) 
   const name = textOf(['a', 'ä', '/', '/b', '.', '..', '.lock', ' (conflict, x)', '\0', '\r'], 6)
   const ref = name.map((name) => `${id('a')} refs/${name}\n`)
   const noise = textOf([id('a'), id('b'), ' ', '> ', '1', '\n', '^', '#', line('a', 'b', 1)], 12)
-  const check = fc.asyncProperty(fc.array(fc.oneof(ref, noise), { maxLength: 3 }), async (parts) => {
+  const check = fc.property(fc.array(fc.oneof(ref, noise), { maxLength: 3 }), async (parts) => {
     const text = parts.join('')
     const refs = [...((await packedRefsIn(text, noPause))?.tips ?? [])]
     const tips = [...refs.map(([, tip]) => tip), ...(await Reflog.of([text], noPause)).tips, tipIn(text) ?? id('a')]
@@ -80,7 +80,7 @@ function indexOf(entries: [dropped: number, added: string][]): Buffer {
 test('any bytes can be read as an index, and its folders are inside the work tree', async (t) => {
   const entries = fc.array(fc.tuple(fc.nat(2), textOf(['a', 'b/', '/', '../', '.'], 5)), { maxLength: 6 })
   const indexes = entries.chain((list) => mutated(indexOf([[0, 'a/b/c'], ...list])))
-  const check = fc.asyncProperty(indexes, fc.constantFrom(2, 3, 4, 4, 4), async (index, version) => {
+  const check = fc.property(indexes, fc.constantFrom(2, 3, 4, 4, 4), async (index, version) => {
     index[7] = version
     await digestOfIndex(index, 20, noPause)
     let steps = 0

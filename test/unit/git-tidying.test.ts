@@ -91,7 +91,7 @@ test('tidying ends, and stays inside the git directory, whatever is in it', asyn
     text,
   })
   let [runs, changed] = [0, 0]
-  const check = fc.asyncProperty(fc.array(entry, { minLength: 4, maxLength: 10 }), async (entries) => {
+  const check = fc.property(fc.array(entry, { minLength: 4, maxLength: 10 }), async (entries) => {
     const top = `/${runs++}`
     const [built, gitDir] = [`${top}/built`, `${top}/repo/.git`]
     for (const dir of [built, `${top}/other`]) await init(dir)

@@ -84,7 +84,7 @@ function validRecords(): Buffer[] {
   return [record.take(), Buffer.concat([change.take(), Buffer.from('data')])]
 }
 
-test('a record is decoded or refused, whatever its bytes', (t) => {
+test('a record is decoded or refused, whatever its bytes', async (t) => {
   const [ops, change] = validRecords().map(decodeIntent)
   t.alike(ops.type === 'ops' && [ops.redo, ops.ops[0].cover], [3, { file: 2, before: 8 }])
   t.alike(change.type === 'change' && [change.change.from, change.change.data], [300, Buffer.from('data')])
@@ -95,5 +95,5 @@ test('a record is decoded or refused, whatever its bytes', (t) => {
       return isDfsError(error, 'EIO')
     }
   }
-  for (const valid of validRecords()) fc.assert(fc.property(mutated(valid), isHandled), { numRuns: 1500 })
+  for (const valid of validRecords()) await fc.assert(fc.property(mutated(valid), isHandled), { numRuns: 1500 })
 })

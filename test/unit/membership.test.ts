@@ -269,10 +269,10 @@ test('a removal that cannot be stored changes no key', async (t) => {
   ada.db.sql.pragma('query_only = OFF')
 })
 
-test('any removals and invitations settle, and no device that stays uses a secret of one that is gone', (t) => {
+test('any removals and invitations settle, and no device that stays uses a secret of one that is gone', async (t) => {
   const stores = new Stores(t)
   const step = fc.tuple(fc.constantFrom('remove', 'invite', 'hear', 'hear'), fc.nat(20), fc.nat(20))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 3, maxLength: 12 }), (steps) => {
       const all = stores.drive('a', 'b', 'c', 'd', 'e')
       for (const [action, i, j] of steps) {
@@ -297,7 +297,7 @@ test('any removals and invitations settle, and no device that stays uses a secre
   t.pass()
 })
 
-test('a record is refused if it was changed, or is malformed', (t) => {
+test('a record is refused if it was changed, or is malformed', async (t) => {
   const [ada, bob] = new Stores(t).drive('ada', 'bob')
   ada.remove('bob')
   const [record] = ada.membership.records
@@ -310,7 +310,7 @@ test('a record is refused if it was changed, or is malformed', (t) => {
   }
   t.absent(readRecord(signRecord(record, bob.device.secretKey, authoritySecretKey!).bytes, driveId), 'another author')
   t.absent(readRecord(signRecord(record, ada.device.secretKey, bob.device.secretKey).bytes, driveId), 'no full key')
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(record.bytes.length - 129), fc.uint8Array({ minLength: 1, maxLength: 80 }), (at, junk) => {
       const bytes = Buffer.concat([record.bytes.subarray(0, at), junk, record.bytes.subarray(at)])
       return !readRecord(bytes, driveId)

@@ -38,10 +38,10 @@ test('small drives are fully linked, and large ones have six neighbors and short
   }
 })
 
-test('a drive stays connected when all devices close their surplus links, whichever links exist', (t) => {
+test('a drive stays connected when all devices close their surplus links, whichever links exist', async (t) => {
   let closed = 0
   const edge = fc.tuple(fc.nat(29), fc.nat(29))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(edge, { maxLength: 250, size: 'max' }), fc.nat(4), (edges, minLinks) => {
       const devices = keys(30)
       const links = new Map(devices.map((key) => [key, new Set<string>()]))

@@ -33,21 +33,21 @@ function olderForms(m: Message): Message[] {
   return [m.logs, m.logs.map(({ end: _end, ...log }) => log)].map((logs) => ({ type: m.type, logs, ids: m.ids }))
 }
 
-test('what is written is read back', (t) => {
-  fc.assert(fc.property(anyMessage, (m) => {
+test('what is written is read back', async (t) => {
+  await fc.assert(fc.property(anyMessage, (m) => {
     // Not the strict kind: fast-check's records have no prototype.
     assert.deepEqual(decode(encode(m)), m)
   }), { numRuns: 2000 })
   t.pass()
 })
 
-test('every kind of message is among those tried', (t) => {
-  const kinds = new Set(fc.sample(anyMessage, 3000).map((m) => m.type))
+test('every kind of message is among those tried', async (t) => {
+  const kinds = new Set((await fc.sample(anyMessage, { numRuns: 3000 })).map((m) => m.type))
   t.is(kinds.size, 46)
 })
 
-test('a message that was cut anywhere is refused', (t) => {
-  fc.assert(fc.property(anyMessage, (m) => {
+test('a message that was cut anywhere is refused', async (t) => {
+  await fc.assert(fc.property(anyMessage, (m) => {
     const whole = encode(m)
     const olderBytes = olderForms(m).map((older) => encode(older).length)
     for (let n = 0; n < whole.length; n++) {
@@ -60,17 +60,17 @@ test('a message that was cut anywhere is refused', (t) => {
   t.pass()
 })
 
-test('bytes after the end are refused, unless the message has optional fields there', (t) => {
+test('bytes after the end are refused, unless the message has optional fields there', async (t) => {
   const isComplete = (m: Message) => m.type === 'askReleases' ? 'withoutHistory' in m : m.type === 'releases' ? 'historyCutMs' in m : m.type !== 'chunk'
-  fc.assert(fc.property(anyMessage.filter(isComplete), bytes(1, 40), (m, more) => outcome(Buffer.concat([encode(m), more])) === 'refused'), { numRuns: 500 })
+  await fc.assert(fc.property(anyMessage.filter(isComplete), bytes(1, 40), (m, more) => outcome(Buffer.concat([encode(m), more])) === 'refused'), { numRuns: 500 })
   t.pass()
 })
 
-test('garbage, and messages with some bytes changed, are refused or have one meaning', (t) => {
-  fc.assert(fc.property(fc.integer({ min: 0, max: 40 }), bytes(0, 300), (type, rest) => {
+test('garbage, and messages with some bytes changed, are refused or have one meaning', async (t) => {
+  await fc.assert(fc.property(fc.integer({ min: 0, max: 40 }), bytes(0, 300), (type, rest) => {
     outcome(Buffer.concat([Buffer.from([type]), rest]))
   }), { numRuns: 5000 })
-  fc.assert(fc.property(anyMessage, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 }), (m, changes) => {
+  await fc.assert(fc.property(anyMessage, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 }), (m, changes) => {
     const whole = encode(m)
     for (const [at, v] of changes) whole[at % whole.length] = v
     outcome(whole)

@@ -26,8 +26,8 @@ function isRefusedOrTaken(action: () => unknown): boolean {
   }
 }
 
-test('a greeting comes out as it went in', (t) => {
-  fc.assert(fc.property(bytes(16, 16), bytes(8, 8), fc.nat(65535), fc.array(fc.ipV4(), { maxLength: 8 }), bytes(4096), (instance, ended, port, hosts, hello) => {
+test('a greeting comes out as it went in', async (t) => {
+  await fc.assert(fc.property(bytes(16, 16), bytes(8, 8), fc.nat(65535), fc.array(fc.ipV4(), { maxLength: 8 }), bytes(4096), (instance, ended, port, hosts, hello) => {
     const greeting = { instance, ended, port, hosts, hello }
     const packet = encodeGreeting(greeting)
     return packet.length + 17 <= MAX_FRAME_BYTES.closed && JSON.stringify(decodeGreeting(packet)) === JSON.stringify(greeting)
@@ -35,9 +35,9 @@ test('a greeting comes out as it went in', (t) => {
   t.pass()
 })
 
-test('what is told of addresses comes out as it went in, and fits a frame', (t) => {
+test('what is told of addresses comes out as it went in, and fits a frame', async (t) => {
   const record = fc.record({ device: bytes(32, 32), port: fc.nat(65535), hosts: fc.array(fc.oneof(fc.ipV4(), fc.ipV6()), { maxLength: MAX_TOLD_ADDRESSES + 1 }) })
-  fc.assert(fc.property(fc.array(record, { maxLength: MAX_TOLD_RECORDS }), (records) => {
+  await fc.assert(fc.property(fc.array(record, { maxLength: MAX_TOLD_RECORDS }), (records) => {
     const packet = encodeRecords(records)
     return packet.length + 17 <= MAX_FRAME_BYTES.open && JSON.stringify(decodeRecords(packet)) === JSON.stringify(records)
   }), { numRuns: 300 })
@@ -45,14 +45,14 @@ test('what is told of addresses comes out as it went in, and fits a frame', (t) 
   t.ok(encodeRecords(Array(MAX_TOLD_RECORDS).fill(most)).length + 17 <= MAX_FRAME_BYTES.open)
 })
 
-test('decoders take any bytes and refuse what is malformed', (t) => {
+test('decoders take any bytes and refuse what is malformed', async (t) => {
   const valid = encodeGreeting({ instance: randomBytes(16), ended: randomBytes(8), port: 1, hosts: ['10.0.0.1'], hello: randomBytes(40) })
   const changed = fc.tuple(fc.nat(valid.length - 1), fc.nat(255), fc.nat(valid.length)).map(([at, value, length]) => {
     const packet = Buffer.from(valid)
     packet[at] = value
     return packet.subarray(0, length)
   })
-  fc.assert(fc.property(fc.oneof(bytes(200, 1), changed), (packet) => [decodeGreeting, decodeRecords, readCredit, readNumber, readBye].every((decode) => isRefusedOrTaken(() => decode(packet)))), RUNS)
+  await fc.assert(fc.property(fc.oneof(bytes(200, 1), changed), (packet) => [decodeGreeting, decodeRecords, readCredit, readNumber, readBye].every((decode) => isRefusedOrTaken(() => decode(packet)))), RUNS)
   t.ok(/^[ -~]*$/.test(readBye(Buffer.concat([Buffer.of(KIND.bye), randomBytes(500)]))), 'what a peer says may be printed')
 })
 
@@ -74,7 +74,7 @@ test('proofs hold for one drive, one role, one session, one version', (t) => {
   }
 })
 
-test('messages are put together from any cut, and nothing else is', (t) => {
+test('messages are put together from any cut, and nothing else is', async (t) => {
   const assembly = new Assembly()
   const message = randomBytes(200_000)
   for (const cut of [1, 1000, PACKET_BYTES]) {
@@ -88,13 +88,13 @@ test('messages are put together from any cut, and nothing else is', (t) => {
   }
   const kinds = fc.constantFrom(KIND.whole, KIND.first, KIND.more)
   const packet = fc.oneof(bytes(50, 1), fc.tuple(fc.nat(60), bytes(50)).map(([length, rest]) => Buffer.concat([numbered(KIND.first, length), rest])))
-  fc.assert(fc.property(fc.array(fc.tuple(kinds, packet), { maxLength: 20 }), (packets) => {
+  await fc.assert(fc.property(fc.array(fc.tuple(kinds, packet), { maxLength: 20 }), (packets) => {
     const fuzzed = new Assembly()
     return packets.every(([kind, packet]) => isRefusedOrTaken(() => fuzzed.take(kind, packet)) && fuzzed.heldBytes <= MAX_MESSAGE_BYTES)
   }), RUNS)
 })
 
-test('large messages lie in lent memory, one behind the other, until they are given back', (t) => {
+test('large messages lie in lent memory, one behind the other, until they are given back', async (t) => {
   const memory = makeLentMemory()!
   const lender = new Lender(memory)
   const assembly = new Assembly(lender)
@@ -105,7 +105,7 @@ test('large messages lie in lent memory, one behind the other, until they are gi
   }
   t.absent(take(1000).place, 'a small one has its own')
   const fuzz = fc.array(fc.tuple(fc.integer({ min: 20_000, max: PACKET_BYTES }), fc.nat(40)), { minLength: 50, maxLength: 200 })
-  fc.assert(fc.property(fuzz, (steps) => {
+  await fc.assert(fc.property(fuzz, (steps) => {
     const held: ReturnType<typeof take>[] = []
     for (const [length, keep] of steps) {
       held.push(take(length))
@@ -135,9 +135,9 @@ test('large messages lie in lent memory, one behind the other, until they are gi
   t.is(uses.reduce((a, b) => a + b), 1, 'what does not come any more is given back')
 })
 
-test('the guard sees the same frames however the stream is cut', (t) => {
+test('the guard sees the same frames however the stream is cut', async (t) => {
   const frames = fc.array(fc.nat(3000), { maxLength: 20 })
-  fc.assert(fc.property(frames, fc.array(fc.integer({ min: 1, max: 4000 }), { minLength: 1, maxLength: 50 }), fc.nat(MAX_FRAME_BYTES.open), (lengths, cuts, start) => {
+  await fc.assert(fc.property(frames, fc.array(fc.integer({ min: 1, max: 4000 }), { minLength: 1, maxLength: 50 }), fc.nat(MAX_FRAME_BYTES.open), (lengths, cuts, start) => {
     const stream = Buffer.concat(lengths.map((length) => {
       const frame = Buffer.alloc(3 + length, 0xff)
       frame.writeUIntLE(length, 0, 3)
@@ -173,7 +173,7 @@ test('the guard limits the bytes that a peer sends before its proof, even in sho
   t.ok(member.admits(Buffer.alloc(1)))
 })
 
-test('multicast answers are for members, and no bytes do harm', (t) => {
+test('multicast answers are for members, and no bytes do harm', async (t) => {
   const [key, nonce] = [randomBytes(32), randomBytes(16)]
   const packet = answer(key, nonce, 4711)
   t.alike(hear(packet, key), { type: 'answer', nonce, port: 4711 })
@@ -190,7 +190,7 @@ test('multicast answers are for members, and no bytes do harm', (t) => {
     copy[i] = value
     return copy.subarray(0, length)
   })
-  fc.assert(fc.property(fc.oneof(bytes(600), changed), (heard) => {
+  await fc.assert(fc.property(fc.oneof(bytes(600), changed), (heard) => {
     const what = hear(heard, key)
     return what === undefined || what.type === 'question' || (what.port === 4711 && what.nonce.equals(nonce))
   }), RUNS)
@@ -216,8 +216,8 @@ test('addresses', async (t) => {
   t.ok(mayDial('169.254.1.1', '169.254.1.2'), 'from a peer on the same wire')
 })
 
-test('the queue keeps its order through any pushes and shifts', (t) => {
-  fc.assert(fc.property(fc.array(fc.boolean(), { maxLength: 5000 }), (pushes) => {
+test('the queue keeps its order through any pushes and shifts', async (t) => {
+  await fc.assert(fc.property(fc.array(fc.boolean(), { maxLength: 5000 }), (pushes) => {
     const queue = new Fifo<number>()
     const model: number[] = []
     let next = 1

@@ -58,7 +58,7 @@ async function firstEvent(fs: Fs, path: string, act: () => Promise<unknown>): Pr
   await act()
   const { value } = (await first) as { value: Seen }
   await watcher.return?.()
-  // In Node 24 the event has no prototype.
+  // Node's event has no prototype.
   return { ...value }
 }
 
@@ -253,13 +253,7 @@ const CALLS: Record<string, (fs: Fs, at: (path: string) => string) => Promise<un
   'opendir of a file': (fs, at) => fs.opendir(at('a/f')),
   statfs: async (fs, at) => {
     const s = await fs.statfs(at('a'))
-    return [
-      s.bavail > 0 && s.blocks >= s.bfree && s.bsize > 0,
-      // Node 24 has `frsize`, but older versions do not.
-      Object.keys(s)
-        .filter((key) => key !== 'frsize')
-        .sort(),
-    ]
+    return [s.bavail > 0 && s.blocks >= s.bfree && s.bsize > 0, Object.keys(s).sort()]
   },
   'statfs of nothing': (fs, at) => fs.statfs(at('none')),
   lchmod: (fs, at) => fs.lchmod(at('a/link'), 0o600),

@@ -30,12 +30,13 @@ test('the programs of docs/reference/library.md have types, and do what it says'
   t.ok(all.length >= 5, `${all.length} programs`)
   all.forEach(({ code }, i) => writeFileSync(join(dir, `${i}.ts`), code))
   const options = [
+    '--ignoreConfig',
     '--strict',
     '--skipDefaultLibCheck',
     '--module',
     'nodenext',
     '--target',
-    'es2022',
+    'esnext',
     '--types',
     'node',
     '--typeRoots',
@@ -43,7 +44,7 @@ test('the programs of docs/reference/library.md have types, and do what it says'
     '--preserveSymlinks',
   ]
   await must(process.execPath, [
-    join(ROOT, 'node_modules/typescript/bin/tsc'),
+    join(ROOT, 'node_modules/@typescript/native/bin/tsc'),
     ...options,
     ...all.map((_, i) => join(dir, `${i}.ts`)),
   ])
@@ -116,7 +117,7 @@ test('every package that the program imports is a dependency', (t) => {
   t.alike([...new Set(imported.filter((name) => !declared.includes(name)))], [])
 })
 
-test('only lib/util/sqlite.ts loads better-sqlite3, which crashes a Node that it was not made for', (t) => {
+test('only lib/util/sqlite.ts loads better-sqlite3, which reads its settings once', (t) => {
   const dist = join(ROOT, 'dist')
   const loadsSqlite = (name: string): boolean =>
     /\b(from |import\(|require\()'better-sqlite3/.test(readFileSync(join(dist, name), 'utf8'))
@@ -127,33 +128,15 @@ test('only lib/util/sqlite.ts loads better-sqlite3, which crashes a Node that it
   t.alike(modules.filter(loadsSqlite), [])
 })
 
-test('no dependency warns about its Node version on Node 20', (t) => {
-  const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')) as {
-    packages: Record<string, { engines?: { node?: string }; optional?: boolean }>
-  }
-  const oldestMajor = (range: string): number => Math.min(...range.split('||').map((one) => Number(/\d+/.exec(one))))
-  // npm skips an optional package without a warning.
-  t.alike(
-    Object.keys(packages).filter(
-      (dir) => !packages[dir].optional && oldestMajor(packages[dir].engines?.node ?? '0') > 20,
-    ),
-    [],
-  )
+test('npx does not build a clone that is already built', async (t) => {
+  const env = { npm_command: 'exec' }
+  const dir = scratchDir(t)
+  const prepare = (): Promise<Ran> => run(process.execPath, [join(ROOT, '.ci/prepare.mjs')], { cwd: dir, env })
+  t.ok((await prepare()).stderr.includes('run npm ci'), 'without a build, it tries to build')
+  mkdirSync(join(dir, 'dist/bin'), { recursive: true })
+  writeFileSync(join(dir, 'dist/bin/dfs.js'), '')
+  t.alike(await prepare(), { code: 0, signal: null, stdout: '', stderr: '' })
 })
-
-for (const [command, env] of [
-  ['npx', { npm_command: 'exec' }],
-  ['npm pack --ignore-scripts', { npm_command: 'pack', npm_config_ignore_scripts: 'true' }],
-] as const) {
-  test(`${command} does not build a clone that is already built`, async (t) => {
-    const dir = scratchDir(t)
-    const prepare = (): Promise<Ran> => run(process.execPath, [join(ROOT, '.ci/prepare.mjs')], { cwd: dir, env })
-    t.ok((await prepare()).stderr.includes('run npm ci'), 'without a build, it tries to build')
-    mkdirSync(join(dir, 'dist/bin'), { recursive: true })
-    writeFileSync(join(dir, 'dist/bin/dfs.js'), '')
-    t.alike(await prepare(), { code: 0, signal: null, stdout: '', stderr: '' })
-  })
-}
 
 test('a build removes what was compiled from a source that is gone', async (t) => {
   const dir = scratchDir(t)

@@ -30,7 +30,7 @@ import { scratchDir } from '../helpers/scratch.js'
 const RUNS = { numRuns: 500 }
 const EMPTY = Buffer.alloc(0)
 
-test('a pattern of local folders matches like its regular expression, without backtracking', (t) => {
+test('a pattern of local folders matches like its regular expression, without backtracking', async (t) => {
   const check = fc.property(
     textOf(['a', 'b', '😀', '*', '?'], 6),
     textOf(['a', 'b', '😀', '*'], 6),
@@ -39,11 +39,11 @@ test('a pattern of local folders matches like its regular expression, without ba
       return matchesAny([pattern], Buffer.from(name)) === expected
     },
   )
-  fc.assert(check, { numRuns: 3000 })
+  await fc.assert(check, { numRuns: 3000 })
   t.absent(matchesAny([`${'*a'.repeat(127)}b`], Buffer.alloc(MAX_NAME_BYTES, 'a')))
 })
 
-test('any name has a valid conflict name, and can be split from its suffix', (t) => {
+test('any name has a valid conflict name, and can be split from its suffix', async (t) => {
   const tokens = ['a', '.', ' (conflict, ', ')', '(', '\xc3\xa4', '\x80', '\n', '-wal', '.wal', 'a'.repeat(31)]
   const names = textOf([...tokens, '\x80'.repeat(120)], 12).map((text) =>
     Buffer.from(`a${text}`.slice(0, MAX_NAME_BYTES), 'latin1'),
@@ -57,13 +57,13 @@ test('any name has a valid conflict name, and can be split from its suffix', (t)
     const isValid = copy.length <= MAX_NAME_BYTES && !copy.includes('/') && !copy.includes(0) && isConflictName(copy)
     return isValid && plainName(name).length > 0 && stem.length > 0 && withSuffix(stem, suffix).equals(name)
   })
-  fc.assert(check, { numRuns: 2000 })
+  await fc.assert(check, { numRuns: 2000 })
   const surroundings = { folderNames: () => [], hasSibling: () => false, isNamesake: () => false }
   for (const filler of ['.', '.a', '#', '1', '-'])
     t.absent(isTemporaryFile(`${filler.repeat(MAX_NAME_BYTES).slice(0, MAX_NAME_BYTES - 1)}!`, surroundings))
 })
 
-test('a text beside a text is never taken for a journal, and any header can be judged', (t) => {
+test('a text beside a text is never taken for a journal, and any header can be judged', async (t) => {
   const starts = ['SQLite format 3\0\x10\0\x02\x02', '12345678DUCK', '\xd9\xd5\x05\xf9\x20\xa1\x63\xd7', '\0'.repeat(8)]
   const header = fc.constantFrom(...starts).chain((start) => mutated(Buffer.from(start, 'latin1')))
   const diary = Buffer.from('Dear diary')
@@ -72,18 +72,18 @@ test('a text beside a text is never taken for a journal, and any header can be j
     const isRecognized = !isWalDatabase(main) || suffix === '.wal' || kind === 'companion'
     return isRecognized && companionKind(suffix, diary, () => diary) === 'ordinary'
   })
-  fc.assert(check, RUNS)
+  await fc.assert(check, RUNS)
   t.pass()
 })
 
-test('a text merge invents no text, and keeps a change of one side', (t) => {
+test('a text merge invents no text, and keeps a change of one side', async (t) => {
   const text = textOf(['a\n', 'b\n', '\n', '\r\n', '__proto__', 'constructor', '😀'], 8)
   const check = fc.property(text, text, text, (one, base, other) => {
     const [both, single] = [mergeTexts(one, base, other), mergeTexts(one, base, base)]
     const isSmall = !('merged' in both) || both.merged.length <= one.length + other.length
     return isSmall && 'merged' in single && single.merged === one
   })
-  fc.assert(check, { numRuns: 200 })
+  await fc.assert(check, { numRuns: 200 })
   t.pass()
 })
 
@@ -94,7 +94,7 @@ test('a copy finds refs in a packed-refs of any shape and size', async (t) => {
     writeFileSync(path, content)
     return [...(await packedAmong(new HostFiles(), path, wanted))].sort().join()
   }
-  const check = fc.asyncProperty(textOf(['1 refs/a', '1 refs/b', '\n', '\n', '\0', '^'], 8), async (text) => {
+  const check = fc.property(textOf(['1 refs/a', '1 refs/b', '\n', '\n', '\0', '^'], 8), async (text) => {
     const refs = text.split('\n').map((line) => line.slice(line.indexOf(' ') + 1))
     return (await found(text)) === [...wanted].filter((ref) => refs.includes(ref)).join()
   })
@@ -128,7 +128,7 @@ function letterOf(logs: number, bundles: number): Buffer {
 const runsOf = (runs: number, entries: number) =>
   writeRuns(Array(runs).fill({ ...head(0), entries: Array(entries).fill({ signed: EMPTY, sealed: EMPTY }) }))
 
-test('the objects of a mailbox are read, or refused with EIO', (t) => {
+test('the objects of a mailbox are read, or refused with EIO', async (t) => {
   for (const [read, valid] of [
     [readLetter, letterOf(1, 2)],
     [readRuns, runsOf(2, 5)],
@@ -144,7 +144,7 @@ test('the objects of a mailbox are read, or refused with EIO', (t) => {
         outcomes.add('refused')
       }
     })
-    fc.assert(check, RUNS)
+    await fc.assert(check, RUNS)
     t.is(outcomes.size, 2, read.name)
   }
 })
@@ -180,7 +180,7 @@ test('a damaged pack is never intact, and yields a limited number of chunks', (t
       await writer.add(chunkId(chunk), chunk)
     await writer.flush()
     const valid = (await target.read(writer.written[0]))!
-    const check = fc.asyncProperty(mutated(valid), async (bytes) => {
+    const check = fc.property(mutated(valid), async (bytes) => {
       const pack = await target.put('packs/a', bytes)
       const list = (await readList(target, pack)) ?? []
       const { isIntact, ids } = await examinePack(target, pack, await target.read(pack))
@@ -204,7 +204,7 @@ test('a record of a backup that is sealed but malformed counts as damaged', (t) 
       Buffer.from('null'),
     ]
     const records = fc.constantFrom(...samples).chain((sample) => mutated(sample))
-    const check = fc.asyncProperty(records, async (plain) => {
+    const check = fc.property(records, async (plain) => {
       const object = await target.putRecord(`writers/${'0'.repeat(40)}`, plain)
       const writer = await readWriter(target, new Inventory([object]))
       const members = (await recordsIn(target, object)) ?? []

@@ -21,13 +21,13 @@ const FIVE = [1, 2, 3, 4, 5].map((n) => placed(n, n * 100 * GB, n < 3 ? 'attic' 
 
 const UNLIMITED = { touched: () => {}, rate: () => Infinity, copiesElsewhere: (_group: number) => 0 }
 
-test('a plan comes back from its bytes; no other bytes are one', (t) => {
+test('a plan comes back from its bytes; no other bytes are one', async (t) => {
   const plan = new Plan({ devices: FIVE, wanted: 3, self: FIVE[1]!.key })
   const again = Plan.decode(plan.bytes, FIVE[1]!.key)
   t.alike([again.digest, again.self, again.peers], [plan.digest, plan.self, plan.peers])
   t.ok(new Plan({ devices: [...FIVE].reverse(), wanted: 3, self: FIVE[1]!.key }).digest.equals(plan.digest), 'the order says nothing')
   t.absent(new Plan({ devices: FIVE, wanted: 2, self: FIVE[1]!.key }).digest.equals(plan.digest))
-  fc.assert(fc.property(fc.nat(plan.bytes.length - 1), fc.integer({ min: 1, max: 255 }), (at, change) => {
+  await fc.assert(fc.property(fc.nat(plan.bytes.length - 1), fc.integer({ min: 1, max: 255 }), (at, change) => {
     const bytes = Buffer.from(plan.bytes)
     bytes[at]! ^= change
     try {
@@ -207,7 +207,7 @@ test('who cannot show what it has said that it holds is doubted; who can once mo
   t.is(later.length, 0)
 })
 
-test('reports come back as they were made; what is not signed is none', (t) => {
+test('reports come back as they were made; what is not signed is none', async (t) => {
   const publicKey = Buffer.alloc(32), secretKey = Buffer.alloc(64), driveId = randomBytes(32)
   sodium.crypto_sign_keypair(publicKey, secretKey)
   const whole = fc.oneof(fc.constant(Buffer.alloc(PLACEMENT_GROUPS / 8)), fc.constant(Buffer.alloc(PLACEMENT_GROUPS / 8, 255)), fc.integer().map(() => randomBytes(PLACEMENT_GROUPS / 8)))
@@ -217,7 +217,7 @@ test('reports come back as they were made; what is not signed is none', (t) => {
     logs: fc.array(fc.tuple(fc.uint8Array({ minLength: 16, maxLength: 16 }).map((b) => Buffer.from(b).toString('latin1')), uint)).map((l) => new Map(l)),
     lacks: fc.array(fc.tuple(fc.nat(PLACEMENT_GROUPS - 1), fc.record({ chunks: uint, bytes: uint }))).map((l) => new Map(l)),
   })
-  fc.assert(fc.property(report, fc.nat(), (r: Report, at) => {
+  await fc.assert(fc.property(report, fc.nat(), (r: Report, at) => {
     const bytes = writeReport(r, driveId, secretKey)
     const back = readReport(bytes, driveId)
     if (!writeReport(back, driveId, secretKey).equals(bytes)) return false

@@ -85,10 +85,10 @@ function permissions(type: number) {
     })
 }
 
-test('nobody gains access to contents that change their file and their folders', (t) => {
+test('nobody gains access to contents that change their file and their folders', async (t) => {
   const [file, folders] = [permissions(S_IFREG), fc.array(permissions(S_IFDIR), { maxLength: 2 })]
   let gained = 0
-  fc.assert(
+  await fc.assert(
     fc.property(file, folders, file, folders, (source, left, subject, entered) => {
       const closed = closedBy(subject, source) | closedByFolders(subject, left, entered)
       const reads = (user: User, one: Permissions, above: Permissions[]) =>

@@ -162,9 +162,9 @@ const OPS: Record<Op['type'], fc.Arbitrary<object>> = {
 }
 
 for (const [type, fields] of Object.entries(OPS)) {
-  test(`ranges: a ${type} that is accepted is read back as it was`, (t) => {
+  test(`ranges: a ${type} that is accepted is read back as it was`, async (t) => {
     let accepted = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fields, (given) => {
         const op = withoutAbsent({ type, ...given }) as Op
         if (faultOf(op) !== '') return

@@ -43,9 +43,9 @@ function parse(line: string): string[] {
   return words
 }
 
-test('words arrive as they were, whatever is in them', (t) => {
+test('words arrive as they were, whatever is in them', async (t) => {
   for (const text of [anyText, nasty]) {
-    fc.assert(fc.property(fc.array(text, { maxLength: 8 }), (words) => {
+    await fc.assert(fc.property(fc.array(text, { maxLength: 8 }), (words) => {
       const line = execWords(['/a program of %n; $HOME', ...words])
       if (line.includes('\n')) return false
       const [program, ...rest] = parse(line)
@@ -61,7 +61,7 @@ test('words arrive as they were, whatever is in them', (t) => {
 
 test('no path breaks out of its line, and a unit knows its store', async (t) => {
   const known = /^(#.*|\[(Unit|Service|Install|X-Dfs)\]|[A-Za-z]+=.*|)$/
-  fc.assert(fc.property(nasty, nasty, fc.constantFrom('open' as const, 'shut' as const), fc.constantFrom('user' as const, 'system' as const), (a, b, kind, scope) => {
+  await fc.assert(fc.property(nasty, nasty, fc.constantFrom('open' as const, 'shut' as const), fc.constantFrom('user' as const, 'system' as const), (a, b, kind, scope) => {
     const text = unitText({ ...BASE, scope, kind, store: `/${a}`, mount: `/x/${b}`, command: ['/node', a, b], environment: { A: a } })
     const lines = text.split('\n')
     return lines.every((line) => known.test(line) && !line.endsWith('\\')) && storeOfUnit(text) === `/${a}` &&
@@ -103,7 +103,7 @@ test('stores have names of their own', async (t) => {
   t.is(unitName({ store: '/srv/dfs', isDefault: true, chosen: 'box' }), 'dfs-box')
   t.not(name('/srv/a/b'), name('/srv/a-b'))
   t.not(name('/srv/a b'), name('/srv/a-b'))
-  fc.assert(fc.property(anyText, anyText, (a, b) => (a === b) === (name(`/${a}`) === name(`/${b}`)) && /^dfs-[A-Za-z0-9_.-]{0,80}$/.test(name(`/${a}`))), { numRuns: 2000 })
+  await fc.assert(fc.property(anyText, anyText, (a, b) => (a === b) === (name(`/${a}`) === name(`/${b}`)) && /^dfs-[A-Za-z0-9_.-]{0,80}$/.test(name(`/${a}`))), { numRuns: 2000 })
   for (const chosen of ['', 'a b', '../x', 'a/b', 'a@b', 'x'.repeat(65)]) t.is(await codeOf(() => unitName({ store: '/s', isDefault: false, chosen })), 'USAGE', chosen)
 })
 

@@ -112,7 +112,7 @@ const step = fc.oneof(
 )
 
 test('both sides end with the same link, the best there is, through any comings and goings', async (t) => {
-  await fc.assert(fc.asyncProperty(fc.array(step, { minLength: 20, maxLength: 120, size: 'max' }), async (steps) => {
+  await fc.assert(fc.property(fc.array(step, { minLength: 20, maxLength: 120, size: 'max' }), async (steps) => {
     const sides: [Side, Side] = [new Side(KEYS[0], 1), new Side(KEYS[1], 2)]
     let made = 0
     const all: FakeConn[] = []

@@ -63,7 +63,7 @@ test('an installation that lacks something names the command that repairs it', (
   }
   t.ok(installationProblem(cutShort, '/home/u/dfs')?.endsWith(`${npm} ci --prefix /home/u/dfs`))
   t.ok(errorLine(bindings).startsWith('dfs: parts of dfs were not built'), errorLine(bindings))
-  const sqlite = '/home/u/dfs/node_modules/better-sqlite3-13'
+  const sqlite = '/home/u/dfs/node_modules/better-sqlite3'
   const oldSystem = Object.assign(
     new Error(`/lib/libc.so.6: version \`GLIBC_2.34' not found (required by ${sqlite}/prebuilds/linux-x64.node)`),
     { code: 'ERR_DLOPEN_FAILED' },
@@ -72,15 +72,15 @@ test('an installation that lacks something names the command that repairs it', (
   t.is(installationProblem(new Error('another')), undefined)
 })
 
-test('a system whose glibc is too old for any Node is not advised to change Node or to rebuild', (t) => {
-  for (const module of ['sodium-native', 'better-sqlite3-13']) {
+test('a system whose glibc is too old is not advised to rebuild', (t) => {
+  for (const module of ['sodium-native', 'better-sqlite3']) {
     const file = `/home/u/dfs/node_modules/${module}/prebuilds/linux-x64.node`
     const text = `ERR_DLOPEN_FAILED /lib/libc.so.6: version \`GLIBC_2.33' not found (required by ${file})`
     for (const root of ['/home/u/dfs', dirname(process.execPath)])
       t.ok(/needs glibc 2.33 .* has 2.31; upgrade the system/.test(problemIn(text, root, () => '2.31')!), module)
   }
-  const text = "ERR_DLOPEN_FAILED version `GLIBC_2.34' not found (required by /a/better-sqlite3-13/prebuilds/x.node)"
-  t.ok(problemIn(text, '/home/u/dfs', () => '2.33')!.includes('use Node 20'))
+  const text = "ERR_DLOPEN_FAILED version `GLIBC_2.34' not found (required by /a/better-sqlite3/prebuilds/x.node)"
+  t.ok(problemIn(text, '/home/u/dfs', () => '2.33')!.includes('compile it'))
   t.ok(problemIn(text, dirname(process.execPath), () => '2.33')!.includes('this package of dfs needs GLIBC_2.34'))
 })
 

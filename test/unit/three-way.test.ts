@@ -16,7 +16,7 @@ const line = fc.oneof(
 const edits = fc.array(fc.tuple(fc.nat(), fc.nat(2), fc.array(line, { maxLength: 2 })), { minLength: 1, maxLength: 3 })
 const lines = fc.array(line, { minLength: 10, maxLength: 40, size: 'max' })
 
-test('a clean merge equals that of git merge-file, in either order', (t) => {
+test('a clean merge equals that of git merge-file, in either order', async (t) => {
   need('git')
   const cwd = scratchDir(t)
   const counts = { both: 0, onlyGit: 0, onlyOurs: 0 }
@@ -37,7 +37,7 @@ test('a clean merge equals that of git merge-file, in either order', (t) => {
     counts[git.status === 0 ? 'both' : 'onlyOurs']++
     return git.status !== 0 || ours.merged === git.stdout
   })
-  fc.assert(property, { numRuns: IS_LONG ? 10_000 : 400 })
+  await fc.assert(property, { numRuns: IS_LONG ? 10_000 : 400 })
   t.ok(counts.both > 20 * counts.onlyGit && counts.both > 100 * counts.onlyOurs, JSON.stringify(counts))
 })
 

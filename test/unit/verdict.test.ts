@@ -239,7 +239,7 @@ test('a storage device that is not enrolled is named with the command, also besi
   )
 })
 
-test('no combination of facts is safe unless each of them is', (t) => {
+test('no combination of facts is safe unless each of them is', async (t) => {
   const harmless: Partial<DriveStatus>[] = [
     {},
     { copies: 3 },
@@ -280,7 +280,7 @@ test('no combination of facts is safe unless each of them is', (t) => {
     if (texts.includes('Up to date') && (found.level !== 'safe' || !others.some((d) => d.isConnected))) return false
     return found.level !== 'safe' || (harms.length === 0 && others.length > 0)
   })
-  fc.assert(check, { numRuns: 2000 })
+  await fc.assert(check, { numRuns: 2000 })
   t.pass()
 })
 

@@ -44,7 +44,7 @@ async function move(from: string, to: string): Promise<void> {
   try {
     await ask('MOVE', urlOf(from), undefined, { destination: urlOf(to), overwrite: 'F' })
   } catch (error) {
-    if (hasStatus(error, 412)) throw new Error(`“${nameOf(to)}” already exists. Choose another name.`)
+    if (hasStatus(error, 412)) throw new Error(`“${nameOf(to)}” already exists. Choose another name.`, { cause: error })
     throw error
   }
 }
@@ -102,6 +102,7 @@ export async function leadsToFolder({ name, url }: Item): Promise<boolean> {
     if (hasStatus(error, 0)) throw error
     throw new Error(
       `The symbolic link “${name}” points to something that is not in the drive, or that you cannot open.`,
+      { cause: error },
     )
   }
 }

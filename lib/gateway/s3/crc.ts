@@ -1,7 +1,4 @@
-/**
- * The CRCs that S3 clients send, all reflected: CRC-32C (RFC 3720, B.4), CRC-64/NVME, and CRC-32, which node:zlib
- * provides only from Node 20.15 on.
- */
+/** The CRCs that S3 clients send, all reflected: CRC-32C (RFC 3720, B.4), CRC-64/NVME and CRC-32. */
 
 const TABLE_SIZE = 256
 /** Slicing-by-8: each step processes eight bytes. */

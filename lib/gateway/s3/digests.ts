@@ -98,7 +98,7 @@ export class Digests {
         // Buffers arrive from the thread as plain Uint8Arrays.
         job.resolve(Object.fromEntries(Object.entries(sums).map(([name, sum]) => [name, Buffer.from(sum)])))
       })
-      worker.on('error', (error) => {
+      worker.on('error', (error: Error) => {
         this.#worker = undefined
         this.#fail(error)
       })

@@ -30,7 +30,7 @@ export class Hashers {
 }
 
 function hasherFor(name: Algorithm): Hasher {
-  if (name === 'crc32' && 'crc32' in zlib) return new Crc32()
+  if (name === 'crc32') return new Crc32()
   return isCrc(name) ? new Crc(name) : createHash(name)
 }
 

@@ -193,7 +193,7 @@ export class TreeChecks {
     try {
       return await new Promise((resolve, reject) => {
         worker.on('message', (digest: TreeDigest | null) => resolve(digest ?? undefined))
-        worker.on('error', (error) => reject(fail('EIO', `cannot read the tree: ${error.message}`, error)))
+        worker.on('error', (error: Error) => reject(fail('EIO', `cannot read the tree: ${error.message}`, error)))
         worker.on('exit', () => resolve(undefined))
       })
     } finally {

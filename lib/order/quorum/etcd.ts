@@ -267,7 +267,7 @@ export class EtcdSequencer implements Sequencer {
       try {
         await this.#followOnce()
       } catch (e) {
-        this.#round.reject(e as Error)
+        this.#round.reject(e)
         if (!this.#isClosed) this.#failed(e as Error)
       }
       // Stop the round's probe, which would otherwise keep reporting that the quorum is up.
@@ -432,12 +432,9 @@ function silenceOf(e: unknown): unknown {
   return e instanceof GrpcError ? fail('EIO', `the etcd cluster rejected the request: ${e.details}`, e) : e
 }
 
-/** Like Promise.withResolvers of Node 22, but a rejection need not be handled. */
-function pending<T>(): { promise: Promise<T>; resolve(value: T): void; reject(error: Error): void } {
-  let [resolve, reject]: [(value: T) => void, (error: Error) => void] = [() => {}, () => {}]
-  const promise = new Promise<T>((...both) => {
-    ;[resolve, reject] = both
-  })
-  promise.catch(() => {})
-  return { promise, resolve, reject }
+/** Like Promise.withResolvers, but a rejection need not be handled. */
+function pending<T>(): PromiseWithResolvers<T> {
+  const resolvers = Promise.withResolvers<T>()
+  resolvers.promise.catch(() => {})
+  return resolvers
 }

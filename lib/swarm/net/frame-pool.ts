@@ -5,7 +5,7 @@ import { PACKET_BYTES } from '../../limits.js'
 /** Before each frame: its length, without these. */
 export const LENGTH_BYTES = 3
 /** Of libsodium's secretstream: a tag before, a MAC behind. */
-export const { crypto_secretstream_xchacha20poly1305_ABYTES: SEAL_BYTES } = sodium
+export const SEAL_BYTES: number = sodium.crypto_secretstream_xchacha20poly1305_ABYTES
 /** A whole packet with its head. */
 const SPARE_BYTES = PACKET_BYTES + 64
 /** Smaller frames are given memory of Node's pool. */
@@ -14,7 +14,7 @@ const SMALL_BYTES = 4 * 1024
 export class FramePool {
   readonly #limit: number
   readonly #spare: Buffer[] = []
-  /** The memory that this pool has allocated. Its size is no proof: in Node 26, Node's own pool has the same size. */
+  /** The memory that this pool has allocated. Its size is no proof: Node's own pool has the same size. */
   readonly #own = new WeakSet<ArrayBufferLike>()
   /** What alloc() gave last: where it lies in its frame. */
   #room: { packet: Buffer; frame: Buffer } | undefined

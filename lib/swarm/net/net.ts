@@ -209,7 +209,7 @@ export class Net {
     worker.on('message', (list: FromWorker[]) => {
       if (this.#worker === worker) for (const message of list) this.#obey(message, setup.lent)
     })
-    worker.on('error', (error) => this.#fault(worker, error))
+    worker.on('error', (error: Error) => this.#fault(worker, error))
     worker.on('exit', (code) => this.#fault(worker, new Error(`the network thread exited with code ${code}`)))
   }
 
