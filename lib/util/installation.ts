@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { isDfsError } from '../errors.js'
 import { isProgramReplaced } from './program.js'
 
 const NOT_BUILT = /Could not locate the bindings file|NODE_MODULE_VERSION|ERR_DLOPEN_FAILED|invalid ELF header/
@@ -14,6 +15,8 @@ const UPGRADE = 'upgrade the system, or run dfs in a container'
 
 /** Returns a message that names the missing parts and the command to fix them, or undefined for any other error. */
 export function installationProblem(error: unknown, root = packageRoot()): string | undefined {
+  // A plug-in that cannot be loaded is no part of dfs.
+  if (isDfsError(error, 'USAGE')) return undefined
   let text = ''
   for (let e = error, i = 0; e instanceof Error && i < MAX_DEPTH; e = e.cause, i++) {
     text += `${(e as NodeJS.ErrnoException).code ?? ''} ${e.message}\n`

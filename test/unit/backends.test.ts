@@ -12,6 +12,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { faultOf, type Backend } from '../../lib/store/backends/backend.js'
 import { FolderBackend } from '../../lib/store/backends/folder.js'
+import { explained } from '../../lib/util/system-errors.js'
 import { loadModule, parseAddress } from '../../lib/store/backends/load.js'
 import { parseS3, S3Backend } from '../../lib/store/backends/s3.js'
 import { REPOSITORY } from '../helpers/run.js'
@@ -79,7 +80,9 @@ test('a plug-in, loaded by the name of its package', async (t) => {
   t.teardown(() => rmSync(modules, { recursive: true, force: true }), { force: true })
   const address = parseAddress(`plugin:dfs-backend-sqlite?file=${join(scratchDir(t), 'drive.db')}`)
   await keepsItsPromises(t, await (await loadModule(address)).open(address, {}))
-  t.is(await codeOf(() => loadModule(parseAddress('plugin:dfs-backend-none'))), 'USAGE', 'one that is not installed')
+  const missing = explained(await loadModule(parseAddress('plugin:dfs-backend-none')).catch((error: unknown) => error))
+  t.is(missing?.code, 'USAGE', 'one that is not installed')
+  t.ok(missing?.message.endsWith('npm install dfs-backend-none'))
   t.is(await codeOf(() => loadModule(parseAddress('plugin:../../etc'))), 'USAGE', 'a path is no package')
   t.is(await codeOf(() => loadModule(parseAddress('plugin:commander'))), 'USAGE', 'a package that is no back end')
 })
