@@ -96,6 +96,18 @@ export class Group {
     await settled(this.drives)
     await assertSameTrees(this.drives.map(({ dir }) => dir))
   }
+
+  /**
+   * Waits until the first drive is in a state that lasts. Each drive reviews a merge, so one may show the result of its
+   * own review while that of another is still on its way.
+   */
+  async restsIn(what: string, isReached: (drive: Drive) => Promise<boolean>): Promise<void> {
+    await until(what, async () => {
+      if (!(await isReached(this.drives[0]))) return false
+      await this.settled()
+      return isReached(this.drives[0])
+    })
+  }
 }
 
 export async function names(drive: Drive): Promise<string[]> {

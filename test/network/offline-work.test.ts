@@ -25,9 +25,10 @@ async function filesOf({ fs }: Drive, dir = ''): Promise<string[]> {
 }
 
 async function expectFiles(t: Assert, group: Group, files: string[]): Promise<void> {
-  for (const drive of group.drives)
-    await until(`the files are ${files.join(' ')}`, async () => String(await filesOf(drive)) === String(files))
-  await group.settled()
+  await group.restsIn(
+    `the files are ${files.join(' ')}`,
+    async (drive) => String(await filesOf(drive)) === String(files),
+  )
   for (const drive of group.drives) t.alike(await filesOf(drive), files)
 }
 
@@ -230,11 +231,6 @@ test('the files of a moved folder come back with their tags and hard links, also
     (laptop) => laptop.fs.rename('/one', '/moved'),
   )
   const files = ['/moved/a=linked', '/moved/b=linked', '/moved/c=tagged', '/moved/d=shared', '/outside=shared']
-  // One device may show these files while the other's copies are still on their way.
-  await until('the copies are united', async () => {
-    await group.settled()
-    return String(await filesOf(group.drives[0])) === String(files)
-  })
   await expectFiles(t, group, files)
   for (const drive of group.drives) {
     const inoOf = async (path: string) => (await drive.fs.stat(path)).ino

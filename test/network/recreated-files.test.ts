@@ -173,10 +173,9 @@ const CALLERS: Record<string, Caller> = {
           await fs.writeFile('/d/empty', 'occupant')
         },
       )
-      await until('the folders are refilled', async () => {
-        await group.settled()
-        const lists = await Promise.all(['/a', '/c', '/d'].map((dir) => drive.fs.readdir(dir)))
-        return lists.every(({ length }) => length === FILES.length)
+      await group.restsIn('the folders are refilled', async ({ fs }) => {
+        const lists = await Promise.all(['/a', '/c', '/d'].map((dir) => fs.readdir(dir)))
+        return lists.every((names) => String(names.toSorted()) === String(FILES.toSorted()))
       })
       t.is(await drive.fs.readFile('/c/doc', 'utf8'), 'text of /closed/in and a secret')
       return { drive, open: '/a', closed: '/c', occupant: '/d/empty' }
