@@ -225,10 +225,15 @@ export class Replay implements IntentReplay {
     if (file.isFresh) this.#p.flusher.inline(file, limitBytes)
   }
 
+  /** Does not wait for flushes in the background either. On a full disk, only they have room for a large file. */
+  #flushAll(file: OpenFile): void {
+    if (!this.#p.space.isLow || file.dirty.bytes <= SMALL_FILE_BYTES) this.#p.flusher.overtakeAll(file)
+  }
+
   // --- the end --------------------------------------------------------------
 
   commit(): void {
-    const { journal, files, space } = this.#p
+    const { journal, files } = this.#p
     if (this.#isCareful || (!this.#lost?.ops.length && this.#replayed.length === 0)) journal.commit()
     else this.#trial.run(COMMIT_STEP, () => journal.commit())
     const isOnTrial = this.#isCareful || (this.#note?.starts ?? 0) >= MAX_STARTS
@@ -236,7 +241,7 @@ export class Replay implements IntentReplay {
       const file = files.find(ino)
       if (!file) continue
       this.#trial.run(stepOf(ino), () => {
-        this.#flush(file, space.isLow ? SMALL_FILE_BYTES : Infinity)
+        this.#flushAll(file)
         journal.commit()
       })
     }
@@ -244,13 +249,14 @@ export class Replay implements IntentReplay {
     journal.intents.isReplayComplete = this.#isComplete
   }
 
-  /** Large files are flushed in the background. If the store stops meanwhile, the first unfinished one is blamed. */
+  /** If the store stops while files are flushed in the background, the first unfinished one is blamed. */
   async #watchFlushes(): Promise<void> {
     const { files, journal } = this.#p
     const isSound = (): boolean => !journal.stopped || isDiskError(journal.stopped)
     for (const { ino } of this.#replayed) {
       const file = files.find(ino)
-      if (file && !journal.stopped) await this.#trial.during(stepOf(ino), files.flush(file).then(isSound, isSound))
+      if (file && journal.intents.changes.has(ino) && !journal.stopped)
+        await this.#trial.during(stepOf(ino), files.flush(file).then(isSound, isSound))
     }
   }
 

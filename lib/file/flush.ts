@@ -237,6 +237,18 @@ export class FlushEngine implements Flusher {
     }
   }
 
+  /** As `overtake`, for a file of any size. None of its flushes may have an op yet. */
+  overtakeAll(file: OpenFile): void {
+    if (file.flushes.length === 0) return file.isFresh ? this.overtake(file) : undefined
+    this.start([file])
+    for (const flush of (file.flushes as Flush[]).filter(({ isOvertaken }) => !isOvertaken)) {
+      this.#applyNow(flush)
+      flush.isOvertaken = true
+      // Its op may have bypassed the log.
+      if (flush.mark) this.#files.recorder?.intents.cover(flush.mark)
+    }
+  }
+
   #applyNow(flush: Flush): void {
     const outcome = this.#apply(flush, this.#sealRanges(flush))
     if (typeof outcome !== 'string') throw new Error('invariant: inline content with an asynchronous engine')
