@@ -28,9 +28,10 @@ export function assemble(disk: Disk, options: AssemblyOptions): Parts {
 /** Recovers from a crash, and starts the background work. Call it in the same event loop turn as `assemble`. */
 export function start(parts: Parts): void {
   const { replaced, tree, posix, order, tiering, placement, former, collector } = parts
-  recover(parts)
+  const replay = recover(parts)
   tiering.start(replaced !== undefined)
   startMetadata(parts)
+  replay?.resume()
   placement.start()
   former.start()
   order.start()

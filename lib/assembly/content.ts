@@ -123,9 +123,6 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   replica.settings.submitted.on((ino) => posix.watchers.tell(null, (w) => w.inodeChanged(ino, -1, 0)))
   replica.localLog.holding.on(() => {
     for (const ino of journal.writes.files) void files.leaveJournal(ino)
-    // The records of a new file's writes are of no use once its creation is taken back.
-    for (const { ino } of [...journal.intents.changes.all])
-      if (tree.get(ino)?.version === 0) void files.leaveJournal(ino)
   })
   replica.localLog.renewed.on(() => receipts.renewed())
   replica.localLog.renumbered.on((ino, to) => files.renumbered(ino, to))

@@ -6,14 +6,18 @@ import type { Disk } from './disk.js'
 import type { Metadata } from './metadata.js'
 import { Replay } from './replay.js'
 
-/** Call it before any part starts. After a ReplayFailure, open the store again. */
-export function recover(parts: Disk & Metadata & Content, mayHaveWritten = parts.keys.canWrite): void {
+/** Call it before any part starts, and `resume` once the log has started. After a ReplayFailure, open the store again. */
+export function recover(
+  parts: Disk & Metadata & Content,
+  mayHaveWritten = parts.keys.canWrite,
+): Pick<Replay, 'resume'> | undefined {
   const { platform, life, journal, engine, replica } = parts
   const { redoPath } = platform
   // With strong order, other devices may have taken over the locks under which the changes were made.
   const ring = engine.ownLog && mayHaveWritten ? platform.openRing() : undefined
   if (ring) life.own('release', ring)
   journal.intents.isReplayComplete = !mayHaveWritten
+  const replay = ring && new Replay(parts, ring)
   journal.recover({
     path: redoPath,
     apply: (op, id) => replica.redo(op, id),
@@ -23,6 +27,7 @@ export function recover(parts: Disk & Metadata & Content, mayHaveWritten = parts
       const outcome = op && engine.ownLog!.submitNow(op)
       if (outcome) throw fail('STORE_DAMAGED', `the redo file ${redoPath} does not match the index (${outcome})`)
     },
-    replay: ring && new Replay(parts, ring),
+    replay,
   })
+  return replay
 }

@@ -30,6 +30,7 @@ const INLINE_BYTES = 4 << 20
 const MAX_STARTS = 2
 
 type Parts = Disk & Metadata & Content
+type DueFile = [lost: LostFile, records: FileChanges]
 
 export class Replay implements IntentReplay {
   readonly #p: Parts
@@ -48,6 +49,10 @@ export class Replay implements IntentReplay {
   /** The paths of files and folders whose creation was skipped. */
   readonly #uncreated = new Map<number, string>()
   readonly #replayed: LostFile[] = []
+  /** The files whose changes follow the ops of a hold, so that no op may be made of them yet. */
+  #postponed: DueFile[] = []
+  /** The paths of those among them whose creation is held too, until that has been applied. */
+  readonly #unborn = new Map<number, string>()
   #inlineBytes = 0
   #isComplete = true
 
@@ -139,7 +144,7 @@ export class Replay implements IntentReplay {
   files(redo: LostWrites | undefined): void {
     const { journal, space } = this.#p
     const appended = new Map(redo?.appends.map(({ ino, pieces }) => [ino, sum(pieces.map(({ data }) => data))]))
-    const due: [LostFile, FileChanges][] = []
+    const due: DueFile[] = []
     for (const lost of this.#lost?.files ?? []) {
       const { file, ino } = lost
       const changes = this.#lacking(lost, appended.get(ino) ?? 0)
@@ -154,6 +159,7 @@ export class Replay implements IntentReplay {
     for (const [, changes] of due) journal.intents.changes.inherit(changes)
     const freeBytes = (): number => space.freeBytes(this.#p.files.dirtyBytes)
     journal.intents.start({ file: this.#file, before: this.#note, next: this.#lost?.next, freeBytes })
+    if (this.#p.replica.heldOps.inherited) return this.#postpone(due)
     // Files with new names come first, while no flush in the background can take half of one.
     due.sort(([a], [b]) => Number(this.#named.has(b.ino)) - Number(this.#named.has(a.ino)))
     for (const [lost, changes] of due) {
@@ -174,7 +180,12 @@ export class Replay implements IntentReplay {
   #mayReplay(ino: number): boolean {
     const inode = this.#p.tree.get(ino)
     const held = this.#p.replica.heldOps.inherited?.ops.find((op) => op.type === 'create' && op.ino === ino)
-    if (held?.type === 'create') this.#report(this.#pathAt(held.parent, held.name))
+    if (held?.type === 'create') {
+      const path = this.#pathAt(held.parent, held.name)
+      if (this.#trial.isSkipped(stepOf(ino))) this.#report(path)
+      else this.#unborn.set(ino, path)
+      return this.#unborn.has(ino)
+    }
     // Otherwise it was deleted, or has been reported.
     if (!inode?.isFile) return false
     // A view has taken over these writes, and ended with its process.
@@ -183,11 +194,17 @@ export class Replay implements IntentReplay {
     return false
   }
 
-  #replay({ ino, changes }: LostFile, records: FileChanges): void {
+  /** `size` is the file's size before the changes, if the tree does not have it. */
+  #replay({ changes }: LostFile, records: FileChanges, size?: number): void {
+    const { ino } = records
     const { files, posix, tree } = this.#p
     // As long as the file has a writer, no flush takes it for a complete version.
     const file = files.open(tree.get(ino)!, true)
     const names = [...(this.#named.get(ino) ?? [])]
+    if (size !== undefined && size !== file.inode.size) {
+      files.recorder!.replaying = { time: changes[0].change.time, done: () => {} }
+      void files.truncate(file.inode, size)
+    }
     changes.forEach(({ place, change }, i) => {
       for (; names[0] < place.number; names.shift()) this.#flush(file, SMALL_FILE_BYTES)
       files.recorder!.replaying = { time: change.time, done: () => (records.replaying = changes[i + 1]?.place) }
@@ -199,8 +216,7 @@ export class Replay implements IntentReplay {
     else file.version = 'cut off'
     this.#inlineBytes += file.isSmall ? file.dirty.freshBytes : 0
     const isInline = names.length > 0 || (this.#inlineBytes <= INLINE_BYTES && !this.#p.space.isLow)
-    // An entry must not be made before a hold has ended.
-    if (isInline && !this.#isCareful && !this.#p.replica.heldOps.inherited) this.#flush(file, SMALL_FILE_BYTES)
+    if (isInline && !this.#isCareful) this.#flush(file, SMALL_FILE_BYTES)
     files.release(file, true)
   }
 
@@ -228,6 +244,51 @@ export class Replay implements IntentReplay {
   /** Does not wait for flushes in the background either. On a full disk, only they have room for a large file. */
   #flushAll(file: OpenFile): void {
     if (!this.#p.space.isLow || file.dirty.bytes <= SMALL_FILE_BYTES) this.#p.flusher.overtakeAll(file)
+  }
+
+  // --- a hold that the crash has interrupted --------------------------------
+
+  #postpone(due: DueFile[]): void {
+    const { journal, replica } = this.#p
+    const { changes } = journal.intents
+    this.#postponed = due
+    // In the commit that creates the file under its new number.
+    replica.localLog.renumbered.on((ino, to) => {
+      this.#unborn.delete(ino)
+      if (ino !== to.ino && this.#postponed.some(([, records]) => records.ino === ino)) changes.renumber(ino, to.ino)
+    })
+  }
+
+  /** Call it once the log has started, which continues the hold. It replays the files that were waiting for that. */
+  resume(): void {
+    const { journal, replica } = this.#p
+    const { localLog } = replica
+    this.#replayPostponed((ino) => !localLog.isTakenBack(ino))
+    if (this.#postponed.length === 0) return
+    localLog.whenReady(() => {
+      try {
+        this.#replayPostponed(() => true)
+      } catch (error) {
+        journal.stop(error as Error)
+      }
+    })
+  }
+
+  #replayPostponed(isDue: (ino: number) => boolean): void {
+    const { journal, replica, tree } = this.#p
+    const due = this.#postponed.filter(([, { ino }]) => isDue(ino))
+    this.#postponed = this.#postponed.filter(([, { ino }]) => !isDue(ino))
+    for (const [lost, records] of due) {
+      // An entry that has come back may have given its number to another file.
+      const unborn = this.#unborn.get(records.ino)
+      if (unborn !== undefined) this.#report(unborn)
+      const inode = unborn === undefined ? tree.get(records.ino) : undefined
+      // Appended data goes to whichever end the file has by then.
+      const isPlaced = lost.changes.some((one) => isContent(one) && one.change.kind !== 'append')
+      const size = inode && isPlaced ? replica.localLog.sizeAfterHold(inode) : undefined
+      if (inode?.isFile) this.#trial.run(stepOf(inode.ino), () => this.#replay(lost, records, size))
+      else journal.intents.changes.drop(records.ino)
+    }
   }
 
   // --- the end --------------------------------------------------------------

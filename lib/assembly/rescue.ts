@@ -123,7 +123,7 @@ async function recoverCopy(opened: Omit<OpenStore, 'store'>): Promise<void> {
     const store = life.own('disk', openSegments(dir, keys.driveId, storedSegments(db)))
     const disk = openDisk(systemPlatform(dir), { ...opened, store }, life)
     const metadata = { ...disk, ...openMetadata(disk, {}) }
-    recover({ ...metadata, ...openContent(metadata, {}) }, true)
+    recover({ ...metadata, ...openContent(metadata, {}) }, true)?.resume()
     return Promise.resolve()
   })
   await life.close()

@@ -266,6 +266,12 @@ export class LocalLog {
   /** Whether the file with this number was made just before the log was held: it will be there again when that is over. */
   isTakenBack(ino: number): boolean { return this.#held?.ops.some((op) => op.type === 'create' && op.ino === ino) === true }
 
+  /** The size that a file will have when the ops that were taken back are applied again. */
+  sizeAfterHold({ ino, size }: Inode): number {
+    for (const op of this.#held?.ops ?? []) if (op.type === 'content' && op.ino === ino) size = op.size + (op.appends ? size : 0)
+    return size
+  }
+
   /** We go on as we were, unless the log may have too few numbers left for the ops that wait. */
   resume(): void {
     if (this.#held && this.#p.journal.isRolloverDue) this.renew(this.lineage)

@@ -10,6 +10,7 @@ import { readNote } from '../../lib/log/intents/note.js'
 import { OpBatch } from '../../lib/log/op-batch.js'
 import type { Op } from '../../lib/log/ops.js'
 import { Replica } from '../../lib/replica/replica.js'
+import { SealPool } from '../../lib/seal/pool.js'
 import { OpApplier } from '../../lib/tree/apply.js'
 import { S_IFREG, type Inode } from '../../lib/tree/inode.js'
 import { contentOf, make, OWNER } from '../helpers/cut-store.js'
@@ -98,7 +99,7 @@ longTest('a large file whose flush keeps stopping the store is skipped in the en
     await until('the store has stopped', () => dying.drive.journal.stopped)
     stops++
   }
-  t.is(stops, 4)
+  t.is(stops, 2)
   await checkOthersSurvive(t, dying.drive)
 })
 
@@ -226,6 +227,57 @@ test('changes that a held log has taken back survive, and those that were synced
   await dying.restart()
   t.alike([await textOf(dying.drive, '/log'), await textOf(dying.drive, '/dir/new')], ['1\n2\n3\n', 'text'])
   t.alike([dying.drive.replica.localLog.isHeld, await warningOf(dying.drive)], [false, undefined])
+})
+
+for (const end of ['resume', 'renew'] as const) {
+  test(`writes that were on their way when the log was held survive a kill (${end})`, async (t) => {
+    const dying = await DyingDrive.create(t, { isShared: true })
+    const data = randomBytes(5 << 20)
+    await dying.drive.fs.writeFile('/grown', 'old')
+    await dying.drive.fs.writeFile('/shrunk', 'a long text')
+    await dying.drive.sync()
+    await dying.drive.journal.settle()
+    const { files, replica, journal } = dying.drive
+    const [grown, shrunk] = ['grown', 'shrunk'].map((name) => inodeOf(dying.drive, name))
+    const write = (inode: Inode, at: number, text: string, isFlushed = false): void => {
+      void files.write(inode, at, Buffer.from(text))
+      if (isFlushed) void files.flushSmall(files.find(inode.ino)!, Infinity)
+    }
+    journal.intents.unblock()
+    const [large, small] = ['large', 'small'].map((name) => make(dying.drive, name))
+    void files.write(large, 0, data)
+    void files.truncate(shrunk, 0)
+    for (const inode of [grown, shrunk, small]) {
+      write(inode, 0, 'flushed', true)
+      write(inode, 0, 'F')
+    }
+    replica.localLog.hold()
+    t.ok(replica.localLog.isTakenBack(large.ino) && files.find(large.ino)!.flushes.length > 0)
+    await dying.restart()
+    const { localLog } = (await dying.restart()).replica
+    t.ok(localLog.isHeld)
+    localLog[end]()
+    // With a new log, the files get new numbers, and the kill comes before their flush.
+    if (end === 'resume') await dying.drive.sync()
+    const d = await dying.restart()
+    t.ok((await contentOf(d, '/large')).equals(data))
+    for (const path of ['/grown', '/shrunk', '/small']) t.is(await textOf(d, path), 'Flushed', path)
+    t.is(await warningOf(d), undefined)
+    t.alike((await d.fsck({ data: true })).problems, [])
+  })
+}
+
+test('a file is not skipped because kills keep interrupting its flush', async (t) => {
+  setKnobs(t, { 'files.MAX_RANGES': 1 })
+  const dying = await DyingDrive.create(t)
+  const file = await dying.drive.open('/file', 'w')
+  // No flush in the background ends before the next kill.
+  const cut = Object.getOwnPropertyDescriptor(SealPool.prototype, 'cut')!
+  SealPool.prototype.cut = () => new Promise(() => {})
+  t.teardown(() => void Object.defineProperty(SealPool.prototype, 'cut', cut), { order: -1, force: true })
+  for (const at of [0, 2]) await file.write(at, Buffer.from('ab'))
+  for (let kills = 0; kills < 5; kills++) await dying.restart()
+  t.alike([await textOf(dying.drive, '/file'), await warningOf(dying.drive)], ['abab', undefined])
 })
 
 test('a ring that is behind the redo file does not undo an fsync', async (t) => {
