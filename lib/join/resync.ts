@@ -30,6 +30,7 @@ import { Forks } from '../replica/members/forks.js'
 import { decodeAside } from '../log/ops.js'
 import { carryPins } from '../cache/pinned-names.js'
 import type { Replica } from '../replica/replica.js'
+import { carryClones } from './carry-clones.js'
 import { rescue, rebased } from './rebase.js'
 import { ChunkTable } from '../store/chunk-table.js'
 import { Database } from '../store/index/database.js'
@@ -254,11 +255,12 @@ export function finishResync(p: { former: FormerIndex | undefined; db: Database;
   replica.localLog.whenReady(() => {
     const { journal } = replica
     if (journal.stopped) return
-    const before = keys.canWrite && replica.engine.ownLog ? former?.open() : undefined
+    const before = keys.canWrite ? former?.open() : undefined
     const watchAgain = activity.unwatched()
     const changes = replica.tree.rows.changes = isLate ? new ChangeSet() : null
     try {
-      if (before) rescue(before, replica, keys, treeSealer(keys), p.device.publicKey)
+      if (before && replica.engine.ownLog) rescue(before, replica, keys, treeSealer(keys), p.device.publicKey)
+      if (before) carryClones(before, replica, keys, p.device.publicKey)
     } catch (e) {
       process.emitWarning(`cannot reapply the changes that existed only on this device (they remain in ${former!.name}): ${(e as Error).message}`)
       return
@@ -285,7 +287,7 @@ function createTaken(dir: string): Database {
 function dropTaken(dir: string): void { removeIndex(join(dir, TAKEN)) }
 
 /** With the store closed: what `adopt` has made is its index from here on. */
-function exchangeIndex(dir: string): void {
+export function exchangeIndex(dir: string): void {
   const [index, taken, before] = ['index.db', TAKEN, BEFORE].map((name) => join(dir, name)) as [string, string, string]
   for (const path of [index, taken]) {
     Database.settle(path)

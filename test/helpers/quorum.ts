@@ -9,6 +9,7 @@ import type { Assert } from 'brittle'
 import { Drive } from '../../lib/drive.js'
 import { fail } from '../../lib/errors.js'
 import { becomeMember, prepareJoin } from '../../lib/join/join.js'
+import { adopt, exchangeIndex } from '../../lib/join/resync.js'
 import { certify } from '../../lib/keys/certificate.js'
 import { openKeyFile } from '../../lib/keys/keyfile.js'
 import type { Decided, Follower, QuorumState, Sequencer } from '../../lib/order/quorum/sequencer.js'
@@ -211,9 +212,25 @@ export async function orderedDrives(t: Assert, count: number, quorum = new TestQ
 /** Makes a store with the metadata of `from`, as a join over the network does. */
 export async function joinFrom(from: Drive, dir: string, deviceName: string): Promise<void> {
   await prepareJoin(dir, await from.key('full'), { deviceName })
-  from.journal.commit()
   const { keys, device } = await openKeyFile(join(dir, 'keys'))
   const db = Database.open(join(dir, 'index.db'))
+  copyMetadata(from, db)
+  await becomeMember(db, device, certify(keys, { device: device.publicKey, role: 'full', name: deviceName }))
+  db.close()
+}
+
+/** Replaces the index of a closed store by the metadata of `from`, as a resync over the network does. */
+export async function resyncFrom(from: Drive, dir: string): Promise<void> {
+  const { keys, device } = await openKeyFile(join(dir, 'keys'))
+  const [old, taken] = [Database.open(join(dir, 'index.db')), Database.create(join(dir, 'anew.db'))]
+  copyMetadata(from, taken)
+  await adopt(old, taken, keys, device, Date.now())
+  for (const db of [old, taken]) db.close()
+  exchangeIndex(dir)
+}
+
+function copyMetadata(from: Drive, db: Database): void {
+  from.journal.commit()
   const source = new SnapshotSource(from.db.reader())
   const sink = new SnapshotSink(db)
   db.sql.exec('BEGIN')
@@ -221,6 +238,4 @@ export async function joinFrom(from: Drive, dir: string, deviceName: string): Pr
   SnapshotSink.check(db)
   db.sql.exec('COMMIT')
   source.close()
-  await becomeMember(db, device, certify(keys, { device: device.publicKey, role: 'full', name: deviceName }))
-  db.close()
 }

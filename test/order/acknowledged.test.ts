@@ -6,7 +6,7 @@ import { mountKernel } from '../../mount/kernel/mount.js'
 import { operationsOf } from '../../mount/router.js'
 import { contentOf } from '../helpers/cut-store.js'
 import { mountpoint } from '../helpers/memmount.js'
-import { orderedDrives, TestQuorum } from '../helpers/quorum.js'
+import { orderedDrives, resyncFrom, TestQuorum, TestSequencer } from '../helpers/quorum.js'
 import { must } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
@@ -44,7 +44,7 @@ test('close(2) on a mount returns once the quorum has the file', async (t) => {
   t.alike([a.files.dirtyBytes, a.tree.get((await a.stat('/file')).ino)!.stored.size], [0, 5])
 })
 
-test('a stop without a majority keeps the writes, and gives them back as copies if their files have changed', async (t) => {
+async function stopWithoutMajority(t: Assert, meanwhile?: (dir: string, other: Drive) => Promise<void>): Promise<void> {
   const quorum = new TestQuorum()
   const [a, b] = await orderedDrives(t, 2, quorum)
   const names = ['kept', 'large', 'changed', 'removed']
@@ -58,6 +58,7 @@ test('a stop without a majority keeps the writes, and gives them back as copies 
   await a.close()
   await b.fs.writeFile('/changed', 'theirs')
   await b.rm('/removed')
+  await meanwhile?.(a.dir, b)
 
   const again = await reopened(t, a, quorum)
   const copies = await until('the copies are there', async () => {
@@ -66,8 +67,23 @@ test('a stop without a majority keeps the writes, and gives them back as copies 
   })
   t.is(await textOf(again, '/kept'), 'old unsent')
   t.ok((await contentOf(again, '/large')).equals(Buffer.concat([Buffer.from('old '), large])))
-  t.is(await textOf(again, '/changed'), 'theirs')
   for (const copy of copies) t.is(await textOf(again, `/${copy}`), 'old unsent', copy)
-  await until('the other device has the writes', async () => (await textOf(b, '/kept')) === 'old unsent')
-  t.alike((await again.fsck({ data: true })).problems, [])
-})
+  await until('the other device has the writes', async () => (await b.stat('/kept')).size === 10)
+  t.is(await textOf(b, '/changed'), 'theirs')
+  // These devices have no links, so only the contents that travel in calls reach each other.
+  if (!meanwhile) t.is(await textOf(b, '/kept'), 'old unsent')
+  t.alike((await again.fsck({ data: !meanwhile })).problems, [])
+}
+
+test('a stop without a majority keeps the writes, and gives them back as copies if their files have changed', (t) =>
+  stopWithoutMajority(t))
+
+test('such writes also survive two resyncs', (t) =>
+  stopWithoutMajority(t, async (dir, other) => {
+    await resyncFrom(other, dir)
+    const unreachable = new TestQuorum()
+    const sequencer = (): TestSequencer => Object.assign(new TestSequencer(unreachable), { isCut: true })
+    const between = await Drive.open(dir, { sequencer })
+    await between.gc().finally(() => between.close())
+    await resyncFrom(other, dir)
+  }))

@@ -58,6 +58,8 @@ export interface Meta {
   locks: string
   /** The files whose writes found no majority before a stop (lib/order-services/unsent-writes.ts), sealed. */
   unsent_writes: Buffer
+  /** The lines that a resync has not reapplied, because the drive may have them (lib/join/doubtful-lines.ts), sealed. */
+  doubtful_lines: Buffer
   /** The cluster that decides the order. */
   quorum_cluster: string
   /** An era that this device has begun (lib/order/quorum/era.ts), JSON. */

@@ -40,15 +40,7 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
     'backup_damage',
   ),
   ...all('device', 'anew_at', 'anew_times', 'copy_of', 'copy_ms', 'isolation', 'rejoined', 'joined_by_key'),
-  ...all(
-    'device',
-    'anchor_unproven',
-    'device_versions',
-    'isolation_enrolled',
-    'mailboxes',
-    'intents_skipped',
-    'unsent_writes',
-  ),
+  ...all('device', 'anchor_unproven', 'device_versions', 'isolation_enrolled', 'mailboxes', 'intents_skipped'),
 
   ...all('index', 'index_version', 'index_at', 'opened', 'finished', 'joining', 'from_keeper', 'nearest_times'),
   ...all(
@@ -85,6 +77,8 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
     'repack_scanned_ms',
   ),
   ...all('index', 'git_packs', 'git_notable', 'folder_versions', 'forked_logs', 'reviewed'),
+  // These refer to inodes, so lib/join/carry-clones.ts translates them.
+  ...all('index', 'unsent_writes', 'doubtful_lines'),
 }
 
 /** lib/replica/snapshot/tables.ts sends the `drive` tables, and lib/join/resync.ts carries the `device` tables. */
