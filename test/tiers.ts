@@ -54,11 +54,13 @@ const OTHER_TIER = new Set([
  */
 export const BUDGET_SECONDS = { core: 9 * 60, full: 45 * 60 }
 
-/** Slow tests of the browser, of NAT routers and of kills. The full tier has shorter tests of each. */
+/** Slow tests of the browser, of NAT routers, of kills and of restores. The full tier has shorter tests of each. */
 export const LONG = new Set([
   ...within('gateway', 'page-changes page-manage page-photos'),
   'network/internet',
+  'network/running-copy',
   'crash/kill',
+  'sim/kills',
 ])
 
 /** The system tests of the core, chosen by risk to data, plus a short test of each outside program and protocol. */

@@ -217,6 +217,9 @@ export class Replay implements IntentReplay {
     this.#inlineBytes += file.isSmall ? file.dirty.freshBytes : 0
     const isInline = names.length > 0 || (this.#inlineBytes <= INLINE_BYTES && !this.#p.space.isLow)
     if (isInline && !this.#isCareful) this.#flush(file, SMALL_FILE_BYTES)
+    // If the store is a copy, only a resync can tell whether the original has passed these lines on. It knows them as recovered.
+    const hasLines = changes.some(({ change }) => change.kind === 'append' && !change.data!.includes(0))
+    if (hasLines && !this.#isCareful && !this.#p.engine.isHeld) this.#flushAll(file)
     files.release(file, true)
   }
 

@@ -14,6 +14,7 @@ import { Retention } from '../history/retention.js'
 import { RecentChangeLog } from '../history/recent/recent-changes.js'
 import { NamedSnapshots } from '../history/snapshots/named-snapshots.js'
 import { Trash } from '../history/trash.js'
+import { DoubtfulLines } from '../join/doubtful-lines.js'
 import { Mailboxes } from '../mailbox/mailboxes.js'
 import { Collector } from '../maintenance/gc.js'
 import type { Owed } from '../maintenance/missing-chunks.js'
@@ -202,6 +203,7 @@ export function openUpkeep(
     repositories,
     versionSaver,
     minorCopies,
+    new DoubtfulLines(below),
   ])
 
   space.roomMaker.bind({

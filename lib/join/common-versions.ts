@@ -3,6 +3,7 @@
  * that they do not conflict with themselves. In case of doubt it says no, and the resync makes a conflict copy.
  */
 import { INO_HIGH } from '../log/ops.js'
+import type { Recovered } from '../log/recovered.js'
 import type { Replica } from '../replica/replica.js'
 import { HAS_XATTRS, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { stepsOf } from '../tree/steps.js'
@@ -17,7 +18,7 @@ export interface CommonVersionsHost {
   history: Pick<UnsharedHistory, 'hadVersion'>
 }
 
-type Version = Pick<Inode, 'version' | 'size' | 'mtime' | 'mtimeNs'>
+type Version = Pick<Inode, 'ino' | 'version' | 'size' | 'mtime' | 'mtimeNs'>
 
 export class CommonVersions {
   readonly #p: CommonVersionsHost
@@ -47,6 +48,38 @@ export class CommonVersions {
       if (!reapplied.has(stampOf(was))) continue
       const hashes = old.tree.rows.allExtents(was.ino).map(({ chunk }) => old.chunks.identity(chunk)!.h)
       if (hashes.every((h) => chunks.identity(chunks.findByHash(h))?.refs)) changes.touched.delete(was.ino)
+    }
+  }
+
+  /**
+   * Forgets what a copy of a running store has recovered, and its original has passed on. The proof is a version in the
+   * other history of the log with the same inode, size and modification time. The original has made that version after all
+   * ops with lower numbers, and recovered ops keep their numbers. Call it before anything is reapplied.
+   */
+  dropPassedOn(): void {
+    const { old, replica, changes } = this.#p
+    const recovered = [...changes.touched].flatMap(([ino, { firstOp, lastMetadataOp, base }]) => {
+      const range = old.mayBeInOriginal(firstOp) ? old.recoveryOf(firstOp) : undefined
+      const written = base === undefined ? undefined : old.tree.get(ino)
+      const isInRange = [lastMetadataOp, written?.version].every((op) => !op || old.recoveryOf(op) === range)
+      const key = written && `${old.number(ino)} ${Math.floor(old.number(firstOp)! / INO_HIGH)} ${stampOf(written)}`
+      return range && isInRange && !changes.others.has(ino) ? { ino, range, lastMetadataOp, written, key } : []
+    })
+    if (recovered.length === 0) return
+    replica.tree.rows.flush()
+    const byKey = new Map(recovered.map((one) => [one.key, one]))
+    const [proven, reached] = [new Set<number>(), new Map<Recovered, number>()]
+    for (const theirs of versionsIn(replica)) {
+      const ours = byKey.get(`${theirs.ino} ${Math.floor(theirs.version / INO_HIGH)} ${stampOf(theirs)}`)
+      if (!ours || theirs.version % INO_HIGH < ours.range.from) continue
+      proven.add(ours.ino)
+      reached.set(ours.range, Math.max(reached.get(ours.range) ?? 0, theirs.version % INO_HIGH))
+    }
+    for (const { ino, range, lastMetadataOp, written } of recovered) {
+      // A save flushes its file before the rename, which has removed the predecessor.
+      const isSaved = written && changes.touched.get(ino)!.succession && !changes.predecessorOf(ino)
+      const hasMetadata = isSaved || lastMetadataOp % INO_HIGH < (reached.get(range) ?? 0)
+      if (hasMetadata && (!written || proven.has(ino))) changes.touched.delete(ino)
     }
   }
 
@@ -90,7 +123,7 @@ export class CommonVersions {
 
 /** The current and previous versions of all files. */
 function* versionsIn({ db, engine }: Replica): Generator<Version> {
-  const columns = 'version, size, mtime, mtime_ns AS mtimeNs'
+  const columns = 'ino, version, size, mtime, mtime_ns AS mtimeNs'
   const query = `SELECT ${columns} FROM inode UNION ALL SELECT ${columns} FROM history WHERE what = 1`
   yield* db.sql.prepare(query).iterate() as Iterable<Version>
   for (let i = 0, entry; (entry = engine.unsettled(i)); i++)

@@ -38,7 +38,7 @@ export class FormerIndex {
   readonly chunks: ChunkTable
   readonly log: Log
   readonly droppedAttributes: DroppedAttributes
-  readonly recovered: readonly Recovered[]
+  readonly #recovered: readonly Recovered[]
   /** By incarnation, as numbered in the former index. */
   readonly splits = new Map<number, Split>()
   /** Inodes of the new index that must stay as they are. `now` never returns them. */
@@ -63,7 +63,7 @@ export class FormerIndex {
   constructor(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer) {
     this.db = old
     this.#replica = replica
-    this.recovered = recoveredIn(old)
+    this.#recovered = recoveredIn(old)
     const former = old.getMeta('formerly') ?? Buffer.alloc(0)
     this.#own = [device]
     for (let at = 0; at < former.length; at += 32) this.#own.push(former.subarray(at, at + 32))
@@ -224,6 +224,17 @@ export class FormerIndex {
     const inc = ino < INO_HIGH ? 0 : this.log.find(this.#replica.log.incarnationId(Math.floor(ino / INO_HIGH)))
     const was = inc < 0 ? undefined : this.tree.get(inc * INO_HIGH + (ino % INO_HIGH))
     return was && this.now(was.ino)?.ino === ino ? was : undefined
+  }
+
+  /** The range in which an op of the former index was recovered after a crash, if it was. */
+  recoveryOf(op: number): Recovered | undefined {
+    const [inc, counter] = [Math.floor(op / INO_HIGH), op % INO_HIGH]
+    return this.#recovered.find(({ incarnation, from, to }) => incarnation === inc && from <= counter && counter <= to)
+  }
+
+  /** Whether an op was recovered in a log that has another history. That may be the one from which the store was copied. */
+  mayBeInOriginal(op: number): boolean {
+    return this.splits.has(Math.floor(op / INO_HIGH)) && this.recoveryOf(op) !== undefined
   }
 
   /** Whether an op was final in the former index. */

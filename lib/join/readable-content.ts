@@ -31,7 +31,7 @@ export class ReadableContent {
    */
   of(was: Inode, appends: readonly Append[]): { content: Content; isPart: boolean } {
     const content = this.#withoutAbsentLines(was)
-    const lines = appends.length > 0 && this.#isAnyGone(content.extents) ? this.#linesOf(appends) : undefined
+    const lines = appends.length > 0 && this.#isAnyGone(content.extents) ? this.linesOf(appends) : undefined
     return { content: lines ?? content, isPart: lines !== undefined }
   }
 
@@ -88,7 +88,8 @@ export class ReadableContent {
     })
   }
 
-  #linesOf(appends: readonly Append[]): Content | undefined {
+  /** The appended data alone. Undefined if the former index no longer has it. */
+  linesOf(appends: readonly Append[]): Content | undefined {
     const lines: Content = { size: 0, extents: [] }
     for (const { op } of appends) {
       for (const { off, len, chunk, coff } of op.pieces.filter((piece) => piece.chunk >= 0)) {

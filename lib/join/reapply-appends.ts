@@ -27,6 +27,8 @@ export interface ReapplyParts {
   mayHaveCopies: boolean
   /** Whether the op was recovered after a crash. If this store is a copy, the original has recovered the op too. */
   isRecovered(id: number): boolean
+  /** Takes the appends that the file may have in other chunks, and returns those that it has not taken. */
+  withoutDoubtful(appends: Append[]): Append[]
   /** Whether the other devices have an append with this origin, as far as the former logs tell. */
   isShared(origin: number): boolean
   /** A chunk of the former index, in the form that an op takes. */
@@ -40,16 +42,19 @@ export interface ReapplyParts {
 /** Appends to `now` the data that was appended to `was`. The former index must still have its chunks. */
 export function reapplyAppends(p: ReapplyParts, unshared: readonly Append[], was: Inode, now: Inode): void {
   const appends = withoutRepeats(p, unshared)
-  const numbers = appends.map(({ op }) => op.chunks.map((c) => p.old.rows.chunks.findByHash(c.h)))
   const isDoubted = (id: number) => p.mayHaveCopies || p.isRecovered(id)
   const present = appends.some(({ id }) => isDoubted(id))
     ? countPresent(p, appends, was, now)
     : new Map<string, number>()
-  appends.forEach(({ id, op }, i) => {
-    if (p.isDone(id)) return
+  const lacking = appends.filter(({ id, op }) => {
+    if (p.isDone(id)) return false
     const key = keyOf(op)
     const count = present.get(key) ?? 0
-    if (count > 0 && isDoubted(id)) return void present.set(key, count - 1)
+    const isPresent = count > 0 && isDoubted(id)
+    if (isPresent) present.set(key, count - 1)
+    return !isPresent
+  })
+  for (const { id, op } of p.withoutDoubtful(lacking)) {
     // The note comes first: the op may be the last of its commit.
     p.note(id, now.ino)
     const again = originIn(p, { id, op })
@@ -58,9 +63,9 @@ export function reapplyAppends(p: ReapplyParts, unshared: readonly Append[], was
       ...(again && { again }),
       ino: now.ino,
       base: p.now.get(now.ino)!.version,
-      chunks: numbers[i].map((num) => p.chunk(num)),
+      chunks: op.chunks.map(({ h }) => p.chunk(p.old.rows.chunks.findByHash(h))),
     })
-  })
+  }
 }
 
 /**

@@ -36,6 +36,7 @@ import { originalOf, type Original } from '../tree/writer/original.js'
 import { TreeWriter } from '../tree/writer/tree-writer.js'
 import { differingNames, keepDifferingFiles } from './differing-files.js'
 import { keepDoubtfulFiles } from './doubtful-files.js'
+import { earliestOffset, keepDoubtfulLines } from './doubtful-lines.js'
 import { FormerIndex } from './former-index.js'
 import { keepGitObjects } from './git-objects.js'
 import { keepGuarding } from './guarded-databases.js'
@@ -124,6 +125,7 @@ class Rebase {
     undoRejected(this.#old)
     this.#changes.gather()
     this.#common.dropReapplied()
+    this.#common.dropPassedOn()
     const sides = this.#sides
     this.#limits = new VersionLimits(sides)
     for (const [file, closed] of this.#limits.closings) this.#close(file, closed)
@@ -383,7 +385,10 @@ class Rebase {
       if (!isChanged && this.#old.isThere(op)) continue
       const dir = this.#dir(parent)
       const there = this.#places.lookup(dir, name)
-      if (made === undefined) {
+      if (made === undefined && there && this.#isStartOf(was, there)) {
+        this.#append(this.#changes.touched.get(ino)!.appended, was, there)
+        made = there.ino
+      } else if (made === undefined) {
         if (there && isChanged && !this.#made.has(was.ino) && !this.#contests.theirs.has(there.ino) && this.#common.mayReplace(was, there) && !this.#old.isEqual(was, there)) this.#write(was, there.ino)
         made = there && !this.#made.has(was.ino) && this.#old.isEqual(was, there) ? there.ino : this.#make(was, dir, name)
         if (made === undefined) return
@@ -392,6 +397,13 @@ class Rebase {
       }
     }
     if (made !== undefined && was.nlink > 1) this.#keepPrivate(was, this.#m.tree.get(made)!)
+  }
+
+  /** Whether `was` is a log that was new when this store was copied, and `there` may be the original's. */
+  #isStartOf(was: Inode, there: Inode): boolean {
+    const { isCreated, appended } = this.#changes.touched.get(was.ino)!
+    const isSame = isCreated && this.#old.number(was.ino) === there.ino && there.isFile && (there.flags & WAS_APPENDED_TO) !== 0
+    return isSame && this.#isOnlyAppendedTo(was) && this.#old.mayBeInOriginal(appended[0]!.id)
   }
 
   /** A new inode as `was`, with all that it has, under a free name; the one that another run has begun, if it is there. Undefined, and told, where it can not be. It is noted under `key`. */
@@ -475,10 +487,19 @@ class Rebase {
       old: this.#old.tree, now: tree, incarnationId: (i) => this.#old.log.incarnationId(i), chunk: (num) => this.#old.chunk(num), submit: (op) => void this.#submit(op),
       mayHaveCopies: [...this.#old.splits.values()].some(({ isExact }) => !isExact) || log.incarnations.some((id, inc) => inc !== journal.incarnation && this.#old.log.find(id) < 0),
       isShared: (origin) => this.#old.sharedOrigins.has(origin),
-      isRecovered: (id) => this.#old.recovered.some((r) => r.incarnation === Math.floor(id / INO_HIGH) && r.from <= id % INO_HIGH && id % INO_HIGH <= r.to),
+      isRecovered: (id) => this.#old.recoveryOf(id) !== undefined, withoutDoubtful: (lacking) => this.#withoutDoubtful(lacking, was, now),
       // Ops and inodes have numbers of the same range.
       isDone: (id) => this.#made.has(-id), note: (id, ino) => this.#note(-id, ino, true),
     }, appends, was, now)
+  }
+
+  #withoutDoubtful(lacking: Append[], was: Inode, now: Inode): Append[] {
+    const appends = lacking.filter(({ id }) => this.#old.mayBeInOriginal(id))
+    const from = appends.length > 0 ? earliestOffset(this.#old, this.#m, was, now, appends) : Infinity
+    if (from >= now.size) return lacking
+    keepDoubtfulLines({ old: this.#old, replica: this.#m, keys: this.#keys }, { was, now, appends, from })
+    for (const { id } of appends) this.#note(-id, now.ino, true)
+    return lacking.filter(({ id }) => !this.#old.mayBeInOriginal(id))
   }
 
   #time(inode: Inode): Time { return { sec: inode.mtime, nsec: inode.mtimeNs } }

@@ -42,6 +42,9 @@ interface Touched {
   appended: Append[]
   /** These appends are all that this device has done to its content. */
   isAppended: boolean
+  /** The first of this device's ops on it, and the last one that is not a content op, or 0. */
+  firstOp: number
+  lastMetadataOp: number
 }
 
 export class UnsharedChanges {
@@ -135,7 +138,7 @@ export class UnsharedChanges {
         const { firstOp } = headerIn(this.#old.log.stored(inc, s, 1)[0].signed)
         this.#old.log.ops(inc, s).forEach((op, i) => {
           const id = inc * INO_HIGH + firstOp + i
-          if (this.#old.isOwn(inc)) return this.#gatherOp(op, id)
+          if (this.#old.isOwn(inc)) return this.#gatherOwnOp(op, id)
           if (op.type !== 'content') return
           if (this.#old.isRejected(id))
             return op.chunks.forEach(({ h }) => this.#rejectedChunks.add(h.toString('latin1')))
@@ -221,6 +224,8 @@ export class UnsharedChanges {
           base: undefined,
           appended: [],
           isAppended: true,
+          firstOp: 0,
+          lastMetadataOp: 0,
         }),
       )
     return t
@@ -242,6 +247,15 @@ export class UnsharedChanges {
     this.leftFolders.add(parent)
     touched.isNamed = true
     if (!touched.isCreated) touched.origin ??= { parent, name }
+  }
+
+  #gatherOwnOp(op: Op, id: number): void {
+    this.#gatherOp(op, id)
+    for (const ino of op.type === 'rename' ? [op.ino, op.over] : 'ino' in op && op.type !== 'close' ? [op.ino] : []) {
+      const touched = this.touched.get(this.#old.tree.rows.resolve(ino))
+      if (touched) touched.firstOp ||= id
+      if (touched && op.type !== 'content') touched.lastMetadataOp = id
+    }
   }
 
   #gatherOp(op: Op, id: number): void {

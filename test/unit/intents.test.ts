@@ -232,7 +232,7 @@ test('changes that a held log has taken back survive, and those that were synced
 for (const end of ['resume', 'renew'] as const) {
   test(`writes that were on their way when the log was held survive a kill (${end})`, async (t) => {
     const dying = await DyingDrive.create(t, { isShared: true })
-    const data = randomBytes(5 << 20)
+    const data = randomBytes(300_000)
     await dying.drive.fs.writeFile('/grown', 'old')
     await dying.drive.fs.writeFile('/shrunk', 'a long text')
     await dying.drive.sync()
@@ -246,6 +246,7 @@ for (const end of ['resume', 'renew'] as const) {
     journal.intents.unblock()
     const [large, small] = ['large', 'small'].map((name) => make(dying.drive, name))
     void files.write(large, 0, data)
+    files.flushSoon([files.find(large.ino)!])
     void files.truncate(shrunk, 0)
     for (const inode of [grown, shrunk, small]) {
       write(inode, 0, 'flushed', true)

@@ -35,8 +35,9 @@ test('an append is reapplied once, and not at all if the others have its repetit
   const reapplied = (isShared: ReapplyParts['isShared']): number => {
     let count = 0
     const parts = { old: tree, now: tree, incarnationId, mayHaveCopies: false, chunk: () => chunk, isShared }
+    const withoutDoubtful = (appends: Append[]): Append[] => appends
     const notes = { isRecovered: () => false, isDone: () => false, note: () => {}, submit: () => void count++ }
-    reapplyAppends({ ...parts, ...notes }, [line, sameText, repetition], file, file)
+    reapplyAppends({ ...parts, ...notes, withoutDoubtful }, [line, sameText, repetition], file, file)
     return count
   }
   t.is(
