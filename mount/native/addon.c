@@ -2,6 +2,7 @@
  * Entry point of the addon: plain C against Node-API and libuv, both of which node exports.
  * Each module has a header of its own, and includes only the headers of the modules that it uses.
  */
+#include "keep.h"
 #include "replay.h"
 #include "ring.h"
 #include "seal.h"
@@ -27,6 +28,7 @@ NAPI_MODULE_INIT() {
   bound_memory();
   session_init(env, exports);
   system_init(env, exports);
+  keep_init(env, exports);
   seal_init(env, exports);
   ring_init(env, exports);
   send_init(env, exports);

@@ -23,8 +23,13 @@ export interface NativeSession extends AddonReader {
   notify(key: number, message: Uint8Array): number
   /** Bytes of notifications not written yet. */
   pending(): number
-  /** The number of the mount's connection (mount/kernel/connection.ts): threads that write notifications bear it. Before the first one. */
-  name(connection: number): void
+  /**
+   * The number of the mount's connection (mount/kernel/connection.ts): threads that write notifications bear it. Before the first one.
+   * They write to `fd`, if it is given, which must stay open until `stop`.
+   */
+  name(connection: number, fd?: number): void
+  /** Stops or resumes reading requests. Replies can still be sent. Returns whether the addon's threads owe none. */
+  pause(isPaused: boolean): boolean
   /** Closes the fd. May be called twice. */
   stop(): void
 }
@@ -47,6 +52,26 @@ export interface Native {
   unmount(target: string, flags: number): Promise<number>
   /** A connected pair of Unix stream sockets, close-on-exec. */
   socketPair(): [number, number] | number
+  /** The same with SOCK_SEQPACKET. */
+  packetPair(): [number, number] | number
+  /** A Unix datagram socket that is connected to `address`. An abstract address begins with a zero byte. */
+  datagramSocket(address: Uint8Array): number
+  /** Sends one message, which must not be empty, with at most 253 descriptors. Does not wait. */
+  sendFds(socket: number, data: Uint8Array, fds: readonly number[]): number
+  /** Discards all but the newest of the messages that wait in a packet socket. */
+  dropOlder(socket: number): number
+  /** As `dropOlder`, and returns that message with copies of its descriptors. It stays in the socket. */
+  peekFds(socket: number): { data: Buffer; fds: number[] } | number
+  /** Another descriptor of a FUSE connection. When it is closed, the requests that were read from it fail. */
+  cloneFuse(fd: number): number
+  /** False once a FUSE connection has been unmounted or aborted. */
+  isConnected(fd: number): boolean
+  /** memfd_create(2). Only the pages that are used take memory. */
+  memoryFile(bytes: number): number
+  /** A shared mapping, which lasts until it is garbage collected. `offset` is a multiple of the page size. */
+  mapShared(fd: number, offset: number, bytes: number): ArrayBuffer | number
+  /** Another descriptor of the same open file, close-on-exec. */
+  duplicate(fd: number): number
   /** The descriptor that was sent over `socket` (SCM_RIGHTS); does not wait. */
   receiveFd(socket: number): number
   /**

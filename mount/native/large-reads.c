@@ -36,6 +36,7 @@ struct large_reads {
   uv_async_t left_over;
   job *first, **end;
   job *left; /* jobs that could not be answered */
+  int running; /* jobs that a thread has taken */
   bool over;
   unanswered tell;
   void *owner;
@@ -72,11 +73,13 @@ static void work(void *data) {
     }
     l->first = j->next;
     if (l->first == NULL) l->end = &l->first;
+    l->running++;
     uv_mutex_unlock(&l->lock);
     bool good = r != NULL && answer(l->fuse, r, j);
     close_job(j);
     if (good) free(j);
     uv_mutex_lock(&l->lock);
+    l->running--;
     if (good) continue;
     j->next = l->left;
     l->left = j;
@@ -135,6 +138,13 @@ bool large_reads_take(large_reads *l, const uint8_t *request, const extent *exte
   uv_cond_signal(&l->wake);
   uv_mutex_unlock(&l->lock);
   return true;
+}
+
+bool large_reads_idle(large_reads *l) {
+  uv_mutex_lock(&l->lock);
+  bool idle = l->first == NULL && l->running == 0 && l->left == NULL;
+  uv_mutex_unlock(&l->lock);
+  return idle;
 }
 
 static void free_closed(uv_handle_t *handle) { free(handle->data); }

@@ -18,4 +18,6 @@ large_reads *large_reads_open(uv_loop_t *loop, int fuse, const opener *o, unansw
  * their `segment` is a descriptor.
  */
 bool large_reads_take(large_reads *l, const uint8_t *request, const extent *extents, uint32_t count);
+/* Whether every request that was taken has been answered or handed back. */
+bool large_reads_idle(large_reads *l);
 void large_reads_close(large_reads *l);

@@ -60,7 +60,8 @@ typedef struct session {
   uv_check_t check;
   int open_handles;
   int fd;
-  bool hot, ended;
+  int notify_fd;                    /* the descriptor for notifications; not owned unless it is `fd` */
+  bool hot, ended, paused;
   bool answered;                    /* something was sent since the last request was taken */
   bool waits[KINDS];                /* by opcode: the last such request was answered later */
   /* The current request. Its header is copied first, because JavaScript may overwrite the area. */
@@ -170,7 +171,7 @@ static bool looks_again(session *s) {
 
 /* Returns the length of the next request that needs JavaScript, or 0 if the turn is over. */
 static int take(session *s) {
-  while (!s->ended && s->last_ns < s->turn_end_ns) {
+  while (!s->ended && !s->paused && s->last_ns < s->turn_end_ns) {
     ssize_t n = read(s->fd, s->request, s->request_size);
     if (n > 0) {
       begin(s, (int)n);
@@ -353,18 +354,33 @@ static napi_value notify(napi_env env, napi_callback_info info) {
   struct iovec io;
   napi_get_value_uint32(env, argv[0], &key);
   if (s->fd < 0 || !view(env, argv[1], &io)) return number(env, 0);
-  if (s->notifier == NULL) s->notifier = notifier_open(s->fd, s->connection);
+  if (s->notifier == NULL) s->notifier = notifier_open(s->notify_fd, s->connection);
   if (s->notifier == NULL) return number(env, -1);
   return number(env, (double)notifier_push(s->notifier, key, io.iov_base, io.iov_len));
 }
 
-/* name(connection): sets the number of the mount's connection. Call it before the first notification. */
+/* name(connection, fd): see NativeSession in index.ts. Call it before the first notification. */
 static napi_value name_connection(napi_env env, napi_callback_info info) {
-  size_t argc = 1;
-  napi_value argv[1];
+  size_t argc = 2;
+  napi_value argv[2];
   session *s = session_of(env, info, &argc, argv);
   napi_get_value_uint32(env, argv[0], &s->connection);
+  napi_get_value_int32(env, argv[1], &s->notify_fd);
   return NULL;
+}
+
+/* pause(isPaused): stops or resumes reading requests. Returns whether the addon's threads owe no reply. */
+static napi_value pause_reading(napi_env env, napi_callback_info info) {
+  size_t argc = 1;
+  napi_value argv[1], result;
+  session *s = session_of(env, info, &argc, argv);
+  napi_get_value_bool(env, argv[0], &s->paused);
+  if (!s->ended && s->paused) {
+    cool(s);
+    uv_poll_stop(&s->poll);
+  } else if (!s->ended) uv_poll_start(&s->poll, UV_READABLE, on_poll);
+  napi_get_boolean(env, s->large_reads == NULL || large_reads_idle(s->large_reads), &result);
+  return result;
 }
 
 static napi_value notify_pending(napi_env env, napi_callback_info info) {
@@ -489,7 +505,7 @@ static napi_value session_start(napi_env env, napi_callback_info info) {
     return fail(env, "invalid arguments; expected start(fd, request, reply, spinUs, onRequest, onEnd)");
   }
   s->env = env;
-  s->fd = fd;
+  s->fd = s->notify_fd = fd;
   s->spin.usual_ns = s->spin_ns = (uint64_t)spin_us * 1000;
   if (spin_us > 0) s->warmer = warmer_open();
   size_t offset = (PAGE - ((uintptr_t)s->request + WRITE_HEADER) % PAGE) % PAGE;
@@ -517,7 +533,7 @@ static napi_value session_start(napi_env env, napi_callback_info info) {
   const struct { const char *name; napi_callback function; } methods[] = {
     { "send", send_reply }, { "sendData", send_data }, { "notify", notify }, { "pending", notify_pending },
     { "name", name_connection }, { "readsWith", reads_with }, { "range", give_range }, { "segment", give_segment }, { "changes", take_back },
-    { "next", next_request }, { "stop", stop },
+    { "next", next_request }, { "pause", pause_reading }, { "stop", stop },
   };
   for (size_t i = 0; i < sizeof methods / sizeof *methods; i++) {
     napi_create_function(env, methods[i].name, NAPI_AUTO_LENGTH, methods[i].function, s, &value);
