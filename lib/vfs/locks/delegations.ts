@@ -9,6 +9,7 @@
  */
 import type { Timers } from '../../clock.js'
 import type { AppliedLog } from '../../log/log.js'
+import { BoundedMap } from '../../util/bounded-map.js'
 import { Port } from '../../util/port.js'
 import { RecentMap } from '../../util/recent-map.js'
 import type { LockMode } from './mount-locks.js'
@@ -74,6 +75,13 @@ const GRACE_MS = { tries: 100, waits: 500 }
 const MAX_FILES = 16_384
 /** The maximum number of concurrent requests from one device. */
 const MAX_REQUESTS = 1024
+/**
+ * Programs outlive their daemon, and go on as if they had their locks. So if a device disconnects within REFUSED_MS of
+ * refusing a lock, the refusal stands until it is back, or for RESTART_MS.
+ */
+const REFUSED_MS = 5000
+const RESTART_MS = 15_000
+const MAX_REFUSALS = 256
 
 interface Permit {
   mode: LockMode
@@ -84,6 +92,8 @@ class Partner {
   /** The partner missed a deadline. Until it answers again, it is not waited for and its permits are assumed. */
   isSilent = false
   requests = 0
+  /** The files that the partner has refused, and not granted since, by inode. */
+  readonly refusals = new BoundedMap<string, { file: FileKey; atMs: number }>(MAX_REFUSALS)
   readonly #byName = new RecentMap<string, Permit>(MAX_FILES)
   readonly #byInode = new RecentMap<string, Permit>(MAX_FILES)
 
@@ -119,6 +129,7 @@ class Partner {
 /** One question to one partner. 'spoiled': it must be asked again. */
 interface Question {
   partner: Partner
+  file: FileKey
   state: 'asked' | 'pending' | 'busy' | 'granted' | 'spoiled'
   logs: AppliedLog[]
 }
@@ -136,6 +147,8 @@ export class Delegations {
   readonly #attempts = new Set<Attempt>()
   /** Requests of other devices that are not answered yet. */
   readonly #requests = new Set<FileKey>()
+  /** The refusals of devices that have disconnected. */
+  readonly #standing = new Map<string, { files: FileKey[]; untilMs: number }>()
   #sleepers: (() => void)[] = []
   #request = 0
 
@@ -145,12 +158,29 @@ export class Delegations {
 
   /** Registers a linked writer that supports these messages. Does nothing if it is already registered. */
   up(device: string, send: (m: LockMessage) => void): void {
+    this.#standing.delete(device)
     if (!this.#partners.has(device)) this.#partners.set(device, new Partner(device, send))
   }
 
   down(device: string): void {
+    const nowMs = this.#host.timers.nowMs()
+    const refusals = [...(this.#partners.get(device)?.refusals.values() ?? [])]
+    const files = refusals.filter(({ atMs }) => nowMs - atMs < REFUSED_MS).map(({ file }) => file)
+    if (files.length > 0) this.#standing.set(device, { files, untilMs: nowMs + RESTART_MS })
     this.#partners.delete(device)
     this.wake()
+  }
+
+  /** Whether the refusals of a device that has disconnected still stand. */
+  get awaitsHolders(): boolean {
+    if (this.#standing.size === 0) return false
+    for (const [device, { untilMs }] of this.#standing)
+      if (this.#host.timers.nowMs() > untilMs) this.#standing.delete(device)
+    return this.#standing.size > 0
+  }
+
+  awaitsHolderOf(file: FileKey): boolean {
+    return this.awaitsHolders && [...this.#standing.values()].some(({ files }) => files.some((f) => isSame(f, file)))
   }
 
   /** Whether a device is linked, or connected through others. */
@@ -169,6 +199,9 @@ export class Delegations {
     if (m.type === 'lockAsk') return void this.#answer(partner, m)
     const question = this.#questions.get(m.request)
     if (question?.partner !== partner || (question.state !== 'asked' && question.state !== 'pending')) return
+    const { file } = question
+    if (m.answer === 'busy') partner.refusals.set(file.inode, { file, atMs: this.#host.timers.nowMs() })
+    if (m.answer === 'granted') partner.refusals.delete(file.inode)
     question.state = m.answer
     question.logs = m.logs
     this.wake()
@@ -236,7 +269,7 @@ export class Delegations {
         partner.set(file, { mode, isAssumed: true })
         continue
       }
-      const question: Question = { partner, state: 'asked', logs: [] }
+      const question: Question = { partner, file, state: 'asked', logs: [] }
       attempt.questions.push(question)
       this.#questions.set(request, question)
       requests.push(request)

@@ -16,6 +16,8 @@ import type { Settings } from '../../tree/settings.js'
 import type { FileView } from '../views/file-view.js'
 import type { FileViews } from '../views/file-views.js'
 import type { Watchers } from '../watchers.js'
+import type { Place } from '../views/view-tree.js'
+import { Signal } from '../../util/signal.js'
 import { delay } from '../../util/wait.js'
 import { Delegations, includes, isSame, type FileKey } from './delegations.js'
 import type { FoundLock, LockMode, LockRequest, LockResult, MountLocks } from './mount-locks.js'
@@ -34,6 +36,7 @@ const RECENT_FAULT_MS = 60_000
 const RETRY_MS = 10
 /** No program holds the delegation of a folder, so a request fails only if another device asks at the same moment. */
 const FOLDER_TRIES = 20
+const WHOLE_FILE = { isWrite: true, start: 0, end: Infinity, pid: 0 }
 
 export interface DeviceLocksHost {
   readonly device: { readonly publicKey: Buffer }
@@ -57,12 +60,16 @@ interface Call {
 
 export class DeviceLocks {
   readonly delegations: Delegations
+  /** The file with this node has no lock now. */
+  readonly freed = new Signal<[node: number]>()
   readonly #host: DeviceLocksHost
   readonly #views: FileViews
   readonly #table = new LockTable(undefined, MAX_LOCKS)
   readonly #locked = new Map<number, FileView>()
   /** The locked files that had already lost their name in a merge when they were locked. */
   readonly #displaced = new Set<FileView>()
+  /** The files whose locks programs got from an earlier daemon, and still rely on. */
+  readonly #reserved = new Set<{ inos: readonly number[]; keys: FileKey[] }>()
   /** Programs that wait in the table. */
   readonly #asks = new Map<number, (result: LockResult) => void>()
   /** The journal mode of SQLite databases, at the version at which it was read. */
@@ -110,6 +117,29 @@ export class DeviceLocks {
   }
 
   /**
+   * Refuses all locks on these inodes, and on any file that stands for one of the `places`, here and to other devices.
+   * Returns the function that ends this.
+   */
+  reserve(inos: readonly number[], places: readonly Place[]): () => void {
+    const keys = inos.flatMap((ino) => {
+      const view = this.#views.forLock(this.#views.nodes.nodeOf(ino))
+      const key = view && this.#keyOf(view)
+      this.#views.released(ino)
+      return key ?? []
+    })
+    for (const { dir, name } of places) {
+      const key = this.#host.replica.tree.keyOf(dir, name)?.toString('latin1')
+      if (key !== undefined) keys.push({ name: key, inode: key })
+    }
+    const reserved = { inos, keys }
+    this.#reserved.add(reserved)
+    return () => {
+      this.#reserved.delete(reserved)
+      this.delegations.wake()
+    }
+  }
+
+  /**
    * Runs `change` while no connected device may change the folder in the same way, and after their earlier changes have
    * arrived. If those do not come, it runs anyway, as it would offline.
    */
@@ -149,22 +179,20 @@ export class DeviceLocks {
     const here = () => {
       const found =
         this.#table.conflict(request.ino, { ...request, session, isWrite: mode === 'write' }) ??
-        this.#namesakeLock(call)
+        this.#lockOutsideTable(call)
       return found && { ...found, isHere: true }
     }
     // SQLite ignores a hot journal if it finds a writer. There can be none elsewhere while this device has a lock.
     const isSqliteReader = isSqliteLock(request) && this.#table.isLocked(request.ino)
     if (here() || isSqliteReader || this.#mayLock(call)) return here()
     // Other devices do not say which ranges they have locked.
-    return this.#acquire(call).then((result) =>
-      result === '' ? here() : { isWrite: true, start: 0, end: Infinity, pid: 0, isHere: false },
-    )
+    return this.#acquire(call).then((result) => (result === '' ? here() : { ...WHOLE_FILE, isHere: false }))
   }
 
   #lock(call: Call, onInterrupt: (stop: () => void) => void): LockResult | Promise<LockResult> {
     const { session, request } = call
     const turn = this.#table.isLocked(request.ino) ? undefined : (this.#caughtUp() ?? this.#turn(request.ino))
-    if (!turn && !this.#namesakeLock(call) && this.#mayLock(call)) return this.#take(call, onInterrupt)
+    if (!turn && !this.#lockOutsideTable(call) && this.#mayLock(call)) return this.#take(call, onInterrupt)
     // As in flock(2), a conversion first releases the existing lock.
     if (request.isFlock) this.#unlock(session, request)
     return new Promise((resolve, reject) => {
@@ -188,8 +216,8 @@ export class DeviceLocks {
   /** Gets the delegation that a call needs, and runs `take` in the same step. */
   async #acquire(call: Call, take: () => LockResult | Promise<LockResult> = () => ''): Promise<LockResult> {
     while (!call.isOver) {
-      if (this.#namesakeLock(call) || this.#isReconnecting) {
-        if (!call.waits && this.#namesakeLock(call)) return 'EAGAIN'
+      if (this.#lockOutsideTable(call) || this.#isReconnecting) {
+        if (!call.waits && this.#lockOutsideTable(call)) return 'EAGAIN'
         await delay(this.#host.timers, RETRY_MS)
         continue
       }
@@ -209,6 +237,25 @@ export class DeviceLocks {
       await delay(this.#host.timers, RETRY_MS * (1 + Math.random()))
     }
     return 'EINTR'
+  }
+
+  /** A conflicting lock that the table does not have for this file, so that it cannot let the call wait for it. */
+  #lockOutsideTable(call: Call): Omit<FoundLock, 'isHere'> | undefined {
+    return this.#isReserved(call.request) ? WHOLE_FILE : this.#namesakeLock(call)
+  }
+
+  #isReserved(request: LockRequest): boolean {
+    if (this.#reserved.size === 0 && !this.delegations.awaitsHolders) return false
+    const ino = this.#views.nodes.inodeOf(request.ino)
+    if ([...this.#reserved].some(({ inos }) => inos.includes(ino))) return true
+    const view = this.#viewOf(request)
+    const file = view && this.#keyOf(view)
+    if (!file) return false
+    return this.#hasReserved(file) || (!this.#table.isLocked(request.ino) && this.delegations.awaitsHolderOf(file))
+  }
+
+  #hasReserved(file: FileKey): boolean {
+    return [...this.#reserved].some(({ keys }) => keys.some((key) => isSame(key, file)))
   }
 
   /**
@@ -345,6 +392,7 @@ export class DeviceLocks {
       this.#displaced.delete(view)
       this.#views.unlocked(view)
     }
+    if (!this.#table.isLocked(ino)) this.freed.emit(ino)
     this.delegations.wake()
   }
 
@@ -372,6 +420,7 @@ export class DeviceLocks {
   }
 
   #use(file: FileKey): LockMode | undefined {
+    if (this.#hasReserved(file)) return 'write'
     const modes = this.#lockedAs(file).map(({ node }) => this.#table.strongest(node))
     return modes.includes('write') ? 'write' : modes[0]
   }

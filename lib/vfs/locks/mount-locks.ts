@@ -17,13 +17,14 @@ export interface MountLocks {
   /**
    * Succeeds once the program holds the lock. Fails with EAGAIN if there is a conflicting lock. With `waits`, it blocks
    * instead, and fails with EINTR if `onInterrupt` calls back. Fails with ENOLCK if other devices do not respond
-   * properly.
+   * properly. `fh` is the handle through which the program asks.
    */
   lock(
     request: LockRequest,
     mode: LockMode,
     waits: boolean,
     onInterrupt: (stop: () => void) => void,
+    fh?: number,
   ): LockResult | Promise<LockResult>
   unlock(request: LockRequest): LockResult | Promise<LockResult>
   /**
