@@ -149,7 +149,7 @@ export class Replay implements IntentReplay {
       const { file, ino } = lost
       const changes = this.#lacking(lost, appended.get(ino) ?? 0)
       const last = changes.findLast(isContent)
-      if (!last || !this.#mayReplay(ino)) continue
+      if (!last || !this.#mayReplay(lost)) continue
       const from = changes[0].place
       due.push([
         { file, ino, changes },
@@ -177,7 +177,7 @@ export class Replay implements IntentReplay {
     return lacking.slice(Math.max(0, lacking.findIndex(isContent)))
   }
 
-  #mayReplay(ino: number): boolean {
+  #mayReplay({ file, ino }: LostFile): boolean {
     const inode = this.#p.tree.get(ino)
     const held = this.#p.replica.heldOps.inherited?.ops.find((op) => op.type === 'create' && op.ino === ino)
     if (held?.type === 'create') {
@@ -189,7 +189,7 @@ export class Replay implements IntentReplay {
     // Otherwise it was deleted, or has been reported.
     if (!inode?.isFile) return false
     // A view has taken over these writes, and ended with its process.
-    if (!this.#trial.isSkipped(stepOf(ino)) && !(inode.flags & NEVER_LINKED)) return true
+    if (!this.#trial.isSkipped(stepOf(ino)) && !(inode.flags & NEVER_LINKED && file !== ino)) return true
     this.#report(this.#pathOf(ino))
     return false
   }

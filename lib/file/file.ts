@@ -71,6 +71,8 @@ export class OpenFile {
   stream: Slab | null = null
   /** The lock under which it was open is lost: nothing is written to it until all have closed it. */
   isFenced = false
+  /** It is open in a mount that outlives this process. */
+  isKept = false
   /** A failed flush, told to the next fsync. */
   error: Error | null = null
   /** Milliseconds (monotonic) of the first and the last unflushed write. */

@@ -46,8 +46,8 @@ export class RecordedChanges {
     if (this.replaying || !this.intents.isOn) return true
     const { inode } = file
     if (this.#host.isSpecial(inode)) return false
-    // A file that has never had a name ends with the process.
-    if (inode.flags & NEVER_LINKED) return true
+    // A file that has never had a name ends with the process, unless a mount keeps it open.
+    if (inode.flags & NEVER_LINKED && !file.isKept) return true
     const isClosed = kind === 'close' || file.writers === 0
     const put = (at: number, part: Uint8Array | undefined): boolean =>
       this.intents.recordChange(inode.ino, { kind, time, from: from + at, to, isClosed, data: part })
