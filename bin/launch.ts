@@ -10,6 +10,7 @@ import { LOCKED_TIMEOUT_MS, orderOf, reachDaemon, RETRY_INTERVAL_MS, type Launch
 import { Client } from '../lib/client/client.js'
 import { isKeyFileSealed } from '../lib/keys/keyfile.js'
 import { fail, isDfsError } from '../lib/errors.js'
+import { isKept } from '../mount/kept/mount-keeper.js'
 import { usage, type Context, type GlobalOptions } from './context.js'
 import { waitForKeyring } from './keyring-unlock.js'
 import { passOnPassphraseFiles } from './needed-paths.js'
@@ -55,7 +56,7 @@ export async function startDaemon(context: Context, options: GlobalOptions, { wa
 async function prepareStart(context: Context, { create, mount }: Pick<Wishes, 'create' | 'mount'>): Promise<boolean> {
   if (mount) {
     requireMountSupport(mount.driver)
-    await refuseUncreatable(mount.dir)
+    if (!isKept(mount.dir)) await refuseUncreatable(mount.dir)
     if (create && !hasDrive(context)) await checkFirstMount(mount)
   }
   await joinByKeyFile(context)

@@ -3,7 +3,7 @@ import type { Dir } from 'node:fs'
 import { opendirSync } from 'node:fs'
 import { Drive } from '../lib/drive.js'
 import { fail } from '../lib/errors.js'
-import type { MountRequest } from '../lib/client/mounting.js'
+import type { Hidden, MountRequest } from '../lib/client/mounting.js'
 import type { Mounted, Mounter } from '../lib/service/mounts.js'
 import type { StoragePeer } from '../lib/storage-peer/storage-peer.js'
 import { unreadable } from '../lib/storage-peer/unreadable.js'
@@ -21,6 +21,9 @@ import { isBug } from '../lib/faults/causes.js'
 import { CoveredFolder } from '../mount/covered-folder.js'
 import { addOwnMount } from '../lib/util/own-mounts.js'
 import { refuseNeededPaths } from './daemon-paths.js'
+import { KeptMounts } from './kept-mounts.js'
+import type { KeptMount } from '../mount/kept/kept-mount.js'
+import { native } from '../mount/native/index.js'
 
 export const DRIVERS = ['kernel', 'fuse-native'] as const
 
@@ -28,33 +31,49 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
   if (!(drive instanceof Drive)) return { mount: () => Promise.reject(unreadable()), holders: usersOf }
   /** Of its file systems, by which the kernel's table knows them. */
   const devices = new Set<string>()
+  const keptMounts = new KeptMounts(drive)
   return {
+    inherit: (serve) => keptMounts.inherit(serve),
     async mount(request: MountRequest): Promise<Mounted> {
       requireMountSupport(request.driver)
       const options = parseMountOptions(request.options)
-      if (!request.via) await refuseStore(request.dir, drive.dir)
-      await refuseItself(request.dir, devices)
-      refuseNeededPaths(request.dir, drive.dir)
-      await drive.tiering.admitMount(request.dir, { isAutomount: Boolean(request.via) })
-      const filesystem = operationsOf(drive, options)
+      const kept = keptMounts.take(request)
+      const former = kept?.former
+      let filesystem: Operations
+      try {
+        // A call on a former mount would wait until it is served.
+        if (!request.via && !former) await refuseStore(request.dir, drive.dir)
+        if (!former) await refuseItself(request.dir, devices)
+        refuseNeededPaths(request.dir, drive.dir)
+        await drive.tiering.admitMount(request.dir, { isAutomount: Boolean(request.via ?? former) })
+        filesystem = operationsOf(drive, options, kept)
+      } catch (error) {
+        kept?.close()
+        throw error
+      }
       let folder: Dir | undefined
+      let hidden: Hidden | undefined
+      const hiddenFiles = async () => (hidden ??= (!folder && request.hidden) || await filesIn(folder))
       const covered = new CoveredFolder(drive.dir, request.dir)
+      if (former?.fds.below !== undefined) covered.adopt(native().duplicate(former.fds.below))
+      const keep = async (device: string) => kept?.keep({ dir: request.dir, driver: request.driver, options: request.options, hidden: await hiddenFiles() }, device, covered.fd)
       const below = async (path: string) => {
         try { folder = opendirSync(path) } catch { /* nothing is told of it then */ }
         covered.open(path)
       }
       const report = (error: unknown, changesDrive = false) => (isBug(error) ? drive.tasks.failRequest(error, { changesDrive }) : process.emitWarning(error as Error))
       const own = addOwnMount(request.dir)
-      const mounted = await mountWith(request, below, filesystem, options, report)
+      const mounted = await mountWith(request, below, filesystem, options, report, kept && { kept, keep })
         .catch(async (error: unknown) => {
           own.ended()
+          kept?.close()
           await covered.mountFailed()
-          await folder?.close()
+          if (!hidden) await folder?.close()
           throw error
         })
       own.mounted()
-      const hidden = (!folder && request.hidden) || await filesIn(folder)
-      await covered.mounted(hidden, options)
+      hidden = await hiddenFiles()
+      if (!former) await covered.mounted(hidden, options)
       // The drive's own status names its mounts too.
       const place = { dir: request.dir, driver: request.driver, options: request.options, below: covered }
       drive.mountpoints.push(place)
@@ -72,6 +91,16 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
         ...(device && { device, place: () => placeOf(request.dir, device), copies: () => copiesOf(device) }),
         unmount: (how) => mounted.unmount(how).then(() => void covered.close()),
         keepProtected: (isKept) => covered.keepProtected(isKept),
+        ...(kept?.isKept && {
+          kept: {
+            atRisk: () => kept.atRisk(), pause: () => kept.pause(), resume: () => kept.resume(),
+            leave: () => {
+              covered.keepProtected()
+              mounted.leave!()
+              drive.life.defer('release', () => kept.close())
+            },
+          },
+        }),
         abandon: () => abandon(filesystem),
         abort: () => {
           covered.keepProtected()
@@ -107,7 +136,7 @@ async function refuseItself(dir: string, devices: ReadonlySet<string>): Promise<
 
 /** A session cannot be ended while the kernel has users for it; what it is asked can be refused. */
 function abandon(operations: Operations): void {
-  for (const name of REFUSED) Object.defineProperty(operations, name, { value: () => ENOTCONN })
+  for (const name of REFUSED) Object.defineProperty(operations, name, { value: () => ENOTCONN, configurable: true })
 }
 
 const REFUSED: readonly (keyof Operations)[] = [
@@ -117,12 +146,12 @@ const REFUSED: readonly (keyof Operations)[] = [
 /** What a program gets from a mount whose daemon is gone (errno(3)). */
 const ENOTCONN = 107
 
-async function mountWith({ dir, driver, via }: MountRequest, below: (path: string) => Promise<void>, operations: Operations, options: ReturnType<typeof parseMountOptions>, report: (error: unknown, isChange?: boolean) => void): Promise<Omit<Mounted, 'abandon'> & { device: string }> {
+async function mountWith({ dir, driver, via }: MountRequest, below: (path: string) => Promise<void>, operations: Operations, options: ReturnType<typeof parseMountOptions>, report: (error: unknown, isChange?: boolean) => void, keeping?: { kept: KeptMount; keep: (device: string) => Promise<void> }): Promise<Omit<Mounted, 'abandon'> & { device: string; leave?(): void }> {
   // Loaded when used: fuse-native does not install everywhere.
   switch (driver) {
     case 'kernel': {
       const { mountKernel } = await import('../mount/kernel/mount.js')
-      return mountKernel({ dir, via, below, operations, options, session: { report } })
+      return mountKernel({ dir, via, below, operations, options, ...keeping, session: { report } })
     }
     case 'fuse-native': {
       if (via) throw fail('USAGE', 'an automount point requires --driver kernel')

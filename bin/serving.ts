@@ -43,7 +43,10 @@ import { faultText } from '../lib/status/fault-text.js'
 import { writeNote } from '../lib/util/note-file.js'
 import { exitOnUncaught } from './uncaught.js'
 import type { TracedFault } from '../lib/faults/fault-log.js'
-import { ownSupervision, type Supervision } from '../lib/client/supervisor.js'
+import { mountKeeper } from '../mount/kept/mount-keeper.js'
+import { exit } from './exit.js'
+import { restartCheck } from './restart-checks.js'
+import { ownSupervision, RESTART_STATUS, type Supervision } from '../lib/client/supervisor.js'
 import { rootOwners } from './root-owners.js'
 import { keepBusyNote } from '../lib/faults/busy-note.js'
 import { ignoreModulesInHome } from './daemon-paths.js'
@@ -77,16 +80,19 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
   // A core dump would write keys and decrypted data to the disk.
   writeNote('/proc/self/coredump_filter', '0')
   const supervision = ownSupervision()
-  if (supervision?.lastStatus !== undefined) return restart(order, supervision)
+  const keeper = mountKeeper()
+  if (supervision?.lastStatus !== undefined) return restart(order, supervision, Boolean(keeper?.waiting().length))
   return run(order, starter, new Succession(order.store, supervision, order.foreground && Boolean(process.env['NOTIFY_SOCKET'])))
 }
 
 /** The mount, the cache size and the addresses of the order have been applied, and later commands may have changed them. */
-async function restart({ mount: _, cache: __, ...order }: Order, supervision: Supervision): Promise<boolean> {
+async function restart({ mount: _, cache: __, ...order }: Order, supervision: Supervision, hasKeptMounts: boolean): Promise<boolean> {
   // While no daemon runs, commands open the store themselves.
   for (const endMs = performance.now() + LOCKED_TIMEOUT_MS; performance.now() < endMs; await sleep(RETRY_INTERVAL_MS)) {
     const succession = new Succession(order.store, supervision)
-    if (!(await Promise.all(succession.former?.mounts.map(renewed) ?? [])).some(Boolean)) {
+    // A kept mount may be in use elsewhere, as in a container, although its folder was unmounted.
+    const isKept = hasKeptMounts && succession.former?.keeper === supervision.pid
+    if (!isKept && !(await Promise.all(succession.former?.mounts.map(renewed) ?? [])).some(Boolean)) {
       // The user has unmounted the drive, or has started another daemon.
       succession.noteDeath()
       succession.end()
@@ -128,6 +134,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
   const logFault = (fault: TracedFault) => log.line([faultText(fault), ...fault.stack].join(' | '))
   if (death) log.line([`taking over from process ${death.pid}: ${faultText(death)}`, ...death.stack].join(' | '))
   let isUp = false
+  let isRestarting = false
   let startupEnded!: () => void
   const startup = new Promise<void>((resolve) => (startupEnded = resolve))
   // Until this process ends. One that a killed daemon left would have devices wait for nothing.
@@ -141,7 +148,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
       const fault = opened.tasks.log.faults.at(-1)
       const isContained = fault?.cause === 'bug' && fault.tasks.length > 0
       // The store can fail while it is still being mounted.
-      void startup.then(() => daemon.ready()).then(() => (opened === current ? daemon.recover(error, { isContained }) : undefined))
+      void startup.then(() => daemon.ready()).then(() => (opened === current ? daemon.recover(error, { isContained, keepsMounts: fault?.cause === 'bug' }) : undefined))
     }
     opened.tasks.log.added.on(logFault)
     if (opened.journal.stopped) opened.onStop(opened.journal.stopped)
@@ -175,12 +182,12 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
       watch(current)
       const { network } = order
       // Where the others know it.
-      await ServedNetwork.start(current, network, { onNotice, anyPort: true, httpSocket: relayedTo }).catch((error: unknown) => log.fault('reconnecting to other devices', error))
-      return { drive: current, mounter: mounterFor(current) }
+      const connect = () => ServedNetwork.start(current, network, { onNotice, anyPort: true, httpSocket: relayedTo }).catch((error: unknown) => log.fault('reconnecting to other devices', error))
+      return { drive: current, mounter: mounterFor(current), connect }
     },
     startHttp: async (host, address, settings, kind) => {
       // What was not loaded yet would be of another version than the rest.
-      if (!served.has(kind) && isProgramReplaced()) throw fail('EOPNOTSUPP', `dfs was upgraded while the daemon (process ${process.pid}) was running; restart it with dfs stop and dfs mount, or with dfs service restart`)
+      if (!served.has(kind) && isProgramReplaced()) throw fail('EOPNOTSUPP', `dfs was upgraded while the daemon (process ${process.pid}) was running; run dfs restart`)
       const options = { ...settings, host, access, address, onFault, isNode: order.isNode }
       const start = await STARTERS[kind]()
       served.add(kind)
@@ -201,7 +208,10 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
     onMounts: () => notifier.status(status()),
     // During startup, not everything of the former daemon is running yet.
     onServed: (served) => { if (isUp) succession.update(served) },
-    onStopping: (failure) => {
+    checkRestart: restartCheck(order.store, succession),
+    onStopping: (failure, isRestart) => {
+      isRestarting = isRestart
+      if (isRestart) return succession.update({ isRestarting })
       // After a failed sync, a new daemon could read data that exists only in the page cache.
       if (failure === undefined || (isUp ? isDiskError(failure) : !succession.isRestart)) succession.end()
       notifier.stopping(busyWatch())
@@ -219,6 +229,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
   exitOnUncaught(daemon, log, () => current)
 
   try {
+    await daemon.inheritMounts()
     if (order.http?.address?.endsWith(`:${order.network.port}`)) writeNote(startingMarker(httpSocketPath(order.store)), '\n', 1)
     const network = ServedNetwork.start(drive, order.network, { onNotice, anyPort: succession.isRestart, httpSocket: relayedTo })
     // HTTP may share the port of the devices.
@@ -231,7 +242,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
     await Promise.all([servers, order.mount && caughtUp(drive, network).then(() => daemon.mount(order.mount!))])
     if (former) await daemon.resumeMounts(former.mounts)
     isUp = true
-    succession.update(daemon.served)
+    succession.update({ ...daemon.served, isRestarting })
     starter.started({ created })
     notifier.ready(status())
     setInterval(() => notifier.status(status()), STATUS_MS).unref()
@@ -241,7 +252,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
     await daemon.shutdown('startup failed', error, { staysCovered: former !== undefined })
   }
   startupEnded()
-  return daemon.closed.then(() => true, async () => {
+  return daemon.closed.then(() => (isRestarting ? exit(RESTART_STATUS) : true), async () => {
     if (isUp || succession.isRestart) await alertOfFailure(order.store)
     return false
   }).finally(() => shown?.progress.end())

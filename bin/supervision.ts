@@ -1,5 +1,6 @@
 /** The settings of a daemon's supervision, and ending it while the daemon is down (docs/reference/recovery.md#crashes). */
 import { existsSync } from 'node:fs'
+import { connectAfterRestart } from '../lib/client/await-restart.js'
 import { fail } from '../lib/errors.js'
 import { StateFile, type DaemonState } from '../lib/client/daemon-state.js'
 import { parseSeconds } from './amounts.js'
@@ -22,6 +23,13 @@ export function freezeLimitMs(): number | undefined {
   const given = process.env.DFS_FREEZE_SECONDS
   const seconds = given ? parseSeconds('DFS_FREEZE_SECONDS', given, 0, 86_400) : FREEZE_S
   return isSupervisionOn() && seconds > 0 ? seconds * 1000 : undefined
+}
+
+/** Call it before touching a mount: that of a dead daemon waits for the restart, and must not be taken for stale. */
+export async function awaitRestart(store: string): Promise<void> {
+  if (!new StateFile(store).read()) return
+  // The command reports a daemon that it cannot use when it connects itself.
+  await (await connectAfterRestart(store).catch(() => undefined))?.close()
 }
 
 /** Cancels the restart of a daemon that has died, and removes its mounts. Returns false if no restart was pending. */

@@ -11,7 +11,7 @@ const SAVE_MS = 5000
 
 /**
  * Any part of the process may be inconsistent after such an exception, so it exits without closing the drive. Its mounts
- * stay in place and return errors, until the next daemon replaces them.
+ * stay in place for the next daemon.
  */
 export function exitOnUncaught(
   daemon: Daemon,
@@ -30,7 +30,7 @@ export function exitOnUncaught(
       try {
         log.line('daemon exiting after an internal error')
         // A thread that waits for one of the mounts would keep the process from exiting.
-        daemon.abortMounts()
+        daemon.leaveMounts()
       } finally {
         exit(1)
       }

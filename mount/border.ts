@@ -12,6 +12,7 @@ import type { Inode } from '../lib/tree/inode.js'
 import { readNote } from '../lib/util/note-file.js'
 import * as E from './errno.js'
 import type { Filesystem } from './filesystem.js'
+import type { KeptMount } from './kept/kept-mount.js'
 import { DOTS_COOKIE, inoOf, isLocal, LocalFiles, nodeOf, then, type LocalOptions } from './local-files.js'
 import type { Attr, Caller, DirSink, Errno, Notifier, Reply } from './operations.js'
 import { notFound } from './past-files.js'
@@ -42,10 +43,12 @@ export class Border {
   readonly #shared: Filesystem
   readonly #drive: BorderDrive
   readonly #options: LocalOptions
+  readonly #kept: KeptMount | undefined
   #notifier: Notifier | undefined
   #local: LocalFiles | undefined
 
-  constructor(shared: Filesystem, drive: BorderDrive, options: LocalOptions) {
+  constructor(shared: Filesystem, drive: BorderDrive, options: LocalOptions, kept?: KeptMount) {
+    this.#kept = kept
     this.#shared = shared
     this.#drive = drive
     this.#options = options
@@ -53,6 +56,8 @@ export class Border {
 
   init(notifier: Notifier | undefined): void {
     this.#notifier = notifier
+    // Files that are open already need their file system now.
+    if (this.#kept?.hasLocalNodes) void this.local
   }
 
   async destroy(): Promise<void> {
@@ -63,7 +68,7 @@ export class Border {
   get local(): LocalFiles {
     if (this.#local) return this.#local
     const { local, anchors } = this.#drive.local.opened!
-    this.#local = new LocalFiles(local, anchors, this.#options)
+    this.#local = new LocalFiles(local, anchors, this.#options, this.#kept?.side('local'))
     this.#local.init(this.#notifier)
     return this.#local
   }

@@ -50,6 +50,15 @@ export class CoveredFolder {
     return this.#note?.strays ?? 0
   }
 
+  get fd(): number | undefined {
+    return this.#fd
+  }
+
+  /** Takes ownership of the descriptor that an earlier daemon has opened. */
+  adopt(fd: number): void {
+    this.#fd = fd
+  }
+
   get #path(): string {
     return `/proc/self/fd/${this.#fd}`
   }

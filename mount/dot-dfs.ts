@@ -42,16 +42,17 @@ export class DotDfs extends ReadOnly implements Omit<Operations, 'statfs'> {
   readonly #past: PastFiles
   readonly #mountedSeconds: number
 
-  /** `timeout`: as the mount option. */
+  /** `timeout`: as the mount option. `generation`: the number of daemons that have served the mount before. */
   constructor(
     shared: Pick<Operations, 'lookup'>,
     drive: PastDrive & Pick<Drive, 'posix'>,
     { timeout }: { timeout?: number },
+    generation = 0,
   ) {
     super()
     this.#shared = shared
     this.#drive = drive
-    this.#past = new PastFiles(drive, timeout === undefined ? undefined : timeout * 1000)
+    this.#past = new PastFiles(drive, timeout === undefined ? undefined : timeout * 1000, generation)
     this.#mountedSeconds = drive.clock.now().sec
   }
 

@@ -18,7 +18,9 @@ import type { AttrChange, Result, Soon } from '../lib/vfs/posix.js'
 import { HAS_XATTRS, Inode, S_IFDIR, S_IFLNK, S_IFMT, S_IFREG } from '../lib/tree/inode.js'
 import * as E from './errno.js'
 import { isInGroup, isRoot } from './groups.js'
+import { KeptFiles, type KeptSide } from './kept/kept-files.js'
 import { KernelView } from './kernel-view.js'
+import { HeldInodes } from './lookup-counts.js'
 import { OpenHandles } from './open-handles.js'
 import { READ_IN_ADDON } from './operations.js'
 import { Programs } from './programs.js'
@@ -56,6 +58,8 @@ export class Filesystem implements Operations {
   readonly #syncs = new Set<AbortController>()
   readonly #kernel: KernelView
   readonly #handles = new OpenHandles()
+  /** Present if the mount can outlive this process. */
+  readonly #kept: KeptFiles | undefined
   readonly #programs = new Programs()
   #addonReads: AddonReads | undefined
   readonly #names: ShownNames
@@ -64,11 +68,13 @@ export class Filesystem implements Operations {
   readonly #allowsPreviews: boolean
 
   /** `noAtime`: reading leaves access times alone; else as relatime. `timeout`: how long a read waits, seconds; else as the drive's. `acks`, `confirms`, `writeback`, `cto`, `fullWait`, `previews`: as the mount options. */
-  constructor(drive: Drive, options: { noAtime?: boolean; timeout?: number; acks?: number; confirms?: number; writeback?: boolean; cto?: boolean; fullWait?: boolean; previews?: boolean } = {}) {
+  constructor(drive: Drive, options: { noAtime?: boolean; timeout?: number; acks?: number; confirms?: number; writeback?: boolean; cto?: boolean; fullWait?: boolean; previews?: boolean } = {}, kept?: KeptSide) {
     this.#drive = drive
     this.#names = new ShownNames(drive)
-    this.#kernel = new KernelView(drive, this.#names)
-    this.locks = drive.order.locksForMount()
+    this.#kernel = new KernelView(drive, this.#names, new HeldInodes(kept?.inodes))
+    this.#kept = kept && new KeptFiles(kept, { drive, names: this.#names, kernel: this.#kernel, handles: this.#handles, release: (fh) => void this.release(0, fh) })
+    const locks = drive.order.locksForMount()
+    this.locks = locks && (this.#kept?.recording(locks) ?? locks)
     this.#isWriteback = options.writeback ?? false
     this.#noAtime = options.noAtime ?? false
     this.#waitMs = options.timeout === undefined ? undefined : options.timeout * 1000
@@ -83,7 +89,8 @@ export class Filesystem implements Operations {
   init(notifier: Notifier | undefined): void {
     if (this.#wish) this.#drive.wishes.ofMounts.add(this.#wish)
     if (notifier?.addonReader) this.#addonReads = AddonReads.for(this.#drive, notifier.addonReader)
-    this.#kernel.start(notifier, Boolean(this.#drive.order.follower))
+    this.#kernel.start(notifier, Boolean(this.#drive.order.follower), this.#kept?.diverged)
+    this.#kept?.start()
   }
 
   /** The inode that the kernel means by a number. */
@@ -91,6 +98,7 @@ export class Filesystem implements Operations {
 
   async destroy(): Promise<void> {
     this.#kernel.close()
+    this.#kept?.close()
     if (this.#wish) this.#drive.wishes.ofMounts.delete(this.#wish)
     for (const sync of this.#syncs) sync.abort()
     this.#addonReads?.close()
@@ -140,6 +148,7 @@ export class Filesystem implements Operations {
 
   forget(node: number, nlookup: number): void {
     this.#kernel.forget(node, nlookup)
+    this.#kept?.forgot(node)
   }
 
   mknod(parent: number, name: Buffer, mode: number, rdev: number, umask: number, caller: Caller): Reply<Attr> {
@@ -193,6 +202,8 @@ export class Filesystem implements Operations {
   // --- attributes ---------------------------------------------------------
 
   getattr(node: number, fh: number | undefined, caller: Caller): Reply<Attr> {
+    if (fh !== undefined && this.#kept?.isFenced(fh)) return E.EIO
+    if (this.#kept?.isMisnamed(node)) return E.ESTALE
     const told = this.#kernel.ordered?.beforeWalk(caller.pid)
     if (told) return told.then(() => this.getattr(node, fh, caller))
     if (!this.#drive.files.find(this.#names.inodeOf(node))?.writers) this.#kernel.ends.refreshed(node)
@@ -200,6 +211,8 @@ export class Filesystem implements Operations {
   }
 
   setattr(node: number, set: SetAttr, caller: Caller): Reply<Attr> {
+    if (set.fh !== undefined && this.#kept?.isFenced(set.fh)) return E.EIO
+    if (this.#kept?.isMisnamed(node)) return E.ESTALE
     const ino = this.#names.inodeOf(node)
     const time = (t: SetAttr['atime']) => (t === 'now' ? this.#drive.clock.now() : t)
     const { mode, uid, gid, size } = set
@@ -234,6 +247,7 @@ export class Filesystem implements Operations {
         this.#kernel.ends.forget(node)
       }
       this.#kernel.changed(ino, size === undefined ? -1 : Math.min(size, before), 0, size !== undefined && size < before)
+      this.#kept?.changed(inode)
       if (size === undefined) this.#kernel.events.changed('attributes', ino)
       return this.#kernel.attr(inode, node)
     })
@@ -250,7 +264,7 @@ export class Filesystem implements Operations {
     if (!isXattrName(name)) return unknownName(name)
     if (isVirtualXattr(name)) return E.EPERM
     killSgid ??= !keeps(caller)(this.#drive.tree.get(ino)?.gid ?? 0)
-    return errno(this.#drive.posix.setXattr(ino, name, value, flags, killSgid), () => this.#kernel.changedXattr(ino))
+    return errno(this.#drive.posix.setXattr(ino, name, value, flags, killSgid), () => this.#changedXattr(ino))
   }
 
   getxattr(node: number, name: Buffer, _caller: Caller): Reply<Buffer> {
@@ -270,12 +284,18 @@ export class Filesystem implements Operations {
     const ino = this.#names.inodeOf(node)
     if (!isXattrName(name)) return unknownName(name)
     if (isVirtualXattr(name)) return E.EPERM
-    return errno(this.#drive.posix.setXattr(ino, name, null, 0, false), () => this.#kernel.changedXattr(ino))
+    return errno(this.#drive.posix.setXattr(ino, name, null, 0, false), () => this.#changedXattr(ino))
+  }
+
+  #changedXattr(ino: number): void {
+    this.#kernel.changedXattr(ino)
+    this.#kept?.changed(this.#drive.tree.get(ino))
   }
 
   // --- open files ---------------------------------------------------------
 
   open(node: number, flags: number, killSuidGid: boolean, caller: Caller): Reply<Opened> {
+    if (this.#kept?.isMisnamed(node)) return E.ESTALE
     const told = this.#kernel.ordered?.beforeOpen(this.#isCloseToOpen)
     return told ? told.then(() => this.#open(node, flags, killSuidGid, caller)) : this.#open(node, flags, killSuidGid, caller)
   }
@@ -339,6 +359,7 @@ export class Filesystem implements Operations {
   }
 
   release(_ino: number, fh: number): Reply<0> {
+    this.#kept?.released(fh)
     const handle = this.#handles.release(fh)
     if (handle) this.#drive.posix.release(handle.file, handle.mayWrite)
     if (handle?.mayWrite) this.#kernel.events.changed('closed', handle.file.inode.ino)
@@ -352,11 +373,14 @@ export class Filesystem implements Operations {
     if (handle) this.#drive.posix.release(handle.file, handle.mayWrite)
   }
 
-  read(ino: number, _fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]> {
+  read(ino: number, fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]> {
+    if (this.#kept?.isFenced(fh)) return E.EIO
     const { posix, reader } = this.#drive
     const content = () => {
       const file = this.#inode(ino)
-      return file && (posix.standIns.to.reading(file))
+      const shown = file && posix.standIns.to.reading(file)
+      if (shown !== file) this.#kept?.readsStandIn(fh)
+      return shown
     }
     const inode = content()
     if (!inode) return E.ENOENT
@@ -378,6 +402,7 @@ export class Filesystem implements Operations {
   }
 
   write(ino: number, fh: number, offset: number, data: Buffer, { killFor, appends = false, durably, answer }: Writing): Reply<0> {
+    if (this.#kept?.isFenced(fh)) return E.EIO
     if (durably && this.#handles.isDirect(fh)) {
       return Promise.resolve(this.write(ino, fh, offset, data, { killFor, appends })).then((errno) => errno || this.fsync(ino, fh, true, durably))
     }
@@ -428,6 +453,7 @@ export class Filesystem implements Operations {
   }
 
   fsync(ino: number, fh: number, _dataOnly: boolean, signal: Interrupt): Reply<0> {
+    if (this.#kept?.isFenced(fh)) return E.EIO
     const inode = this.#handles.file(fh)?.inode ?? this.#inode(ino)
     if (!inode) return E.ENOENT
     return this.#synced(signal, (wish) => this.#drive.posix.fsync(inode, wish, TRANSACTION_BYTES))
@@ -446,7 +472,8 @@ export class Filesystem implements Operations {
     return sync({ ...this.#wish, signal: waits.signal }).then(() => 0 as const).finally(() => this.#syncs.delete(waits))
   }
 
-  fallocate(ino: number, _fh: number, offset: number, length: number, mode: number, caller: Caller): Reply<0> {
+  fallocate(ino: number, fh: number, offset: number, length: number, mode: number, caller: Caller): Reply<0> {
+    if (this.#kept?.isFenced(fh)) return E.EIO
     const { files, space } = this.#drive
     const inode = this.#inode(ino)
     if (!inode) return E.ENOENT
@@ -464,19 +491,22 @@ export class Filesystem implements Operations {
     return punched || sized ? Promise.all([punched, sized]).then(() => this.#killed(inode, caller)) : this.#killed(inode, caller)
   }
 
-  lseek(ino: number, _fh: number, offset: number, whence: number): Reply<{ offset: number }> {
+  lseek(ino: number, fh: number, offset: number, whence: number): Reply<{ offset: number }> {
+    if (this.#kept?.isFenced(fh)) return E.EIO
     const inode = this.#inode(ino)
     if (!inode) return E.ENOENT
     if (whence !== SEEK_DATA && whence !== SEEK_HOLE) return E.EINVAL
     return this.#drive.posix.seek(inode, offset, whence === SEEK_DATA).then((o) => ({ offset: o }))
   }
 
-  copyFileRange(inoIn: number, _fhIn: number, offsetIn: number, inoOut: number, _fhOut: number, offsetOut: number, length: number, caller: Caller): Reply<{ bytes: number }> {
+  copyFileRange(inoIn: number, fhIn: number, offsetIn: number, inoOut: number, fhOut: number, offsetOut: number, length: number, caller: Caller): Reply<{ bytes: number }> {
+    if (this.#kept?.isFenced(fhIn) || this.#kept?.isFenced(fhOut)) return E.EIO
     const from = this.#inode(inoIn)
     const to = this.#inode(inoOut)
     if (!from || !to) return E.ENOENT
     return this.#drive.posix.copy(from, offsetIn, to, offsetOut, length).then(async (bytes) => {
       this.#kernel.changed(to.ino, offsetOut, bytes)
+      this.#kept?.changed(to)
       const errno = await this.#killed(to, caller)
       return errno === 0 ? { bytes } : errno
     })
@@ -571,7 +601,9 @@ export class Filesystem implements Operations {
     const appends = (flags & O_APPEND) !== 0 && mayWrite
     const directIo = appends && !this.#isWriteback && (this.#drive.isShared || this.#kernel.isWatched)
     const endsQuietly = !mayWrite && this.locks?.isLocked(this.#names.nodeOf(inode.ino)) === false
-    const fh = this.#handles.open({ file: this.#drive.files.open(inode, mayWrite), mayWrite, appends, isDirect: directIo })
+    const handle = { file: this.#drive.files.open(inode, mayWrite), mayWrite, appends, isDirect: directIo }
+    const fh = this.#handles.open(handle)
+    this.#kept?.opened(fh, this.#names.nodeOf(inode.ino), handle)
     this.#kernel.notifier?.readahead?.setShort(this.#drive.reader.prefetcher.wantsShortReads(inode))
     // Field by field: to copy an object takes as long as all the rest of an open.
     return { fh, directIo, keepCache: true, endsQuietly }

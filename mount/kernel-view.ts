@@ -31,7 +31,7 @@ type ViewedDrive = Pick<Drive, 'tasks' | 'posix' | 'tree' | 'order' | 'local'>
 
 export class KernelView {
   /** Lookups that the kernel has not yet forgotten. */
-  readonly held = new HeldInodes()
+  readonly held: HeldInodes
   readonly reads = new PendingReads()
   readonly grown = new GrownFiles()
   readonly ends = new BelievedEnds()
@@ -55,14 +55,15 @@ export class KernelView {
   #raised: MountEvents | undefined
   #unwatch = (): void => {}
 
-  constructor(drive: ViewedDrive, names: ShownNames) {
+  constructor(drive: ViewedDrive, names: ShownNames, held = new HeldInodes()) {
+    this.held = held
     this.#drive = drive
     this.#names = names
     this.events = drive.posix.watchers.eventsOf(() => this.#watcher)
   }
 
   /** Starts to follow changes that come from elsewhere: other devices, the command line, other mounts. */
-  start(notifier: Notifier | undefined, hasStrongOrder: boolean): void {
+  start(notifier: Notifier | undefined, hasStrongOrder: boolean, diverged?: Watcher['diverged']): void {
     const { posix } = this.#drive
     posix.holders.add(this.#holder)
     if (!notifier) return
@@ -101,6 +102,7 @@ export class KernelView {
         const node = this.#names.nodeOf(inode.ino)
         if (this.#blocks.isOutdated(inode) && this.#knows(node)) notifier.invalInode(node, -1, 0)
       },
+      diverged,
       told: () => notifier.drained(),
     }
     this.#unwatch = posix.watchers.add(this.#watcher)
@@ -110,6 +112,11 @@ export class KernelView {
     this.#drive.posix.holders.delete(this.#holder)
     this.#unwatch()
     this.#raised?.close()
+  }
+
+  /** Invalidates a name that changed before `start`. */
+  missed(parent: number, name: Buffer): void {
+    for (const dir of this.merged.nodes(parent)) if (this.#knows(dir)) this.notifier?.invalEntry(dir, name, () => false)
   }
 
   /** Whether a request comes from the thread that raises events. */

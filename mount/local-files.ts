@@ -8,6 +8,7 @@ import type { Anchors } from '../lib/local/anchors.js'
 import { INO_HIGH } from '../lib/tree/inode.js'
 import type { LockRequest, MountLocks } from '../lib/vfs/locks/mount-locks.js'
 import { Filesystem } from './filesystem.js'
+import type { KeptSide } from './kept/kept-files.js'
 import type {
   Attr,
   Caller,
@@ -51,8 +52,8 @@ export class LocalFiles implements Operations {
   readonly #to: Filesystem
   readonly #anchors: Anchors
 
-  constructor(drive: Drive, anchors: Anchors, { noAtime, writeback }: LocalOptions) {
-    this.#to = new Filesystem(drive, { noAtime, writeback })
+  constructor(drive: Drive, anchors: Anchors, { noAtime, writeback }: LocalOptions, kept?: KeptSide) {
+    this.#to = new Filesystem(drive, { noAtime, writeback }, kept)
     this.#anchors = anchors
     this.locks = renumberedLocks(this.#to.locks!)
   }
@@ -261,7 +262,8 @@ function renumberedLocks(locks: MountLocks): MountLocks {
   return {
     isLocked: (node) => locks.isLocked(inoOf(node)),
     test: (request, isWrite) => locks.test(own(request), isWrite),
-    lock: (request, ...how) => locks.lock(own(request), ...how),
+    lock: (request, mode, waits, onInterrupt, fh) =>
+      locks.lock(own(request), mode, waits, onInterrupt, fh && fh - FIRST_HANDLE),
     unlock: (request) => locks.unlock(own(request)),
     closed: (node, owner, isFlock) => locks.closed(inoOf(node), owner, isFlock),
   }

@@ -38,6 +38,18 @@ export class OpenHandles {
     return fh
   }
 
+  /** Keeps these numbers, which are in ascending order, for `restore`. Call it before the first `open`. */
+  reserve(numbers: readonly number[]): void {
+    for (const fh of numbers) {
+      while (this.#handles.length < fh) this.#free.push(this.#handles.push(undefined) - 1)
+      this.#handles.push(undefined)
+    }
+  }
+
+  restore(fh: number, handle: Handle): void {
+    this.#handles[fh] = handle
+  }
+
   release(fh: number): Handle | undefined {
     const handle = this.#handles[fh]
     if (!handle) return undefined

@@ -34,16 +34,18 @@ export class PastFiles {
   notifier: Notifier | undefined
   readonly #drive: PastDrive
   readonly #waitMs: number | undefined
-  readonly #nodes = new PastNodes()
+  readonly #nodes: PastNodes
   readonly #views = new BoundedMap<string, View>(MAX_VIEWS)
   readonly #handles = new Map<number, { view: View; content: ContentThen }>()
-  #nextHandle = 1
+  #nextHandle: number
   /** The directories whose listings the kernel has cached. */
   readonly #listed = new Set<number>()
   readonly #expiry: Alarm
 
-  /** `waitMs`: how long a read waits for content from other devices. */
-  constructor(drive: PastDrive, waitMs: number | undefined) {
+  /** `waitMs`: how long a read waits for content from other devices. The kernel may still have nodes and handles of each earlier `generation`. */
+  constructor(drive: PastDrive, waitMs: number | undefined, generation = 0) {
+    this.#nodes = new PastNodes(generation)
+    this.#nextHandle = generation * 2 ** 32 + 1
     this.#drive = drive
     this.#waitMs = waitMs
     this.#expiry = new Alarm(drive.timers)
@@ -141,7 +143,7 @@ export class PastFiles {
 
   read(fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer[]> {
     const handle = this.#handles.get(fh)
-    if (!handle) return E.EBADF
+    if (!handle) return E.EIO
     if (!this.#drive.pastFolders.reaches(handle.view.atMs)) return E.ESTALE
     const read = this.#drive.reader.startThen(handle.content, offset, size, this.#waitMs)
     if (!(read instanceof Reading)) return read
@@ -151,7 +153,7 @@ export class PastFiles {
 
   lseek(fh: number, offset: number, whence: number): Reply<{ offset: number }> {
     const content = this.#handles.get(fh)?.content
-    if (!content) return E.EBADF
+    if (!content) return E.EIO
     if (whence !== SEEK_DATA && whence !== SEEK_HOLE) return E.EINVAL
     if (offset < 0 || offset >= content.size) return E.ENXIO
     const { extents } = content

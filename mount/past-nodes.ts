@@ -27,7 +27,12 @@ export class PastNodes {
   readonly #slots = new BoundedMap<number, { view: View; incarnation: number }>(MAX_SLOTS, ({ view, incarnation }) =>
     view.slots.delete(incarnation),
   )
-  #count = 0
+  #count: number
+
+  /** Each `generation` starts with other slots than the previous ones, whose nodes are stale. */
+  constructor(generation = 0) {
+    this.#count = generation * MAX_SLOTS
+  }
 
   nodeOf(view: View, ino: number): number {
     const incarnation = Math.floor(ino / INO_HIGH)

@@ -11,6 +11,7 @@ import { DotDfs, isVirtual } from './dot-dfs.js'
 import * as E from './errno.js'
 import { Filesystem } from './filesystem.js'
 import { withCreatorAsUser, withIdMap } from './idmap.js'
+import type { KeptMount } from './kept/kept-mount.js'
 import { isLocal } from './local-files.js'
 import type {
   Attr,
@@ -30,8 +31,12 @@ import type {
 import { parseMountOptions, type MountOptions } from './options.js'
 
 /** The file system that a mount of `drive` shows. */
-export function operationsOf(drive: Drive, options: MountOptions = parseMountOptions([])): Operations {
-  const router = new Router(drive, options)
+export function operationsOf(
+  drive: Drive,
+  options: MountOptions = parseMountOptions([]),
+  kept?: KeptMount,
+): Operations {
+  const router = new Router(drive, options, kept)
   const mapped = drive.settings.get('owners') === 'keep' ? withCreatorAsUser : withIdMap
   return options.idMap ? mapped(router, drive.creator) : router
 }
@@ -43,10 +48,10 @@ class Router implements Operations {
   readonly #dotDfs: DotDfs
   readonly #folders: Drive['local']
 
-  constructor(drive: Drive, options: MountOptions) {
-    this.#shared = new Filesystem(drive, options)
-    this.#border = new Border(this.#shared, drive, options)
-    this.#dotDfs = new DotDfs(this.#shared, drive, options)
+  constructor(drive: Drive, options: MountOptions, kept: KeptMount | undefined) {
+    this.#shared = new Filesystem(drive, options, kept?.side('shared'))
+    this.#border = new Border(this.#shared, drive, options, kept)
+    this.#dotDfs = new DotDfs(this.#shared, drive, options, kept?.generation)
     this.#folders = drive.local
     this.locks = this.#shared.locks && routedLocks((node) => this.#of(node).locks!)
   }

@@ -61,6 +61,8 @@ export const LONG = new Set([
   'network/running-copy',
   'crash/kill',
   'sim/kills',
+  'crash/kept-mount',
+  'network/kept-mount',
 ])
 
 /** The system tests of the core, chosen by risk to data, plus a short test of each outside program and protocol. */

@@ -48,6 +48,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   { name: 'gc', arguments: '', group: 'maintenance', summary: 'free the disk space of deleted data', load: () => import('./gc.js') },
   { name: 'serve', arguments: '', group: 'service', summary: 'run the daemon in the foreground', load: () => import('./serve.js') },
   { name: 'service', arguments: '', group: 'service', summary: 'run the daemon as a systemd service', load: () => import('./service.js') },
+  { name: 'restart', arguments: '', group: 'service', summary: 'restart the daemon, and keep the drive mounted', load: () => import('./restart.js') },
   { name: 'stop', arguments: '', group: 'service', summary: 'unmount the drive and stop the daemon', load: () => import('./stop.js') },
   { name: 'http', arguments: '<action> [address]', group: 'service', summary: 'turn the HTTP server on or off', load: () => import('./http.js') },
   { name: 's3', arguments: '<action> [address]', group: 'service', summary: 'turn the S3 gateway on or off', load: () => import('./s3.js') },

@@ -25,7 +25,7 @@ import { addNetworkOptions } from '../network-options.js'
 import { writeJson } from '../output.js'
 import { freeFolder, freeStore } from '../recover.js'
 import { shellWord } from '../../lib/util/shell-word.js'
-import { isSupervisionOn } from '../supervision.js'
+import { awaitRestart, isSupervisionOn } from '../supervision.js'
 import { pathPastAutofs } from '../../mount/kernel/automount.js'
 import { refuseVanishedStore, rememberStore } from '../known-stores.js'
 import { sealOf } from '../../lib/keys/keyfile.js'
@@ -45,8 +45,8 @@ Files that are already in DIR are hidden while the drive is mounted, and the com
 A mount left behind by a crashed daemon is replaced. If the drive is already mounted on DIR with
 the given options, the command succeeds and changes nothing.
 
-If a daemon in the background crashes, is killed or freezes, it is restarted with its mounts and
-servers.`)
+If a daemon in the background crashes, is killed or freezes, it is restarted with its servers,
+and programs carry on in the same mounts.`)
     .addOption(cacheOption())
     .option('-f, --foreground', 'stay in the foreground; press Ctrl-C to unmount')
     .option('--no-supervise', 'if this command starts the daemon, do not restart it after a crash or a freeze')
@@ -78,6 +78,7 @@ async function mount(command: Command, context: Context, path: string, options: 
     return context.say(changes.length > 0 ? `Remounted ${path} with ${changes.join(', ')}.` : `Remounted ${path} with no changes.`)
   }
   if (options.fstab === 'check' && context.config.keyFile === undefined) await refuseVanishedStore(context.config.store)
+  await awaitRestart(context.config.store)
   await freeFolder(path)
   const isDriverMeant = command.getOptionValueSource('driver') === 'cli'
   const request: MountRequest = { dir: await canonicalDir(path), driver: options.driver, options: options.options, ...(isDriverMeant && { isDriverMeant }) }

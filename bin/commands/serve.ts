@@ -1,8 +1,10 @@
 import { rmdir } from 'node:fs/promises'
+import { resolve } from 'node:path'
 import { Option, type Command } from 'commander'
 import { Client } from '../../lib/client/client.js'
 import type { MountRequest } from '../../lib/client/mounting.js'
 import { canonicalDir, makeMountpoint } from '../../lib/service/mountpoint.js'
+import { isKept, mountKeeper } from '../../mount/kept/mount-keeper.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { runsAlready, serveHere, startDaemon, waitForForeground } from '../launch.js'
 import { confirmCacheLimit } from '../history-loss.js'
@@ -45,6 +47,8 @@ Examples:
 
 async function serve(context: Context, options: Options): Promise<number> {
   const { config } = context
+  // From now on, the time for which programs wait for this daemon is limited.
+  if (!options.fork) mountKeeper()
   if (config.isDefaultKept) context.notice(`serving the existing drive in ${config.store}; to give this folder its own drive, add DFS_STORE=.dfs to .env`)
   const running = await Client.connectAny(config.store).catch(() => undefined)
   await running?.close()
@@ -76,6 +80,8 @@ async function requestOf({ mount, options }: Options): Promise<{ request: MountR
     if (options) throw usage('-o requires --mount DIR')
     return undefined
   }
+  // A call on a mount that waits for this daemon would wait too.
+  if (isKept(resolve(mount))) return { request: { dir: resolve(mount), driver: 'kernel', options: options ?? [] }, isNewFolder: false }
   const dir = await canonicalDir(mount)
   return { request: { dir, driver: 'kernel', options: options ?? [] }, isNewFolder: await makeMountpoint(dir) }
 }

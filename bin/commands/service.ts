@@ -1,6 +1,8 @@
 import { userInfo } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { Option, type Command } from 'commander'
+import { Client } from '../../lib/client/client.js'
+import { within } from '../../lib/util/wait.js'
 import { DISCOVERIES, logPath } from '../../lib/config.js'
 import { fail } from '../../lib/errors.js'
 import { findUnit, install, planInstall, uninstall, unitOfStore, type Installed, type Plan } from '../../lib/service/systemd/install.js'
@@ -92,9 +94,10 @@ in the store.`)
     }))
   for (const verb of ['start', 'restart'] as const) {
     which(command.command(verb)).summary(verb === 'start' ? 'start the service' : 'restart the service')
-      .description(verb === 'start' ? 'Starts the service and waits until it is running.' : 'Stops the service and starts it again, for example after you have upgraded dfs.')
+      .description(verb === 'start' ? 'Starts the service and waits until it is running.' : 'Restarts the service while the drive stays mounted. Unlike `dfs restart`, it does not wait for locks: programs that hold one get errors on that file.')
       .action(on(async (context, unit) => {
         const systemd = await Systemd.reach(unit.scope, { toChange: true })
+        if (verb === 'restart' && unit.store) await leaveMounts(unit.store, (await systemd.state(unit.name)).pid)
         await systemd.start(unit.name, verb)
         tellState(context, unit, await systemd.settled(unit.name, PATIENCE_MS))
       }))
@@ -105,6 +108,13 @@ in the store.`)
       await (await Systemd.reach(unit.scope, { toChange: true })).stop(unit.name)
       context.say(`Stopped ${unit.name}. It starts again at the next ${unit.scope === 'system' ? 'boot' : 'login'}, or when you run dfs service start.`)
     }))
+}
+
+/** The signal from systemd would make the daemon unmount. It still does if the daemon is frozen, or cannot keep its mounts. */
+async function leaveMounts(store: string, pid: number | null): Promise<void> {
+  const daemon = await Client.connectAny(store).catch(() => undefined)
+  if (daemon?.pid === pid) await within(PATIENCE_MS, daemon.restart({ force: true }).catch(() => {}))
+  await daemon?.close()
 }
 
 function which(command: Command): Command {

@@ -8,6 +8,7 @@ import { run, type Context, type GlobalOptions } from '../context.js'
 import { addLeaveOptions, ended, leaving, onlyHereFields, tellOnlyHere, type LeaveFlags } from '../leave.js'
 import { onlyMount } from '../mount-hints.js'
 import { writeJson } from '../output.js'
+import { awaitRestart } from '../supervision.js'
 
 interface Options extends GlobalOptions, LeaveFlags { lazy?: boolean; json?: boolean }
 
@@ -32,6 +33,7 @@ Examples:
 
 async function unmount(context: Context, path: string, options: Options): Promise<void> {
   const { clearDeadMount, freeFolder } = await import('../recover.js')
+  await awaitRestart(context.config.store)
   await freeFolder(path)
   const dir = await canonicalDir(path)
   const daemon = await context.daemon()

@@ -494,6 +494,7 @@ export const OTHER_CALLS = {
   stop: { access: 'owner', survivesReopen: true, params: [leaveOptions], result: results.departure },
   setup: { access: 'owner', survivesReopen: true, params: [] },
   vacate: { access: 'owner', survivesReopen: true, params: [] },
+  restart: { access: 'owner', survivesReopen: true, params: [options({ force: flag })] },
   http: { access: 'owner', survivesReopen: true, params: [options(server)] },
   gateway: {
     access: 'owner',

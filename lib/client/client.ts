@@ -20,7 +20,7 @@ import { connect, type Connection } from './connection.js'
 import {
   encodeFrame, FrameReader, MAX_BATCH_ENTRIES, MAX_CALLS, MAX_VALUE_BYTES, unpackError, type Frame, packFile,
 } from './protocol.js'
-import { CALLS_VERSION, OlderDaemon } from './other-version.js'
+import { CALLS_VERSION, FIRST_WITH_RESTART, OlderDaemon } from './other-version.js'
 import type { HttpAnswer, HttpRequest } from './http-request.js'
 import type { MountAnswer } from './mounting.js'
 import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
@@ -50,7 +50,7 @@ type Forwarded = Exclude<MethodsWith<Call>, MethodsWith<{ access: 'process' }> |
 export interface Client extends Pick<Required<DriveApi>, Forwarded> {}
 
 /** What a client may do with a daemon of any version. These calls must never gain an argument. */
-export type AnyDaemon = Pick<Client, 'pid' | 'closed' | 'close' | 'stop' | 'mountpoints'>
+export type AnyDaemon = Pick<Client, 'pid' | 'closed' | 'close' | 'stop' | 'restart' | 'mountpoints'>
 
 export class Client implements DriveApi, TakesFiles, DigestsFiles {
   /** The daemon's process id. */
@@ -69,6 +69,7 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
     close: async (handle) => { if (!this.#end) await this.#invoke('close', handle) },
   })
   #end: DfsError | undefined
+  readonly #calls: number
   readonly #node: string | undefined
 
   /**
@@ -98,7 +99,8 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
     throw new OlderDaemon(connection.pid, connection.node)
   }
 
-  private constructor({ socket, pid, node }: Connection) {
+  private constructor({ socket, pid, node, calls }: Connection) {
+    this.#calls = calls
     this.#socket = socket
     this.#node = node
     this.pid = pid
@@ -219,6 +221,15 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
   /** As `stop`, for a successor that starts at once: it waits for no other device, and the mount points stay write-protected. */
   async vacate(): Promise<void> {
     await this.#invoke('vacate')
+  }
+
+  /**
+   * Ends the daemon, so that its supervisor or service starts the installed version under the same mounts. `closed` resolves when
+   * it has ended. MOUNTPOINT_BUSY if programs would get errors, unless `force`. EOPNOTSUPP if it would not come back.
+   */
+  async restart(options: { force?: boolean } = {}): Promise<void> {
+    if (this.#calls < FIRST_WITH_RESTART) throw new OlderDaemon(this.pid, this.#node)
+    await this.#invoke('restart', options)
   }
 
   /** May be called twice. */

@@ -6,13 +6,11 @@ import { fail, isDfsError } from '../errors.js'
 import { Client } from './client.js'
 import type { DriveFs } from '../node-fs/drive-fs.js'
 import { isNodeUrl } from './node.js'
-import { StateFile } from './daemon-state.js'
+import { connectAfterRestart } from './await-restart.js'
 
 /** How long to wait for each program that holds the store's lock. Most finish soon; one that does not is reported. */
 const LOCKED_TIMEOUT_MS = 3000
 const RETRY_INTERVAL_MS = 50
-/** How long to wait for a daemon that is being restarted. Opening the store here would keep it from starting. */
-const RESTART_MS = 15_000
 
 export interface ConnectedDrive extends DriveApi {
   /** The drive with the functions of node:fs/promises. */
@@ -55,14 +53,9 @@ export async function connect(
 async function connectStore(storeDir: string, passphrase: ConnectOptions['passphrase']): Promise<ConnectedDrive> {
   let deadlineMs = Infinity
   let holder = ''
-  const restartedMs = performance.now() + RESTART_MS
-  for (;;) {
-    const client = await Client.connect(storeDir)
+  for (let isFirst = true; ; isFirst = false) {
+    const client = await (isFirst ? connectAfterRestart(storeDir) : Client.connect(storeDir))
     if (client) return client
-    if (performance.now() < restartedMs && typeof new StateFile(storeDir).read()?.keeper === 'number') {
-      await sleep(RETRY_INTERVAL_MS)
-      continue
-    }
     // Imported lazily, because loading it takes longer than a call to a daemon.
     const { openStore } = await import('../open-store.js')
     try {

@@ -21,6 +21,8 @@ export interface DaemonState {
   mounts: MountRequest[]
   servers: HttpRequest[]
   running: Task[]
+  /** The daemon has been asked to restart, and its successor is not ready yet. */
+  isRestarting?: boolean
 }
 
 export class StateFile {

@@ -9,6 +9,7 @@ import { DfsError } from '../errors.js'
  * of a result that a client relies on.
  */
 export const CALLS_VERSION = 8
+export const FIRST_WITH_RESTART = 8
 
 /** The daemon's calls version is lower than this client's. `node` is the address of a remote node. */
 export class OlderDaemon extends DfsError {

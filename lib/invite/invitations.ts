@@ -72,11 +72,7 @@ export class Invitations implements InvitationsApi {
     const { network } = connection
     const status = await network?.status()
     if (!network || !status) throw offline()
-    if (isProgramReplaced())
-      throw fail(
-        'EOPNOTSUPP',
-        'dfs was upgraded while the daemon was running; restart it with dfs stop and dfs mount, or with dfs service restart',
-      )
+    if (isProgramReplaced()) throw fail('EOPNOTSUPP', 'dfs was upgraded while the daemon was running; run dfs restart')
     const { Inviter } = await import('./inviter.js')
     if (this.#isClosed) throw offline()
     this.#makeRoom()

@@ -148,6 +148,12 @@ export async function sealOf(path: string): Promise<{ isSealed: boolean; keyring
   return { isSealed: sealed !== undefined, keyring, awaitsKeyring: awaitsKeyring === true && sealed === undefined }
 }
 
+/** Changes with the passphrase. Undefined if there is none, or if the keyring has it. */
+export async function passphraseSalt(path: string): Promise<string | undefined> {
+  const { kdf, keyring } = await readKeyFile(path)
+  return keyring === undefined ? kdf?.salt : undefined
+}
+
 export async function setAwaitsKeyring(path: string, awaits: boolean): Promise<void> {
   await rewrite(path, ({ awaitsKeyring: _, ...file }) => awaits ? { ...file, awaitsKeyring: true } : file)
 }

@@ -1,6 +1,7 @@
 /** Locks and views of open files, for a drive whose changes are merged (docs/reference/locks.md). */
 import { Places } from '../offline-work/places.js'
 import type { Inode } from '../tree/inode.js'
+import { Interim } from '../vfs/interim.js'
 import { DeviceLocks } from '../vfs/locks/device-locks.js'
 import type { Delegations } from '../vfs/locks/delegations.js'
 import type { MountLocks } from '../vfs/locks/mount-locks.js'
@@ -12,13 +13,15 @@ import { OrderServices, type OrderHost } from './order-services.js'
 export class CausalServices extends OrderServices {
   override readonly views: FileViews
   override readonly delegations: Delegations
-  readonly #locks: DeviceLocks
+  override readonly deviceLocks: DeviceLocks
+  override readonly interim: Interim
 
   constructor(host: OrderHost, engine: CausalEngine) {
     super(host)
-    this.views = new FileViews(host, engine, (device) => this.#locks.mayBeUsing(device))
-    this.#locks = new DeviceLocks(host, this.views)
-    this.delegations = this.#locks.delegations
+    this.views = new FileViews(host, engine, (device) => this.deviceLocks.mayBeUsing(device))
+    this.deviceLocks = new DeviceLocks(host, this.views)
+    this.delegations = this.deviceLocks.delegations
+    this.interim = new Interim(host)
     host.posix.views.bind(this.views)
     // Equal items that were trashed under one name came from different paths.
     const isNamesake = (copy: Inode): boolean => new Places(host.replica.tree).isNamesakeInCan(copy)
@@ -26,14 +29,15 @@ export class CausalServices extends OrderServices {
   }
 
   override start(): void {
+    this.interim.start()
     this.views.start()
   }
 
   override exclusively<T>(folder: Inode, change: () => T): T | Promise<Awaited<T>> {
-    return this.#locks.exclusively(folder, change)
+    return this.deviceLocks.exclusively(folder, change)
   }
 
   override locksForMount(): MountLocks {
-    return this.#locks.forMount()
+    return this.deviceLocks.forMount()
   }
 }

@@ -17,7 +17,8 @@ import type { Retention } from '../history/retention.js'
 import type { Database } from '../store/index/database.js'
 import type { Inode } from '../tree/inode.js'
 import type { Lifetime } from '../util/lifetime.js'
-import type { DeviceLocksHost } from '../vfs/locks/device-locks.js'
+import type { Interim, InterimHost } from '../vfs/interim.js'
+import type { DeviceLocks, DeviceLocksHost } from '../vfs/locks/device-locks.js'
 import type { Delegations } from '../vfs/locks/delegations.js'
 import type { MountLocks } from '../vfs/locks/mount-locks.js'
 import type { Posix } from '../vfs/posix.js'
@@ -31,6 +32,7 @@ import type { MakeSequencer, Quorum, QuorumHost } from './quorum.js'
 /** The disk, metadata and content layers. */
 export type OrderHost = FileViewsHost &
   DeviceLocksHost &
+  InterimHost &
   NotaryHost &
   QuorumHost &
   RaftHost & {
@@ -65,6 +67,10 @@ export class OrderServices {
   readonly views: FileViews | undefined
   /** Passes locks from device to device, on drives where each device grants its own. */
   readonly delegations: Delegations | undefined
+  /** Grants the locks on those drives. */
+  readonly deviceLocks: DeviceLocks | undefined
+  /** Lets mounts outlive the process. Absent with strong order. */
+  readonly interim: Interim | undefined
   /** Locks that hold on all devices, whichever of them are connected. */
   readonly strictLocks: FileLocks | undefined
   /** Receives the decisions of a quorum. */

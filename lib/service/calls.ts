@@ -31,9 +31,10 @@ export interface ServiceApi {
   unmounted(dir: string): Promise<void>
   /** Of the drive, with what the daemon knows of itself. */
   status(): Promise<DriveStatus>
-  /** These four are absent where only tokens are served. */
+  /** These five are absent where only tokens are served. */
   setup?(): Promise<DaemonSetup | undefined>
   vacate?(): Promise<void>
+  restart?(options: { force?: boolean }): Promise<void>
   mountpoints?(): { dir: string }[]
   alerts?(isTest: boolean): Promise<AlertsReport> | undefined
   http(request: HttpRequest): Promise<HttpAnswer>
@@ -225,6 +226,7 @@ const HANDLERS: Partial<Handlers> & Pick<Handlers, Exclude<keyof typeof OTHER_CA
   stop: ({ service }, { notices: _, ...options }) => service.stop(options),
   setup: async ({ service }) => service.setup?.(),
   vacate: async ({ service }) => service.vacate?.(),
+  restart: async ({ service }, options) => service.restart?.(options),
   http: ({ service }, request) => service.http(request),
   gateway({ service }, request) {
     const kind = SERVERS.find((one) => one === request.kind)

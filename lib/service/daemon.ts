@@ -26,6 +26,7 @@ import { runningProgram } from '../util/program.js'
 import type { DaemonLog } from './log.js'
 import { isAny, Leaving } from './leaving.js'
 import { heldText, Mounts, type Mount, type Mounter } from './mounts.js'
+import { pauseForRestart } from './restart.js'
 import { whileWriting } from './writing.js'
 import type { MountAnswer } from '../client/mounting.js'
 import { channelsOf, FOREIGN_COMMAND, readSettings } from '../alerts/settings.js'
@@ -55,8 +56,8 @@ export interface DaemonOptions {
   lifetime: 'while-mounted' | 'until-stopped'
   /** How it was told to meet other devices. Without it, no service can take its place. */
   network?: NetworkConfig
-  /** Closes the drive that has stopped, and opens its store again. Without it such a store ends the daemon. */
-  reopen?: () => Promise<{ drive: DriveApi; mounter: Mounter }>
+  /** Closes the drive that has stopped, and opens its store again. Without it such a store ends the daemon. `connect` starts its network. */
+  reopen?: () => Promise<{ drive: DriveApi; mounter: Mounter; connect?: () => Promise<unknown> }>
   /** What programs have written and the disk does not have yet; without it no progress of that is told. */
   dirtyBytes?: () => number
   /** While it ends without a command that waits for it. */
@@ -72,8 +73,10 @@ export interface DaemonOptions {
   onMounts?: () => void
   /** The mounts or servers that a successor would have to start have changed. */
   onServed?: (served: { mounts: MountRequest[] } | { servers: HttpRequest[] }) => void
+  /** Throws if nothing would start the daemon again. Without it, there is no restart. */
+  checkRestart?: () => Promise<void>
   /** It ends from now on. `failure` is absent if it was asked to. */
-  onStopping?: (failure: unknown) => void
+  onStopping?: (failure: unknown, isRestart: boolean) => void
   /** Starts the HTTP server; without it there is none to be had. */
   startHttp?: (daemon: Daemon, address: string, settings: ServerSettings, kind: ServerKind) => Promise<SideServer>
   /** A command has turned a server on. */
@@ -107,6 +110,7 @@ export class Daemon implements ServiceApi {
   #state: 'running' | 'reopening' | 'stopping' | 'stopped' = 'running'
   #reopening: Promise<void> | undefined
   #reopenedAt = -Infinity
+  #inheriting: Promise<void> | undefined
   readonly #leaving: Leaving
   /** A command ends it: what is wanted from now on is another daemon's. */
   #isEnding = false
@@ -233,22 +237,56 @@ export class Daemon implements ServiceApi {
     }
   }
 
+  /** Continues the mounts that were kept for this daemon. Call it right after `start`, before other devices can ask for locks. */
+  inheritMounts(): Promise<void> {
+    return (this.#inheriting ??= this.#mounts.inherit())
+  }
+
+  /** See Client.restart. */
+  async restart({ force = false }: { force?: boolean }): Promise<void> {
+    const { checkRestart } = this.#options
+    if (!checkRestart) throw fail('EOPNOTSUPP', 'this daemon cannot be restarted')
+    await checkRestart()
+    await this.#inheriting
+    await this.#mounts.settled()
+    // It stays if what was written cannot be saved, and programs need not wait for most of that.
+    if (!force) await this.drive.sync()
+    this.#check()
+    this.#isEnding = true
+    const mounts = this.#mounts.all()
+    await pauseForRestart(mounts, this.#mounts.mounter, force).finally(() => (this.#isEnding = false))
+    if (this.#state !== 'running') for (const { mounted } of mounts) mounted.kept?.resume()
+    this.#check()
+    void this.shutdown('restarting', undefined, { staysCovered: true, keepsMounts: true, isRestart: true })
+  }
+
   /** Replaces the mounts that a daemon has left when it died. Throws if that leaves this one without a purpose. */
   async resumeMounts(requests: readonly MountRequest[]): Promise<void> {
     const left = await this.#mounts.renewed(requests)
     this.#check()
-    await this.#remount(left.filter(({ dir }) => !this.#mounts.places.some((place) => place.dir === dir)))
+    await this.#remount(left)
     this.#endIfUnused()
   }
 
   async #remount(wanted: readonly MountRequest[], isAfterFault = true): Promise<void> {
-    const failure = await this.#mounts.remount(wanted, { keepsNested: isAfterFault })
+    const missing = wanted.filter(({ dir }) => !this.#mounts.places.some((place) => place.dir === dir))
+    const failure = await this.#mounts.remount(missing, { keepsNested: isAfterFault })
     if (failure && this.#mounts.size === 0 && this.#options.lifetime === 'while-mounted') throw failure
   }
 
   /** Ends all sessions at once. The dead mounts stay, so that programs get errors and cannot write into the folders. */
   abortMounts(): void {
     for (const { mounted } of this.#mounts.all()) mounted.abort()
+  }
+
+  /** As `abortMounts`, but the mounts that can be kept wait for the next session. */
+  leaveMounts(): void {
+    for (const mount of this.#mounts.all()) {
+      const { mounted } = mount
+      mount.isHandedOver = mounted.kept !== undefined
+      if (mounted.kept) mounted.kept.leave()
+      else mounted.abort()
+    }
   }
 
   async #endHttp(kind: ServerKind): Promise<void> {
@@ -267,6 +305,7 @@ export class Daemon implements ServiceApi {
     this.#check()
     const wasLeaving = this.#leaving.stay()
     try {
+      await this.#inheriting
       return await this.#mounts.mount(request)
     } finally {
       if (wasLeaving) this.#endIfUnused()
@@ -345,18 +384,18 @@ export class Daemon implements ServiceApi {
   /**
    * The drive cannot go on: opens its store again and mounts it where it was. Once; when that fails, or was done a
    * moment ago, the daemon ends with `cause`. `isContained`: the cause is a task, which is suspended if it keeps failing, so that
-   * there is no such limit. Never throws.
+   * there is no such limit. `keepsMounts`: the disk is not at fault, so programs may go on with what they have open. Never throws.
    */
-  async recover(cause: unknown, { isContained = false } = {}): Promise<void> {
+  async recover(cause: unknown, { isContained = false, keepsMounts = false } = {}): Promise<void> {
     if (this.#state !== 'running') return
     const { log, reopen, now = () => performance.now() } = this.#options
     if (!reopen || (!isContained && now() - this.#reopenedAt < REOPEN_AGAIN_MS)) {
-      return this.shutdown(reopen ? 'the store failed again shortly after it was reopened' : 'the store failed', cause)
+      return this.shutdown(reopen ? 'the store failed again shortly after it was reopened' : 'the store failed', cause, { keepsMounts })
     }
     log.line('the store failed; reopening it')
     // Also before: the next failure may be reported before this call continues.
     if (!isContained) this.#reopenedAt = now()
-    await this.#openAgain(cause)
+    await this.#openAgain(cause, keepsMounts)
     if (!isContained) this.#reopenedAt = now()
   }
 
@@ -367,9 +406,9 @@ export class Daemon implements ServiceApi {
     await this.#openAgain(undefined)
   }
 
-  async #openAgain(cause: unknown): Promise<void> {
+  async #openAgain(cause: unknown, keepsMounts = false): Promise<void> {
     this.#state = 'reopening'
-    this.#reopening = this.#reopen(this.#options.reopen!, cause !== undefined).then(() => {
+    this.#reopening = this.#reopen(this.#options.reopen!, cause !== undefined, keepsMounts).then(() => {
       this.#reopening = undefined
       this.#tellMounts()
     }, (error: unknown) => {
@@ -381,7 +420,7 @@ export class Daemon implements ServiceApi {
     await this.#reopening
   }
 
-  async #reopen(reopen: NonNullable<DaemonOptions['reopen']>, isAfterFault: boolean): Promise<void> {
+  async #reopen(reopen: NonNullable<DaemonOptions['reopen']>, isAfterFault: boolean, keepsMounts: boolean): Promise<void> {
     // Whoever waited for what failed is told first.
     await new Promise((resolve) => setImmediate(resolve))
     this.#leaving.stay()
@@ -391,26 +430,29 @@ export class Daemon implements ServiceApi {
     await this.#mounts.look()
     const wanted = await this.#mounts.renewed(this.#mounts.requests)
     const all = this.#mounts.all().reverse()
-    this.abortMounts()
+    if (keepsMounts) this.leaveMounts()
+    else this.abortMounts()
     await this.#control?.reset()
     for (const server of this.#servers.values()) server.reset?.()
     await Promise.all(all.map((m) => m.over))
-    const { drive, mounter } = await reopen()
+    const { drive, mounter, connect } = await reopen()
     this.#drive = drive
     this.#mounts.mounter = mounter
+    await this.#mounts.inherit()
+    await connect?.()
     this.#state = 'running'
     await this.#remount(wanted, isAfterFault)
     this.#options.log.line('store reopened')
     if (all.length > 0) this.#endIfUnused()
   }
 
-  /** Ends whatever is going on: for signals, and for a store that cannot go on. `staysCovered`: see abortMounts. `staysProtected`: see Mounted.keepProtected. Never throws; see `closed`. */
-  async shutdown(why: string, failure?: unknown, { staysCovered = failure !== undefined, staysProtected = false } = {}): Promise<void> {
+  /** Ends whatever is going on: for signals, and for a store that cannot go on. `staysCovered`: see abortMounts. `staysProtected`: see Mounted.keepProtected. `keepsMounts`: see leaveMounts. Never throws; see `closed`. */
+  async shutdown(why: string, failure?: unknown, { staysCovered = failure !== undefined, staysProtected = false, keepsMounts = false, isRestart = false } = {}): Promise<void> {
     while (this.#reopening) await this.#reopening
     if (this.#state !== 'running') return this.closed.catch(() => {})
     this.#state = 'stopping'
     this.#options.log.line(`daemon stopping: ${why}`)
-    this.#options.onStopping?.(failure)
+    this.#options.onStopping?.(failure, isRestart)
     let error = failure
     const step = async (name: string, action: () => Promise<unknown> | undefined) => {
       try {
@@ -425,9 +467,10 @@ export class Daemon implements ServiceApi {
     await this.#writing(onProgress, async () => {
       await this.#mounts.settled()
       if (staysProtected) for (const { mounted } of this.#mounts.all()) mounted.keepProtected?.()
-      if (staysCovered) this.abortMounts()
+      if (keepsMounts) this.leaveMounts()
+      else if (staysCovered) this.abortMounts()
       await Promise.all(this.#mounts.all().map((mount) => step(`unmounting ${mount.request.dir}`, () => (staysCovered ? within(GRACE_MS, mount.over) : this.#force(mount)))))
-      if (!this.#leaving.isDone && error === undefined) await this.#leaving.give(this.drive, { onProgress })
+      if (!this.#leaving.isDone && error === undefined && !isRestart) await this.#leaving.give(this.drive, { onProgress })
       await step('stopping the HTTP, S3 and WebDAV servers', () => this.#httpTurn.then(() => Promise.all([...this.#servers.keys()].map((kind) => this.#endHttp(kind)))))
       await step('finishing pending calls', () => this.#control && within(CALLS_MS, this.#control.quiesce()))
       await step('closing the drive', () => this.drive.close())
@@ -477,5 +520,8 @@ export class Daemon implements ServiceApi {
     }
     await within(GRACE_MS, mount.over)
     mounted.abandon()
+    // Programs that have not let go must not wait for a successor.
+    if (mounted.kept && this.#mounts.all().includes(mount)) mounted.abort()
+    if (mounted.kept) await within(GRACE_MS, mount.over)
   }
 }

@@ -134,15 +134,15 @@ async function launch(options: LaunchOptions): Promise<{ pid: number; created: b
   const log = foreground ? 'inherit' : openLog(store)
   const saidBefore = typeof log === 'number' ? fstatSync(log).size : undefined
   const daemon = [process.execPath, ...process.execArgv, ...knownFlags(HEAP_FLAGS), options.script, store]
-  const { command: [program, ...args], env } = options.isSupervised ? supervised(store, daemon) : { command: daemon, env: {} }
+  const { command: [program, ...args], env, fds } = options.isSupervised ? supervised(store, daemon) : { command: daemon, env: {}, fds: [] }
   const child = spawn(program!, args, {
     // Its own session: ctrl-C reaches the command alone, which then ends the daemon in order.
     detached: true,
     cwd: programFolder(),
-    stdio: ['pipe', foreground ? 'inherit' : log, log, 'pipe'],
+    stdio: ['pipe', foreground ? 'inherit' : log, log, 'pipe', ...fds],
     env: { ...localEnvironment(process.env, options.mount?.dir), ...env, UV_THREADPOOL_SIZE: process.env.UV_THREADPOOL_SIZE ?? POOL_THREADS },
   })
-  if (typeof log === 'number') closeSync(log)
+  for (const fd of [log, ...fds]) if (typeof fd === 'number') closeSync(fd)
   const abort = () => child.kill('SIGTERM')
   options.signal.addEventListener('abort', abort)
   try {

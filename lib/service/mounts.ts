@@ -19,6 +19,8 @@ import { readMountTable } from '../util/mount-table.js'
 /** lib/ does not depend on FUSE: the code that starts the daemon provides this. */
 export interface Mounter {
   mount(request: MountRequest): Promise<Mounted>
+  /** Calls `serve` with the requests that continue the mounts which an earlier session has left, and ends the others. */
+  inherit?(serve: (requests: MountRequest[]) => Promise<unknown>): Promise<void>
   /** The processes with open files or a working directory below `dir`. Other users of the mount have no `pid`. */
   holders(dir: string): Promise<{ pid?: number; command: string }[]>
   /**
@@ -52,6 +54,16 @@ export interface Mounted {
    * `closed` has settled.
    */
   abort(): void
+  /** Present if the mount can outlive this daemon. */
+  kept?: {
+    /** The open files on which programs would get errors afterwards, with the processes that have locked them. */
+    atRisk(): { name: string; pids: number[] }[]
+    /** Lets new requests wait. Resolves when the others have been answered, or after a few seconds. */
+    pause(): Promise<void>
+    resume(): void
+    /** Ends the session. Programs wait for the next one, except those whose requests were in progress. */
+    leave(): void
+  }
   /** Leaves the folder write-protected when this mount ends, because the drive is expected back. */
   keepProtected?(isKept?: boolean): void
   /** major:minor of the mounted file system, if it has a device number. */
@@ -70,6 +82,8 @@ export interface Mount {
   readonly over: Promise<void>
   /** The caller that unmounted it awaits `over`, and handles what follows. */
   isAwaited: boolean
+  /** A later session is to continue it. */
+  isHandedOver?: boolean
 }
 
 export interface MountsOptions {
@@ -180,13 +194,25 @@ export class Mounts {
     return failure
   }
 
+  /** Continues the mounts that an earlier session has left. One that fails stays dead, for `remount`. */
+  async inherit(): Promise<void> {
+    const { log } = this.#options
+    await this.mounter.inherit?.(async (requests) => {
+      for (const request of requests)
+        await this.#turn(request.dir, () => this.#mount(request, 'kept the mount')).catch((error: unknown) =>
+          log.fault(`keeping the mount at ${request.dir}`, error),
+        )
+    })
+    await this.look()
+  }
+
   /** Applies Mounter.renewed to each request, and leaves out those that have been unmounted. */
   async renewed(requests: readonly MountRequest[]): Promise<MountRequest[]> {
     const all = await Promise.all(requests.map(async (request) => this.mounter.renewed?.(request) ?? request))
     return all.filter((request) => request !== undefined)
   }
 
-  async #mount(request: MountRequest): Promise<Mount> {
+  async #mount(request: MountRequest, verb = 'mounted'): Promise<Mount> {
     const { dir, driver } = request
     const { log, onChange } = this.#options
     const mounted = await this.mounter.mount(request)
@@ -196,7 +222,7 @@ export class Mounts {
         this.#all.delete(mount)
         this.#covered.delete(mount)
         this.#warn(dir)
-        log.line(`unmounted from ${dir}`)
+        log.line(mount.isHandedOver ? `left the mount at ${dir} in place` : `unmounted from ${dir}`)
         onChange(mount)
       })
     const mount: Mount = { state: 'mounted', request, mounted, over, isAwaited: false }
@@ -205,7 +231,7 @@ export class Mounts {
     for (const path of request.nested ?? []) this.#lostMounts.add(path)
     const { count } = mounted.hidden ?? { count: 0 }
     log.line(
-      `mounted at ${dir} (${driver})${count > 0 ? `, which hides ${count} ${count === 1 ? 'entry' : 'entries'} in the underlying folder` : ''}`,
+      `${verb} at ${dir} (${driver})${count > 0 ? `, which hides ${count} ${count === 1 ? 'entry' : 'entries'} in the underlying folder` : ''}`,
     )
     this.#warn(dir)
     onChange()

@@ -7,6 +7,7 @@ import { FaultLog, type TracedFault } from '../faults/fault-log.js'
 import { StateFile, type DaemonState } from '../client/daemon-state.js'
 import type { Supervision } from '../client/supervisor.js'
 import { readNote } from '../util/note-file.js'
+import { orElse } from '../util/processes.js'
 
 /** After these errors, another attempt would fail in the same way. */
 const LASTING: readonly DfsErrorCode[] = [
@@ -24,14 +25,15 @@ export class Succession {
   readonly #store: string
   readonly #file: StateFile
   readonly #supervision: Supervision | undefined
-  readonly #keeper: DaemonState['keeper'] | undefined
+  /** What starts the next daemon. */
+  readonly keeper: DaemonState['keeper'] | undefined
   #own: DaemonState | undefined
 
   constructor(store: string, supervision: Supervision | undefined, isService = false) {
     this.#supervision = supervision
     this.#store = store
     this.#file = new StateFile(store)
-    this.#keeper = this.#supervision?.pid ?? (isService ? 'systemd' : undefined)
+    this.keeper = this.#supervision?.pid ?? (isService ? 'systemd' : undefined)
     const former = this.#file.read()
     const isAlive = former && former.pid !== process.pid && readNote(`/proc/${former.pid}/cmdline`) !== ''
     this.former = isAlive || (former?.keeper === 'systemd' && !isService) ? undefined : former
@@ -44,7 +46,7 @@ export class Succession {
 
   /** Returns the fault that ended the former daemon. One that was killed could not record it, so this call does. */
   noteDeath(): TracedFault | undefined {
-    if (!this.former) return undefined
+    if (!this.former || this.former.isRestarting) return undefined
     const { pid, running } = this.former
     const log = new FaultLog(this.#store)
     const status = this.#supervision?.lastStatus ?? 0
@@ -63,8 +65,9 @@ export class Succession {
     // The former daemon has died together with its supervisor.
     if (this.#file.exists && !this.#file.read() && !this.former)
       log.add({ cause: 'died', detail: 'with its supervisor', tasks: [], isFatal: true, stack: [] })
-    if (this.#keeper === undefined) return this.#file.remove()
-    this.#own = { mounts: [], servers: [], ...this.former, keeper: this.#keeper, pid: process.pid, running: [] }
+    this.#dismissFormerSupervisor()
+    if (this.keeper === undefined) return this.#file.remove()
+    this.#own = { mounts: [], servers: [], ...this.former, keeper: this.keeper, pid: process.pid, running: [] }
     this.update({})
     // Noting every task would keep an idle disk awake, so it starts only after a death without a known cause.
     if (log.status().recent.some(({ cause }) => ['killed', 'crash', 'died'].includes(cause))) this.#noteTasks()
@@ -76,7 +79,7 @@ export class Succession {
 
   /** No daemon is to take the place of this one. */
   end(): void {
-    if (this.#own || (this.former && this.former.keeper === this.#keeper)) this.#file.remove()
+    if (this.#own || (this.former && this.former.keeper === this.keeper)) this.#file.remove()
   }
 
   /** Records why a restart has failed. The supervisor tries again unless that is hopeless. */
@@ -84,6 +87,13 @@ export class Succession {
     const trace = isDfsError(error) ? { ...traceOf(error), detail: error.code } : traceOf(error)
     new FaultLog(this.#store).add({ cause: 'startup', tasks: [], isFatal: false, ...trace })
     if (isDfsError(error) && LASTING.includes(error.code)) this.end()
+  }
+
+  /** Its mounts would make programs wait, and could not be replaced. */
+  #dismissFormerSupervisor(): void {
+    const pid = this.former?.keeper
+    if (typeof pid !== 'number' || pid === this.keeper) return
+    for (const signal of ['SIGTERM', 'SIGCONT']) orElse(false, () => process.kill(pid, signal))
   }
 
   #noteTasks(): void {

@@ -26,8 +26,7 @@ export function installationProblem(error: unknown, root = packageRoot()): strin
 
 export function problemIn(text: string, root = packageRoot(), glibc = glibcVersion): string | undefined {
   if (!NOT_BUILT.test(text) && !MISSING.test(text)) return undefined
-  if (isProgramReplaced())
-    return 'dfs was upgraded while the daemon was running; restart it with dfs stop and dfs mount, or with dfs service restart'
+  if (isProgramReplaced()) return 'dfs was upgraded while the daemon was running; run dfs restart'
   const [, needed, file = ''] = /version `(GLIBC\w*_[\d.]+)' not found(?: \(required by (.*)\))?/.exec(text) ?? []
   if (needed) {
     const present = glibc()

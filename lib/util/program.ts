@@ -61,9 +61,7 @@ export async function compareProgram<S extends { warnings?: string[] }>(status: 
   return { ...rest, warnings: [...(status.warnings ?? []), OTHER_PROGRAM] } as unknown as S
 }
 
-const OTHER_PROGRAM =
-  'the daemon is running a different version of dfs than this command; ' +
-  'to restart it, run dfs stop and then dfs mount again, or dfs service restart if it is a service'
+const OTHER_PROGRAM = 'the daemon is running a different version of dfs than this command; run dfs restart'
 
 function names(): string[] {
   return FOLDERS.flatMap((folder) =>

@@ -11,6 +11,12 @@ import type { Tasks } from '../faults/tasks.js'
 /** Longest wait for kernel cache invalidation after an API call. */
 const TOLD_MS = 500
 
+/** A view (views/file-view.ts), as far as it makes programs see something other than the tree. */
+export interface Diverging {
+  /** The inodes and names that are affected. The first name is the one by which programs know the main file. */
+  readonly divergence: { inos: number[]; places: { dir: number; name: Buffer }[] } | undefined
+}
+
 /** A consumer that caches the drive's state, such as a mount. */
 export interface Watcher {
   /**
@@ -30,6 +36,8 @@ export interface Watcher {
   flushed?(inode: Inode): void
   /** Describes the changes for programs that watch folders. Called after the other notifications about them. */
   happened?: ((events: readonly TreeEvent[]) => void) | undefined
+  /** The view's divergence may have changed. */
+  diverged?: ((view: Diverging) => void) | undefined
   /** If present, the watcher needs to hear only of these inodes, and of the entries of these directories. */
   knows?(ino: number): boolean
   /** The drive is being closed. */
@@ -88,6 +96,10 @@ export class Watchers {
 
   close(): void {
     for (const w of this.#all) w.ended?.()
+  }
+
+  diverged(view: Diverging): void {
+    for (const w of this.#all) w.diverged?.(view)
   }
 
   flushed(inode: Inode, isRetimed = false): void {

@@ -126,7 +126,7 @@ async function heldBy(pid: number): Promise<Set<number>> {
  * Opens the file that aborts the connection when written to. It belongs to the user who mounted. Root can open it even
  * if the control file system is not mounted.
  */
-async function openAbort(connection: number): Promise<number | undefined> {
+export async function openAbort(connection: number): Promise<number | undefined> {
   const open = (dir: string) => {
     try {
       return openSync(join(dir, String(connection), 'abort'), constants.O_WRONLY)

@@ -7,6 +7,8 @@ import { Init, Init2, MAX_WRITE, VERSION_MAJOR, VERSION_MINOR, getInit, putInit 
  * - AUTO_INVAL_DATA: we say what changed, the kernel need not guess from mtimes;
  * - POSIX_LOCKS, FLOCK_LOCKS, unless `locks` says that the file system keeps them: they are the kernel's own;
  * - EXPORT_SUPPORT: an inode cannot be looked up by number alone.
+ *
+ * A connection outlives upgrades, so a change here needs a new KEPT_VERSION (mount/kept/mount-keeper.ts).
  */
 const WANTED = Init.ASYNC_READ | Init.ATOMIC_O_TRUNC | Init.BIG_WRITES | Init.DONT_MASK | Init.DO_READDIRPLUS | Init.READDIRPLUS_AUTO |
   Init.PARALLEL_DIROPS | Init.POSIX_ACL | Init.ABORT_ERROR | Init.MAX_PAGES | Init.CACHE_SYMLINKS | Init.EXPLICIT_INVAL_DATA |

@@ -80,15 +80,15 @@ export function setLock(
 ): Reply<0> {
   const asked = requestAt(ino, w, body)
   if (!asked) return EINVAL
+  const fh = getU64(w, body)
   if (!asked.request.isFlock && asked.type !== UNLOCK) {
-    const fh = getU64(w, body)
     const owners = lockers.get(fh) ?? new Set()
     lockers.set(fh, owners.add(asked.request.owner))
   }
   const done =
     asked.type === UNLOCK
       ? locks.unlock(asked.request)
-      : locks.lock(asked.request, asked.type === WRITE ? 'write' : 'read', waits, (stop) => by.onInterrupt(stop))
+      : locks.lock(asked.request, asked.type === WRITE ? 'write' : 'read', waits, (stop) => by.onInterrupt(stop), fh)
   return replyOf(done)
 }
 

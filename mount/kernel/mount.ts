@@ -9,6 +9,7 @@ import { promises as fs, openSync } from 'node:fs'
 
 import { fail } from '../../lib/errors.js'
 import { EBUSY, EINVAL, ENODEV, EPERM, errnoText } from '../errno.js'
+import type { KeptMount } from '../kept/kept-mount.js'
 import { native } from '../native/index.js'
 import { defaultMountOptions, type MountOptions } from '../options.js'
 import type { Operations } from '../operations.js'
@@ -45,6 +46,8 @@ export interface KernelMount {
    * stays where it is, so that nobody writes below it, until the next mount there clears it away.
    */
   abort(): void
+  /** Ends the session, and leaves the connection to the next one. Only for a mount that is kept. */
+  leave(): void
   /** Resolves when the session is over and `operations.destroy()` is done, by whatever cause. */
   readonly closed: Promise<void>
 }
@@ -53,7 +56,7 @@ export interface KernelMount {
  * Serves `operations` at `dir`, an existing directory. A mount there whose daemon died is cleared away first.
  * Throws FUSE_MISSING, MOUNT_DENIED, MOUNTPOINT_MISSING, MOUNTPOINT_BUSY or MOUNT_FAILED, and what `operations.init` throws.
  */
-export async function mountKernel({ dir, via, below, operations, options, session: sessionOptions }: {
+export async function mountKernel({ dir, via, below, operations, options, kept, keep, session: sessionOptions }: {
   dir: string
   /** See MountRequest.via. */
   via?: string | undefined
@@ -61,10 +64,14 @@ export async function mountKernel({ dir, via, below, operations, options, sessio
   below?: (path: string) => Promise<void>
   operations: Operations
   options?: Partial<MountOptions>
+  /** With a former connection, that is served, and `dir` is not touched: any call there would wait for this function. */
+  kept?: KeptMount | undefined
+  /** Called once the mount answers, to pass it to `kept`. */
+  keep?: (device: string) => Promise<void>
   session?: Partial<SessionOptions>
 }): Promise<KernelMount> {
   const opts: MountOptions = { ...defaultMountOptions(), ...options }
-  const point: Mountpoint = via ? { path: dir, uncover: async () => {} } : await mountpointOf(dir)
+  const point: Mountpoint = via || kept?.former ? { path: dir, uncover: async () => {} } : await mountpointOf(dir)
   const { path } = point
   const ready = async () => {
     // Once autofs is uncovered, it blocks this process.
@@ -73,12 +80,14 @@ export async function mountKernel({ dir, via, below, operations, options, sessio
     await below?.(path)
   }
   const isRoot = process.geteuid!() === 0
-  const fd = isRoot ? await replaceDead(point, opts) ?? await mountAsRoot(via ?? path, opts, ready) : await mountAsUser(path, opts, ready)
+  const fuse = kept?.former ? await kept.takeOver()
+    : isRoot ? await replaceDead(point, opts) ?? await mountAsRoot(via ?? path, opts, ready) : await mountAsUser(path, opts, ready)
+  const fd = kept?.connect(fuse) ?? fuse
 
-  const device = (await mountAt(path))?.device ?? ''
+  const device = kept?.former?.note.device ?? (await mountAt(path))?.device ?? ''
 
   let notifier!: KernelNotifier
-  const session = new Session(operations, { writeback: opts.writeback, noflush: !opts.flush && !opts.cto, keepsNames: !opts.cto, ...sessionOptions }, () => notifier)
+  const session = new Session(operations, { writeback: opts.writeback, noflush: !opts.flush && !opts.cto, keepsNames: !opts.cto, ...sessionOptions }, () => notifier, kept?.requestArea)
   const replayer = new KernelReplayer({ path, device, allowOther: opts.allowOther }, session.replays, session.options.report)
   // The kernel refuses replayed calls on a read-only mount. With its writeback cache, it would store their times in the drive.
   const hasEvents = opts.events && !opts.readOnly && !opts.writeback
@@ -92,26 +101,31 @@ export async function mountKernel({ dir, via, below, operations, options, sessio
     session.abandon()
     connection.stop()
   }
-  const serve = (length: number): void => {
+  let serve = (length: number): void => {
     while (length !== 0) length = connection.next(session.handle(length))
   }
-  const connection = native().start(fd, session.request, session.reply, opts.spin, serve, errno => {
+  const connection = native().start(fd, session.request, session.reply, opts.spin, (length) => serve(length), errno => {
     end()
+    kept?.close()
     if (errno !== ENODEV) session.options.report(fail('EIO', `the mount at ${path} stopped unexpectedly: ${errnoText(errno)}`))
     operations.destroy().catch(session.options.report).then(ended, ended)
   })
-  if (device) connection.name(connectionOf(device))
+  if (device) connection.name(connectionOf(device), kept?.notifyFd)
   notifier = new KernelNotifier(connection, connection, isRoot && device ? new Readahead(device, opts.readahead) : undefined, hasEvents ? replayer : undefined)
   session.attach(connection, connection.offset)
   try {
+    if (kept) serve = kept.attach({ session, connection, notifier })
     await Promise.race([session.ready, closed.then(() => { throw fail('MOUNT_FAILED', `${path} was unmounted while it was being mounted`) })])
   } catch (error) { // also what operations.init threw
-    await (isRoot ? native().unmount(path, MNT_FORCE | MNT_DETACH) : unmountAsUser(path, true).catch(() => {}))
+    // A former mount stays in place, dead.
+    if (kept?.former) end()
+    else await (isRoot ? native().unmount(path, MNT_FORCE | MNT_DETACH) : unmountAsUser(path, true).catch(() => {}))
     throw error
   }
   if (isRoot && device) await raiseReadahead(device, opts.readahead)
 
-  const unguard = device ? await guard(connectionOf(device)) : () => {}
+  await keep?.(device)
+  const unguard = device && !kept?.isKept ? await guard(connectionOf(device)) : () => {}
   void closed.then(unguard)
 
   let gone = false
@@ -121,8 +135,15 @@ export async function mountKernel({ dir, via, below, operations, options, sessio
     abort() {
       if (isOver) return
       end()
+      kept?.close()
       // What is owed cannot be flushed; whoever aborts knows.
       operations.destroy().catch(() => {}).then(ended, ended)
+    },
+    leave() {
+      if (isOver) return
+      end()
+      kept?.leave()
+      ended()
     },
     async unmount({ lazy = false, wait = true } = {}) {
       if (gone) return

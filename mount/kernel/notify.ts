@@ -25,6 +25,8 @@ export interface NotifyQueue {
 const RETRY_MS = 5
 
 export class KernelNotifier implements Notifier {
+  /** Told of each outdated name, also after `close`: the number of the parent, '/', and the name in latin1. */
+  onName: ((at: string) => void) | undefined
   readonly #queue: NotifyQueue
   readonly #waiting = new Map<string, { key: number; message: Buffer }>()
   readonly #repeats = new Repeats<number>((ino) => this.#invalidate(ino, -1, 0))
@@ -83,17 +85,18 @@ export class KernelNotifier implements Notifier {
   }
 
   #noteOutdated(at: string): void {
+    this.onName?.(at)
     const isFirst = this.#outdated.size === 0
     this.#outdated.add(at)
     if (isFirst) void this.#forgetOutdated()
   }
 
   async #forgetOutdated(): Promise<void> {
-    while (this.#isBusy) await this.drained()
+    while (this.isBusy) await this.drained()
     this.#outdated.clear()
   }
 
-  get #isBusy(): boolean { return !this.#closed && (this.#waiting.size > 0 || this.#queue.pending() > 0) }
+  get isBusy(): boolean { return !this.#closed && (this.#waiting.size > 0 || this.#queue.pending() > 0) }
 
   /** Who has made something of that name since is not to lose it: an expired name that is right is good again with the next look-up. */
   #expired(at: string, isLast: boolean): void {
@@ -114,7 +117,7 @@ export class KernelNotifier implements Notifier {
   }
 
   async #drain(): Promise<void> {
-    while (this.#isBusy) {
+    while (this.isBusy) {
       await new Promise(resolve => setTimeout(resolve, 1))
     }
   }

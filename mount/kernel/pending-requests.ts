@@ -43,6 +43,10 @@ export class Waiting {
     return this.#requests.size
   }
 
+  has(unique: number): boolean {
+    return this.#requests.has(unique)
+  }
+
   /** Calls `finish` or `failed` when `reply` settles, unless the request was answered otherwise before. */
   add<T>(lo: number, hi: number, reply: Promise<T>, finish: (result: T) => void, failed: (error: unknown) => void, asked?: Asked): void {
     const unique = hi * HIGH + lo

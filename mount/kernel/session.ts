@@ -67,13 +67,13 @@ const RENAME_EXCHANGE = 2
 const O_ACCMODE = 3, O_WRONLY = 1, O_TRUNC = 0o1000, O_APPEND = 0o2000, O_DSYNC = 0o10000
 
 export class Session {
-  readonly request = new ArrayBuffer(REQUEST_AREA)
+  readonly request: ArrayBuffer
   readonly reply = new ArrayBuffer(REPLY_AREA)
   /** Resolves when INIT was answered; rejects with what `operations.init` threw. */
   readonly ready: Promise<void>
-  readonly #in = new Uint32Array(this.request)
-  readonly #inBytes = Buffer.from(this.request)
-  readonly #views = new Views(this.#inBytes)
+  readonly #in: Uint32Array
+  readonly #inBytes: Buffer
+  readonly #views: Views
   readonly out = new Uint32Array(this.reply)
   readonly outBytes = Buffer.from(this.reply)
   readonly options: SessionOptions
@@ -96,7 +96,11 @@ export class Session {
   /** The request in hand was answered before its operation returned; 'lost': the kernel did not take that. */
   #early: 'no' | 'sent' | 'lost' = 'no'
 
-  constructor(operations: Operations, options: Partial<SessionOptions> = {}, makeNotifier?: () => Notifier) {
+  constructor(operations: Operations, options: Partial<SessionOptions> = {}, makeNotifier?: () => Notifier, request = new ArrayBuffer(REQUEST_AREA)) {
+    this.request = request
+    this.#in = new Uint32Array(request)
+    this.#inBytes = Buffer.from(request)
+    this.#views = new Views(this.#inBytes)
     this.#operations = operations
     this.replays = new ReplayRequests(operations)
     this.options = { ...sessionDefaults, ...options }
@@ -119,6 +123,10 @@ export class Session {
   /** Requests that were not answered yet. */
   get waiting(): number {
     return this.#waiting.size
+  }
+
+  isWaiting(unique: number): boolean {
+    return this.#waiting.has(unique)
   }
 
   /** Answers with EIO all that waits, so that no process hangs on a session that closes. */

@@ -81,7 +81,7 @@ for (const how of triedOf(['search on its mount', 'call on its mount'])) {
     await a.mount()
     const pid = await a.failNow(how)
     await sleep(500)
-    await t.exception(fs.mkdir(a.path('waiting')), /ECONNABORTED|ENOTCONN/)
+    await t.execution(fs.mkdir(a.path('waiting')), 'a program that waits is served by the next daemon')
     t.is((await restarted(a, pid)).faults!.recent[0].cause, 'freeze')
   })
 }

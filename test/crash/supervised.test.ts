@@ -206,17 +206,20 @@ test('a disk that keeps failing is blamed, and the drive stays covered', async (
 })
 
 test(
-  'a command waits for the restart, which does not happen if it would remove nested mounts',
+  'a command waits for the restart, which keeps nested mounts, or does not happen if it would remove them',
   { skip: !IS_ROOT },
   async (t) => {
     const a = new TestDevice(t, 'anna')
     await a.mount()
     await fs.mkdir(a.path('nested'))
     await a.ok('sync')
+    await must('mount', ['-t', 'tmpfs', 'none', a.path('nested')])
     const pid = await killDaemon(a)
     t.ok((await a.json<{ daemon: boolean }>('status')).daemon)
     await restarted(a, pid)
-    await must('mount', ['-t', 'tmpfs', 'none', a.path('nested')])
+    t.ok(isMounted(a.path('nested')))
+    // Without this file, the mount cannot be kept.
+    await fs.rm(join(a.store, 'mounts.kept'))
     await killDaemon(a)
     await allEnded(a)
     t.ok(isMounted(a.path('nested')))

@@ -5,6 +5,7 @@ import type { Assert } from 'brittle'
 import type { DriveStatus, Task } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
 import { TestDevice } from './devices.js'
+import { isAlive } from './mount.js'
 import type { Ran, RunOptions } from './run.js'
 import { until } from './until.js'
 
@@ -59,6 +60,14 @@ export function mountedWith(
     await fs.statfs(device.dir)
     return status.mountpoints.length > 0 && (await isRight(status)) && status
   })
+}
+
+/** Kills the daemon, but not its supervisor. Returns its process id. */
+export async function killed(device: TestDevice): Promise<number> {
+  const { pid } = await device.status()
+  process.kill(pid, 'SIGKILL')
+  await until('the daemon is dead', () => !isAlive(pid))
+  return pid
 }
 
 export function restarted(device: TestDevice, formerPid: number): Promise<DriveStatus> {

@@ -10,16 +10,22 @@ import { isMainThread } from 'node:worker_threads'
 import { systemTimers } from '../../lib/clock.js'
 import { activity } from '../../lib/faults/activity.js'
 import { readNote } from '../../lib/util/note-file.js'
+import type { NotifyQueue } from '../../mount/kernel/notify.js'
 
 const isPoison = (name: unknown): boolean => String(name) === 'poison'
 const isPoisonOp = ([op]: unknown[]): boolean => isPoison((op as { name?: Buffer }).name)
+let notifyRoot = (): void => {}
+let hasMadePoison = false
+const isPoisonMkdir = (): boolean => hasMadePoison
 const isObject = (kind: string) => (args: unknown[]) => String(args[0]).includes(kind)
 
 /** The module, class and methods of each place, and the calls that fail. They do so after the method has run. */
 const PLACES: Record<string, [string, string, string, ((args: unknown[]) => boolean)?]> = {
   op: ['lib/tree/apply', 'OpApplier', 'apply merge', isPoisonOp],
   'stored-entry': ['lib/log/log', 'Log', 'keep'],
-  mkdir: ['mount/filesystem', 'Filesystem', 'mkdir', ([, name]) => isPoison(name)],
+  mkdir: ['mount/filesystem', 'Filesystem', 'mkdir', ([, name]) => (hasMadePoison = isPoison(name))],
+  // A mkdir has been carried out and recorded, but not answered.
+  reply: ['mount/kernel/session', 'Session', 'handle', isPoisonMkdir],
   lookup: ['mount/filesystem', 'Filesystem', 'lookup', ([, name]) => isPoison(name)],
   history: ['lib/tree/history', 'History', 'sweep'],
   'previous-versions': ['lib/stand-ins/replaced-names', 'ReplacedNames', 'find'],
@@ -66,7 +72,35 @@ function failAt(place: string): void {
   if (how === 'search on its mount') spawn('missing', { env: { PATH: join(process.env.TEST_FAULTS!, 'mnt') } })
   if (how === 'call on its store') fs.existsSync(join(process.argv[2], 'missing'))
   if (how === 'wait') spawnSync('sleep', ['6'])
+  if (how === 'die notifying') dieNotifying()
   if (how === 'long-merge') activity.during('receiving', () => progressSlowly(13_000))
+}
+
+/** Dies while a notification waits for a program, whose request has not been read. The program must change the root. */
+function dieNotifying(): void {
+  const pause = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+  fs.rmSync(join(process.env.TEST_FAULTS!, 'signal'))
+  while (!fs.existsSync(join(process.env.TEST_FAULTS!, 'program waits'))) pause(10)
+  notifyRoot()
+  const isStuck = (id: string) => /\(fuse-\d+\) D/.test(readNote(`/proc/self/task/${id}/stat`))
+  while (!fs.readdirSync('/proc/self/task').some(isStuck)) pause(10)
+  process.kill(process.pid, 'SIGKILL')
+}
+
+/** While the file 'notifications' exists, they are lost, as are those that wait in the queue when the daemon dies. */
+async function interceptNotifications(): Promise<void> {
+  const { Session } = await import('../../mount/kernel/session.js')
+  const { invalEntry } = await import('../../mount/kernel/notify.js')
+  const { attach } = Session.prototype
+  Session.prototype.attach = function (transport, offset) {
+    const queue = transport as unknown as NotifyQueue
+    const { notify, pending } = queue
+    const areLost = () => fs.existsSync(join(process.env.TEST_FAULTS!, 'notifications'))
+    queue.notify = (key, message) => (areLost() ? 0 : notify(key, message))
+    queue.pending = () => (areLost() ? 1 : pending())
+    notifyRoot = () => void notify(1, invalEntry(1, Buffer.from('any')))
+    attach.call(this, transport, offset)
+  }
 }
 
 function progressSlowly(ms: number): void {
@@ -88,6 +122,7 @@ if (isMainThread && process.argv[1]?.endsWith('daemon.js')) {
   syncBuiltinESMExports()
   const { every } = systemTimers
   systemTimers.every = (ms, run) => every(ms === 30_000 ? 1000 : ms, run)
+  await interceptNotifications()
   process.on('SIGUSR2', () => failAt('signal'))
   for (const [place, [module, name, methods, fails = () => true]] of Object.entries(PLACES)) {
     type Classes = Record<string, { prototype: Record<string, (...args: unknown[]) => unknown> }>

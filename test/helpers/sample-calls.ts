@@ -126,6 +126,7 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   stop: (c) => c.stop({ lazy: true }),
   setup: (c) => c.setup(),
   vacate: (c) => c.vacate(),
+  restart: (c) => c.restart({ force: true }),
   http: (c) => c.http({ ...SERVER, tls: 'own' }),
   gateway: (c) => c.http({ ...SERVER, kind: 'webdav', tls: { cert: '/c', key: '/k' }, corsOrigins: ['*'] }),
 }

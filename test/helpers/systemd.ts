@@ -79,10 +79,16 @@ export class Machine {
     }
   }
 
+  /** The command that runs its arguments in there, as root or as USER. */
+  entering(as: number): string[] {
+    const user = as === 0 ? [] : ['setpriv', `--reuid=${as}`, `--regid=${as}`, '--clear-groups', '--']
+    return ['nsenter', `--target=${this.#init}`, '--mount', '--pid', '--uts', '--ipc', '--net', '--cgroup', '--', ...user]
+  }
+
   /** Runs a program in there, as root or as USER. */
   run(command: readonly string[], { as = 0, ...options }: RunOptions & { as?: number } = {}): Promise<Ran> {
-    const user = as === 0 ? [] : ['setpriv', `--reuid=${as}`, `--regid=${as}`, '--clear-groups', '--']
-    return run('nsenter', [`--target=${this.#init}`, '--mount', '--pid', '--uts', '--ipc', '--net', '--cgroup', '--', ...user, ...command], {
+    const [program, ...args] = this.entering(as)
+    return run(program!, [...args, ...command], {
       cwd: '/', timeoutMs: 60_000, ...options,
       env: { PATH: process.env.PATH, HOME: as === 0 ? join(this.dir, 'root') : this.home, ...(as !== 0 && { XDG_RUNTIME_DIR: `/run/user/${as}` }), ...options.env },
     })

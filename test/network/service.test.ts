@@ -12,6 +12,7 @@ import { longTest } from '../helpers/long-test.js'
 import { hasProgram, need } from '../helpers/programs.js'
 import { releasedDfs } from '../helpers/released.js'
 import { sleep, type Ran } from '../helpers/run.js'
+import { programIn } from '../helpers/running-program.js'
 import { Machine, USER, whyNoMachine } from '../helpers/systemd.js'
 import { until } from '../helpers/until.js'
 import fc from '../helpers/properties.js'
@@ -89,7 +90,7 @@ test('a service with a mount runs, comes back after kill -9 and after a reboot, 
   await machine.must(['kill', '-9', String(pid)])
   await until('the service was restarted', async () => (await state()).pid !== pid && (await state()).active === 'active')
   t.is((await state()).restarts, 1)
-  t.is(await machine.must(['cat', join(mnt, 'f')]), 'first\n', 'mounted anew over the dead mount')
+  t.is(await machine.must(['cat', join(mnt, 'f')]), 'first\n', 'the mount is served again')
   t.is(await machine.must(['cat', join(`${mnt}2`, 'f')]), 'first\n', 'a mount that was added later is back too')
   const { webdav, faults } = JSON.parse(await ok('status', '--json')) as { webdav: string; faults: { restarts: number } }
   t.alike([webdav, faults.restarts], ['127.0.0.1:4002', 1])
@@ -458,4 +459,38 @@ test('what systemd makes of quoted words is what was meant', OPTIONS, async (t) 
   await machine.must(['systemctl', 'start', 'words'])
   const got = readFileSync(out, 'utf8').split('\0')
   t.alike(got, [...lists.flatMap((list) => [String(list.length), ...list]), ...values, ''])
+})
+
+for (const as of [0, USER.id]) {
+  longTest(`programs carry on through a crash and both restarts of ${as === 0 ? 'a system' : 'a user'} service`, OPTIONS, async (t) => {
+    const { machine, mnt, dfs, ok, state, isMounted } = await makeBox(t, { as })
+    await ok('create')
+    await ok('service', 'install', '--name', 'box', '--mount', mnt)
+    const p = await programIn(t, mnt, machine.entering(as))
+    await p.must("log = open('log', O_WRONLY | O_CREAT)", "write(log, b'1')")
+    await machine.must(['kill', '-9', String((await state()).pid)])
+    t.is(await ok('cat', '/log'), '1', 'a command waits for the new daemon')
+    await p.must("write(log, b'2')")
+    await ok('restart')
+    await p.must("write(log, b'3')", "locked = open('locked', O_RDWR | O_CREAT)", 'lock(locked)')
+    const { pid } = await state()
+    t.is((await dfs('restart')).code, 4)
+    await ok('service', 'restart')
+    t.not((await state()).pid, pid)
+    t.alike([await p.do("write(log, b'4')", "text('log')"), await p.do("write(locked, b'x')")], ['1234', 'EIO'])
+    t.is((JSON.parse(await ok('status', '--json')) as DriveStatus).faults!.recent.length, 1, 'only the kill is a fault')
+    await ok('service', 'stop')
+    t.absent(await isMounted())
+    t.is(await p.do("write(log, b'5')"), 'ENOTCONN')
+  })
+}
+
+longTest('programs get errors when systemd gives up on the service', OPTIONS, async (t) => {
+  const { machine, store, mnt, ok, state } = await makeBox(t)
+  await ok('create')
+  await ok('service', 'install', '--name', 'box', '--mount', mnt)
+  rmSync(join(store, 'keys'))
+  await machine.must(['kill', '-9', String((await state()).pid)])
+  await until('the service has failed', async () => (await state()).active === 'failed')
+  t.ok(/not connected/.test((await machine.run(['touch', join(mnt, 'secret')])).stderr))
 })

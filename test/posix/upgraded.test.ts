@@ -66,11 +66,11 @@ test('a daemon goes on without its program, and says when another is installed',
 
   makeLater(away)
   const [said, ...rest] = (await warnings(away)) ?? []
-  t.ok(/dfs stop/.test(said ?? ''), 'a command of another version says how to renew the daemon')
+  t.ok(/run dfs .*restart/.test(said ?? ''), 'a command of another version says how to renew the daemon')
   t.is(rest.length, 0)
   const http = await dfs(away, 'http', 'on')
   t.ok(
-    http.code === 1 && /was upgraded while .*; restart it with dfs .*stop and dfs .*mount/.test(http.stderr),
+    http.code === 1 && /was upgraded while .*; run dfs .*restart/.test(http.stderr),
     `half of the new one is not loaded: ${http.stderr}`,
   )
 })

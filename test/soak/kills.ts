@@ -1,12 +1,16 @@
 /**
  * npm run soak -- kills [--kills N] [--seed S]: kills a daemon under mv, git, vim, SQLite, LevelDB and random calls, none of
  * which syncs unless it wants to. Everything that they were told is done must be there afterwards, exactly once. The second
- * half runs with a second device that writes too. LevelDB needs Debian's python3-plyvel.
+ * half runs with a second device that writes too. In every other round the mount is kept, and the programs go on
+ * under the new daemon until they fail or are ended. LevelDB needs Debian's python3-plyvel.
  */
-import { mkdirSync } from 'node:fs'
+import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { orElse } from '../../lib/util/processes.js'
+import { mountAt } from '../../mount/table.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
+import { killed, restarted } from '../helpers/faulty.js'
 import { MirroredCalls } from '../helpers/mirrored-calls.js'
 import { need } from '../helpers/programs.js'
 import { must, run, sleep } from '../helpers/run.js'
@@ -106,22 +110,31 @@ function shell(name: string, round: number, script: string): string[] {
 
 async function killOnce(round: number, mirrors: MirroredCalls[]): Promise<void> {
   let isKilled = false
+  const isKept = round % 2 === 0
+  const running = new Set(Object.keys(PROGRAMS))
   const before = mirrors[0].acknowledged
   const working = [
     ...mirrors.map((mirror) => mirror.run(() => isKilled)),
     ...Object.entries(PROGRAMS).map(([name, { work }]) =>
-      run('sh', shell(name, round, `exec </dev/null >"$PLAIN/done"\n${work}`), { timeoutMs: TIMEOUT_MS }).then(
-        ({ stderr }) => {
-          if (!isKilled) throw new Error(`${name} has ended before the kill: ${stderr}`)
-        },
-      ),
+      run('setsid', ['sh', ...shell(name, round, `echo $$ >"$PLAIN/pid"; exec </dev/null >"$PLAIN/done"\n${work}`)], {
+        timeoutMs: TIMEOUT_MS,
+      }).then(({ stderr }) => {
+        if (!isKilled) throw new Error(`${name} has ended before the kill: ${stderr}`)
+        running.delete(name)
+      }),
     ),
   ]
   const killing = async (): Promise<void> => {
     await until('the programs are working', () => mirrors[0].acknowledged > before + 10)
     await sleep(random() * 1200)
     isKilled = true
-    await a.crash()
+    if (!isKept) return a.crash()
+    const { id } = (await mountAt(a.dir))!
+    await restarted(a, await killed(a))
+    if ((await mountAt(a.dir))!.id !== id) throw new Error('the mount was not kept')
+    await sleep(random() * 1200)
+    for (const name of running)
+      orElse(false, () => process.kill(-Number(readFileSync(join(a.scratch, name, 'pid'), 'utf8')), 'SIGKILL'))
   }
   await Promise.all([...working, killing()])
   await a.mount()

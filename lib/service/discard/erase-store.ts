@@ -31,6 +31,7 @@ const FILES = [
     ...SERVERS.map(offMark),
     'faults.json',
     'mountpoints.json',
+    'mounts.kept',
     'adopted.json',
     'alerts.state',
     'alerts.failed',

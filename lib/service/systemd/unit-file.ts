@@ -14,6 +14,7 @@
  * files that dfs did not write are left alone.
  */
 import { createHash } from 'node:crypto'
+import { RESTART_STATUS } from '../../client/supervisor.js'
 import { PASSPHRASE_CREDENTIAL } from '../../config.js'
 import { fail } from '../../errors.js'
 
@@ -88,6 +89,12 @@ export function unitText(options: UnitOptions): string {
     'UMask=0077',
     'Restart=on-failure',
     'RestartSec=5',
+    // dfs restart
+    `SuccessExitStatus=${RESTART_STATUS}`,
+    `RestartForceExitStatus=${RESTART_STATUS}`,
+    // The mounts wait there for the next daemon. Before version 254, systemd does not set the variable itself.
+    'FileDescriptorStoreMax=2',
+    'Environment=FDSTORE=2',
     // A keyring may still be locked at the first attempt.
     `RestartPreventExitStatus=${LASTING_EXITS.filter((code) => code !== 6 || !environment['DFS_PASSPHRASE_COMMAND']).join(' ')}`,
     // A large store after a crash, or a drive that was joined and whose devices are away.

@@ -20,6 +20,7 @@ import { isConflictName } from '../../tree/conflict-name.js'
 import { isUnchanged } from '../../tree/content-mark.js'
 import { NEVER_LINKED, ROOT_INO, type Inode } from '../../tree/inode.js'
 import type { Posix } from '../posix.js'
+import type { Diverging } from '../watchers.js'
 import type { Place, Snapshot, ViewTree } from './view-tree.js'
 
 /** A private inode. `of` is its original. A companion that was created while the view was frozen has none. */
@@ -81,6 +82,17 @@ export class FileView {
   }
   get isRedirected(): boolean {
     return this.#names !== undefined && this.#names.shown !== this.#names.home
+  }
+
+  /** See Diverging. */
+  get divergence(): Diverging['divergence'] {
+    if (this.clones.size === 0 && !this.isRedirected) return undefined
+    const members = [...this.clones.values()].flatMap(({ inode, of }) => (of ? [inode, of.inode] : [inode]))
+    const main = this.isRedirected ? [this.#tree.nodes.inodeOf(this.node)] : []
+    const places = [...new Set(this.#names && [this.#names.shown, this.#names.home])]
+      .flatMap((place) => ALL_SUFFIXES.map((suffix) => beside(place, suffix)))
+      .filter(({ name }) => name.length <= MAX_NAME_BYTES)
+    return { inos: [...main, ...members.map(({ ino }) => ino)], places }
   }
 
   /** Undefined if the file has no name. A rename or removal that was not followed ends a redirection. */
@@ -162,6 +174,7 @@ export class FileView {
     for (const inode of [clone?.inode, clone?.of?.inode]) if (inode) inode.pins++
     if (clone) this.#clones.set(suffix, clone)
     else this.#clones.delete(suffix)
+    this.#host.posix.watchers.diverged(this)
   }
 
   /** Moves programs to clones of these snapshots. If the main file is among them, the view is frozen. */
@@ -323,6 +336,7 @@ export class FileView {
 
   /** Invalidates the names of all members in the kernels' caches. */
   tellNames(formerly?: Place): void {
+    this.#host.posix.watchers.diverged(this)
     const places = new Set([formerly, this.#names?.shown, this.#names?.home].flatMap((place) => place ?? []))
     for (const place of places) {
       for (const suffix of this.hasCompanions ? ALL_SUFFIXES : ['' as const]) {

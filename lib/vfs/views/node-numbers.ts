@@ -8,6 +8,11 @@ export class NodeNumbers {
   readonly #inodes = new Map<number, number>()
   readonly #nodes = new Map<number, number>()
 
+  /** The numbers that were traded. Each is both a node and an inode. */
+  get traded(): number[] {
+    return [...this.#inodes.keys()]
+  }
+
   inodeOf(node: number): number {
     return this.#inodes.size === 0 ? node : (this.#inodes.get(node) ?? node)
   }
