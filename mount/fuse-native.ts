@@ -11,6 +11,7 @@ import { promises as fs } from 'node:fs'
 import { resolve } from 'node:path'
 
 import { fail } from '../lib/errors.js'
+import { failingAtOnce } from './fuse-native/failing-at-once.js'
 import { Handlers } from './fuse-native/handlers.js'
 import { loadFuseNative } from './fuse-native/package.js'
 import { unmountAsUser } from './kernel/fusermount.js'
@@ -70,7 +71,7 @@ export async function mountFuseNative({ dir, below, operations, options, timeout
   await below?.(path)
 
   // FUSE hands over who asks; the package does not. As for any daemon without that, everybody's files are its own.
-  const handlers = new Handlers(operations, { uid: process.getuid!(), gid: process.getgid!(), pid: process.pid }, report)
+  const handlers = new Handlers(failingAtOnce(operations, report), { uid: process.getuid!(), gid: process.getgid!(), pid: process.pid }, report)
   const fuse = new FuseNative(path, Object.fromEntries(Handlers.names.map(name => [name, true])), { timeout: timeoutMs || false })
   fuse._fuseOptions = () => `-o${list.join(',')}`
   handlers.install(fuse)
