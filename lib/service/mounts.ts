@@ -58,8 +58,8 @@ export interface Mounted {
   kept?: {
     /** The open files on which programs would get errors afterwards, with the processes that have locked them. */
     atRisk(): { name: string; pids: number[] }[]
-    /** Lets new requests wait. Resolves when the others have been answered, or after a few seconds. */
-    pause(): Promise<void>
+    /** Lets new requests wait. Resolves with true when the others have been answered, or with false after a few seconds. */
+    pause(): Promise<boolean>
     resume(): void
     /** Ends the session. Programs wait for the next one, except those whose requests were in progress. */
     leave(): void

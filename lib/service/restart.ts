@@ -27,11 +27,17 @@ export async function pauseForRestart(mounts: readonly Mount[], mounter: Mounter
   for (const endMs = performance.now() + WAIT_MS; ; await sleep(POLL_MS)) {
     let files = force ? [] : atRisk()
     if (files.length === 0) {
-      await Promise.all(kept.map((one) => one.pause()))
+      const answered = await Promise.all(kept.map((one) => one.pause()))
+      if (force) return
       // A request that was in progress may have got a lock.
-      files = force ? [] : atRisk()
-      if (files.length === 0) return
+      files = atRisk()
+      if (files.length === 0 && answered.every(Boolean)) return
       for (const one of kept) one.resume()
+      if (files.length === 0)
+        throw fail(
+          'MOUNTPOINT_BUSY',
+          'the daemon was not restarted, because a program is still waiting, for example for a lock or data from another device; try again later, or use --force, which makes that call fail',
+        )
     }
     if (performance.now() < endMs) continue
     throw fail(

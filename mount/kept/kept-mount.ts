@@ -203,19 +203,20 @@ export class KeptMount {
     return this.#files.flatMap((files) => files.atRisk())
   }
 
-  /** Stops reading requests, and waits for those that are in progress. */
-  async pause(): Promise<void> {
+  /** Stops reading requests, and waits for those that are in progress. Returns false if some are still unanswered. */
+  async pause(): Promise<boolean> {
     const endMs = performance.now() + FINISH_MS
     while (this.#served) {
       const { session, connection, notifier } = this.#served
       const isDone = connection.pause(true) && session.waiting === 0
-      if ((isDone && !notifier.isBusy) || performance.now() > endMs) return
+      if ((isDone && !notifier.isBusy) || performance.now() > endMs) return isDone
       await sleep(POLL_MS)
       if (!isDone || !notifier.isBusy) continue
       // The notification waits for a program, whose request has not been read.
       this.resume()
       await sleep(POLL_MS)
     }
+    return true
   }
 
   resume(): void {
