@@ -1,18 +1,25 @@
 /** Encodes the messages with which devices delegate locks (lib/vfs/locks/delegations.ts). */
 import { MAX_HAVE_LOGS } from '../limits.js'
 import type { Writer } from '../util/codec.js'
+import { CLAIM_MODES } from '../vfs/locks/claims.js'
 import { LOCK_ANSWERS, type LockMessage } from '../vfs/locks/delegations.js'
 import { DEVICE_BYTES, INCARNATION_BYTES } from './messages.js'
 import type { Strict } from './net/strict-reader.js'
 
 /** The type bytes, which share one number space with all other messages (wire.ts). */
-export const LOCK_TYPES = { lockAsk: 36, lockAnswer: 37 } as const
+export const LOCK_TYPES = { lockAsk: 36, lockAnswer: 37, lockClaim: 54 } as const
 
 const NAME_KEY_BYTES = 16
 const GLOBAL_ID_BYTES = 24
 
 /** Writes the message after its type byte. */
 export function writeLockMessage(w: Writer, m: LockMessage): void {
+  if (m.type === 'lockClaim') {
+    w.bytes(m.name)
+    w.fixed(m.inode)
+    w.byte(CLAIM_MODES.indexOf(m.mode))
+    return
+  }
   w.uint(m.request)
   if (m.type === 'lockAsk') {
     w.bytes(m.name)
@@ -33,6 +40,10 @@ export function writeLockMessage(w: Writer, m: LockMessage): void {
 
 /** Reads the message after its type byte. Throws EIO if it is malformed. */
 export function readLockMessage(type: LockMessage['type'], r: Strict): LockMessage {
+  if (type === 'lockClaim') {
+    const name = r.string(NAME_KEY_BYTES, GLOBAL_ID_BYTES)
+    return { type, name, inode: r.fixed(GLOBAL_ID_BYTES), mode: r.oneOf(CLAIM_MODES) }
+  }
   const request = r.atLeast(1)
   if (type === 'lockAsk') {
     const name = r.string(NAME_KEY_BYTES, GLOBAL_ID_BYTES)

@@ -284,6 +284,7 @@ export class Peers {
     this.#snapshots.close()
     this.chunks.close()
     this.#streams?.close()
+    this.#drive.delegations?.claims.settle()
     for (const peer of this.#peers.keys()) this.#drive.delegations?.down(peer)
     for (const peer of this.#peers.keys()) this.#send(peer, { type: 'bye', reason: 'leaving' }, 'now')
   }
@@ -460,7 +461,7 @@ export class Peers {
       case 'streamOpen': case 'streamData': case 'streamCredit': case 'streamFinish':
         this.#streams?.message(peer, m)
         return
-      case 'lockAsk': case 'lockAnswer':
+      case 'lockAsk': case 'lockAnswer': case 'lockClaim':
         this.#drive.delegations?.message(peer, m)
         return
       case 'plan':

@@ -145,7 +145,7 @@ export function encode(m: Message): Buffer {
       if (m.historyCutMs !== undefined) w.uint(m.historyCutMs)
       break
     case 'streamOpen': case 'streamData': case 'streamCredit': case 'streamFinish': return encodeStreamMessage(m)
-    case 'lockAsk': case 'lockAnswer': writeLockMessage(w, m); break
+    case 'lockAsk': case 'lockAnswer': case 'lockClaim': writeLockMessage(w, m); break
     case 'advances': case 'bulletinOffer': case 'wantBulletins': case 'bulletin': writeMeshMessage(w, m); break
     case 'bye': w.byte(BYE_REASONS.indexOf(m.reason)); break
   }
@@ -235,7 +235,7 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
       return { type, logs: ended, ids, ...(r.left > 0 && { historyCutMs: r.uint() }) }
     }
     case 'streamOpen': case 'streamData': case 'streamCredit': case 'streamFinish': return readStreamMessage(type, r)
-    case 'lockAsk': case 'lockAnswer': return readLockMessage(type, r)
+    case 'lockAsk': case 'lockAnswer': case 'lockClaim': return readLockMessage(type, r)
     case 'advances': case 'bulletinOffer': case 'wantBulletins': case 'bulletin': return readMeshMessage(type, r)
     case 'bye': return { type, reason: r.oneOf(BYE_REASONS) }
   }

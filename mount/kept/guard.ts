@@ -11,7 +11,10 @@ import type { Socket } from 'node:net'
 import { startProgram } from '../../lib/util/start-program.js'
 import { native } from '../native/index.js'
 
-/** Longer than the supervisor's longest pause. Tests shorten it. */
+/**
+ * Longer than the supervisor's longest pause. Other devices wait equally long (lib/vfs/locks/delegations.ts).
+ * Tests shorten it.
+ */
 const WAIT_SECONDS = Number(process.env['DFS_KEEP_SECONDS']) || 60
 
 /**

@@ -84,6 +84,7 @@ export class KeptFiles {
       inbox.applied.on(() => (this.#hasMerged = true)),
       journal.committed.on(() => (this.#hasMerged = false)),
       order.deviceLocks!.freed.on((node) => this.#freed(node)),
+      order.deviceLocks!.keep(order.interim!.isUnbroken),
     )
     this.#hasMerged = true
     this.#inheritHandles()

@@ -5,6 +5,7 @@ import { BYE_REASONS, MAX_ENTRY_BYTES, MAX_SNAPSHOT_CREDIT_BYTES, SNAPSHOT_REFUS
 import { BULLETIN_KINDS } from '../../lib/swarm/mesh/mesh-messages.js'
 import { STREAM_WINDOW_BYTES } from '../../lib/swarm/net/stream-messages.js'
 import { STREAM_ENDS } from '../../lib/order/quorum/member/link.js'
+import { CLAIM_MODES } from '../../lib/vfs/locks/claims.js'
 import { LOCK_ANSWERS } from '../../lib/vfs/locks/delegations.js'
 import { PIECE_KINDS } from '../../lib/replica/snapshot/snapshot.js'
 import fc from './properties.js'
@@ -61,6 +62,7 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
   fc.record({ type: type('streamCredit'), stream: seq, isOpener: fc.boolean(), bytes: fc.integer({ min: 1, max: STREAM_WINDOW_BYTES }) }),
   fc.record({ type: type('streamFinish'), stream: seq, isOpener: fc.boolean(), isBroken: fc.boolean() }),
   fc.record({ type: type('lockAsk'), request: seq, name: bytes(16, 24), inode: bytes(24, 24), isWrite: fc.boolean(), waits: fc.boolean() }),
+  fc.record({ type: type('lockClaim'), name: bytes(16, 24), inode: bytes(24, 24), mode: fc.constantFrom(...CLAIM_MODES) }),
   fc.record({ type: type('lockAnswer'), request: seq, answer: fc.constantFrom(...LOCK_ANSWERS), logs: fc.array(fc.record({ ...name, seq }), { maxLength: 5 }) }),
   fc.record({ type: type('advances'), logs: fc.array(fc.tuple(uint, held).map(([log, { seq, first, hash }]) => ({ log, seq, first, hash })), { minLength: 1, maxLength: 10 }) }),
   fc.record({ type: type('bulletinOffer'), kind, versions: fc.array(fc.record({ device: shortKey, clockMs: uint }), { maxLength: 10 }) }),

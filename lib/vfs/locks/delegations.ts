@@ -9,9 +9,10 @@
  */
 import type { Timers } from '../../clock.js'
 import type { AppliedLog } from '../../log/log.js'
-import { BoundedMap } from '../../util/bounded-map.js'
 import { Port } from '../../util/port.js'
 import { RecentMap } from '../../util/recent-map.js'
+import { OwnClaims, ReceivedClaims, type Claim, type LockClaim } from './claims.js'
+import { bytesOf, excludes, fileKeyOf, includes, isSame, type FileKey } from './file-key.js'
 import type { LockMode } from './mount-locks.js'
 
 /** `name` identifies the file by its name and `inode` by its global id. `waits`: the program waits for the lock. */
@@ -32,14 +33,8 @@ export interface LockAnswer {
   answer: (typeof LOCK_ANSWERS)[number]
   logs: AppliedLog[]
 }
-export type LockMessage = LockAsk | LockAnswer
+export type LockMessage = LockAsk | LockAnswer | LockClaim
 export const LOCK_ANSWERS = ['pending', 'busy', 'granted'] as const
-
-/** A file's two identities, as latin1. Two devices that create a lock file concurrently agree only on the name. */
-export interface FileKey {
-  name: string
-  inode: string
-}
 
 export interface DelegationsHost {
   readonly timers: Timers
@@ -47,6 +42,8 @@ export interface DelegationsHost {
   readonly device: string
   /** The strongest lock that programs here hold or wait for on the file. */
   use(file: FileKey): LockMode | undefined
+  /** The locks of programs that would outlive this daemon. */
+  lasting(): Claim[]
   /** Makes all local writes available to other devices, and returns the log positions that this device has applied. */
   handOver(file: FileKey): Promise<AppliedLog[]>
   hasApplied(logs: AppliedLog[]): boolean
@@ -75,13 +72,8 @@ const GRACE_MS = { tries: 100, waits: 500 }
 const MAX_FILES = 16_384
 /** The maximum number of concurrent requests from one device. */
 const MAX_REQUESTS = 1024
-/**
- * Programs outlive their daemon, and go on as if they had their locks. So if a device disconnects within REFUSED_MS of
- * refusing a lock, the refusal stands until it is back, or for RESTART_MS.
- */
-const REFUSED_MS = 5000
-const RESTART_MS = 15_000
-const MAX_REFUSALS = 256
+/** How long the claims of a device that has vanished stand. Its mounts wait equally long (mount/kept/guard.ts). */
+const RESTART_MS = 60_000
 
 interface Permit {
   mode: LockMode
@@ -91,9 +83,10 @@ interface Permit {
 class Partner {
   /** The partner missed a deadline. Until it answers again, it is not waited for and its permits are assumed. */
   isSilent = false
+  /** When it fell silent, or its link ended. */
+  vanishedMs: number | undefined
   requests = 0
-  /** The files that the partner has refused, and not granted since, by inode. */
-  readonly refusals = new BoundedMap<string, { file: FileKey; atMs: number }>(MAX_REFUSALS)
+  readonly claims = new ReceivedClaims()
   readonly #byName = new RecentMap<string, Permit>(MAX_FILES)
   readonly #byInode = new RecentMap<string, Permit>(MAX_FILES)
 
@@ -102,10 +95,20 @@ class Partner {
     readonly send: (m: LockMessage) => void,
   ) {}
 
-  permits(file: FileKey, mode: LockMode): boolean {
+  permits(file: FileKey, mode: LockMode, mayAssume = this.isSilent): boolean {
     const covers = (permit?: Permit) =>
-      permit !== undefined && (this.isSilent || !permit.isAssumed) && includes(permit.mode, mode)
+      permit !== undefined && (mayAssume || !permit.isAssumed) && includes(permit.mode, mode)
     return covers(this.#byName.get(file.name)) && covers(this.#byInode.get(file.inode))
+  }
+
+  /** Whether it has vanished, and its daemon may still come back to the same programs. */
+  mayBeRestarting(nowMs: number): boolean {
+    return this.vanishedMs !== undefined && nowMs - this.vanishedMs < RESTART_MS
+  }
+
+  /** A partner that has granted a permit claims the file only for a program that waits for it. */
+  mayHold(file: FileKey, mode: LockMode): boolean {
+    return this.claims.exclude(file, mode) && !this.permits(file, mode, false)
   }
 
   set(file: FileKey, permit: Permit): void {
@@ -129,7 +132,6 @@ class Partner {
 /** One question to one partner. 'spoiled': it must be asked again. */
 interface Question {
   partner: Partner
-  file: FileKey
   state: 'asked' | 'pending' | 'busy' | 'granted' | 'spoiled'
   logs: AppliedLog[]
 }
@@ -141,46 +143,44 @@ interface Attempt {
 
 export class Delegations {
   readonly network = new Port<IndirectWriters>({ hasIndirect: false, indirect: [], reachWriters: () => undefined })
+  readonly claims: OwnClaims
   readonly #host: DelegationsHost
   readonly #partners = new Map<string, Partner>()
+  /** The partners whose link has ended while they had claims. */
+  readonly #unlinked = new Map<string, Partner>()
   readonly #questions = new Map<number, Question>()
   readonly #attempts = new Set<Attempt>()
   /** Requests of other devices that are not answered yet. */
   readonly #requests = new Set<FileKey>()
-  /** The refusals of devices that have disconnected. */
-  readonly #standing = new Map<string, { files: FileKey[]; untilMs: number }>()
   #sleepers: (() => void)[] = []
   #request = 0
 
   constructor(host: DelegationsHost) {
     this.#host = host
+    this.claims = new OwnClaims({
+      timers: host.timers,
+      held: () => host.lasting(),
+      broadcast: (m) => this.#partners.forEach((partner) => partner.send(m)),
+    })
   }
 
   /** Registers a linked writer that supports these messages. Does nothing if it is already registered. */
   up(device: string, send: (m: LockMessage) => void): void {
-    this.#standing.delete(device)
-    if (!this.#partners.has(device)) this.#partners.set(device, new Partner(device, send))
-  }
-
-  down(device: string): void {
-    const nowMs = this.#host.timers.nowMs()
-    const refusals = [...(this.#partners.get(device)?.refusals.values() ?? [])]
-    const files = refusals.filter(({ atMs }) => nowMs - atMs < REFUSED_MS).map(({ file }) => file)
-    if (files.length > 0) this.#standing.set(device, { files, untilMs: nowMs + RESTART_MS })
-    this.#partners.delete(device)
+    if (this.#partners.has(device)) return
+    for (const claim of this.claims.all()) send(claim)
+    this.#partners.set(device, new Partner(device, send))
+    this.#unlinked.delete(device)
     this.wake()
   }
 
-  /** Whether the refusals of a device that has disconnected still stand. */
-  get awaitsHolders(): boolean {
-    if (this.#standing.size === 0) return false
-    for (const [device, { untilMs }] of this.#standing)
-      if (this.#host.timers.nowMs() > untilMs) this.#standing.delete(device)
-    return this.#standing.size > 0
-  }
-
-  awaitsHolderOf(file: FileKey): boolean {
-    return this.awaitsHolders && [...this.#standing.values()].some(({ files }) => files.some((f) => isSame(f, file)))
+  down(device: string): void {
+    const partner = this.#partners.get(device)
+    if (partner && !partner.claims.isEmpty) {
+      partner.vanishedMs ??= this.#host.timers.nowMs()
+      this.#unlinked.set(device, partner)
+    }
+    this.#partners.delete(device)
+    this.wake()
   }
 
   /** Whether a device is linked, or connected through others. */
@@ -189,19 +189,32 @@ export class Delegations {
   }
 
   get isAlone(): boolean {
-    return this.#partners.size === 0 && !this.network.to.hasIndirect
+    return this.#partners.size === 0 && !this.network.to.hasIndirect && !this.#awaitsUnlinked
+  }
+
+  get #awaitsUnlinked(): boolean {
+    for (const [device, partner] of this.#unlinked)
+      if (!partner.mayBeRestarting(this.#host.timers.nowMs())) this.#unlinked.delete(device)
+    return this.#unlinked.size > 0
+  }
+
+  /** Whether a device that has vanished may come back with a program that has locked the file. */
+  #isClaimed(file: FileKey, mode: LockMode): boolean {
+    for (const partners of [this.#partners, this.#unlinked])
+      for (const partner of partners.values())
+        if (partner.mayBeRestarting(this.#host.timers.nowMs()) && partner.mayHold(file, mode)) return true
+    return false
   }
 
   message(device: string, m: LockMessage): void {
     const partner = this.#partners.get(device)
     if (!partner) return
     partner.isSilent = false
+    partner.vanishedMs = undefined
+    if (m.type === 'lockClaim') return partner.claims.take(m)
     if (m.type === 'lockAsk') return void this.#answer(partner, m)
     const question = this.#questions.get(m.request)
     if (question?.partner !== partner || (question.state !== 'asked' && question.state !== 'pending')) return
-    const { file } = question
-    if (m.answer === 'busy') partner.refusals.set(file.inode, { file, atMs: this.#host.timers.nowMs() })
-    if (m.answer === 'granted') partner.refusals.delete(file.inode)
     question.state = m.answer
     question.logs = m.logs
     this.wake()
@@ -216,7 +229,7 @@ export class Delegations {
   has(file: FileKey, mode: LockMode): boolean {
     if (this.network.to.reachWriters()) return false
     for (const partner of this.#partners.values()) if (!partner.permits(file, mode)) return false
-    return true
+    return !this.#isClaimed(file, mode)
   }
 
   /** Gives up the permits for a file. */
@@ -247,6 +260,10 @@ export class Delegations {
   async acquire(file: FileKey, mode: LockMode, waits: boolean): Promise<'' | 'EAGAIN' | 'ENOLCK'> {
     const reaching = this.network.to.reachWriters()
     if (reaching) await reaching
+    if (this.#isClaimed(file, mode)) {
+      if (waits) await this.#until(() => !this.#isClaimed(file, mode), GRACE_MS.waits)
+      return 'EAGAIN'
+    }
     const other = [...this.#attempts].find((attempt) => isSame(attempt.file, file))
     if (other) {
       await this.#until(() => !this.#attempts.has(other), Infinity)
@@ -257,19 +274,12 @@ export class Delegations {
     for (const partner of this.#partners.values()) {
       if (partner.permits(file, mode)) continue
       const request = ++this.#request
-      partner.send({
-        type: 'lockAsk',
-        request,
-        name: bytesOf(file.name),
-        inode: bytesOf(file.inode),
-        isWrite: mode === 'write',
-        waits,
-      })
+      partner.send({ type: 'lockAsk', request, ...bytesOf(file), isWrite: mode === 'write', waits })
       if (partner.isSilent) {
         partner.set(file, { mode, isAssumed: true })
         continue
       }
-      const question: Question = { partner, file, state: 'asked', logs: [] }
+      const question: Question = { partner, state: 'asked', logs: [] }
       attempt.questions.push(question)
       this.#questions.set(request, question)
       requests.push(request)
@@ -296,6 +306,7 @@ export class Delegations {
       if (q.state !== 'asked') continue
       q.state = 'spoiled'
       q.partner.isSilent = true
+      q.partner.vanishedMs ??= this.#host.timers.nowMs()
       q.partner.set(file, { mode, isAssumed: true })
     }
     const isOwed = (q: Question) => q.state === 'pending' || (q.state === 'granted' && !this.#host.hasApplied(q.logs))
@@ -311,7 +322,7 @@ export class Delegations {
       if (this.#partners.get(partner.device) === partner) partner.send({ type: 'lockAnswer', request, answer, logs })
     }
     if (partner.requests >= MAX_REQUESTS) return say('busy')
-    const file = { name: name.toString('latin1'), inode: inode.toString('latin1') }
+    const file = fileKeyOf({ name, inode })
     const mode = isWrite ? 'write' : 'read'
     const rivals = () =>
       [...this.#attempts].filter((attempt) => isSame(attempt.file, file) && excludes(attempt.mode, mode))
@@ -370,20 +381,4 @@ export class Delegations {
       })
     cancel?.()
   }
-}
-
-export function includes(held: LockMode | undefined, wanted: LockMode): boolean {
-  return held === 'write' || held === wanted
-}
-
-function excludes(held: LockMode | undefined, wanted: LockMode): boolean {
-  return held !== undefined && (held === 'write' || wanted === 'write')
-}
-
-export function isSame(a: FileKey, b: FileKey): boolean {
-  return a.name === b.name || a.inode === b.inode
-}
-
-function bytesOf(key: string): Buffer {
-  return Buffer.from(key, 'latin1')
 }

@@ -19,7 +19,9 @@ import type { Watchers } from '../watchers.js'
 import type { Place } from '../views/view-tree.js'
 import { Signal } from '../../util/signal.js'
 import { delay } from '../../util/wait.js'
-import { Delegations, includes, isSame, type FileKey } from './delegations.js'
+import type { Claim } from './claims.js'
+import { Delegations } from './delegations.js'
+import { includes, isSame, type FileKey } from './file-key.js'
 import type { FoundLock, LockMode, LockRequest, LockResult, MountLocks } from './mount-locks.js'
 import type { Tasks } from '../../faults/tasks.js'
 
@@ -29,7 +31,7 @@ const MAX_LOCKS = 262_144
 const TOLD_MS = 10_000
 /** How long the first lock on a file waits for this device to catch up. Local changes wait equally long. */
 const CATCH_UP_MS = 10_000
-/** How long locks wait for the other writers to reconnect, if a fault has closed the drive within RECENT_FAULT_MS. */
+/** How long locks wait for the other writers to reconnect after a restart, or a fault within RECENT_FAULT_MS. */
 const RECONNECT_MS = 5000
 const RECENT_FAULT_MS = 60_000
 /** The delay between attempts for a blocking lock. The holder's grace period sets the actual pace. */
@@ -78,7 +80,9 @@ export class DeviceLocks {
   #session = 0
   /** The value of `Watchers.count` when the kernels were last known to have processed all invalidations. */
   #told = 0
-  readonly #reconnectedMs: number
+  #reconnectedMs: number
+  /** The number of mounts that can outlive this daemon. */
+  #keptMounts = 0
 
   constructor(host: DeviceLocksHost, views: FileViews) {
     this.#host = host
@@ -90,6 +94,7 @@ export class DeviceLocks {
       timers: host.timers,
       device: host.device.publicKey.toString('hex'),
       use: (file) => this.#use(file),
+      lasting: () => this.#lasting(),
       handOver: (file) => this.#handOver(file),
       // If the changes cannot arrive, programs work on this device's version, as they do while it is offline.
       hasApplied: (logs) => host.tasks.isSuspended('receiving') || this.#hasApplied(logs),
@@ -117,6 +122,19 @@ export class DeviceLocks {
   }
 
   /**
+   * Registers a mount whose programs can outlive this daemon. `isInherited`: they have outlived the previous one.
+   * Returns the function to call once they have lost the mount.
+   */
+  keep(isInherited: boolean): () => void {
+    if (isInherited) this.#reconnectedMs = this.#host.timers.nowMs() + RECONNECT_MS
+    this.#keptMounts++
+    return () => {
+      this.#keptMounts--
+      this.delegations.claims.reviewLater()
+    }
+  }
+
+  /**
    * Refuses all locks on these inodes, and on any file that stands for one of the `places`, here and to other devices.
    * Returns the function that ends this.
    */
@@ -135,6 +153,7 @@ export class DeviceLocks {
     this.#reserved.add(reserved)
     return () => {
       this.#reserved.delete(reserved)
+      this.delegations.claims.reviewLater()
       this.delegations.wake()
     }
   }
@@ -229,6 +248,8 @@ export class DeviceLocks {
         continue
       }
       const file = this.#keyOf(view)!
+      // The answer proves that the claim has arrived.
+      this.#claim(view, call.mode)
       const result = await this.delegations.acquire(file, mode, call.waits)
       if (result === '') continue
       // Once the database turns out not to be shareable, its read permit must be dropped.
@@ -245,13 +266,12 @@ export class DeviceLocks {
   }
 
   #isReserved(request: LockRequest): boolean {
-    if (this.#reserved.size === 0 && !this.delegations.awaitsHolders) return false
+    if (this.#reserved.size === 0) return false
     const ino = this.#views.nodes.inodeOf(request.ino)
     if ([...this.#reserved].some(({ inos }) => inos.includes(ino))) return true
     const view = this.#viewOf(request)
     const file = view && this.#keyOf(view)
-    if (!file) return false
-    return this.#hasReserved(file) || (!this.#table.isLocked(request.ino) && this.delegations.awaitsHolderOf(file))
+    return file !== undefined && this.#hasReserved(file)
   }
 
   #hasReserved(file: FileKey): boolean {
@@ -343,9 +363,11 @@ export class DeviceLocks {
       isGranted = true
     })
     const op = opOf(request, mode, waits, ask)
+    const isStronger = !includes(this.#table.strongest(ino), mode)
     const result = this.#table.apply(session, op)
     this.#asks.delete(ask)
     const view = this.#locked.get(ino) ?? this.#viewOf(request)
+    if (view && isStronger) this.#claim(view, mode)
     if (view && isSqliteLock(request)) this.#views.lockedBySqlite(view)
     if (view && !view.isLocked && this.#table.isLocked(ino)) {
       this.#locked.set(ino, view)
@@ -393,6 +415,7 @@ export class DeviceLocks {
       this.#views.unlocked(view)
     }
     if (!this.#table.isLocked(ino)) this.freed.emit(ino)
+    this.delegations.claims.reviewLater()
     this.delegations.wake()
   }
 
@@ -411,6 +434,22 @@ export class DeviceLocks {
   }
 
   // --- for other devices ------------------------------------------------------
+
+  /** Without other devices there is nobody to tell. One that connects later gets the result of `#lasting`. */
+  #claim(view: FileView, mode: LockMode): void {
+    const file = this.#keptMounts > 0 && !this.delegations.isAlone ? this.#keyOf(view) : undefined
+    if (file) this.delegations.claims.add(file, mode)
+  }
+
+  #lasting(): Claim[] {
+    if (this.#keptMounts === 0) return []
+    const claims = [...this.#reserved].flatMap(({ keys }) => keys.map((file): Claim => ({ file, mode: 'write' })))
+    for (const view of this.#locked.values()) {
+      const [file, mode] = [this.#keyOf(view), this.#table.strongest(view.node)]
+      if (file && mode) claims.push({ file, mode })
+    }
+    return claims
+  }
 
   #lockedAs(file: FileKey): FileView[] {
     return [...this.#locked.values()].filter((view) => {
