@@ -59,10 +59,8 @@ export const LONG = new Set([
   ...within('gateway', 'page-changes page-manage page-photos'),
   'network/internet',
   'network/running-copy',
-  'crash/kill',
+  ...within('crash', 'kill repack'),
   'sim/kills',
-  'crash/kept-mount',
-  'network/kept-mount',
 ])
 
 /** The system tests of the core, chosen by risk to data, plus a short test of each outside program and protocol. */

@@ -1,14 +1,15 @@
 /** A mount outlives its daemon, and programs carry on. */
-import test, { type Assert } from 'brittle'
+import test from 'brittle'
 import { chownSync, existsSync, promises as fs, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
 import { readNote } from '../../lib/util/note-file.js'
 import { mountAt } from '../../mount/table.js'
 import { TestDevice } from '../helpers/devices.js'
-import { FaultyDevice, killed, mountedWith, restarted } from '../helpers/faulty.js'
+import { FaultyDevice, keptDown, killed, mountedWith, restarted } from '../helpers/faulty.js'
+import { longTest } from '../helpers/long-test.js'
 import { asNobody } from '../helpers/memmount.js'
-import { DFS, isAlive, processesOf, supervisorOf } from '../helpers/mount.js'
+import { DFS, isAlive, processesOf } from '../helpers/mount.js'
 import { errnoOf } from '../helpers/refused.js'
 import { must, run } from '../helpers/run.js'
 import { programIn } from '../helpers/running-program.js'
@@ -17,16 +18,6 @@ import { until } from '../helpers/until.js'
 const IS_ROOT = process.geteuid!() === 0
 const NOBODY = 65534
 const DEAD = ['ECONNABORTED', 'ENOTCONN']
-
-/** Kills the daemon, and keeps its supervisor from starting another until the returned function is called. */
-async function keptDown(t: Assert, device: TestDevice): Promise<() => void> {
-  const supervisor = supervisorOf((await device.status()).pid)!
-  const resume = (): void => void (isAlive(supervisor) && process.kill(supervisor, 'SIGCONT'))
-  t.teardown(resume, { force: true })
-  process.kill(supervisor, 'SIGSTOP')
-  await killed(device)
-  return resume
-}
 
 test('working directories, open files, mappings, watches and bind mounts carry on', async (t) => {
   const a = new FaultyDevice(t)
@@ -106,7 +97,44 @@ test(
   },
 )
 
-test('a change of a name whose reply was lost is visible afterwards', async (t) => {
+longTest('a mount from fstab is kept', { skip: !IS_ROOT }, async (t) => {
+  const a = new TestDevice(t, 'anna')
+  const [fstab, program] = [join(a.scratch, 'fstab'), join(a.scratch, 'dfs')]
+  const env = `HOME=${a.scratch} DFS_DISCOVERY=none NODE_HOST=127.0.0.1`
+  writeFileSync(program, `#!/bin/sh\n${env} exec ${process.execPath} ${DFS} "$@"\n`, { mode: 0o700 })
+  writeFileSync(fstab, `${program}#${a.store} ${a.dir} fuse nofail,noatime 0 0\n`)
+  await must('mount', ['--fstab', fstab, a.dir])
+  const before = await mountAt(a.dir)
+  const p = await programIn(t, a.dir)
+  await p.must("fd = open('log', O_WRONLY | O_CREAT)", "write(fd, b'one ')")
+  await killed(a)
+  await p.must("write(fd, b'two ')")
+  await a.ok('restart')
+  await p.must("write(fd, b'three')", 'close(fd)', "chdir('/')")
+  t.is(await a.ok('cat', '/log'), 'one two three')
+  t.alike(await mountAt(a.dir), before)
+  await must('umount', [a.dir])
+  await until('the daemon ends', () => processesOf(a.store).length === 0)
+})
+
+longTest('the mount is replaced if the replay has skipped a change', async (t) => {
+  const a = new FaultyDevice(t)
+  await a.mount()
+  const p = await programIn(t, a.dir)
+  await p.must("fd = open('log', O_WRONLY | O_CREAT)", "write(fd, b'before')")
+  const { pid } = await a.status()
+  a.inject('reply', 'kill-once')
+  // The daemon dies before it can commit the change.
+  const resume = await keptDown(t, a, () => errnoOf(fs.mkdir(a.path('poison'))))
+  a.inject('op')
+  resume()
+  t.ok(DEAD.includes((await p.do("write(fd, b'after')")) as string))
+  t.ok(/could not recover.*poison/.test((await restarted(a, pid)).warnings!.join()))
+  t.alike(await fs.readdir(a.dir), ['log'])
+  t.is(await fs.readFile(a.path('log'), 'utf8'), 'before')
+})
+
+longTest('a change of a name whose reply was lost is visible afterwards', async (t) => {
   const a = new FaultyDevice(t)
   await a.mount()
   t.is(await errnoOf(fs.stat(a.path('poison'))), 'ENOENT', 'the kernel caches that')
@@ -115,7 +143,7 @@ test('a change of a name whose reply was lost is visible afterwards', async (t) 
   t.ok(await until('the folder is there', async () => (await fs.stat(a.path('poison'))).isDirectory()))
 })
 
-test('a daemon that cannot exit, because a notification waits for a program, is replaced', async (t) => {
+longTest('a daemon that cannot exit, because a notification waits for a program, is replaced', async (t) => {
   const a = new FaultyDevice(t)
   await a.mount()
   const p = await programIn(t, a.dir)
@@ -143,7 +171,7 @@ test('programs get errors if the daemon does not come back in time, until it doe
   t.alike(readdirSync(a.dir), [])
 })
 
-test('the mount is replaced if another program has opened the store meanwhile', async (t) => {
+longTest('the mount is replaced if another program has opened the store meanwhile', async (t) => {
   const a = new TestDevice(t, 'anna')
   await a.mount()
   const p = await programIn(t, a.dir)
@@ -208,7 +236,7 @@ test('dfs restart waits for locks, names their holders, and can be forced', asyn
   t.is(await p.do("write(fd, b'x')"), 'EIO')
 })
 
-test('no call fails during dfs restart', async (t) => {
+longTest('no call fails during dfs restart', async (t) => {
   const a = new TestDevice(t, 'anna')
   await a.mount()
   const stop = join(a.scratch, 'stop')
@@ -221,7 +249,7 @@ test('no call fails during dfs restart', async (t) => {
   t.alike([await a.ok('cat', '/last'), (await a.ok('cat', '/log')).length], [String(count), count])
 })
 
-test('dfs restart changes nothing if the daemon would not come back', async (t) => {
+longTest('dfs restart changes nothing if the daemon would not come back', async (t) => {
   const a = new TestDevice(t, 'anna')
   await a.mount('--no-supervise')
   t.ok(/no supervisor/.test((await a.dfs(['restart', '--force'])).stderr))

@@ -48,7 +48,9 @@ test('the drive comes back with its mounts, options and servers', async (t) => {
   for (const [cause, die] of tried) {
     await save(a.path(cause), cause)
     await restarted(a, await die())
-    const status = await mountedWith(a, 'both mounts are back', ({ mountpoints }) => mountpoints.length === 2)
+    // Kept mounts are served before the network and the servers start.
+    const status = await mountedWith(a, 'the servers are back', (now) => Boolean(now.http && now.webdav))
+    t.is(status.mountpoints.length, 2)
     t.is(await fs.readFile(join(second, cause), 'utf8'), cause)
     t.alike([status.servers, status.network!.port, await options()], [servers, network!.port, before])
     t.is(status.faults!.recent.at(-1)!.cause, cause)
@@ -71,7 +73,11 @@ test('a program that writes all the time never reaches the folder below', { skip
     timeoutMs: 200_000,
   })
   try {
-    for (let i = 0; i < (IS_LONG ? 3 : 1); i++) await restarted(a, await killDaemon(a))
+    for (let i = 0; i < (IS_LONG ? 3 : 1); i++) {
+      // Without this file, the mount is replaced instead of kept.
+      await fs.rm(join(a.store, 'mounts.kept'))
+      await restarted(a, await killDaemon(a))
+    }
   } finally {
     writeFileSync(stop, '')
     await writer
@@ -108,9 +114,9 @@ test('a command that mounts the drive first takes over from the supervisor', asy
   process.kill(supervisor, 'SIGSTOP')
   await killDaemon(a)
   await a.mount()
-  process.kill(supervisor, 'SIGCONT')
-  await until('the former supervisor ends', () => !isAlive(supervisor))
-  t.alike((await restarted(a, await killDaemon(a))).servers, servers)
+  await until('the former supervisor is dismissed', () => !isAlive(supervisor))
+  await restarted(a, await killDaemon(a))
+  t.alike((await mountedWith(a, 'the server is back', ({ webdav }) => Boolean(webdav))).servers, servers)
 })
 
 test('without a supervisor, the daemon exits and the mount point stays covered', async (t) => {

@@ -5,7 +5,7 @@ import type { Assert } from 'brittle'
 import type { DriveStatus, Task } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
 import { TestDevice } from './devices.js'
-import { isAlive } from './mount.js'
+import { isAlive, supervisorOf } from './mount.js'
 import type { Ran, RunOptions } from './run.js'
 import { until } from './until.js'
 
@@ -68,6 +68,20 @@ export async function killed(device: TestDevice): Promise<number> {
   process.kill(pid, 'SIGKILL')
   await until('the daemon is dead', () => !isAlive(pid))
   return pid
+}
+
+/** Kills the daemon, and keeps its supervisor from starting another until the returned function is called. */
+export async function keptDown(
+  t: Assert,
+  device: TestDevice,
+  kill: () => Promise<unknown> = () => killed(device),
+): Promise<() => void> {
+  const supervisor = supervisorOf((await device.status()).pid)!
+  const resume = (): void => void (isAlive(supervisor) && process.kill(supervisor, 'SIGCONT'))
+  t.teardown(resume, { force: true })
+  process.kill(supervisor, 'SIGSTOP')
+  await kill()
+  return resume
 }
 
 export function restarted(device: TestDevice, formerPid: number): Promise<DriveStatus> {

@@ -110,7 +110,7 @@ test('join by key and mount: files both ways, a folder moved, a file followed, w
   t.is((await a.json<{ daemon: boolean; peers: unknown[] }>('peers')).daemon, false, 'peers without a daemon')
 })
 
-test('written on both while apart: the same on both after, both versions there, and one is chosen', async (t) => {
+longTest('written on both while apart: the same on both after, both versions there, and one is chosen', async (t) => {
   const [a, b] = await pair(t)
   for (const name of ['mine.txt', 'theirs.txt', 'both.txt', 'plain.txt', 'calm.txt']) await fs.writeFile(a.path(name), 'base')
   await sameTree(a, b)
@@ -246,7 +246,7 @@ test('joined under a passphrase: the first mount asks once, and standard input c
   await until('it is connected', async () => (await b.status()).peers[0]?.name === 'anna')
 })
 
-test('both are restarted, in any order: they find each other where they were', async (t) => {
+longTest('both are restarted, in any order: they find each other where they were', async (t) => {
   const [a, b] = await pair(t)
   const address = await a.address()
   await a.unmount()
@@ -277,7 +277,7 @@ test('both are restarted, in any order: they find each other where they were', a
   t.alike((await a.status()).knownPeers, [])
 })
 
-test('kill -9 of a device that writes and takes: it goes on, and both are the same', async (t) => {
+longTest('kill -9 of a device that writes and takes: it goes on, and both are the same', async (t) => {
   const [a, b] = await pair(t)
   const source = join(a.scratch, 'source')
   for (let i = 0; i < 20; i++) {

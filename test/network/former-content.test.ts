@@ -11,6 +11,7 @@ import { closeMembers, Member } from '../helpers/member.js'
 import { freePort } from '../helpers/ports.js'
 import { sleep } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { tell } from '../helpers/tell.js'
 import { until } from '../helpers/until.js'
 
 const NAMES = ['written-over', 'renamed-over', 'removed-and-made', 'moved-away-first', 'changed-within'] as const
@@ -28,20 +29,6 @@ async function read(drive: Drive, path: string): Promise<Buffer> {
     return await file.read(0, (await file.stat()).size)
   } finally {
     await file.close()
-  }
-}
-
-/** Delivers the entries that `from` has written and `to` lacks, without their content. */
-async function tell(from: Drive, to: Drive): Promise<void> {
-  await from.sync()
-  from.journal.commit()
-  const inc = from.journal.incarnation
-  const log = { incarnation: from.log.incarnationId(inc), device: from.device.publicKey }
-  for (let seq = (to.engine.has().get(to.log.find(log.incarnation)) ?? 0) + 1; seq <= from.log.head(inc).seq;) {
-    const entries = from.log.stored(inc, seq, 1 << 20)
-    const verdict = await to.inbox.deliver(log, seq, entries)
-    if (verdict.then) throw new Error(`entries from ${seq} on: ${JSON.stringify(verdict)}`)
-    seq += entries.length
   }
 }
 

@@ -1,14 +1,19 @@
 /** A mount that has outlived its daemon agrees with the other devices. */
 import test, { type Assert } from 'brittle'
-import { promises as fs } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import { promises as fs, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { Drive } from '../../lib/drive.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
-import { FaultyDevice, killed, restarted, save } from '../helpers/faulty.js'
+import { FaultyDevice, keptDown, killed, restarted, save } from '../helpers/faulty.js'
+import { longTest } from '../helpers/long-test.js'
 import { programIn } from '../helpers/running-program.js'
 import { settled } from '../helpers/settled.js'
+import { tell } from '../helpers/tell.js'
 import { until } from '../helpers/until.js'
 
-async function pair(t: Assert): Promise<[FaultyDevice, TestDevice]> {
-  const [a, b] = [new FaultyDevice(t, 'anna'), new TestDevice(t, 'bert')]
+async function pair<A extends TestDevice>(t: Assert, a: A): Promise<[A, TestDevice]> {
+  const b = new TestDevice(t, 'bert')
   await a.mount()
   await joinDrive(a, b)
   await b.mount()
@@ -17,7 +22,7 @@ async function pair(t: Assert): Promise<[FaultyDevice, TestDevice]> {
 }
 
 test("the kernel's caches are true after a kill that has lost their invalidations", async (t) => {
-  const [a, b] = await pair(t)
+  const [a, b] = await pair(t, new FaultyDevice(t, 'anna'))
   await fs.mkdir(b.path('folder'))
   for (const name of ['changed', 'removed', 'replaced', 'grown', 'folder/inside']) await save(b.path(name), 'old')
   await sameTree(a, b)
@@ -47,26 +52,89 @@ test("the kernel's caches are true after a kill that has lost their invalidation
 })
 
 test('another device gets no lock of a program that has outlived its daemon', async (t) => {
-  const [a, b] = await pair(t)
-  for (const name of ['contested', 'quiet']) await save(a.path(name), '')
+  const [a, b] = await pair(t, new TestDevice(t, 'anna'))
+  const names = ['first', 'second', 'unlocked']
+  for (const name of names) await save(a.path(name), '')
   await sameTree(a, b)
   const [holder, rival] = [await programIn(t, a.dir), await programIn(t, b.dir)]
-  for (const p of [holder, rival]) await p.must("contested, quiet = open('contested', O_RDWR), open('quiet', O_RDWR)")
-  await holder.must('lock(contested)', 'lock(quiet)')
-  t.is(await rival.do('lock(contested)'), 'EAGAIN')
-  const pid = await killed(a)
+  for (const p of [holder, rival]) await p.must(...names.map((name) => `${name} = open('${name}', O_RDWR)`))
+  await holder.must('lock(first)', 'lock(second)')
   const isLinked = async () => (await b.devices()).some((d) => !d.isThisDevice && d.isConnected)
-  await until('the link is down', async () => !(await isLinked()))
-  t.is(await rival.do('lock(contested)'), 'EAGAIN', 'while the daemon is down')
-  await restarted(a, pid)
-  await until('the link is back', isLinked)
-  for (const fd of ['contested', 'quiet']) t.is(await rival.do(`lock(${fd})`), 'EAGAIN')
-  await holder.must("write(open('data', O_WRONLY | O_CREAT), b'last words')", 'close(quiet)')
-  t.is(await rival.do('fcntl.flock(quiet, fcntl.LOCK_EX)', "text('data')"), 'last words')
+  // After the first kill, the locks are only reserved.
+  for (const fd of ['first', 'second']) {
+    const resume = await keptDown(t, a)
+    await until('the link is down', async () => !(await isLinked()))
+    t.is(await rival.do(`lock(${fd})`), 'EAGAIN', 'while the daemon is down')
+    t.is(await rival.do('lock(unlocked)'), null)
+    resume()
+    await until('the link is back', isLinked)
+    t.is(await rival.do('lock(first)'), 'EAGAIN', 'when it is back')
+  }
+  await holder.must("write(open('data', O_WRONLY | O_CREAT), b'last words')", 'close(first)')
+  t.is(await rival.do('fcntl.flock(first, fcntl.LOCK_EX)', "text('data')"), 'last words')
 })
 
-test('old handles of views fail, and their names lead to the right files', async (t) => {
-  const [a, b] = await pair(t)
+longTest('dfs restart gives no lock away in either direction, and dfs stop frees them at once', async (t) => {
+  const [a, b] = await pair(t, new TestDevice(t, 'anna'))
+  for (const name of ['annas', 'berts']) await save(a.path(name), '')
+  await sameTree(a, b)
+  const [anna, bert] = [await programIn(t, a.dir), await programIn(t, b.dir)]
+  for (const p of [anna, bert]) await p.must("annas, berts = open('annas', O_RDWR), open('berts', O_RDWR)")
+  await anna.must('lock(annas)')
+  await bert.must('lock(berts)')
+  const stop = join(a.scratch, 'stop')
+  const trying = (fd: string) =>
+    `import time\nwhile not path.exists('${stop}'):\n  try: lock(${fd}); break\n  except OSError: time.sleep(0.01)`
+  const tries = [anna.do(trying('berts'), `path.exists('${stop}')`), bert.do(trying('annas'), `path.exists('${stop}')`)]
+  await a.ok('restart', '--force').finally(() => writeFileSync(stop, ''))
+  t.alike(await Promise.all(tries), [true, true])
+  await anna.must('close(annas)', 'close(berts)', "chdir('/')")
+  await a.ok('stop')
+  t.is(await bert.do('lock(annas)'), null)
+})
+
+longTest('dfs restart does not interrupt a program that waits for a lock on another device', async (t) => {
+  const [a, b] = await pair(t, new TestDevice(t, 'anna'))
+  await save(a.path('file'), '')
+  await sameTree(a, b)
+  const [waiter, holder] = [await programIn(t, a.dir), await programIn(t, b.dir)]
+  await holder.must("fd = open('file', O_RDWR)", 'lock(fd)')
+  const waiting = waiter.do("fcntl.flock(open('file', O_RDWR), fcntl.LOCK_EX)")
+  const { code, stderr } = await a.dfs(['restart'])
+  t.ok(code === 4 && stderr.includes('is still waiting'), stderr)
+  await holder.must('close(fd)')
+  t.is(await waiting, null)
+})
+
+longTest('an old handle of a stand-in fails, and a new one reads it again', async (t) => {
+  const [a, b] = await pair(t, new TestDevice(t, 'anna'))
+  const old = 'old '.repeat(50_000)
+  for (const name of ['replaced', 'other']) await save(a.path(name), old)
+  await save(b.path('from bert'), '')
+  await sameTree(a, b)
+  for (const device of [a, b]) await device.unmount()
+  const [anna, bert] = [await Drive.open(a.store), await Drive.open(b.store)]
+  try {
+    await bert.fs.writeFile('/replaced', randomBytes(300_000))
+    await tell(bert, anna)
+    await until('there is a stand-in', () => anna.db.sql.prepare('SELECT count(*) FROM former').pluck().get() === 1)
+  } finally {
+    await Promise.all([anna.close(), bert.close()])
+  }
+  await a.ok('mount', a.dir)
+  await until('the stand-in is shown', async () => (await fs.stat(a.path('replaced'))).size === old.length)
+  const p = await programIn(t, a.dir)
+  await p.must("replaced, other = open('replaced', O_RDONLY), open('other', O_RDONLY)")
+  t.is(await p.do('pread(replaced, 4, 0)'), 'old ')
+  await restarted(a, await killed(a))
+  t.is(await p.do('pread(replaced, 4, 100_000)'), 'EIO')
+  t.is(await p.do('pread(other, 4, 0)'), 'old ')
+  await until('it is shown again', async () => (await fs.stat(a.path('replaced'))).size === old.length)
+  t.is(await p.do("text('replaced')[:4]"), 'old ')
+})
+
+longTest('old handles of views fail, and their names lead to the right files', async (t) => {
+  const [a, b] = await pair(t, new TestDevice(t, 'anna'))
   const names = ['frozen', 'published', 'removed']
   for (const name of names) await save(a.path(name), 'first')
   await sameTree(a, b)

@@ -5,6 +5,7 @@ import { promises as fs, rmSync } from 'node:fs'
 import type { DriveStatus } from '../../lib/api.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { IS_LONG } from '../helpers/long.js'
+import { longTest } from '../helpers/long-test.js'
 import { MountedDevices } from '../helpers/mounted-devices.js'
 import { must, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
@@ -45,7 +46,7 @@ async function settled(all: TestDevice[], wanted: number): Promise<void> {
   await until('every device knows that nothing is owed', async () => (await Promise.all(all.map(placement))).every((p) => p.copiesOwed === 0 && p.possible === wanted && p.lacking === 0))
 }
 
-test('three copies on five devices; two die and are wiped: no read fails, all copies come back; a sixth comes, one leaves', async (t) => {
+longTest('three copies on five devices; two die and are wiped: no read fails, all copies come back; a sixth comes, one leaves', async (t) => {
   const [a, b, c, d, e] = await fleet(t, ['a', 'b', 'c', 'd', 'e'], '3') as [TestDevice, TestDevice, TestDevice, TestDevice, TestDevice]
   await until('all five offer what they have', async () => (await devices(a)).filter((x) => (x.placement?.share ?? 0) > 0).length === 5)
   await a.ok('config', 'set', 'lost-after', '4s')

@@ -10,7 +10,7 @@ import { runLines } from './devices/lines.js'
 import type { Result } from './devices/scenario.js'
 import { PLAIN } from './devices/variation.js'
 
-const SEEDS = IS_LONG ? 6 : 2
+const SEEDS = IS_LONG ? 6 : 1
 /** What a seed does changes with the code, so more are run until every kind of event has happened. */
 const MAX_SEEDS = 20
 /** As in `npm run sim`. */

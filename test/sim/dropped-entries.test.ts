@@ -1,6 +1,7 @@
 /** A resync keeps a device's changes, even if the entries that would identify them have been dropped from the logs. */
 import test from 'brittle'
 import { ROOT_INO, S_IFDIR, S_IFLNK, S_IFREG } from '../../lib/tree/inode.js'
+import { IS_LONG } from '../helpers/long.js'
 import type { SimDevice } from './devices/device.js'
 import { dump } from './devices/dump.js'
 import { contentOf, FINAL_MS, numbered, put, threeDevices, type Test } from './devices/scripted.js'
@@ -51,7 +52,7 @@ async function restored(t: Test, hasHashes: boolean) {
   return { world, wait, ada, bob, cyd }
 }
 
-for (const hasHashes of [true, false]) {
+for (const hasHashes of IS_LONG ? [true, false] : [true]) {
   const hashes = hasHashes ? 'with hashes' : 'without hashes'
 
   test(`${hashes}, changes after a restore survive a restart, although another restored device has confirmed them`, async (t) => {

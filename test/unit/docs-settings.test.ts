@@ -13,11 +13,13 @@ const UNDOCUMENTED = new Set([
   // Tests shorten these delays.
   'DFS_ASIDE_AFTER_MS',
   'DFS_EVICT_AFTER_MS',
+  'DFS_KEEP_SECONDS',
   // Tests make batches and caches small.
   'DFS_KNOBS',
   // The supervisor passes these to its daemon.
   'DFS_SUPERVISED_BY',
   'DFS_SUPERVISOR_SECRET',
+  'DFS_SUPERVISOR_SOCKETS',
   // A command passes this to the daemon that it starts.
   'DFS_STARTED_WITH_FILES',
   // dfs only warns that it ignores this one.
