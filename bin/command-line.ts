@@ -98,7 +98,8 @@ function flowing(text: string): string { return text.replace(/^(.{80,})\n(?=\S)/
 function usageLine(text: string): string {
   if (SUGGESTIONS.has(wanted ?? '')) return `dfs: unknown command '${wanted}'; ${SUGGESTIONS.get(wanted!)}\n`
   if (wanted === 'key' && text.includes('too many arguments')) return 'dfs: too many arguments; to check a key that is in a file, run dfs key --check < FILE\n'
-  const line = text.trim().replace(/^error: /, '').replace(/\s*\n\s*/g, ' ').replace(/\.$/, '')
+  // Commander repeats surplus arguments, which may be the words of a key.
+  const line = text.trim().replace(/^error: /, '').replace(/^(too many arguments.*? but got \d+):.*/s, '$1').replace(/\s*\n\s*/g, ' ').replace(/\.$/, '')
   const command = COMMANDS.some(({ name }) => name === wanted) ? ` ${wanted}` : ''
   return `dfs: ${line}; see dfs${command} --help\n`
 }
