@@ -10,7 +10,6 @@ import type { ServiceApi } from '../service/calls.js'
 import { Connections } from '../service/connections.js'
 import type { Guard, Verdict } from './guard.js'
 import type { Host } from './host.js'
-import { serveAsItIs } from './own-socket.js'
 import { permit } from './permit.js'
 import { scopedTo } from './scoped-drive.js'
 import type { Site } from './site.js'
@@ -37,6 +36,10 @@ export class ControlGate {
   constructor(options: ControlGateOptions) {
     this.#options = options
     this.#connections = new Connections((call, error) => options.onFault(`handling the call ${call} over HTTP`, error))
+    // Clients may offer other protocols, such as h2c, and accept that the offer is ignored.
+    const shouldUpgradeCallback = ({ url = '/', headers }: IncomingMessage): boolean =>
+      headers.upgrade?.toLowerCase() === 'dfs' && options.site.targetOf(url, headers).split('?', 1)[0] === '/control'
+    Object.assign(options.server, { shouldUpgradeCallback })
     options.server.on(
       'upgrade',
       (request: IncomingMessage, socket: Socket, head: Buffer) =>
@@ -55,9 +58,6 @@ export class ControlGate {
 
   async #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
     socket.on('error', () => socket.destroy())
-    const [path] = this.#options.site.targetOf(request.url ?? '/', request.headers).split('?', 1)
-    if (request.headers.upgrade?.toLowerCase() !== 'dfs' || path !== '/control')
-      return this.#asUsual(request, socket, head)
     const verdict = await this.#judge(request)
     if (!('scope' in verdict)) {
       const lacksToken = verdict.status === 401 && request.headers.authorization === undefined
@@ -107,18 +107,6 @@ export class ControlGate {
       http: refused,
       stop: refused,
     }
-  }
-
-  /**
-   * Clients may offer other protocols, such as h2c, and accept that the offer is ignored. The request is parsed again
-   * without its Upgrade header.
-   */
-  #asUsual({ method, url, httpVersion, rawHeaders }: IncomingMessage, socket: Socket, head: Buffer): void {
-    const lines = [`${method} ${url} HTTP/${httpVersion}`]
-    for (let i = 0; i < rawHeaders.length; i += 2)
-      if (rawHeaders[i].toLowerCase() !== 'upgrade') lines.push(`${rawHeaders[i]}: ${rawHeaders[i + 1]}`)
-    socket.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]))
-    serveAsItIs(this.#options.server, socket)
   }
 }
 
