@@ -99,8 +99,6 @@ export const CALL_CONTENT_BYTES = 8 * 1024
 
 /** Format. Each half holds some 512 small fsyncs: their content gets into the tree, and is durable there, before the other half is full. */
 export const REDO_HALF_BYTES = 4 * 1024 * 1024
-/** As in version 1. */
-export const FORMER_REDO_HALF_BYTES = 2 * 1024 * 1024
 /** A larger batch is committed at once: then the pages of the index are no longer what costs. */
 export const MAX_REDO_RECORD_BYTES = 128 * 1024
 

@@ -5,6 +5,7 @@ import type { Content } from './content.js'
 import type { Disk } from './disk.js'
 import type { Metadata } from './metadata.js'
 import { Replay } from './replay.js'
+import { salvage } from './salvage.js'
 
 /** Call it before any part starts, and `resume` once the log has started. After a ReplayFailure, open the store again. */
 export function recover(
@@ -28,6 +29,7 @@ export function recover(
       if (outcome) throw fail('STORE_DAMAGED', `the redo file ${redoPath} does not match the index (${outcome})`)
     },
     replay,
+    salvage: (damage, writes) => salvage(parts, damage, writes),
   })
   return replay
 }

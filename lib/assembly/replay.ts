@@ -18,7 +18,7 @@ import type { IntentReplay } from '../log/recovery.js'
 import { sealedLength } from '../seal/chunk.js'
 import { EntrySealer } from '../seal/entry.js'
 import { NEVER_LINKED, ROOT_INO } from '../tree/inode.js'
-import { NameFinder } from '../vfs/name-finder.js'
+import { ChangedPaths } from '../vfs/changed-paths.js'
 import { noteSkipped } from '../vfs/skipped-changes.js'
 import type { Content } from './content.js'
 import type { Disk } from './disk.js'
@@ -46,8 +46,7 @@ export class Replay implements IntentReplay {
   readonly #incomplete = new Set<number>()
   /** For each file, the numbers of the records in which it has got a name. */
   readonly #named = new Map<number, number[]>()
-  /** The paths of files and folders whose creation was skipped. */
-  readonly #uncreated = new Map<number, string>()
+  readonly #paths: ChangedPaths
   readonly #replayed: LostFile[] = []
   /** The files whose changes follow the ops of a hold, so that no op may be made of them yet. */
   #postponed: DueFile[] = []
@@ -59,6 +58,7 @@ export class Replay implements IntentReplay {
   constructor(parts: Parts, file: RingFile) {
     this.#p = parts
     this.#file = file
+    this.#paths = new ChangedPaths(parts.tree)
     this.#note = readNote(parts.db)
     this.#trial = new Trial(file, this.#note?.runs[0]?.key ?? '')
   }
@@ -70,10 +70,10 @@ export class Replay implements IntentReplay {
 
   // --- ops ------------------------------------------------------------------
 
-  ops(redo: LostWrites | undefined, lastRedo: number): void {
+  ops(redo: LostWrites | undefined, lastRedo: number): number | undefined {
     const { keys, journal, replica } = this.#p
     const note = this.#note
-    if (!note) return
+    if (!note) return undefined
     const lost = lostIntents(this.#file, note, openRuns(new EntrySealer(keys), note.runs), lastRedo)
     this.#lost = lost && (lost.ops[0]?.counter ?? 0) <= journal.nextOpCounter ? lost : undefined
     const givenUp = replica.heldOps.recover(journal.nextOpCounter)
@@ -88,6 +88,7 @@ export class Replay implements IntentReplay {
       const named = op.type === 'rename' ? [op.ino, op.exchange ? op.over : 0] : op.type === 'link' ? [op.ino] : []
       for (const ino of named) this.#named.set(ino, [...(this.#named.get(ino) ?? []), number])
     }
+    return this.#lost?.redo
   }
 
   /** Returns whether the tree has the op now. */
@@ -101,7 +102,7 @@ export class Replay implements IntentReplay {
     const redo = (one: Op): boolean => journal.redo(one, (...given) => replica.redo(...given)) === ''
     const isApplied =
       !isSkipped &&
-      this.#hasChunks(op) &&
+      hasChunks(this.#p, op) &&
       this.#trial.run(step, () => {
         const isRedone = redo(op)
         if (this.#isCareful) journal.commit()
@@ -119,12 +120,6 @@ export class Replay implements IntentReplay {
     return op.type === 'rename' && op.over !== 0 && this.#incomplete.has(op.ino)
   }
 
-  /** A copy of a store in use may lack the end of a segment. */
-  #hasChunks(op: Op): boolean {
-    const chunks = op.type === 'content' ? (op.chunks as PlacedChunk[]) : []
-    return chunks.every(({ seg, off, len }) => seg === 0 || this.#p.store.holds(seg, off, sealedLength(len)))
-  }
-
   #skip({ op, cover }: RecordedOp): false {
     if (op.type === 'content') {
       this.#broken.add(op.ino)
@@ -132,10 +127,8 @@ export class Replay implements IntentReplay {
       if (cover) return false
       this.#incomplete.add(op.ino)
     }
-    if (op.type === 'create') this.#uncreated.set(op.ino, this.#pathAt(op.parent, op.name))
-    if (op.type === 'rename') this.#report(this.#pathAt(op.newParent, op.newName))
-    if ('parent' in op) this.#report(this.#pathAt(op.parent, op.name))
-    else if (op.type === 'content' || op.type === 'setattr' || op.type === 'xattr') this.#report(this.#pathOf(op.ino))
+    if ('parent' in op || op.type === 'content' || op.type === 'setattr' || op.type === 'xattr')
+      this.#report(this.#paths.ofSkipped(op))
     return false
   }
 
@@ -181,8 +174,8 @@ export class Replay implements IntentReplay {
     const inode = this.#p.tree.get(ino)
     const held = this.#p.replica.heldOps.inherited?.ops.find((op) => op.type === 'create' && op.ino === ino)
     if (held?.type === 'create') {
-      const path = this.#pathAt(held.parent, held.name)
-      if (this.#trial.isSkipped(stepOf(ino))) this.#report(path)
+      const path = this.#paths.at(held.parent, held.name)
+      if (this.#trial.isSkipped(stepOf(ino))) this.#report([path])
       else this.#unborn.set(ino, path)
       return this.#unborn.has(ino)
     }
@@ -190,7 +183,7 @@ export class Replay implements IntentReplay {
     if (!inode?.isFile) return false
     // A view has taken over these writes, and ended with its process.
     if (!this.#trial.isSkipped(stepOf(ino)) && !(inode.flags & NEVER_LINKED && file !== ino)) return true
-    this.#report(this.#pathOf(ino))
+    this.#report(this.#paths.of(ino))
     return false
   }
 
@@ -284,7 +277,7 @@ export class Replay implements IntentReplay {
     for (const [lost, records] of due) {
       // An entry that has come back may have given its number to another file.
       const unborn = this.#unborn.get(records.ino)
-      if (unborn !== undefined) this.#report(unborn)
+      if (unborn !== undefined) this.#report([unborn])
       const inode = unborn === undefined ? tree.get(records.ino) : undefined
       // Appended data goes to whichever end the file has by then.
       const isPlaced = lost.changes.some((one) => isContent(one) && one.change.kind !== 'append')
@@ -324,24 +317,16 @@ export class Replay implements IntentReplay {
     }
   }
 
-  #report(path: string | undefined): void {
+  #report(paths: string[]): void {
     this.#isComplete = false
-    if (path !== undefined) noteSkipped(this.#p, path)
+    for (const path of paths) noteSkipped(this.#p, path)
   }
+}
 
-  #pathAt(dir: number, name: Buffer): string {
-    return `${(this.#pathOf(dir) ?? '?').replace(/\/$/, '')}/${name.toString()}`
-  }
-
-  /** Returns undefined for a file that was deleted. */
-  #pathOf(ino: number): string | undefined {
-    const { tree } = this.#p
-    const inode = tree.get(ino)
-    if (!inode) return this.#uncreated.get(ino)
-    if (inode.isDir) return tree.dirPath(inode)
-    const entry = new NameFinder(tree).entryOf(inode)
-    return entry ? this.#pathAt(entry.dir, entry.name) : inode.flags & NEVER_LINKED ? 'an open file' : undefined
-  }
+/** A copy of a store in use may lack the end of a segment. */
+export function hasChunks({ store }: Disk, op: Op): boolean {
+  const chunks = op.type === 'content' ? (op.chunks as PlacedChunk[]) : []
+  return chunks.every(({ seg, off, len }) => seg === 0 || store.holds(seg, off, sealedLength(len)))
 }
 
 function stepOf(ino: number): string {

@@ -1,12 +1,11 @@
 /** A JSON object whose last field is a checksum of the text before it, which also corrects one flipped bit. */
 import { createHash } from 'node:crypto'
+import { flipUntil, MAX_CORRECTED_BYTES } from '../util/flip-until.js'
 
 const START = ',\n  "checksum": "'
 const END = '"\n}\n'
 const DIGITS = 32
 const TRAILER_BYTES = START.length + DIGITS + END.length
-/** Correcting a bit takes time in proportion to the square of the size. */
-const MAX_CORRECTED_BYTES = 16 << 10
 
 /** `unchecked`: the text does not end with a checksum. */
 export type Checked = { state: 'intact' | 'corrected' | 'unchecked'; text: string } | { state: 'damaged' }
@@ -32,14 +31,4 @@ export function checkJson(bytes: Buffer): Checked {
 
 function trailerOf(body: Buffer): Buffer {
   return Buffer.from(START + createHash('sha256').update(body).digest('hex').slice(0, DIGITS) + END)
-}
-
-/** Flips one bit at a time, and leaves it flipped if `fits` accepts the result. */
-function flipUntil(bytes: Buffer, fits: () => boolean): boolean {
-  for (let bit = 0; bit < bytes.length * 8; bit++) {
-    bytes[bit >> 3] ^= 1 << (bit & 7)
-    if (fits()) return true
-    bytes[bit >> 3] ^= 1 << (bit & 7)
-  }
-  return false
 }

@@ -103,6 +103,11 @@ export class LostWrites {
     this.#writes = this.#writes.filter(({ write, number }) => write.ino !== ino || number > upTo)
   }
 
+  /** The files whose writes the index lacks since before record `number`, which is not later than `last`. */
+  needing(number: number): number[] {
+    return [...this.#still].flatMap(([ino, after]) => (after < number ? [ino] : []))
+  }
+
   /** The writes that belong at their offsets. */
   get all(): JournaledWrite[] {
     return this.#writes.filter(({ number }) => number <= this.#appendsAfter).map(({ write }) => write)

@@ -4,11 +4,12 @@ import type { Database } from '../store/index/database.js'
 import type { JournaledWrite, LostWrites } from './journaled-writes.js'
 import type { Op } from './ops.js'
 import { noteRecovered } from './recovered.js'
-import type { RedoTail } from './redo-tail.js'
+import type { RedoDamage, RedoTail } from './redo-tail.js'
 
 /** The steps that replay the intent ring. `redo` has the writes of the redo file, and `last` is its last record. */
 export interface IntentReplay {
-  ops(redo: LostWrites | undefined, last: number): void
+  /** Returns the number of the last redo record whose changes the ring has, or undefined if the ring is not used. */
+  ops(redo: LostWrites | undefined, last: number): number | undefined
   files(redo: LostWrites | undefined): void
   commit(): void
 }
@@ -23,6 +24,8 @@ export interface Recovery {
   /** Submits an op for appends, on a drive with other devices. */
   appended: (write: JournaledWrite) => void
   replay: IntentReplay | undefined
+  /** Reports the damage, and keeps what is safe of the records behind it. */
+  salvage: (damage: RedoDamage, writes: LostWrites) => void
 }
 
 export interface RecoveryHost {
@@ -39,7 +42,7 @@ export interface RecoveryHost {
 
 /** The caller commits. Throws STORE_DAMAGED if the tree refuses an op of the redo file. */
 export function recoverLost({ journal, db, tail, together }: RecoveryHost, recovery: Recovery): void {
-  const { path, apply, written, appended, replay } = recovery
+  const { path, apply, written, appended, replay, salvage } = recovery
   const from = journal.nextOpCounter
   const lost = path === undefined ? undefined : tail.lost(path, from)
   const redo = (op: Op): void => {
@@ -51,7 +54,12 @@ export function recoverLost({ journal, db, tail, together }: RecoveryHost, recov
     )
   }
   lost?.ops.forEach(redo)
-  together(() => replay?.ops(lost?.writes, lost?.last ?? 0))
+  together(() => {
+    const reached = replay?.ops(lost?.writes, lost?.last ?? 0)
+    if (!lost?.damage || (reached ?? 0) >= lost.damage.last) return
+    // A ring that is used has the changes of all intact records.
+    salvage(reached === undefined ? lost.damage : { ...lost.damage, behind: [], incomplete: [] }, lost.writes)
+  })
   for (const write of lost?.writes.all ?? []) {
     const op = written(write)
     if (op) redo(op)
@@ -59,7 +67,7 @@ export function recoverLost({ journal, db, tail, together }: RecoveryHost, recov
   // In one commit with the note that they are recovered: after another crash, they must not be appended again.
   together(() => {
     lost?.writes.appends.forEach(appended)
-    if (lost) tail.recovered(lost.last)
+    if (lost) tail.recovered(lost.damage?.last ?? lost.last)
     replay?.files(lost?.writes)
   })
   const to = journal.nextOpCounter - 1

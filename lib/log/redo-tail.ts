@@ -12,7 +12,8 @@ import type { Database } from '../store/index/database.js'
 import type { Writer } from '../util/codec.js'
 import { JournaledWrites, LostWrites, type Covered, type JournaledWrite } from './journaled-writes.js'
 import type { ContentOp, Op, PlacedChunk } from './ops.js'
-import { readRedo, RedoFile, SESSION_BYTES, type Batch, type RedoOwner } from './redo.js'
+import { scanRedo } from './redo-scan.js'
+import { RedoFile, SESSION_BYTES, type Batch, type RedoOwner, type RedoRecord } from './redo.js'
 
 /** `nextOp` is the counter of the op after the batch. */
 export interface OpenBatch extends Pick<Batch, 'opCount' | 'table'> {
@@ -20,11 +21,22 @@ export interface OpenBatch extends Pick<Batch, 'opCount' | 'table'> {
   ops: Writer
 }
 
-/** The changes that the index lost in a crash. `last` is the number of the last record. */
+/** The changes that the index lost in a crash, up to the first damaged record. `last` is the number of the last intact one. */
 export interface Lost {
   ops: Op[]
   writes: LostWrites
   last: number
+  damage: RedoDamage | undefined
+}
+
+/** Records that the index needs are damaged. */
+export interface RedoDamage {
+  /** The number of the last record, damaged or not. */
+  last: number
+  /** The intact records behind the first damaged one that the index lacks. */
+  behind: RedoRecord[]
+  /** The files that may have had writes in a damaged record from before the index's latest commit. */
+  incomplete: number[]
 }
 
 export class RedoTail {
@@ -170,21 +182,27 @@ export class RedoTail {
     if (!session) return undefined
     const writes = new LostWrites(this.#db.getMeta('redo_writes'))
     const ops: Op[] = []
+    const { records, lastDamaged, lastDamagedBefore } = scanRedo(path, session, this.#owner(), writes.last)
     let { last } = writes
-    for (const record of readRedo(path, session, this.#owner())) {
+    const behind: RedoRecord[] = []
+    for (const record of records) {
       const next = nextOp + ops.length
-      if (record.firstOp > next || record.number > last + 1) {
-        process.emitWarning(
-          `${path}: a record before operation ${record.firstOp} is damaged; changes after the last intact commit are lost`,
-        )
-        break
-      }
+      // Records of version 1 have no number.
+      const isCommitted = record.number > 0 && record.number <= writes.last
+      const isBehind = !isCommitted && (behind.length > 0 || record.firstOp > next || record.number > last + 1)
       last = Math.max(last, record.number)
+      if (isBehind) {
+        behind.push(record)
+        continue
+      }
       for (const covered of record.covered) writes.cover(covered)
       for (const write of record.writes) writes.add(write, record.number)
-      if (record.firstOp === next) ops.push(...record.ops)
+      if (!isCommitted && record.firstOp === next) ops.push(...record.ops)
     }
-    return { ops, writes, last }
+    const incomplete = writes.needing(lastDamagedBefore)
+    const isDamaged = behind.length > 0 || incomplete.length > 0 || lastDamaged > last
+    const damage = isDamaged ? { last: Math.max(last, lastDamaged), behind, incomplete } : undefined
+    return { ops, writes, last, damage }
   }
 
   /** Notes that the next commit covers all records up to `last`. */

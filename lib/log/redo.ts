@@ -10,15 +10,14 @@
  * Two halves, filled in turn: while one is filled, the commit that covers the
  * other becomes durable. Records are never removed. A reader takes those of the
  * session that the index names, in the order of their ops, from the index's next
- * op on: what the index has already is skipped, and a torn record, which nobody
- * was told of, ends its half.
+ * op on: what the index has already is skipped (redo-scan.ts).
  *
  * Owns its descriptor. Format: docs/internals/formats.md, "Redo file".
  */
 import { closeSync, constants, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, readFileSync, write, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fail } from '../errors.js'
-import { FORMER_REDO_HALF_BYTES, MAX_REDO_RECORD_BYTES, REDO_HALF_BYTES } from '../limits.js'
+import { MAX_REDO_RECORD_BYTES, REDO_HALF_BYTES } from '../limits.js'
 import { OPS_OVERHEAD_BYTES } from '../seal/entry.js'
 import { Reader, Writer } from '../util/codec.js'
 import { fsyncPath } from '../util/fsync-path.js'
@@ -31,8 +30,8 @@ import { diskSize } from '../util/disk-size.js'
 
 const MAGIC = 0x52534644 // 'DFSR'
 const VERSION = 2
-const HEADER_BYTES = 48
-const BLOCK = 4096
+export const HEADER_BYTES = 48
+export const BLOCK = 4096
 export const SESSION_BYTES = 16
 /** The file is made only where this many times its size is free. */
 const FREE_TIMES = 32
@@ -224,44 +223,25 @@ export class RedoFile {
 /** `number`: 0 in version 1, which has only ops. */
 export interface RedoRecord { number: number; firstOp: number; ops: Op[]; covered: Covered[]; writes: JournaledWrite[] }
 
-/**
- * The records of a session, in their order. A content op's chunks are PlacedChunks. Nothing if there is no
- * file. STORE_NEWER for records of a later format.
- */
-export function readRedo(path: string, session: Buffer, owner: RedoOwner): RedoRecord[] {
-  if (!existsSync(path)) return []
-  const file = readFileSync(path)
-  const records: RedoRecord[] = []
-  const isFormer = [0, FORMER_REDO_HALF_BYTES].some((at) =>
-    file.length >= at + HEADER_BYTES && isOf(file.subarray(at), session) && file.readUInt32LE(at + 4) === 1)
-  const halfBytes = isFormer ? FORMER_REDO_HALF_BYTES : REDO_HALF_BYTES
-  for (const start of [0, halfBytes]) {
-    const half = file.subarray(start, start + halfBytes)
-    for (let at = 0; at + HEADER_BYTES <= half.length;) {
-      const found = readRecord(half.subarray(at), session, owner)
-      if (!found) break
-      records.push(found.record)
-      at += Math.ceil(found.length / BLOCK) * BLOCK
-    }
+/** What a header says before it is authenticated. Half of the session id identifies it, in case the other half is damaged. */
+export function headerOf(bytes: Buffer, session: Buffer): { isOfSession: boolean; isNewer: boolean; number: number; length: number } {
+  const half = SESSION_BYTES / 2
+  return {
+    isOfSession: [0, half].some((at) => bytes.subarray(8 + at, 8 + at + half).equals(session.subarray(at, at + half))),
+    isNewer: bytes.readUInt32LE(4) > VERSION,
+    number: bytes.readUInt16LE(30) * 2 ** 32 + bytes.readUInt32LE(44),
+    length: HEADER_BYTES + bytes.readUInt32LE(36) + bytes.readUInt32LE(40),
   }
-  return records.sort((a, b) => a.firstOp - b.firstOp || a.number - b.number)
 }
 
-function isOf(record: Buffer, session: Buffer): boolean {
-  return record.readUInt32LE(0) === MAGIC && record.subarray(8, 8 + SESSION_BYTES).equals(session)
-}
-
-/** Undefined: no record of the session, or one that was torn. */
-function readRecord(bytes: Buffer, session: Buffer, { sealer, drive, incarnation }: RedoOwner): { record: RedoRecord; length: number } | undefined {
-  if (!isOf(bytes, session)) return undefined
+/** Returns undefined unless `bytes` begin with an intact record of the session. A content op's chunks are PlacedChunks. */
+export function readRecord(bytes: Buffer, session: Buffer, { sealer, drive, incarnation }: RedoOwner): RedoRecord | undefined {
+  const { isOfSession, isNewer, number, length } = headerOf(bytes, session)
+  if (!isOfSession || isNewer) return undefined
   const version = bytes.readUInt32LE(4)
-  if (version > VERSION) throw fail('STORE_NEWER', 'the store was last used by a newer version of dfs; upgrade dfs')
   const firstOp = bytes.readUIntLE(24, 6)
-  const number = bytes.readUInt16LE(30) * 2 ** 32 + bytes.readUInt32LE(44)
   const opCount = bytes.readUInt32LE(32)
   const bodyBytes = bytes.readUInt32LE(36)
-  const dataBytes = bytes.readUInt32LE(40)
-  const length = HEADER_BYTES + bodyBytes + dataBytes
   if (length > bytes.length) return undefined
   let plain: Buffer
   try {
@@ -304,7 +284,7 @@ function readRecord(bytes: Buffer, session: Buffer, { sealer, drive, incarnation
     for (let n = body.count(MAX_REDO_RECORD_BYTES); n > 0; n--) record.covered.push({ ino: body.uint(), upTo: body.uint() })
     for (let n = body.count(MAX_REDO_RECORD_BYTES); n > 0; n--) record.writes.push(decodeWrite(body))
   }
-  return { record, length }
+  return record
 }
 
 function encodeWrite(w: Writer, { ino, pieces, mtime, ctime }: JournaledWrite): void {

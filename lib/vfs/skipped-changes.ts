@@ -7,12 +7,17 @@ import type { Database } from '../store/index/database.js'
 const AAD = Buffer.from('dfs skipped changes')
 const SHOWN_MS = 7 * 86_400_000
 const MAX_PATHS = 20
+const NOTHING: Skipped = { atMs: 0, paths: [], more: 0 }
+const DAMAGED =
+  'after a crash, dfs found a damaged or incomplete record of the last changes; check the files that were saved just before it, and the disk'
 
 interface Skipped {
   atMs: number
   paths: string[]
   /** The number of further paths. */
   more: number
+  /** Further changes may be lost, whose paths are not known. */
+  isDamaged?: true
 }
 
 export interface SkippedChangesHost {
@@ -23,19 +28,34 @@ export interface SkippedChangesHost {
 
 /** Writes within the open transaction. */
 export function noteSkipped(host: SkippedChangesHost, path: string): void {
-  const { paths, more } = skippedIn(host) ?? { paths: [] as string[], more: 0 }
-  if (paths.includes(path)) return
-  const skipped = { atMs: host.clock.nowMs(), paths: [...paths, path].slice(0, MAX_PATHS), more }
-  if (paths.length === MAX_PATHS) skipped.more++
-  host.db.setMeta('intents_skipped', new EntrySealer(host.keys).sealOps(Buffer.from(JSON.stringify(skipped)), AAD))
+  const before = skippedIn(host) ?? NOTHING
+  if (before.paths.includes(path)) return
+  save(
+    host,
+    before.paths.length < MAX_PATHS
+      ? { ...before, paths: [...before.paths, path] }
+      : { ...before, more: before.more + 1 },
+  )
 }
 
-/** Returns at most one warning. `shown` turns a path into the one that users know. */
+/** Notes that a log was damaged. Writes within the open transaction. */
+export function noteDamage(host: SkippedChangesHost): void {
+  save(host, { ...(skippedIn(host) ?? NOTHING), isDamaged: true })
+}
+
+/** `shown` turns a path into the one that users know. */
 export function skippedWarnings(host: SkippedChangesHost, shown = (path: string): string => path): string[] {
-  const skipped = skippedIn(host)
-  if (!skipped) return []
-  const list = skipped.paths.map(shown).join(', ') + (skipped.more > 0 ? ` and ${skipped.more} more` : '')
-  return [`dfs could not recover the last changes to ${list} after a crash; check these files`]
+  const { paths, more, isDamaged } = skippedIn(host) ?? NOTHING
+  const list = paths.map(shown).join(', ') + (more > 0 ? ` and ${more} more` : '')
+  return [
+    ...(isDamaged ? [DAMAGED] : []),
+    ...(list ? [`dfs could not recover the last changes to ${list} after a crash; check these files`] : []),
+  ]
+}
+
+function save({ db, keys, clock }: SkippedChangesHost, skipped: Skipped): void {
+  const plain = Buffer.from(JSON.stringify({ ...skipped, atMs: clock.nowMs() }))
+  db.setMeta('intents_skipped', new EntrySealer(keys).sealOps(plain, AAD))
 }
 
 function skippedIn({ db, keys, clock }: SkippedChangesHost): Skipped | undefined {

@@ -111,7 +111,7 @@ test('a torn record ends the file; records of another session are not taken', as
   for (const c of ['1', '2', '3']) await append(d, inode, Buffer.from(c))
   const torn = await cut('torn')
   const fd = openSync(join(torn, 'redo'), 'r+')
-  writeSync(fd, Buffer.alloc(1, 255), 0, 1, 2 * 4096 + 100)
+  writeSync(fd, Buffer.alloc(4000), 0, 4000, 2 * 4096 + 96)
   closeSync(fd)
   t.is((await contentOf(await open(torn), '/f')).toString(), '012')
 

@@ -35,6 +35,8 @@ export interface LostIntents {
   files: LostFile[]
   /** Where the next record goes. */
   next: Place
+  /** The number of the last record in the redo file whose changes it has. */
+  redo: number
 }
 
 /** `redo` is the number of the last record in the redo file. Returns undefined if the ring must not be used. */
@@ -59,7 +61,9 @@ export function lostIntents(file: RingFile, note: Note, runs: readonly Run[], re
       redoReached = Math.max(redoReached, intent.redo)
     }
   }
-  return next.number > note.last && redoReached >= redo ? { ops, files: [...files.values()], next } : undefined
+  return next.number > note.last && redoReached >= redo
+    ? { ops, files: [...files.values()], next, redo: redoReached }
+    : undefined
 }
 
 function decoded(plain: Buffer): Intent | undefined {

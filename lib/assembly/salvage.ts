@@ -1,0 +1,58 @@
+/**
+ * Keeps what is safe of the redo file's records behind a damaged one: the files and folders that these records create.
+ * Any other file may lack a change from the damaged record, and later changes would give it a state that it never had.
+ * It stays as it was before, and is reported.
+ */
+import type { LostWrites } from '../log/journaled-writes.js'
+import type { Op } from '../log/ops.js'
+import type { RedoDamage } from '../log/redo-tail.js'
+import { ROOT_INO } from '../tree/inode.js'
+import { ChangedPaths } from '../vfs/changed-paths.js'
+import { noteDamage, noteSkipped } from '../vfs/skipped-changes.js'
+import type { Disk } from './disk.js'
+import type { Metadata } from './metadata.js'
+import { hasChunks } from './replay.js'
+
+/** A wider gap is no damage: the index is much older than the redo file. */
+const MAX_LOST_OPS = 10_000
+
+/** Applies the ops that are safe, and adds the writes that are safe to `writes`. */
+export function salvage(parts: Disk & Metadata, { behind, incomplete }: RedoDamage, writes: LostWrites): void {
+  const { journal, replica, tree } = parts
+  const paths = new ChangedPaths(tree)
+  /** The inodes that have all their changes so far. */
+  const whole = new Set<number>()
+  const redo = (op: Op): boolean => journal.redo(op, (...given) => replica.redo(...given)) === ''
+  const report = (skipped: string[]): void => skipped.forEach((path) => noteSkipped(parts, path))
+
+  const holds = (parent: number, name: Buffer, ino: number): boolean => {
+    const dir = tree.get(parent)
+    return dir !== undefined && dir.nlink > 0 && tree.lookup(dir, name) === ino
+  }
+  const isSafe = (op: Op): boolean => {
+    if (op.type === 'create') return holds(op.parent, op.name, 0)
+    if (!('ino' in op) || !whole.has(op.ino)) return false
+    if (op.type === 'link') return holds(op.parent, op.name, 0)
+    if ('parent' in op && !holds(op.parent, op.name, op.ino)) return false
+    return op.type !== 'rename' || ((op.over === 0 || whole.has(op.over)) && holds(op.newParent, op.newName, op.over))
+  }
+
+  noteDamage(parts)
+  for (const ino of incomplete) report(paths.of(ino))
+  for (const record of behind) {
+    if (record.firstOp - journal.nextOpCounter > MAX_LOST_OPS) return
+    for (const [i, op] of record.ops.entries()) {
+      // These ops change nothing. They keep the numbers of the later ones, by which they refer to each other.
+      for (let n = record.firstOp + i - journal.nextOpCounter; n > 0; n--) redo({ type: 'close', ino: ROOT_INO })
+      if (!isSafe(op) || !hasChunks(parts, op) || !redo(op)) {
+        report(paths.ofSkipped(op))
+        if (op.type === 'content') whole.delete(op.ino)
+      } else if (op.type === 'create') whole.add(op.ino)
+    }
+    for (const covered of record.covered) if (whole.has(covered.ino)) writes.cover(covered)
+    for (const write of record.writes) {
+      if (whole.has(write.ino)) writes.add(write, record.number)
+      else report(paths.of(write.ino))
+    }
+  }
+}
