@@ -237,6 +237,7 @@ export interface DriveStatus {
   quorum?: QuorumStatus
   /** Chunks here that were found damaged and are not mended yet; how what is here is verified in the background. */
   damaged: number
+  indexDamage?: IndexDamage
   scrub: ScrubStatus
   /** Bytes in segment files, the index and its write-ahead log. */
   disk: { segments: number; index: number; wal: number; freeBytes: number }
@@ -491,6 +492,16 @@ export interface ScrubStatus {
   /** Some of the damage that a scrub has found in the metadata, until it is repaired. Absent if there is none. */
   problems?: FsckProblem[]
 }
+/** What the checksums of the index have found. */
+export interface IndexDamage {
+  /** Pages that cannot be read. */
+  damagedPages: number
+  /** Pages in which a flipped bit was corrected in the last week. */
+  correctedPages: number
+  /** In the last week, the write-ahead log had commits behind a bad frame. */
+  hasLostCommits: boolean
+}
+
 /** What could not be brought back. */
 export interface Danger {
   /** Chunks here that are damaged; those that should be here and are not; bytes of content in both. */

@@ -41,6 +41,7 @@ import type { Journal } from './log/journal.js'
 import type { OrderServices, Voter } from './order-services/order-services.js'
 import type { FileChunksHost } from './placement/file-chunks.js'
 import { copiesOfFile } from './status/file-copies.js'
+import { indexDamageOf } from './store/index/damage-notes.js'
 import { backupWarnings } from './status/backup-warnings.js'
 import { quorumNotes } from './status/quorum-findings.js'
 import { formatSpan, MAX_LISTED } from './status/wording.js'
@@ -209,6 +210,7 @@ const DISK_FULL = 'the disk of the store is full; changes from other devices can
 async function commonStatus(d: StatusHost, voter: Voter | undefined) {
   const membership = membershipStatus(d.membership)
   const backend = d.tiering.status()
+  const indexDamage = indexDamageOf(d.db.path, d.clock.nowMs())
   const quorum = await quorumStatus(d, voter)
   const size = (name: string) => { try { return statSync(join(d.dir, name)).size } catch { return 0 } }
   return {
@@ -226,6 +228,7 @@ async function commonStatus(d: StatusHost, voter: Voter | undefined) {
     traffic: await d.trafficRules.traffic(),
     ...(quorum && { quorum }),
     ...d.repair.status,
+    ...(indexDamage && { indexDamage }),
     disk: { segments: d.store.hereBytes, index: size('index.db'), wal: size('index.db-wal'), freeBytes: d.space.availableBytes(d.files.dirtyBytes) },
     ...(backend && { backend }),
     dirtyBytes: d.files.dirtyBytes,

@@ -3,6 +3,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { MetaKey } from '../../lib/store/index/meta.js'
+import { loadPageChecks } from '../../lib/store/index/page-checks.js'
 import { installationProblem } from '../../lib/util/installation.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
 
@@ -30,6 +31,7 @@ export function readStored(store: string): Stored | 'none' | 'unreadable' {
   const index = join(store, 'index.db')
   let sql: Sqlite | undefined
   try {
+    loadPageChecks()
     sql = new Sqlite(`${pathToFileURL(index).href}?immutable=1`, { readonly: true })
     const select = sql.prepare('SELECT value FROM meta WHERE key = ?').pluck()
     const meta = (key: MetaKey): unknown => select.get(key)

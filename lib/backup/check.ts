@@ -5,9 +5,11 @@ import type { BackupCheck } from '../api/backups.js'
 import type { OnProgress } from '../api/basics.js'
 import { slicer } from '../clock.js'
 import type { DriveKeys } from '../keys/derive.js'
+import { foldersWithBadNames } from '../maintenance/unreadable-paths.js'
 import type { StoredObject } from '../store/backends/backend.js'
 import { ChunkTable } from '../store/chunk-table.js'
 import { Database } from '../store/index/database.js'
+import { treeSealer } from '../tree/sealer.js'
 import { inOrder, publicSet } from './catalog.js'
 import { PARALLEL_LISTS } from './content.js'
 import type { Inventory, ListedSet } from './layout.js'
@@ -184,6 +186,10 @@ export class BackupChecker {
       const damaged = await readMetadata(target, head, { keys, into: db, onPart: () => this.#tell('the files') })
       if (damaged) {
         this.#noteDamage(damaged.name)
+        return []
+      }
+      if (keys.canRead && (await foldersWithBadNames(db, treeSealer(keys))).length > 0) {
+        this.#noteDamage(set.head.name, 'has damaged file names')
         return []
       }
       const { required } = await neededChunks(db.sql, target.signal)

@@ -33,6 +33,7 @@ import type { Replica } from '../replica/replica.js'
 import { carryClones } from './carry-clones.js'
 import { rescue, rebased } from './rebase.js'
 import { ChunkTable } from '../store/chunk-table.js'
+import { DAMAGE_SUFFIX, forgetDamagedPages } from '../store/index/damage-notes.js'
 import { Database } from '../store/index/database.js'
 import type { MetaKey } from '../store/index/meta.js'
 import { scopeOf, type TableOf } from '../store/index/scopes.js'
@@ -303,6 +304,7 @@ export function exchangeIndex(dir: string): void {
   fsyncPath(dir)
   // Of the index before.
   for (const name of ['redo', 'intents']) rmSync(join(dir, name), { force: true })
+  forgetDamagedPages(index)
 }
 
 /** When a store is opened: clears what is left of an attempt that did not come to its end. Gives the index of before, if what only it had is still to be done. */
@@ -316,6 +318,6 @@ export function formerIndexIn(dir: string, db: Database): FormerIndex | undefine
 }
 
 function removeIndex(path: string): void {
-  for (const suffix of ['', '-wal', '-shm']) rmSync(path + suffix, { force: true })
+  for (const suffix of ['', '-wal', '-shm', DAMAGE_SUFFIX]) rmSync(path + suffix, { force: true })
 }
 

@@ -12,6 +12,7 @@ import type { Journal } from '../log/journal.js'
 import { checkIndexAside } from './index-check.js'
 import type { Log } from '../log/log.js'
 import type { Tree } from '../tree/tree.js'
+import { badNameIn, foldersWithBadNames, unreadablePaths } from './unreadable-paths.js'
 import { checkTree } from '../tree/check.js'
 import { ROOT_INO } from '../tree/inode.js'
 
@@ -40,6 +41,9 @@ export async function fsck(drive: FsckParts, options: { data?: boolean; repair?:
   journal.commit()
   const index = await checkIndexAside(db)
   problems.push(...index.problems)
+  if (index.problems.length > 0) problems.push(...await unreadablePaths(tree))
+  const badNames = await foldersWithBadNames(db, tree).catch(unreadableNames(problems))
+  index.findings.push(...badNames.map((ino) => ({ kind: 'index' as const, detail: badNameIn(ino), ino, isMendable: false })))
   const mended = options.repair && index.findings.some((f) => f.isMendable) ? mendTree(drive) : new Set<string>()
   const named = await pathsOfInodes(drive, new Set(index.findings.map((f) => f.ino))).catch(unreadableNames(problems))
   const pathOf = new Map(named.reverse())
@@ -55,7 +59,7 @@ export async function fsck(drive: FsckParts, options: { data?: boolean; repair?:
     if (isKnown && !drive.chunks.identity(num)?.isNeeded) return
     drive.chunks.bad.add(num)
     found.set(num, { kind, detail: `chunk ${num} ${text}`, mended: false })
-  })
+  }).catch(unreadable(problems, 'the list of chunks', 0))
   tree.rows.flush()
   const files = new Map(await pathsOfChunks(drive, new Set(found.keys()), MAX_FILES).catch(unreadableNames(problems)))
   for (const [num, problem] of found) {
@@ -99,12 +103,16 @@ function mendTree({ db, tree, journal }: FsckParts): Set<string> {
   return mended
 }
 
-/** For damaged names: nothing is found by them, and that is told. */
-function unreadableNames(problems: FsckProblem[]): (e: unknown) => [] {
+function unreadableNames(problems: FsckProblem[]): (e: unknown) => never[] {
+  return unreadable(problems, 'the file names', [])
+}
+
+/** Reports damage that has ended one check, so that the others still run. */
+function unreadable<T>(problems: FsckProblem[], what: string, nothing: T): (e: unknown) => T {
   return (e) => {
     const damage = understood(e)
-    if (!damage) throw e
-    problems.push({ kind: 'index', detail: `cannot read the file names: ${damage.message}`, mended: false })
-    return []
+    if (damage?.code !== 'STORE_DAMAGED' && damage?.code !== 'EIO') throw e
+    problems.push({ kind: 'index', detail: `cannot read ${what}: ${damage.message}`, mended: false })
+    return nothing
   }
 }

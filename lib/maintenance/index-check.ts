@@ -6,6 +6,7 @@
 import { startThread } from '../util/threads.js'
 import type { FsckProblem } from '../api.js'
 import { understood } from '../errors.js'
+import { forgetDamagedPages } from '../store/index/damage-notes.js'
 import type { Database, Db } from '../store/index/database.js'
 import { checkTree, type Finding } from '../tree/check.js'
 
@@ -64,10 +65,11 @@ export async function checkIndexAside(
   db: Database,
   { hasTree = true, flush }: { hasTree?: boolean; flush?: () => void } = {},
 ): Promise<IndexReport> {
-  const report = await inThread({ path: db.path, hasTree })
-  if (report) return report
-  flush?.()
-  return checkIndex(db.sql, hasTree)
+  let report = await inThread({ path: db.path, hasTree })
+  if (!report) flush?.()
+  report ??= checkIndex(db.sql, hasTree)
+  if (report.problems.length === 0) forgetDamagedPages(db.path)
+  return report
 }
 
 /** Returns undefined if no thread can be started, or if the thread could not open the index. */

@@ -7,10 +7,12 @@ import type { Timers } from '../clock.js'
 import { fail, understood } from '../errors.js'
 import type { Log } from '../log/log.js'
 import type { Database } from '../store/index/database.js'
+import type { Tree } from '../tree/tree.js'
 import { isProgramReplaced } from '../util/program.js'
 import { delay } from '../util/wait.js'
 import { checkLogs } from './check-store.js'
 import type { checkIndexAside } from './index-check.js'
+import { badNameIn, foldersWithBadNames } from './unreadable-paths.js'
 
 /** A damaged index can have thousands, and `dfs fsck` lists them. */
 const MAX_PROBLEMS = 10
@@ -30,7 +32,7 @@ export interface MetadataScrubHost {
   readonly timers: Timers
   readonly journal: { check(): void; touched(what: 'derived'): void }
   /** Absent on a storage device. */
-  readonly tree?: { readonly rows: { flush(): void } }
+  readonly tree?: Pick<Tree, 'openName'> & { readonly rows: { flush(): void } }
   /** Only a storage device keeps a snapshot. It replaces a damaged one by itself. */
   readonly kept?: {
     isSnapshotSound(): Promise<boolean>
@@ -111,7 +113,10 @@ export class MetadataScrub {
   async #indexProblems(): Promise<FsckProblem[]> {
     const { db, tree } = this.#host
     const index = await this.#checkIndex(db, { hasTree: tree !== undefined, flush: () => tree?.rows.flush() })
-    return [...index.problems, ...index.findings.map(({ kind, detail }) => ({ kind, detail, mended: false }))]
+    const isReadable = tree && index.problems.length === 0
+    const badNames = isReadable ? await foldersWithBadNames(db, tree, () => this.#checkOpen()) : []
+    const findings = [...index.findings, ...badNames.map((ino) => ({ kind: 'index', detail: badNameIn(ino) }))]
+    return [...index.problems, ...findings.map(({ kind, detail }) => ({ kind, detail, mended: false }))]
   }
 
   #checkOpen(): void {

@@ -17,6 +17,7 @@ import { resyncFindings, type ResyncFacts } from './resync-findings.js'
 import type { RoomShortage } from './room-shortage.js'
 import { waitingForRoom, withRemedy } from './room-text.js'
 import { suspensionFindings } from './fault-text.js'
+import { indexFindings } from './index-findings.js'
 import { upgradeAdvice, upgradeFindings } from './upgrade-findings.js'
 import { conflictsText, type ConflictCounts } from './conflict-findings.js'
 
@@ -186,6 +187,7 @@ function* faults(situation: Situation): Generator<Finding> {
         ? 'Run `dfs repair` to fetch it from other devices and list the files that cannot be repaired.'
         : `Run \`dfs repair\` to list the affected files, and ${others.length > 0 ? 'connect a device that has a copy' : 'restore them from a backup'}.`,
     )
+  yield* indexFindings(status.indexDamage)
   yield* metadataFindings(status)
   if (isShortOfRoom || disk.freeBytes < FULL_BYTES)
     yield finding(

@@ -13,6 +13,7 @@ import { sealedLength } from '../seal/chunk.js'
 import { DamagedChunks } from './damaged-chunks.js'
 import { PAGE_BYTES } from './index/connect.js'
 import type { Database, Statement } from './index/database.js'
+import { unlessDamaged } from './index/page-checks.js'
 import { MANY_ROWS, ManyRows } from './index/many-rows.js'
 import { byDelta, IS_SPARE, SpareChunks } from './spare-chunks.js'
 import { RecentMap } from '../util/recent-map.js'
@@ -216,7 +217,8 @@ export class ChunkTable {
   get lackedCount(): number {
     this.#countElsewhere ??= this.#db.sql.prepare(`SELECT count(*) FROM chunk WHERE seg = ${ELSEWHERE}`).pluck()
     const bad = this.spare.isInUse ? this.damaged().length : this.bad.size
-    return (this.#countElsewhere.get() as number) - this.spare.totals.elsewhere + bad
+    // The chunks on a damaged page are lacking too.
+    return (unlessDamaged(() => (this.#countElsewhere!.get() as number) - this.spare.totals.elsewhere) ?? 1) + bad
   }
 
   /** Some that are not here, or damaged, and not dead. */

@@ -2,6 +2,7 @@
 import { knob } from '../knobs.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Database, Statement } from '../store/index/database.js'
+import { unlessDamaged } from '../store/index/page-checks.js'
 import { RecentMap } from '../util/recent-map.js'
 import { firstEndingAfter } from '../util/search.js'
 
@@ -137,7 +138,9 @@ export class ReadExtents {
     const misses = (this.#misses.get(group) ?? 0) + 1
     this.#misses.set(group, misses % GROUP_MISSES)
     if (misses < GROUP_MISSES) return
-    const [rows, hashes] = this.#firsts.get(group * GROUP_INODES, (group + 1) * GROUP_INODES) as [string, Buffer]
+    const firsts = unlessDamaged(() => this.#firsts.get(group * GROUP_INODES, (group + 1) * GROUP_INODES))
+    if (!firsts) return
+    const [rows, hashes] = firsts as [string, Buffer]
     ;(JSON.parse(rows) as number[][]).forEach((r, i) => {
       const ino = group * GROUP_INODES + r[0]
       if (this.#isReaped(ino)) return

@@ -10,7 +10,7 @@
  * - every extent names a known chunk and lies inside it.
  */
 import type { DfsErrorCode } from '../errors.js'
-import { fail } from '../errors.js'
+import { isDfsError, fail } from '../errors.js'
 import { knob } from '../knobs.js'
 import { MAX_FILE_BYTES } from '../limits.js'
 import { WHATEVER } from '../log/ops.js'
@@ -123,7 +123,7 @@ export class Tree {
         const prefix = key.readUIntBE(0, 6)
         const next = rows[i + 1]
         const shared = next !== undefined && next[0].readUIntBE(0, 6) === prefix
-        if (!take(this.#sealer.openName(key, sealed), ino, shared ? prefix : prefix + 1)) return
+        if (!take(this.listedName(key, sealed), ino, shared ? prefix : prefix + 1)) return
       }
       if (rows.length < batch) return
       // Goes on right after the last key.
@@ -136,6 +136,16 @@ export class Tree {
 
   openName(key: Buffer, sealed: Buffer): Buffer {
     return this.#sealer.openName(key, sealed)
+  }
+
+  /** A damaged name is listed under one that cannot be looked up, so that programs notice it and can go on. */
+  listedName(key: Buffer, sealed: Buffer): Buffer {
+    try {
+      return this.#sealer.openName(key, sealed)
+    } catch (error) {
+      if (!isDfsError(error, 'EIO')) throw error
+      return Buffer.from(`damaged-name-${key.toString('hex', 0, 8)}`)
+    }
   }
 
   readlink(inode: Inode): Buffer {

@@ -7,14 +7,19 @@ import { join } from 'node:path'
 import { fail } from '../errors.js'
 import { packageRoot } from './installation.js'
 
-let loaded: object | undefined
+let loaded: { file: string; exports: object } | undefined
 
 /** Returns the addon's exports, loading it once per thread. Linux only: throws MOUNT_FAILED if there is no addon. */
 export function addon(): object {
-  return (loaded ??= load())
+  return (loaded ??= load()).exports
 }
 
-function load(): object {
+/** The path of the addon, which is a SQLite extension too. Throws like `addon`. */
+export function addonFile(): string {
+  return (loaded ??= load()).file
+}
+
+function load(): NonNullable<typeof loaded> {
   const root = packageRoot()
   const require = createRequire(import.meta.url)
   const files = [
@@ -25,7 +30,7 @@ function load(): object {
   for (const file of files) {
     if (!existsSync(file)) continue
     try {
-      return require(file) as object
+      return { file, exports: require(file) as object }
     } catch (error) {
       cause = error
     }

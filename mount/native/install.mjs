@@ -61,6 +61,7 @@ function compileDirectly(compiler, output) {
       '-shared',
       ...(isSanitized ? ['-g', '-fsanitize=address', '-fno-omit-frame-pointer'] : ['-s']),
       `-I${headers()}`,
+      `-I${join(dirname(require.resolve('better-sqlite3/package.json')), 'deps', 'sqlite3')}`,
       '-o',
       output,
       ...sources.map((file) => join(here, file)),

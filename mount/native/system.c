@@ -15,7 +15,6 @@
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
-#include <sys/vfs.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -336,19 +335,6 @@ static napi_value set_xattr(napi_env env, napi_callback_info info) {
   return outcome(env, result);
 }
 
-/* blockBytes(path): the unit in which statfs(2) counts blocks, or the negated errno. */
-static napi_value block_bytes(napi_env env, napi_callback_info info) {
-  char *text[2];
-  struct statfs disk;
-  if (!byte_arguments(env, info, 1, 1, text, NULL)) return NULL;
-  errno = EINVAL;
-  int result = text[0] == NULL ? -1 : statfs(text[0], &disk);
-  int error = errno;
-  free(text[0]);
-  errno = error;
-  return outcome(env, result < 0 ? result : (long)disk.f_frsize);
-}
-
 /* trimHeap(): returns the free pages between malloc's blocks to the system. */
 static napi_value trim_heap(napi_env env, napi_callback_info info) {
 #ifdef __GLIBC__
@@ -363,7 +349,7 @@ void system_init(napi_env env, napi_value exports) {
     { "receiveFd", receive_fd }, { "close", close_fd }, { "fallocate", fallocate_fd }, { "useHugePages", use_huge_pages },
     { "detach", detach }, { "discard", discard }, { "trimHeap", trim_heap }, { "willNeed", will_need },
     { "duplicate", duplicate_fd }, { "lock", lock_fd }, { "seek", seek_fd },
-    { "listXattr", list_xattr }, { "getXattr", get_xattr }, { "setXattr", set_xattr }, { "blockBytes", block_bytes },
+    { "listXattr", list_xattr }, { "getXattr", get_xattr }, { "setXattr", set_xattr },
   };
   for (size_t i = 0; i < sizeof functions / sizeof *functions; i++) {
     napi_value function;

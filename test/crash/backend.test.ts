@@ -8,7 +8,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Drive } from '../../lib/drive.js'
-import { Sqlite } from '../../lib/util/sqlite.js'
+import { connect } from '../../lib/store/index/connect.js'
 import { IS_LONG } from '../helpers/long.js'
 import { contentOf } from '../helpers/numbered.js'
 import { must, REPOSITORY, sleep } from '../helpers/run.js'
@@ -248,7 +248,7 @@ test('a store with a back end, as the first release that has them wrote it, open
   const dir = scratchDir(t)
   const store = join(dir, 'store')
   await must('tar', ['-xJf', join(REPOSITORY, 'test/fixtures/backend/store.tar.xz'), '-C', dir])
-  const db = new Sqlite(join(store, 'index.db'))
+  const db = connect(join(store, 'index.db'))
   db.prepare('UPDATE backend SET address = ?').run(pathToFileURL(join(dir, 'objects')).href)
   db.close()
   const drive = await Drive.open(store)

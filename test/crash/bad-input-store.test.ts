@@ -10,6 +10,7 @@ import { errnoOf, refused } from '../helpers/refused.js'
 import { sleep } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
+import { connect } from '../../lib/store/index/connect.js'
 
 /** More than what is kept in the index. */
 const FILE_BYTES = 300_000
@@ -161,7 +162,7 @@ test('a segment header that is damaged costs nothing', async (t) => {
 
 for (const [what, bump, commands] of [
   ['index', (store: string) => {
-    const db = new Sqlite(join(store, 'index.db'))
+    const db = connect(join(store, 'index.db'))
     db.exec(`UPDATE meta SET value = value + 1 WHERE key = 'index_version'`)
     db.close()
   }, ['ls', 'fsck', 'mount', 'key']],
@@ -266,7 +267,7 @@ test('a create that was cut short can be run again', async (t) => {
   const m = await created(t)
   // As it is before its last two steps: the key file, and the note that all is done.
   rmSync(join(m.store!, 'keys'))
-  const db = new Sqlite(join(m.store!, 'index.db'))
+  const db = connect(join(m.store!, 'index.db'))
   db.prepare(`DELETE FROM meta WHERE key = 'finished'`).run()
   db.close()
   rmSync(join(m.store!, 'segments'), { recursive: true })

@@ -3,7 +3,7 @@ import test, { type Assert } from 'brittle'
 import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
-import { Sqlite } from '../../lib/util/sqlite.js'
+import { connect } from '../../lib/store/index/connect.js'
 import { releasedDfs, unpacked } from '../helpers/released.js'
 import { must, run } from '../helpers/run.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
@@ -64,7 +64,7 @@ test('on a disk without room for the upgrade, a store is not called damaged, and
     t.is(await codeOf(() => Drive.open(store)), 'ENOSPC', `${freeBytes} bytes free`)
   }
   rmSync(filler)
-  const sql = new Sqlite(join(store, 'index.db'))
+  const sql = connect(join(store, 'index.db'))
   t.is(sql.prepare("SELECT value FROM meta WHERE key = 'index_version'").pluck().get(), 6)
   sql.close()
   const drive = await Drive.open(store)

@@ -5,7 +5,7 @@ import test, { type Assert } from 'brittle'
 import type { FsckReport } from '../../lib/api.js'
 import type { Drive } from '../../lib/drive.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
-import { Sqlite } from '../../lib/util/sqlite.js'
+import { connect } from '../../lib/store/index/connect.js'
 import { assertSameTrees, mayDiffer } from '../helpers/agreement.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { must } from '../helpers/run.js'
@@ -138,7 +138,7 @@ test('a repair gives all devices one tree, and both versions survive', async (t)
   await sameTree(anna, bert, cleo)
   const corrupt = async (device: TestDevice, sql: string) => {
     await device.unmount()
-    const index = new Sqlite(join(device.store, 'index.db'))
+    const index = connect(join(device.store, 'index.db'))
     index.exec(sql)
     index.close()
     await device.mount()
@@ -203,7 +203,7 @@ test('a damaged device repairs no other, and is itself repaired', async (t) => {
   const tree = await sameTree(anna, bert)
   await anna.unmount()
   mayDiffer(anna.store)
-  const index = new Sqlite(join(anna.store, 'index.db'))
+  const index = connect(join(anna.store, 'index.db'))
   index.exec(`DELETE FROM dentry WHERE ino IN (SELECT ino FROM inode WHERE mode & 61440 = 16384); DELETE FROM symlink;
     DELETE FROM chunk WHERE len = 7`)
   index.close()

@@ -6,7 +6,7 @@ import { ROLLOVER_AT } from '../../lib/limits.js'
 import { firstInoCounter } from '../../lib/log/first-ino-counter.js'
 import { INO_HIGH } from '../../lib/log/ops.js'
 import { Bits } from '../../lib/util/bits.js'
-import { Sqlite } from '../../lib/util/sqlite.js'
+import { connect } from '../../lib/store/index/connect.js'
 import { HeldInodes } from '../../mount/lookup-counts.js'
 import { append, contentOf, drive, make } from '../helpers/cut-store.js'
 import { Group } from '../helpers/group.js'
@@ -17,7 +17,7 @@ type Counter = 'next_op' | 'next_ino'
 
 async function openAt(stores: Awaited<ReturnType<typeof drive>>, counter: Counter, value: number): Promise<Drive> {
   await (await stores.open()).close()
-  const db = new Sqlite(join(stores.store, 'index.db'))
+  const db = connect(join(stores.store, 'index.db'))
   db.prepare(`UPDATE counter SET ${counter} = ?`).run(value)
   db.close()
   return stores.open()

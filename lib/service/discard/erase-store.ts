@@ -17,7 +17,7 @@ import { fsyncPath } from '../../util/fsync-path.js'
 import { rename, rm, writeFile } from '../../util/store-fs.js'
 
 const MARKER = 'discarded'
-const withJournals = (name: string): string[] => ['-wal', '-shm', '-journal', ''].map((suffix) => name + suffix)
+const withJournals = (name: string): string[] => ['-wal', '-shm', '-journal', '-damage', '-copy', ''].map((suffix) => name + suffix)
 const withTemporary = (name: string): string[] => [`${name}.new`, name]
 
 /** The index comes last: while it exists, no new drive can be created among the remains. */

@@ -9,17 +9,25 @@
 import { readSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { overwritesInPlace } from './in-place.js'
+import { askForChecksums, loadPageChecks } from './page-checks.js'
 import { Sqlite, type SqliteOptions } from '../../util/sqlite.js'
 import { openSqlite } from '../../util/store-sqlite.js'
 
 let takesUri: boolean | undefined
 
 export function connect(path: string, options: SqliteOptions = {}): Sqlite {
-  return openSqlite(
-    path,
-    options,
-    overwritesInPlace(dirname(path)) || !(takesUri ??= canTakeUri()) ? path : uriOf(path),
-  )
+  const vfs = loadPageChecks() ? 'dfs-excl' : 'unix-excl'
+  const isShared = overwritesInPlace(dirname(path)) || !(takesUri ??= canTakeUri())
+  return openSqlite(path, options, isShared ? path : uriOf(path, vfs))
+}
+
+/** Connects to a new file, with the settings that must come before its first table. */
+export function createDatabase(path: string): Sqlite {
+  const sql = connect(path)
+  sql.pragma(`page_size = ${PAGE_BYTES}`)
+  askForChecksums(sql)
+  sql.pragma('auto_vacuum = INCREMENTAL')
+  return sql
 }
 
 /** Whether the WAL-index is in a file. */
@@ -37,15 +45,15 @@ function canTakeUri(): boolean {
   }
 }
 
-function uriOf(path: string): string {
-  return `file:${path.replace(/[%?#]/g, (c) => `%${c.charCodeAt(0).toString(16)}`)}?vfs=unix-excl`
+function uriOf(path: string, vfs: string): string {
+  return `file:${path.replace(/[%?#]/g, (c) => `%${c.charCodeAt(0).toString(16)}`)}?vfs=${vfs}`
 }
 
 export const PAGE_BYTES = 4096
-const WAL_HEADER_BYTES = 32,
+export const WAL_HEADER_BYTES = 32,
   FRAME_HEADER_BYTES = 24
 /** Position of the two salts in the WAL header (big-endian) and in each frame header (walformat.html, 4.1 and 4.2). */
-const SALTS_AT = 16,
+export const SALTS_AT = 16,
   FRAME_SALTS_AT = 8,
   SALTS_BYTES = 8
 

@@ -19,7 +19,10 @@ import { fsyncPath } from '../../util/fsync-path.js'
 import { Sqlite, type SqliteStatement } from '../../util/sqlite.js'
 import { watchAutocommit } from './autocommit.js'
 import { overwriteInPlace } from './in-place.js'
-import { connect, countFrames, FRAME_BYTES, mapsWalIndex, PAGE_BYTES } from './connect.js'
+import { hasLostCommit } from './wal-end.js'
+import { DAMAGE_ADVICE, noteLostCommits } from './damage-notes.js'
+import { refuseUnverifiable } from './page-checks.js'
+import { connect, createDatabase, countFrames, FRAME_BYTES, mapsWalIndex, PAGE_BYTES } from './connect.js'
 import type { MetaKey, MetaValue } from './meta.js'
 import { openSync } from '../../util/store-fs.js'
 import { diskSize } from '../../util/disk-size.js'
@@ -189,10 +192,7 @@ export class Database {
   static create(path: string): Database {
     if (existsSync(path)) throw fail('STORE_EXISTS', `the index ${path} already exists`)
     overwriteInPlace(dirname(path))
-    const sql = connect(path)
-    sql.pragma('page_size = 4096')
-    // Before the first table: later it takes a VACUUM.
-    sql.pragma('auto_vacuum = INCREMENTAL')
+    const sql = createDatabase(path)
     pragmas(sql)
     fill(sql)
     sql.pragma('wal_checkpoint(TRUNCATE)')
@@ -233,17 +233,20 @@ export class Database {
     let db: Database | undefined
     try {
       overwriteInPlace(dirname(path))
+      refuseUnverifiable(path)
+      const hasCrashed = existsSync(path + '-wal')
       sql = connect(path, { fileMustExist: true })
       pragmas(sql)
       const row = sql.prepare('SELECT value FROM meta WHERE key = ?').get('index_version') as { value: number } | undefined
-      if (row === undefined) throw fail('STORE_DAMAGED', `the index ${path} has no format version; restore the store from a backup`)
+      if (row === undefined) throw fail('STORE_DAMAGED', `the index ${path} has no format version; ${DAMAGE_ADVICE}`)
       const version = row.value < 2 * WITH_BACKEND ? row.value % WITH_BACKEND : row.value
       if (version > INDEX_VERSION) {
         throw fail('STORE_NEWER', `the index has format ${row.value}, but this version of dfs supports only up to ${INDEX_VERSION}; upgrade dfs`)
       }
-      if (version < OLDEST_INDEX_VERSION) throw fail('STORE_DAMAGED', `the index has format ${row.value}, which no release of dfs has written; restore the store from a backup`)
+      if (version < OLDEST_INDEX_VERSION) throw fail('STORE_DAMAGED', `the index has format ${row.value}, which no release of dfs has written; ${DAMAGE_ADVICE}`)
       db = new Database(sql, path)
       db.#openWal()
+      if (hasCrashed && hasLostCommit(sql, db.#walFd)) noteLostCommits(path)
       if (version < INDEX_VERSION) db.#upgrade(version, row.value - version)
       sql.exec(HISTORY_FACTS)
       db.#add(CHAIN)
@@ -256,7 +259,7 @@ export class Database {
       if (isDfsError(e)) throw e
       if (NO_ROOM.includes(codeOf(e))) throw fail('ENOSPC', `cannot open the index ${path}, because its disk is full; free some space there and try again`, e)
       const what = e instanceof Error ? e.message : String(e)
-      throw fail('STORE_DAMAGED', `cannot read the index ${path} (${what}); restore the store from a backup`, e)
+      throw fail('STORE_DAMAGED', `cannot read the index ${path} (${what}); ${DAMAGE_ADVICE}`, e)
     }
   }
 

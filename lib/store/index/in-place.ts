@@ -20,7 +20,7 @@ export function overwritesInPlace(dir: string): boolean {
 
 /**
  * On btrfs, sets the attribute C (chattr(1)), so that files created in the store `dir` from now on are overwritten in
- * place. btrfs keeps no checksums of such files, but dfs has its own for all content, and SQLite for its log. Does
+ * place. btrfs keeps no checksums of such files, but dfs has its own for all content and for the index. Does
  * nothing if chattr is not available.
  */
 export function overwriteInPlace(dir: string): void {

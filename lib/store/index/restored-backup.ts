@@ -8,12 +8,16 @@ import type { Database } from './database.js'
 
 /** Gives what notes that it is known; undefined: it was not replaced. Before a transaction is open. */
 export function replacedIndex(db: Database): (() => void) | undefined {
-  // Each way of copying makes another file.
-  const { ino, birthtimeMs } = statSync(db.path)
-  const at = `${ino} ${Math.round(birthtimeMs)}`
+  const at = identityOf(db.path)
   const before = db.getMeta('index_at')
   if (before === at) return undefined
   if (before !== undefined) return () => db.setMeta('index_at', at)
   db.setMeta('index_at', at)
   return undefined
+}
+
+/** Each way of copying makes another file. */
+export function identityOf(path: string): string {
+  const { ino, birthtimeMs } = statSync(path)
+  return `${ino} ${Math.round(birthtimeMs)}`
 }

@@ -7,6 +7,7 @@ import type { Device } from '../../keys/device.js'
 import { openKeyFile } from '../../keys/keyfile.js'
 import { lostKeyHint, rescueAdvice } from '../../keys/lost-key.js'
 import { SEGMENT_BYTES } from '../../limits.js'
+import { openWithChecksums } from '../../migrations/page-checksums.js'
 import { Database } from '../index/database.js'
 import { StoreLock } from '../lock.js'
 import { storedSegments } from '../object-table.js'
@@ -49,7 +50,7 @@ export async function openDirectory(storeDir: string, { passphrase, unlocked }: 
   let db: Database | undefined
   try {
     const { keys, device } = unlocked ?? await openKeyFile(join(dir, 'keys'), passphrase ? { passphrase } : {})
-    db = Database.open(join(dir, 'index.db'))
+    db = openWithChecksums(join(dir, 'index.db'))
     const drive = db.getMeta('drive') as Buffer | undefined
     if (!drive?.equals(keys.driveId)) throw fail('STORE_DAMAGED', 'the key file and the index belong to different drives')
     if (db.getMeta('joining') === 1) throw fail('STORE_JOINING', 'this device has joined a drive but has not connected to it yet; run dfs mount DIR or dfs serve, and make sure that another device is online')
