@@ -3,6 +3,7 @@
  * `code`; the mount maps codes to errno in one table, the command line to one
  * line and an exit code.
  */
+import { constants } from 'node:os'
 
 export type DfsErrorCode =
   // the tree and its files: same meaning as the errno of that name
@@ -67,5 +68,12 @@ export async function ifThere<T>(looked: Promise<T>): Promise<T | undefined> {
 
 /** The code of a system error, or the text of any other. */
 export function codeOf(e: unknown): string {
-  return (e as NodeJS.ErrnoException).code ?? String(e)
+  const { code, errno } = e as NodeJS.ErrnoException
+  // libuv has no name for this one.
+  return errno === -constants.errno.EDQUOT ? 'EDQUOT' : code ?? String(e)
+}
+
+/** Whether a system error says that the disk is full, or that a quota is used up. */
+export function isFullError(e: unknown): boolean {
+  return ['ENOSPC', 'EDQUOT'].includes(codeOf(e))
 }

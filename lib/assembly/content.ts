@@ -106,7 +106,6 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   life.own('upkeep', posix.watchers)
   const unfinished = new Unfinished(db, () => journal.touched())
 
-  store.keptBlocks = space
   journal.pending.bind(new UnflushedFiles({ files, flusher, named, timers }))
   tree.companions.reader.bind(reader)
   inbox.openFiles.bind(new MergedFiles({ tree, engine, files, posix }))

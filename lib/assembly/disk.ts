@@ -52,6 +52,7 @@ export function openDisk(platform: Platform, opened: OpenStore, life: Lifetime, 
   const { clock, timers } = platform
   const replaced = platform.replacedIndex(db)
   const space = life.own('release', platform.makeSpace({ index: db, segments: store, isWritten: keys.canRead }))
+  store.keptBlocks = space
   const chunks = new ChunkTable(db)
   return {
     dir,

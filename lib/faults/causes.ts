@@ -1,5 +1,5 @@
 /** Tells bugs in dfs from the errors of its surroundings, and describes errors without the user's data. */
-import { isDfsError } from '../errors.js'
+import { codeOf, isDfsError } from '../errors.js'
 
 const OF_DISK = /^(EIO|ENOSPC|EDQUOT|EROFS|EFBIG|EUCLEAN|SQLITE_(IOERR|FULL|CORRUPT|NOTADB|READONLY|CANTOPEN).*)$/
 const EXPECTED = /^(E[A-Z0-9]+|EAI_\w+|ABORT_ERR|ERR_STREAM_PREMATURE_CLOSE|SQLITE_(BUSY|NOMEM).*)$/
@@ -58,6 +58,6 @@ function framesOf(error: unknown): string[] {
 }
 
 function codeIn(error: Error): string {
-  const { code } = error as { code?: unknown }
+  const code: unknown = 'code' in error && codeOf(error)
   return typeof code === 'string' && /^\w+$/.test(code) ? code : ''
 }

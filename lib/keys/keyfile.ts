@@ -10,7 +10,7 @@ import { constants } from 'node:fs'
 import { mkdir, type FileHandle } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import sodium from 'sodium-native'
-import { fail, isDfsError } from '../errors.js'
+import { codeOf, fail, isDfsError, isFullError } from '../errors.js'
 import {
   ARGON2_MEMORY_BYTES, ARGON2_PASSES, MAX_ARGON2_MEMORY_BYTES, MAX_ARGON2_PASSES, MAX_KEY_FILE_BYTES
 } from '../limits.js'
@@ -383,8 +383,7 @@ async function writeKeyFile(path: string, file: KeyFile): Promise<void> {
     await rename(temporary, path)
   } catch (e) {
     await rm(temporary, { force: true }).catch(() => undefined)
-    const code = (e as NodeJS.ErrnoException).code
-    throw fail(code === 'ENOSPC' ? 'ENOSPC' : 'EIO', `cannot write the key file ${path} (${code ?? String(e)})`, e)
+    throw fail(isFullError(e) ? 'ENOSPC' : 'EIO', `cannot write the key file ${path} (${codeOf(e)})`, e)
   }
   const dir = await open(dirname(path), constants.O_RDONLY)
   try {

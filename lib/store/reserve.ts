@@ -8,6 +8,7 @@
  */
 import { closeSync, constants, fstatSync, fsync, fsyncSync, ftruncateSync, write } from 'node:fs'
 import { promisify } from 'node:util'
+import { isFullError } from '../errors.js'
 import { openSync, renameSync } from '../util/store-fs.js'
 
 const ZEROS = Buffer.alloc(1 << 20)
@@ -16,19 +17,27 @@ const fsyncAsync = promisify(fsync)
 
 export class Reserve {
   readonly #path: string
+  readonly #onFull: () => void
   /** Bytes that it should have. */
-  readonly wanted: number
+  wanted: number
   #fd: number
   #held: number
   /** Under way; `isOver`: it is no longer wanted. */
   #filling: { isOver: boolean; done: Promise<void> } | null = null
 
-  constructor(path: string, wanted: number) {
+  /** `onFull` is called when it does not fit, before it gives back what it has just written. */
+  constructor(path: string, wanted: number, onFull = (): void => {}) {
+    this.#onFull = onFull
     this.#path = path
     this.wanted = wanted
     this.#fd = openIt(path)
     this.#held = fstatSync(this.#fd).size
     if (this.#held > wanted) this.#cut(wanted)
+  }
+
+  resize(wanted: number): void {
+    this.wanted = wanted
+    if (this.#held > wanted) this.give(this.#held - wanted)
   }
 
   /** Bytes of it that are there. */
@@ -67,13 +76,15 @@ export class Reserve {
   }
 
   async #take(filling: { isOver: boolean }): Promise<void> {
+    const { wanted } = this
     try {
       if (this.#fd < 0) this.#fd = openIt(this.#path)
-      for (let at = this.#held; at < this.wanted && !filling.isOver;) at += (await writeAsync(this.#fd, ZEROS, 0, Math.min(ZEROS.length, this.wanted - at), at)).bytesWritten
+      for (let at = this.#held; at < wanted && !filling.isOver;) at += (await writeAsync(this.#fd, ZEROS, 0, Math.min(ZEROS.length, wanted - at), at)).bytesWritten
       await fsyncAsync(this.#fd)
-      if (!filling.isOver) this.#held = this.wanted
-    } catch {
+      if (!filling.isOver) this.#held = Math.min(wanted, this.wanted)
+    } catch (e) {
       // It filled up meanwhile.
+      if (isFullError(e)) this.#onFull()
     }
     if (this.#fd >= 0) this.#cut(this.#held)
   }

@@ -18,6 +18,7 @@ import { closeSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { fail } from '../errors.js'
+import { Quota } from './quota.js'
 import { Reserve } from './reserve.js'
 import { Port } from '../util/port.js'
 import { openSync } from '../util/store-fs.js'
@@ -53,6 +54,8 @@ const MAX_COUNTED_WRITES = 16_384
 const GIVE_STEPS = 4
 /** With less than this, not even a lock can be taken. */
 const NOTHING_BYTES = 4 << 20
+/** While content is refused, a quota is measured again this often. */
+const MEASURE_MS = 300_000
 /** Name of the file that holds blocks for content. */
 const CONTENT = 'reserve.content'
 
@@ -70,12 +73,13 @@ export interface SpaceParts {
 }
 
 export class Space {
-  readonly #dir: string
-  readonly #margin: number
+  readonly #quota: Quota
+  readonly #isWritten: boolean
+  #margin = 0
   /** For content; and what is given back in steps. */
   readonly #content: Reserve
   readonly #steps: Reserve
-  readonly #commitRoom: number
+  #commitRoom = 0
   /** Free bytes of the disk, less `#growth` and what is being appended to segments. May be negative. */
   #free = 0
   #taken = 0
@@ -89,19 +93,52 @@ export class Space {
   /** Writes accepted since nothing was unflushed. */
   #writes = 0
   #hasInodes = true
+  /** When the quota was last measured, and whether content has been refused since. */
+  #measuredAt = 0
+  #hasRefused = false
+  #measuring: Promise<void> | undefined
+  #isClosed = false
 
   constructor(dir: string, { index, segments, isWritten }: SpaceParts) {
-    this.#dir = dir
+    this.#quota = new Quota(dir)
+    this.#isWritten = isWritten
     this.#index = index
     this.#segments = segments
-    const total = diskSize(dir).totalBytes
-    this.#margin = marginBytes(total)
-    const reserve = Math.min(RESERVE_BYTES, Math.floor(total * SMALL_SHARE))
-    this.#commitRoom = Math.floor(this.#margin * COMMIT_SHARE)
-    const content = isWritten ? Math.floor(reserve * CONTENT_SHARE) : 0
-    this.#steps = new Reserve(join(dir, 'reserve'), reserve - content)
-    this.#content = new Reserve(join(dir, CONTENT), content)
+    const [steps, content] = this.#plan()
+    this.#steps = new Reserve(join(dir, 'reserve'), steps, () => this.didNotFit())
+    this.#content = new Reserve(join(dir, CONTENT), content, () => this.didNotFit())
     this.#ask()
+  }
+
+  /** Sets the margins for the size of the disk, and returns the sizes of the two reserves. */
+  #plan(): [steps: number, content: number] {
+    const total = this.totalBytes()
+    this.#margin = marginBytes(total)
+    this.#commitRoom = Math.floor(this.#margin * COMMIT_SHARE)
+    const reserve = Math.min(RESERVE_BYTES, Math.floor(total * SMALL_SHARE))
+    const content = this.#isWritten ? Math.floor(reserve * CONTENT_SHARE) : 0
+    return [reserve - content, content]
+  }
+
+  /** Call it when a write has failed for lack of room, which may reveal a quota. */
+  didNotFit(): void {
+    if (!this.#measuring && this.#quota.measureAfterFailure()) this.#adaptToQuota()
+  }
+
+  #adaptToQuota(): void {
+    const [steps, content] = this.#plan()
+    this.#steps.resize(steps)
+    this.#content.resize(content)
+    this.#measuredAt = performance.now()
+    this.#hasRefused = false
+    this.#ask()
+  }
+
+  /** Measuring uses up the quota for a moment, so it is rare. */
+  async #measureQuota(): Promise<void> {
+    if (this.#measuring || performance.now() - this.#measuredAt < MEASURE_MS) return
+    await (this.#measuring = this.#quota.measureGrowth(() => this.#isClosed).finally(() => { this.#measuring = undefined }))
+    if (!this.#isClosed) this.#adaptToQuota()
   }
 
   /** Before a store is opened: on a full disk its reserves go first, or it could not even be locked. */
@@ -123,6 +160,7 @@ export class Space {
 
   /** Something did not fit: gives back a part of the second reserve. False if there is none left to give. */
   makeRoom(): boolean {
+    this.didNotFit()
     // In steps: whoever fills the disk may take each of them from us.
     const isGiven = this.#steps.give(Math.ceil(this.#steps.wanted / GIVE_STEPS))
     if (isGiven) this.#ask()
@@ -131,6 +169,8 @@ export class Space {
 
   /** Takes the reserves, or what was used or given back of them, where others have as much room left as that. Gives whether all is there. */
   async refill(): Promise<boolean> {
+    if (this.#hasRefused && this.#quota.isKnown) await this.#measureQuota()
+    if (this.#isClosed) return false
     const short = [this.#content, this.#steps].filter((r) => r.missing > 0)
     if (short.length === 0) return true
     this.#ask()
@@ -179,7 +219,7 @@ export class Space {
   readonly roomMaker = new Port(NO_ROOM_MAKER)
 
   totalBytes(): number {
-    return diskSize(this.#dir).totalBytes
+    return this.#quota.size().totalBytes
   }
 
   /** It will be full soon: time for a cache to become smaller. */
@@ -204,7 +244,9 @@ export class Space {
     if (this.#lacksFiles) return this.totalBytes()
     const writes = Math.min(this.#writes, dirty, MAX_COUNTED_WRITES)
     const needed = (dirty + bytes) * SEALED_TIMES + writes * WRITE_INDEX_BYTES
-    return Math.max(0, needed + this.#margin + this.#content.missing - this.#free)
+    const lacking = Math.max(0, needed + this.#margin + this.#content.missing - this.#free)
+    if (lacking > 0) this.#hasRefused = true
+    return lacking
   }
 
   /** The free bytes of the disk including the margin, which compaction may use. */
@@ -250,6 +292,8 @@ export class Space {
 
   /** May be called twice. */
   async close(): Promise<void> {
+    this.#isClosed = true
+    await this.#measuring?.catch(() => { /* the caller of refill reports it */ })
     await this.#content.close()
     await this.#steps.close()
   }
@@ -260,7 +304,7 @@ export class Space {
   }
 
   #ask(): void {
-    const disk = diskSize(this.#dir)
+    const disk = this.#quota.size()
     this.#growth = this.#index.isOpen ? this.#index.growthBytes() : 0
     this.#free = disk.freeBytes - this.#growth - this.#segments.appendingBytes
     this.#hasInodes = disk.hasFreeInodes

@@ -2,7 +2,7 @@
  * Turns system errors about disks, limits and permissions into messages that say what to do. They are not bugs in dfs.
  */
 import { installationProblem, problemIn } from './installation.js'
-import { fail, understood, type DfsError, type DfsErrorCode } from '../errors.js'
+import { codeOf, fail, understood, type DfsError, type DfsErrorCode } from '../errors.js'
 
 const REFUSALS: Record<string, [DfsErrorCode, string]> = {
   EROFS: [
@@ -39,7 +39,7 @@ export function explained(error: unknown): DfsError | undefined {
   if (known) return known
   const { code, path, message } = (error ?? {}) as NodeJS.ErrnoException
   if (typeof code !== 'string') return undefined
-  const [errorCode, why] = REFUSALS[SQLITE[/^SQLITE_([A-Z]+)/.exec(code)?.[1] ?? ''] ?? code] ?? []
+  const [errorCode, why] = REFUSALS[SQLITE[/^SQLITE_([A-Z]+)/.exec(code)?.[1] ?? ''] ?? codeOf(error)] ?? []
   if (errorCode === undefined) return undefined
   // Some errors name their file in the message alone.
   const file = path ?? /'(\/[^']*)'/.exec(message)?.[1]

@@ -4,6 +4,7 @@
  */
 #include "page-sum.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
@@ -137,12 +138,20 @@ static int write_wal(file *f, const void *from, int bytes, sqlite3_int64 at) {
   return write_stamped(f, from, at, 0);
 }
 
-static int write_file(sqlite3_file *p, const void *from, int bytes, sqlite3_int64 at) {
-  file *f = (file *)p, *main = f->main;
+static int write_any(file *f, const void *from, int bytes, sqlite3_int64 at) {
+  file *main = f->main;
   if (f == main && at == 0 && bytes == PAGE_BYTES) detect_format(main, from);
   if (!main->is_checked || main->is_copying_damage) return CALL(f, xWrite, from, bytes, at);
   if (f != main) return write_wal(f, from, bytes, at);
   return bytes == PAGE_BYTES ? write_stamped(f, from, at, at / PAGE_BYTES + 1) : SQLITE_IOERR_WRITE;
+}
+
+/* SQLite takes only ENOSPC for a full disk. */
+static int write_file(sqlite3_file *f, const void *from, int bytes, sqlite3_int64 at) {
+  const int result = write_any((file *)f, from, bytes, at);
+  int cause = 0;
+  if (result == SQLITE_IOERR_WRITE) CALL(f, xFileControl, SQLITE_FCNTL_LAST_ERRNO, &cause);
+  return cause == EDQUOT ? SQLITE_FULL : result;
 }
 
 /* --- other methods ------------------------------------------------------------ */

@@ -1,6 +1,7 @@
 /** The file `intents`. It is never synced: its purpose is to be in the page cache when the process dies. */
 import { closeSync, constants, fstatSync, ftruncateSync, readSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { isFullError } from '../../errors.js'
 import { ringAddon, type Mapping, type RingAddon } from '../../seal/intents.js'
 import { overwritesInPlace } from '../../store/index/in-place.js'
 import { openSync } from '../../util/store-fs.js'
@@ -40,7 +41,7 @@ export class DiskRingFile implements RingFile {
       this.#fd = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600)
     } catch (error) {
       // A disk without free inodes. Every change is then committed before its reply.
-      if (!['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+      if (!isFullError(error)) throw error
       return
     }
     this.size = Math.min(fstatSync(this.#fd).size, MAX_RING_BYTES)

@@ -17,7 +17,8 @@ import { fsyncPath } from '../../util/fsync-path.js'
 import { rename, rm, writeFile } from '../../util/store-fs.js'
 
 const MARKER = 'discarded'
-const withJournals = (name: string): string[] => ['-wal', '-shm', '-journal', '-damage', '-copy', ''].map((suffix) => name + suffix)
+const withJournals = (name: string): string[] =>
+  ['-wal', '-shm', '-journal', '-damage', '-copy', ''].map((suffix) => name + suffix)
 const withTemporary = (name: string): string[] => [`${name}.new`, name]
 
 /** The index comes last: while it exists, no new drive can be created among the remains. */
@@ -37,7 +38,17 @@ const FILES = [
     'alerts.failed',
     ...withTemporary('alerts.json'),
   ],
-  ...['quorum', 'backend-cache', 'backup-scratch', 'thumbnails', 'redo', 'intents', LOCAL_STORE, REMOVED_LOCAL_STORE],
+  ...[
+    'quorum',
+    'backend-cache',
+    'backup-scratch',
+    'thumbnails',
+    'quota-probe',
+    'redo',
+    'intents',
+    LOCAL_STORE,
+    REMOVED_LOCAL_STORE,
+  ],
   ...['anew.db', 'before.db', 'index.db'].flatMap(withJournals),
 ]
 const SEGMENT_FILE = /^(\d{8,}\.seg|clean\.json(\.new)?)$/

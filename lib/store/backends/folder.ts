@@ -253,7 +253,7 @@ async function understood<T>(work: () => Promise<T>): Promise<T> {
     if (fault !== undefined) throw new BackendError(fault, message)
     if (code === undefined) throw error
     throw new BackendError(
-      code === 'ENOENT' ? 'missing' : FULL.has(code) ? 'full' : DENIED.has(code) ? 'denied' : 'temporary',
+      code === 'ENOENT' ? 'missing' : FULL.has(codeOf(error)) ? 'full' : DENIED.has(code) ? 'denied' : 'temporary',
       message,
       { cause: error },
     )

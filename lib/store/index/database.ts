@@ -9,9 +9,9 @@
  *
  * Nothing in it is readable without the keys but sizes, modes, owners and times.
  */
-import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, readSync, statSync, writeSync } from 'node:fs'
+import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, ftruncateSync, readSync, statSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { codeOf, fail, isDfsError } from '../../errors.js'
+import { codeOf, fail, isDfsError, isFullError } from '../../errors.js'
 import { migrateIndex, OLDEST_INDEX_VERSION } from '../../migrations/index-versions.js'
 import { Signal } from '../../util/signal.js'
 import { trimHeap } from '../../util/idle-memory.js'
@@ -386,7 +386,7 @@ export class Database {
     if (bytes < WAL_BYTES) this.sql.pragma(`journal_size_limit = ${bytes}`)
     const affordable = Math.min(bytes, Math.floor(disk.freeBytes / WAL_FREE_TIMES))
     if (affordable < SHM_BLOCK_BYTES * 2) return
-    extend(this.#walFd, affordable)
+    extendWithinQuota(this.#walFd, affordable)
     fsyncSync(this.#walFd)
     if (this.#shmFd >= 0) extend(this.#shmFd, SHM_BLOCK_BYTES * Math.ceil(bytes / FRAME_BYTES / SHM_BLOCK_FRAMES + 1))
   }
@@ -404,7 +404,7 @@ export class Database {
 }
 
 /** The errors of a full disk. SQLite reports the second when it cannot extend the WAL-index. */
-const NO_ROOM = ['SQLITE_FULL', 'SQLITE_IOERR_SHMSIZE', 'ENOSPC']
+const NO_ROOM = ['SQLITE_FULL', 'SQLITE_IOERR_SHMSIZE', 'ENOSPC', 'EDQUOT']
 /** A value of the pragma auto_vacuum. */
 const INCREMENTAL = 2
 /** The log is kept at least this long; on a small disk, this share of it. */
@@ -420,6 +420,17 @@ const SHM_BLOCK_FRAMES = 4096
 function extend(fd: number, bytes: number): void {
   const zeros = Buffer.alloc(1 << 20)
   for (let at = fstatSync(fd).size; at < bytes;) at += writeSync(fd, zeros, 0, Math.min(zeros.length, bytes - at), at)
+}
+
+/** A quota may allow less than the disk has free. */
+function extendWithinQuota(fd: number, bytes: number): void {
+  const { size } = fstatSync(fd)
+  try {
+    extend(fd, bytes)
+  } catch (e) {
+    if (!isFullError(e)) throw e
+    ftruncateSync(fd, size + Math.floor((fstatSync(fd).size - size) / WAL_FREE_TIMES))
+  }
 }
 
 function fill(sql: Db): void {

@@ -60,7 +60,7 @@ export interface SegmentOptions {
 }
 
 /** Blocks kept back: makes a file `path` of them, open for writing, as long as it says. Undefined: there are none left. */
-export interface KeptBlocks { handOver(path: string): { fd: number; bytes: number } | undefined }
+export interface KeptBlocks { didNotFit?(): void; handOver(path: string): { fd: number; bytes: number } | undefined }
 
 type Head = 'small' | 'bulk' | 'kept'
 interface Undo { segment: Segment; size: number }
@@ -198,6 +198,7 @@ export class SegmentStore extends StoredSegments {
     try {
       return await (this.#isBulk(bytes) ? this.#appendBulk(batch) : this.#queue('small', () => this.#appendRecords('small', records)))
     } catch (e) {
+      if (isDfsError(e, 'ENOSPC') && !this.#closed) this.keptBlocks?.didNotFit?.()
       if (!isPromised || !isDfsError(e, 'ENOSPC') || !this.keptBlocks || this.#closed) throw e
       return this.#queue('kept', () => this.#appendRecords('kept', records))
     } finally {

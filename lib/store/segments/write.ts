@@ -1,6 +1,6 @@
 /** Vectored writes that write everything, in as many calls as it takes, and the meaning of their errors. */
 import { writev, writevSync } from 'node:fs'
-import { codeOf, fail, type DfsError } from '../../errors.js'
+import { fail, isFullError, type DfsError } from '../../errors.js'
 import { MAX_WRITEV_BUFFERS } from '../../limits.js'
 
 /** pwritev(2) of all buffers. Throws what node:fs throws; a part may be written then. */
@@ -33,6 +33,5 @@ function dropWritten(queue: Buffer[], written: number): Buffer[] {
 
 /** ENOSPC if that is what the error means. */
 export function asFull(e: unknown): DfsError | undefined {
-  const code = codeOf(e)
-  return code === 'ENOSPC' || code === 'EDQUOT' ? fail('ENOSPC', 'the disk that holds the store is full', e) : undefined
+  return isFullError(e) ? fail('ENOSPC', 'the disk that holds the store is full', e) : undefined
 }
