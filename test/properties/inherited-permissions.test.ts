@@ -111,3 +111,20 @@ test('contents stay private if the union of two folders that protected them part
     t.ok(permissionsAfter(`${mine}, 2 pull 1, 2 chmod d 0o700, ${calls}, 1 mv d e`).includes('2=644'), 'no union')
   }
 })
+
+test('a change of a union does not open the half that has another owner or ACL', (t) => {
+  const start = '1 mkdir e, 1 sync, 1 mkdir d, 2 mkprivate d &, 2 create d/f &, 2 write d/f 1'
+  const folderAfter = (steps: string) =>
+    playing([{}, {}], (play) => {
+      play.witness = new Witness()
+      for (const step of parse(`${start}, ${steps}, 2 mv d e/d`)) play.step(step)
+      play.finish()
+      const { mode, uid } = find(play.devices[0], 'e/d').inode!
+      return `${(mode & 0o777).toString(8)}:${uid}`
+    })
+  t.is(folderAfter('1 share d 6, 1 pull 2, 1 chmod d 0o750'), '700:0')
+  t.is(folderAfter('1 chown d 5, 1 pull 2, 1 chmod d 0o750'), '700:0')
+  t.is(folderAfter('1 chown d 5, 1 pull 2, 1 chown d 5'), '700:0')
+  t.is(folderAfter('1 pull 2, 1 chmod d 0o750'), '750:0')
+  t.is(folderAfter('1 pull 2, 1 chown d 5'), '700:5')
+})

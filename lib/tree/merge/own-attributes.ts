@@ -6,7 +6,7 @@ import type { Time } from '../../clock.js'
 import { INO_HIGH, type SetAttrOp, type XattrOp } from '../../log/ops.js'
 import { ACL_ACCESS } from '../acl.js'
 import { ALL_READERS, closing, readingBits, type Permissions } from '../permissions.js'
-import { mergePermissions } from './permission-changes.js'
+import { aclDigest, mergePermissions } from './permission-changes.js'
 import { placementsOf } from './placements.js'
 import { uniteDirectories, withCeiling } from './privacy.js'
 import type { Side, Sides } from './sides.js'
@@ -21,6 +21,13 @@ interface Origin {
   side: Side
   creation: number | undefined
   attributes: Attributes | undefined
+}
+
+/** What decides to whom the bits of a mode apply. `acl` is a digest. */
+interface Classes {
+  uid: number
+  gid: number
+  acl: number
 }
 
 export class OwnAttributes {
@@ -66,11 +73,17 @@ export class OwnAttributes {
     const others = origins.filter((origin) => origin !== first)
     for (const { creation, attributes } of others) if (!creation && attributes) this.#unite(dir, attributes)
     const unions = new Map(others.flatMap(({ creation, attributes }) => (creation ? [[creation, attributes!]] : [])))
+    let namesake = classesOf(this.#origins.find((origin) => origin.side !== side)?.attributes ?? this.#union)
     for (const id of this.#sorted([...unions.keys(), ...this.#changes])) {
+      if (unions.has(id)) {
+        this.#unite(dir, unions.get(id)!)
+        continue
+      }
       const op = state.opOf(id) as SetAttrOp | XattrOp
-      if (unions.has(id)) this.#unite(dir, unions.get(id)!)
-      else if (this.#sides.numbers.get(op.ino) === side) this.#repeat(op, time)
-      else if (this.#knewUnion(id)) this.#repeat({ ...op, ino: dir.ino }, time)
+      const [isOwn, isForBoth] = [this.#sides.numbers.get(op.ino) === side, this.#knewUnion(id)]
+      if (isOwn) this.#repeat(op, time)
+      else if (isForBoth) this.#repeatFrom(namesake, dir, op, time)
+      if (!isOwn || isForBoth) namesake = classesAfter(namesake, op)
     }
     if (this.#needsUnionMode(side))
       state.setMode(dir, closing(dir.mode, readingBits(this.#union.mode) & ~this.#union.mode))
@@ -90,6 +103,19 @@ export class OwnAttributes {
     const change = op.type === 'setattr' ? { ...op, atime: undefined, mtime: undefined, ctime } : { ...op, ctime }
     if (op.formerMode === undefined) state.changeAttributes(change)
     else mergePermissions(state, change, (merged) => state.changeAttributes(merged))
+  }
+
+  /** Repeats a change of the union, whose device saw the classes of the `namesake`. Under other classes, a mode admits other users. */
+  #repeatFrom(namesake: Classes, dir: MergeInode, op: SetAttrOp | XattrOp, time: Time): void {
+    const state = this.#state
+    const before = dir.mode
+    const change = { ...op, ino: dir.ino }
+    if (change.type === 'setattr' && change.uid === namesake.uid) change.uid = undefined
+    if (change.type === 'setattr' && change.gid === namesake.gid) change.gid = undefined
+    this.#repeat(change, time)
+    const [own, seen] = [classesOf(state.permissionsOf(dir)), classesAfter(namesake, op)]
+    if (own.uid !== seen.uid || own.gid !== seen.gid || own.acl !== seen.acl)
+      state.setMode(dir, closing(dir.mode, ALL_READERS & dir.mode & ~before))
   }
 
   /** Whether the device of an op had seen a directory of each side, so that the op is meant for both. */
@@ -126,4 +152,13 @@ export class OwnAttributes {
   #sorted(ids: number[]): number[] {
     return [...new Set(ids)].sort((a, b) => this.#state.compare(a, b))
   }
+}
+
+function classesOf({ uid, gid, acl, xattrs }: Permissions & Pick<Attributes, 'xattrs'>): Classes {
+  return { uid, gid, acl: aclDigest(acl ?? xattrs?.find(([name]) => name.equals(ACL_ACCESS))?.[1]) }
+}
+
+function classesAfter(classes: Classes, op: SetAttrOp | XattrOp): Classes {
+  if (op.type === 'setattr') return { ...classes, uid: op.uid ?? classes.uid, gid: op.gid ?? classes.gid }
+  return op.name.equals(ACL_ACCESS) ? { ...classes, acl: aclDigest(op.value ?? undefined) } : classes
 }
