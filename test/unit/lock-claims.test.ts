@@ -118,3 +118,16 @@ test('a device that only waits for a lock does not take it from its holder by va
   pair.unlink()
   t.ok(await pair.isFree(FILE))
 })
+
+test('a device that dies again before it has repeated its claims keeps them, unless it has had time to', async (t) => {
+  for (const linkedMs of [100, 10_000]) {
+    const pair = new Pair().link()
+    pair.lock('write')
+    pair.unlink()
+    pair.isHolderMute = true
+    pair.link()
+    pair.nowMs = linkedMs
+    pair.unlink()
+    t.is(await pair.isFree(FILE), linkedMs > 100)
+  }
+})

@@ -74,6 +74,8 @@ const MAX_FILES = 16_384
 const MAX_REQUESTS = 1024
 /** How long the claims of a device that has vanished stand. Its mounts wait equally long (mount/kept/guard.ts). */
 const RESTART_MS = 60_000
+/** A device that has claims repeats them within this time of being linked. */
+const REPEAT_MS = 5000
 
 interface Permit {
   mode: LockMode
@@ -86,7 +88,9 @@ class Partner {
   /** When it fell silent, or its link ended. */
   vanishedMs: number | undefined
   requests = 0
-  readonly claims = new ReceivedClaims()
+  claims = new ReceivedClaims()
+  /** The claims of its former link, which count if it vanishes again before it has repeated them. */
+  #former: { claims: ReceivedClaims; untilMs: number } | undefined
   readonly #byName = new RecentMap<string, Permit>(MAX_FILES)
   readonly #byInode = new RecentMap<string, Permit>(MAX_FILES)
 
@@ -99,6 +103,22 @@ class Partner {
     const covers = (permit?: Permit) =>
       permit !== undefined && (mayAssume || !permit.isAssumed) && includes(permit.mode, mode)
     return covers(this.#byName.get(file.name)) && covers(this.#byInode.get(file.inode))
+  }
+
+  succeed({ claims }: Partner, nowMs: number): void {
+    this.#former = { claims, untilMs: nowMs + REPEAT_MS }
+  }
+
+  heard(): void {
+    this.isSilent = false
+    this.vanishedMs = undefined
+    if (this.claims === this.#former?.claims) this.claims = new ReceivedClaims()
+    this.#former = undefined
+  }
+
+  vanish(nowMs: number): void {
+    this.vanishedMs ??= nowMs
+    if (this.#former && nowMs < this.#former.untilMs) this.claims = this.#former.claims
   }
 
   /** Whether it has vanished, and its daemon may still come back to the same programs. */
@@ -168,17 +188,17 @@ export class Delegations {
   up(device: string, send: (m: LockMessage) => void): void {
     if (this.#partners.has(device)) return
     for (const claim of this.claims.all()) send(claim)
-    this.#partners.set(device, new Partner(device, send))
+    const [partner, former, nowMs] = [new Partner(device, send), this.#unlinked.get(device), this.#host.timers.nowMs()]
+    if (former?.mayBeRestarting(nowMs)) partner.succeed(former, nowMs)
+    this.#partners.set(device, partner)
     this.#unlinked.delete(device)
     this.wake()
   }
 
   down(device: string): void {
     const partner = this.#partners.get(device)
-    if (partner && !partner.claims.isEmpty) {
-      partner.vanishedMs ??= this.#host.timers.nowMs()
-      this.#unlinked.set(device, partner)
-    }
+    partner?.vanish(this.#host.timers.nowMs())
+    if (partner && !partner.claims.isEmpty) this.#unlinked.set(device, partner)
     this.#partners.delete(device)
     this.wake()
   }
@@ -209,8 +229,7 @@ export class Delegations {
   message(device: string, m: LockMessage): void {
     const partner = this.#partners.get(device)
     if (!partner) return
-    partner.isSilent = false
-    partner.vanishedMs = undefined
+    partner.heard()
     if (m.type === 'lockClaim') return partner.claims.take(m)
     if (m.type === 'lockAsk') return void this.#answer(partner, m)
     const question = this.#questions.get(m.request)
@@ -306,7 +325,7 @@ export class Delegations {
       if (q.state !== 'asked') continue
       q.state = 'spoiled'
       q.partner.isSilent = true
-      q.partner.vanishedMs ??= this.#host.timers.nowMs()
+      q.partner.vanish(this.#host.timers.nowMs())
       q.partner.set(file, { mode, isAssumed: true })
     }
     const isOwed = (q: Question) => q.state === 'pending' || (q.state === 'granted' && !this.#host.hasApplied(q.logs))
