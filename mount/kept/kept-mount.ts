@@ -17,7 +17,8 @@ import { native, type NativeSession } from '../native/index.js'
 import type { AtRisk, KeptFiles, KeptSide } from './kept-files.js'
 import type { KeptConnection, MountKeeper } from './mount-keeper.js'
 import { NameLog } from './name-log.js'
-import { namesChangedBy, opcodeOf, opensFile } from './requests.js'
+import { PageMarks } from './page-marks.js'
+import { isWriteback, namesChangedBy, opcodeOf, opensFile } from './requests.js'
 import { SharedMemory } from './shared-memory.js'
 
 /** A name stays in the log for this long after its invalidation, which is repeated meanwhile. */
@@ -29,7 +30,7 @@ const FINISH_MS = 5000
 const POLL_MS = 5
 /** The request area is followed by the offset at which its requests begin. */
 const OFFSET_BYTES = 4
-/** No request that matters to a successor is longer. */
+/** Apart from a writeback, no request that matters to a successor is longer. */
 const MAX_UNANSWERED_BYTES = 1024
 
 interface Served {
@@ -48,6 +49,8 @@ export class KeptMount {
   readonly #files: KeptFiles[] = []
   /** The request that the earlier session had read last, unless it has certainly dealt with it. */
   readonly #unanswered: Buffer | undefined
+  /** That request is a complete writeback. */
+  readonly #hasWriteback: boolean
   /** The requests that change names, and are answered later. */
   readonly #changing = new Set<number>()
   #kept: KeptConnection | undefined
@@ -68,7 +71,11 @@ export class KeptMount {
     this.requestArea = area.memory ?? area.replace(REQUEST_AREA + OFFSET_BYTES)
     const bytes = Buffer.from(this.requestArea)
     const offset = bytes.readUInt32LE(REQUEST_AREA)
-    const length = Math.min(bytes.readUInt32LE(offset), MAX_UNANSWERED_BYTES)
+    const whole = bytes.readUInt32LE(offset)
+    // The kernel counts these pages as clean now, so this may be their only copy.
+    this.#hasWriteback =
+      whole > 0 && isWriteback(bytes.subarray(offset)) && new PageMarks(this.requestArea, offset).isComplete(whole)
+    const length = this.#hasWriteback ? whole : Math.min(whole, MAX_UNANSWERED_BYTES)
     if (length > 0) this.#unanswered = Buffer.from(this.requestArea.slice(offset, offset + length))
     for (const at of this.#unanswered ? namesChangedBy(this.#unanswered) : []) this.#names.add(at)
   }
@@ -144,8 +151,11 @@ export class KeptMount {
     }
     // The replies are not sent: the kernel has had the first, and no longer waits for the second.
     if (this.former) session.handle(Buffer.from(this.former.note.init, 'base64').copy(area))
-    if (this.#unanswered && opcodeOf(this.#unanswered) === Op.RELEASE) session.handle(this.#unanswered.copy(area))
+    if (this.#unanswered && (this.#hasWriteback || opcodeOf(this.#unanswered) === Op.RELEASE))
+      session.handle(this.#unanswered.copy(area))
     words[In.LEN] = 0
+    const marks = new PageMarks(this.requestArea, connection.offset)
+    marks.renew(REQUEST_AREA - connection.offset)
     return (first) => {
       for (let length = first; length !== 0;) {
         if (length > 0 && words[In.OPCODE] === Op.INIT) this.#init = Buffer.from(area.subarray(0, length))
@@ -153,6 +163,7 @@ export class KeptMount {
         const { waiting } = session
         const reply = session.handle(length)
         if (session.waiting > waiting) this.#deferred(area.subarray(0, length), getU64(words, In.UNIQUE))
+        marks.renew(length)
         length = connection.next(reply)
       }
       words[In.LEN] = 0

@@ -1,5 +1,5 @@
 /** Reads from a raw request what a later daemon needs if the request was carried out, but never answered. */
-import { IN_HEADER, In, Op, getU64 } from '../kernel/protocol.js'
+import { IN_HEADER, In, Op, WRITE_CACHE, getU64 } from '../kernel/protocol.js'
 
 /** The requests that change names, with the size of the structure that precedes the first name (linux/fuse.h). */
 const NAME_OFFSETS = new Map<number, number>([
@@ -14,8 +14,16 @@ const NAME_OFFSETS = new Map<number, number>([
   [Op.CREATE, 16],
 ])
 
+/** In struct fuse_write_in. */
+const WRITE_FLAGS_AT = 20
+
 export function opcodeOf(request: Buffer): number {
   return request.readUInt32LE(4 * In.OPCODE)
+}
+
+/** Whether the kernel writes back pages of its cache, which may be done twice. */
+export function isWriteback(request: Buffer): boolean {
+  return opcodeOf(request) === Op.WRITE && (request.readUInt32LE(IN_HEADER + WRITE_FLAGS_AT) & WRITE_CACHE) !== 0
 }
 
 export function opensFile(request: Buffer): boolean {
