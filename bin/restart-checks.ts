@@ -1,6 +1,7 @@
 /** Refuses a restart after which the daemon would not come back. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { supervisedStore } from '../lib/client/supervisor.js'
 import { fail } from '../lib/errors.js'
 import { passphraseSalt } from '../lib/keys/keyfile.js'
 import type { Succession } from '../lib/service/succession.js'
@@ -13,7 +14,7 @@ export function restartCheck(store: string, { keeper }: Succession): () => Promi
   const salt = (): Promise<string | undefined> => passphraseSalt(join(store, 'keys')).catch(() => undefined)
   const saltAtStart = salt()
   return async () => {
-    if (keeper === undefined)
+    if (keeper === undefined || (keeper !== 'systemd' && supervisedStore(keeper) === undefined))
       throw fail('EOPNOTSUPP', `the daemon has no supervisor or service that would restart it; ${BY_HAND}`)
     if (keeper === 'systemd' && !mountKeeper())
       throw fail(

@@ -40,19 +40,23 @@ export class ShownNames {
    * Whether the kernel reached the inode by a name that now refers to another one, so that writes to it would be lost.
    */
   isStale(inode: Inode): boolean {
-    const { tree, order } = this.#drive
-    return tree.isPutAway(inode) || order.views?.isAbandoned(inode) === true || this.#isRemovedElsewhere(inode)
+    const { tree, order, files } = this.#drive
+    // A file that was open for writing when it was removed does not count, because the next write brings it back.
+    const isRemoved = this.#isRemovedElsewhere(inode) && !files.find(inode.ino)?.writers
+    return tree.isPutAway(inode) || order.views?.isAbandoned(inode) === true || isRemoved
   }
 
-  /**
-   * Whether another device has removed the file, or dfs itself as a redundant conflict copy. A file that was open for
-   * writing at that time does not count, because the next write brings it back. For strong order, see ordered-caches.ts.
-   */
+  /** As `isStale` in the next daemon, which does not know of the writers. */
+  isStaleWithoutWriters(inode: Inode): boolean {
+    return this.isStale(inode) || this.#isRemovedElsewhere(inode)
+  }
+
+  /** Whether another device has removed the file, or dfs itself as a redundant conflict copy. For strong order, see ordered-caches.ts. */
   #isRemovedElsewhere({ ino, nlink }: Inode): boolean {
     if (nlink > 0) return false
-    const { engine, files, replica, tree } = this.#drive
+    const { engine, replica, tree } = this.#drive
     const grave = tree.rows.orphan(ino)
-    if (!engine.revises || !grave?.op || this.hasName(ino) || files.find(ino)?.writers) return false
+    if (!engine.revises || !grave?.op || this.hasName(ino)) return false
     return (
       !replica.localLog.lineage.includes(Math.floor(grave.op / INO_HIGH)) ||
       isConflictName(tree.openName(grave.key, grave.name))

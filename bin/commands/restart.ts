@@ -7,7 +7,7 @@ import { logPath } from '../../lib/config.js'
 import { fail, isDfsError } from '../../lib/errors.js'
 import { unitOfStore } from '../../lib/service/systemd/install.js'
 import { serviceOf, Systemd } from '../../lib/service/systemd/units.js'
-import { runningProgram } from '../../lib/util/program.js'
+import { OTHER_PROGRAM } from '../../lib/util/program.js'
 import { run, type Context, type GlobalOptions } from '../context.js'
 import { ended } from '../leave.js'
 import { writeJson } from '../output.js'
@@ -27,8 +27,9 @@ export function define(command: Command): void {
       `Replaces the daemon with the installed version of dfs, while the drive stays mounted. Programs
 wait for a moment, and keep their open files and working directories.
 
-File locks do not survive a restart. The command waits up to 5 seconds for them to be released.
-If they are not, it lists the programs that hold them, and changes nothing.`,
+File locks do not survive a restart, nor do open files that another device has replaced or
+removed. The command waits up to 5 seconds for them to be released. If they are not, or if a
+program is waiting for a lock, it says so and changes nothing.`,
     )
     .option('--force', 'restart even if programs hold locks; they get errors on those files')
     .option('--json', 'print one JSON object')
@@ -56,8 +57,8 @@ async function restart(context: Context, { force = false, json }: Options): Prom
   await end
   if (isService) await skipPause(store)
   const daemon = await successor(store)
-  const { program } = (await daemon.status().finally(() => daemon.close())) as { program?: string }
-  if (program !== (await runningProgram()))
+  const { warnings } = await daemon.status().finally(() => daemon.close())
+  if (warnings?.includes(OTHER_PROGRAM))
     context.notice(
       `the daemon was started from another installation of dfs than this command; to switch, run ${isService ? 'dfs service install' : 'dfs stop and then dfs mount'}`,
     )

@@ -46,7 +46,7 @@ while :; do
   [ $status != ${RESTART_STATUS} ] || continue
   IFS=. read -r now rest </proc/uptime
   failures=$((now - began < 30 ? failures + 1 : 1))
-  sleep $((failures <= 5 ? 1 : failures <= 10 ? 10 : 45)) 4<&- 5<&- &
+  sleep $((failures <= 5 ? 1 : failures <= 10 ? 5 : 20)) 4<&- 5<&- &
   child=$!
   wait $child
   is_wanted || exit $status

@@ -48,7 +48,7 @@ export async function pauseForRestart(mounts: readonly Mount[], mounter: Mounter
 }
 
 function riskText({ name, pids }: { name: string; pids: number[] }): string {
-  if (pids.length === 0) return `${name} is open in a version that only this daemon shows`
+  if (pids.length === 0) return `${name} is open, and another device has changed or removed it`
   const users = pids.map((pid) => userText(readNote(`/proc/${pid}/comm`).trim() || 'a program', pid))
   return `${name} is locked by ${users.join(' and ')}`
 }

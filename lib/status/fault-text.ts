@@ -40,7 +40,11 @@ export function faultWarnings({ recent }: FaultStatus, nowMs: number): string[] 
   const fatal = recent.filter(({ isFatal }) => isFatal)
   return [...new Set([...fatal.slice(-1), ...recent.slice(-1)])].map((fault) => {
     const count = fault.isFatal && fatal.length > 1 ? `, after at least ${fatal.length - 1} more within a day` : ''
-    const loss = fault.isFatal ? '; the last writes before that may be missing unless they were synced' : ''
+    // The intent ring survives anything else.
+    const loss =
+      fault.isFatal && ['died', 'disk'].includes(fault.cause)
+        ? '; the last writes before that may be missing unless they were synced'
+        : ''
     const age = formatSpan(Math.max(0, nowMs - fault.atMs))
     return `${age} ago, ${faultText(fault)}${count}${loss}; ${causeOf(fault.cause).advice}`
   })

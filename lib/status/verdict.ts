@@ -119,8 +119,7 @@ export function verdictInDaemon({ others, ...first }: Verdict): Verdict {
 
 /** For a store whose daemon has ended without being asked to. */
 export function verdictAfterDeath({ others, ...first }: Verdict): Verdict {
-  const text =
-    'The daemon has died. Programs get errors from the mount, and the last writes may be missing unless they were synced.'
+  const text = 'The daemon has died, so programs get errors from the mount.'
   const died = finding(
     'danger',
     'stopped',

@@ -61,7 +61,7 @@ export async function compareProgram<S extends { warnings?: string[] }>(status: 
   return { ...rest, warnings: [...(status.warnings ?? []), OTHER_PROGRAM] } as unknown as S
 }
 
-const OTHER_PROGRAM = 'the daemon is running a different version of dfs than this command; run dfs restart'
+export const OTHER_PROGRAM = 'the daemon is running a different version of dfs than this command; run dfs restart'
 
 function names(): string[] {
   return FOLDERS.flatMap((folder) =>

@@ -198,10 +198,19 @@ export class KeptFiles {
   atRisk(): AtRisk[] {
     const { drive, names } = this.#host
     const finder = new NameFinder(drive.tree)
-    return [...this.#nodesToFence(this.#views.update())].map((node) => {
+    const table = this.#table
+    const isDoomed = (fh: number): boolean => {
+      const inode = drive.tree.get(names.inodeOf(table.nodeOf(fh)))
+      return inode !== undefined && table.has(fh, Flag.MAY_WRITE) && names.isStaleWithoutWriters(inode)
+    }
+    const lost = table.all().filter((fh) => !table.has(fh, Flag.IS_FENCED | Flag.IS_UNCONFIRMED) && isDoomed(fh))
+    const nodes = new Set([...this.#nodesToFence(this.#views.update()), ...lost.map((fh) => table.nodeOf(fh))])
+    return [...nodes].map((node) => {
       const inode = drive.tree.get(names.inodeOf(node))
       const file = inode && (drive.order.views!.originalOf(inode.ino) ?? drive.posix.standIns.to.fileOf(inode))
-      const name = (file && finder.entryOf(file)?.name.toString()) ?? 'a file without a name'
+      const grave = file && drive.tree.rows.orphan(file.ino)
+      const lastName = grave?.name.length ? drive.tree.openName(grave.key, grave.name) : undefined
+      const name = ((file && finder.entryOf(file)?.name) ?? lastName)?.toString() ?? 'a file without a name'
       return { name, pids: [...new Set(this.#lockers.get(node)?.values())] }
     })
   }

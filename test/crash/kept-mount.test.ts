@@ -2,6 +2,7 @@
 import test from 'brittle'
 import { chownSync, existsSync, promises as fs, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { StateFile } from '../../lib/client/daemon-state.js'
 import { Drive } from '../../lib/drive.js'
 import { readNote } from '../../lib/util/note-file.js'
 import { mountAt } from '../../mount/table.js'
@@ -232,7 +233,8 @@ test('dfs restart waits for locks, names their holders, and can be forced', asyn
   const after = await a.status()
   t.alike([pid !== before.pid, after.pid, after.servers], [true, pid, before.servers])
   t.is(await p.do('lock(fd)', "write(fd, b'x')"), 1)
-  await a.ok('restart', '--force')
+  const forced = await a.dfs(['restart', '--force'])
+  t.alike([forced.code, forced.stderr], [0, ''])
   t.is(await p.do("write(fd, b'x')"), 'EIO')
 })
 
@@ -260,5 +262,28 @@ longTest('dfs restart changes nothing if the daemon would not come back', async 
   await a.ok('passphrase', '--new-passphrase-file', passphrase)
   const { pid } = await a.status()
   t.ok(/passphrase has changed/.test((await a.dfs(['restart', '--force'])).stderr))
+  const supervisor = new StateFile(a.store).read()!.keeper as number
+  process.kill(supervisor, 'SIGKILL')
+  await until('the supervisor has ended', () => !isAlive(supervisor))
+  t.ok(/no supervisor/.test((await a.dfs(['restart', '--force'])).stderr))
   t.is((await a.status()).pid, pid)
+})
+
+longTest('a mapping keeps the pages that were being written back when the daemon died', async (t) => {
+  const a = new TestDevice(t, 'anna')
+  await a.mount()
+  const p = await programIn(t, a.dir)
+  await p.must('import threading, time', 'size = 24 << 20')
+  for (const delay of [0.002, 0.01, 0.03]) {
+    const { pid } = await a.status()
+    await p.must(
+      `fd = open('${delay}', O_RDWR | O_CREAT); ftruncate(fd, size)`,
+      'mapped = mmap.mmap(fd, size); mapped[:] = data = urandom(size)',
+      `threading.Timer(${delay}, kill, (${pid}, 9)).start()`,
+      'ctypes.CDLL(None).sync_file_range(fd, ctypes.c_long(0), ctypes.c_long(0), 2)',
+    )
+    await restarted(a, pid)
+    await p.do('mapped.flush()')
+    t.is(await p.do('posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED)', 'mapped[:] == data == pread(fd, size, 0)'), true)
+  }
 })

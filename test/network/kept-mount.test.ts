@@ -155,3 +155,16 @@ longTest('old handles of views fail, and their names lead to the right files', a
   t.alike(await p.do("[text('frozen'), text('published')]"), ["bert's", 'annat'])
   t.is(await p.do("lock(open('frozen', O_RDWR))"), 'EAGAIN')
 })
+
+longTest('dfs restart refuses while a program writes to a file that another device has removed', async (t) => {
+  const [a, b] = await pair(t, new TestDevice(t, 'anna'))
+  await save(a.path('log'), 'one')
+  const p = await programIn(t, a.dir)
+  await p.must("log = open('log', O_WRONLY | O_APPEND)")
+  await sameTree(a, b)
+  await fs.unlink(b.path('log'))
+  await settled([a, b])
+  const { code, stderr } = await a.dfs(['restart'])
+  t.ok(code === 4 && stderr.includes('log is open, and another device has changed or removed it'), stderr)
+  t.is(await p.do("write(log, b'two')"), 3)
+})
