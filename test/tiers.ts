@@ -59,7 +59,7 @@ export const LONG = new Set([
   ...within('gateway', 'page-changes page-manage page-photos'),
   'network/internet',
   'network/running-copy',
-  ...within('crash', 'kill repack'),
+  ...within('crash', 'kill quota repack'),
   'sim/kills',
 ])
 

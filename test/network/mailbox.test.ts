@@ -188,7 +188,7 @@ test('a mailbox shows a removal by a device that counts as removed, and the user
   t.ok((await b.status()).warnings?.some((text) => text.includes(`dfs devices follow ${anna.slice(0, 12)}`)))
   await b.followDevice(anna, { confirmed: (await b.planFollow(anna)).toConfirm })
   await put(a, '/new', 'new')
-  await turns(b, a, b, a, b)
+  await until('the file has arrived', () => turns(b, a, b).then(() => get(b, '/new')))
   t.alike([await get(b, '/new'), b.membership.standing.includes(thief.device.publicKey)], ['new', false])
 })
 
