@@ -41,16 +41,21 @@ export class EmptiedFolders {
     const rescue = this.#rescueOf(ino)
     if (!rescue) return
     const folders = [{ former: ino, dir: ino }]
+    const files = new Map<number, Step[]>()
     for (const { former, dir } of folders) {
       for (const item of this.#removedFrom(former)) {
-        yield () => {
+        const step = (): void => {
           const place = { dir, name: item.name }
           if (this.#isDue(item, former, place, rescue)) this.#bringBack(item.inode, place, rescue)
           const there = item.inode.isDir ? this.#scene.places.at(place)?.inode : undefined
           if (there?.isDir) folders.push({ former: item.inode.ino, dir: there.ino })
         }
+        if (item.inode.isDir) yield step
+        else files.getOrInsert(item.inode.ino, []).push(step)
       }
     }
+    // A file gets all its names in one step. With only one, a merge would drop it in favour of another device's equal copy.
+    for (const names of files.values()) yield () => names.forEach((step) => step())
   }
 
   #rescueOf(ino: number): Rescue | undefined {

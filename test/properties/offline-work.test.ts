@@ -121,6 +121,13 @@ test('a refill gives way to the device that has moved the folder', (t) => {
   t.alike(after('create e/d/tmp, write e/d/tmp T, mv e/d/tmp e/d/f'), ['e/d/f=5'])
 })
 
+test('two devices that refill a folder in turns leave a file with all its hard links', (t) => {
+  const start = parse(
+    '1 ln d/f d/g, 1 forget, 1 sync, 1 rest, 1 rm d/f, 1 rm d/g, 1 rm d, 2 mv d e/d, 1 pull 2, 2 pull 1',
+  )
+  t.is(restingAfter([...start, '1 stepreview', '2 stepreview', '2 review', '1 review']), 'e/d/f=1 e/d/g=1')
+})
+
 test('a return from the trash gives way to the device that has written', (t) => {
   const after = (then: string, change = 'trash') => overruling(SAVES['in place'], CHANGES[change], then)
   t.alike(after('rm d/f'), [''])

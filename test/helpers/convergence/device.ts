@@ -64,6 +64,8 @@ export class Device {
   readonly #batch = new Writer(512)
   /** The concurrent entries that it has not reviewed. */
   #window: Vector = new Map()
+  /** A review that was interrupted after its first change. */
+  #review: Review | undefined
   #first = 1
   #nextOp = 1
   #nextIno = 1
@@ -159,8 +161,8 @@ export class Device {
   }
 
   /** Keeps offline work in its place, as a drive does after a merge. Returns whether that took any op. */
-  review(): boolean {
-    if (this.#window.size === 0) return false
+  review({ isInterrupted = false } = {}): boolean {
+    if (this.#window.size === 0 && !this.#review) return false
     this.commit()
     const { tree, engine } = this
     const host = {
@@ -174,8 +176,11 @@ export class Device {
       notice: (noted: Noted) => void this.notices.push(noted),
     }
     const before = this.#nextOp
-    new Review(host, this.#window).advance(() => false)
-    this.#window = new Map()
+    while (this.#review ?? this.#window.size > 0) {
+      if (!this.#review) [this.#review, this.#window] = [new Review(host, this.#window), new Map<number, number>()]
+      if (!this.#review.advance(() => isInterrupted && this.#nextOp > before)) break
+      this.#review = undefined
+    }
     this.commit()
     return this.#nextOp > before
   }

@@ -80,6 +80,9 @@ export class Play {
         return true
       case 'review':
         return this.#review(d)
+      // A review that stops after its first change, and goes on at the next.
+      case 'stepreview':
+        return this.#review(d, true)
       case 'rest':
         this.rest()
         return true
@@ -156,8 +159,8 @@ export class Play {
     return entries.length > 0
   }
 
-  #review(d: Device): boolean {
-    const hasChanged = d.review()
+  #review(d: Device, isInterrupted = false): boolean {
+    const hasChanged = d.review({ isInterrupted })
     if (hasChanged) this.witness?.look(d)
     return hasChanged
   }
