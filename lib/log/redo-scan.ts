@@ -30,6 +30,7 @@ export function scanRedo(path: string, session: Buffer, owner: RedoOwner, commit
   const found = new Map<number, RedoRecord | undefined>()
   for (let at = 0; at + HEADER_BYTES <= file.length; at += BLOCK) if (header(at).isOfSession) found.set(at, read(at))
 
+  const areAllNewer = [...found.keys()].every((at) => header(at).isNewer)
   const badPlaces = (): number[] => [...found].flatMap(([at, record]) => (record ? [] : [at]))
   const newest = badPlaces().sort((a, b) => header(b).number - header(a).number)
   for (const at of newest.slice(0, MAX_CORRECTIONS)) {
@@ -38,7 +39,7 @@ export function scanRedo(path: string, session: Buffer, owner: RedoOwner, commit
     if (flipUntil(searched, () => read(at) !== undefined)) found.set(at, read(at))
   }
   const bad = badPlaces().map(header)
-  if (bad.length > 0 && bad.length === found.size && bad.every(({ isNewer }) => isNewer))
+  if (areAllNewer && bad.length > 0)
     throw fail('STORE_NEWER', 'the store was last used by a newer version of dfs; upgrade dfs')
 
   const intact = [...found].flatMap(([at, record]) => (record ? [{ at, record }] : []))
