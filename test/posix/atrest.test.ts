@@ -74,6 +74,8 @@ function keptFiles(mount: TestMount, pid: number | undefined): string[] {
     try {
       // Opening one of the mount's own files here would be the daemon waiting for itself, were it to do so.
       if (readlinkSync(link).startsWith(`${mount.dir}/`) || !statSync(link).isFile()) continue
+      // The daemon reads the kernel's requests into a memfd, which is memory like its heap, and on no disk.
+      if (readlinkSync(link).startsWith('/memfd:')) continue
       kept.push(link)
     } catch { /* closed meanwhile */ }
   }
