@@ -24,6 +24,7 @@ const HERE = new Set([
   'web',
   'share',
   'service',
+  'restart',
   'stop',
   'bootstrap',
   'completion',

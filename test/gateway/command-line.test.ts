@@ -73,6 +73,7 @@ test('commands about this machine refuse a node, and all others take one', async
     'web',
     'share',
     'service',
+    'restart',
     'stop',
     'bootstrap',
     'completion',
