@@ -1,4 +1,4 @@
-/** Waits for a daemon that is being restarted. Whoever opened its store or mounted meanwhile would end its mounts. */
+/** Waits for a daemon that is being restarted. Opening its store or mounting meanwhile would end its mounts. */
 import { statfs } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from './client.js'

@@ -40,7 +40,7 @@ sleep "$seconds"
 abort`
 
 export interface Guard {
-  /** Whoever has this descriptor can dismiss the guard. The caller owns it. */
+  /** Any process with this descriptor can dismiss the guard. The caller owns it. */
   readonly dismissal: number
   /** Starts the time limit although this process still runs. */
   startWaiting(): void

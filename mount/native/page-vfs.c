@@ -69,7 +69,7 @@ static int damage_error(const file *main) {
 }
 
 /* Returns whether the page, which was read at `at`, is intact now. Nobody writes to a place that a connection may read. */
-static bool mend(file *f, uint8_t *page, sqlite3_int64 at, uint32_t number) {
+static bool verify_page(file *f, uint8_t *page, sqlite3_int64 at, uint32_t number) {
   const int found = page_verify(page, number);
   if (found >= 0) {
     /* This fails on a read-only connection. */
@@ -106,13 +106,13 @@ static int read_file(sqlite3_file *p, void *to, int bytes, sqlite3_int64 at) {
   if (result != SQLITE_OK) return result;
   if (f != main && bytes == FRAME_BYTES) {
     /* A recovery reads whole frames. A torn one is no error: it fails SQLite's own checksum, and ends the log. */
-    if (main->is_checked) mend(f, (uint8_t *)to + FRAME_HEADER_BYTES, at + FRAME_HEADER_BYTES, 0);
+    if (main->is_checked) verify_page(f, (uint8_t *)to + FRAME_HEADER_BYTES, at + FRAME_HEADER_BYTES, 0);
     return SQLITE_OK;
   }
   if (bytes != PAGE_BYTES) return SQLITE_OK;
   if (!main->is_checked) detect_format(main, to);
   const uint32_t number = f == main ? at / PAGE_BYTES + 1 : 0;
-  const bool is_intact = !main->is_checked || mend(f, to, at, number);
+  const bool is_intact = !main->is_checked || verify_page(f, to, at, number);
   main->is_copying_damage = main->is_checkpointing && !is_intact;
   if (is_intact) return SQLITE_OK;
   if (number == 0 || number != main->last_damaged) note(main, "damaged", number);
