@@ -157,9 +157,13 @@ test('the branches a and a/b both survive, packed or not', async (t) => {
 test('a hidden tip is kept if git packs the refs again, and removes their folder, before the tidying', async (t) => {
   const { devices, desk, lap, meet } = await repository(t, 'git checkout -qb topic/a')
   await git(desk, 'commit desk; git pack-refs --all')
+  // In the opposite order, the laptop's ref would become a conflict copy, and hide nothing.
+  await desk.drive.sync()
+  await desk.drive.journal.entered()
   await git(lap, 'commit lap')
   for (const { drive } of devices.all) await drive.gitRefs.close()
   await devices.meet()
+  t.is(await git(desk, 'ls .git/refs/heads/topic; git log --format=%s'), 'a\nlap\nfirst', 'the tip is hidden')
   await git(desk, 'git pack-refs --all; test ! -e .git/refs/heads/topic')
   await devices.part()
   for (const device of devices.all) await device.stop().then(() => device.start())
