@@ -43,3 +43,21 @@ export async function repository(t: Assert, script = ''): Promise<Parted> {
   }
   return { devices, desk, lap, meet }
 }
+
+/** Git works without a complaint, and keeps the commits even when it forgets its reflogs. */
+export async function checkHealthy(t: Assert, device: MountedDevice, subjects: string[], dir?: string): Promise<void> {
+  const conflicts = (await device.drive.conflicts()).map(({ aside, branch }) => branch?.name ?? aside.path.toString())
+  t.alike(
+    conflicts.filter((path) => /\.git\/|^\/bare/.test(path)),
+    [],
+  )
+  t.is((await device.drive.status()).conflicts, conflicts.length)
+  const clean = 'git reflog expire --expire=now --all; git gc -q --prune=now; git fsck --no-dangling --no-progress'
+  t.is(await git(device, `(${clean}) 2>&1`, dir), '')
+  const all = lines(await git(device, 'git log --all --format=%s', dir))
+  t.alike(
+    subjects.filter((subject) => !all.includes(subject)),
+    [],
+    'no commit is missing',
+  )
+}

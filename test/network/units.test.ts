@@ -178,7 +178,7 @@ const FEATURES: Record<string, (t: Assert, kind: Kind) => Promise<void>> = {
     await reader.hears(writer)
     await reader.disconnect()
     await reader.has('/p/notes', Buffer.from('text'))
-    // Git may read an older index, and network/git shows that it cannot commit from it.
+    // Git may read an older index, and network/git-mounts shows that it cannot commit from it.
     if (kind.part.endsWith('.git/index'))
       await reader.has(`/p/${kind.part}`, Buffer.from(version(kind, 'a')[kind.part]))
     else t.is(await codeOf(() => reader.read(`/p/${kind.part}`)), 'EIO')
