@@ -26,6 +26,7 @@ const OUTSIDE = -1
 const MAX_DEPTH = 16_384
 const CACHED_FOLDERS = knob('folders.CACHED_FOLDERS', 32_768)
 const SLASH = Buffer.from('/')
+const DOT_GIT = Buffer.from('.git')
 
 export class Folders {
   /** The names of the scope. */
@@ -114,6 +115,17 @@ export class Folders {
     const names: Buffer[] = []
     for (let at: Folder | undefined = folder; at; at = at.parent) names.push(at.name)
     return names.reverse()
+  }
+
+  /**
+   * The names from the folder upwards, in Latin-1. They end below the nearest existing work tree of git, whose files are
+   * the user's even if it lies inside a git directory.
+   */
+  namesInWorkTree(folder: Folder): string[] {
+    const names: string[] = []
+    for (let at = folder; at.parent && !this.occupant(at, DOT_GIT); at = at.parent)
+      names.push(at.name.toString('latin1'))
+    return names
   }
 
   pathOf(folder: Folder, name: Buffer): Buffer {

@@ -128,7 +128,7 @@ export class Removals {
     const name = bytes.toString('latin1')
     if (inode.isDir) return isOwnTemporary(name)
     return isTemporaryFile(name, {
-      folderNames: () => this.#folders.namesTo(folder).map((above) => above.toString('latin1')),
+      foldersInWorkTree: () => this.#folders.namesInWorkTree(folder),
       isNamesake: () =>
         splitSuffix(bytes).suffix !== '' && fileUnit(this.#host.tree, folder.ino, bytes, inode).main === name,
       hasSibling: (sibling) => {

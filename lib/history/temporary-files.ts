@@ -22,12 +22,28 @@ const TEMPORARY = new RegExp(
   's',
 )
 const OF_DFS = /^\.dfs-(uploads$|copy-|replaced-)/
-const OF_GIT = /\.lock$|^gc\.pid$|^tmp_(obj|pack|idx|rev)_|^\.tmp-\d+-pack-|^t[0-9A-Za-z]{6}$/
+/** Paths in a git directory. They are strict, because nothing shows that a deleted folder was a work tree. */
+const OF_GIT = new RegExp(
+  `^(?:modules/.+/)?(?:worktrees/[^/]+/)?(?:${[
+    // Locks
+    /(index(\..+)?|next-index-\d+|config(\.worktree)?|packed-refs|shallow|gc\.(log|pid)|[A-Z_]+)\.lock|gc\.pid/,
+    /(refs|logs|reftable|info|objects)\/.+\.lock/,
+    // Objects and packs that git or libgit2 is writing
+    /objects\/(.+\/)?(tmp_(obj|pack|idx|rev|object_git2)_|pack_git2_|\.tmp-\d+-pack-)[^/]*/,
+    // The file with which git tests for symlinks. Its random part tells it from a word.
+    /t(?![a-z]{6})[0-9A-Za-z]{6}/,
+  ]
+    .map(({ source }) => source)
+    .join('|')})$`,
+  's',
+)
+/** Spares most names the walk up their folders. */
+const MAY_BE_OF_GIT = /\.lock$|^(gc\.pid$|tmp_|pack_git2_|\.tmp-|t.{6}$)/
 const OF_SQLITE = /^(.+)-(journal|wal|shm|mj[0-9A-F]{9})$/s
 
 export interface Surroundings {
-  /** The names of the folders above the file. */
-  folderNames(): string[]
+  /** The names of the folders above the file, innermost first, up to but without the nearest work tree. */
+  foldersInWorkTree(): string[]
   /** Whether the file's folder has, or recently had, a file of this name. */
   hasSibling(name: string): boolean
   /** Whether the contents show that a file with a companion's name is not one. */
@@ -51,5 +67,8 @@ export function isTemporaryFile(name: string, surroundings: Surroundings): boole
   const database = OF_SQLITE.exec(name)?.[1]
   if (database !== undefined)
     return /\.(db|sqlite)3?$/.test(database) || (surroundings.hasSibling(database) && !surroundings.isNamesake())
-  return OF_GIT.test(name) && surroundings.folderNames().some((folder) => folder.endsWith('.git'))
+  if (!MAY_BE_OF_GIT.test(name)) return false
+  const folders = surroundings.foldersInWorkTree()
+  const depth = folders.findIndex((folder) => folder.endsWith('.git'))
+  return depth >= 0 && OF_GIT.test([...folders.slice(0, depth).reverse(), name].join('/'))
 }

@@ -91,7 +91,8 @@ export class TrashList {
   /** Git deletes its own files all the time. They are listed only for a path at or below `.git`. */
   #isInsideGit({ folder }: Removal): boolean {
     const belowScope = this.#folders.namesTo(folder).slice(this.#folders.names.length + 1)
-    return belowScope.some((name) => name.toString('latin1') === '.git')
+    if (!belowScope.some((name) => name.toString('latin1') === '.git')) return false
+    return this.#folders.namesInWorkTree(folder).slice(0, belowScope.length).includes('.git')
   }
 
   #track(removal: Removal, deletion: Deletion): void {

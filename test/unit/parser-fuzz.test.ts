@@ -58,7 +58,7 @@ test('any name has a valid conflict name, and can be split from its suffix', asy
     return isValid && plainName(name).length > 0 && stem.length > 0 && withSuffix(stem, suffix).equals(name)
   })
   await fc.assert(check, { numRuns: 2000 })
-  const surroundings = { folderNames: () => [], hasSibling: () => false, isNamesake: () => false }
+  const surroundings = { foldersInWorkTree: () => [], hasSibling: () => false, isNamesake: () => false }
   for (const filler of ['.', '.a', '#', '1', '-'])
     t.absent(isTemporaryFile(`${filler.repeat(MAX_NAME_BYTES).slice(0, MAX_NAME_BYTES - 1)}!`, surroundings))
 })

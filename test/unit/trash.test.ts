@@ -211,6 +211,30 @@ test('temporary files are hidden, and files with similar names are not', async (
   t.alike(await listed(drive, '/.git'), ['/.git/config'])
 })
 
+test("the files of a work tree are the user's, even inside a git directory or a folder named like one", async (t) => {
+  const trees = ['/bare.git/main', '/bare.git/worktrees/mine', '/clone.git', '/p/.git/trees/side']
+  const own = trees.flatMap((tree) => ['uv.lock', 'testall', 'src/tmp_obj_1'].map((name) => `${tree}/${name}`))
+  const doubtful = trees.map((tree) => `${tree}/logs/app.lock`)
+  const ofGit = [
+    'HEAD.lock',
+    'tA3bc9Z',
+    'worktrees/main/index.lock',
+    'modules/a/refs/heads/b.lock',
+    'objects/ab/tmp_obj_1',
+  ]
+  const locks = ofGit.map((path) => `/bare.git/${path}`)
+  const links = trees.map((tree) => `${tree}/.git`)
+  const { drive, wait } = await openDrive(t, [...own, ...doubtful, ...locks, ...links])
+  for (const path of [...own, ...doubtful, ...locks]) await drive.rm(path)
+  t.alike((await listed(drive)).sort(), [...own, ...doubtful].sort())
+
+  for (const path of own) await drive.undelete(path)
+  wait(HOUR)
+  for (const tree of trees) await removeTree(drive, tree)
+  for (const tree of trees) await drive.undelete(tree)
+  t.alike(await filesIn(drive, ''), [...own, ...links].sort(), 'a deleted work tree comes back with them')
+})
+
 test('a journal comes back only if it was deleted along with its database', async (t) => {
   const { drive } = await openDrive(t, ['/finished/x.db', '/crashed/x.db', '/crashed/x.db-journal', '/busy/x.db'])
   await create(drive, ['/finished/x.db-journal', '/busy/x.db-journal'])

@@ -73,7 +73,7 @@ export function spotOf(tree: Tree, folders: Folders, place: Place | undefined): 
   const isTemporary =
     names.some(isOwnTemporary) ||
     isTemporaryFile(names.at(-1)!, {
-      folderNames: () => names.slice(0, -1),
+      foldersInWorkTree: () => folders.namesInWorkTree(folder),
       hasSibling: (sibling) => folders.occupant(folder, Buffer.from(sibling, 'latin1')) !== undefined,
       isNamesake: () => false,
     })
