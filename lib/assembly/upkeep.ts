@@ -2,6 +2,7 @@
 import { Backups } from '../backup/backups.js'
 import { Cache } from '../cache/cache.js'
 import { ArrivingPacks } from '../git/arriving-packs.js'
+import { CopyExcluder } from '../git/copy-excluder.js'
 import { NotableRepositories } from '../git/notable-repositories.js'
 import { RefKeeper } from '../git/ref-keeper.js'
 import { FormerAvailability } from '../history/former-availability.js'
@@ -73,6 +74,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly pastFolders: PastFolders
   readonly namedSnapshots: NamedSnapshots
   readonly gitRefs: RefKeeper
+  readonly gitExcludes: CopyExcluder
   readonly arrivingPacks: ArrivingPacks
   readonly repositories: NotableRepositories
   readonly allConflicts: AllConflicts
@@ -176,6 +178,7 @@ export function openUpkeep(
   life.own('intake', new LostHistory({ ...below, ownShare, copies: placement.copies }))
   life.own('intake', new DownloadRoom({ ...below, collector, cache, tiering, repair, historyBudget }))
   const gitRefs = life.own('intake', new RefKeeper(below))
+  const gitExcludes = life.own('intake', new CopyExcluder(below))
   const arrivingPacks = life.own('intake', new ArrivingPacks({ ...below, cache }))
   const repositories = new NotableRepositories(below)
   const versions = savedVersions(replica)
@@ -199,6 +202,7 @@ export function openUpkeep(
     // Stand-ins learn of a merge through Posix, because they have to be in place before the mounts are told.
     { mayBeFinal: () => former.mayBeFinal() },
     gitRefs,
+    gitExcludes,
     arrivingPacks,
     repositories,
     versionSaver,
@@ -261,6 +265,7 @@ export function openUpkeep(
     pastFolders,
     namedSnapshots,
     gitRefs,
+    gitExcludes,
     arrivingPacks,
     repositories,
     allConflicts,

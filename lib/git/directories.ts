@@ -1,8 +1,25 @@
 /** Recognizes git directories in the tree (gitrepository-layout(5)). Names and paths are in Latin-1. */
+import { plainName } from '../tree/conflict-name.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { folderName, listingOf } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
 import { isRepository } from '../tree/units.js'
+
+/** Objects, logs, caches, and the state of unfinished operations. */
+const OWN_FOLDER = /^(objects\/(?!info\/$)|(logs|lfs|rr-cache|rebase-merge|rebase-apply|sequencer|fsmonitor--daemon)\/)/
+const OWN_FILE = new RegExp(
+  [
+    // The state of a checkout, and messages that git has used
+    /index|sharedindex\..+|shallow|commondir|([A-Z_]+_)?HEAD|[A-Z]+_(EDIT)?MSG|MERGE_(MODE|RR)|AUTO_MERGE|BISECT_[A-Z_]+/,
+    // Caches
+    /info\/refs|objects\/info\/(packs|commit-graph)|gc\.(log|pid)|gitk\.cache/,
+    // Files that are being written
+    /(?!hooks\/).+\.(lock|new)/,
+  ]
+    .map(({ source }) => `^(?:${source})$`)
+    .join('|'),
+)
+const SETTING = /^(config(\.worktree)?|description|hooks\/.+|info\/(exclude|attributes|sparse-checkout))$/
 
 /** A folder in a git directory. `path` is empty for the git directory itself, and otherwise ends with a slash. */
 export interface GitFolder {
@@ -82,15 +99,21 @@ export class GitFolders {
   }
 
   /**
-   * Whether a conflict copy is one of git's own files, and git works without it. Copies of refs matter until they have
-   * become branches, and so do those of a reftable, which dfs cannot read. A copy of `gitdir` means that two work trees
-   * share one state.
+   * Whether a conflict copy is of a file that git keeps for itself, and git works without it. All others are listed. Copies
+   * of refs matter until they have become branches, and a copy of `gitdir` means that two work trees share one state.
    */
   isHarmless(copy: Inode): boolean {
     const folder = copy.isDir ? undefined : this.of(copy.parent)
     if (!folder) return false
-    const path = folder.path + nameOf(this.#tree, copy)
-    return /\.(lock|new)$/.test(path) || !/^(refs\/|reftable\/|(packed-refs|gitdir) )/.test(path)
+    // Finding a name scans its folder, and these are the large ones.
+    if (OWN_FOLDER.test(folder.path)) return true
+    return OWN_FILE.test(folder.path + plainName(folderName(this.#tree, copy)).toString('latin1'))
+  }
+
+  /** Whether a file has configuration, a hook or rules, which the user chooses. `name` is that of a conflict copy. */
+  isSetting(dir: number, name: Buffer): boolean {
+    const folder = this.of(dir)
+    return folder !== undefined && SETTING.test(folder.path + plainName(name).toString('latin1'))
   }
 }
 

@@ -4,6 +4,7 @@ import type { ReadEngine } from '../file/read.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import type { Posix } from '../vfs/posix.js'
+import type { CopyExcluder } from './copy-excluder.js'
 import { commonDirOf, GitFolders, inodeBelow } from './directories.js'
 import { MAX_REFLOG_BYTES } from './limits.js'
 import { readWhole } from './read-whole.js'
@@ -39,6 +40,7 @@ interface LockingHost {
   readonly tree: Tree
   readonly posix: Pick<Posix, 'standIns'>
   readonly reader: Pick<ReadEngine, 'start'>
+  readonly gitExcludes: Pick<CopyExcluder, 'beforeLock'>
 }
 
 /** Await the result, if there is one, before a lock file is created. It rejects if git must not get the lock. */
@@ -49,9 +51,10 @@ export function prepareLock(
   lockName: Buffer,
 ): Promise<unknown> | undefined {
   if (hasOutdatedIndex(host, parent, lockName)) return Promise.reject(fail('EIO', 'the new index has not arrived'))
-  const adopting = adoptPackedRefs(host, repository, lockName)
+  // One of these is for the index, and the other for all other locks.
+  const preparing = host.gitExcludes.beforeLock(repository, lockName) ?? adoptPackedRefs(host, repository, lockName)
   const fetch = (): Promise<unknown> | undefined => fetchList(host, parent, lockName)
-  return adopting?.then(fetch) ?? fetch()
+  return preparing?.then(fetch) ?? fetch()
 }
 
 /** A commit from the stand-in of an index would undo the commit that is still arriving. `git status` needs no lock. */

@@ -74,7 +74,7 @@ export async function countConflicts(p: ConflictParts, except?: Except): Promise
   const pause = slicer()
   for (const ino of [...rows.conflicts.keys()]) {
     const copy = rows.get(ino)
-    if (copy && (except?.(copy) || (p.settings.knowsGit && git.of(copy.parent)))) count--
+    if (copy && (except?.(copy) || (p.settings.knowsGit && git.isHarmless(copy)))) count--
     const paused = pause()
     if (paused) git = await paused.then(() => new GitFolders(p.tree))
   }

@@ -36,7 +36,9 @@ export async function repository(t: Assert, script = ''): Promise<Parted> {
     for (const { drive } of devices.all) await drive.files.flushAll().then(() => drive.journal.entered())
     await devices.meet()
     await until('nothing is left to tidy', async () => {
-      const hadWork = await Promise.all(devices.all.map(({ drive }) => drive.gitRefs.flush()))
+      const hadWork = await Promise.all(
+        devices.all.flatMap(({ drive }) => [drive.gitRefs.flush(), drive.gitExcludes.flush()]),
+      )
       await devices.settle()
       return !hadWork.includes(true)
     })

@@ -1,5 +1,5 @@
 /** Decides whether a conflict copy holds a version that its author has replaced. In any doubt, it does not. */
-import { isInGitDirectory } from '../../git/directories.js'
+import { GitFolders, isInGitDirectory } from '../../git/directories.js'
 import type { Replica } from '../../replica/replica.js'
 import { isConflictName, plainName } from '../../tree/conflict-name.js'
 import { authorOf, INO_HIGH, type Inode } from '../../tree/inode.js'
@@ -90,13 +90,16 @@ function hasBackup(rows: Rows, copy: Inode, plain: string, changes: NameChange[]
 
 /**
  * Files that belong together form one version, and lib/git turns the copies in a repository into branches. A repository
- * that has arrived only in part is no unit yet.
+ * that has arrived only in part is no unit yet. Its settings are files like any other.
  */
 function removableNames(tree: Tree, copy: Inode): CopyName[] {
-  const units = new TreeUnits(tree)
+  const [units, git] = [new TreeUnits(tree), new GitFolders(tree)]
+  const standsAlone = ({ parent, name }: CopyName): boolean => {
+    const { kind } = units.of(parent, name.toString('latin1'))
+    return kind === 'git' ? git.isSetting(parent, name) : kind === 'file' && !isInGitDirectory(tree, parent)
+  }
   return tree.rows
     .namesOf(copy)
     .map(({ parent, key, name }) => ({ parent, name: tree.openName(key, name) }))
-    .filter(({ parent, name }) => isConflictName(name) && units.of(parent, name.toString('latin1')).kind === 'file')
-    .filter(({ parent }) => !isInGitDirectory(tree, parent))
+    .filter((one) => isConflictName(one.name) && standsAlone(one))
 }
