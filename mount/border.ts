@@ -114,7 +114,7 @@ export class Border {
   /** Creates a folder that matches a pattern. It is local unless git tracks files in it. */
   async mkdir(dir: number, given: Buffer, mode: number, umask: number, caller: Caller): Promise<Attr | Errno> {
     const name = Buffer.from(given)
-    if (await this.#drive.local.tracked.isTracked({ dir, name }, isGit(caller)))
+    if (await this.#drive.local.tracked.mayBeTracked({ dir, name }, isGit(caller)))
       return this.#shared.mkdir(dir, name, mode, umask, caller)
     if (inodeAt(this.#drive, { dir, name })) return E.EEXIST
     return this.#inHolder(dir, async (holder) => {
@@ -238,7 +238,7 @@ export class Border {
     const { patterns, tracked } = this.#drive.local
     if (to.kind === 'shared' && from.kind === 'local' && !patterns.matches(to)) return E.EXDEV
     // Build tools create their output under another name. If git tracks it, they have to copy it to the shared drive.
-    if (to.kind === 'shared' && from.kind === 'local' && (await tracked.isTracked(to, false))) return E.EXDEV
+    if (to.kind === 'shared' && from.kind === 'local' && (await tracked.isTracked(to))) return E.EXDEV
     const errno =
       to.kind === 'shared'
         ? (await this.#clear(to, flags, caller)) || (await this.#inHolder(newDir, into))

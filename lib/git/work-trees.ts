@@ -62,12 +62,23 @@ export class WorkTrees {
     return this.#follow(gitDir, path, (found) => inodeBelow(tree, found, '.git') !== undefined)
   }
 
+  /** Whether the repository has refs but the work tree has no index yet, as in a clone. A new repository has neither. */
+  awaitsCheckout(gitDir: Inode): boolean {
+    const { tree } = this.#host
+    const repository = !inodeBelow(tree, gitDir, 'index') && commonDirOf(tree, gitDir)
+    if (!repository) return false
+    return ['packed-refs', 'refs/heads', 'refs/remotes', 'refs/tags'].some((path) => {
+      const refs = inodeBelow(tree, repository, path)
+      return refs?.isDir ? !tree.rows.isEmptyDir(refs.ino) : refs !== undefined
+    })
+  }
+
   /** The paths of the folders that contain a file of the index, parents first. Throws EIO and EFBIG. */
   async trackedFolders(gitDir: Inode): Promise<ReadonlySet<string>> {
     const { tree, posix, reader } = this.#host
     const index = posix.lookup(gitDir.ino, INDEX)
     if (typeof index === 'string') return new Set()
-    const key = `${index.ino} ${index.version} ${index.size}`
+    const key = `${index.ino} ${index.version} ${index.size} ${index.mtime} ${index.mtimeNs}`
     const known = this.#cached.get(key)
     if (known) return known
     const config = inodeBelow(tree, commonDirOf(tree, gitDir) ?? gitDir, 'config')

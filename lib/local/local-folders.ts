@@ -229,7 +229,7 @@ export class LocalFolders<D extends LocalDrive> {
     this.#host.posix.systemFolder.refuseFrozen(folder)
     if (this.#host.settings.knowsGit && isInGitDirectory(this.#host.tree, place.dir))
       throw fail('EINVAL', `${text(path)} is part of a git directory, which would break on the other devices`)
-    if (await this.tracked.isTracked(place, false))
+    if (await this.tracked.isTracked(place))
       throw fail(
         'EINVAL',
         `git tracks files in ${text(path)}, and would see them as deleted on the other devices; run git rm -r --cached on it first`,

@@ -4,6 +4,7 @@
  */
 import { slicer, type Timers } from '../clock.js'
 import { isDfsError } from '../errors.js'
+import type { Files } from '../file/files.js'
 import { inodeBelow, isGitDirectory } from '../git/directories.js'
 import { INDEX, WorkTrees, type WorkTreesHost } from '../git/work-trees.js'
 import type { Journal } from '../log/journal.js'
@@ -19,10 +20,12 @@ import type { Place } from './side.js'
 const MAX_WATCHED = 1000
 /** The status waits this long for the check. */
 const STATUS_MS = 500
+const INDEX_LOCK = Buffer.from('index.lock')
 
 export interface TrackedFoldersHost extends WorkTreesHost {
   readonly db: Database
   readonly timers: Timers
+  readonly files: Pick<Files, 'flushed'>
   readonly journal: Pick<Journal, 'stopped' | 'touched'>
   readonly inbox: Pick<Inbox, 'applied'>
   readonly settings: Pick<Settings, 'knowsGit'>
@@ -56,29 +59,41 @@ export class TrackedFolders {
     this.#workTrees = new WorkTrees(host)
     this.#watched = new Set(JSON.parse(db.getMeta('git_indexes') ?? '[]') as number[])
     this.#split = new Survey(timers, () => this.#findSplit())
-    tree.accepted.on((op) => op.type === 'rename' && op.newName.equals(INDEX) && this.#watch(op.newParent))
+    tree.accepted.on((op) => {
+      if (op.type === 'rename' && op.newName.equals(INDEX)) this.#watch(op.newParent)
+      // libgit2 links the lock file to the name of the index.
+      else if (op.type === 'create' && op.name.equals(INDEX_LOCK)) this.#watch(op.parent)
+    })
+    host.files.flushed.on(({ ino }) => rules.isInUse() && this.#watchIfIndex(ino))
     inbox.applied.on((_arrived, changes) => {
-      for (const dir of rules.isInUse() ? changes.dentries.keys() : []) {
+      if (!rules.isInUse()) return
+      for (const dir of changes.dentries.keys()) {
         const key = tree.keyOf(dir, INDEX)
         if (key && changes.hasDentry(dir, key)) this.#watch(dir)
       }
+      for (const ino of changes.ranges.keys()) this.#watchIfIndex(ino)
     })
   }
 
+  /** Whether the index has files in the folder at `place`. */
+  async isTracked({ dir, name }: Place): Promise<boolean> {
+    const workTree = await this.#workTreeAround(dir)
+    const folders = workTree && (await this.#workTrees.trackedFolders(workTree.gitDir).catch(unreadable))
+    return folders?.has(workTree!.path + name.toString('latin1')) ?? false
+  }
+
   /**
-   * Whether git tracks files in the folder at `place`. Any folder that git itself is creating counts too, because a
-   * checkout writes the index last, and a new repository cannot be recognized yet. `isByGit` is undefined if the creating
+   * Whether a new folder may be for tracked files. A checkout writes the index last, so any folder counts that git itself
+   * creates, or that any program creates during the first checkout of a clone. `isByGit` is undefined if the creating
    * program is not known.
    */
-  async isTracked({ dir, name }: Place, isByGit: boolean | undefined): Promise<boolean> {
-    if (!this.#host.settings.knowsGit) return false
-    if (isByGit) return true
-    const workTree = this.#workTrees.around(dir)
-    const gitDir = workTree && (await this.#workTrees.gitDirOf(workTree.top).catch(unreadable))
+  async mayBeTracked(place: Place, isByGit: boolean | undefined): Promise<boolean> {
+    const { tree, settings } = this.#host
+    if (isByGit) return settings.knowsGit
+    const gitDir = (await this.#workTreeAround(place.dir))?.gitDir
     if (!gitDir) return false
-    if (isByGit === undefined && inodeBelow(this.#host.tree, gitDir, 'index.lock')) return true
-    const folders = await this.#workTrees.trackedFolders(gitDir).catch(unreadable)
-    return folders?.has(workTree.path + name.toString('latin1')) ?? false
+    if (isByGit === undefined && tree.lookup(gitDir, INDEX_LOCK)) return true
+    return this.#workTrees.awaitsCheckout(gitDir) || this.isTracked(place)
   }
 
   /** For the status: the tracked folders that are local, on this device or presumably on another. */
@@ -98,6 +113,20 @@ export class TrackedFolders {
         'which a local folder hides on this device, so `git commit -a` here would delete them; rename the local folder',
       ),
     ]
+  }
+
+  /** `path` is that of the folder `dir` in the work tree. */
+  async #workTreeAround(dir: number): Promise<{ gitDir: Inode; path: string } | undefined> {
+    const workTree = this.#host.settings.knowsGit ? this.#workTrees.around(dir) : undefined
+    const gitDir = workTree && (await this.#workTrees.gitDirOf(workTree.top).catch(unreadable))
+    return gitDir && { gitDir, path: workTree.path }
+  }
+
+  /** Some libraries write the index in place. */
+  #watchIfIndex(ino: number): void {
+    const { tree } = this.#host
+    const dir = tree.get(tree.get(ino)?.parent ?? 0)
+    if (dir?.isDir && tree.lookup(dir, INDEX) === ino) this.#watch(dir.ino)
   }
 
   #watch(ino: number): void {
@@ -121,10 +150,11 @@ export class TrackedFolders {
     const split: Split[] = []
     for (const ino of [...this.#watched]) {
       const gitDir = tree.get(ino)
-      const index = gitDir && tree.lookup(gitDir, INDEX)
+      const indexVersion = (): number | undefined => gitDir && tree.get(tree.lookup(gitDir, INDEX))?.version
+      const before = indexVersion()
       const found = gitDir?.nlink ? await this.#splitIn(gitDir).catch(unreadable) : []
       split.push(...(found ?? []))
-      if (found?.length !== 0 || (gitDir && tree.lookup(gitDir, INDEX) !== index)) continue
+      if (found?.length !== 0 || indexVersion() !== before || (gitDir && tree.lookup(gitDir, INDEX_LOCK))) continue
       this.#watched.delete(ino)
       this.#save()
     }
