@@ -4,14 +4,16 @@
  */
 import { slicer } from '../clock.js'
 import { fail } from '../errors.js'
+import type { ReadEngine } from '../file/read.js'
+import { logOf } from '../replica/concurrency.js'
+import type { Replica } from '../replica/replica.js'
 import { conflictName, isConflictName } from '../tree/conflict-name.js'
 import { authorOf, type Inode } from '../tree/inode.js'
-import { hasSameContent } from '../tree/seen-file.js'
-import type { Fork } from './checkout-history.js'
+import type { FileState, Fork } from './checkout-history.js'
+import { isSameVersion, presentVersion, readVersion, versionAt, type FileVersion } from './file-versions.js'
 import { digestOfIndex, idBytesIn, packedRefsIn, tipIn, type PackedRefs, type Pause } from './formats.js'
 import { GitFiles } from './git-files.js'
 import { LOCK_SEC, MAX_CONFIG_BYTES, MAX_INDEX_BYTES, MAX_LINE_FILE_BYTES, MAX_PACKED_REFS_BYTES } from './limits.js'
-import { readWhole } from './read-whole.js'
 import { conflictRef, hasConflictName, PACKED_REFS, type RepositoryHost } from './repository.js'
 
 export const INDEX = 'index'
@@ -22,8 +24,13 @@ const TABLES = 'reftable/tables.list'
 /** So many of the latest versions must be unchanged. One that was changed and changed back is the user's choice. */
 const CHECKED_VERSIONS = 4
 
+export interface CheckoutHost extends RepositoryHost {
+  readonly replica: Replica
+  readonly reader: Pick<ReadEngine, 'start' | 'startThen'>
+}
+
 /** The files of a git directory at some time. */
-type View = (path: string) => Inode | undefined
+type View = (path: string) => FileVersion | undefined
 
 interface Tip {
   readonly ref: string
@@ -35,25 +42,27 @@ interface Tip {
 interface Side {
   readonly op: number
   readonly tip: Tip
-  readonly index: Inode | undefined
+  readonly index: FileVersion | undefined
 }
 
 /** All methods throw EIO if content is missing, and EBUSY if git is running. */
 export class Checkout {
-  readonly #host: RepositoryHost
+  readonly #host: CheckoutHost
   readonly #files: GitFiles
   readonly #pause: Pause
   readonly #index: string
   readonly #head: string
   /** The files on which a decision rests, as they were when it first looked at them. */
-  readonly #seen = new Map<string, Inode | undefined>()
-  readonly #packed = new Map<Inode, PackedRefs | undefined>()
+  readonly #seen = new Map<string, FileVersion | undefined>()
+  /** By version. */
+  readonly #packed = new Map<number, PackedRefs | undefined>()
   readonly #now: View = (path) => {
-    if (!this.#seen.has(path)) this.#seen.set(path, this.#files.at(path))
+    if (!this.#seen.has(path)) this.#seen.set(path, this.#live(path))
     return this.#seen.get(path)
   }
+  readonly #live: View = (path) => presentVersion(this.#files.at(path))
 
-  constructor(host: RepositoryHost, gitDir: Inode) {
+  constructor(host: CheckoutHost, gitDir: Inode) {
     this.#host = host
     this.#files = new GitFiles(host, gitDir)
     this.#pause = slicer(8, host.timers)
@@ -70,8 +79,8 @@ export class Checkout {
     if (fork.sides.length < 2 || !this.#now(this.#index)) return
     await this.#guardRebase(fork)
     const tip = await this.#tipOfHead(this.#now)
-    if ([this.#head, tip.ref, TABLES].some((path) => fork.laterAt(path).some(({ isByGit, file }) => isByGit && file)))
-      return
+    const isMoved = (path: string): boolean => fork.laterAt(path).some(({ isByProgram, file }) => isByProgram && file)
+    if ([this.#head, tip.ref, TABLES].some(isMoved)) return
     this.#checkKnown(fork)
 
     const sides: Side[] = []
@@ -79,7 +88,7 @@ export class Checkout {
       const view = this.#viewOf(fork, op)
       sides.push({ op, tip: await this.#tipOfHead(view), index: view(this.#index) })
     }
-    const fitting = sides.filter((side) => side.tip.commit === tip.commit)
+    const fitting = sides.filter((side) => side.tip.commit === tip.commit && side.index?.former !== 'lost')
     const operation = this.#operationOps()
     const isOwner = (side: Side): boolean =>
       side.tip.ref === tip.ref && !operation.some((op) => fork.areConcurrent(op, side.op))
@@ -93,7 +102,7 @@ export class Checkout {
   /** Lists the repository as a conflict, unless `other` has staged the same as the index. */
   async doubt(other: Inode): Promise<void> {
     const index = this.#now(this.#index)
-    if ((await this.#digestOf(index)) !== (await this.#digestOf(other)))
+    if ((await this.#digestOf(index)) !== (await this.#digestOf(presentVersion(other))))
       await this.#mark(await this.#tipOfHead(this.#now))
     for (const { tip, start } of await this.#rebases()) if (tip.commit !== start) await this.#mark(tip)
   }
@@ -114,7 +123,7 @@ export class Checkout {
   async #rebases(): Promise<{ tip: Tip; start: string }[]> {
     const found = []
     for (const folder of REBASES) {
-      const line = (name: string): Promise<string> => this.#line(this.#files.at(`${this.own}${folder}/${name}`))
+      const line = (name: string): Promise<string> => this.#line(this.#live(`${this.own}${folder}/${name}`))
       const [ref, start] = [await line('head-name'), await line('orig-head')]
       if (ref.startsWith('refs/heads/') && start) found.push({ tip: await this.#tipOf(this.#now, ref), start })
     }
@@ -131,21 +140,25 @@ export class Checkout {
   }
 
   async #chooseIndex(fork: Fork, sides: readonly Side[]): Promise<void> {
-    const { tree } = this.#host
+    const at = (state: FileState | undefined): FileVersion | undefined => versionAt(this.#host, state)
     const later = fork.laterAt(this.#index)
     const current = this.#now(this.#index)!
-    if (later.some(({ isByGit }) => !isByGit)) return
+    if (later.some(({ isByProgram }) => !isByProgram)) return
     // Git may have run since the merge, and has then started from its winner.
-    const winner = later.length > 0 ? tree.get(later[0].former) : current
+    const winner = later.length > 0 ? at(fork.stateBefore(this.#index, later[0])) : current
     const isWinner = ({ index }: Side): boolean => index !== undefined && this.#isSame(index, winner)
     const [won, others] = [sides.find(isWinner), sides.filter((side) => side.index && !isWinner(side))]
-    const common = tree.get(fork.fileAt(this.#index, ...fork.sides) ?? 0)
-    if (others.every(({ index }) => won && index?.ino === common?.ino)) return
+    const common = at(fork.stateAt(this.#index, ...fork.sides))
+    if (others.every(({ index }) => won && index?.version === common?.version)) return
 
     const unchanged = await this.#digestOf(common)
     const versions = fork.placingsAt(this.#index).filter(({ id }) => won && this.#isOwnWork(fork, won, id))
-    for (const { file } of [...versions, ...later].slice(won ? -CHECKED_VERSIONS : Infinity))
-      if (unchanged === undefined || (await this.#digestOf(tree.get(file))) !== unchanged) return
+    // A program that writes in place empties the file first.
+    const complete = [...versions, ...later].filter(({ write }) => write?.size !== 0)
+    for (const placing of complete.slice(won ? -CHECKED_VERSIONS : Infinity)) {
+      const index = at(fork.stateAfter(this.#index, placing))
+      if (unchanged === undefined || (await this.#digestOf(index)) !== unchanged) return
+    }
     let wanted = won ? undefined : others.at(-1)!.index
     for (const { index } of won || others.length > 1 ? others : [])
       if (![undefined, unchanged].includes(await this.#digestOf(index))) wanted = index
@@ -157,14 +170,15 @@ export class Checkout {
   }
 
   /** The index never goes missing: git would take that for an empty one. */
-  async #replaceIndex(current: Inode, wanted: Inode, keepsCopy: boolean): Promise<void> {
+  async #replaceIndex(current: FileVersion, wanted: FileVersion, keepsCopy: boolean): Promise<void> {
     if (this.#isSame(current, wanted)) return
     const files = this.#files
     // It must be readable before it takes the place of one that is.
-    await readWhole(this.#host.reader, wanted, MAX_INDEX_BYTES)
+    await readVersion(this.#host, wanted, MAX_INDEX_BYTES)
     this.#checkUnchanged()
     if (keepsCopy) await this.#copyOf(current)
-    const copy = wanted.nlink > 0 && hasConflictName(this.#host.tree, wanted) ? wanted : await this.#copyOf(wanted)
+    const isCopy = !wanted.former && wanted.file.nlink > 0 && hasConflictName(this.#host.tree, wanted.file)
+    const copy = isCopy ? wanted.file : await this.#copyOf(wanted)
     await files.rename(copy, files.pathOf(copy, isConflictName), this.#index, {
       replaces: true,
       guard: () => this.#checkUnchanged(),
@@ -172,11 +186,14 @@ export class Checkout {
   }
 
   /** A conflict copy of a version of the index. Its name depends only on the tree, so that all devices make the same. */
-  async #copyOf(index: Inode): Promise<Inode> {
+  async #copyOf(index: FileVersion): Promise<Inode> {
+    const { file, former, version } = index
+    if (former === 'lost') throw fail('EINVAL', 'a version of the index is no longer known')
     const at = (name: Buffer): Inode | undefined => this.#files.at(this.own + name.toString('latin1'))
-    const isTaken = (name: Buffer): boolean => at(name) !== undefined && !this.#isSame(index, at(name))
-    const name = conflictName(Buffer.from(INDEX), this.#host.tree.rows.author(authorOf(index)), index.mtime, isTaken)
-    return at(name) ?? this.#files.copy(index, this.own + name.toString('latin1'))
+    const isTaken = (name: Buffer): boolean => at(name) !== undefined && !this.#isSame(index, presentVersion(at(name)))
+    const author = this.#host.tree.rows.author(former ? logOf(version) : authorOf(file))
+    const name = conflictName(Buffer.from(INDEX), author, file.mtime, isTaken)
+    return at(name) ?? this.#files.copy(file, this.own + name.toString('latin1'), { former })
   }
 
   /** Gives a tip a conflict branch. If the `fork` has had that branch, the user has dealt with it. */
@@ -184,25 +201,30 @@ export class Checkout {
     if (!tip?.file || !tipIn(tip.commit)) return
     const branch = tip.ref === this.#head ? 'refs/heads/HEAD' : tip.ref
     const ref = conflictRef(this.#host.tree, branch, tip.file, tip.commit.slice(0, 7))
-    if (fork?.placingsAt(ref).length || (await this.#tipOf((path) => this.#files.at(path), ref)).commit) return
+    if (fork?.placingsAt(ref).length || (await this.#tipOf(this.#live, ref)).commit) return
     await this.#files.write(ref, tip.commit, [tip.file], () => this.#checkUnchanged())
   }
 
-  /** Git may have replaced a file since the ops were read. */
+  /** Git may have replaced or rewritten a file since the ops were read. */
   #checkKnown(fork: Fork): void {
-    for (const [path, file] of this.#seen) {
-      const placings = fork.placingsAt(path)
-      if (file && placings.length > 0 && !placings.some((one) => one.file === file.ino || one.former === file.ino))
+    for (const [path, seen] of this.#seen) {
+      if (!seen || fork.placingsAt(path).length === 0) continue
+      const { file, version } = seen
+      const own = fork.placingsAt(path).filter((one) => one.file === file.ino || one.former === file.ino)
+      const isLater = fork.sides.every((side) => fork.hasSeen(version, side))
+      if (own.length === 0 || file.pending || (isLater && !own.some(({ id }) => fork.hasSeen(id, version))))
         throw fail('EBUSY', 'git is running')
     }
   }
 
   #checkUnchanged(): void {
     const nowSec = this.#host.clock.now().sec
-    for (const [path, file] of this.#seen) {
-      const lock = this.#files.at(`${path}.lock`)
-      if (this.#files.at(path)?.ino !== file?.ino || (lock && Math.abs(nowSec - lock.mtime) < LOCK_SEC))
-        throw fail('EBUSY', 'git is running')
+    for (const [path, seen] of this.#seen) {
+      const file = this.#files.at(path)
+      const isChanged = file?.ino !== seen?.file.ino || file?.version !== seen?.version || file?.pending
+      // A program that takes no lock empties the file before it writes.
+      const lock = this.#files.at(`${path}.lock`) ?? (file?.isFile && file.size === 0 ? file : undefined)
+      if (isChanged || (lock && Math.abs(nowSec - lock.mtime) < LOCK_SEC)) throw fail('EBUSY', 'git is running')
     }
   }
 
@@ -210,39 +232,44 @@ export class Checkout {
 
   #viewOf(fork: Fork, side: number): View {
     return (path) => {
-      const ino = fork.fileAt(path, side)
-      return ino === undefined ? this.#now(path) : this.#host.tree.get(ino)
+      const state = fork.stateAt(path, side)
+      return state ? versionAt(this.#host, state) : this.#now(path)
     }
   }
 
   async #tipOfHead(view: View): Promise<Tip> {
-    const file = view(this.#head)
-    const text = await this.#line(file)
-    if (!text.startsWith('ref: ')) return { ref: this.#head, commit: text, file }
+    const head = view(this.#head)
+    const text = await this.#line(head)
+    if (!text.startsWith('ref: ')) return { ref: this.#head, commit: text, file: head?.file }
     if (!view(TABLES)) return this.#tipOf(view, text.slice('ref: '.length))
-    const lists = [TABLES, this.own + TABLES].map((path) => this.#files.read(view(path), MAX_CONFIG_BYTES))
+    const lists = [TABLES, this.own + TABLES].map((path) => this.#text(view(path), MAX_CONFIG_BYTES))
     return { ref: TABLES, commit: (await Promise.all(lists)).join(), file: undefined }
   }
 
   async #tipOf(view: View, ref: string): Promise<Tip> {
     const loose = view(ref)
-    if (loose?.isFile) return { ref, commit: await this.#line(loose), file: loose }
-    const file = view(PACKED_REFS)
-    if (file && !this.#packed.has(file))
-      this.#packed.set(file, await packedRefsIn(await this.#files.read(file, MAX_PACKED_REFS_BYTES), this.#pause))
-    return { ref, commit: (file && this.#packed.get(file)?.tips.get(ref)) ?? '', file }
+    if (loose?.file.isFile) return { ref, commit: await this.#line(loose), file: loose.file }
+    const packed = view(PACKED_REFS)
+    if (packed && !this.#packed.has(packed.version))
+      this.#packed.set(packed.version, await packedRefsIn(await this.#text(packed, MAX_PACKED_REFS_BYTES), this.#pause))
+    return { ref, commit: (packed && this.#packed.get(packed.version)?.tips.get(ref)) ?? '', file: packed?.file }
   }
 
-  async #line(file: Inode | undefined): Promise<string> {
-    return (await this.#files.read(file, MAX_LINE_FILE_BYTES)).trim()
+  async #line(one: FileVersion | undefined): Promise<string> {
+    return (await this.#text(one, MAX_LINE_FILE_BYTES)).trim()
   }
 
-  async #digestOf(index: Inode | undefined): Promise<string | undefined> {
+  async #text(one: FileVersion | undefined, limitBytes: number): Promise<string> {
+    if (one) this.#files.checkInside(one.file)
+    return (await readVersion(this.#host, one, limitBytes)).toString('latin1')
+  }
+
+  async #digestOf(index: FileVersion | undefined): Promise<string | undefined> {
     const idBytes = idBytesIn(await this.#files.read(this.#files.at('config'), MAX_CONFIG_BYTES))
-    return digestOfIndex(await readWhole(this.#host.reader, index, MAX_INDEX_BYTES), idBytes, this.#pause)
+    return digestOfIndex(await readVersion(this.#host, index, MAX_INDEX_BYTES), idBytes, this.#pause)
   }
 
-  #isSame(a: Inode, b: Inode | undefined): boolean {
-    return a.ino === b?.ino || (b !== undefined && hasSameContent(this.#host.tree, a, b))
+  #isSame(a: FileVersion, b: FileVersion | undefined): boolean {
+    return isSameVersion(this.#host.tree, a, b)
   }
 }

@@ -3,19 +3,15 @@ import { slicer } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { Vector } from '../log/version-vector.js'
 import type { Arrived } from '../order/engine.js'
-import { orderOf, widen, type Order } from '../replica/concurrency.js'
-import type { Replica } from '../replica/replica.js'
+import { logOf, orderOf, widen, type Order } from '../replica/concurrency.js'
 import type { Inode } from '../tree/inode.js'
+import type { Tree } from '../tree/tree.js'
 import { entriesOf } from '../tree/walk.js'
 import { isInSavedVersion } from '../tree/whole-folders.js'
 import { Fork, placingsSince, StateChanges } from './checkout-history.js'
-import { Checkout, INDEX, OPERATIONS } from './checkout.js'
+import { Checkout, INDEX, OPERATIONS, type CheckoutHost } from './checkout.js'
 import { commonDirOf, inodeBelow, nameOf, type GitFolders } from './directories.js'
-import { hasConflictName, LASTING_ERRORS, pathOfCopy, type RepositoryHost } from './repository.js'
-
-export interface CheckoutsHost extends RepositoryHost {
-  readonly replica: Replica
-}
+import { hasConflictName, LASTING_ERRORS, pathOfCopy } from './repository.js'
 
 interface Due {
   /** The sort key of the first entry that is concurrent with a change to a checkout. */
@@ -25,13 +21,13 @@ interface Due {
 }
 
 export class Checkouts {
-  readonly #host: CheckoutsHost
+  readonly #host: CheckoutHost
   readonly #order: Order | undefined
   readonly #due: Due
   /** Counts the merges that have made work. */
   #merges = 0
 
-  constructor(host: CheckoutsHost) {
+  constructor(host: CheckoutHost) {
     this.#host = host
     this.#order = orderOf(host.replica)
     this.#due = JSON.parse(host.replica.db.getMeta('git_checkouts') ?? '{"doubted":[]}') as Due
@@ -50,7 +46,7 @@ export class Checkouts {
     for (const { inc, seq, ops } of arrived) {
       const window: Vector = new Map()
       widen(window, order, inc, seq)
-      if (window.size === 0 || !ops.some((op) => changes.of(op, 0)?.placing.isByGit)) continue
+      if (window.size === 0 || !ops.some((op) => changes.mayBeWork(op))) continue
       for (const [log, from] of window) sinceKey = Math.min(sinceKey, order.timeline.find(log, from)!.key)
     }
     if (sinceKey === Infinity) return false
@@ -73,7 +69,11 @@ export class Checkouts {
       if (movesCheckout(path + nameOf(tree, file))) moved.add(repository)
       if (hasConflictName(tree, file) && pathOfCopy(tree, path, file) === INDEX) copies.set(file.ino, repository)
     }
-    for (const [copy, repository] of copies) if (moved.has(repository)) this.#due.doubted.push(copy)
+    // A write in place creates no file.
+    const isRewritten = (copy: number): boolean =>
+      filesOfHead(tree, tree.get(tree.get(copy)!.parent)!).some(({ version }) => logOf(version) === logOf(copy))
+    for (const [copy, repository] of copies)
+      if (moved.has(repository) || isRewritten(copy)) this.#due.doubted.push(copy)
     this.#save()
   }
 
@@ -131,7 +131,18 @@ export class Checkouts {
 }
 
 /** Whether a change to this file of a git directory can make an index outdated. Conflict copies have no effect. */
-export function movesCheckout(path: string): boolean {
+function movesCheckout(path: string): boolean {
   if (path.includes(' ') || path.endsWith('.lock')) return false
   return /^(HEAD$|packed-refs$|refs\/heads\/|reftable\/)/.test(path) || OPERATIONS.includes(path.split('/')[0])
+}
+
+/** The files that say which commit a checkout is at. */
+export function filesOfHead(tree: Tree, gitDir: Inode): Inode[] {
+  const below = (dir: Inode, path: string): Inode[] =>
+    [...entriesOf(tree, dir.ino)].flatMap(({ name, ino }) => {
+      const [inode, at] = [tree.get(ino), path + name.toString('latin1')]
+      if (inode?.isDir) return at === 'refs' || movesCheckout(`${at}/`) ? below(inode, `${at}/`) : []
+      return inode && movesCheckout(at) ? inode : []
+    })
+  return [...new Set([gitDir, commonDirOf(tree, gitDir) ?? gitDir])].flatMap((dir) => below(dir, ''))
 }

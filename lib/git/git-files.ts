@@ -10,6 +10,7 @@ import { knob } from '../knobs.js'
 import type { Facts } from '../log/facts.js'
 import { foldersAbove, foldersFrom } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
+import type { Content } from '../tree/merge/state.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 import { contentOf, originalOf } from '../tree/writer/original.js'
 import type { Eventual, TreeWriter } from '../tree/writer/tree-writer.js'
@@ -87,8 +88,13 @@ export class GitFiles {
 
   /** `file` may be a version that git has replaced, which has no name anywhere. Throws EIO and EFBIG. */
   async read(file: Inode | undefined, limitBytes: number): Promise<string> {
-    if (file?.nlink && !this.#found.has(file)) this.pathOf(file)
+    if (file) this.checkInside(file)
     return readText(this.#host.reader, file, limitBytes)
+  }
+
+  /** Throws EINVAL if the file has names, and all of them are elsewhere. */
+  checkInside(file: Inode): void {
+    if (file.nlink > 0 && !this.#found.has(file)) this.pathOf(file)
   }
 
   /** Creates a file for the readers of all `sources`. `guard` runs right before that, and may throw. */
@@ -98,7 +104,7 @@ export class GitFiles {
     guard?.()
     const [dir, name] = this.#placeOf(path)
     const access = accessFor(tree, sources, dir)
-    const content = { data: Buffer.from(`${line}\n`), xattrs: [], mtime: clock.now(), access, facts: FACTS }
+    const content = { data: Buffer.from(`${line}\n`, 'latin1'), xattrs: [], mtime: clock.now(), access, facts: FACTS }
     // eslint-disable-next-line no-restricted-syntax -- The content is new, and no copy of a file.
     return this.#created(dir, name, posix.makeWhole(dir.ino, name, access, content) ?? 'EBUSY')
   }
@@ -110,17 +116,18 @@ export class GitFiles {
   async bringBack(file: Inode, path: string): Promise<void> {
     if (this.at(path)) return
     await this.#makeFolders(path)
-    if (this.#host.tree.get(file.ino)?.nlink === 0) await this.copy(file, path, this.#host.clock.now())
+    if (this.#host.tree.get(file.ino)?.nlink === 0) await this.copy(file, path, { mtime: this.#host.clock.now() })
   }
 
-  /** Creates a copy that shares the chunks of `file`, which may be a version that git has replaced. */
-  async copy(file: Inode, path: string, mtime: Time = { sec: file.mtime, nsec: file.mtimeNs }): Promise<Inode> {
+  /** Creates a copy that shares the chunks of `file`, which may be a version that git has replaced, or of its `former` contents. */
+  async copy(file: Inode, path: string, options: { mtime?: Time; former?: Content | undefined } = {}): Promise<Inode> {
+    const { mtime = { sec: file.mtime, nsec: file.mtimeNs }, former } = options
     const { tree, posix } = this.#host
-    if (file.nlink > 0 && !this.#found.has(file)) this.pathOf(file)
+    this.checkInside(file)
     const [dir, name] = this.#placeOf(path)
     // Git may change or remove one copy, and still need another.
     const original = { ...originalOf(tree, file, foldersAbove(tree, file)), mtime, linkKey: undefined }
-    const content = { ...contentOf(tree, file), mtime }
+    const content = { ...contentOf(tree, file), ...(former && { size: former.size, extents: former.extents }), mtime }
     const exceptions = { dropsPrivileges: true, dropsExecute: true }
     // Git must never see the file without its content.
     const made = await posix.together(() => this.#writer.copy(original, { parent: dir.ino, name }, content, exceptions))

@@ -3,6 +3,7 @@ import { turn } from '../clock.js'
 import { fail } from '../errors.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Inode } from '../tree/inode.js'
+import type { Content } from '../tree/merge/state.js'
 
 const STEP_BYTES = 1 << 20
 /** How long to wait for content that is on another device. */
@@ -15,12 +16,29 @@ export async function readWhole(
   limitBytes: number,
 ): Promise<Buffer> {
   if (!file?.isFile) return Buffer.alloc(0)
-  if (file.size > limitBytes) throw fail('EFBIG', 'a file of a git directory is too large')
-  const whole = Buffer.alloc(file.size)
+  return readInSteps(file.size, limitBytes, (at) => reader.start(file, at, STEP_BYTES, { waitMs: WAIT_MS }))
+}
+
+/** As `readWhole`, for contents that have been overwritten. */
+export function readFormer(
+  reader: Pick<ReadEngine, 'startThen'>,
+  content: Content,
+  limitBytes: number,
+): Promise<Buffer> {
+  return readInSteps(content.size, limitBytes, (at) => reader.startThen(content, at, STEP_BYTES, WAIT_MS))
+}
+
+async function readInSteps(
+  size: number,
+  limitBytes: number,
+  start: (at: number) => ReturnType<ReadEngine['start']>,
+): Promise<Buffer> {
+  if (size > limitBytes) throw fail('EFBIG', 'a file of a git directory is too large')
+  const whole = Buffer.alloc(size)
   let length = 0
   for (let at = 0; at < whole.length; at += STEP_BYTES) {
     if (at > 0) await turn()
-    const read = reader.start(file, at, STEP_BYTES, { waitMs: WAIT_MS })
+    const read = start(at)
     for (const part of Array.isArray(read) ? read : await read.done) length += part.copy(whole, length)
   }
   return whole.subarray(0, length)

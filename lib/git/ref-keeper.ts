@@ -23,6 +23,7 @@ import { INO_HIGH, type Inode } from '../tree/inode.js'
 import { isInSavedVersion } from '../tree/whole-folders.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
+import type { CheckoutHost } from './checkout.js'
 import { Checkouts } from './checkouts.js'
 import { commonDirOf, GitFolders, inodeBelow, type GitFolder } from './directories.js'
 import { formerPlace, isObject, PrunedObjects } from './pruned-objects.js'
@@ -33,7 +34,6 @@ import {
   PACKED_REFS,
   pathOfCopy,
   Repository,
-  type RepositoryHost,
   type Version,
 } from './repository.js'
 import { folderOf, loadNotes, nameIn, type Note } from './tip-notes.js'
@@ -45,7 +45,7 @@ const LONGEST_RETRY_MS = 5000
 /** How long finality waits for contents, or for git to release a lock. */
 const MAX_HOLD_MS = 600_000
 
-export interface RefKeeperHost extends RepositoryHost, TidyingHost {
+export interface RefKeeperHost extends CheckoutHost, TidyingHost {
   readonly db: Database
   readonly tasks: Tasks
   readonly replica: Replica

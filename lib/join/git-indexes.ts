@@ -1,10 +1,8 @@
 /** Chooses the index of a checkout that both sides of a resync have changed. Usually that of the other devices stays. */
 import { INDEX } from '../git/checkout.js'
-import { movesCheckout } from '../git/checkouts.js'
-import { commonDirOf, inodeBelow, isGitDirectory } from '../git/directories.js'
+import { filesOfHead } from '../git/checkouts.js'
+import { inodeBelow, isGitDirectory } from '../git/directories.js'
 import type { Inode } from '../tree/inode.js'
-import type { Tree } from '../tree/tree.js'
-import { entriesOf } from '../tree/walk.js'
 import { hasUnseenChanges, type DivergedFoldersHost } from './diverged-folders.js'
 
 /**
@@ -24,15 +22,4 @@ export function outdatedIndexes(host: DivergedFoldersHost): Inode[] {
     const isMovedThere = filesOfHead(now, gitDir).some(({ version }) => !host.wasSeen(version))
     return (isMovedHere && !isMovedThere) || !hasUnseenChanges(host, gitDir, theirs) ? theirs : []
   })
-}
-
-/** The files that say which commit a checkout is at. */
-function filesOfHead(tree: Tree, gitDir: Inode): Inode[] {
-  const below = (dir: Inode, path: string): Inode[] =>
-    [...entriesOf(tree, dir.ino)].flatMap(({ name, ino }) => {
-      const [inode, at] = [tree.get(ino), path + name.toString('latin1')]
-      if (inode?.isDir) return at === 'refs' || movesCheckout(`${at}/`) ? below(inode, `${at}/`) : []
-      return inode && movesCheckout(at) ? inode : []
-    })
-  return [...new Set([gitDir, commonDirOf(tree, gitDir) ?? gitDir])].flatMap((dir) => below(dir, ''))
 }
