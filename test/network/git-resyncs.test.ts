@@ -69,9 +69,12 @@ test('a resync keeps a packed tip that was hidden by a merge, and then packed aw
   t.is(await conflictingTip(), OF_LAP)
 })
 
-for (const [what, headOfDesk, index, isConflict] of [
-  ['only it has moved a branch', '', 'of lap', false],
-  ['the others have switched branches', 'ref: refs/heads/side', 'of desk', true],
+const overwrite = ({ fs }: Drive, path: string, line: string) => fs.writeFile(path, `${line}\n`, { flag: 'r+' })
+
+for (const [what, headOfDesk, index, isConflict, move] of [
+  ['only it has moved a branch', '', 'of lap', false, replace],
+  ['the others have switched branches', 'ref: refs/heads/side', 'of desk', true, replace],
+  ['the same, and it has written its branch in place', 'ref: refs/heads/side', 'of desk', true, overwrite],
 ] as const) {
   test(`after a resync, the checkout has one state or is a conflict: ${what}`, async (t) => {
     const { home, desk, lap, lapId } = await household(t)
@@ -87,7 +90,7 @@ for (const [what, headOfDesk, index, isConflict] of [
     await desk.stop()
     await lap.start()
     await stage(lap.drive, 'of lap')
-    await replace(lap.drive, MAIN, OF_LAP)
+    await move(lap.drive, MAIN, OF_LAP)
     await lap.stop()
     await desk.start()
     await home.comeBack(lap, { resyncs: true })
