@@ -403,8 +403,8 @@ export interface Conflict {
   aside: ConflictSide
   plain: ConflictSide | null
   /**
-   * Present if `plain` is a whole folder, and `aside` the first of its saved versions. `kind` is for people. A folder that
-   * is not mixed is among the `versions` itself. `missing` names the devices whose versions have not arrived.
+   * Present if `plain` is a whole folder, and `aside` the first of its versions, or `plain` if there is none. `kind` is for people. A folder that
+   * is not mixed is the last of the `versions` itself. `missing` names the devices whose versions have not arrived.
    */
   folder?: { kind: string; isMixed: boolean; versions: FolderVersion[]; missing: string[] }
   /** Present if `aside` is a ref of the git directory `plain`. Only git can resolve it. */

@@ -93,6 +93,9 @@ export class Filesystem implements Operations {
     this.#kept?.start()
   }
 
+  /** The directory that the kernel means by a number. The calls on names and `readdir` take the result. */
+  directoryOf(node: number): number { return this.#names.directoryOf(node) }
+
   /** The inode that the kernel means by a number. */
   #inode(node: number): Inode | undefined { return this.#drive.tree.get(this.#names.inodeOf(node)) }
 
@@ -118,10 +121,10 @@ export class Filesystem implements Operations {
 
   #lookup(parent: number, name: Buffer, pid: number, hasWaited = false): Reply<Attr> {
     if (name.length <= 2 && name[0] === 46) {
-      if (name.length === 1) return this.#attr(parent)
+      if (name.length === 1) return this.#attr(this.#names.nodeOf(parent))
       if (name[1] === 46) {
         const dir = this.#drive.tree.get(parent)
-        return dir ? this.#attr(this.#kernel.merged.shown(dir.parent)) : E.ENOENT
+        return dir ? this.#attr(this.#kernel.merged.shown(this.#names.nodeOf(dir.parent))) : E.ENOENT
       }
     }
     const found = this.#names.lookup(parent, name)
@@ -130,7 +133,7 @@ export class Filesystem implements Operations {
       const kept = Buffer.from(name)
       return sleep(FORGET_MS).then(() => this.#lookup(parent, kept, pid, true))
     }
-    const dropped = ino === 0 ? undefined : this.#kernel.moved.asked(ino)
+    const dropped = ino === 0 ? undefined : this.#kernel.moved.asked(this.#names.nodeOf(ino))
     if (this.#kernel.renames?.mustRetry(pid, parent, name, ino)) return E.ESTALE
     if (!dropped) return this.#entry(found)
     const copy = Buffer.from(name)
@@ -253,8 +256,8 @@ export class Filesystem implements Operations {
     })
   }
 
-  readlink(ino: number): Reply<Buffer> {
-    const inode = this.#drive.tree.get(ino)
+  readlink(node: number): Reply<Buffer> {
+    const inode = this.#inode(node)
     if (!inode) return E.ENOENT
     return inode.isLink ? this.#drive.tree.readlink(inode) : E.EINVAL
   }
@@ -519,8 +522,8 @@ export class Filesystem implements Operations {
     const dir = tree.get(ino)
     if (!dir) return E.ENOENT
     if (!dir.isDir) return E.ENOTDIR
-    if (cookie < 1 && !sink.add(DOT, ino, dir.mode, 1, dir)) return 0
-    if (cookie < 2 && !sink.add(DOTDOT, this.#kernel.merged.shown(dir.parent), S_IFDIR, 2, tree.get(dir.parent))) return 0
+    if (cookie < 1 && !sink.add(DOT, this.#names.nodeOf(ino), dir.mode, 1, dir)) return 0
+    if (cookie < 2 && !sink.add(DOTDOT, this.#kernel.merged.shown(this.#names.nodeOf(dir.parent)), S_IFDIR, 2, tree.get(dir.parent))) return 0
     this.#drive.posix.list(dir, Math.max(0, cookie - COOKIE_BASE), (name, child, next) => {
       const stored = tree.get(child)
       if (!stored) throw fail('EIO', `inode ${child} is missing; run dfs fsck`)

@@ -37,7 +37,7 @@ export class KernelView {
   readonly ends = new BelievedEnds()
   readonly moved = new MovedDirs()
   readonly merged = new MergedDirs(
-    (ino) => this.#drive.tree.rows.resolve(ino),
+    (node) => this.#names.resolve(node),
     (ino) => this.held.has(ino),
   )
   /** Reports this mount's changes to the programs that watch the drive in other ways. */
@@ -84,9 +84,12 @@ export class KernelView {
       rebound: (was, is) => {
         if (this.renames && !this.#drive.tree.get(was)?.isDir) this.renames.rebound(was, is)
       },
-      merged: (from, to) => this.merged.merged(from, to),
+      merged: (from, to) => {
+        if (this.#names.nodeOf(from) === from) this.merged.merged(from, this.#names.nodeOf(to))
+      },
       entryChanged: (parent, name, moved = 0) => {
-        for (const dir of this.merged.nodes(parent)) if (this.#knows(dir)) this.#renamed(notifier, dir, name, moved)
+        for (const dir of this.#nodes(parent))
+          if (this.#knows(dir)) this.#renamed(notifier, dir, name, this.#names.nodeOf(moved))
       },
       inodeChanged: (ino, from, length, _isShorter, sizeBefore) => {
         const own = this.#names.nodeOf(ino)
@@ -228,7 +231,8 @@ export class KernelView {
   /** Invalidates a name in the node `dir` that now refers to something else; see Watcher.entryChanged. */
   #renamed(notifier: Notifier, dir: number, name: Buffer, moved: number): void {
     const { posix, tree } = this.#drive
-    const found = () => posix.lookup(dir, name)
+    const inodeOf = (node: number) => tree.get(this.#names.directoryOf(node))
+    const found = () => posix.lookup(this.#names.directoryOf(dir), name)
     const isFree = () => typeof found() === 'string'
     if (moved !== 0 && this.merged.shown(moved) !== moved) {
       // The directory was merged with another, and is still shown under its old number.
@@ -236,7 +240,7 @@ export class KernelView {
       if (typeof now !== 'string' && now.ino === moved) return
     }
     notifier.invalEntry(dir, name, moved === 0 ? undefined : isFree)
-    if (moved === 0 || tree.get(moved)?.parent === tree.get(dir)?.ino) return
+    if (moved === 0 || inodeOf(moved)?.parent === inodeOf(dir)?.ino) return
     this.moved.note(moved, () => {
       notifier.invalEntry(dir, name, isFree() ? undefined : isFree)
       return notifier.drained()

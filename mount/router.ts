@@ -68,17 +68,20 @@ class Router implements Operations {
   // --- names --------------------------------------------------------------
 
   lookup(parent: number, name: Buffer, caller: Caller): Reply<Attr> {
+    parent = this.#directoryOf(parent)
     if (this.#dotDfs.has(parent, name)) return this.#dotDfs.lookup(parent, name, caller)
     if (this.#isBorder(parent)) return this.#border.lookup(parent, name, caller)
     return this.#of(parent).lookup(parent, name, caller)
   }
 
   readdir(node: number, cookie: number, sink: DirSink): Reply<0> {
+    node = this.#directoryOf(node)
     const isBorder = cookie >= FIRST_LOCAL_COOKIE ? !isVirtual(node) : this.#isBorder(node)
     return (isBorder ? this.#border : this.#of(node)).readdir(node, cookie, sink)
   }
 
   mkdir(parent: number, name: Buffer, mode: number, umask: number, caller: Caller): Reply<Attr> {
+    parent = this.#directoryOf(parent)
     const isAnchor = isShared(parent) && this.#folders.patterns.matches({ dir: parent, name })
     return (
       this.#refusal(parent, name) ||
@@ -87,14 +90,17 @@ class Router implements Operations {
   }
 
   mknod(parent: number, name: Buffer, mode: number, rdev: number, umask: number, caller: Caller): Reply<Attr> {
+    parent = this.#directoryOf(parent)
     return this.#refusal(parent, name) || this.#of(parent).mknod(parent, name, mode, rdev, umask, caller)
   }
 
   symlink(parent: number, name: Buffer, target: Buffer, caller: Caller): Reply<Attr> {
+    parent = this.#directoryOf(parent)
     return this.#refusal(parent, name) || this.#of(parent).symlink(parent, name, target, caller)
   }
 
   link(node: number, parent: number, name: Buffer, caller: Caller): Reply<Attr> {
+    parent = this.#directoryOf(parent)
     if (isVirtual(node) || isVirtual(parent)) return E.EROFS
     if (isLocal(node) !== isLocal(parent)) return E.EXDEV
     return this.#refusal(parent, name) || this.#of(parent).link(node, parent, name, caller)
@@ -109,16 +115,19 @@ class Router implements Operations {
     caller: Caller,
     answer?: (made: Created) => void,
   ): Reply<Created> {
+    parent = this.#directoryOf(parent)
     return this.#refusal(parent, name) || this.#of(parent).create(parent, name, mode, flags, umask, caller, answer)
   }
 
   unlink(parent: number, name: Buffer, caller: Caller): Reply<0> {
+    parent = this.#directoryOf(parent)
     if (this.#dotDfs.has(parent, name)) return E.EROFS
     if (this.#isBorder(parent)) return this.#border.unlink(parent, name, caller)
     return this.#of(parent).unlink(parent, name, caller)
   }
 
   rmdir(parent: number, name: Buffer, caller: Caller): Reply<0> {
+    parent = this.#directoryOf(parent)
     if (this.#dotDfs.has(parent, name)) return E.EROFS
     if (this.#folders.opened && isShared(parent)) return this.#border.rmdir(parent, name, caller)
     return this.#of(parent).rmdir(parent, name, caller)
@@ -133,6 +142,8 @@ class Router implements Operations {
     caller: Caller,
     answer?: () => void,
   ): Reply<0> {
+    parent = this.#directoryOf(parent)
+    newParent = this.#directoryOf(newParent)
     if (this.#dotDfs.has(parent, name) || this.#dotDfs.has(newParent, newName)) return E.EROFS
     const isOneSided = this.#folders.opened
       ? isLocal(parent) && isLocal(newParent)
@@ -190,6 +201,7 @@ class Router implements Operations {
   }
 
   tmpfile(parent: number, mode: number, flags: number, umask: number, caller: Caller): Reply<Created> {
+    parent = this.#directoryOf(parent)
     return this.#of(parent).tmpfile(parent, mode, flags, umask, caller)
   }
 
@@ -253,6 +265,11 @@ class Router implements Operations {
 
   #of(node: number): Omit<Operations, 'statfs'> {
     return isShared(node) ? this.#shared : isVirtual(node) ? this.#dotDfs : this.#border.local
+  }
+
+  /** A directory of a whole folder keeps its node when it passes to a saved version (lib/whole-folders/). */
+  #directoryOf(node: number): number {
+    return isShared(node) ? this.#shared.directoryOf(node) : node
   }
 
   #isBorder(dir: number): boolean {

@@ -27,6 +27,17 @@ export class ShownNames {
     return this.#drive.order.views?.nodes.inodeOf(node) ?? node
   }
 
+  /** As `inodeOf`, for a directory. The kernel may know that by the number that it had before it was merged with another. */
+  directoryOf(node: number): number {
+    const nodes = this.#drive.order.views?.nodes
+    return nodes?.isIdentity === false ? nodes.inodeOf(this.resolve(node)) : node
+  }
+
+  /** The node of the directory with which this one was merged. A node that has been traded does not follow its former inode. */
+  resolve(node: number): number {
+    return this.inodeOf(node) === node ? this.#drive.tree.rows.resolve(node) : node
+  }
+
   nodeOf(ino: number): number {
     return this.#drive.order.views?.nodes.nodeOf(ino) ?? ino
   }

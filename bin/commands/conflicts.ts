@@ -89,7 +89,7 @@ async function showFolder(path: Buffer, { kind, isMixed, versions, missing }: No
   await writeLine(`${visible(path)}  ${kind}, changed on several devices${isMixed ? '; do not use it until you have chosen a version' : ''}`)
   for (const version of versions) {
     if (version.device === null) await writeLine(`  version ${visible(version.path)}  in use, counts as ${version.isThisDevice ? 'mine' : 'theirs'}`)
-    else await line(version, version.isComplete ? '  version ' : '  incomplete version ', nameOf)
+    else await line(version, `  ${version.isComplete ? '' : 'incomplete '}version ${version.path.equals(path) ? 'in use ' : ''}`, nameOf)
   }
   for (const name of missing) await writeLine(`  the version from ${visible(name)} has not arrived`)
 }

@@ -62,9 +62,9 @@ export class AllConflicts {
   async resolve(given: Buffer, keep: Keep): Promise<Buffer[]> {
     const host = this.#host
     const [path, folders] = [normal(given), await this.#folders()]
-    const named = folders.find(
-      (one) => one.path.equals(path) || one.versions.some(({ side }) => side.path.equals(path)),
-    )
+    const isNamed = (one: FolderConflict): boolean =>
+      one.path.equals(path) || described(host, one).folder!.versions.some((side) => side.path.equals(path))
+    const named = folders.find(isNamed)
     if (named) {
       await checkContents(host, named)
       return resolveFolder(host, named, path, keep)
@@ -72,9 +72,10 @@ export class AllConflicts {
     if (keep === 'current')
       throw fail('EINVAL', `${text(path)} is not a folder that is in conflict as a whole; keep mine, theirs or both`)
     // A saved version stays exactly as its device had it.
-    const saved = folders.flatMap(({ versions, folder }) =>
-      versions.flatMap(({ inode }) => (inode === folder ? [] : inode)),
-    )
+    const saved = folders.flatMap(({ versions, mixtures, folder }) => [
+      ...versions.flatMap(({ inode }) => (inode === folder ? [] : inode)),
+      ...mixtures,
+    ])
     const [isSaved, places] = [this.#isBelow(saved), new Places(host.tree)]
     const isHarmless = this.#harmless()
     const isNoConflict = (copy: Inode): boolean => isNamedForCan(host.tree, places, copy)
@@ -122,7 +123,9 @@ export class AllConflicts {
   #isInside(conflicts: readonly FolderConflict[]): (copy: Inode) => boolean {
     const { tree } = this.#host
     const isBelow = this.#isBelow(
-      conflicts.flatMap(({ folder, versions }) => [folder ?? [], versions.map(({ inode }) => inode)].flat()),
+      conflicts.flatMap(({ folder, mixtures, versions }) =>
+        [folder ?? [], mixtures, versions.map(({ inode }) => inode)].flat(),
+      ),
     )
     // Without a history, a mixed folder stays beside the chosen version, with its conflict copies.
     const isLeftOver = (folder: Inode): boolean =>

@@ -37,9 +37,13 @@ import { PathApi } from '../vfs/path-api.js'
 import { SupersededCopies } from '../vfs/superseded/superseded-copies.js'
 import { StrandedJournals } from '../vfs/views/stranded-journals.js'
 import { SyncWishes } from '../vfs/sync-wishes.js'
+import { ClosedMixtures } from '../whole-folders/closed-mixtures.js'
 import { savedVersions } from '../whole-folders/folder-conflicts.js'
+import { FolderViews } from '../whole-folders/folder-views.js'
 import { MinorCopies, stateLimitOf } from '../whole-folders/minor-copies.js'
+import { MixtureRemover } from '../whole-folders/mixture-remover.js'
 import { Transactions } from '../whole-folders/transactions.js'
+import { VersionEdits } from '../whole-folders/version-edits.js'
 import { VersionSaver } from '../whole-folders/version-saver.js'
 import { AllConflicts } from './all-conflicts.js'
 import type { Content } from './content.js'
@@ -183,16 +187,20 @@ export function openUpkeep(
   const repositories = new NotableRepositories(below)
   const versions = savedVersions(replica)
   const transactions = new Transactions(below)
+  const closedMixtures = new ClosedMixtures(below)
+  const folderViews = life.own('intake', new FolderViews({ ...below, versions, closedMixtures }))
+  posix.folders.bind(folderViews)
+  const folders = { ...below, paths, versions, closedMixtures, folderViews, edits: new VersionEdits(below) }
   const versionSaver = life.own(
     'intake',
-    new VersionSaver({ ...below, paths, versions, transactions, delegations: below.order.delegations }),
+    new VersionSaver({ ...folders, transactions, delegations: order.delegations, fileViews: order.views }),
   )
   below.inbox.gate.bind(versionSaver)
   const binaryLimitOf = (copy: number): number | undefined => stateLimitOf(below.tree, copy)
   const conflictBases = life.own('intake', new ConflictBases({ ...below, binaryLimitOf }))
   const supersededCopies = life.own('intake', new SupersededCopies(below))
   const minorCopies = life.own('intake', new MinorCopies({ ...below, transactions, conflictBases, supersededCopies }))
-  const allConflicts = new AllConflicts({ ...below, paths, versions, repositories, minorCopies })
+  const allConflicts = new AllConflicts({ ...folders, repositories, minorCopies })
   const offlineWork = life.own('intake', new OfflineWork(below))
   const afterMerge = new AfterMerge(below, [
     conflictBases,
@@ -206,6 +214,8 @@ export function openUpkeep(
     arrivingPacks,
     repositories,
     versionSaver,
+    folderViews,
+    life.own('intake', new MixtureRemover(folders)),
     minorCopies,
     new DoubtfulLines(below),
   ])

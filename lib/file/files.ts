@@ -180,6 +180,10 @@ export class Files {
     for (const f of this.#open.values()) if (f.opens > 0 && f.inode.nlink === 0) yield f.inode
   }
 
+  *opened(): IterableIterator<OpenFile> {
+    for (const f of this.#open.values()) if (f.opens > 0) yield f
+  }
+
   *openForWriting(): IterableIterator<OpenFile> {
     for (const f of this.#open.values()) if (f.writers > 0) yield f
   }

@@ -16,7 +16,7 @@ import type { Log } from '../log/log.js'
 import { ACL_DEFAULT } from '../tree/acl.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { INO_HIGH, ROOT_INO, S_IFDIR, S_ISGID, type Inode } from '../tree/inode.js'
-import { beforePutAside, isPutAside, versionNoteOf } from '../tree/whole-folders.js'
+import { displacedAt, versionNoteOf } from '../tree/whole-folders.js'
 import { error, split } from '../vfs/paths.js'
 import { announce, inodeAt, move, must, removeFolder, type Place, type Side } from './side.js'
 
@@ -201,7 +201,7 @@ export class Anchors {
     const { tree, posix } = this.#local
     for await (const { ino, path: now } of this.#withPaths()) {
       const holder = tree.get(ino)
-      const path = this.#isPutAside(ino, now) ? beforePutAside(now) : now
+      const path = this.#displacedFrom(ino, now)?.path ?? now
       if (holder && !tree.getXattr(holder, PATH_XATTR)?.equals(path))
         await posix.setXattr(ino, PATH_XATTR, path, 0, false)
     }
@@ -228,8 +228,8 @@ export class Anchors {
 
   /**
    * Puts orphans back where a new directory has the path of their parent, as after a checkout, a restore or a resync.
-   * An orphan stays one if its name is taken. Likewise, the local folders in a whole folder pass to the version that a
-   * resolution has put in its place.
+   * An orphan stays one if its name is taken. Likewise, the local folders in a whole folder pass to the version that has
+   * taken its place.
    */
   async reattach(): Promise<void> {
     const pause = slicer()
@@ -246,19 +246,27 @@ export class Anchors {
     }
   }
 
-  /** Whether the directory of a holder, which is at `path` now, has been put aside since the holder got it. */
-  #isPutAside(holderIno: number, path: Buffer): boolean {
+  /** For a holder at `path` whose whole folder has given way to a version, its former path, and the names in that. */
+  #displacedFrom(holderIno: number, path: Buffer): { path: Buffer; names: Buffer[] } | undefined {
     const { tree } = this.#local
-    const holder = isPutAside(path) ? tree.get(holderIno) : undefined
-    return holder !== undefined && !isPutAside(tree.getXattr(holder, PATH_XATTR) ?? path)
+    const holder = path.includes('(') ? tree.get(holderIno) : undefined
+    const former = holder && tree.getXattr(holder, PATH_XATTR)
+    const names = former ? split(former) : []
+    const depth = displacedAt(names, split(path))
+    const version = depth < 0 ? undefined : this.#inodeAt(names.slice(0, depth + 1))
+    return version && versionNoteOf(this.#shared.tree, version) && { path: former!, names }
   }
 
-  /** For a holder in a whole folder that has been put aside, the same directory in the chosen version. */
+  /** For such a holder, the same directory in that version. */
   #successorOf(holderIno: number, path: Buffer): Inode | undefined {
-    if (!this.#isPutAside(holderIno, path)) return undefined
-    const names = split(beforePutAside(path))
-    const chosen = this.#inodeAt(names.slice(0, split(path).findIndex(isPutAside) + 1))
-    return chosen && versionNoteOf(this.#shared.tree, chosen) && this.#inodeAt(names)
+    const names = this.#displacedFrom(holderIno, path)?.names
+    // A program on this device may still be using the former version.
+    const shown = (at: Inode | undefined, name: Buffer): Inode | undefined => {
+      const found = at && this.#shared.posix.lookup(at.ino, name)
+      return typeof found === 'string' ? undefined : found
+    }
+    const dir = names?.reduce(shown, this.#shared.tree.get(ROOT_INO))
+    return dir === this.dirOf(holderIno) ? undefined : dir
   }
 
   #inodeAt(names: readonly Buffer[]): Inode | undefined {

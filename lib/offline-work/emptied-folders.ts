@@ -4,7 +4,8 @@
  */
 import { foldersAbove, foldersFrom } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
-import { isMove, type Move, type Name } from './recent-ops.js'
+import { isPutAside } from '../tree/whole-folders.js'
+import { bytesOf, isMove, type Move, type Name } from './recent-ops.js'
 import { RefilledFiles } from './refilled-files.js'
 import type { Scene } from './scene.js'
 
@@ -64,8 +65,10 @@ export class EmptiedFolders {
     const folder = removal === undefined ? undefined : tree.get(ino)
     if (removal === undefined || !folder?.isDir || folder.nlink === 0) return undefined
     // Neither a deletion nor a move with which dfs has tidied up shows that anybody wants to keep the folder.
+    const isByDfs = ({ id, gained }: Move): boolean =>
+      ops.isTidying(id) || (ops.factsOf(id)?.reason === 'folder-version' && isPutAside(bytesOf(gained.name)))
     const isRescue = (one: Move): boolean =>
-      ops.areConcurrent(one.id, removal) && !ops.isTidying(one.id) && !this.#scene.trash.leadsInto(one)
+      ops.areConcurrent(one.id, removal) && !isByDfs(one) && !this.#scene.trash.leadsInto(one)
     const move = ops.changesOf(ino).filter(isMove).findLast(isRescue)
     return move && places.isOrdinary(folder, places.of(folder)) ? { move, removal } : undefined
   }

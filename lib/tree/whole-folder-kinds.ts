@@ -73,11 +73,23 @@ const KINDS: readonly WholeFolderKind[] = [
     minorFiles: [{ dir: 'tmp/', names: /^svn-\w{6}$/, role: 'cache' }],
     openWhileBusy: 'wc.db',
   },
-  { title: 'LevelDB or RocksDB database', entries: ['CURRENT', 'LOCK'] },
+  {
+    title: 'LevelDB or RocksDB database',
+    entries: ['CURRENT', 'LOCK'],
+    // A program starts a new log of messages before it finds out that another one has the database open.
+    minorFiles: [{ dir: '', names: /^LOG(\.old(\.\d+)?)?$/, role: 'cache' }],
+  },
   { title: 'PostgreSQL database', entries: ['PG_VERSION', 'global'] },
   { title: 'Firefox profile', entries: ['compatibility.ini', 'prefs.js'] },
   { title: 'Chromium profile', entries: ['Local State'] },
 ]
+
+const MARKERS: ReadonlySet<string> = new Set(KINDS.flatMap(({ entries }) => entries))
+
+/** Whether an entry with this name helps to recognize a whole folder. */
+export function isMarker(name: string): boolean {
+  return MARKERS.has(name)
+}
 
 /** `has` tells whether the folder has an entry. `name` is asked for only if it matters. */
 export function wholeFolderKind(name: () => string, has: (entry: string) => boolean): WholeFolderKind | undefined {

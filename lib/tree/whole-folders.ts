@@ -1,6 +1,6 @@
 /** Finds whole folders in the tree, and describes the saved versions of them (docs/internals/merging.md). */
 import type { Clock } from '../clock.js'
-import type { XattrOp } from '../log/ops.js'
+import type { Op, XattrOp } from '../log/ops.js'
 import { isConflictName } from './conflict-name.js'
 import { INO_HIGH, ROOT_INO, type Inode } from './inode.js'
 import { SystemFolder, TEMPORARY } from './system-folder.js'
@@ -10,7 +10,7 @@ import type { WholeFolderKind } from './whole-folder-kinds.js'
 
 /** Holds a `VersionNote` as JSON, on a complete copy of one device's version. */
 const VERSION_XATTR = Buffer.from('dfs.version')
-/** A resolution puts the folder aside under a name with one of these marks. */
+/** A folder that gives way to one of its versions is put aside under a name with one of these marks. */
 export const MIXED_MARK = 'mixed'
 export const REPLACED_MARK = 'replaced'
 const ASIDE_MARK = new RegExp(` \\((${MIXED_MARK}|${REPLACED_MARK})( \\d+)?\\)`)
@@ -21,31 +21,45 @@ export interface VersionNote {
   mixed: string
   /** The key in hex of the device that has the other version. Empty if that version is the folder itself. */
   rival: string
+  /** The ops that the version includes: by log id in hex, the counter of the first op that it lacks. */
+  includes?: Record<string, number> | undefined
+  /** A resolution has kept this version. */
+  isChosen?: boolean | undefined
 }
 
-export function versionNoteOp(
-  ino: number,
-  clock: Clock,
-  merge: Omit<VersionNote, 'savedMs'> = { mixed: '', rival: '' },
-): XattrOp {
-  const note: VersionNote = { savedMs: Math.floor(clock.nowMs()), ...merge }
+export function versionNoteOp(ino: number, clock: Clock, fields: Partial<VersionNote> = {}): XattrOp {
+  const note: VersionNote = { savedMs: Math.floor(clock.nowMs()), mixed: '', rival: '', ...fields }
   return { type: 'xattr', ino, name: VERSION_XATTR, value: Buffer.from(JSON.stringify(note)), ctime: clock.now() }
 }
 
+export function noteWrittenBy(op: Op): VersionNote | undefined {
+  return op.type === 'xattr' && op.name.equals(VERSION_XATTR) ? noteIn(op.value) : undefined
+}
+
 export function versionNoteOf(tree: Tree, folder: Inode): VersionNote | undefined {
-  const value = folder.isDir ? tree.getXattr(folder, VERSION_XATTR) : undefined
+  return folder.isDir ? noteIn(tree.getXattr(folder, VERSION_XATTR)) : undefined
+}
+
+function noteIn(value: Buffer | null | undefined): VersionNote | undefined {
   if (!value) return undefined
   try {
-    const { savedMs, mixed, rival } = JSON.parse(value.toString()) as VersionNote
+    const { savedMs, mixed, rival, includes, isChosen } = JSON.parse(value.toString()) as VersionNote
     const isTime = typeof savedMs === 'number' && Math.abs(savedMs) < 8e15
-    return isTime && typeof mixed === 'string' && typeof rival === 'string' ? { savedMs, mixed, rival } : undefined
+    if (!isTime || typeof mixed !== 'string' || typeof rival !== 'string') return undefined
+    return { savedMs, mixed, rival, includes: includes ?? undefined, isChosen: isChosen === true }
   } catch {
     return undefined
   }
 }
 
+/** Whether a folder is a version that has displaced its mixture, and that nobody has chosen yet. */
+export function isUndecided(tree: Tree, folder: Inode): boolean {
+  const note = versionNoteOf(tree, folder)
+  return note?.includes !== undefined && !note.isChosen
+}
+
 /**
- * Whether a folder is or lies in a snapshot, in an unresolved version, or in a copy that dfs is still making. Tidying
+ * Whether a folder is or lies in a snapshot, in an unresolved version, in a mixture that has been put aside, or in a copy that dfs is still making. Tidying
  * leaves it alone.
  */
 export function isInSavedVersion(tree: Tree, folder: Inode): boolean {
@@ -53,6 +67,7 @@ export function isInSavedVersion(tree: Tree, folder: Inode): boolean {
   for (let at: Inode | undefined = folder; at?.nlink && at.ino !== ROOT_INO; at = tree.get(at.parent)) {
     const name = folderName(tree, at)
     if (name.includes(TEMPORARY) || (isConflictName(name) && versionNoteOf(tree, at))) return true
+    if (isPutAside(name) && kindOf(tree, at)) return true
   }
   return false
 }
@@ -71,9 +86,11 @@ export function isPutAside(name: Buffer): boolean {
   return ASIDE_MARK.test(name.toString('latin1'))
 }
 
-/** The name or path that a folder had before a resolution put it aside. */
-export function beforePutAside(path: Buffer): Buffer {
-  return Buffer.from(path.toString('latin1').replace(ASIDE_MARK, ''), 'latin1')
+/** The position at which a name of the path `now` has got a mark, as in `db (mixed)`, if it otherwise equals `former`. Else -1. */
+export function displacedAt(former: readonly Buffer[], now: readonly Buffer[]): number {
+  const at = now.length === former.length ? now.findIndex((name, i) => !name.equals(former[i])) : -1
+  const unmarked = (name: Buffer): string => name.toString('latin1').replace(/ \([^()]*\)(?=[^()]*$)/, '')
+  return at >= 0 && unmarked(now[at]) === former[at].toString('latin1') ? at : -1
 }
 
 export function kindOf(tree: Tree, folder: Inode): WholeFolderKind | undefined {

@@ -452,7 +452,8 @@ export class PathApi {
         found = { parent: dir, name: Buffer.from('.'), inode: dir }
         continue
       }
-      const ino = this.posix.systemFolder.isWorkArea(dir, name) ? 0 : this.tree.lookup(dir, name)
+      if (this.posix.folders.to.isClosed(dir)) throw error('EBUSY', path)
+      const ino = this.posix.systemFolder.isWorkArea(dir, name) ? 0 : this.posix.folders.to.shownAt(dir.ino, name) ?? this.tree.lookup(dir, name)
       const inode = ino === 0 ? undefined : this.tree.get(this.posix.standIns.to.shownFor(ino))
       if (!inode) {
         if (!last) throw error('ENOENT', path)

@@ -45,6 +45,16 @@ export interface OpenViews {
   released(ino: number): void
 }
 
+/** Shows whole folders that are in conflict otherwise than the tree has them (whole-folders/folder-views.ts). */
+export interface ShownFolders {
+  /** Whether programs must not look into the directory. */
+  isClosed(dir: Inode): boolean
+  /** The inode that programs find under a name, or 0 for none. Undefined if that is the one in the tree. */
+  shownAt(dir: number, name: Buffer): number | undefined
+  /** The entry that a listing has in place of the tree's entry for `ino`, if it has another. */
+  listedFor(ino: number): { name: Buffer; ino: number } | undefined
+}
+
 /** Removes the conflict copies that have become redundant (redundant-copies.ts). */
 export interface CopyCleaner {
   received(changes: ChangeSet): void
@@ -77,5 +87,7 @@ export const NO_VIEWS: OpenViews = {
   originalOf: nothing,
   released: nothing,
 }
+
+export const NO_SHOWN_FOLDERS: ShownFolders = { isClosed: () => false, shownAt: nothing, listedFor: nothing }
 
 export const NO_COPY_CLEANER: CopyCleaner = { received: nothing, closed: nothing }

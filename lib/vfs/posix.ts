@@ -36,7 +36,7 @@ import { copyOf } from '../util/short-bytes.js'
 import { copyExtents, nextData, seekExtents } from './extent-calls.js'
 import { opsIntroducing } from '../tree/introduce.js'
 import { freshAttributes, type Access, type Owner } from './new-inodes.js'
-import { NO_COPY_CLEANER, NO_STAND_INS, NO_VIEWS, type StandIns } from './posix-ports.js'
+import { NO_COPY_CLEANER, NO_SHOWN_FOLDERS, NO_STAND_INS, NO_VIEWS, type StandIns } from './posix-ports.js'
 import { Port } from '../util/port.js'
 import type { Tasks } from '../faults/tasks.js'
 
@@ -102,6 +102,7 @@ export interface PosixHost extends OpenCopiesHost, SyncHost {
 export class Posix {
   readonly standIns = new Port(NO_STAND_INS)
   readonly views = new Port(NO_VIEWS)
+  readonly folders = new Port(NO_SHOWN_FOLDERS)
   readonly redundant = new Port(NO_COPY_CLEANER)
   readonly watchers: Watchers
   readonly systemFolder: SystemFolder
@@ -147,7 +148,8 @@ export class Posix {
     const parent = this.#p.tree.get(parentIno)
     if (!parent) return 'ENOENT'
     if (!parent.isDir) return 'ENOTDIR'
-    const ino = this.#p.tree.lookup(parent, name)
+    if (this.folders.to.isClosed(parent)) return 'EBUSY'
+    const ino = this.folders.to.shownAt(parent.ino, name) ?? this.#p.tree.lookup(parent, name)
     if (ino === 0) return name.length > MAX_NAME_BYTES ? 'ENAMETOOLONG' : 'ENOENT'
     const inode = this.#p.tree.get(this.standIns.to.shownFor(ino))
     if (inode) this.found(inode, parent.ino, name)
@@ -161,7 +163,11 @@ export class Posix {
 
   /** As Tree.list, but as programs see the directory: with stand-ins, and without the system folder. */
   list(dir: Inode, cookie: number, take: (name: Buffer, ino: number, cookie: number) => boolean): void {
-    this.#p.tree.list(dir, cookie, (name, ino, next) => this.systemFolder.hides(dir, name, ino) || take(name, this.standIns.to.shownFor(ino), next))
+    if (this.folders.to.isClosed(dir)) throw fail('EBUSY', 'this folder is waiting for the version of another device; see dfs conflicts')
+    this.#p.tree.list(dir, cookie, (name, ino, next) => {
+      const other = this.folders.to.listedFor(ino)
+      return other ? take(other.name, other.ino, next) : this.systemFolder.hides(dir, name, ino) || take(name, this.standIns.to.shownFor(ino), next)
+    })
   }
 
   /** Makes a node of any type. `umask` counts unless the directory has a default ACL. */
@@ -261,6 +267,7 @@ export class Posix {
     if (typeof found === 'string') return found
     if (dir && !found.isDir) return 'ENOTDIR'
     if (!dir && found.isDir) return 'EISDIR'
+    if (dir && this.folders.to.listedFor(found.ino)) return 'EBUSY'
     const ready = this.#beforeChange(found, 'shrinks')
     if (ready) return this.#later(ready, name, (copy) => this.unlink(parentIno, copy, dir, facts))
     this.#p.space.takeHistory()
@@ -293,6 +300,7 @@ export class Posix {
     if (noReplace && over) return 'EEXIST'
     if (exchange && !over) return 'ENOENT'
     if (over === inode) return ''
+    if (this.folders.to.listedFor(inode.ino) || (over && this.folders.to.listedFor(over.ino))) return 'EBUSY'
     const ready = this.#beforeChange(inode, whiteout ? 'grows' : 'changes', over ?? this.#p.tree.get(newParentIno))
     if (ready) {
       const to = copyOf(newName)

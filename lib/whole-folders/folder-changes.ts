@@ -1,15 +1,16 @@
-/** Tells which whole folders this device has changed, and which ones an arriving op would change. */
+/** Tells which whole folders a log has changed, and which ones an arriving op would change. */
 import { isTidying } from '../log/facts.js'
 import { S_IFDIR, S_IFMT } from '../log/fields.js'
-import { INO_HIGH, isFactual, type Op } from '../log/ops.js'
+import { INO_HIGH, isFactual, type Op, type RenameOp, type UnlinkOp, type XattrOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
-import { isConflictName } from '../tree/conflict-name.js'
+import { isConflictName, plainName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { folderName } from '../tree/tree-units.js'
-import { isPutAside, kindOf, type WholeFolders } from '../tree/whole-folders.js'
-import { REFTABLES } from '../tree/whole-folder-kinds.js'
+import { isPutAside, isUndecided, kindOf, noteWrittenBy, type WholeFolders } from '../tree/whole-folders.js'
+import { isMarker, REFTABLES, wholeFolderKind } from '../tree/whole-folder-kinds.js'
 import { MinorFiles } from '../tree/minor-files.js'
+import { recentOp } from './version-edits.js'
 
 /** The inodes in or at which an op changes what programs read. dfs tidies up conflict copies by itself. */
 function placesOf(tree: Tree, op: Op): number[] {
@@ -27,6 +28,10 @@ function isMinor(tree: Tree, minor: MinorFiles, op: Op, here = (ino: number): nu
   if (op.type === 'content') return minor.roleOf(tree.get(op.ino)) !== undefined
   if (op.type === 'rename' && !minor.roleAt(here(op.newParent), op.newName)) return false
   return 'parent' in op && minor.roleAt(here(op.parent), op.name) !== undefined
+}
+
+function isForVersion(op: RenameOp): boolean {
+  return op.facts?.reason === 'folder-version'
 }
 
 /** Use it only while the tree does not change. */
@@ -49,11 +54,13 @@ export class ArrivingChanges {
     const places = placesOf(tree, op).map(here)
     if (op.type === 'create' && (op.mode & S_IFMT) === S_IFDIR) {
       const parent = tree.get(places[0] ?? 0)
-      const namesake = parent?.isDir && tree.lookup(parent, op.name)
+      const there = parent?.isDir ? tree.rows.named(parent.ino, tree.keyOf(parent.ino, op.name)!) : undefined
+      // A folder that was moved to its name, as a version is, is not united with another.
+      const namesake = there && there.op >= 0 && there.ino
       if (namesake) this.#namesakes.set(op.ino, namesake)
       if (namesake) places.push(namesake)
-    } else if (op.type === 'rename' && (isConflictName(op.name) || isPutAside(op.newName))) {
-      // A resolution puts the folder aside, and may go on to delete it.
+    } else if (op.type === 'rename' && (isConflictName(op.name) || isPutAside(op.newName) || isForVersion(op))) {
+      // A save or a resolution puts the folder aside, and may go on to delete it.
       const moved = tree.get(op.ino)
       if (moved?.isDir && !folderName(tree, moved).equals(op.newName)) places.push(op.ino)
     }
@@ -61,6 +68,22 @@ export class ArrivingChanges {
       (ino) => this.folders.around(ino) ?? this.folders.around(this.#successorOf(ino)) ?? [],
     )
     return folders.length > 0 && isMinor(tree, this.#minor, op, here) ? [] : folders
+  }
+
+  /** The removed folders that an op may bring back. */
+  removedFoldersOf(op: Op): number[] {
+    const { tree } = this
+    const found = new Set<number>()
+    for (const place of op.type === 'unlink' ? [] : [...placesOf(tree, op), op.type === 'rename' ? op.ino : 0]) {
+      for (let at = tree.get(place); at?.nlink === 0 && !found.has(at.ino);) {
+        found.add(at.ino)
+        at = tree.get(tree.rows.orphan(at.ino)?.parent ?? 0)
+      }
+    }
+    const isChange = found.size > 0 && !(isFactual(op) && isTidying(op))
+    // After a mere move, the review brings the contents back (lib/offline-work/emptied-folders.ts).
+    if (op.type === 'rename' && !isForVersion(op)) found.delete(op.ino)
+    return isChange ? [...found].filter((ino) => tree.get(ino)!.isDir) : []
   }
 
   /** For an inode in a removed folder, the folder that has taken its place. A merge would unite the two. */
@@ -72,14 +95,18 @@ export class ArrivingChanges {
       seen.add(at.ino)
       grave = tree.rows.orphan(at.ino)
     }
-    return (grave && tree.rows.named(grave.parent, grave.key)?.ino) ?? 0
+    const there = grave && tree.get(tree.rows.named(grave.parent, grave.key)?.ino ?? 0)
+    // A version has only just taken the place of that folder.
+    return there && !isUndecided(tree, there) ? there.ino : 0
   }
 }
 
-/** The changes in one log of this device. Its ops are read only when they turn out to be concurrent with others. */
-export class OwnChanges {
-  /** The counter of the last op that has changed each folder, among those from `#from` to before `#to`. */
+/** The changes in one log. Its ops are read only when they turn out to be concurrent with others. */
+export class LogChanges {
+  /** The counter of the last op that has changed or deleted each folder, among those from `#from` to before `#to`. */
   readonly #last = new Map<number, number>()
+  /** By folder, the removed entries by which a whole folder is recognized. */
+  readonly #removedMarkers = new Map<number, string[]>()
   #from = 0
   #to = 0
 
@@ -88,24 +115,44 @@ export class OwnChanges {
     readonly inc: number,
   ) {}
 
-  /** Whether an op from the counter `from` on has changed the folder. dfs's own tidying is no change. */
-  hasChanged(folder: Inode, from: number, folders: WholeFolders): boolean {
+  /** Whether an op from the counter `from` on has changed or deleted a whole folder. dfs's own tidying is no change. */
+  hasChanged(folder: number, from: number, folders: WholeFolders): boolean {
     if (from < this.#from || from > this.#to) {
       this.#last.clear()
+      this.#removedMarkers.clear()
       this.#from = this.#to = from
     }
-    const { tree, applier } = this.replica
-    const [order, minor] = [applier.order.to, new MinorFiles(tree)]
-    for (; ; this.#to++) {
-      const id = this.inc * INO_HIGH + this.#to
-      const op = order.unsettled.opOf(id) ?? order.openOp(id)
-      if (!op) break
+    const { tree } = this.replica
+    const minor = new MinorFiles(tree)
+    for (let op; (op = recentOp(this.replica, this.inc * INO_HIGH + this.#to)); this.#to++) {
+      if (this.#deletesWholeFolder(op)) this.#last.set(op.ino, this.#to)
       // Choosing a version counts as a change, so that the opposite choice on another device cannot delete it.
-      const places = op.type === 'rename' && isConflictName(op.name) ? [op.ino] : placesOf(tree, op)
+      const places = isChoice(op) ? [op.ino] : placesOf(tree, op)
       const changed = places.flatMap((ino) => folders.around(ino) ?? [])
       if (changed.length === 0 || isMinor(tree, minor, op)) continue
       for (const { ino } of changed) this.#last.set(ino, this.#to)
     }
-    return (this.#last.get(folder.ino) ?? -1) >= from
+    return (this.#last.get(folder) ?? -1) >= from
   }
+
+  #deletesWholeFolder(op: Op): op is UnlinkOp {
+    if (op.type !== 'unlink' || isTidying(op)) return false
+    const name = op.name.toString('latin1')
+    if (isMarker(name)) this.#removedMarkers.getOrInsert(op.parent, []).push(name)
+    const markers = this.#removedMarkers.get(op.ino)
+    return (
+      markers !== undefined &&
+      wholeFolderKind(
+        () => name,
+        (entry) => markers.includes(entry),
+      ) !== undefined
+    )
+  }
+}
+
+/** A resolution marks the version that it keeps. A user may also rename one by hand. */
+function isChoice(op: Op): op is RenameOp | XattrOp {
+  return (
+    noteWrittenBy(op)?.isChosen === true || (op.type === 'rename' && isConflictName(op.name) && plainName(op.name).equals(op.newName))
+  )
 }

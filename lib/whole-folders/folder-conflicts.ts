@@ -9,15 +9,19 @@ import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { extentsOf, filesBelow } from '../tree/walk.js'
 import { MARKED_FOLDER, type WholeFolderKind } from '../tree/whole-folder-kinds.js'
 import { folderName } from '../tree/tree-units.js'
-import { folderWithId, isPutAside, kindOf, versionNoteOf } from '../tree/whole-folders.js'
+import { folderWithId, isPutAside, isUndecided, kindOf, versionNoteOf } from '../tree/whole-folders.js'
 import { sideOf, type ConflictParts } from '../vfs/conflicts.js'
 import { FolderList } from '../vfs/folder-list.js'
 import { beside } from '../vfs/path-api.js'
 import { inodeBelow } from '../git/directories.js'
+import type { ClosedMixtures } from './closed-mixtures.js'
+import type { FolderViews } from './folder-views.js'
 
 export interface FolderConflictsHost extends ConflictParts, FormerAvailabilityHost {
   readonly replica: Replica
   readonly versions: FolderList
+  readonly closedMixtures: ClosedMixtures
+  readonly folderViews: FolderViews
 }
 
 export interface Version {
@@ -32,6 +36,8 @@ export interface FolderConflict {
   folder: Inode | undefined
   /** Whether that folder has changes of several devices. Otherwise it is the last of the `versions`. */
   isMixed: boolean
+  /** The folders with the changes of several devices that the versions have displaced. */
+  mixtures: Inode[]
   versions: Version[]
   /** The names of the devices whose versions have not arrived. */
   missing: string[]
@@ -53,61 +59,93 @@ export function savedVersions(replica: Replica): FolderList {
 
 /** All versions count as complete until `checkContents`. */
 export function folderConflicts(host: FolderConflictsHost): FolderConflict[] {
-  const { tree, versions } = host
+  const { tree, versions, closedMixtures } = host
   const byPath = new Map<string, Version[]>()
+  const copiesAt = (path: Buffer): Version[] => byPath.getOrInsert(path.toString('latin1'), [])
   for (const inode of versions.folders) {
     const [name, note] = [folderName(tree, inode), versionNoteOf(tree, inode)]
-    const side = note && isConflictName(name) && sideOf(host, inode)
-    if (!side) continue
-    const mixture = mixtureOf(host, inode)
-    const path = ((mixture && sideOf(host, mixture)?.path) ?? beside(side.path, plainName(name))).toString('latin1')
-    byPath.set(path, [
-      ...(byPath.get(path) ?? []),
-      { inode, side: { ...side, mtimeMs: note.savedMs, isComplete: true } },
-    ])
+    const isBeside = isConflictName(name)
+    const version = note && (isBeside || isUndecided(tree, inode)) && versionOf(host, inode)
+    if (!version) continue
+    const mixture = isBeside ? mixtureAtPath(host, inode) : undefined
+    const copies = copiesAt((mixture && sideOf(host, mixture)?.path) ?? beside(version.side.path, plainName(name)))
+    if (isBeside) copies.push(version)
   }
-  return [...byPath].map(([path, copies]) => conflictOf(host, Buffer.from(path, 'latin1'), copies))
+  for (const { folder } of closedMixtures.list()) {
+    const side = sideOf(host, folder)
+    if (side) copiesAt(side.path)
+  }
+  return [...byPath]
+    .map(([path, copies]) => conflictOf(host, Buffer.from(path, 'latin1'), copies))
+    .filter(
+      (one) =>
+        one.isMixed ||
+        one.hasUnsaved ||
+        one.missing.length > 0 ||
+        one.versions.some(({ inode }) => inode !== one.folder),
+    )
 }
 
-/** The folder that was merged after this copy was saved. It may have been renamed or moved since. */
-function mixtureOf({ tree, log }: FolderConflictsHost, copy: Inode): Inode | undefined {
-  const folder = folderWithId(tree, log, versionNoteOf(tree, copy)!.mixed)
+/** The folder that this version was copied from, if it is still where it was put aside. */
+export function asideMixtureOf({ tree, log }: Pick<Replica, 'tree' | 'log'>, version: Inode): Inode | undefined {
+  const folder = folderWithId(tree, log, versionNoteOf(tree, version)?.mixed ?? '')
+  return folder?.nlink && isPutAside(folderName(tree, folder)) ? folder : undefined
+}
+
+/** Whether all devices have acknowledged the name of a folder. A device saves its version before it does. */
+export function isNamedForGood({ tree, applier }: Pick<Replica, 'tree' | 'applier'>, { parent, ino }: Inode): boolean {
+  return applier.order.to.unsettled.isFinal(Math.abs(tree.rows.findName(parent, ino)?.op ?? 0))
+}
+
+function versionOf(host: FolderConflictsHost, inode: Inode): Version | undefined {
+  const side = sideOf(host, inode)
+  return side && { inode, side: { ...side, mtimeMs: versionNoteOf(host.tree, inode)!.savedMs, isComplete: true } }
+}
+
+/** Release 1.2 left the mixture at its path. It may have been renamed or moved since. */
+function mixtureAtPath({ tree, log }: FolderConflictsHost, copy: Inode): Inode | undefined {
+  const { mixed, includes } = versionNoteOf(tree, copy)!
+  const folder = includes ? undefined : folderWithId(tree, log, mixed)
   const name = folder?.nlink ? folderName(tree, folder) : undefined
   return name && !isPutAside(name) && !isConflictName(name) ? folder : undefined
 }
 
 function conflictOf(host: FolderConflictsHost, path: Buffer, copies: Version[]): FolderConflict {
-  const { tree, log, replica } = host
-  const [{ inode: first }] = copies.sort((a, b) => a.side.mtimeMs - b.side.mtimeMs)
+  const { tree, replica } = host
   const there = inodeBelow(tree, tree.get(ROOT_INO)!, path.toString('latin1'))
   const folder = there?.isDir ? there : undefined
-  const notes = copies.map(({ inode }) => versionNoteOf(tree, inode)!)
-  const merged = notes.filter(({ mixed }) => folder && folderWithId(tree, log, mixed)?.ino === folder.ino)
-  const absent = [...new Set(merged.map(({ rival }) => rival))]
+  const closed = host.closedMixtures.list().find((one) => one.folder === folder)
+  const merged = copies.filter(({ inode }) => folder && mixtureAtPath(host, inode) === folder)
+  const isMixed = closed !== undefined || merged.length > 0
+  const versions = copies.toSorted((a, b) => a.side.mtimeMs - b.side.mtimeMs)
+  if (folder && !isMixed) {
+    const isThisDevice = !copies.some(({ side }) => side.isThisDevice)
+    const side = { ...sideOf(host, folder)!, device: null, deviceName: '', isThisDevice, isComplete: true }
+    versions.push((isUndecided(tree, folder) && versionOf(host, folder)) || { inode: folder, side })
+  }
+  const undecided = versions
+    .filter((one) => merged.includes(one) || isUndecided(tree, one.inode))
+    .map(({ inode }) => inode)
+  const mixtures = [...new Set(undecided.flatMap((version) => asideMixtureOf(replica, version) ?? []))]
+  const rivals = [...undecided.map((version) => versionNoteOf(tree, version)!.rival), ...(closed?.devices ?? [])]
+  // Once another version has been chosen, the rival's version may have been that one, or have been discarded.
+  const isOpen = closed !== undefined || versions.length === undecided.length
+  const absent = [...new Set(isOpen ? rivals : [])]
     .map((rival) => Buffer.from(rival, 'hex'))
-    .filter((key) => !copies.some(({ side }) => side.device === encodeZ32(key)))
-  // A device saves its version before it acknowledges the other's changes.
-  const { unsettled } = replica.applier.order.to
-  const isOver = copies.every(({ inode }) =>
-    unsettled.isFinal(Math.abs(tree.rows.findName(inode.parent, inode.ino)!.op)),
-  )
+    .filter((key) => !versions.some(({ side }) => side.device === encodeZ32(key)))
+  const isOver = !closed && undecided.every((version) => isNamedForGood(replica, version))
   const missing = absent
     .filter((key) => !isOver && !key.equals(host.device.publicKey))
     .map((key) => replica.members.author(key)?.name ?? 'another device')
-  const versions = [...copies]
-  if (folder && merged.length === 0) {
-    const isThisDevice = !copies.some(({ side }) => side.isThisDevice)
-    const side = { ...sideOf(host, folder)!, device: null, deviceName: '', isThisDevice, isComplete: true }
-    versions.push({ inode: folder, side })
-  }
   return {
-    kind: kindOf(tree, first) ?? MARKED_FOLDER,
+    kind: kindOf(tree, versions.at(0)?.inode ?? folder!) ?? MARKED_FOLDER,
     path,
     folder,
-    isMixed: merged.length > 0,
+    isMixed,
+    mixtures,
     versions,
     missing,
-    hasUnsaved: absent.length > missing.length,
+    hasUnsaved: absent.length > missing.length && (isMixed || mixtures.length > 0),
   }
 }
 
@@ -126,9 +164,16 @@ export async function checkContents(host: FolderConflictsHost, { versions }: Fol
   }
 }
 
+/** The paths are those under which programs on this device find the folders. */
 export function described(host: FolderConflictsHost, conflict: FolderConflict): Conflict {
-  const { kind, folder, isMixed, versions, missing } = conflict
-  const sides = versions.map(({ side }) => side)
-  const plain = (folder && sideOf(host, folder)) ?? null
-  return { aside: sides[0], plain, folder: { kind: kind.title, isMixed, versions: sides, missing } }
+  const { kind, path, folder, isMixed, versions, missing } = conflict
+  const shown = versions.map(({ inode, side }) => {
+    const name = host.folderViews.listedFor(inode.ino)?.name
+    return { inode, side: name ? { ...side, path: beside(side.path, name) } : side }
+  })
+  const atPath = shown.find(({ side }) => side.path.equals(path))
+  const sides = [...shown.filter((one) => one !== atPath), ...(atPath ? [atPath] : [])].map(({ side }) => side)
+  const inUse = atPath?.inode ?? folder
+  const plain = (inUse && sideOf(host, inUse, path)) ?? null
+  return { aside: sides.at(0) ?? plain!, plain, folder: { kind: kind.title, isMixed, versions: sides, missing } }
 }

@@ -6,6 +6,7 @@ import { isConflictName, plainName } from '../tree/conflict-name.js'
 import { INO_HIGH, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { entriesOf } from '../tree/walk.js'
+import { versionNoteOf } from '../tree/whole-folders.js'
 import { MinorFiles } from '../tree/minor-files.js'
 
 /** A conflict branch, or a reflog that is named like one (`conflictRef`). */
@@ -15,16 +16,21 @@ const logOf = (id: number): number => Math.floor(id / INO_HIGH)
 
 /**
  * Whether the mixture has a name or contents that the saved versions do not account for. A version accounts for what it
- * has at the same path, and for all that its log did before the copying began. Caches and locks do not count, and
+ * has at the same path, and for all ops that its device had applied. Caches and locks do not count, and
  * neither does what dfs may have made in a git directory.
  */
 export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonly Inode[]): Promise<boolean> {
   const nameOp = (dir: number, name: Buffer): number => Math.abs(tree.rows.named(dir, tree.keyOf(dir, name)!)?.op ?? 0)
-  const starts = versions.flatMap(({ ino }) => {
-    const ops = [...entriesOf(tree, ino)].map(({ name }) => nameOp(ino, name)).filter((op) => logOf(op) === logOf(ino))
-    return ops.length > 0 ? ops.reduce((a, b) => Math.min(a, b)) : []
+  const notes = versions.map((version) => versionNoteOf(tree, version)?.includes ?? {})
+  // The notes of release 1.2 do not say what a version includes.
+  const starts = versions.flatMap((version) => {
+    const ops = [...entriesOf(tree, version.ino)].map(({ name }) => nameOp(version.ino, name))
+    const own = versionNoteOf(tree, version)?.includes ? [] : ops.filter((op) => logOf(op) === logOf(version.ino))
+    return own.length > 0 ? own.reduce((a, b) => Math.min(a, b)) : []
   })
-  const isSaved = (op: number): boolean => starts.some((start) => logOf(op) === logOf(start) && op < start)
+  const isSaved = (op: number): boolean =>
+    notes.some((includes) => op % INO_HIGH < includes[tree.logIdOf(op).toString('hex')]) ||
+    starts.some((start) => logOf(op) === logOf(start) && op < start)
   const [minor, pause] = [new MinorFiles(tree), slicer()]
   const folders = [{ dir: mixture.ino, copies: versions.map(({ ino }) => ino) }]
   for (const { dir, copies } of folders) {

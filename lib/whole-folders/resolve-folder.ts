@@ -6,16 +6,24 @@ import type { Keep } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
 import { listOf } from '../status/wording.js'
-import { conflictName, markedName } from '../tree/conflict-name.js'
+import { conflictName, isConflictName, markedName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
+import { folderName } from '../tree/tree-units.js'
 import { REFTABLES } from '../tree/whole-folder-kinds.js'
-import { MIXED_MARK, REPLACED_MARK, versionNoteOp } from '../tree/whole-folders.js'
+import { isUndecided, MIXED_MARK, REPLACED_MARK, versionNoteOf, versionNoteOp } from '../tree/whole-folders.js'
+import type { Eventual, Place, TreeWriter } from '../tree/writer/tree-writer.js'
+import { pathOf } from '../vfs/conflicts.js'
+import { error } from '../vfs/paths.js'
+import { posixWriter } from '../vfs/posix-writer.js'
+import type { Posix } from '../vfs/posix.js'
 import { beside, text, type PathApi } from '../vfs/path-api.js'
 import type { FolderConflict, FolderConflictsHost, Version } from './folder-conflicts.js'
 import { hasLaterWork } from './later-work.js'
+import { placeOf } from './version-edits.js'
 
 export interface ResolveFolderHost extends FolderConflictsHost {
   readonly paths: PathApi
+  readonly posix: Posix
   readonly files: Pick<Files, 'openForWriting'>
 }
 
@@ -30,58 +38,54 @@ export async function resolveFolder(
   named: Buffer,
   keep: Keep,
 ): Promise<Buffer[]> {
-  if (keep === 'current') return keepCurrent(host, conflict)
-  const { paths, tree } = host
-  const { path, folder, versions, kind } = conflict
-  const chosen = keep === 'both' ? firstOfAll(conflict) : choose(conflict, named, keep)
-  for (const { side } of keep === 'both' ? versions : [chosen])
+  const { path, folder, versions, kind, isMixed } = conflict
+  if (keep === 'current' && !folder)
+    throw fail('ENOENT', `${text(path)} no longer exists; keep one of its saved versions instead`)
+  const chosen = choice(conflict, named, keep)
+  for (const { side } of keep === 'both' ? versions : chosen && keep !== 'current' ? [chosen] : [])
     if (!side.isComplete)
       throw fail(
         'EBUSY',
         `the contents of ${text(side.path)} have not arrived completely; connect to a device that has them, and try again`,
       )
-  refuseInUse(host, conflict)
+  const stays = chosen === undefined || chosen.inode.ino === folder?.ino
+  const others = versions.filter((version) => version !== chosen)
+  refuseInUse(host, path, [
+    ...(stays ? others : versions).map(({ inode }) => inode),
+    ...(stays || !folder ? [] : [folder]),
+  ])
   // Git deletes the commits that no branch leads to, so the other branches stay in the list until the user has fetched them.
   const staysListed = kind === REFTABLES && keep !== 'both'
-  if (staysListed && chosen.inode.ino === folder?.ino)
-    throw fail('EBUSY', `${text(path)} is that version already. ${FETCH_BRANCHES}`)
   const aside = new Aside(host, conflict)
   const [left, unwanted] = [[path], [] as Buffer[]]
-  if (conflict.isMixed) {
+  const mixtures = [...conflict.mixtures]
+  if (isMixed) host.closedMixtures.open(folder!)
+  if (isMixed && chosen) {
     // Once it is out of the way, no program can add to it by its path.
-    const mixture = await aside.put(path, MIXED_MARK)
-    const isChanged = await hasLaterWork(
-      tree,
-      folder!,
-      versions.map(({ inode }) => inode),
-    )
-    if (isChanged && staysListed) left.push(await aside.list(mixture, folder!))
-    else (isChanged || (keep === 'both' && conflict.hasUnsaved) ? left : unwanted).push(mixture)
+    await aside.put(folder!, MIXED_MARK)
+    mixtures.push(folder!)
   }
-  for (const { inode, side } of versions.filter((version) => version !== chosen)) {
-    if (staysListed) left.push(side.path.equals(path) ? await aside.list(path, inode) : side.path)
-    else (keep === 'both' ? left : unwanted).push(await aside.put(side.path, side.deviceName || REPLACED_MARK))
+  for (const mixture of mixtures) {
+    const saved = versions.map(({ inode }) => inode)
+    const isChanged = await hasLaterWork(host.tree, mixture, saved)
+    const place = pathOf(host.tree, mixture)
+    if (!place || mixture.nlink === 0) continue
+    if (isChanged && staysListed) left.push(await aside.list(mixture))
+    else (isChanged || (keep === 'both' && conflict.hasUnsaved) ? left : unwanted).push(place)
   }
-  if (!chosen.side.path.equals(path)) await paths.rename(chosen.side.path, path)
+  for (const { inode, side } of others) {
+    if (!staysListed) (keep === 'both' ? left : unwanted).push(await aside.put(inode, side.deviceName || REPLACED_MARK))
+    else left.push(await aside.list(inode, side.deviceName))
+  }
+  if (chosen) await aside.choose(chosen.inode)
   return [...left, ...(await discard(host, unwanted))]
 }
 
-/** Leaves the folder as it is, so its program may keep running, and discards the saved versions. */
-async function keepCurrent(host: ResolveFolderHost, conflict: FolderConflict): Promise<Buffer[]> {
-  const { path, folder, kind } = conflict
-  if (!folder) throw fail('ENOENT', `${text(path)} no longer exists; keep one of its saved versions instead`)
-  const versions = conflict.versions.filter(({ inode }) => inode.ino !== folder.ino)
-  if (kind === REFTABLES) {
-    if (!conflict.isMixed) throw fail('EBUSY', `${text(path)} is that version already. ${FETCH_BRANCHES}`)
-    // The folder no longer counts as mixed, and the versions stay listed until their branches have been fetched.
-    for (const { inode } of versions) await host.replica.engine.submit(versionNoteOp(inode.ino, host.replica.clock))
-    return [path, ...versions.map(({ side }) => side.path)]
-  }
-  refuseInUse(host, { ...conflict, folder: undefined, versions })
-  const aside = new Aside(host, conflict)
-  const unwanted: Buffer[] = []
-  for (const { side } of versions) unwanted.push(await aside.put(side.path, side.deviceName || REPLACED_MARK))
-  return [path, ...(await discard(host, unwanted))]
+/** The version to put at the path. Undefined if a mixture is to stay there. */
+function choice(conflict: FolderConflict, named: Buffer, keep: Keep): Version | undefined {
+  if (keep === 'current') return conflict.versions.find(({ side }) => side.path.equals(conflict.path))
+  if (conflict.versions.length === 0) refuseMissing(conflict.path, conflict.missing)
+  return keep === 'both' ? firstOfAll(conflict) : choose(conflict, named, keep)
 }
 
 /** Moves folders to the trash, if there is one. Returns those that stay. */
@@ -90,9 +94,6 @@ async function discard({ paths, replica }: ResolveFolderHost, unwanted: Buffer[]
   for (const one of unwanted) if (replica.settings.retentionMs === 0 || !(await remove(paths, one))) left.push(one)
   return left
 }
-
-const FETCH_BRANCHES =
-  'Fetch the branches of the other one as the manual describes under "Reftables", and then delete its folder'
 
 function choose({ path, versions, missing }: FolderConflict, named: Buffer, keep: 'mine' | 'theirs'): Version {
   const fitting = versions.filter(({ side }) => side.isThisDevice === (keep === 'mine'))
@@ -110,8 +111,10 @@ function choose({ path, versions, missing }: FolderConflict, named: Buffer, keep
 /** The version that gets the plain name if all are kept. */
 function firstOfAll({ path, versions, missing }: FolderConflict): Version {
   refuseMissing(path, missing)
+  const atPath = versions.find(({ side }) => side.path.equals(path))
+  // The version of a device that returned by a resync has never had the path.
   return (
-    versions.find(({ side }) => side.path.equals(path)) ?? versions.find(({ side }) => side.isThisDevice) ?? versions[0]
+    (atPath?.side.device === null ? atPath : versions.find(({ side }) => side.isThisDevice)) ?? atPath ?? versions[0]
   )
 }
 
@@ -123,50 +126,71 @@ function refuseMissing(path: Buffer, missing: readonly string[]): void {
   )
 }
 
-function refuseInUse({ tree, files }: ResolveFolderHost, { path, folder, versions }: FolderConflict): void {
-  const tops = [folder ?? [], versions.map(({ inode }) => inode)].flat()
-  for (const { inode } of files.openForWriting()) {
+/** A version that is only shown at the path counts as used even if its program only reads. */
+function refuseInUse({ tree, files, folderViews }: ResolveFolderHost, path: Buffer, tops: readonly Inode[]): void {
+  folderViews.update()
+  const isInside = ({ inode }: { inode: Inode }): boolean => {
     const parent = inode.nlink > 0 && tree.get(inode.parent)
-    if (parent && tops.some((top) => tree.isWithin(parent, tree.get(top.ino) ?? top)))
-      throw fail('EBUSY', `a program is using ${text(path)}; close it, and try again`)
+    return Boolean(parent && tops.some((top) => tree.isWithin(parent, tree.get(top.ino) ?? top)))
   }
+  if (tops.some(({ ino }) => folderViews.listedFor(ino)) || [...files.openForWriting()].some(isInside))
+    throw fail('EBUSY', `a program is using ${text(path)}; close it, and try again`)
 }
 
-/** Gives folders free names beside the one in conflict. */
+/** Moves folders to the path that is in conflict, or to free names beside it. */
 class Aside {
-  readonly #name: Buffer
+  readonly #place: Place
+  readonly #writer: TreeWriter<Eventual>
 
   constructor(
     private readonly host: ResolveFolderHost,
     private readonly conflict: FolderConflict,
   ) {
-    this.#name = conflict.path.subarray(conflict.path.lastIndexOf('/') + 1)
+    const { path, folder, versions } = conflict
+    this.#place = { parent: (folder ?? versions[0].inode).parent, name: path.subarray(path.lastIndexOf('/') + 1) }
+    this.#writer = posixWriter({ ...host, clock: host.replica.clock }, 'folder-version')
   }
 
-  put(from: Buffer, mark: string): Promise<Buffer> {
-    return this.#move(
-      from,
-      markedName(this.#name, Buffer.from(mark.replace(/[/\0()]/g, '-')).toString('latin1'), this.#isTaken),
-    )
-  }
-
-  /** Turns the folder itself into a saved version. */
-  async list(from: Buffer, { ino }: Inode): Promise<Buffer> {
-    const { clock, engine } = this.host.replica
-    const to = await this.#move(from, conflictName(this.#name, REPLACED_MARK, clock.now().sec, this.#isTaken))
-    await engine.submit(versionNoteOp(ino, clock))
+  async put(folder: Inode, mark: string): Promise<Buffer> {
+    const { tree, replica } = this.host
+    const safe = Buffer.from(mark.replace(/[/\0()]/g, '-')).toString('latin1')
+    const to = await this.#move(folder, markedName(this.#place.name, safe, this.#isTaken))
+    if (isUndecided(tree, folder)) await replica.engine.submit(versionNoteOp(folder.ino, replica.clock))
     return to
+  }
+
+  /** Makes the folder a saved version that does not wait for any other. */
+  async list(folder: Inode, device = ''): Promise<Buffer> {
+    const { tree, replica } = this.host
+    const [name, sec] = [folderName(tree, folder), replica.clock.now().sec]
+    const free = isConflictName(name)
+      ? name
+      : conflictName(this.#place.name, device || REPLACED_MARK, sec, this.#isTaken)
+    const to = await this.#move(folder, free)
+    await replica.engine.submit(versionNoteOp(folder.ino, replica.clock))
+    return to
+  }
+
+  async choose(version: Inode): Promise<void> {
+    const { tree, replica } = this.host
+    await this.#move(version, this.#place.name)
+    const note = { ...versionNoteOf(tree, version), isChosen: true }
+    await replica.engine.submit(versionNoteOp(version.ino, replica.clock, note))
   }
 
   readonly #isTaken = (name: Buffer): boolean => {
-    const parent = this.host.tree.get((this.conflict.folder ?? this.conflict.versions[0].inode).parent)
+    const parent = this.host.tree.get(this.#place.parent)
     return parent !== undefined && this.host.tree.lookup(parent, name) !== 0
   }
 
-  async #move(from: Buffer, name: Buffer): Promise<Buffer> {
-    const to = beside(this.conflict.path, name)
-    await this.host.paths.rename(from, to, { noReplace: true })
-    return to
+  async #move(folder: Inode, name: Buffer): Promise<Buffer> {
+    const { tree } = this.host
+    const [from, to] = [placeOf(tree, tree.get(folder.ino) ?? folder), { parent: this.#place.parent, name }]
+    const path = beside(this.conflict.path, name)
+    const outcome =
+      from.parent === to.parent && from.name.equals(name) ? '' : await this.#writer.move(folder.ino, from, to, [])
+    if (outcome !== '') throw error(outcome, path)
+    return path
   }
 }
 
@@ -175,8 +199,8 @@ async function remove(paths: PathApi, path: Buffer): Promise<boolean> {
   try {
     await paths.rm(path, { recursive: true, force: true })
     return true
-  } catch (error) {
-    if (isDfsError(error, 'ENOTEMPTY') || isDfsError(error, 'EBUSY')) return false
-    throw error
+  } catch (cause) {
+    if (isDfsError(cause, 'ENOTEMPTY') || isDfsError(cause, 'EBUSY')) return false
+    throw cause
   }
 }

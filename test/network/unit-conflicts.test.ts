@@ -33,17 +33,17 @@ for (const work of LAPTOP_WORK.slice(0, IS_LONG ? undefined : 1)) {
       conflicts.map(({ folder }) => folder?.versions.length),
       [2],
     )
-    const theirs = conflicts[0].folder!.versions.find(({ isThisDevice }) => !isThisDevice)!
-    const [version, copy] = [theirs.path.toString(), '.git/refs/heads/old (conflict, lap, 2026-01-01)']
+    const { aside } = conflicts[0]
+    const [version, copy] = [aside.path.toString(), '.git/refs/heads/old (conflict, lap, 2026-01-01)']
+    const [own, other] = aside.isThisDevice ? before : before.toReversed()
+    t.alike(await driveFiles(desk.drive, '/p'), other)
     await desk.drive.fs.writeFile(`${version}/${copy}`, 'a'.repeat(40))
     await devices.settle()
     for (const { drive } of devices.all) await drive.afterMerge.flush()
     await devices.settle()
-    t.alike(await driveFiles(desk.drive, version), { ...before[1], [copy]: 'a'.repeat(40) }, 'it is not tidied')
-    // After a git gc, whether dfs brings an object back depends on the timing.
-    await desk.sh('cd p; echo unreferenced | git hash-object -w --stdin')
-    t.alike((await desk.drive.resolveConflict('/p', 'mine')).map(String), ['/p'], 'the mixture has no later work')
-    t.alike(await driveFiles(desk.drive, '/p'), before[0])
+    t.alike(await driveFiles(desk.drive, version), { ...own, [copy]: 'a'.repeat(40) }, 'it is not tidied')
+    t.alike((await desk.drive.resolveConflict('/p', 'current')).map(String), ['/p'], 'the mixture has no later work')
+    t.alike(await driveFiles(desk.drive, '/p'), other)
   })
 }
 

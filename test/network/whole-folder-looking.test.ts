@@ -44,8 +44,12 @@ async function repository(t: Assert, { isInside = false } = {}): Promise<Group> 
 }
 
 async function savedVersion(drive: Drive): Promise<string> {
-  const { versions } = (await until('it has saved', async () => (await drive.conflicts())[0])).folder!
-  return (await until('it is listed', () => versions.find(({ isThisDevice }) => isThisDevice))).path.toString()
+  // Until both have arrived, the path may pass from one to the other.
+  const versions = await until('both have saved', async () => {
+    const { versions } = (await drive.conflicts())[0].folder!
+    return versions.length === 2 && versions
+  })
+  return versions.find(({ isThisDevice }) => isThisDevice)!.path.toString()
 }
 
 test('only a refreshed dirstate gives way', async (t) => {

@@ -1,5 +1,6 @@
 /** Each device's version of a whole folder stays available (docs/reference/git.md#whole-folders). */
 import test, { type Assert } from 'brittle'
+import { deepStrictEqual } from 'node:assert'
 import { dirname } from 'node:path'
 import { conditionsOf } from '../../lib/alerts/conditions.js'
 import type { Drive } from '../../lib/drive.js'
@@ -40,6 +41,29 @@ function hasVersions(drives: Drive[]): Promise<unknown> {
   })
 }
 
+/** Returns the mark of the version that all drives have at the path. */
+async function markAtPath(drives: Drive[], path = '/db'): Promise<string> {
+  const found = await Promise.all(drives.map((drive) => driveFiles(drive, path)))
+  const mark = found[0].CURRENT
+  deepStrictEqual(found, Array(drives.length).fill(version(mark)))
+  return mark
+}
+
+/** Lets the drives acknowledge each other's changes, and do the work that waits for that. */
+async function finalize(group: Group): Promise<void> {
+  for (const { replica } of group.drives) replica.acknowledge()
+  await group.settled()
+  for (const { replica, afterMerge } of group.drives) await replica.finalize().then(() => afterMerge.flush())
+  await group.settled()
+}
+
+function mixtureHasGone(group: Group): Promise<unknown> {
+  return until('the mixture has gone', async () => {
+    await finalize(group)
+    return !(await names(group.drives[0])).includes('db (mixed)')
+  })
+}
+
 async function inConflict(t: Assert, { retention = 'auto', devices = ['anna', 'bert'] } = {}) {
   const group = await Group.of(t, devices)
   await prepare(group.drives[0], retention)
@@ -53,11 +77,12 @@ test('there is one conflict, which a third device can resolve', async (t) => {
   const c = group.drives[2]
   const status = await c.status()
   t.is(status.conflicts, 1)
-  t.ok(JSON.stringify(status.verdict).includes('Do not use /db'))
+  t.ok('ab'.includes(await markAtPath(group.drives)))
+  t.ok(JSON.stringify(status.verdict).includes('1 folder has a second version'))
   t.absent(JSON.stringify(conditionsOf(status, [], Date.now())).includes('/db'), 'alerts name no files')
   t.is(await errnoOf(c.resolveConflict('/db', 'mine')), 'ENOENT')
-  t.is(await errnoOf(c.resolveConflict('/db', 'theirs')), 'EEXIST')
-  await c.resolveConflict('/', 'mine')
+  t.is(await errnoOf(c.resolveConflict('/', 'mine')), 'ENOENT')
+  await mixtureHasGone(group)
   const [{ folder }] = await c.conflicts()
   await c.resolveConflict(folder!.versions.find(({ deviceName }) => deviceName === 'bert')!.path, 'theirs')
   await group.settled()
@@ -68,7 +93,10 @@ test('there is one conflict, which a third device can resolve', async (t) => {
 
 test('without a history, nothing is deleted', async (t) => {
   const { a } = await inConflict(t, { retention: '0' })
-  const file = await a.open('/db/log', 'r+')
+  const file = await a.open(
+    `${(await a.conflicts())[0].folder!.versions.find((one) => !one.isThisDevice)!.path.toString()}/log`,
+    'r+',
+  )
   t.is(await errnoOf(a.resolveConflict('/db', 'mine')), 'EBUSY')
   await file.close()
   await a.resolveConflict('/db', 'mine')
@@ -79,15 +107,17 @@ test('without a history, nothing is deleted', async (t) => {
 test('a mixture stays only if it has later work', async (t) => {
   const later: Record<string, (drive: Drive) => Promise<unknown>> = {
     nothing: async () => {},
-    'a new file': ({ fs }) => fs.writeFile('/db/tables/new', 'later'),
-    'a write': ({ fs }) => fs.writeFile('/db/tables/a', 'A'),
-    'a rename': ({ fs }) => fs.rename('/db/tables/a', '/db/tables/c'),
+    'a new file': ({ fs }) => fs.writeFile('/db (mixed)/tables/new', 'later'),
+    'a write': ({ fs }) => fs.writeFile('/db (mixed)/tables/a', 'A'),
+    'a rename': ({ fs }) => fs.rename('/db (mixed)/tables/a', '/db (mixed)/tables/c'),
   }
   for (const [what, change] of Object.entries(later).slice(0, IS_LONG ? undefined : 2)) {
-    const { group, a, b } = await inConflict(t)
+    const { group, a, b } = await inConflict(t, { retention: '0' })
     await change(b)
     await group.settled()
-    const mixture = await driveFiles(a, '/db')
+    const mixture = await driveFiles(a, '/db (mixed)')
+    await a.setConfig('retention', 'auto')
+    if (what !== 'nothing') await finalize(group)
     const left = (await a.resolveConflict('/db', 'mine')).map(String)
     t.alike(left, what === 'nothing' ? ['/db'] : ['/db', '/db (mixed)'], what)
     if (what !== 'nothing') t.alike(await driveFiles(a, '/db (mixed)'), mixture)
@@ -110,7 +140,7 @@ test('a write that was not flushed when the version was saved is no later work',
   t.is((await b.status()).dirtyBytes, 2)
   await group.connect(a)
   await group.connect(b)
-  await until('Bert has saved his version', async () => (await names(b)).some((name) => name.includes('bert')))
+  await until('Bert has saved his version', async () => (await b.conflicts()).length > 0)
   await log.close()
   await hasVersions(group.drives)
   t.alike((await b.resolveConflict('/db', 'mine')).map(String), ['/db'])
@@ -119,16 +149,17 @@ test('a write that was not flushed when the version was saved is no later work',
 
 test('the folder can be kept as it is now, while its program runs', async (t) => {
   const { group, a, b } = await inConflict(t)
+  const [other, name] = (await markAtPath([a])) === 'a' ? ['b', 'bert'] : ['a', 'anna']
   await a.fs.writeFile('/db/tables/new', 'later')
-  const [mixture, file] = [await driveFiles(a, '/db'), await a.open('/db/LOCK', 'r+')]
+  const [files, file] = [await driveFiles(a, '/db'), await a.open('/db/LOCK', 'r+')]
   t.is(await errnoOf(a.resolveConflict('/', 'current')), 'EINVAL')
   t.alike((await a.resolveConflict('/db', 'current')).map(String), ['/db'])
   await file.close()
   await group.settled()
-  t.alike([await driveFiles(b, '/db'), await names(b)], [mixture, ['db']])
+  t.alike([await driveFiles(b, '/db'), await names(b)], [files, ['db']])
   t.absent((await b.conflicts()).some(({ folder }) => folder))
-  await a.undelete('/db (bert)')
-  t.alike(await driveFiles(a, '/db (bert)'), version('b'))
+  await a.undelete(`/db (${name})`)
+  t.alike(await driveFiles(a, `/db (${name})`), version(other))
 })
 
 for (const keep of ['mine', 'current'] as const) {
@@ -144,8 +175,8 @@ for (const keep of ['mine', 'current'] as const) {
     await a.resolveConflict('/reftable', keep)
     const [{ folder }] = await a.conflicts()
     const listed = await Promise.all(folder!.versions.map(async ({ path }) => (await a.fs.readdir(path)).length))
-    t.alike([folder!.isMixed, listed.sort()], [false, [2, 2, 4]])
-    t.is((await a.fs.readdir('/reftable')).includes('later'), keep === 'current')
+    t.alike([folder!.isMixed, listed.sort()], [false, [2, 3]])
+    t.ok((await a.fs.readdir('/reftable')).includes(keep === 'current' ? 'later' : 'a'))
   })
 }
 
@@ -159,7 +190,7 @@ for (const retention of IS_LONG ? ['auto', '0'] : ['0']) {
     }
     await makeLocal(a, '/db/tables/of-a')
     await makeLocal(b, '/db/of-b')
-    await a.resolveConflict('/db', 'theirs')
+    await a.resolveConflict('/db', (await markAtPath([a])) === 'a' ? 'theirs' : 'mine')
     t.alike(await localPaths(a), ['/db/tables/of-a'])
     await until('it has moved', async () => (await group.settled(), await localPaths(b)).join() === '/db/of-b')
     if (retention !== '0') return
@@ -174,8 +205,48 @@ test('opposite choices on two devices lose neither version', async (t) => {
   const keepMine = (drive: Drive) => drive.resolveConflict('/db', 'mine')
   await group.write(keepMine, keepMine)
   await hasVersions(group.drives)
+  await markAtPath(group.drives)
   await a.resolveConflict('/db', 'both')
   t.alike([await driveFiles(a, '/db'), await driveFiles(a, '/db (bert)')], [version('a'), version('b')])
+})
+
+test('a folder that one device has deleted comes back as the other has it', async (t) => {
+  const remove = (drive: Drive) => drive.fs.rm('/db', { recursive: true })
+  for (const writes of [
+    [work('a'), remove],
+    [remove, work('a')],
+  ]) {
+    const group = await Group.of(t, ['anna', 'bert'])
+    await prepare(group.drives[0])
+    await group.write(...writes)
+    await mixtureHasGone(group)
+    t.alike(await names(group.drives[0]), ['db'])
+    t.alike([await markAtPath(group.drives), await group.drives[0].conflicts()], ['a', []])
+  }
+})
+
+test('a device without a version of its own does not let programs into the mixture', async (t) => {
+  for (const hasDeleted of [false, true]) {
+    const group = await Group.of(t, ['anna', 'bert', 'cleo'])
+    const [a, b, c] = group.drives
+    await prepare(a)
+    await group.apart()
+    await work('b')(b)
+    await (hasDeleted ? a.fs.rm('/db', { recursive: true }) : work('c')(c))
+    // They send their changes, and hear nothing.
+    const gates = [b, c].map(({ inbox }) => ({ inbox, gate: inbox.gate.to }))
+    for (const { gate } of gates) gate.check = () => () => false
+    for (const drive of group.drives) await group.connect(drive)
+    const [{ folder }] = await until('it is listed', async () => (await a.conflicts())[0] && a.conflicts())
+    t.alike([folder!.isMixed, folder!.missing.toSorted()], [true, hasDeleted ? ['bert'] : ['bert', 'cleo']])
+    t.alike([await errnoOf(a.fs.readFile('/db/CURRENT')), await errnoOf(a.fs.readdir('/db'))], ['EBUSY', 'EBUSY'])
+    t.is(await errnoOf(a.resolveConflict('/db', 'theirs')), 'EBUSY')
+    for (const { inbox, gate } of gates) {
+      Reflect.deleteProperty(gate, 'check')
+      inbox.kick()
+    }
+    await until('a version is at the path', async () => (await group.settled(), markAtPath(group.drives)))
+  }
 })
 
 test('changes in turn, changes elsewhere and a drive without the setting cause no copy', async (t) => {
@@ -218,13 +289,14 @@ test('through a storage device, a version survives a choice that was made withou
   await work('b')(b.drive)
   box.peers = [b.address]
   await box.start()
-  await until('the change has arrived', () => b.drive.stat('/db/tables/a'))
+  await until('the change has arrived', () => b.drive.stat('/db (mixed)/tables/a'))
+  t.alike(await driveFiles(b.drive, '/db'), version('b'))
   await b.drive.resolveConflict('/db', 'mine')
   await keepsAll(box, b)
   await b.stop()
   a.peers = [box.address]
   await a.start()
-  await until('the choice has arrived', async () => (await a.drive.conflicts())[0].folder!.isMixed === false)
+  await until('the choice has arrived', async () => (await a.drive.conflicts())[0].folder!.versions.length === 2)
   t.alike(await driveFiles(a.drive, '/db'), version('b'))
   await a.drive.resolveConflict('/db', 'mine')
   t.alike(await driveFiles(a.drive, '/db'), version('a'))
@@ -403,6 +475,7 @@ test('a folder that one device has renamed or made anew still has both versions'
     await prepare(a)
     await group.write(work('a'), change)
     await hasVersions(group.drives)
+    await markAtPath(group.drives, path)
     await a.resolveConflict(path, 'both')
     t.alike([await driveFiles(a, path), await driveFiles(a, `${path} (bert)`)], [version('a'), version('b')])
   }

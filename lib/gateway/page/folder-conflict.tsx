@@ -49,7 +49,9 @@ export function FolderChoice({ conflict: { aside, plain, folder }, session, onCh
       await settle(aside, 'current', `Kept “${name}” as it is.`)
   }
   const titleOf = (side: Side): string =>
-    side.path === plain?.path ? 'The version in use' : authorOf({ ...side, isThisDevice: false })
+    side.device === null
+      ? 'The version in use'
+      : `${authorOf({ ...side, isThisDevice: false })}${side.path === plain?.path ? ' (in use)' : ''}`
   return (
     <article class="conflict" aria-label={name}>
       <ConflictHeader name={name} where={folderTextOf(place)} />

@@ -175,6 +175,8 @@ export interface Meta {
   /** JSON: two lists of lib/vfs/folder-list.ts. */
   git_notable: string
   folder_versions: string
+  /** JSON: the state of lib/whole-folders/closed-mixtures.ts. */
+  mixed_folders: string
   /** JSON: for each log, the last entry that lib/offline-work/ is known to have reviewed. */
   reviewed: string
   /** After a resync, until lib/local/local-folders.ts has read it: the ids of the logs whose inode numbers may have changed their meaning. */

@@ -76,7 +76,7 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
     'settling_to',
     'repack_scanned_ms',
   ),
-  ...all('index', 'git_packs', 'git_notable', 'folder_versions', 'forked_logs', 'reviewed'),
+  ...all('index', 'git_packs', 'git_notable', 'folder_versions', 'mixed_folders', 'forked_logs', 'reviewed'),
   // These refer to inodes, so lib/join/carry-clones.ts translates them.
   ...all('index', 'unsent_writes', 'doubtful_lines'),
 }

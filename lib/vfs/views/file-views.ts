@@ -189,6 +189,15 @@ export class FileViews {
     this.#displaced.released(ino)
   }
 
+  /** Programs that have `from` open, or know its number, go on with its copy `to`. */
+  handOver(from: Inode, to: Inode): void {
+    const { files, posix } = this.#host
+    if (!files.find(from.ino) && ![...posix.holders].some((holds) => holds(from.ino))) return
+    this.#tree.move(from, to)
+    const view = this.#byNode.get(this.nodes.nodeOf(to.ino))
+    if (view) this.#update(view)
+  }
+
   /** A mount no longer knows the inode. */
   forgotten(ino: number): void {
     const { files, posix } = this.#host

@@ -13,6 +13,10 @@ export class NodeNumbers {
     return [...this.#inodes.keys()]
   }
 
+  get isIdentity(): boolean {
+    return this.#inodes.size === 0
+  }
+
   inodeOf(node: number): number {
     return this.#inodes.size === 0 ? node : (this.#inodes.get(node) ?? node)
   }

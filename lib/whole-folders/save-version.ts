@@ -1,0 +1,113 @@
+/**
+ * Puts a copy of a whole folder in the folder's place. If two devices do so, the merge leaves the path to the earlier
+ * copy, and gives the later one a conflict name.
+ */
+import { removeTree } from '../history/snapshots/remove-tree.js'
+import type { RenameOp } from '../log/ops.js'
+import { logOf } from '../replica/concurrency.js'
+import type { Replica } from '../replica/replica.js'
+import { isConflictName, markedName, plainName } from '../tree/conflict-name.js'
+import { foldersFrom } from '../tree/inode-permissions.js'
+import type { Inode } from '../tree/inode.js'
+import { folderId, isPutAside, MIXED_MARK, versionNoteOp } from '../tree/whole-folders.js'
+import type { Place } from '../tree/writer/tree-writer.js'
+import type { Unfinished } from '../vfs/temporary-names.js'
+import type { FileViews } from '../vfs/views/file-views.js'
+import { FolderCopy, must, type EntryFilter } from './folder-copy.js'
+import type { FolderViews } from './folder-views.js'
+import { ownEntries } from './own-entries.js'
+import { placeOf, type VersionEdits, type VersionEditsHost } from './version-edits.js'
+
+/** A note has to fit into an extended attribute. */
+const MAX_NOTED_LOGS = 500
+
+export interface SaveVersionHost extends VersionEditsHost {
+  readonly device: { readonly publicKey: Buffer }
+  readonly unfinished: Unfinished
+  readonly edits: VersionEdits
+  readonly folderViews: FolderViews
+  readonly fileViews: FileViews | undefined
+}
+
+/** Programs that are using the folder go on in the copy. `rival` is the device whose change is waiting. Throws as `VersionEdits.copy`. */
+export async function saveVersion(host: SaveVersionHost, folder: Inode, rival: Buffer): Promise<void> {
+  const { tree, clock, replica, edits } = host
+  const filter = ownEntries(tree, (copy) => isOwnRecent(host, copy))
+  await withCopy(host, folder, filter, (copy, temporary) => {
+    const original = tree.get(folder.ino)
+    if (!original?.nlink) return
+    const place = placeOf(tree, original)
+    const note = { mixed: folderId(tree, original), rival: rival.toString('hex'), includes: appliedOps(replica) }
+    // Neither a crash nor another device may see the path without a folder.
+    replica.journal.together(() =>
+      edits.apply(() => {
+        must(edits.writer.submit(versionNoteOp(copy.ino, clock, note)))
+        putAside(host, original)
+        must(edits.writer.move(copy.ino, temporary, place, []))
+        for (const [from, to] of copy.pairs()) host.fileViews?.handOver(from, to)
+        host.folderViews.passed(original, tree.get(copy.ino)!)
+      }),
+    )
+  })
+}
+
+/** Copies a folder to a temporary name beside it. The copy is removed unless `finish` moves it. */
+export async function withCopy(
+  host: SaveVersionHost,
+  folder: Inode,
+  filter: EntryFilter,
+  finish: (copy: FolderCopy, temporary: Place) => void,
+): Promise<void> {
+  const { tree, edits, unfinished } = host
+  const parent = tree.rows.resolve(folder.parent)
+  const temporary = { parent, name: unfinished.begin(parent) }
+  const isInside = (file: Inode): boolean =>
+    file.nlink > 0 && tree.isWithin(tree.get(file.parent)!, tree.get(folder.ino) ?? file)
+  try {
+    const begin = (): FolderCopy => new FolderCopy(tree, edits.writer, filter, folder, temporary)
+    await edits.copy(begin, isInside, (copy) => finish(copy, temporary))
+  } finally {
+    await removeTree(host, parent, temporary.name, () => edits.isClosed, 'folder-version')
+    if (!edits.isClosed) unfinished.ended(temporary.name)
+    host.posix.watchers.tell(null, (watcher) => watcher.entryChanged(parent, temporary.name))
+  }
+}
+
+/** A user of another device has moved a folder without knowing of its version. The move passes to the version. */
+export function followMove(host: SaveVersionHost, version: Inode, mixture: Inode, op: RenameOp): void {
+  const { tree, edits, replica, clock } = host
+  if (op.facts?.reason || op.exchange || isPutAside(op.name) || !mixture.nlink) return
+  const [from, to] = [placeOf(tree, version), { parent: tree.rows.resolve(op.newParent), name: op.newName }]
+  edits.apply(() => {
+    if (!isPutAside(placeOf(tree, mixture).name)) putAside(host, mixture)
+    if (from.parent !== tree.rows.resolve(op.parent) || !plainName(from.name).equals(op.name)) return
+    const place = isConflictName(from.name) ? 'conflictPlace' : 'freePlace'
+    // The version stays where it is if the other folder has gone.
+    edits.writer.move(
+      version.ino,
+      from,
+      edits.writer[place](to, replica.deviceName, clock.now().sec),
+      foldersFrom(tree, from.parent),
+    )
+  })
+}
+
+function putAside({ tree, edits }: SaveVersionHost, folder: Inode): void {
+  const from = placeOf(tree, folder)
+  const name = markedName(from.name, MIXED_MARK, (one) => tree.lookup(tree.get(from.parent)!, one) !== 0)
+  must(edits.writer.move(folder.ino, from, { parent: from.parent, name }, []))
+}
+
+/** See `VersionNote.includes`. */
+export function appliedOps({ engine, journal, log }: Replica): Record<string, number> {
+  const others = [...engine.has().keys()].filter((inc) => inc !== journal.incarnation).sort((a, b) => a - b)
+  const counters = new Map(others.slice(-MAX_NOTED_LOGS).map((inc) => [inc, engine.nextOp(inc)]))
+  counters.set(journal.incarnation, journal.nextOpCounter)
+  return Object.fromEntries([...counters].map(([inc, next]) => [log.incarnationId(inc).toString('hex'), next]))
+}
+
+function isOwnRecent({ tree, replica, device }: SaveVersionHost, { ino, version }: Inode): boolean {
+  const op = tree.rows.conflicts.get(ino)?.op
+  const isRecent = op !== undefined && !replica.applier.order.to.unsettled.isFinal(op)
+  return isRecent && replica.log.deviceOf(logOf(version || ino)).equals(device.publicKey)
+}
