@@ -61,7 +61,8 @@ test('from a lone device to three, and back to an only copy', async (t) => {
   const { copies, isOnlyHere } = await laptop.json<{ copies: number; isOnlyHere: boolean }>('status', '/new')
   t.alike([copies, isOnlyHere], [1, true], 'also right after the write')
   t.is((await reaches(laptop, 'only-here', '1 file (2.0 KiB) exists only on this device; ')).level, 'danger')
-  t.ok((await desk.ok('status')).startsWith('The daemon has died.'))
+  const dead = await desk.ok('status')
+  t.ok(dead.startsWith('The daemon has died, so programs get errors from the mount.\n'), JSON.stringify(dead))
 })
 
 test('a cached copy counts only while it is the only one, and a write counts at once', async (t) => {
