@@ -9,8 +9,6 @@ import { formatTime } from '../time.js'
 type Options = GlobalOptions & { cache?: string; json?: boolean }
 
 const NO_BACKUP = 'This is not a backup: the back end cannot be read without this store. Keep a second device.'
-const CHECK_COPY =
-  'If you copied the objects there yourself, dfs has compared only their sizes. Run `dfs fsck --data` before you delete the originals.'
 
 export function define(command: Command): void {
   command
@@ -31,7 +29,8 @@ Actions:
   set ADDRESS   choose a back end: s3://BUCKET/PREFIX?endpoint=URL&region=NAME, a folder,
                 plugin:PACKAGE, or disk to move everything back to the local disk. The data moves
                 in the background, and you can keep using the drive
-  move          wait until all data has moved; Ctrl-C only stops the waiting
+  move          wait until all data has moved, and verify the objects that you have copied
+                yourself; Ctrl-C only stops the waiting
   status        show how much data is stored where (the default)
 
 Like the aws command, set reads the access keys, endpoint, certificate authorities and proxy from
@@ -68,9 +67,7 @@ Examples:
           await context.working((onProgress) => drive.moveSegments?.(onProgress) ?? Promise.resolve())
           const address = (await drive.status()).backend?.address
           return context.say(
-            address
-              ? `All data is in ${visible(address)}.\n${CHECK_COPY}\n${NO_BACKUP}`
-              : 'All data is on the local disk.',
+            address ? `All data is in ${visible(address)}.\n${NO_BACKUP}` : 'All data is on the local disk.',
           )
         }
         if (action !== undefined && action !== 'status')

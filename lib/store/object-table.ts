@@ -22,6 +22,8 @@ export interface SegmentObject {
   segment: number
   bytes: number
   state: ObjectState
+  /** A stored object that was found at a new address, and of which only the size has been checked. */
+  isUnverified?: boolean
 }
 export interface KnownBackend {
   id: number
@@ -33,6 +35,8 @@ const SCHEMA = `
 CREATE TABLE IF NOT EXISTS backend(id INTEGER PRIMARY KEY, address TEXT NOT NULL, credentials BLOB NOT NULL);
 CREATE TABLE IF NOT EXISTS object(name TEXT PRIMARY KEY, backend INTEGER NOT NULL, segment INTEGER NOT NULL, bytes INTEGER NOT NULL, state INTEGER NOT NULL) WITHOUT ROWID;
 `
+/** The value of the column `state` for a stored object that is unverified. */
+const UNVERIFIED = 3
 const TAG = 'backend_tag'
 const TARGET = 'backend_now'
 const CACHE = 'backend_cache'
@@ -104,13 +108,15 @@ export class ObjectTable {
       SegmentObject,
       'state'
     > & { state: number })[]
-    return rows.map((row) => ({ ...row, state: STATES[row.state] }))
+    return rows.map((row) =>
+      row.state === UNVERIFIED ? { ...row, state: 'stored', isUnverified: true } : { ...row, state: STATES[row.state] },
+    )
   }
 
-  set({ name, backend, segment, bytes, state }: SegmentObject): void {
+  set({ name, backend, segment, bytes, state, isUnverified }: SegmentObject): void {
     this.#db.sql
       .prepare('INSERT OR REPLACE INTO object VALUES (?,?,?,?,?)')
-      .run(name, backend, segment, bytes, STATES.indexOf(state))
+      .run(name, backend, segment, bytes, state === 'stored' && isUnverified ? UNVERIFIED : STATES.indexOf(state))
   }
 
   delete(name: string): void {

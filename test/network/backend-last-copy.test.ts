@@ -77,11 +77,24 @@ function zeroed({ objects }: Provider): Provider['objects'] {
   return new Map([...objects].map(([name, bytes]) => [name, Buffer.alloc(bytes.length)]))
 }
 
+test('a local copy is not removed for a badly copied object', async (t) => {
+  const [{ dir, provider }, copy] = [await uploaded(t), await Provider.start(t)]
+  copy.objects = zeroed(provider)
+  const before = await opened(t, dir)
+  await before.pause()
+  await before.setBackend({ address: copy.address, credentials: KEYS, cacheBytes: 0 })
+  await before.close()
+  const drive = await opened(t, dir)
+  await drive.resume()
+  await copiesGone(drive)
+  t.ok((await read(drive, '/file')).equals(CONTENT))
+})
+
 test('fsck --data replaces a badly copied object while its local copy exists', async (t) => {
   const [{ dir, provider }, copy] = [await uploaded(t), await Provider.start(t)]
   copy.objects = zeroed(provider)
   const drive = await opened(t, dir)
-  await moveTo(drive, copy)
+  await drive.setBackend({ address: copy.address, credentials: KEYS })
   t.alike((await drive.fsck({ data: true })).problems, [])
   await moveTo(drive, copy, 0)
   await copiesGone(drive)
@@ -95,12 +108,15 @@ test('data that was cached from a bad object is not used once the object is inta
     await moveTo(drive, provider, 0)
     await copiesGone(drive)
     copy.objects = zeroed(provider)
-    await moveTo(drive, copy)
+    await t.exception(moveTo(drive, copy), /1 of the objects at the new address are damaged/)
     for (const [segment, bytes] of drive.store.usage()) await drive.store.read(segment, 0, bytes)
     if (remedy === 'former address') {
       t.not((await drive.fsck({ data: true })).problems.length, 0)
       await moveTo(drive, provider)
-    } else copy.objects = provider.objects
+    } else {
+      copy.objects = provider.objects
+      await drive.moveSegments()
+    }
     t.ok((await read(drive, '/file')).equals(CONTENT), remedy)
     t.alike((await drive.fsck({ data: true })).problems, [], remedy)
   }

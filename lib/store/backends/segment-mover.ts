@@ -53,14 +53,17 @@ export class SegmentMover {
     return refuseOwnDrive(this.#providers.addressOf(backend)!, this.mountDirs, signal)
   }
 
-  /** If the back end has lost the object, the local copy is uploaded again. */
+  /** If the back end has lost the object, or has a bad copy of it, the local copy is uploaded again. */
   async #confirm(object: SegmentObject): Promise<void> {
-    const isLost = await isMissing(this.#providers, object, (signal) =>
-      this.#refuseOwnDrive(object.backend, signal),
-    ).finally(() => this.#objects.unconfirmed.delete(object))
-    if (!isLost) this.#objects.confirmedMs.set(object, this.#p.timers.nowMs())
-    else if (this.#objects.stored.get(object.segment) === object && this.#p.store.isHere(object.segment))
-      this.#objects.drop(object)
+    const objects = this.#objects
+    try {
+      if (await isMissing(this.#providers, object, (signal) => this.#refuseOwnDrive(object.backend, signal))) {
+        if (objects.stored.get(object.segment) === object && this.#p.store.isHere(object.segment)) objects.drop(object)
+      } else if (object.isUnverified) await objects.verify(object)
+      else objects.confirmedMs.set(object, this.#p.timers.nowMs())
+    } finally {
+      objects.unconfirmed.delete(object)
+    }
   }
 
   work(): void {
@@ -98,9 +101,10 @@ export class SegmentMover {
   }
 
   #next(): Job | undefined {
-    // This reads one byte, so it also runs during a pause.
+    // This reads one byte of a verified object, so it also runs during a pause.
     for (const object of this.#objects.unconfirmed)
-      if (!this.busy.has(object.name)) return { of: object.name, run: () => this.#confirm(object) }
+      if (!this.busy.has(object.name) && !(object.isUnverified && this.#p.trafficRules.isPaused))
+        return { of: object.name, run: () => this.#confirm(object) }
     if (this.#p.trafficRules.isPaused) return undefined
     const job = (this.#removesFirst ? this.#nextRemoval() : undefined) ?? this.#nextMove() ?? this.#nextRemoval()
     if (!job && this.#objects.target === 0 && this.#objects.stored.size === 0 && this.lanes === 0) this.emptied.emit()

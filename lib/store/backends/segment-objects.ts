@@ -13,6 +13,7 @@ import type { SegmentStore } from '../segments/segments.js'
 import type { RemoteSegments } from './remote-segments.js'
 import { repairCopy } from './repair-copy.js'
 import type { EpochKey } from '../../keys/epochs.js'
+import { damagedChunksIn } from './verify-object.js'
 
 const BATCH_ROWS = knob('tiering.BATCH_ROWS', 2000)
 
@@ -60,11 +61,15 @@ export class SegmentObjects {
   /**
    * Adopts objects that the target already has, because it is the same provider under a new address, or a copy of it.
    * They are read from the target from now on. They are not removed at the former address, which may lead to the same
-   * place.
+   * place. A local copy stays until its object has been verified.
    */
   adopt(names: ReadonlySet<string>): void {
     const adopted = [...this.stored.values()].filter(({ name }) => names.has(name))
-    for (const object of adopted) if (object.backend !== this.target) this.remote!.forget(object)
+    for (const object of adopted.filter(({ backend }) => backend !== this.target)) {
+      this.remote!.forget(object)
+      this.confirmedMs.delete(object)
+      object.isUnverified = true
+    }
     const former = new Set(adopted.map(({ backend }) => backend))
     const recovered = new Set(
       adopted.filter((o) => this.lost.delete(o.segment) || o.backend !== this.target).map((o) => o.segment),
@@ -73,10 +78,13 @@ export class SegmentObjects {
       object.backend = this.target
       this.table!.set(object)
     }
-    // Chunks that could not be read at the former address get another chance.
+    if (recovered.size > 0) this.#retry(recovered)
+  }
+
+  /** Chunks that could not be read from an earlier object of these segments get another chance. */
+  #retry(segments: ReadonlySet<number>): void {
     const { chunks } = this.#p
-    if (recovered.size > 0)
-      for (const num of [...chunks.bad]) if (recovered.has(chunks.get(num)?.seg ?? 0)) chunks.bad.delete(num)
+    for (const num of [...chunks.bad]) if (segments.has(chunks.get(num)?.seg ?? 0)) chunks.bad.delete(num)
   }
 
   async lose(segment: number): Promise<void> {
@@ -125,6 +133,39 @@ export class SegmentObjects {
     const read = (offset: number, length: number): Promise<Buffer> => this.remote!.readDirectly(object, offset, length)
     for (const num of await repairCopy(db, segment, path, read))
       if (chunks.get(num)?.seg === segment) chunks.bad.delete(num)
+  }
+
+  /**
+   * Reads a stored object. A damaged one is dropped if the segment has a local copy, which is then uploaded again. Returns
+   * false if there is none, so that only other devices have the damaged chunks. Rejects if the back end cannot be used.
+   */
+  async verify(object: SegmentObject): Promise<boolean> {
+    const { db, store, chunks, journal, timers } = this.#p
+    const { segment } = object
+    // A borrowed segment stays on this disk.
+    const local = store.isHere(segment) ? await store.borrow(segment) : undefined
+    try {
+      const damaged = await damagedChunksIn(db, object, (...range) => this.remote!.readDirectly(object, ...range))
+      if (damaged.length > 0 && local) await this.repair(segment, local.path)
+      if (this.stored.get(segment) !== object) return true
+      if (damaged.length === 0) {
+        if (object.isUnverified && !local) this.#retry(new Set([segment]))
+        object.isUnverified = false
+        this.table!.set(object)
+        this.confirmedMs.set(object, timers.nowMs())
+        journal.touched()
+      } else if (local) this.drop(object)
+      const lost = local
+        ? []
+        : damaged.filter((num) => chunks.get(num)?.seg === segment && chunks.identity(num)!.isNeeded)
+      for (const num of lost) chunks.bad.add(num)
+      return lost.length === 0
+    } catch (error) {
+      if (this.stored.get(segment) === object) throw error
+      return true
+    } finally {
+      local?.release()
+    }
   }
 
   async write(object: SegmentObject): Promise<void> {

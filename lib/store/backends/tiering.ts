@@ -9,6 +9,7 @@
  * Invariants:
  * - A segment's file is removed only after the transaction that records its object is durable. That record is written
  *   only after the provider has confirmed the object. If that was a while ago, the provider is asked again.
+ * - An object that the user has copied to a new address is verified before the segment's file is removed.
  * - A copy that replaces an object is first verified, and repaired from that object.
  * - An object is removed only after the transaction that drops it is durable.
  * - A folder inside the drive's own mount neither receives nor confirms an object.
@@ -19,7 +20,6 @@ import type { BackendStatus, OnProgress, SetBackendOptions } from '../../api.js'
 import { fail } from '../../errors.js'
 import { Alarm } from '../../util/alarm.js'
 import { hasBackend, ObjectTable, type SegmentObject } from '../object-table.js'
-import { eraseForeignChunks } from './foreign-chunks.js'
 import { BLOCK_BYTES } from './block-cache.js'
 import { checkBackendPlace, refuseHiddenBackend } from './folder-place.js'
 import { missingObjects } from './missing-objects.js'
@@ -28,7 +28,6 @@ import { Providers, sealCredentials } from './providers.js'
 import { RemoteSegments } from './remote-segments.js'
 import { SegmentMover } from './segment-mover.js'
 import { SegmentObjects, type TieringHost } from './segment-objects.js'
-import { rm } from '../../util/store-fs.js'
 
 /** Default size limit of the local copies. */
 export const CACHE_BYTES = 10 * 2 ** 30
@@ -208,13 +207,18 @@ export class Tiering {
   }
 
   /**
-   * Resolves when all segments are at the target, including those that are being written now. Rejects on a failure that
+   * Resolves when all segments are at the target and verified, including those that are being written now. Rejects on a failure that
    * the user has to fix, and with EBUSY during a pause.
    */
   async move(onProgress?: OnProgress): Promise<void> {
     const { store, journal } = this.#p
     if (!this.#objects.table) return
     if (this.#objects.target !== 0) await store.sealHeads()
+    const isCopied = (object: SegmentObject): boolean =>
+      object.isUnverified === true && object.backend === this.#objects.target
+    if (this.isPaused && [...this.#objects.stored.values()].some(isCopied))
+      await this.#p.trafficRules.checkRunning('move the data')
+    const badCopies = await this.#verify(isCopied, onProgress)
     const total = sum(this.#objects.outstanding().values())
     const mine = new Set(this.#objects.outstanding().keys())
     this.#mover.retryAtMs = 0
@@ -240,6 +244,11 @@ export class Tiering {
       await this.#mover.change(PROGRESS_MS)
     }
     onProgress?.({ phase: 'segments', done: total, total, unit: 'bytes' })
+    if (badCopies > 0)
+      throw fail(
+        'EIO',
+        `${badCopies} of the objects at the new address are damaged; keep the originals, copy them again, then repeat dfs backend move`,
+      )
     const lost = [...this.#objects.lost].filter((segment) =>
       this.#p.db.sql.prepare('SELECT 1 FROM chunk WHERE seg = ? AND refs > 0').get(segment),
     ).length
@@ -277,30 +286,21 @@ export class Tiering {
    * back end cannot be used.
    */
   async verifyCached(onProgress?: OnProgress): Promise<void> {
-    const { db, store } = this.#p
-    const cached = [...this.#objects.stored.values()].filter(({ segment }) => store.isHere(segment))
-    const isCurrent = (object: SegmentObject): boolean => this.#objects.stored.get(object.segment) === object
-    const total = sum(cached.map(({ bytes }) => bytes))
-    let done = 0
-    for (const object of cached) {
+    await this.#verify((object) => this.#p.store.isHere(object.segment), onProgress)
+    this.#mover.work()
+  }
+
+  /** Returns the number of damaged objects that have no local copy. */
+  async #verify(isWanted: (object: SegmentObject) => boolean | undefined, onProgress?: OnProgress): Promise<number> {
+    const objects = [...this.#objects.stored.values()].filter(isWanted)
+    const total = sum(objects.map(({ bytes }) => bytes))
+    let [done, damaged] = [0, 0]
+    for (const object of objects) {
       onProgress?.({ phase: 'segments', done, total, unit: 'bytes' })
       done += object.bytes
-      if (!isCurrent(object) || !store.isHere(object.segment)) continue
-      // A borrowed segment stays on this disk.
-      const local = await store.borrow(object.segment)
-      try {
-        const path = await this.#objects.remote!.download(object)
-        const damaged = await eraseForeignChunks(db, object.segment, path).finally(() => rm(path, { force: true }))
-        if (damaged.length === 0) continue
-        await this.#objects.repair(object.segment, local.path)
-        if (isCurrent(object)) this.#objects.drop(object)
-      } catch (error) {
-        if (isCurrent(object)) throw error
-      } finally {
-        local.release()
-      }
+      if (this.#objects.stored.get(object.segment) === object && !(await this.#objects.verify(object))) damaged++
     }
-    this.#mover.work()
+    return damaged
   }
 
   // --- room on this disk ----------------------------------------------------
