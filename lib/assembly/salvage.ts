@@ -1,12 +1,15 @@
 /**
  * Keeps what is safe of the redo file's records behind a damaged one: the files and folders that these records create.
  * Any other file may lack a change from the damaged record, and later changes would give it a state that it never had.
- * It stays as it was before, and is reported.
+ * It stays as it was before, and is reported. The new files are closed to other users, because the damaged record may
+ * have made their folder private.
  */
 import type { LostWrites } from '../log/journaled-writes.js'
 import type { Op } from '../log/ops.js'
 import type { RedoDamage } from '../log/redo-tail.js'
 import { ROOT_INO } from '../tree/inode.js'
+import type { Outcome } from '../tree/tree.js'
+import { TreeWriter } from '../tree/writer/tree-writer.js'
 import { ChangedPaths } from '../vfs/changed-paths.js'
 import { noteDamage, noteSkipped } from '../vfs/skipped-changes.js'
 import type { Disk } from './disk.js'
@@ -15,6 +18,7 @@ import { hasChunks } from './replay.js'
 
 /** A wider gap is no damage: the index is much older than the redo file. */
 const MAX_LOST_OPS = 10_000
+const GROUP_AND_OTHERS = 0o077
 
 /** Applies the ops that are safe, and adds the writes that are safe to `writes`. */
 export function salvage(parts: Disk & Metadata, { behind, incomplete }: RedoDamage, writes: LostWrites): void {
@@ -22,7 +26,8 @@ export function salvage(parts: Disk & Metadata, { behind, incomplete }: RedoDama
   const paths = new ChangedPaths(tree)
   /** The inodes that have all their changes so far. */
   const whole = new Set<number>()
-  const redo = (op: Op): boolean => journal.redo(op, (...given) => replica.redo(...given)) === ''
+  const submit = (op: Op): Outcome => journal.redo(op, (...given) => replica.redo(...given)) as Outcome
+  const redo = (op: Op): boolean => submit(op) === ''
   const report = (skipped: string[]): void => skipped.forEach((path) => noteSkipped(parts, path))
 
   const holds = (parent: number, name: Buffer, ino: number): boolean => {
@@ -40,7 +45,7 @@ export function salvage(parts: Disk & Metadata, { behind, incomplete }: RedoDama
   noteDamage(parts)
   for (const ino of incomplete) report(paths.of(ino))
   for (const record of behind) {
-    if (record.firstOp - journal.nextOpCounter > MAX_LOST_OPS) return
+    if (record.firstOp - journal.nextOpCounter > MAX_LOST_OPS) break
     for (const [i, op] of record.ops.entries()) {
       // These ops change nothing. They keep the numbers of the later ones, by which they refer to each other.
       for (let n = record.firstOp + i - journal.nextOpCounter; n > 0; n--) redo({ type: 'close', ino: ROOT_INO })
@@ -55,4 +60,9 @@ export function salvage(parts: Disk & Metadata, { behind, incomplete }: RedoDama
       else report(paths.of(write.ino))
     }
   }
+  const writer = new TreeWriter(
+    { tree, now: () => parts.clock.now(), newIno: () => journal.newIno(), submit },
+    'recovery',
+  )
+  for (const inode of [...whole].map((ino) => tree.get(ino))) if (inode?.nlink) writer.close(inode, GROUP_AND_OTHERS)
 }

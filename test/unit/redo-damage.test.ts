@@ -61,6 +61,7 @@ test('behind a lost record, new files are kept, and other files keep an earlier 
     await first.close()
     const d = await open(first.dir)
     t.is(await filesOf(d), files)
+    t.is((await d.fs.stat('/m3')).mode & 0o777, 0o600, 'the lost record may have made their folder private')
     const [damage, paths] = await warningsOf(d)
     t.ok(damage.includes('damaged'))
     t.ok(paths.includes('changes to /log after'))
