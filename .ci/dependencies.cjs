@@ -52,6 +52,7 @@ const FLOORS = [
   'alerts',
   'storage-peer',
   'join',
+  'rebuild',
   'backup',
   'mailbox',
   'removal',

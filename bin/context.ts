@@ -90,6 +90,14 @@ export class Context {
     return (this.#opened ??= await connect(this.config.store, { passphrase: () => this.passphrase() }))
   }
 
+  /** Closes a store that this command has opened, and opens it again. */
+  async reopen(): Promise<DriveApi> {
+    const opened = this.#opened
+    this.#opened = undefined
+    await opened?.close()
+    return this.drive()
+  }
+
   /** The daemon, for commands that cannot do without. */
   async daemon(): Promise<Client | undefined> {
     if (this.#opened instanceof Client && !this.config.node) return this.#opened

@@ -49,7 +49,7 @@ export const ADVICE: Partial<Record<DfsErrorCode, string>> = {
   MOUNTPOINT_BUSY: 'close the programs that are using it (in a shell, cd out of it), or use --lazy',
   PASSPHRASE_WRONG: 'try again, or enter the key of the drive in its place if you have forgotten it',
   PASSPHRASE_NEEDED: 'use --passphrase-file FILE or set DFS_PASSPHRASE_FILE',
-  STORE_DAMAGED: 'run dfs fsck, or get the files from another device or a backup',
+  STORE_DAMAGED: 'run dfs repair, or get the files from another device or a backup',
   STORE_STOPPED: 'check daemon.log in the store, then mount the drive again',
   ENOSPC: 'free some space',
   EROFS: 'either this device has a read-only key or too few voters are connected, so check dfs status',

@@ -155,7 +155,7 @@ async function run(order: Order, starter: Starter, succession: Succession): Prom
     opened.onNotice = onNotice
     if (opened instanceof Drive) for (const jobs of [opened.backupJobs, opened.mailboxJobs]) jobs.schedule()
     if (opened instanceof Drive) keepBackupNote(opened)
-    if (opened instanceof Drive) opened.onResync = () => void daemon.renew('received the metadata from the other devices; reopening the store')
+    opened.onResync = () => void daemon.renew('the store gets a new index or identity; reopening it')
   }
   const mounterFor = (opened: Drive | StoragePeer) => (order.refuseMounts ? REFUSING : mounterOf(opened))
   let current: Drive | StoragePeer = drive

@@ -118,7 +118,14 @@ function summary(s: DriveStatus, devices: readonly DeviceStatus[], nameOf: NameO
   return [
     ...listRows('Lost', lostPaths),
     ['Drive', s.name],
-    ['Files', isStorage ? 'unknown: a storage device cannot read them' : `${s.files} (${formatBytes(s.logicalBytes)})`],
+    [
+      'Files',
+      isStorage
+        ? 'unknown: a storage device cannot read them'
+        : s.indexDamage?.damagedPages && s.files === 0
+          ? 'unknown'
+          : `${s.files} (${formatBytes(s.logicalBytes)})`,
+    ],
     ['Local only', s.local && hint(localText(s.local))],
     ['Mounted on', !isStorage && (s.mountpoints.map(({ dir }) => dir).join(', ') || 'not mounted')],
     ...SERVERS.flatMap((kind): Row[] => {

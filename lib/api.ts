@@ -27,6 +27,7 @@ import type { TrafficApi, TrafficStatus } from './api/traffic.js'
 import type { RecentChangesApi } from './api/recent-changes.js'
 import type { TrashApi } from './api/trash.js'
 import type { RestoreDetails } from './api/trash.js'
+import type { IndexDamage } from './api/index-damage.js'
 
 export type * from './api/backups.js'
 export type * from './api/mailboxes.js'
@@ -492,14 +493,15 @@ export interface ScrubStatus {
   /** Some of the damage that a scrub has found in the metadata, until it is repaired. Absent if there is none. */
   problems?: FsckProblem[]
 }
-/** What the checksums of the index have found. */
-export interface IndexDamage {
-  /** Pages that cannot be read. */
-  damagedPages: number
-  /** Pages in which a flipped bit was corrected in the last week. */
-  correctedPages: number
-  /** In the last week, the write-ahead log had commits behind a bad frame. */
-  hasLostCommits: boolean
+export type { IndexDamage }
+export interface IndexRepair {
+  /**
+   * `reopening`: the store has to be opened again, which a daemon does by itself; then repeat the call. `waiting`: no
+   * other device has answered. `alone`: there is none.
+   */
+  state: 'sound' | 'reopening' | 'waiting' | 'alone'
+  /** The paths that the index has lost something of. */
+  problems: FsckProblem[]
 }
 
 /** What could not be brought back. */
@@ -804,6 +806,11 @@ export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, Invitation
   setScrubRate(bytesPerS: number): Promise<void>
   /** Brings back from other devices what is damaged here, or missing and should be here, as long as there is any to be had. */
   mend(onProgress?: OnProgress): Promise<MendReport>
+  /**
+   * Checks every page of the index, has a damaged one rebuilt, and waits for another device to send what it has lost.
+   * `force` gives that up instead, and throws EBUSY while the drive has another full device that is not set aside.
+   */
+  repairIndex(options: { force?: boolean }, onProgress?: OnProgress): Promise<IndexRepair>
   /** Frees the space of deleted data, and by default this device's automatic history too. */
   gc(onProgress?: OnProgress, options?: GcOptions): Promise<GcResult>
   /** The content of a file, or of all that is and will be below a directory, is fetched and stays here. */

@@ -4,12 +4,11 @@
  *
  * `close` may be called twice. A store has one owner: it is locked while open.
  */
-import { join } from 'node:path'
 import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FsckReport, TreeDifference,
   GcOptions, GcResult, HandOverOptions, Keep, KeyCheck, NamedFiles, MoveOrderOptions, Notice, OnlyHere, OnProgress, Path, RecordAnswer, RecordRequest, SettingStatus, VersionLog } from './api.js'
 import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
 import type { Conversion, ConvertOptions, LocalFolder, LocalPatterns } from './api/local.js'
-import type { FsckOptions, SyncOptions } from './api.js'
+import type { FsckOptions, IndexRepair, SyncOptions } from './api.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
@@ -37,8 +36,10 @@ import type { SnapshotGift } from './replica/snapshot/snapshot.js'
 import { driveStatus, fileCopies, keepersOf, listDevices, placedDevices } from './status.js'
 import { comparedDevices } from './status/compared-devices.js'
 import { unreadable } from './storage-peer/unreadable.js'
-import { Database } from './store/index/database.js'
-import { type OpenDirectoryOptions, type StoreDirectory, isStore, openDirectory } from './store/segments/directory.js'
+import { hasLostRows } from './store/index/lost-rows.js'
+import { openRebuilding, settleAfterStop } from './rebuild/open-rebuilding.js'
+import { IndexRepairer } from './assembly/index-repair.js'
+import { type OpenDirectoryOptions, type StoreDirectory, isStore } from './store/segments/directory.js'
 import type { SwarmHost } from './swarm/host.js'
 import type { MergePreview } from './api/merging.js'
 import { mergeConflict, previewMerge } from './text-merge/merge-conflict.js'
@@ -53,6 +54,7 @@ import type { MemberName, RecoveredFiles, RemovalPlan, RemoveOptions } from './a
 import { isHistoryNoRemedy } from './status/room-shortage.js'
 import type { MountedOn } from './status/stray-files.js'
 import { folderIdOf } from './vfs/folder-id.js'
+import { unlessDamaged } from './store/index/page-checks.js'
 
 export type { CreateOptions }
 export type { DriveNetwork } from './swarm/host.js'
@@ -79,8 +81,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   readonly #invitations: Invitations
   readonly #options: OpenOptions
   readonly #filler = new ContentFiller(this, (path) => this.fileAt(path))
-  /** Called once when the drive has all metadata anew, or becomes another device: it goes on so when it was closed and opened again. */
-  onResync: () => void = () => {}
+  readonly indexRepair: IndexRepairer
 
   /** Whether a drive was made in `storeDir`, to its end. */
   static exists(storeDir: string): boolean { return isStore(storeDir) }
@@ -95,7 +96,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   /** Opens the drive in `storeDir`. Throws as openDirectory; KEY_KIND for a storage peer's store (openStore opens both). */
   static async open(storeDir: string, options: OpenOptions = {}): Promise<Drive> {
-    return Drive.over(await openDirectory(storeDir, options), options)
+    return openRebuilding(storeDir, options, (opened) => Drive.over(opened, options))
   }
 
   /** The drive in a store that was opened for it: that is closed if this fails. */
@@ -118,7 +119,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
         parts.journal.touched('derived')
       }
       await parts.space.refill()
-      parts.order.connect()
+      if (!hasLostRows(parts.db)) parts.order.connect()
       const drive = new Drive(parts, options)
       await drive.local.start()
       await followRecoveryKeys(drive, drive.settings)
@@ -129,7 +130,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   /** The same store anew, after this one has stopped. What is durable is there; closing has given up the rest. Throws as `open`. */
   async reopen(): Promise<Drive> {
     await this.close().catch(() => { /* it had stopped: why is known */ })
-    Database.settle(join(this.dir, 'index.db'))
+    settleAfterStop(this.dir, this.journal.stopped)
     return Drive.open(this.dir, { ...this.#options, unlocked: { keys: this.keys, device: this.#departure.device } })
   }
 
@@ -139,6 +140,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     Object.defineProperties(this, Object.getOwnPropertyDescriptors(parts))
     this.#options = options
     this.#departure = new Departure(parts)
+    this.indexRepair = new IndexRepairer(parts)
     this.treeChecks = parts.life.own('intake', new TreeChecks(parts))
     this.swarmHost = swarmHostOf(parts, this.#departure, { treeChecks: this.treeChecks })
     const { keys, device, timers, clock, connection, notices } = parts
@@ -149,6 +151,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
       open: (dir, given) => Drive.open(dir, { ...given, faultLog }),
     }))
     this.#departure.reopenNeeded.on(() => this.onResync())
+    this.indexRepair.reopenNeeded.on(() => this.onResync())
     parts.journal.failed.on((e) => this.onStop(e))
     this.local.failed.on((e) => this.onStop(e))
     parts.notices.on((notice) => this.onNotice(notice))
@@ -171,8 +174,9 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   async devices(): Promise<DeviceStatus[]> {
     const peers = await this.peers()
+    const listed = listDevices(this, peers)
     const keepers = keepersOf(this.placement.copies)
-    return comparedDevices(this, placedDevices(this, listDevices(this, peers))).map((d) => ({ ...d, keepsData: keepers.has(d.device) }))
+    return (unlessDamaged(() => comparedDevices(this, placedDevices(this, listed))) ?? listed).map((d) => ({ ...d, keepsData: keepers.has(d.device) }))
   }
 
   async addDevice(device: string, role: 'read-only' | 'storage', name: string): Promise<void> {
@@ -279,6 +283,18 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     // The check may have repaired the tree.
     this.treeChecks.forgetDigest()
     return withComparisons(report, await network!.compareTrees!(repair, onProgress))
+  }
+
+  async repairIndex({ force = false } = {}, onProgress?: OnProgress): Promise<IndexRepair> {
+    const own = await this.indexRepair.run(force, onProgress)
+    const report = own.state === 'sound' ? await this.local.repairIndex(force) : own
+    if (report.state === 'reopening' && !this.isClosing) this.onResync()
+    return report
+  }
+
+  override async addPeers(addresses: string[]): Promise<void> {
+    await super.addPeers(addresses)
+    this.indexRepair.dial(addresses)
   }
 
   acceptRepair(device: string): Promise<TreeDifference> { return this.treeChecks.acceptRepair(device) }

@@ -51,7 +51,7 @@ export function understood(e: unknown): DfsError | undefined {
   if (e instanceof DfsError) return e
   const code = (e as { code?: unknown } | null)?.code
   if (typeof code === 'string' && /^SQLITE_(CORRUPT|NOTADB|IOERR)/.test(code)) {
-    return fail('STORE_DAMAGED', `the store's index is damaged (${(e as Error).message}); run dfs fsck to see what is affected`, e)
+    return fail('STORE_DAMAGED', `the store's index is damaged (${(e as Error).message}); run dfs repair`, e)
   }
   return undefined
 }

@@ -62,6 +62,8 @@ import { awaitsAcceptance } from './placement/acceptance.js'
 import { strayFindings, type MountedOn } from './status/stray-files.js'
 import type { Repacker } from './maintenance/repack/repacker.js'
 import { SystemFolder } from './tree/system-folder.js'
+import { damagedStatus } from './status/damaged-status.js'
+import { unlessDamaged } from './store/index/page-checks.js'
 
 export interface DeviceList {
   readonly db: Database
@@ -88,7 +90,7 @@ export function listDevices(d: DeviceList, peers: PeerStatus[]): DeviceStatus[] 
   const wrote = new Map<string, number>()
   for (const inc of d.log.heads().keys()) {
     const device = encodeZ32(d.log.deviceOf(inc))
-    wrote.set(device, Math.max(wrote.get(device) ?? 0, d.log.lastClockMs(inc)))
+    wrote.set(device, Math.max(wrote.get(device) ?? 0, unlessDamaged(() => d.log.lastClockMs(inc)) ?? 0))
   }
   // An idle device shows only through its reports that it is still using a mailbox.
   const reportedMs = (device: string): number => d.db.getMeta('mailboxes') ? Math.min(d.clock.nowMs(), d.reports.of(decodeZ32(device).toString('hex'))?.clockMs ?? 0) : 0
@@ -210,7 +212,7 @@ const DISK_FULL = 'the disk of the store is full; changes from other devices can
 async function commonStatus(d: StatusHost, voter: Voter | undefined) {
   const membership = membershipStatus(d.membership)
   const backend = d.tiering.status()
-  const indexDamage = indexDamageOf(d.db.path, d.clock.nowMs())
+  const indexDamage = indexDamageOf(d.db, d.clock.nowMs())
   const quorum = await quorumStatus(d, voter)
   const size = (name: string) => { try { return statSync(join(d.dir, name)).size } catch { return 0 } }
   return {
@@ -297,7 +299,11 @@ async function count(d: DriveStatusHost, mayRepeat = true): Promise<Counts & { d
   return { ...counts, logicalBytes: Math.max(0, counts.logicalBytes + growth), dirtyBytes }
 }
 
-export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
+export function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
+  return fullStatus(d).catch(async (error: unknown) => damagedStatus(error, await commonStatus(d, d.order.voter), d))
+}
+
+async function fullStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const skipped = [...skippedWarnings(d), ...await d.local?.skippedWarnings() ?? []]
   const [strays, local, split = [], conflicts] = await Promise.all([strayFindings(d.dir, d.mountpoints, d.clock.nowMs()), d.local?.status(), d.local?.tracked.warnings(), d.allConflicts.counts()])
   const reftables = await d.repositories.withReftables()
@@ -388,7 +394,11 @@ async function formerContent(d: DriveStatusHost, { chunks, logicalBytes, snapsho
 }
 
 /** Of a device that cannot read the drive. `head`: the snapshot that it keeps. */
-export async function storagePeerStatus(d: StatusHost & { readonly voter: Voter }, head: VerifiedHead | undefined | null): Promise<DriveStatus> {
+export function storagePeerStatus(d: StatusHost & { readonly voter: Voter }, head: VerifiedHead | undefined | null): Promise<DriveStatus> {
+  return fullStorageStatus(d, head).catch(async (error: unknown) => damagedStatus(error, await commonStatus(d, d.voter), {}))
+}
+
+async function fullStorageStatus(d: StatusHost & { readonly voter: Voter }, head: VerifiedHead | undefined | null): Promise<DriveStatus> {
   d.journal.check()
   const common = await commonStatus(d, d.voter)
   const [here, hereBytes] = d.db.sql.prepare('SELECT count(*), ifnull(sum(len),0) FROM chunk WHERE seg >= 0').raw(true).get() as [number, number]

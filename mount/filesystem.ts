@@ -32,6 +32,7 @@ import type {
 } from './operations.js'
 import { formerGitName, prepareLock, repositoryLockedBy } from '../lib/git/lock-files.js'
 import { refusesPreview } from './previewers.js'
+import { unlessDamaged } from '../lib/store/index/page-checks.js'
 
 const O_EXCL = 0o200, O_TRUNC = 0o1000, O_ACCMODE = 3, O_WRONLY = 1, O_APPEND = 0o2000
 const FALLOC_KEEP_SIZE = 1, FALLOC_PUNCH_HOLE = 2, FALLOC_ZERO_RANGE = 16
@@ -525,8 +526,9 @@ export class Filesystem implements Operations {
     if (cookie < 1 && !sink.add(DOT, this.#names.nodeOf(ino), dir.mode, 1, dir)) return 0
     if (cookie < 2 && !sink.add(DOTDOT, this.#kernel.merged.shown(this.#names.nodeOf(dir.parent)), S_IFDIR, 2, tree.get(dir.parent))) return 0
     this.#drive.posix.list(dir, Math.max(0, cookie - COOKIE_BASE), (name, child, next) => {
-      const stored = tree.get(child)
-      if (!stored) throw fail('EIO', `inode ${child} is missing; run dfs fsck`)
+      const stored = unlessDamaged(() => tree.get(child))
+      // Looking it up fails.
+      if (!stored) return sink.add(name, child, 0, next + COOKIE_BASE)
       const inode = this.#names.listed(ino, name, stored)
       if (!inode) return true
       const node = this.#kernel.merged.shown(this.#names.nodeOf(inode.ino))

@@ -144,7 +144,10 @@ function checkStopped(stored: Stored | 'none' | 'unreadable'): Outcome {
   if (stored === 'none')
     return skipped('There is no drive yet. `dfs mount DIR` creates one, and `dfs join KEY` joins one.')
   if (stored === 'unreadable')
-    return failed('The daemon is not running, and the index of the store cannot be read.', 'Run `dfs fsck`.')
+    return failed(
+      'The daemon is not running, and the index of the store cannot be read.',
+      'Start another device if you have one, then run `dfs repair`.',
+    )
   if (stored.isJoining)
     return warning(
       'This device has joined a drive, but has not synced yet.',

@@ -1,5 +1,6 @@
 /** The API for folders that stay on one device (docs/reference/local-folders.md). */
 import type { OnProgress, Path } from './basics.js'
+import type { IndexDamage } from './index-damage.js'
 
 export interface LocalFolder {
   /** Identifies the folder in `moveLocal` and `deleteLocal`. */
@@ -30,6 +31,7 @@ export interface LocalStatus {
   dirtyBytes: number
   /** Some of their data is known to be damaged. `fsck` names the files. */
   isDamaged: boolean
+  indexDamage?: IndexDamage
 }
 
 export interface ConvertOptions {

@@ -26,6 +26,8 @@ export function withDeviceCalls<T extends Class>(Base: T) {
     declare readonly repair: Parts['repair']
     /** Called once if the store has to stop, for example after a failed sync. Every later call fails. */
     onStop: (error: Error) => void = () => {}
+    /** Called when the store has to be closed and opened again, to go on with another index or as another device. */
+    onResync: () => void = () => {}
     /** Receives messages for the user. */
     onNotice: (text: string) => void = () => {}
 

@@ -33,6 +33,7 @@ import type { Target } from './target.js'
 import { listAsWriter, type WriterRecord } from './writer.js'
 import { writeMembers } from './members.js'
 import type { Membership } from '../membership/membership.js'
+import { refuseWithLostRows } from '../store/index/lost-rows.js'
 
 const NAMED_FILES = 3
 
@@ -169,6 +170,7 @@ export class BackupRun {
       this.#options.target.signal,
       posix.sync().then(() => journal.entered()),
     )
+    refuseWithLostRows(db, 'make a backup')
     if (db.getMeta('anew') === 1 || replica.isGivenUp)
       throw fail('EBUSY', 'this device is resyncing with the others; run the backup when it has finished')
     // A snapshot needs this, and it makes chunks findable by their ids.

@@ -368,6 +368,12 @@ export const DRIVE_CALLS = {
     params: [cancelling('the repair was canceled')],
     rest: { summary: 'Download damaged or missing data from other devices' },
   },
+  repairIndex: {
+    access: 'owner',
+    isKeyless: true,
+    survivesReopen: true,
+    params: [options({ force: flag }), cancelling('the repair was canceled')],
+  },
   gc: {
     access: 'write-drive',
     isKeyless: true,

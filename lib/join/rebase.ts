@@ -54,6 +54,9 @@ import { Contests, leaveTrashedAlone, type Copy } from './contests.js'
 import { noteHidden, noteUnapplied } from './resync-notices.js'
 import { VersionLimits } from './version-limits.js'
 import { outdatedIndexes } from './git-indexes.js'
+import { addNotes } from '../store/index/damage-notes.js'
+import { lostRowsOf } from '../store/index/lost-rows.js'
+import { isReplayed, mayCompare } from './lost-changes.js'
 
 /** Added to an inode number, it notes the copy that a repair has made. */
 const REPAIR_COPY = 2 ** 52
@@ -115,7 +118,11 @@ class Rebase {
   }
 
   run(): number {
-    this.#m.roster.endFormer(this.#old.log.incarnations.filter((_, i) => this.#old.log.deviceOf(i).equals(this.#device)))
+    const lost = lostRowsOf(this.#old.db)
+    const isComplete = lost !== undefined && isReplayed(this.#old, this.#m)
+    if (!isComplete) this.#m.roster.endFormer(this.#old.log.incarnations.filter((_, i) => this.#old.log.deviceOf(i).equals(this.#device)))
+    if (lost && !isComplete) addNotes(this.#m.db.path, 'changes')
+    if (lost && (isComplete || !mayCompare(lost))) return this.#keepUnsharedFiles()
     const differing = this.#old.db.getMeta('repair_from') ? differingNames({ old: this.#old, replica: this.#m }, this.#keys) : []
     const keepsAll = this.#m.settings.get('late-files') === 'keep'
     if (keepsAll ? this.#old.hasRemovedLogs : this.#old.hasOverlookedLogs) keepDoubtfulFiles({
@@ -204,6 +211,16 @@ class Rebase {
     this.#keepFolderTimes()
     this.#history.keep()
     this.#m.db.setMeta('forked_logs', Buffer.concat(this.#old.forkedLogs))
+    this.#m.journal.commit()
+    return this.#ops
+  }
+
+  /** Copies the intact files of a damaged index whose versions the drive does not have. */
+  #keepUnsharedFiles(): number {
+    keepDoubtfulFiles({
+      old: this.#old, replica: this.#m, writer: this.#writer,
+      isCopied: (was) => this.#made.get(was.ino)?.isWhole === true, copy: (was, parent, name) => void this.#make(was, parent, name),
+    }, (op) => !this.#old.isThere(op))
     this.#m.journal.commit()
     return this.#ops
   }

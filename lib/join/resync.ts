@@ -45,6 +45,7 @@ import { activity } from '../faults/activity.js'
 import { loadRivals, saveRivals } from '../membership/rival-table.js'
 import type { Membership } from '../membership/membership.js'
 import { copyFileSync, linkSync, renameSync, rmSync } from '../util/store-fs.js'
+import type { OnProgress } from '../api.js'
 
 const TAKEN = 'anew.db'
 const BEFORE = 'before.db'
@@ -60,8 +61,9 @@ export interface AnewParts {
   links: Linked
   membership: Membership
   keys: DriveKeys
-  /** The incarnation that ends. */
-  incarnation: Buffer
+  /** The incarnation that ends. Without it, this device's logs go on. */
+  incarnation?: Buffer | undefined
+  onProgress?: OnProgress | undefined
   timers: Timers
   signal: AbortSignal
   onNotice: (text: string) => void
@@ -70,8 +72,8 @@ export interface AnewParts {
 /** Fills `taken` from one of the links. Rejects with EINTR when the signal comes. */
 export async function resync(p: AnewParts): Promise<void> {
   for (;;) {
-    await new SnapshotIntake(p.taken, p.links, p.keys, p.timers, { membership: p.membership, signal: p.signal, onNotice: p.onNotice }).run()
-    if (endsLog(p.taken, p.incarnation)) return
+    await new SnapshotIntake(p.taken, p.links, p.keys, p.timers, { membership: p.membership, signal: p.signal, onNotice: p.onNotice, onProgress: p.onProgress, keepsLogs: !p.incarnation }).run()
+    if (!p.incarnation || endsLog(p.taken, p.incarnation)) return
     // What this device has stated would go on to count.
     p.onNotice("the metadata received does not record this device's resync yet; requesting it again")
     await delay(p.timers, AGAIN_MS)
@@ -172,9 +174,12 @@ export interface TakingParts {
   timers: Timers
   links: Linked
   membership: Membership
-  /** The incarnation that ends. */
-  incarnation: Buffer
+  /** As AnewParts.incarnation. */
+  incarnation?: Buffer
   onNotice: (text: string) => void
+  onProgress?: OnProgress
+  /** Called with both indexes, right before `taken` replaces the former one. */
+  complete?: (former: Database, taken: Database) => Promise<void>
   /** Throws if what came must not take the place of this device's metadata. */
   check?: (taken: Database) => void
   /** All of it is here: close the drive, and open it again. */
@@ -202,8 +207,8 @@ export class Resync {
   private constructor(parts: TakingParts, taken: Database) {
     this.#p = parts
     this.#taken = taken
-    const { links, keys, membership, incarnation, timers, onNotice, onReady } = parts
-    this.#over = resync({ taken, links, keys, membership, incarnation, timers, signal: this.#abort.signal, onNotice }).then(() => parts.check?.(taken)).then(() => {
+    const { links, keys, membership, incarnation, timers, onNotice, onProgress, onReady } = parts
+    this.#over = resync({ taken, links, keys, membership, incarnation, timers, signal: this.#abort.signal, onNotice, onProgress }).then(() => parts.check?.(taken)).then(() => {
       this.#isReady = true
       onReady()
     }, (e: Error) => { if (!this.#abort.signal.aborted) onNotice(`cannot apply the metadata from other devices: ${e.message}`) })
@@ -229,6 +234,7 @@ export class Resync {
     try {
       // The index before that one still has the only copy of some changes.
       if (old.getMeta('anew') !== 1) incarnation = await adopt(old, taken, keys, device, clock.nowMs())
+      if (incarnation) await this.#p.complete?.(old, taken)
     } finally {
       old.close()
       taken.close()
@@ -304,7 +310,7 @@ export function exchangeIndex(dir: string): void {
   fsyncPath(dir)
   // Of the index before.
   for (const name of ['redo', 'intents']) rmSync(join(dir, name), { force: true })
-  forgetDamagedPages(index)
+  forgetDamagedPages(index, 'history')
 }
 
 /** When a store is opened: clears what is left of an attempt that did not come to its end. Gives the index of before, if what only it had is still to be done. */

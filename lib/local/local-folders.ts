@@ -3,7 +3,7 @@
  * Mounts join the two trees in mount/joined.ts.
  */
 import { join } from 'node:path'
-import type { FsckReport, GcReport, OnProgress, Path } from '../api.js'
+import type { FsckProblem, FsckReport, IndexRepair, GcReport, OnProgress, Path } from '../api.js'
 import type { Conversion, ConvertOptions, LocalFolder, LocalStatus } from '../api/local.js'
 import type { Timers } from '../clock.js'
 import { fail, isDfsError, understood } from '../errors.js'
@@ -137,8 +137,15 @@ export class LocalFolders<D extends LocalDrive> {
     if (!this.opened) return undefined
     const counts = this.opened.anchors.count()
     if (counts.folders === 0) return undefined
-    const { files, logicalBytes, dirtyBytes, damaged } = await this.opened.local.status()
-    return { ...counts, files, bytes: logicalBytes, dirtyBytes, isDamaged: damaged > 0 }
+    const { files, logicalBytes, dirtyBytes, damaged, indexDamage } = await this.opened.local.status()
+    return {
+      ...counts,
+      files,
+      bytes: logicalBytes,
+      dirtyBytes,
+      isDamaged: damaged > 0,
+      ...(indexDamage && { indexDamage }),
+    }
   }
 
   /** The warning about changes in local folders that a crash has cost, if there are any. */
@@ -166,12 +173,18 @@ export class LocalFolders<D extends LocalDrive> {
     if (opened instanceof Error)
       return { ...report, problems: [...report.problems, { kind: 'index', detail: opened.message, mended: false }] }
     const { problems, comparisons: _none, ...counts } = await opened.local.fsck(options, onProgress)
-    const named = problems.map(({ path, detail, ...problem }) => ({
-      ...problem,
-      ...(path !== undefined && { path: opened.anchors.shownPath(path) }),
-      detail: `${detail} (in a local folder, which no other device has)`,
-    }))
-    return { ...sum(report, counts), problems: [...report.problems, ...named] }
+    return { ...sum(report, counts), problems: [...report.problems, ...shownProblems(opened.anchors, problems)] }
+  }
+
+  /** As DriveApi.repairIndex, for the local store. */
+  async repairIndex(force: boolean): Promise<IndexRepair> {
+    if (!hasLocalStore(this.#host.dir)) return { state: 'sound', problems: [] }
+    const opened = await this.open().catch((cause: Error) => cause)
+    if (opened instanceof Error)
+      return { state: 'alone', problems: [{ kind: 'index', detail: opened.message, mended: false }] }
+    const { local, anchors } = opened
+    const { state, problems } = await local.repairIndex({ force })
+    return { state, problems: shownProblems(anchors, problems) }
   }
 
   /** Adds a garbage collection of the local store to the report of the shared drive. */
@@ -420,4 +433,12 @@ function counted({ files, bytes }: FolderCopy): Conversion {
 function sum<Key extends string, T extends Record<Key, number>>(report: T, more: Record<Key, number>): T {
   const keys = Object.keys(more) as Key[]
   return { ...report, ...Object.fromEntries(keys.map((key) => [key, report[key] + more[key]])) }
+}
+
+function shownProblems(anchors: Anchors, problems: FsckProblem[]): FsckProblem[] {
+  return problems.map(({ path, detail, ...problem }) => ({
+    ...problem,
+    ...(path !== undefined && { path: anchors.shownPath(path) }),
+    detail: `${detail} (in a local folder, which no other device has)`,
+  }))
 }

@@ -18,7 +18,8 @@ import { LOCAL_STORE, REMOVED_LOCAL_STORE } from './store-names.js'
 import type { Side } from './side.js'
 import { mkdirSync, rename, rm } from '../util/store-fs.js'
 
-export interface LocalDrive extends Side, SkippedChangesHost, Pick<DriveApi, 'status' | 'fsck' | 'gc' | 'close'> {
+export interface LocalDrive
+  extends Side, SkippedChangesHost, Pick<DriveApi, 'status' | 'fsck' | 'repairIndex' | 'gc' | 'close'> {
   readonly dir: string
   readonly journal: Pick<Journal, 'failed' | 'stopped'>
   readonly replica: Pick<Replica, 'localLog'>

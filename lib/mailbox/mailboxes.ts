@@ -17,6 +17,7 @@ import { folderOf } from './formats.js'
 import { linkedDevices, type MailboxHost } from './host.js'
 import { Mailbox, type MailboxPlan, type RoundOptions } from './mailbox.js'
 import { Recipients } from './recipients.js'
+import { refuseWithLostRows } from '../store/index/lost-rows.js'
 
 const DEFAULT_LIMIT_BYTES = 4 * 2 ** 30
 const MIN_LIMIT_BYTES = 64 << 20
@@ -310,6 +311,7 @@ export class Mailboxes {
     work: (signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     if (this.#isClosed) throw fail('EINTR', 'the drive is closing')
+    refuseWithLostRows(this.#host.db, 'use a mailbox')
     const abort = new AbortController()
     const cancel = (): void => abort.abort(fail('EINTR', 'interrupted; the next sync continues from here'))
     if (signal?.aborted) cancel()

@@ -15,6 +15,7 @@ import type { Tree } from '../tree/tree.js'
 import { badNameIn, foldersWithBadNames, unreadablePaths } from './unreadable-paths.js'
 import { checkTree } from '../tree/check.js'
 import { ROOT_INO } from '../tree/inode.js'
+import { lostRowsOf } from '../store/index/lost-rows.js'
 
 /** Paths named for one damaged chunk, and files in all. */
 const MAX_PATHS = 20
@@ -41,7 +42,11 @@ export async function fsck(drive: FsckParts, options: { data?: boolean; repair?:
   journal.commit()
   const index = await checkIndexAside(db)
   problems.push(...index.problems)
-  if (index.problems.length > 0) problems.push(...await unreadablePaths(tree))
+  const lost = lostRowsOf(db)
+  if (lost) problems.push({ kind: 'index', detail: 'the index was damaged, and has lost rows; run dfs repair', mended: false })
+  if (problems.length > 0) problems.push(...await unreadablePaths(tree, lost))
+  // The paths above are more precise.
+  if (lost) index.findings = index.findings.filter(({ kind }) => kind !== 'index')
   const badNames = await foldersWithBadNames(db, tree).catch(unreadableNames(problems))
   index.findings.push(...badNames.map((ino) => ({ kind: 'index' as const, detail: badNameIn(ino), ino, isMendable: false })))
   const mended = options.repair && index.findings.some((f) => f.isMendable) ? mendTree(drive) : new Set<string>()

@@ -38,6 +38,7 @@ import type { SegmentStore } from '../store/segments/segments.js'
 import type { Space } from '../store/space.js'
 import type { Replica } from '../replica/replica.js'
 import type { Tasks } from '../faults/tasks.js'
+import { hasLostRows } from '../store/index/lost-rows.js'
 
 /** Rows looked at before the loop gets a turn. */
 const BATCH_ROWS = knob('gc.BATCH_ROWS', 2000)
@@ -367,7 +368,7 @@ export class Collector {
   async #drop(report: GcReport, onProgress?: OnProgress): Promise<void> {
     const { db, tree, chunks, journal, flusher, reader, space } = this.#p
     // After a resync nothing names what only this device had, until that is reapplied (join/resync.ts).
-    if (db.getMeta('anew') === 1) return
+    if (db.getMeta('anew') === 1 || hasLostRows(db)) return
     const dead = db.sql.prepare('SELECT num FROM chunk WHERE refs = 0 AND num > ? ORDER BY num LIMIT ?').raw(true)
     // A held journal has taken back its latest ops, and will name their chunks again (replica/local-log.ts).
     for (let from = 0; !this.#stopped && !journal.isHeld;) {
@@ -397,7 +398,7 @@ export class Collector {
       const { n } = db.sql.prepare('SELECT ifnull(sum(length(data)),0) AS n FROM chunk_inline').get() as { n: number }
       if (n < 1 << 20) return
     }
-    const list = db.sql.prepare(`SELECT i.num, c.id, c.len, i.data FROM chunk_inline i JOIN chunk c ON c.num = i.num WHERE i.num > ? ORDER BY i.num LIMIT ${SPILL_ROWS.value}`)
+    const list = db.sql.prepare(`SELECT i.num, c.id, c.len, i.data FROM chunk_inline i JOIN chunk c ON c.num = i.num WHERE c.seg = 0 AND i.num > ? ORDER BY i.num LIMIT ${SPILL_ROWS.value}`)
     let from = 0
     let done = 0
     while (!this.#stopped) {
@@ -423,6 +424,8 @@ export class Collector {
   }
 
   async #segments(why: Round, report: GcReport, onProgress?: OnProgress): Promise<void> {
+    // Chunks whose rows are lost look like garbage.
+    if (hasLostRows(this.#p.db)) return
     if (!this.#p.tree.rows.dirtyCount) await turn()
     if (why === 'idle' && this.#maySkipScan) this.#compactor.postponed = []
     else await this.#compactor.run(why, report, onProgress)

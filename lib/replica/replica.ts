@@ -58,6 +58,7 @@ import { RemovedLogs } from './members/removed-logs.js'
 import type { Change, Membership } from '../membership/membership.js'
 import type { Member } from '../membership/record.js'
 import type { Tasks } from '../faults/tasks.js'
+import { hasLostRows } from '../store/index/lost-rows.js'
 
 /** Ops in one entry of a shared drive: what another device applies in one go. */
 const SHARED_ENTRY_OPS = knob('replica.SHARED_ENTRY_OPS', 500)
@@ -117,7 +118,7 @@ export class Replica {
   readonly history: History
   readonly #p: ReplicaParts
   #predatesSharing: boolean
-  #isGivenUp = false
+  #isGivenUp: boolean
   /** The last entry of our log that another device is known to hold. */
   #sure: { incarnation: Buffer; seq: number } | undefined
   readonly #settling: Alarm
@@ -136,6 +137,8 @@ export class Replica {
     this.#settling = new Alarm(p.timers)
     this.#nextSlice = new Alarm(p.timers)
     const { db, keys, device } = p
+    // Such a tree is not the drive's, so this device must neither tidy up nor judge others.
+    this.#isGivenUp = hasLostRows(db)
     this.#predatesSharing = db.getMeta('predates_sharing') === 1
     const entries = new EntrySealer(keys)
     const sealer: LogSealer = {

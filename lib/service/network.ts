@@ -19,6 +19,8 @@ import type { Journal } from '../log/journal.js'
 import { Alarm } from '../util/alarm.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { problemWith, REMOVED } from '../status/connection-problems.js'
+import type { IndexRepairer } from '../assembly/index-repair.js'
+import { hasLostRows } from '../store/index/lost-rows.js'
 
 /** So often it is noted who is connected; a daemon that is killed has lost no more. */
 const NOTE_MS = 600_000
@@ -38,6 +40,7 @@ export interface Served {
   readonly journal: Journal
   readonly db: Database
   readonly clock: Clock
+  readonly indexRepair?: Pick<IndexRepairer, 'connect'>
   network: DriveNetwork | null
 }
 
@@ -63,6 +66,7 @@ export class ServedNetwork implements DriveNetwork {
     const { db, journal, clock } = drive
     // The copy of a backup would catch up with the other devices, and so with their deletions.
     if (db.getMeta('backup_copy_ms') !== undefined) return
+    if (hasLostRows(db)) return connectForRepair(drive, config)
     if (rememberPeers(db, config.peers).length > 0) journal.touched()
     const open = async (port: number) => {
       const swarm = new Swarm(drive.swarmHost, { ...swarmOptions(config), port, peers: knownPeers(db), kept: keptAddresses(db, clock.nowMs()), httpSocket })
@@ -153,6 +157,14 @@ export class ServedNetwork implements DriveNetwork {
     noteSeen(db, devices, clock.nowMs())
     journal.touched('derived')
   }
+}
+
+/** A device whose index has lost rows only looks for one that can replace it. Does nothing for any other. */
+export async function connectForRepair({ db, journal, indexRepair }: Served, config: NetworkConfig): Promise<void> {
+  if (!hasLostRows(db)) return
+  if (rememberPeers(db, config.peers).length > 0) journal.touched()
+  const connect = (port: number) => indexRepair?.connect({ ...swarmOptions(config), port })
+  await connect(config.port ?? lastPort(db))?.catch((error: unknown) => (isDfsError(error, 'USAGE') ? connect(0) : Promise.reject(error)))
 }
 
 /** As Swarm and Net take them. */

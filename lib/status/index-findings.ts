@@ -2,29 +2,56 @@
 import type { Finding, IndexDamage } from '../api.js'
 import { plural } from './wording.js'
 
-export function* indexFindings(damage: IndexDamage | undefined): Generator<Finding> {
+const LOSSES: Record<IndexDamage['losses'][number], [what: string, advice: string]> = {
+  history: ['previous versions and deleted files', 'Other devices and backups may still have them.'],
+  settings: [
+    'some settings of this device',
+    'Check its backups, mailboxes, pins, cache size and the addresses of other devices.',
+  ],
+  changes: [
+    'some changes that had not synced',
+    'Check your recent work. Files that could not be put back are in a folder "recovered (conflict, ...)".',
+  ],
+}
+const CHECK_HARDWARE = 'Check the disk and the memory of this machine.'
+
+/** `name` says which index it is. */
+export function* indexFindings(damage: IndexDamage | undefined, name = 'the index of this device'): Generator<Finding> {
+  if (!damage) return
   const about = { code: 'damaged', title: 'Damaged index' } as const
-  if (damage?.damagedPages)
+  const { damagedPages, unrepaired, losses } = damage
+  if (damagedPages)
     yield {
       ...about,
       level: 'danger',
-      text: `The index of this device has ${plural(damage.damagedPages, 'damaged page')}, so some files cannot be read here.`,
-      advice:
-        'Run `dfs fsck` to list them. Then join from another device or a backup with a new store, and copy over the changes that only this one has.',
+      text: `Some files cannot be read, because ${name} has ${plural(damagedPages, 'damaged page')}.`,
+      advice: 'Run `dfs repair`.',
     }
-  if (damage?.hasLostCommits)
+  if (unrepaired) {
+    const files = unrepaired.files > 0 ? `has affected ${plural(unrepaired.files, 'file')}, and ` : ''
+    yield {
+      ...about,
+      level: 'danger',
+      text: `Damage to ${name} ${files}keeps it from ${unrepaired.hasPeers ? 'syncing, ' : ''}making backups and freeing space.`,
+      advice: unrepaired.hasPeers
+        ? 'Start dfs on another device, and run `dfs repair` here.'
+        : 'Run `dfs repair` to list the files and the next steps.',
+    }
+  }
+  if (damage.hasLostCommits)
     yield {
       ...about,
       level: 'warning',
-      text: 'After a crash, the log of the index was damaged or incomplete, so the last changes before it may be lost.',
+      text: `After a crash, the log of ${name} was damaged or incomplete, so the last changes before it may be lost.`,
       advice: 'Check the files that were saved just before the crash, and the disk.',
     }
-  if (damage?.correctedPages)
+  for (const [what, advice] of losses.map((kind) => LOSSES[kind]))
+    yield { ...about, level: 'warning', text: `Damage to ${name} may have cost ${what}.`, advice }
+  const repaired = { ...about, level: 'warning', title: 'Repaired damage', advice: CHECK_HARDWARE } as const
+  if (damage.wasRebuilt && !unrepaired) yield { ...repaired, text: `dfs has rebuilt ${name}, which was damaged.` }
+  if (damage.correctedPages)
     yield {
-      ...about,
-      level: 'warning',
-      title: 'Corrected damage',
-      text: `dfs has corrected a flipped bit in ${plural(damage.correctedPages, 'page')} of the index, and nothing is lost.`,
-      advice: 'Check the disk and the memory of this machine.',
+      ...repaired,
+      text: `dfs has corrected a flipped bit in ${plural(damage.correctedPages, 'page')} of ${name}, and nothing is lost.`,
     }
 }

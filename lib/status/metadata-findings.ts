@@ -15,5 +15,5 @@ export function metadataFindings({ scrub }: Pick<DriveStatus, 'scrub'>): Finding
 export function metadataAdvice(problems: readonly FsckProblem[]): string {
   return problems.every(isOfSnapshot)
     ? 'Connect a device with the full key, which replaces it.'
-    : 'Run `dfs fsck --repair`. If problems remain, keep this store, and join the drive with a new one or restore a backup.'
+    : 'Run `dfs repair` and `dfs fsck --repair`. If problems remain, keep this store, and join the drive with a new one or restore a backup.'
 }

@@ -187,6 +187,7 @@ function* faults(situation: Situation): Generator<Finding> {
         : `Run \`dfs repair\` to list the affected files, and ${others.length > 0 ? 'connect a device that has a copy' : 'restore them from a backup'}.`,
     )
   yield* indexFindings(status.indexDamage)
+  yield* indexFindings(status.local?.indexDamage, 'the index of the local folders')
   yield* metadataFindings(status)
   if (isShortOfRoom || disk.freeBytes < FULL_BYTES)
     yield finding(
@@ -514,7 +515,8 @@ function storing(situation: Situation): Finding[] {
 /** Things that the user has to do, although no data is at risk because of them. */
 function* chores({ status, daemon, others, unrecovered = [], conflictCounts }: Situation): Generator<Finding> {
   const { conflicts, peers, keyKind } = status
-  if (daemon === 'stopped' && others.length > 0)
+  // A device that waits for the repair of its index has no network either.
+  if (daemon === 'stopped' && others.length > 0 && !status.indexDamage?.unrepaired)
     yield finding(
       'warning',
       'stopped',

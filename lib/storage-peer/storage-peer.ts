@@ -5,8 +5,7 @@
  *
  * Owns its store as a Drive does; `close` may be called twice.
  */
-import { join } from 'node:path'
-import type { DeviceStatus, DriveApi, DriveStatus, FsckOptions, FsckReport, GcOptions, GcReport, KeyCheck, OnProgress, SyncOptions } from '../api.js'
+import type { DeviceStatus, DriveApi, DriveStatus, FsckOptions, FsckReport, IndexRepair, GcOptions, GcReport, KeyCheck, OnProgress, SyncOptions } from '../api.js'
 import { withDeviceCalls } from '../assembly/device-calls.js'
 import { lifetimeOf, openDisk } from '../assembly/disk.js'
 import { systemPlatform } from '../assembly/platform.js'
@@ -20,9 +19,10 @@ import { checkChunks, checkLogs } from '../maintenance/check-store.js'
 import { checkIndexAside } from '../maintenance/index-check.js'
 import { SNAPSHOT_DAMAGED } from '../maintenance/metadata-scrub.js'
 import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
-import { Database } from '../store/index/database.js'
+import { openRebuilding, settleAfterStop } from '../rebuild/open-rebuilding.js'
+import { needsRebuild } from '../assembly/index-repair.js'
 import { Unreadable, unreadable } from './unreadable.js'
-import { type OpenDirectoryOptions, type StoreDirectory, openDirectory } from '../store/segments/directory.js'
+import { type OpenDirectoryOptions, type StoreDirectory } from '../store/segments/directory.js'
 import { issueKey, keyIdentifier } from '../membership/member-keys.js'
 import { followRecoveryKeys } from '../membership/recovery-keys.js'
 
@@ -40,7 +40,7 @@ export class StoragePeer extends withDeviceCalls(Unreadable) implements DriveApi
 
   /** Opens the store in `storeDir`, which joined with a storage key. Throws as openDirectory; KEY_KIND if it holds another key. */
   static async open(storeDir: string, options: StoragePeerOptions = {}): Promise<StoragePeer> {
-    return StoragePeer.over(await openDirectory(storeDir, options), options)
+    return openRebuilding(storeDir, options, (opened) => StoragePeer.over(opened, options))
   }
 
   /** The storage peer in a store that was opened for it: that is closed if this fails. */
@@ -58,7 +58,7 @@ export class StoragePeer extends withDeviceCalls(Unreadable) implements DriveApi
   /** As Drive.reopen. */
   async reopen(): Promise<StoragePeer> {
     await this.close().catch(() => { /* it had stopped: why is known */ })
-    Database.settle(join(this.dir, 'index.db'))
+    settleAfterStop(this.dir, this.journal.stopped)
     return StoragePeer.open(this.dir, { unlocked: { keys: this.keys, device: this.device }, ...(this.#graceMs !== undefined && { graceMs: this.#graceMs }) })
   }
 
@@ -90,6 +90,12 @@ export class StoragePeer extends withDeviceCalls(Unreadable) implements DriveApi
       const report = this.reports.of(decodeZ32(d.device).toString('hex'))
       return { ...d, keepsData: d.isThisDevice || (report !== undefined && report.stage === undefined && isStoring(report)) }
     })
+  }
+
+  async repairIndex(): Promise<IndexRepair> {
+    if (!await needsRebuild(this)) return { state: 'sound', problems: [] }
+    this.onResync()
+    return { state: 'reopening', problems: [] }
   }
 
   async setCache(bytes: number | null): Promise<void> {

@@ -151,7 +151,12 @@ export interface Forked extends LogName { type: 'forked'; one: Buffer; other: Bu
 // --- snapshots: lib/swarm/snapshots/transfer.ts ---
 
 /** Asks for a snapshot; the sender of it may send `creditBytes` of pieces. A second one starts anew. */
-export interface WantSnapshot { type: 'wantSnapshot'; creditBytes: number }
+export interface WantSnapshot {
+  type: 'wantSnapshot'
+  creditBytes: number
+  /** The device is repairing its index, and will still send the rest of its logs, so they must not be ended. */
+  keepsLogs?: boolean
+}
 /** `meta`: SnapshotMeta of lib/replica/snapshot/snapshot.ts, opaque here. `totalBytes` of pieces, about, for showing progress. */
 export interface SnapshotBegin { type: 'snapshotBegin'; meta: Buffer; totalBytes: number }
 /** The next piece. */

@@ -83,7 +83,11 @@ export function encode(m: Message): Buffer {
       for (const c of m.certificates) w.bytes(c)
       break
     case 'forked': writeName(w, m); w.bytes(m.one); w.bytes(m.other); break
-    case 'wantSnapshot': case 'snapshotCredit': w.uint(m.creditBytes); break
+    case 'wantSnapshot':
+      w.uint(m.creditBytes)
+      if (m.keepsLogs) w.byte(1)
+      break
+    case 'snapshotCredit': w.uint(m.creditBytes); break
     case 'snapshotBegin': w.bytes(m.meta); w.uint(m.totalBytes); break
     case 'snapshotPiece': w.byte(PIECE_KINDS.indexOf(m.kind)); w.bytes(m.bytes); break
     case 'snapshotEnd': w.fixed(m.hash); w.bytes(m.head); break
@@ -202,7 +206,8 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
       const name = readName(r)
       return { type, ...name, one: r.string(MIN_SIGNED_HEADER_BYTES, MAX_FORKED_HEADER_BYTES), other: r.string(MIN_SIGNED_HEADER_BYTES, MAX_FORKED_HEADER_BYTES) }
     }
-    case 'wantSnapshot': case 'snapshotCredit': return { type, creditBytes: r.within(1, MAX_SNAPSHOT_CREDIT_BYTES) }
+    case 'wantSnapshot': return { type, creditBytes: r.within(1, MAX_SNAPSHOT_CREDIT_BYTES), ...(r.left > 0 && { keepsLogs: r.within(1, 1) === 1 }) }
+    case 'snapshotCredit': return { type, creditBytes: r.within(1, MAX_SNAPSHOT_CREDIT_BYTES) }
     case 'snapshotBegin': return { type, meta: r.string(0, MAX_SNAPSHOT_META_BYTES), totalBytes: r.uint() }
     case 'snapshotPiece': return { type, kind: r.oneOf(PIECE_KINDS), bytes: r.string(1, MAX_SNAPSHOT_PIECE_BYTES) }
     case 'snapshotEnd': return { type, hash: r.fixed(HASH_BYTES), head: r.string(0, MAX_SNAPSHOT_META_BYTES) }

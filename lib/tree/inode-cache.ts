@@ -8,6 +8,7 @@ import { ManyRows } from '../store/index/many-rows.js'
 import { compact } from '../util/compact.js'
 import { Inode, type HiddenEdits } from './inode.js'
 import type { ReapedInodes } from './reaped.js'
+import { lostInode, lostRowsOf } from '../store/index/lost-rows.js'
 
 /**
  * Inodes in memory besides those that are pinned or dirty: about 300 bytes each. A call that waits may rely on an
@@ -30,12 +31,16 @@ export class InodeCache {
   readonly #limbo = new Map<number, Inode>()
   /** Kept when an inode is evicted. Such edits are rare. */
   readonly #hiddenEdits = new Map<number, HiddenEdits>()
+  /** Inodes that have a name, but whose rows a damaged index has lost. */
+  readonly #lost: ReadonlySet<number>
   readonly #reaped: ReapedInodes
   readonly #getInode: Statement
   readonly #putInodes: ManyRows
   readonly #delInode: Statement
 
-  constructor({ sql }: Database, reaped: ReapedInodes) {
+  constructor(db: Database, reaped: ReapedInodes) {
+    const { sql } = db
+    this.#lost = new Set(lostRowsOf(db)?.missing)
     this.#reaped = reaped
     this.#getInode = sql
       .prepare(
@@ -74,6 +79,7 @@ export class InodeCache {
       if (ino === this.#absent || this.#reaped.has(ino)) return undefined
       const r = this.#getInode.get(ino) as number[] | undefined
       if (r === undefined) {
+        if (this.#lost.has(ino)) throw lostInode()
         this.#absent = ino
         return undefined
       }

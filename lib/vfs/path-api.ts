@@ -28,6 +28,7 @@ import { statsOf, typeOf } from './stats.js'
 import type { EventReporter } from './tree-events.js'
 import { ACL_ACCESS, ACL_DEFAULT, EMPTY_ACL } from '../tree/acl.js'
 import { startsWith } from '../util/short-bytes.js'
+import { unlessDamaged } from '../store/index/page-checks.js'
 
 export { beside, split, text } from './paths.js'
 export { statsOf, typeOf } from './stats.js'
@@ -96,18 +97,21 @@ export class PathApi {
     const dir = this.#inode(path, true)
     if (!dir.isDir) throw error('ENOTDIR', path)
     let cookie = after
+    let damaged: Buffer | undefined
     for (;;) {
       const batch: Dirent[] = []
       this.posix.list(dir, cookie, (name, ino, next) => {
         if (batch.length >= LIST_BATCH.value) return false
-        const inode = this.tree.get(ino)
+        const inode = unlessDamaged(() => this.tree.get(ino))
         if (inode) batch.push({ name, ino: inode.ino, type: typeOf(inode.mode), stats: statsOf(inode), place: next })
+        else damaged ??= name
         cookie = next
         return true
       })
       yield* batch
-      if (batch.length < LIST_BATCH.value) return
+      if (batch.length < LIST_BATCH.value) break
     }
+    if (damaged) throw fail('EIO', `the metadata of ${text(damaged)} in ${text(path)} is damaged; run dfs repair`)
   }
 
   async open(path: Path, flags = 'r', mode = 0o644): Promise<FileHandle> {

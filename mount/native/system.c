@@ -3,6 +3,7 @@
  * negated errno, and only throws for invalid arguments.
  */
 #include "system.h"
+#include "page-sum.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -343,13 +344,26 @@ static napi_value trim_heap(napi_env env, napi_callback_info info) {
   return NULL;
 }
 
+/* verifyPage(page, number): whether a page of the index is intact, after correcting one flipped bit. */
+static napi_value verify_page(napi_env env, napi_callback_info info) {
+  size_t count = 2, length;
+  napi_value arguments[2], result;
+  uint32_t page_number = 0;
+  napi_get_cb_info(env, info, &count, arguments, NULL, NULL);
+  uint8_t *page = bytes(env, arguments[0], &length);
+  if (length != PAGE_BYTES) return fail(env, "verifyPage needs a whole page");
+  napi_get_value_uint32(env, arguments[1], &page_number);
+  napi_get_boolean(env, page_verify(page, page_number) != PAGE_DAMAGED, &result);
+  return result;
+}
+
 void system_init(napi_env env, napi_value exports) {
   const struct { const char *name; napi_callback function; } functions[] = {
     { "mount", mount_call }, { "unmount", unmount_call }, { "socketPair", socket_pair },
     { "receiveFd", receive_fd }, { "close", close_fd }, { "fallocate", fallocate_fd }, { "useHugePages", use_huge_pages },
     { "detach", detach }, { "discard", discard }, { "trimHeap", trim_heap }, { "willNeed", will_need },
     { "duplicate", duplicate_fd }, { "lock", lock_fd }, { "seek", seek_fd },
-    { "listXattr", list_xattr }, { "getXattr", get_xattr }, { "setXattr", set_xattr },
+    { "listXattr", list_xattr }, { "getXattr", get_xattr }, { "setXattr", set_xattr }, { "verifyPage", verify_page },
   };
   for (size_t i = 0; i < sizeof functions / sizeof *functions; i++) {
     napi_value function;

@@ -51,6 +51,7 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     fsrand: { file: 'posix/fsrand', about: 'random calls on a mount and on the disk, compared' },
     gc: { file: 'soak/gc', about: 'garbage collection while programs share chunks', threads: 96 },
     http: { file: 'soak/http', about: "the daemon's memory during large HTTP transfers" },
+    bits: { file: 'soak/bits', about: 'flipped bits and zeroed pages in a store, alone and with a second device' },
     kill: { file: 'crash/kill', about: 'kill -9 of a daemon while programs write' },
     kills: { file: 'soak/kills', about: 'real programs that do not sync, while their daemon is killed 200 times' },
     large: { file: 'posix/large', about: 'a very large file, written and read back' },

@@ -10,10 +10,10 @@ import { Sqlite } from '../../lib/util/sqlite.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 const ROWS = 40
-const INTACT = { damagedPages: 0, correctedPages: 0, hasLostCommits: false }
+const INTACT = { damagedPages: 0, correctedPages: 0, hasLostCommits: false, wasRebuilt: false, losses: [] }
 
 const valueOf = (n: number): Buffer => Buffer.alloc(n === 0 ? 10_000 : 1000, `row ${n};`)
-const damageOf = (path: string) => indexDamageOf(path, Date.now()) ?? INTACT
+const damageOf = (path: string) => indexDamageOf({ path, getMeta: () => undefined }, Date.now()) ?? INTACT
 
 /** Each row has its own commit. */
 function filled(t: Assert): Database {

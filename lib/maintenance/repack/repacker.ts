@@ -19,6 +19,7 @@ import { repackFile, type Pass, type RepackFileHost } from './repack-file.js'
 import { SMALL_CHUNK_BYTES } from './wasteful-ranges.js'
 import type { Bits } from '../../util/bits.js'
 import { sharedChunks } from './shared-chunks.js'
+import { hasLostRows } from '../../store/index/lost-rows.js'
 
 /** The drive is idle if this device has made at most so many ops in one interval. A log may always be trickling. */
 const LOOK_MS = 10_000
@@ -128,7 +129,7 @@ export class Repacker {
     const { engine, settings, db } = replica
     if (this.#isClosed || tidyingOf(this.#host) !== 'now') return false
     // The changes that a resync has yet to reapply may refer to the old chunks.
-    const isResyncing = replica.mustBeginAnew !== undefined || db.getMeta('anew') === 1
+    const isResyncing = replica.mustBeginAnew !== undefined || db.getMeta('anew') === 1 || hasLostRows(db)
     return !isResyncing && engine.answersSoon && !engine.defersUpkeep && settings.get('repack') !== 'off'
   }
 

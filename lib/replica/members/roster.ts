@@ -265,12 +265,13 @@ export class Roster {
   /**
    * Call when a device asks for all metadata, before the snapshot is made. If the device has written to the drive
    * before, it resyncs, and its earlier statements no longer count. Returns false if this device cannot provide a
-   * snapshot.
+   * snapshot. With `keepsLogs`, the device only replaces its damaged index, and its logs go on unless they have ended.
    */
-  welcome(device: Buffer): boolean {
+  welcome(device: Buffer, keepsLogs = false): boolean {
     if (!this.#p.engine.ownLog) return true
     if (this.isEnded || this.#p.localLog.isHeld) return false
     if (!this.#p.keys.canWrite || this.#p.members.get(device)?.role !== 'full') return true
+    if (keepsLogs && !this.hasEnded(device)) return true
     // Skip this if the device was already welcomed and has not begun its new log yet.
     if (
       !this.#p.fencing.isAwaited(device) ||

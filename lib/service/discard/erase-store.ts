@@ -49,7 +49,7 @@ const FILES = [
     LOCAL_STORE,
     REMOVED_LOCAL_STORE,
   ],
-  ...['anew.db', 'before.db', 'index.db'].flatMap(withJournals),
+  ...['anew.db', 'before.db', 'damaged.db', 'index.db'].flatMap(withJournals),
 ]
 const SEGMENT_FILE = /^(\d{8,}\.seg|clean\.json(\.new)?)$/
 

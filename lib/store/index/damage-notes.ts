@@ -5,28 +5,39 @@
 import { existsSync, readFileSync } from 'node:fs'
 import type { IndexDamage } from '../../api.js'
 import { rmSync, writeFileSync } from '../../util/store-fs.js'
+import type { Database } from './database.js'
+import { countAffected, lostRowsOf } from './lost-rows.js'
 
 export const DAMAGE_SUFFIX = '-damage'
 /** What a user can do about an index that cannot be read. */
 export const DAMAGE_ADVICE =
-  'keep this store, and get the files from another device with dfs --store NEW join WORDS, or from a backup'
+  'run dfs repair, which keeps what is intact, and gets the rest from your other devices if one is running'
 
 /** Damage that is over is shown for this long. */
 const SHOWN_MS = 7 * 86_400_000
 
-type Note = [sec: string, kind: string, page: string]
+/** docs/internals/formats.md, "Page checksums", explains them. */
+export type NoteKind = 'corrected' | 'damaged' | 'asked' | 'lost' | 'rebuilt' | 'history' | 'settings' | 'changes'
+type Note = [sec: string, kind: NoteKind, page: string]
+
+/** The notes that make the next open rebuild the index. */
+const isOpenNote = ([, kind]: Note): boolean => kind === 'damaged' || kind === 'asked'
 
 /** Returns undefined if there is none. */
-export function indexDamageOf(index: string, nowMs: number): IndexDamage | undefined {
-  const notes = notesOf(index)
-  const pages = (kind: string, sinceMs: number): number =>
+export function indexDamageOf(db: Pick<Database, 'path' | 'getMeta'>, nowMs: number): IndexDamage | undefined {
+  const notes = notesOf(db.path)
+  const pages = (kind: NoteKind, sinceMs = nowMs - SHOWN_MS): number =>
     new Set(notes.filter(([sec, what]) => what === kind && Number(sec) * 1000 > sinceMs).map((note) => note[2])).size
+  const lost = lostRowsOf(db)
   const damage = {
     damagedPages: pages('damaged', 0),
-    correctedPages: pages('corrected', nowMs - SHOWN_MS),
-    hasLostCommits: pages('lost', nowMs - SHOWN_MS) > 0,
+    correctedPages: pages('corrected'),
+    hasLostCommits: pages('lost') > 0,
+    wasRebuilt: pages('rebuilt') > 0,
+    losses: (['history', 'settings', 'changes'] as const).filter((kind) => pages(kind) > 0),
+    ...(lost && { unrepaired: { files: countAffected(lost), hasPeers: lost.hasPeers } }),
   }
-  return Object.values(damage).some(Boolean) ? damage : undefined
+  return Object.values(damage).flat().some(Boolean) ? damage : undefined
 }
 
 /** Changes whenever damage is noted. */
@@ -34,14 +45,24 @@ export function countNotes(index: string): number {
   return notesOf(index).length
 }
 
-export function noteLostCommits(index: string): void {
-  save(index, [...notesOf(index), [String(Math.floor(Date.now() / 1000)), 'lost', '0']])
+export function hasNote(index: string, kind: NoteKind): boolean {
+  return notesOf(index).some(([sec, what]) => what === kind && Number(sec) * 1000 > Date.now() - SHOWN_MS)
 }
 
-/** Call it when the index has been replaced, or has passed a check of all its pages. */
-export function forgetDamagedPages(index: string): void {
+export function isKnownDamaged(index: string): boolean {
+  return notesOf(index).some(isOpenNote)
+}
+
+export function addNotes(index: string, ...kinds: NoteKind[]): void {
+  save(index, [...notesOf(index), ...kinds.map((kind): Note => [String(Math.floor(Date.now() / 1000)), kind, '0'])])
+}
+
+/** Call it when the index has been replaced, or has passed a check of all its pages. It also drops notes of `kinds`. */
+export function forgetDamagedPages(index: string, ...kinds: NoteKind[]): void {
   const notes = notesOf(index)
-  const kept = notes.filter(([sec, kind]) => kind !== 'damaged' && Number(sec) * 1000 > Date.now() - SHOWN_MS)
+  const kept = notes.filter(
+    (note) => !isOpenNote(note) && !kinds.includes(note[1]) && Number(note[0]) * 1000 > Date.now() - SHOWN_MS,
+  )
   if (kept.length < notes.length) save(index, kept)
 }
 

@@ -20,7 +20,7 @@ import { Sqlite, type SqliteStatement } from '../../util/sqlite.js'
 import { watchAutocommit } from './autocommit.js'
 import { overwriteInPlace } from './in-place.js'
 import { hasLostCommit } from './wal-end.js'
-import { DAMAGE_ADVICE, noteLostCommits } from './damage-notes.js'
+import { addNotes, DAMAGE_ADVICE } from './damage-notes.js'
 import { refuseUnverifiable } from './page-checks.js'
 import { connect, createDatabase, countFrames, FRAME_BYTES, mapsWalIndex, PAGE_BYTES } from './connect.js'
 import type { MetaKey, MetaValue } from './meta.js'
@@ -194,7 +194,7 @@ export class Database {
     overwriteInPlace(dirname(path))
     const sql = createDatabase(path)
     pragmas(sql)
-    fill(sql)
+    createSchema(sql)
     sql.pragma('wal_checkpoint(TRUNCATE)')
     const db = new Database(sql, path)
     // A checkpoint that finds no room for a larger database leaves the log as it is.
@@ -206,7 +206,7 @@ export class Database {
   protected static memory(image?: Buffer): Db {
     const sql = new Sqlite(image ?? ':memory:')
     pragmas(sql)
-    if (!image) fill(sql)
+    if (!image) createSchema(sql)
     return sql
   }
 
@@ -243,10 +243,10 @@ export class Database {
       if (version > INDEX_VERSION) {
         throw fail('STORE_NEWER', `the index has format ${row.value}, but this version of dfs supports only up to ${INDEX_VERSION}; upgrade dfs`)
       }
-      if (version < OLDEST_INDEX_VERSION) throw fail('STORE_DAMAGED', `the index has format ${row.value}, which no release of dfs has written; ${DAMAGE_ADVICE}`)
+      if (version < OLDEST_INDEX_VERSION) throw fail('STORE_DAMAGED', `the index has format ${row.value}, which no release of dfs has written; keep this store, and get the files from another device or a backup`)
       db = new Database(sql, path)
       db.#openWal()
-      if (hasCrashed && hasLostCommit(sql, db.#walFd)) noteLostCommits(path)
+      if (hasCrashed && hasLostCommit(sql, db.#walFd)) addNotes(path, 'lost')
       if (version < INDEX_VERSION) db.#upgrade(version, row.value - version)
       sql.exec(HISTORY_FACTS)
       db.#add(CHAIN)
@@ -433,7 +433,7 @@ function extendWithinQuota(fd: number, bytes: number): void {
   }
 }
 
-function fill(sql: Db): void {
+export function createSchema(sql: Db): void {
   sql.exec('BEGIN')
   sql.exec(SCHEMA)
   sql.exec(SHARED)

@@ -129,6 +129,8 @@ export interface Meta {
   backup_damage: string
   /** The problems that the last scrub has found in the index and the logs, JSON. */
   scrub_problems: string
+  /** What a rebuilt index lacks (lib/store/index/lost-rows.ts), JSON. */
+  lost_rows: string
   /** 1: the snapshot of this storage device is damaged, and waits to be replaced. */
   snapshot_damaged: number
   /** The tag of the restored store that this device belongs with (lib/membership/isolation.ts). Empty if there is none. */

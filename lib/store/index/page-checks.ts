@@ -1,6 +1,6 @@
 /** Loads the VFS that keeps a checksum in each page of the index (mount/native/page-vfs.c). */
 import { closeSync, readSync } from 'node:fs'
-import { codeOf, fail, isDfsError } from '../../errors.js'
+import { fail, isDfsError, understood } from '../../errors.js'
 import { addonFile } from '../../util/addon.js'
 import { Sqlite } from '../../util/sqlite.js'
 import { openSync } from '../../util/store-fs.js'
@@ -26,12 +26,12 @@ export function hasChecksums(sql: Sqlite): boolean {
   return sql.pragma('page_checksums', { simple: true }) === '1'
 }
 
-/** Returns undefined if the query needs a damaged page. It is for queries that span many files, and must not fail them all. */
+/** Returns undefined if the query needs a damaged page, or a row that a rebuild has lost. It is for queries that span many files, and must not fail them all. */
 export function unlessDamaged<T>(query: () => T): T | undefined {
   try {
     return query()
   } catch (error) {
-    if (codeOf(error) !== DAMAGED_PAGE) throw error
+    if (understood(error)?.code !== 'STORE_DAMAGED') throw error
     return undefined
   }
 }

@@ -64,7 +64,7 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
     'lacking_plan',
     'checked_anew_at',
   ),
-  ...all('index', 'scrub_problems', 'snapshot_damaged'),
+  ...all('index', 'scrub_problems', 'snapshot_damaged', 'lost_rows'),
   ...all('index', 'anew', 'another', 'formerly', 'trusts_removed', 'from_rejoin', 'snapshot_view'),
   ...all(
     'index',

@@ -35,14 +35,16 @@ export interface OpenDirectoryOptions {
   /** Asked for only if the key file needs one. */
   passphrase?: () => Promise<Buffer>
   /** What the key file would give: of a store that was open just now. */
-  unlocked?: { keys: DriveKeys; device: Device }
+  unlocked?: { keys: DriveKeys; device: Device } | undefined
+  /** Internal: called while the store is locked, before its index is opened. */
+  beforeIndex?: (store: Pick<StoreDirectory, 'dir' | 'keys' | 'device'>) => void
 }
 
 /** Whether a drive was made in `dir`, to its end. */
 export function isStore(dir: string): boolean { return existsSync(join(dir, 'keys')) }
 
 /** STORE_MISSING, STORE_LOCKED, STORE_NEWER, STORE_DAMAGED, STORE_JOINING, PASSPHRASE_NEEDED, PASSPHRASE_WRONG, ENOSPC. Only migrations write. */
-export async function openDirectory(storeDir: string, { passphrase, unlocked }: OpenDirectoryOptions = {}): Promise<StoreDirectory> {
+export async function openDirectory(storeDir: string, { passphrase, unlocked, beforeIndex }: OpenDirectoryOptions = {}): Promise<StoreDirectory> {
   const dir = resolve(storeDir)
   if (!isStore(dir)) throw fail('STORE_MISSING', `there is no drive in ${dir}; create one with dfs create or dfs mount DIR, or join one with dfs join WORDS${lostKeyHint(dir)}`)
   Space.rescue(dir)
@@ -50,6 +52,7 @@ export async function openDirectory(storeDir: string, { passphrase, unlocked }: 
   let db: Database | undefined
   try {
     const { keys, device } = unlocked ?? await openKeyFile(join(dir, 'keys'), passphrase ? { passphrase } : {})
+    beforeIndex?.({ dir, keys, device })
     db = openWithChecksums(join(dir, 'index.db'))
     const drive = db.getMeta('drive') as Buffer | undefined
     if (!drive?.equals(keys.driveId)) throw fail('STORE_DAMAGED', 'the key file and the index belong to different drives')

@@ -28,7 +28,9 @@ export interface Linked { set onLink(onLink: (link: Link) => void); readonly lin
 export interface DownloadOptions {
   /** Whose snapshot may be taken. */
   membership: Pick<Membership, 'standing'>
-  onProgress?: OnProgress
+  onProgress?: OnProgress | undefined
+  /** As WantSnapshot.keepsLogs. */
+  keepsLogs?: boolean
   /** Ends the attempt: rejects with EINTR. */
   signal?: AbortSignal
   /** What a person who waits should know. */
@@ -133,7 +135,7 @@ export class SnapshotIntake {
     if (!link || (this.#links.get(link) === 'storage' && !isNow)) return
     this.#from = link
     this.#meta = this.#reader = null
-    this.#do(this.#taker.take(this.#timers.nowMs(), peerOf(link)))
+    this.#do(this.#taker.take(this.#timers.nowMs(), peerOf(link), this.#options.keepsLogs))
   }
 
   #failed(why: string): void {

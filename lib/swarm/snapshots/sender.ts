@@ -23,6 +23,7 @@ export class SnapshotSender {
   readonly #gifts = new Map<number, SnapshotGift>()
   /** Which key each of them has that asks. */
   readonly #kinds = new Map<Peer, KeyKind>()
+  readonly #keepingLogs = new Set<Peer>()
   /** Reads that wait for room in the link. */
   readonly #waiting = new Map<Peer, number>()
 
@@ -33,11 +34,13 @@ export class SnapshotSender {
 
   message(peer: Peer, m: WantSnapshot | SnapshotCredit | SnapshotCancel, kind: KeyKind): void {
     if (m.type === 'wantSnapshot') this.#kinds.set(peer, kind)
+    if (m.type === 'wantSnapshot') this.#keepingLogs[m.keepsLogs ? 'add' : 'delete'](peer)
     this.#do(this.#giver.message(this.#now(), peer, m))
   }
 
   down(peer: Peer): void {
     this.#kinds.delete(peer)
+    this.#keepingLogs.delete(peer)
     this.#waiting.delete(peer)
     this.#do(this.#giver.peerDown(peer))
   }
@@ -73,7 +76,7 @@ export class SnapshotSender {
   async #open(peer: Peer, token: number): Promise<void> {
     let gift: SnapshotGift
     // Who has written here begins anew, and what is in the snapshot says so.
-    if (this.#drive.replica.roster?.welcome(Buffer.from(peer, 'hex')) === false) return this.#do(this.#giver.failed(token, 'none'))
+    if (this.#drive.replica.roster?.welcome(Buffer.from(peer, 'hex'), this.#keepingLogs.has(peer)) === false) return this.#do(this.#giver.failed(token, 'none'))
     try {
       // Whoever may not read has no use for rows, and keeps the chunks.
       gift = await this.#drive.snapshot(this.#kinds.get(peer) === 'storage')

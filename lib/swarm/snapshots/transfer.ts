@@ -193,7 +193,7 @@ export class SnapshotTaker {
   get peer(): Peer | undefined { return this.#peer }
 
   /** Asks a peer that is connected. What was under way is cancelled. */
-  take(nowMs: number, peer: Peer): TakeEffect[] {
+  take(nowMs: number, peer: Peer, keepsLogs = false): TakeEffect[] {
     if (this.#peer !== undefined) this.#send({ type: 'snapshotCancel' })
     this.#peer = peer
     this.#state = 'asked'
@@ -201,7 +201,7 @@ export class SnapshotTaker {
     this.#creditBytes = CREDIT_BYTES
     this.#workedBytes = 0
     this.#progressMs = nowMs
-    this.#send({ type: 'wantSnapshot', creditBytes: CREDIT_BYTES })
+    this.#send({ type: 'wantSnapshot', creditBytes: CREDIT_BYTES, ...(keepsLogs && { keepsLogs }) })
     return this.#end()
   }
 

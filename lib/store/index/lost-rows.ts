@@ -1,0 +1,50 @@
+/**
+ * What a rebuilt index lacks (lib/rebuild/). While it has this record, the device frees no space, makes no backups and
+ * exchanges no changes, because its tree is not the drive's.
+ */
+import { fail } from '../../errors.js'
+import type { Database } from './database.js'
+
+/** No inode has this number. Its entry makes a copy of a folder fail if the folder may have lost names. */
+export const LOST_NAMES_INO = 2
+
+export interface LostRows {
+  /** Whether another device may have the drive's metadata. */
+  hasPeers: boolean
+  /** Inodes that still have a name, but no row. */
+  missing: number[]
+  /** Files of which it is no longer known where some contents are. */
+  incomplete: number[]
+  /** Inodes that may have lost extended attributes or their permissions, and are closed to all but their owner. */
+  closed: number[]
+  /** Inodes that have lost their name, and have got another. */
+  renamed: number[]
+  /** The tables that have lost rows. */
+  tables: string[]
+}
+
+type Index = Pick<Database, 'getMeta'>
+
+export function lostRowsOf(db: Index): LostRows | undefined {
+  const text = db.getMeta('lost_rows')
+  return text === undefined ? undefined : (JSON.parse(text) as LostRows)
+}
+
+export function hasLostRows(db: Index): boolean {
+  return db.getMeta('lost_rows') !== undefined
+}
+
+export function countAffected({ missing, incomplete, closed, renamed }: LostRows): number {
+  return new Set([missing, incomplete, closed, renamed].flat()).size
+}
+
+/** `action` completes the sentence "this device cannot". Throws STORE_DAMAGED. */
+export function refuseWithLostRows(db: Index, action: string): void {
+  if (hasLostRows(db))
+    throw fail('STORE_DAMAGED', `this device cannot ${action} while its index is damaged; run dfs repair`)
+}
+
+/** The error for an inode in `missing`. */
+export function lostInode(): Error {
+  return fail('STORE_DAMAGED', 'the metadata of this file was lost to damage in the index; run dfs repair')
+}
