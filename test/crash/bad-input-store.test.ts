@@ -196,11 +196,23 @@ function snapshot(store: string): Record<string, string> {
   return Object.fromEntries(files.map((f) => [f, readFileSync(join(store, f)).toString('base64').slice(0, 200_000)]))
 }
 
+for (const [what, harm] of [
+  ['cut short', (path: string) => truncateSync(path, Math.floor(statSync(path).size / 2 / 4096) * 4096)],
+  ['overwritten at its beginning', (path: string) => overwrite(path, 0, 4096)],
+] as const) {
+  test(`an index that is ${what} is rebuilt, and the status says so`, async (t) => {
+    const { m } = await twoFiles(t)
+    for (const suffix of ['-wal', '-shm']) rmSync(join(m.store!, `index.db${suffix}`), { force: true })
+    harm(join(m.store!, 'index.db'))
+    t.is((await m.dfs('ls')).stdout, 'first\nsecond\n')
+    t.ok((await m.dfs('status')).stdout.includes('dfs has rebuilt the index'))
+    t.is((await m.dfs('fsck', '--data')).code, 0)
+  })
+}
+
 // Where next to nothing is left, a mount must not take the store for a new one.
 for (const [what, harm, ...others] of [
-  ['cut short', (path: string) => truncateSync(path, Math.floor(statSync(path).size / 2 / 4096) * 4096), 'status', 'mount'],
   ['emptied', (path: string) => truncateSync(path, 0), 'mount'],
-  ['overwritten at its beginning', (path: string) => overwrite(path, 0, 4096)],
   ['overwritten in the middle', (path: string) => overwrite(path, 4096, statSync(path).size - 4096)],
   ['gone', (path: string) => rmSync(path), 'mount'],
 ] as const) {
@@ -211,7 +223,7 @@ for (const [what, harm, ...others] of [
     for (const command of ['ls', ...others]) {
       const [code, message] = refused(await m.dfs(command, ...(command === 'mount' ? [m.dir] : [])))
       t.is(code, 5, `${command}: ${message}`)
-      t.ok(message.includes('; '), message)
+      t.ok(message.includes('; run dfs repair'), message)
     }
     const { code, stdout, stderr } = await m.dfs('fsck')
     t.is(code, 5, `fsck: ${stdout}${stderr}`)

@@ -116,7 +116,7 @@ test('a name that was damaged before the checksums is found, and does not fail i
   t.ok((await drive.scrub()).problems?.[0].detail.includes('damaged name'))
   await drive.addBackup('usb', { address: `file://${scratchDir(t)}` })
   await drive.runBackup('usb')
-  t.ok(JSON.stringify(await drive.checkBackup('usb', {})).includes('damaged file names'))
+  t.ok(JSON.stringify(await drive.checkBackup('usb', { data: true })).includes('damaged file names'))
 })
 
 test('an index gets checksums when it is opened, also after an interrupted attempt', async (t) => {

@@ -76,7 +76,11 @@ export class RawPages {
   }
 
   /** The rows of the table or SQL index at `root`, and the gaps between them. Each tree can be read once. */
-  *rows(root: number, hasRowid: boolean, bounds: Gap = { from: -Infinity, to: Infinity }): Generator<RawRow | Gap> {
+  *rows(
+    root: number,
+    hasRowid: boolean,
+    bounds: Gap = { from: -Infinity, to: Infinity },
+  ): Generator<RawRow | Gap, void> {
     const node = this.#node(root, hasRowid)
     if (!node) return yield* this.#orphans(root, hasRowid, bounds)
     let { from } = bounds
@@ -90,7 +94,7 @@ export class RawPages {
   }
 
   /** The pointer map knows the children of a damaged page. In a table with rowids, they have all its rows. */
-  *#orphans(page: number, hasRowid: boolean, bounds: Gap): Generator<RawRow | Gap> {
+  *#orphans(page: number, hasRowid: boolean, bounds: Gap): Generator<RawRow | Gap, void> {
     const isFirst = !this.damaged.has(page)
     this.damaged.add(page)
     const { of, isComplete } = (this.#children ??= this.#readPointerMap())
