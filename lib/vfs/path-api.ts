@@ -111,7 +111,7 @@ export class PathApi {
       yield* batch
       if (batch.length < LIST_BATCH.value) break
     }
-    if (damaged) throw fail('EIO', `the metadata of ${text(damaged)} in ${text(path)} is damaged; run dfs repair`)
+    if (damaged) throw fail('STORE_DAMAGED', `the metadata of ${text(damaged)} in ${text(path)} is damaged; run dfs repair`)
   }
 
   async open(path: Path, flags = 'r', mode = 0o644): Promise<FileHandle> {

@@ -223,7 +223,7 @@ for (const [what, harm, ...others] of [
     for (const command of ['ls', ...others]) {
       const [code, message] = refused(await m.dfs(command, ...(command === 'mount' ? [m.dir] : [])))
       t.is(code, 5, `${command}: ${message}`)
-      t.ok(message.includes('; run dfs repair'), message)
+      t.ok(/; run dfs .*repair/.test(message), message)
     }
     const { code, stdout, stderr } = await m.dfs('fsck')
     t.is(code, 5, `fsck: ${stdout}${stderr}`)
@@ -254,7 +254,10 @@ test('an index with a damaged page somewhere: fsck says so, unmount works', asyn
   const [code, message] = refused(await m.dfs('ls', '/'))
   t.is(code, 5, message)
   await m.mount()
-  t.is(await errnoOf(readdir(m.dir)), 'EIO')
+  const names = (await readdir(m.dir)).filter((name) => name !== 'damaged-names')
+  t.is(await errnoOf(stat(join(m.dir, 'damaged-names'))), 'EIO', 'a copy of the folder fails')
+  t.ok(names.some((name) => name.startsWith('damaged-name-')))
+  t.is(new Set(names.map((name) => readFileSync(join(m.dir, name), 'utf8'))).size, 600, 'every file can be copied out')
   // What could not be flushed is told; the mount goes all the same.
   const unmounted = await m.dfs('unmount', m.dir)
   t.ok(unmounted.code === 0 || refused(unmounted)[1].includes('; '), unmounted.stderr)
