@@ -12,6 +12,7 @@ import { isPutAside, kindOf } from '../tree/whole-folders.js'
 import { countConflicts, listConflicts, normal, resolveConflict, sideOf } from '../vfs/conflicts.js'
 import { text } from '../vfs/path-api.js'
 import { maySidesBeSwapped } from '../vfs/swapped-sides.js'
+import type { PartedJournals } from '../vfs/views/parted-journals.js'
 import { checkContents, described, folderConflicts, type FolderConflict } from '../whole-folders/folder-conflicts.js'
 import type { MinorCopies } from '../whole-folders/minor-copies.js'
 import { resolveFolder, type ResolveFolderHost } from '../whole-folders/resolve-folder.js'
@@ -19,6 +20,7 @@ import { resolveFolder, type ResolveFolderHost } from '../whole-folders/resolve-
 export interface AllConflictsHost extends ResolveFolderHost {
   readonly repositories: NotableRepositories
   readonly minorCopies: MinorCopies
+  readonly partedJournals: Pick<PartedJournals, 'reunite'>
 }
 
 export class AllConflicts {
@@ -71,6 +73,7 @@ export class AllConflicts {
     }
     if (keep === 'current')
       throw fail('EINVAL', `${text(path)} is not a folder that is in conflict as a whole; keep mine, theirs or both`)
+    await host.partedJournals.reunite(path)
     // A saved version stays exactly as its device had it.
     const saved = folders.flatMap(({ versions, mixtures, folder }) => [
       ...versions.flatMap(({ inode }) => (inode === folder ? [] : inode)),

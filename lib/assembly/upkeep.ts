@@ -35,7 +35,7 @@ import { firstToMakeRoom } from '../store/room-maker.js'
 import { ConflictBases } from '../text-merge/conflict-bases.js'
 import { PathApi } from '../vfs/path-api.js'
 import { SupersededCopies } from '../vfs/superseded/superseded-copies.js'
-import { StrandedJournals } from '../vfs/views/stranded-journals.js'
+import { PartedJournals } from '../vfs/views/parted-journals.js'
 import { SyncWishes } from '../vfs/sync-wishes.js'
 import { ClosedMixtures } from '../whole-folders/closed-mixtures.js'
 import { savedVersions } from '../whole-folders/folder-conflicts.js'
@@ -200,12 +200,13 @@ export function openUpkeep(
   const conflictBases = life.own('intake', new ConflictBases({ ...below, binaryLimitOf }))
   const supersededCopies = life.own('intake', new SupersededCopies(below))
   const minorCopies = life.own('intake', new MinorCopies({ ...below, transactions, conflictBases, supersededCopies }))
-  const allConflicts = new AllConflicts({ ...folders, repositories, minorCopies })
+  const partedJournals = life.own('intake', new PartedJournals(below))
+  const allConflicts = new AllConflicts({ ...folders, repositories, minorCopies, partedJournals })
   const offlineWork = life.own('intake', new OfflineWork(below))
   const afterMerge = new AfterMerge(below, [
     conflictBases,
     supersededCopies,
-    life.own('intake', new StrandedJournals(below)),
+    partedJournals,
     offlineWork,
     // Stand-ins learn of a merge through Posix, because they have to be in place before the mounts are told.
     { mayBeFinal: () => former.mayBeFinal() },

@@ -6,7 +6,7 @@
 import { foldersUpFrom, isGitDirectory } from '../git/directories.js'
 import { Places } from '../offline-work/places.js'
 import { JOURNALS, SHARED_MEMORY, withSuffix, type Suffix } from '../tree/companions.js'
-import { INO_HIGH, ROOT_INO, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
+import { authorOf, ROOT_INO, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { readingBits } from '../tree/permissions.js'
 import { ROTATION_SUFFIX } from '../tree/merge/saves.js'
 import { folderName, listingByNames, TreeUnits } from '../tree/tree-units.js'
@@ -53,8 +53,6 @@ export interface ContestsHost extends DivergedFoldersHost {
   continues(was: Inode, now: Inode): boolean
   /** Whether this device has only added lines, which can follow any version of their file. */
   isOnlyAppendedTo(was: Inode): boolean
-  /** Whether a present op is known to have been made without knowledge of another. */
-  hasMissed(op: number, other: number): boolean
 }
 
 export class Contests {
@@ -349,27 +347,25 @@ export class Contests {
     return this.#atPath.has(ino) ? this.#atPath.get(ino) : directoryNow(ino)
   }
 
-  /** Leaves out the journals that a merge here may have put beside this device's version of the main file. */
+  /** Leaves out the journals that a merge here has put beside this device's version of the main file. */
   #dropForeignJournals(files: Members): Suffix[] {
     const { old, changes } = this.#host
-    const isOwn = ({ version }: Inode): boolean => old.isOwn(Math.floor(version / INO_HIGH))
     const main = files.get('')!
-    if (!changes.isChangedHere(main) || !isOwn(main)) return []
-    // An op that is not final has seen all that are.
+    if (!changes.isChangedHere(main) || !old.isOwn(authorOf(main))) return []
     const isForeign = (journal: Inode): boolean =>
-      !changes.isChangedHere(journal) && !isOwn(journal) && (!old.isFinal(journal.version) || old.isFinal(main.version))
+      !changes.isChangedHere(journal) && !old.isOwn(authorOf(journal)) && !isPaired(old, main, journal)
     const foreign = JOURNALS.filter((suffix) => files.get(suffix)?.size && isForeign(files.get(suffix)!))
     for (const suffix of foreign) files.delete(suffix)
     return foreign
   }
 
   #straysIn(ours: Members, theirs: Members): number[] {
-    const { old, wasSeen, hasMissed } = this.#host
-    const version = theirs.get('')?.version ?? 0
+    const { old, now: tree, wasSeen } = this.#host
+    const main = theirs.get('')
     return JOURNALS.flatMap((suffix) => {
       const [was, now] = [ours.get(suffix), theirs.get(suffix)]
-      const isOurs = was && now && old.isOwn(Math.floor(was.version / INO_HIGH)) && old.now(was.ino)?.ino === now.ino
-      return isOurs && wasSeen(now.version) && !wasSeen(version) && hasMissed(version, now.version) ? now.ino : []
+      const isOurs = was && now && old.isOwn(authorOf(was)) && old.now(was.ino)?.ino === now.ino && wasSeen(now.version)
+      return isOurs && main && !wasSeen(main.version) && tree.rows.pairs.verdict(main, now) === 'foreign' ? now.ino : []
     })
   }
 
@@ -378,6 +374,15 @@ export class Contests {
       theirs.has(suffix) && this.#host.old.isEqual(was, theirs.get(suffix)!)
     return ours.size === theirs.size && [...ours].every(isEqual)
   }
+}
+
+/** A journal without a record belongs to the database beside it, unless either is in a conflict that is not final. */
+function isPaired(old: ContestsHost['old'], main: Inode, journal: Inode): boolean {
+  const { rows } = old.tree
+  const verdict = rows.pairs.verdict(main, journal)
+  if (verdict !== 'unknown') return verdict === 'paired'
+  const copies = [main, journal].flatMap(({ ino }) => [ino, ...(rows.conflictsOf(ino) ?? [])])
+  return copies.every((ino) => !rows.conflicts.has(ino) || old.isFinal(rows.conflicts.get(ino)!.op))
 }
 
 const keyOf = ({ parent, name }: Place): string => `${parent}/${name.toString('latin1')}`

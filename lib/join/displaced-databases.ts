@@ -1,8 +1,8 @@
 /**
- * A merge names a database and its journal independently, and the journal's writer then brings them together. A resync
- * in between would make this device the writer of both, so it has to pair them itself.
+ * A merge names a database and its journal independently, and a device then brings them together. A resync in between
+ * makes new files, which are paired by their names, so it has to follow the former records.
  */
-import { JOURNALS, splitSuffix } from '../tree/companions.js'
+import { splitJournal } from '../tree/companions.js'
 import { plainName } from '../tree/conflict-name.js'
 import { authorOf, type Inode } from '../tree/inode.js'
 import type { FormerIndex } from './former-index.js'
@@ -18,20 +18,24 @@ export interface DisplacedDatabase {
 
 /** The databases of other devices that only the former tree has, and whose files a merge has moved to conflict names. */
 export function displacedDatabases(old: FormerIndex): DisplacedDatabase[] {
-  const groups = new Map<string, { inode: Inode; place: Place }[]>()
-  for (const ino of old.tree.rows.conflicts.keys()) {
-    const inode = old.tree.get(ino)
-    if (!inode?.isFile || inode.nlink !== 1 || old.now(ino) || old.isOwn(authorOf(inode))) continue
-    const place = namesOf(old.tree, inode).at(0)
-    if (!place) continue
-    const { stem } = splitSuffix(plainName(place.name))
-    const key = `${old.log.deviceOf(authorOf(inode)).toString('hex')}/${place.parent}/${stem.toString('latin1')}`
-    if (!groups.get(key)?.push({ inode, place })) groups.set(key, [{ inode, place }])
-  }
-  return [...groups.values()].flatMap((group) => {
-    const files: Members = new Map(group.map(({ inode, place }) => [splitSuffix(place.name).suffix, inode]))
-    const main = group.find(({ inode }) => inode === files.get(''))
-    const isUnambiguous = files.size === group.length && JOURNALS.some((suffix) => files.has(suffix))
-    return main && isUnambiguous ? { files, from: { parent: main.place.parent, name: plainName(main.place.name) } } : []
+  const { conflicts, pairs } = old.tree.rows
+  const taken = new Set<number>()
+  const placeOf = (file: Inode): Place | undefined =>
+    file.isFile && file.nlink === 1 && !old.now(file.ino) && !old.isOwn(authorOf(file)) && !taken.has(file.ino)
+      ? namesOf(old.tree, file).at(0)
+      : undefined
+  return [...conflicts.keys()].flatMap((ino) => {
+    const main = old.tree.get(ino)
+    const place = main && placeOf(main)
+    if (!place) return []
+    const files: Members = new Map([['', main]])
+    for (const journal of pairs.journalsOf(main)) {
+      const name = conflicts.has(journal.ino) ? placeOf(journal)?.name : undefined
+      const suffix = name && splitJournal(plainName(name))?.suffix
+      if (!suffix || files.has(suffix)) continue
+      files.set(suffix, journal)
+      taken.add(journal.ino)
+    }
+    return files.size > 1 ? { files, from: { parent: place.parent, name: plainName(place.name) } } : []
   })
 }

@@ -109,8 +109,7 @@ class Rebase {
     this.#common = new CommonVersions({ old: this.#old, replica, changes: this.#changes, history: this.#history })
     this.#places = new ReappliedNames({ old: this.#old, replica, changes: this.#changes, submit: (op) => this.#submit(op) })
     this.#sides = { old: this.#old, now: this.#m.tree, changes: this.#changes, directoryNow: (ino: number) => this.#existingDir(ino), wasSeen: (op: number) => this.#wasSeen(op), isCopied: (was: Inode) => this.#made.has(was.ino + FOLDER_COPY) }
-    const hasMissed = (op: number, other: number) => replica.applier.order.to.unsettled.viewOf(op)?.sees(other) === false
-    this.#contests = new Contests({ ...this.#sides, places: this.#places, continues: (was, now) => this.#continues(was, now), isOnlyAppendedTo: (was) => this.#isOnlyAppendedTo(was), hasMissed })
+    this.#contests = new Contests({ ...this.#sides, places: this.#places, continues: (was, now) => this.#continues(was, now), isOnlyAppendedTo: (was) => this.#isOnlyAppendedTo(was) })
     const { sql } = replica.db
     sql.exec('CREATE TABLE IF NOT EXISTS rescued(was INTEGER PRIMARY KEY, ino INTEGER NOT NULL, whole INTEGER NOT NULL)')
     for (const [was, ino, whole] of sql.prepare('SELECT was, ino, whole FROM rescued').raw(true).all() as [number, number, number][]) this.#made.set(was, { ino, isWhole: whole === 1 })
@@ -193,12 +192,7 @@ class Rebase {
       const dir = this.#dir(parent)
       this.#make(file, dir, this.#places.conflictName(dir, name))
     }
-    keepGuarding({
-      old: { db: this.#old.db, tree: this.#old.tree }, replica: this.#m, submit: (op) => void this.#submit(op),
-      now: (was) => this.#m.tree.get(this.#made.get(was.ino)?.ino ?? 0) ?? this.#old.now(was.ino),
-      isUnchanged: (was, now) => this.#old.isThere(was.version) && this.#old.number(was.version) === now.version,
-      isOwn: (was) => this.#old.isOwn(Math.floor(was.version / INO_HIGH)),
-    })
+    keepGuarding(this.#old.db, this.#m.db, (ino) => (this.#m.tree.get(this.#made.get(ino)?.ino ?? 0) ?? this.#old.now(ino))?.ino)
     // A rejoin has saved all files in a snapshot.
     if (this.#old.hasUnprovenLogs && this.#m.db.getMeta('from_rejoin') !== 1) keepDoubtfulFiles({
       old: this.#old, replica: this.#m, writer: this.#writer,

@@ -50,6 +50,21 @@ export interface Source {
   version: number
 }
 
+/**
+ * A journal, and the database that lies beside it after the op (lib/tree/pair-notes.ts). For the file that the op writes to, the
+ * version is that before the op.
+ */
+export interface Pair {
+  journal: Source
+  database: Source
+  /** The op takes the two apart instead: it moves either of them, or removes the database. */
+  parting?: 'moved' | 'removed' | undefined
+}
+
+const PARTINGS = [undefined, 'moved', 'removed'] as const
+
+export const MAX_PAIRS = 64
+
 export interface Facts {
   succession?: Succession
   reason?: Reason
@@ -57,6 +72,8 @@ export interface Facts {
   source?: Source
   /** No program on the device was still writing to the file: the op completes a version. See also `CloseOp`. */
   isClosed?: boolean
+  /** Only on a drive whose changes are merged. */
+  pairs?: Pair[] | undefined
 }
 
 /** The facts of most writes. */
@@ -77,21 +94,28 @@ const SAVE = 2
 const REASON = 4
 const SOURCE = 8
 const IS_CLOSED = 16
-const KNOWN = SUCCESSION | SAVE | REASON | SOURCE | IS_CLOSED
+const PAIRS = 32
+const KNOWN = SUCCESSION | SAVE | REASON | SOURCE | IS_CLOSED | PAIRS
 
 /** `putId` writes the number of an inode or an op. */
 export function encodeFacts(w: Writer, facts: Facts, putId: (id: number) => void): void {
-  const { succession, reason, source, isClosed } = facts
+  const { succession, reason, source, isClosed, pairs } = facts
   w.uint(
     (succession ? SUCCESSION : 0) |
       (succession?.isSave ? SAVE : 0) |
       (reason ? REASON : 0) |
       (source ? SOURCE : 0) |
-      (isClosed ? IS_CLOSED : 0),
+      (isClosed ? IS_CLOSED : 0) |
+      (pairs ? PAIRS : 0),
   )
   if (succession) for (const id of [succession.ino, succession.predecessor]) putId(id)
   if (reason) w.uint(REASONS.indexOf(reason))
   if (source) for (const id of [source.ino, source.version]) putId(id)
+  if (pairs) w.uint(pairs.length)
+  for (const { journal, database, parting } of pairs ?? []) {
+    w.uint(PARTINGS.indexOf(parting))
+    for (const id of [journal.ino, journal.version, database.ino, database.version]) putId(id)
+  }
 }
 
 /** Throws EIO for anything that `encodeFacts` does not write. */
@@ -103,7 +127,19 @@ export function decodeFacts(r: Reader, getId: () => number): Facts {
   if (flags & REASON && !(facts.reason = REASONS[r.uint()])) throw malformed()
   if (flags & SOURCE) facts.source = { ino: getId(), version: getId() }
   if (flags & IS_CLOSED) facts.isClosed = true
+  if (flags & PAIRS) facts.pairs = decodePairs(r, getId)
   return facts
+}
+
+function decodePairs(r: Reader, getId: () => number): Pair[] {
+  const count = r.uint()
+  if (count === 0 || count > MAX_PAIRS) throw malformed()
+  return Array.from({ length: count }, () => {
+    const kind = r.uint()
+    if (kind >= PARTINGS.length) throw malformed()
+    const [journal, database] = [0, 1].map(() => ({ ino: getId(), version: getId() }))
+    return kind === 0 ? { journal, database } : { journal, database, parting: PARTINGS[kind] }
+  })
 }
 
 /** The same facts after the inodes of this device have got other numbers. */

@@ -11,6 +11,7 @@ import { isConflictName, plainName } from './conflict-name.js'
 import type { Inode } from './inode.js'
 import { copyOf } from './merge/numbers.js'
 import { aclDigest, changesPermissions } from './merge/permission-changes.js'
+import { PairNotes } from './pair-notes.js'
 import { PermissionNotes } from './permission-notes.js'
 import type { Rows } from './rows.js'
 import { describe, extentsOf } from './seen-file.js'
@@ -29,6 +30,7 @@ export class BasisNotes {
   readonly #rows: Rows
   readonly #systemFolder: SystemFolder
   readonly #permissions: PermissionNotes
+  readonly #pairs: PairNotes
   /** Keyed by the name that has become free, or by inode after an exchange, which frees no name. */
   readonly #moved = new RecentMap<string | number, Moved>(MAX_MOVED)
   readonly #usedNames = new RecentMap<number, Rules['writtenName']>(MAX_USED_NAMES)
@@ -39,6 +41,7 @@ export class BasisNotes {
     this.#rows = tree.rows
     this.#systemFolder = new SystemFolder(tree)
     this.#permissions = new PermissionNotes(tree)
+    this.#pairs = new PairNotes(tree)
   }
 
   /** Sets the basis of an op that is about to get the id `id`. An op that is submitted again loses its former basis. */
@@ -50,8 +53,9 @@ export class BasisNotes {
     if (basis || op.basis) op.basis = basis
   }
 
-  /** Says by which rules an op of this device is to be merged. */
+  /** Says by which rules an op of this device is to be merged, and which journals it pairs with a database. */
   addRules(op: Op): void {
+    this.#pairs.add(op)
     if ((op.type === 'setattr' || op.type === 'xattr') && changesPermissions(op)) {
       const inode = this.#rows.get(op.ino)
       // An op that is submitted again keeps the permissions that its program saw.
@@ -139,6 +143,7 @@ export class BasisNotes {
     this.#moved.clear()
     this.#usedNames.clear()
     this.#permissions.forget()
+    this.#pairs.forget()
   }
 
   /** Whether the op creates a conflict name in a directory where the plain name exists. */

@@ -24,6 +24,12 @@ export function splitSuffix(name: Buffer): { stem: Buffer; suffix: Suffix } {
   return { stem: name.subarray(0, name.length - suffix.length), suffix }
 }
 
+/** Like `splitSuffix`. Undefined unless the name is that of a journal. */
+export function splitJournal(name: Buffer): { stem: Buffer; suffix: Suffix } | undefined {
+  const parts = splitSuffix(name)
+  return parts.suffix === '' || parts.suffix === SHARED_MEMORY ? undefined : parts
+}
+
 export const SQLITE_HEADER_BYTES = 20
 const SQLITE_HEADER = /^SQLite format 3\0/
 /** The magic number follows a checksum (https://duckdb.org/docs/stable/internals/storage). */

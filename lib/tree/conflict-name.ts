@@ -8,9 +8,9 @@ const OPENING_PARENTHESIS = 0x28
 const MAX_SEC = 253_402_300_799
 
 /** The first that is not taken. A copy's copy is called after the file. `sec`: since 1970. */
-export function conflictName(name: Buffer, device: string, sec: number, isTaken: (name: Buffer) => boolean): Buffer {
+export function conflictName(name: Buffer, device: string, sec: number, isTaken: (name: Buffer) => boolean, maxBytes = MAX_NAME_BYTES): Buffer {
   const date = new Date(Math.min(Math.max(sec, 0), MAX_SEC) * 1000).toISOString().slice(0, 10)
-  return markedName(name, `conflict, ${authorMark(device)}, ${date}`, isTaken)
+  return markedName(name, `conflict, ${authorMark(device)}, ${date}`, isTaken, maxBytes)
 }
 
 /** Whether a conflict copy has this device in its name. */
@@ -23,11 +23,11 @@ function authorMark(device: string): string {
 }
 
 /** The first of `name (MARK).ext`, `name (MARK 2).ext` and so on that is not taken. `mark` is in latin1. */
-export function markedName(name: Buffer, mark: string, isTaken: (name: Buffer) => boolean): Buffer {
+export function markedName(name: Buffer, mark: string, isTaken: (name: Buffer) => boolean, maxBytes = MAX_NAME_BYTES): Buffer {
   const { stem, ext } = parts(name)
   for (let n = 1; ; n++) {
     const tail = ` (${mark}${n > 1 ? ` ${n}` : ''})${ext}`
-    const whole = Buffer.concat([cutUtf8(Buffer.from(stem, 'latin1'), MAX_NAME_BYTES - tail.length), Buffer.from(tail, 'latin1')])
+    const whole = Buffer.concat([cutUtf8(Buffer.from(stem, 'latin1'), maxBytes - tail.length), Buffer.from(tail, 'latin1')])
     if (!isTaken(whole)) return whole
   }
 }

@@ -15,6 +15,7 @@ import type { Database, Statement } from '../store/index/database.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import { HAS_XATTRS, ROOT_INO, type HiddenEdits, type Inode } from './inode.js'
 import { fill, InodeCache, rowOf } from './inode-cache.js'
+import { JournalPairs } from './journal-pairs.js'
 import { Orphans } from './orphans.js'
 import { Appended } from './appended.js'
 import type { ChangeSet } from './changes.js'
@@ -70,6 +71,7 @@ export class Rows {
   readonly #reaped: ReapedInodes
   readonly retired: RetiredFiles
   readonly repacks: RepackTable
+  readonly pairs: JournalPairs
 
   readonly #db: Database
   readonly #overlap: Statement
@@ -96,6 +98,7 @@ export class Rows {
     this.#reaped = new ReapedInodes(db, chunks)
     this.retired = new RetiredFiles(db, chunks)
     this.repacks = new RepackTable(db, chunks)
+    this.pairs = new JournalPairs(db, this)
     this.#inodes = new InodeCache(db, this.#reaped)
     this.#orphans = new Orphans(db)
     this.appended = new Appended(db, () => this.recorder)
@@ -136,6 +139,7 @@ export class Rows {
     this.#conflictsOf.clear()
     this.appended.reload()
     this.repacks.reload()
+    this.pairs.reload()
     for (const [ino, target] of this.#db.sql.prepare('SELECT ino,target FROM alias').raw(true).all() as [number, number][]) this.#noteAlias(ino, target)
     for (const [ino, of, op] of this.#db.sql.prepare('SELECT ino,of,op FROM conflict').raw(true).all() as [number, number, number][]) this.#noteConflict(ino, { of, op })
   }

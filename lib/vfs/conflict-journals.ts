@@ -1,9 +1,25 @@
 /** Moves and removes one side of a conflict together with its journals. A file that may be something else is kept. */
-import { withSuffix } from '../tree/companions.js'
-import { markedName } from '../tree/conflict-name.js'
+import { inodeBelow } from '../git/directories.js'
+import { HEADER_BYTES, isLiveJournal, splitJournal, withSuffix } from '../tree/companions.js'
+import { markedName, plainName } from '../tree/conflict-name.js'
+import { ROOT_INO } from '../tree/inode.js'
+import type { Tree } from '../tree/tree.js'
 import type { Journal } from '../tree/units.js'
 import { beside, type PathApi } from './path-api.js'
 import { unitAt } from './path-units.js'
+
+/**
+ * Whether the conflict copy at `path` is a journal that a program would apply to the wrong database, if it got its plain name.
+ */
+export function isStrayJournal(tree: Tree, path: Buffer): boolean {
+  const slash = path.lastIndexOf('/') + 1
+  const plain = splitJournal(plainName(path.subarray(slash)))
+  const journal = plain && inodeBelow(tree, tree.get(ROOT_INO)!, path.toString('latin1'))
+  const database = journal?.isFile && tree.get(tree.lookup(tree.get(journal.parent)!, plain!.stem))
+  if (!journal || !database || tree.rows.pairs.verdict(database, journal) === 'paired') return false
+  const header = tree.companions.reader.to.peek(journal, HEADER_BYTES)
+  return header ? isLiveJournal(header) : tree.rows.pairs.of(journal.version).length > 0
+}
 
 export async function journalsAt(api: PathApi, main: Buffer): Promise<(Journal & { path: Buffer })[]> {
   const unit = await unitAt(api, main)

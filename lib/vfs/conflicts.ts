@@ -9,7 +9,7 @@ import { fail } from '../errors.js'
 import { GitFolders, inodeBelow } from '../git/directories.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Log } from '../log/log.js'
-import { journalsAt, moveWithJournals, removeWithJournals, typeAt } from './conflict-journals.js'
+import { isStrayJournal, journalsAt, moveWithJournals, removeWithJournals, typeAt } from './conflict-journals.js'
 import { isLaterSave } from './later-save.js'
 import type { PathApi } from './path-api.js'
 import { beside, text, typeOf } from './path-api.js'
@@ -149,7 +149,7 @@ export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buff
   for (const group of groups) {
     if (group[0]!.plain) left.push(group[0]!.plain.path)
     for (const c of group) {
-      if (keep === 'both') left.push(await keepBoth(api, c))
+      if (keep === 'both') left.push(await keepBoth(api, c, isStrayJournal(p.tree, c.aside.path) ? 2 : 1))
       else if (keepsAside(c, keep)) await move(api, c.aside, c.plain!.path, contested)
       else await removeWithJournals(api, c.aside.path)
     }
@@ -202,6 +202,7 @@ function checkChoice(p: ConflictParts, group: readonly Conflict[], keep: 'mine' 
       if (c.aside.type === 'directory') throw fail('EISDIR', `${text(c.aside.path)} is a folder, and resolving a conflict never removes a folder; use --keep both, then move or remove its contents`)
       continue
     }
+    if (isStrayJournal(p.tree, c.aside.path)) throw fail('EEXIST', `${text(c.aside.path)} belongs to another version of its database, and would corrupt this one; delete it, or use --keep both`)
     if (group.length > 1) throw fail('EEXIST', `${text(c.plain.path)} has several conflict copies; specify the one to keep: ${group.map((o) => text(o.aside.path)).join(', ')}`)
     if (c.plain.type === 'directory' || c.aside.type === 'directory') throw fail('EISDIR', `one side of the conflict at ${text(c.plain.path)} is a folder, which cannot replace or be replaced by the other; use --keep both, then move or remove its contents`)
   }
@@ -227,16 +228,17 @@ export function keepsAside(conflict: Conflict, keep: 'mine' | 'theirs'): boolean
   return (keep === 'mine') === isAsideMine
 }
 
-/** Gives what stands aside a name like any other: the plain one if that is free, else `name (2).ext`. */
-async function keepBoth(api: PathApi, { aside }: Conflict): Promise<Buffer> {
+/** Gives what stands aside a name like any other: the plain one if that is free, else `name (2).ext`. The search starts at `first`. */
+async function keepBoth(api: PathApi, { aside }: Conflict, first: number): Promise<Buffer> {
   const slash = aside.path.lastIndexOf(47)
   const plain = aside.path.subarray(slash + 1).toString('latin1').replace(MARK, '')
   const dot = plain.lastIndexOf('.')
   const [stem, ext] = dot > 0 && plain.length - dot <= 32 ? [plain.slice(0, dot), plain.slice(dot)] : [plain, '']
-  for (let n = 1; ; n++) {
+  for (let n = first; ; n++) {
     const name = Buffer.from(n === 1 ? plain : `${stem} (${n})${ext}`, 'latin1')
     const to = beside(aside.path, name)
     if ((await Promise.all((['', ...JOURNALS] as const).map((suffix) => typeAt(api, withSuffix(to, suffix))))).some(Boolean)) continue
+    if (first > 1 && await typeAt(api, splitSuffix(to).stem)) continue
     await move(api, aside, to)
     return to
   }

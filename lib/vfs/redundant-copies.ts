@@ -240,7 +240,7 @@ export class RedundantCopies {
     const place = tree.rows.findName(copy.parent, copy.ino)!
     const name = tree.openName(place.key, place.name)
     // A database and its journals form one version, so they cannot be compared separately.
-    if (fileUnit(tree, place.parent, name).kind !== 'file') return
+    if (fileUnit(tree, place.parent, name).kind !== 'file' || tree.rows.pairs.needsJournal(copy)) return
     engine.ownLog!.submitNow({
       type: 'unlink',
       parent: place.parent,

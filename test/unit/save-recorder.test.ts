@@ -81,10 +81,13 @@ test('facts keep their encoding', (t) => {
   const all: Facts = { succession, reason: 'moved-save', source: { ino: 3, version: 4 }, isClosed: true }
   t.alike([...encoded(all)], [31, 7, 5, 5, 3, 4])
   const others: Facts[] = [{ succession: { ...succession, isSave: false } }, { isClosed: true }, { reason: 'resync' }]
-  for (const facts of [all, ...others]) t.alike(decoded(encoded(facts)), facts)
+  const pair = { journal: { ino: 1, version: 2 }, database: { ino: 3, version: 4 } }
+  const paired: Facts = { pairs: [pair, { ...pair, parting: 'removed' }] }
+  t.alike([...encoded(paired)], [32, 2, 0, 1, 2, 3, 4, 2, 1, 2, 3, 4])
+  for (const facts of [all, paired, ...others]) t.alike(decoded(encoded(facts)), facts)
 })
 
-test('an unknown flag, an unknown reason and a save without a succession are refused', async (t) => {
-  for (const bytes of [[64], [4, REASONS.length], [2]])
+test('an unknown flag, an unknown reason, a save without a succession and invalid pairs are refused', async (t) => {
+  for (const bytes of [[64], [4, REASONS.length], [2], [32, 0], [32, 65], [32, 1, 3, 1, 2, 3, 4]])
     await t.exception(() => decoded(Buffer.from(bytes)), /malformed/)
 })

@@ -164,6 +164,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
   hold(): void {
     this.#waiting = []
     this.#host.applier.notes.forget()
+    this.#host.tree.rows.pairs.takeBack(this.#host.incarnation * INO_HIGH + this.#batchFirst, this.#batch.length)
     for (let i = this.#batch.length - 1; i >= 0; i--) undo(this.#host.tree.rows, this.#batch[i]!)
     this.#batch = []
     this.#batchOps = []
@@ -359,6 +360,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     this.#batch.push(recorder.images)
     this.#batchFootprints.push(footprintOf(op, recorder))
     this.#batchOps.push(op)
+    this.#host.tree.rows.pairs.add(op, id)
   }
 
   readonly #chunk = (ref: ChunkRef): number => this.#host.chunkNumber(ref)
@@ -566,6 +568,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     for (const e of this.timeline.settle(n)) placed.setSeen(e.inc, this.timeline.finalOps(e.inc), encodeVector(this.#seen.get(e.inc)!))
     if (!this.isSettling) this.#tailOps.settled()
     history?.flush()
+    tree.rows.pairs.prune((op) => this.isFinal(op))
     this.#host.setMeta('base_key', this.timeline.baseKey)
     if (places) places.settle(Math.min(limit!, (tail[0]?.height ?? Infinity) - 1))
     for (const ino of graves) {

@@ -272,6 +272,7 @@ export class EntryApplier {
     activity.beat()
     const outcome = recording(tree.rows, recorder, () => applier.merge(unnumbered(op), id, this.#chunk, position))
     if (outcome !== '') undo(tree.rows, recorder.images.splice(0))
+    tree.rows.pairs.add(op, id)
   }
 }
 

@@ -84,6 +84,7 @@ export const TABLES: Table[] = [
   { name: 'repack_source', columns: ['n', 'off', 'len', 'chunk', 'coff'], query: 'SELECT n,off,len,chunk,coff FROM repack_source' },
   { name: 'history_fact', columns: ['op', 't', 'reason', 'ino', 'predecessor', 'is_save'], query: 'SELECT op,t,reason,ino,predecessor,is_save FROM history_fact' },
   { name: 'history_permission', columns: ['n', 'ino', 't', 'since', 'mode', 'uid', 'gid', 'parent', 'acl'], query: 'SELECT n,ino,t,since,mode,uid,gid,parent,acl FROM history_permission' },
+  { name: 'journal_pair', columns: ['n', 'op', 'journal', 'journal_ino', 'database', 'database_ino', 'parting'], query: 'SELECT n,op,journal,journal_ino,database,database_ino,parting FROM journal_pair' },
 ]
 
 /** Rows that are read in one turn of the loop: some milliseconds. */
@@ -195,6 +196,7 @@ const NONSENSE: [what: string, query: string][] = [
   ['a history record is malformed', "SELECT 1 FROM history WHERE n < 1 OR what NOT IN (0, 1, 2) OR how NOT IN (0, 1, 2, 3, 4) OR typeof(t) != 'integer' OR typeof(since) != 'integer' OR typeof(size) != 'integer' OR size < 0 OR typeof(mtime) != 'integer' OR typeof(mtime_ns) != 'integer' OR typeof(was) != 'integer' OR (what = 2 AND (typeof(key) != 'blob' OR length(key) != 16 OR typeof(name) != 'blob'))"],
   ['former permissions are malformed', `SELECT 1 FROM history_permission WHERE ${['ino', 't', 'since', 'mode', 'uid', 'gid', 'parent'].map((column) => `typeof(${column}) != 'integer'`).join(' OR ')} OR typeof(acl) NOT IN ('blob', 'null')`],
   ['a fact of the history is malformed', "SELECT 1 FROM history_fact WHERE typeof(t) != 'integer' OR typeof(reason) NOT IN ('integer', 'null') OR typeof(ino) NOT IN ('integer', 'null') OR typeof(predecessor) != typeof(ino) OR is_save NOT IN (0, 1)"],
+  ['the record of a journal is malformed', `SELECT 1 FROM journal_pair WHERE ${['op', 'journal', 'journal_ino', 'database', 'database_ino', 'parting'].map((column) => `typeof(${column}) != 'integer'`).join(' OR ')}`],
   ['the start of the history is invalid', "SELECT 1 FROM meta WHERE key IN ('history_on', 'history_first', 'history_from') AND typeof(value) NOT IN ('integer', 'real')"],
   ['an extent is malformed or refers to missing data', "SELECT 1 FROM extent e WHERE NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = e.chunk) OR NOT EXISTS (SELECT 1 FROM inode i WHERE i.ino = e.ino)"],
   ['a repack is malformed or refers to missing data', "SELECT 1 FROM repack r WHERE typeof(op) != 'integer' OR typeof(ino) != 'integer' OR NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = r.chunk)"],

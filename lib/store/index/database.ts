@@ -129,6 +129,13 @@ CREATE TABLE IF NOT EXISTS history_permission(n INTEGER PRIMARY KEY, ino INTEGER
 CREATE INDEX IF NOT EXISTS history_permission_ino ON history_permission(ino, t);
 `
 
+/** Since version 7: which version of a database each version of a journal belongs to (lib/tree/journal-pairs.ts). */
+const JOURNAL_PAIRS = `
+-- n: the order of arrival. journal, database: versions. database is minus the inode if it was never written to. parting: 0 none, 1 a move, 2 a removal.
+CREATE TABLE IF NOT EXISTS journal_pair(n INTEGER PRIMARY KEY, op INTEGER NOT NULL, journal INTEGER NOT NULL, journal_ino INTEGER NOT NULL, database INTEGER NOT NULL, database_ino INTEGER NOT NULL, parting INTEGER NOT NULL, UNIQUE(journal, op));
+CREATE INDEX IF NOT EXISTS journal_pair_database ON journal_pair(database);
+`
+
 /** Since version 5: what ops that may yet change their places have appended (lib/tree/appended.ts). */
 const APPENDED = `
 CREATE TABLE IF NOT EXISTS appended(ino INTEGER NOT NULL, op INTEGER NOT NULL, off INTEGER NOT NULL, len INTEGER NOT NULL, root INTEGER NOT NULL, PRIMARY KEY(ino, op)) WITHOUT ROWID;
@@ -249,6 +256,7 @@ export class Database {
       if (hasCrashed && hasLostCommit(sql, db.#walFd)) addNotes(path, 'lost')
       if (version < INDEX_VERSION) db.#upgrade(version, row.value - version)
       sql.exec(HISTORY_FACTS)
+      sql.exec(JOURNAL_PAIRS)
       db.#add(CHAIN)
       db.#add(REPACKS)
       db.#add(NAMES_BY_INODE)
@@ -439,6 +447,7 @@ export function createSchema(sql: Db): void {
   sql.exec(SHARED)
   sql.exec(HISTORY)
   sql.exec(HISTORY_FACTS)
+  sql.exec(JOURNAL_PAIRS)
   sql.exec(APPENDED)
   sql.exec(SPARE)
   sql.exec(CHAIN)

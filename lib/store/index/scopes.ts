@@ -97,7 +97,7 @@ export const TABLE_SCOPE = {
     'record_file',
     'record',
   ),
-  ...all('drive', 'repack', 'repack_source'),
+  ...all('drive', 'repack', 'repack_source', 'journal_pair'),
   // These two are mixed: the locations of chunks belong to the device, and each key has its own scope.
   ...all('drive', 'chunk', 'meta'),
 

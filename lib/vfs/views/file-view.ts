@@ -244,8 +244,9 @@ export class FileView {
     const original = main.of?.inode.nlink ? main.of.inode : this.#tree.fileAt(near)
     for (const [, { inode }] of clones) this.#tree.keepPrivate(inode, original, hasHome ? near.dir : undefined)
     // Large files take several entries. The names change in one, so that no device sees half of them.
+    const staged = this.#tree.freeHome(near, main.inode)
     const places = new Map(
-      clones.map(([suffix, { inode }]) => [suffix, this.#tree.introduce(inode, beside(near, suffix))]),
+      clones.map(([suffix, { inode }]) => [suffix, this.#tree.introduce(inode, beside(staged, suffix))]),
     )
     let home = near
     journal.together(() => {
@@ -258,7 +259,8 @@ export class FileView {
         home = this.#tree.placeOf(main.inode)!
         places.delete('')
       }
-      for (const [suffix, clone] of this.clones) if (suffix !== '') this.#removeSuperseded(clone)
+      for (const [suffix, clone] of this.clones)
+        if (suffix !== '' && !this.#hasOtherDatabase(clone)) this.#removeSuperseded(clone)
       const theirs = places.has('') ? this.#tree.fileAt(home) : undefined
       const theirJournals = JOURNALS.filter((suffix) => {
         const there = this.includes(suffix) ? this.#tree.fileAt(home, suffix) : undefined
@@ -284,7 +286,15 @@ export class FileView {
   }
 
   #belongsTo(journal: Inode, main: Inode): boolean {
-    return journal.size > 0 && !this.#tree.areConcurrent(journal.version, main.version)
+    return journal.size > 0 && !this.#tree.pairs.isForeign(main, journal)
+  }
+
+  /** Whether another device has given the original of a journal a new copy of its database, which needs it. */
+  #hasOtherDatabase({ of }: Clone): boolean {
+    const database = of?.inode.nlink ? this.#tree.pairs.locate(of.inode)?.database : undefined
+    const main = this.clones.get('')!.of
+    if (!database || !main || database.version === main.version) return false
+    return this.#host.replica.tree.rows.pairs.verdict(database, of!.inode) === 'paired'
   }
 
   /** Removes this device's version of a member from the tree, because the clone has the same content. */

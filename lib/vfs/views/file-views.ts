@@ -20,15 +20,14 @@ import type { Outcome } from '../../tree/tree.js'
 import type { Posix } from '../posix.js'
 import { DisplacedFiles } from './displaced-files.js'
 import { beside, FileView, type Clone } from './file-view.js'
-import { repaired, type PairingHost } from './journal-pairing.js'
-import { JournalReplays } from './journal-replays.js'
+import { JournalReplays, type ReplaysHost } from './journal-replays.js'
 import { guard } from './merge-guard.js'
 import type { NodeNumbers } from './node-numbers.js'
 import { SliceEffects } from './slice-effects.js'
-import { ViewTree, type Place, type ViewTreeHost } from './view-tree.js'
+import { ViewTree, type Place } from './view-tree.js'
 import { GuardedTable } from './guarded-table.js'
 
-export interface FileViewsHost extends ViewTreeHost, PairingHost {
+export interface FileViewsHost extends ReplaysHost {
   readonly keys: { readonly canWrite: boolean }
   readonly timers: Timers
   readonly posix: Pick<Posix, 'watchers' | 'forget' | 'introduce' | 'holders' | 'content'>
@@ -161,7 +160,7 @@ export class FileViews {
   locked(view: FileView): void {
     view.isLocked = true
     if (!this.#engine.isShared || view.isFrozen) return
-    const members = repaired(view, this.#tree, this.#host)
+    const members = this.#tree.pairs.membersFor(view)
     if (members) this.#freeze(view, members)
     this.#update(view)
   }

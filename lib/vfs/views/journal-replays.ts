@@ -1,18 +1,25 @@
 /** Recognizes the writes with which SQLite replays a journal, and decides whether they may reach other devices. */
+import type { ReadEngine } from '../../file/read.js'
+import { Reading } from '../../file/reading.js'
 import type { Arrived } from '../../order/engine.js'
-import { JOURNALS, splitSuffix } from '../../tree/companions.js'
+import { isLiveJournal, JOURNALS, splitSuffix } from '../../tree/companions.js'
 import type { Inode } from '../../tree/inode.js'
 import type { FileView } from './file-view.js'
-import { isReplayable, type PairingHost } from './journal-pairing.js'
 import type { ViewTree, Place, ViewTreeHost } from './view-tree.js'
 
+export interface ReplaysHost extends ViewTreeHost {
+  readonly reader: Pick<ReadEngine, 'start'>
+}
+
+const MAGIC_BYTES = 8
+
 export class JournalReplays {
-  readonly #host: ViewTreeHost & PairingHost
+  readonly #host: ReplaysHost
   readonly #tree: ViewTree
   /** Whether a program on this other device may be using a database without this device knowing of its locks. */
   readonly #mayBeUsing: (device: Buffer) => boolean
 
-  constructor(host: ViewTreeHost & PairingHost, tree: ViewTree, mayBeUsing: (device: Buffer) => boolean) {
+  constructor(host: ReplaysHost, tree: ViewTree, mayBeUsing: (device: Buffer) => boolean) {
     this.#host = host
     this.#tree = tree
     this.#mayBeUsing = mayBeUsing
@@ -22,9 +29,18 @@ export class JournalReplays {
   admit(view: FileView): boolean {
     const journals = view.isDatabase ? this.#foreignJournals(view) : []
     if (journals.some((journal) => this.#mayBeUsing(this.#tree.authorOf(journal)))) return false
-    // A partial replay needs its journal, even if the journal's writer has finished with it meanwhile.
-    for (const journal of journals) this.#tree.takeOver(journal)
+    // A partial replay needs its journal, even if another device has continued or finished that meanwhile.
+    for (const journal of [...journals, ...this.#startsCheckpoint(view)]) this.#tree.takeOver(journal)
     return true
+  }
+
+  /** This device's write-ahead log, if a write to the main file is the first since other devices may have got that log. */
+  #startsCheckpoint(view: FileView): Inode[] {
+    const { tree, applier } = this.#host.replica
+    const log = view.isDatabase ? view.members().get('-wal') : undefined
+    if (!log || !this.#tree.isOwn(log) || applier.order.to.openOp(log.version)) return []
+    const isFirst = (tree.rows.pairs.of(log.version).at(0)?.op ?? log.version) !== view.main!.version
+    return isFirst && isReplayable(log, this.#host) ? [log] : []
   }
 
   /** Whether a write to the main file replays a journal of another device. */
@@ -70,4 +86,20 @@ export class JournalReplays {
         return suffix === '' ? [] : { dir: op.type === 'create' ? op.parent : op.newParent, name: stem }
       })
   }
+}
+
+/** Whether SQLite would apply this journal, and no program here has written to it since its last flush. */
+export function isReplayable(journal: Inode, { files, reader }: ReplaysHost): boolean {
+  if (journal.size < MAGIC_BYTES || files.find(journal.ino)?.isDirty) return false
+  try {
+    const read = reader.start(journal, 0, MAGIC_BYTES)
+    if (!(read instanceof Reading)) return isLiveJournal(Buffer.concat(read))
+    read.done.catch(() => {
+      /* the result is not needed */
+    })
+    read.cancel()
+  } catch {
+    /* SQLite cannot have read it either */
+  }
+  return false
 }

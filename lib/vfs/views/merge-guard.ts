@@ -3,7 +3,7 @@ import { JOURNALS, SHARED_MEMORY, type Suffix } from '../../tree/companions.js'
 import { isUnchanged } from '../../tree/content-mark.js'
 import { WAS_APPENDED_TO, type Inode } from '../../tree/inode.js'
 import type { FileView, Members } from './file-view.js'
-import { isReplayable, repaired, type PairingHost } from './journal-pairing.js'
+import { isReplayable, type ReplaysHost } from './journal-replays.js'
 import type { Effect, SliceEffects } from './slice-effects.js'
 import type { Snapshot, ViewTree } from './view-tree.js'
 
@@ -20,7 +20,7 @@ export function guard(
   view: FileView,
   effects: SliceEffects,
   tree: ViewTree,
-  host: PairingHost,
+  host: ReplaysHost,
 ): AfterMerge | undefined {
   const original = view.clones.get('')?.of
   if (original) {
@@ -32,7 +32,7 @@ export function guard(
   const main = members.get('')
   if (!main) return undefined
   // A restored device can recover its journal after another version has arrived. They must not be kept as a pair.
-  const strays = view.isLocked || tree.isOwn(main) ? [] : strayJournals(members, main, tree)
+  const strays = view.isLocked ? [] : strayJournals(members, main, tree)
   for (const suffix of strays) members.delete(suffix)
   const home = view.names?.home
   const onMain = effects.onInode(main.ino)
@@ -49,7 +49,7 @@ export function guard(
       }),
     )
   const before = snapshots(members)
-  const paired = view.hasCompanions && !view.isLocked && mayWrite ? repaired(view, tree, host) : undefined
+  const paired = view.hasCompanions && !view.isLocked && mayWrite ? tree.pairs.membersFor(view) : undefined
   const kept = paired ? snapshots(paired) : before
   const isUnseen = (suffix: Suffix, { isOwn, size, version }: Snapshot) => {
     return suffix !== SHARED_MEMORY && isOwn && size > 0 && !effects.haveAllSeen(version)
@@ -91,11 +91,11 @@ export function guard(
   }
 }
 
-/** This device's journals that were written without knowledge of this version of the database. */
+/** This device's journals that belong to another version of the database. */
 function strayJournals(members: Members<Inode>, main: Inode, tree: ViewTree): Suffix[] {
   return JOURNALS.filter((suffix) => {
     const journal = members.get(suffix)
-    return journal && journal.size > 0 && tree.isOwn(journal) && tree.areConcurrent(journal.version, main.version)
+    return journal && tree.isOwn(journal) && tree.pairs.isForeign(main, journal)
   })
 }
 

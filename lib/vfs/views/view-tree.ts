@@ -3,16 +3,17 @@ import type { Clock, Time } from '../../clock.js'
 import { fail } from '../../errors.js'
 import type { Files } from '../../file/files.js'
 import { MAX_NAME_BYTES } from '../../limits.js'
-import type { Reason } from '../../log/facts.js'
-import { INO_HIGH, type FactualOp, type UnlinkOp } from '../../log/ops.js'
+import type { Facts, Reason, Source } from '../../log/facts.js'
+import type { FactualOp, UnlinkOp } from '../../log/ops.js'
 import type { CausalEngine } from '../../order/causal/engine.js'
 import type { Replica } from '../../replica/replica.js'
 import { cloneUnlinked } from '../../tree/clone.js'
-import { withSuffix, type Suffix } from '../../tree/companions.js'
-import { conflictName } from '../../tree/conflict-name.js'
-import { isUnchanged, markContent, type ContentMark } from '../../tree/content-mark.js'
-import { authorOf, S_IFREG, type Inode } from '../../tree/inode.js'
+import { COMPANIONS, withSuffix, type Suffix } from '../../tree/companions.js'
+import { conflictName, isConflictName } from '../../tree/conflict-name.js'
+import { isSameContent, isUnchanged, markContent, type ContentMark } from '../../tree/content-mark.js'
+import { authorOf, NEVER_LINKED, S_IFREG, type Inode } from '../../tree/inode.js'
 import { foldersAbove, foldersFrom, permissionsOf } from '../../tree/inode-permissions.js'
+import type { Content } from '../../tree/merge/state.js'
 import { closedBy, closedByFolders } from '../../tree/permissions.js'
 import type { Extent } from '../../tree/rows.js'
 import { describe, sizeOf, slice } from '../../tree/seen-file.js'
@@ -20,6 +21,7 @@ import type { Outcome } from '../../tree/tree.js'
 import { TreeWriter } from '../../tree/writer/tree-writer.js'
 import type { Posix } from '../posix.js'
 import { NodeNumbers } from './node-numbers.js'
+import { RecordedPairs } from './recorded-pairs.js'
 
 /** A name in a directory. */
 export interface Place {
@@ -47,6 +49,7 @@ export interface ViewTreeHost {
 
 export class ViewTree {
   readonly nodes = new NodeNumbers()
+  readonly pairs: RecordedPairs
   readonly #keys = new WeakMap<Place, { dir: number; keys: Partial<Record<Suffix, Buffer>> }>()
   readonly #host: ViewTreeHost
   readonly #engine: CausalEngine
@@ -54,6 +57,7 @@ export class ViewTree {
   constructor(host: ViewTreeHost, engine: CausalEngine) {
     this.#host = host
     this.#engine = engine
+    this.pairs = new RecordedPairs(host.replica, this)
   }
 
   /** Returns the regular file with this name in the tree, if there is one. */
@@ -88,54 +92,17 @@ export class ViewTree {
     return this.authorOf(inode).equals(this.#host.device.publicKey)
   }
 
-  isFinal(op: number): boolean {
-    return this.#engine.isFinal(op)
-  }
-
   /** Whether two ops were made without knowledge of each other. */
   areConcurrent(a: number, b: number): boolean {
-    return !this.hadSeen(a, b) && !this.hadSeen(b, a)
+    return !this.#hadSeen(a, b) && !this.#hadSeen(b, a)
   }
 
   /** Whether the device that made `op` knew of `other`. */
-  hadSeen(op: number, other: number): boolean {
+  #hadSeen(op: number, other: number): boolean {
     const { timeline } = this.#engine
     const entry = timeline.findOp(op)
     // An op without an entry is final, or in the open batch.
     return !entry || timeline.view(entry.inc, this.#engine.contextAt(entry.inc, entry.seq)).sees(other)
-  }
-
-  /**
-   * Whether one device wrote both files, and wrote neither after it knew that the other had lost its name. Other devices
-   * may have continued the journal for that version of the database.
-   */
-  wereUsedTogether(database: Inode, journal: Inode): boolean {
-    const { conflicts } = this.#host.replica.tree.rows
-    const isLater = (file: Inode, other: Inode): boolean =>
-      conflicts.has(other.ino) && this.hadSeen(file.version, conflicts.get(other.ino)!.op)
-    return this.#hasWritten(database, journal) && !isLater(database, journal) && !isLater(journal, database)
-  }
-
-  /** Whether the author of the database wrote the journal last, apart from writes that had seen this version. */
-  #hasWritten(database: Inode, journal: Inode): boolean {
-    const { log, applier } = this.#host.replica
-    const author = this.authorOf(database)
-    if (author.equals(this.authorOf(journal))) return true
-    for (let version = journal.version; this.hadSeen(version, database.version);) {
-      const op = applier.order.to.unsettled.opOf(version)
-      if (op?.type !== 'content' || op.base === 0) return false
-      version = op.base
-      if (author.equals(log.deviceOf(Math.floor(version / INO_HIGH)))) return true
-    }
-    return false
-  }
-
-  /** Whether a merge has given a journal the name of a conflict copy from an earlier conflict, which its writer knew. */
-  isBesideOlderCopy(journal: Inode, database: Inode): boolean {
-    const { conflicts } = this.#host.replica.tree.rows
-    const [displaced, copied] = [conflicts.get(journal.ino)?.op, conflicts.get(database.ino)?.op]
-    if (displaced === undefined || copied === undefined || this.isFinal(displaced)) return false
-    return this.hadSeen(journal.version, copied) && !this.hadSeen(journal.version, displaced)
   }
 
   /** The content that the tree has, without unflushed writes. */
@@ -155,14 +122,8 @@ export class ViewTree {
   hasChanged(snapshot: Snapshot): boolean {
     const { inode, size } = snapshot
     if (isUnchanged(snapshot)) return false
-    const [extents, now] = [this.#extentsOf(snapshot), this.#host.replica.tree.rows.allExtents(inode.ino)]
-    const isSame = (a: Extent, b: Extent) =>
-      a.off === b.off && a.len === b.len && a.chunk === b.chunk && a.coff === b.coff
-    return (
-      (inode.pending ?? inode).size !== size ||
-      now.length !== extents.length ||
-      now.some((e, i) => !isSame(e, extents[i]))
-    )
+    const now = { size: inode.stored.size, extents: this.#host.replica.tree.rows.allExtents(inode.ino) }
+    return !isSameContent({ size, extents: this.#extentsOf(snapshot) }, now)
   }
 
   #extentsOf(snapshot: Snapshot): Extent[] {
@@ -220,22 +181,51 @@ export class ViewTree {
     posix.watchers.tell(null, (watcher) => watcher.inodeChanged(clone.ino, -1, 0))
   }
 
-  /** Makes a clone known to other devices, under a free name beside `place`. */
-  introduce(clone: Inode, place: Place): Place {
-    const {
-      posix,
-      replica: { tree, journal },
-    } = this.#host
-    const dir = tree.get(place.dir)!
-    const author = tree.rows.author(journal.incarnation)
-    const name = conflictName(place.name, author, clone.mtime, (free) => tree.lookup(dir, free) !== 0)
-    check(posix.introduce(clone, dir.ino, name))
-    return this.#changed({ dir: dir.ino, name })
+  /**
+   * A conflict name beside `place` that is free together with those of its companions. It is named after the writer of
+   * `like`, or after this device for a clone.
+   */
+  freeHome({ dir, name }: Place, like: Inode, except?: Buffer): Place {
+    const { tree, journal } = this.#host.replica
+    const parent = tree.get(dir)!
+    const author = tree.rows.author(like.flags & NEVER_LINKED ? journal.incarnation : authorOf(like))
+    const isTaken = (stem: Buffer): boolean =>
+      except?.equals(stem) === true ||
+      (['', ...COMPANIONS] as const).some((suffix) => tree.lookup(parent, withSuffix(stem, suffix)) !== 0)
+    return { dir, name: conflictName(name, author, like.mtime, isTaken, MAX_NAME_BYTES - '-journal'.length) }
+  }
+
+  /** Makes a clone known to other devices, under a free name. */
+  introduce(clone: Inode, place: Place, facts?: Facts): Place {
+    check(this.#host.posix.introduce(clone, place.dir, place.name, facts))
+    return this.#changed(place)
+  }
+
+  /**
+   * Makes a new file with this content and the attributes of `original`. Under a conflict name, it is listed as a copy. It
+   * takes the place of the journal `source`, if that is given.
+   */
+  recreate(original: Inode, { size, extents }: Content, to: Place, source?: Source): void {
+    const { mtime, mtimeNs } = original.stored
+    const content = { size, mtime: { sec: mtime, nsec: mtimeNs }, extents: slice(extents, 0, size) }
+    const clone = cloneUnlinked(this.#host.replica, original, content)
+    this.keepPrivate(clone, original, to.dir)
+    const staged = this.introduce(clone, this.freeHome(to, clone, to.name), {
+      reason: 'journal',
+      ...(source && { source }),
+    })
+    this.displace(clone, staged, to, isConflictName(to.name))
+  }
+
+  /** Records a journal for the database beside it. The op changes nothing. */
+  recordPair({ ino, ctime, ctimeNs }: Inode): void {
+    this.#merge({ type: 'setattr', ino, ctime: { sec: ctime, nsec: ctimeNs } })
   }
 
   /** Renames a file. A file that has the new name becomes a listed conflict copy, as in a merge. */
-  displace(inode: Inode, from: Place, to: Place): void {
+  displace(inode: Inode, from: Place, to: Place, isListed = false): void {
     if (to.name.length > MAX_NAME_BYTES) return
+    this.#suspect(to)
     this.#merge({
       type: 'rename',
       parent: from.dir,
@@ -246,7 +236,7 @@ export class ViewTree {
       over: 0,
       exchange: false,
       time: this.#host.clock.now(),
-      basis: { isRevised: true },
+      basis: isListed ? { isRevised: true, isCopy: true } : { isRevised: true },
     })
     this.#changed(from)
     this.#changed(to)
@@ -262,6 +252,7 @@ export class ViewTree {
       replica: { journal },
     } = this.#host
     const [ino, time] = [journal.newIno(), clock.now()]
+    this.#suspect(place)
     this.#merge({
       type: 'create',
       parent: place.dir,
@@ -317,6 +308,12 @@ export class ViewTree {
     // A block may still reorder entries and put another version into the file.
     this.#merge(replica.applier.order.to.isReordered ? { ...op, version: inode.version } : op)
     this.#changed(place)
+  }
+
+  /** The file is about to lose its name to another, which may part it from its journal or database. */
+  #suspect(place: Place): void {
+    const file = this.fileAt(place)
+    if (file) this.#host.replica.tree.rows.pairs.suspect(file)
   }
 
   /** Notifies the mounts that a name has changed. */

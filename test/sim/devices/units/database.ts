@@ -64,22 +64,9 @@ export class Database implements Unit {
       for (const page of pages.slice(1)) for (const row of page?.rows ?? []) found.add(row)
       if (path !== this.#path) process.device.world.count(`conflict copy of a database${log ? ' with a journal' : ''}`)
     }
-    for (const row of await this.#rowsOfDeparted(process, files)) found.add(row)
     // A damaged version may hold any transaction.
     const lost = damaged.length > 0 ? [] : owed.filter((tag) => !found.has(tag) && !this.#deleted.has(tag))
     return [...faults, ...lost.map((tag) => `no database has the fsynced transaction ${tag}`)]
-  }
-
-  /** Only its writer can put a version of the database beside a write-ahead log in conflict (docs/reference/locks.md). */
-  async #rowsOfDeparted(process: Process, files: readonly string[]): Promise<string[]> {
-    const rows: string[] = []
-    const { devices, gone, counts } = process.device.world
-    // A store that continues as a separate device has left its original behind.
-    for (const { name } of devices.filter((one) => gone.has(one) || (one.wasRestored && counts['became another'])))
-      for (const path of files.filter((one) => one.includes(`(conflict, ${name},`) && one.endsWith('.db-wal')))
-        for (const { page } of logIn('-wal', await process.readFile(path))?.frames ?? [])
-          rows.push(...(page?.rows ?? []))
-    return rows
   }
 
   async #useJournal(run: Run, file: Descriptor): Promise<void> {
