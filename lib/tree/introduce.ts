@@ -1,7 +1,7 @@
 /** The ops that make a file without a name known to other devices. */
 import { MAX_CREATE_XATTRS } from '../limits.js'
 import type { Facts } from '../log/facts.js'
-import type { LocalChunk, Op } from '../log/ops.js'
+import type { FactualOp, LocalChunk, Op } from '../log/ops.js'
 import { wholeContent } from './clone-content.js'
 import { conflictName } from './conflict-name.js'
 import { authorOf, ROOT_INO, type Inode } from './inode.js'
@@ -26,7 +26,7 @@ export function closeWithoutFolder(tree: Tree, inode: Inode): Outcome {
   return ''
 }
 
-/** `id` is the id that the first op will get. That op gets the `facts`. `isClosed`: nobody is still writing the file. */
+/** `id` is the id that the first op will get. That op gets the `facts`, and all get their reason. `isClosed`: nobody is still writing the file. */
 export function* opsIntroducing(
   tree: Tree,
   inode: Inode,
@@ -43,6 +43,8 @@ export function* opsIntroducing(
   const { ino } = inode
   const size = inode.pending?.size ?? inode.size
   if (isClosed && inode.isFile && size === 0) facts = { ...facts, isClosed }
+  const marked = (op: FactualOp): FactualOp =>
+    facts?.reason ? { ...op, facts: { ...op.facts, reason: facts.reason } } : op
   const made = xattrs.splice(0, MAX_CREATE_XATTRS)
   yield {
     type: 'create',
@@ -60,13 +62,13 @@ export function* opsIntroducing(
   }
   for (const [name, value] of xattrs) {
     id++
-    yield { type: 'xattr', ino, name, value, ctime }
+    yield marked({ type: 'xattr', ino, name, value, ctime })
   }
   // The content written so far takes the id of the op that announces it as its version.
   tree.rows.touch(inode)
   inode.version = 0
   if (size === 0 || !inode.isFile) {
-    if (mtime.sec !== ctime.sec || mtime.nsec !== ctime.nsec) yield { type: 'setattr', ino, mtime, ctime }
+    if (mtime.sec !== ctime.sec || mtime.nsec !== ctime.nsec) yield marked({ type: 'setattr', ino, mtime, ctime })
     return
   }
   const chunk = (num: number): LocalChunk => ({ ...chunks.identity(num)!, num, seg: 0, off: 0 })
@@ -80,6 +82,6 @@ export function* opsIntroducing(
     ctime,
   })) {
     inode.version = ++id
-    yield isClosed ? op : { ...op, facts: undefined }
+    yield marked(isClosed ? op : { ...op, facts: undefined })
   }
 }
