@@ -10,6 +10,7 @@ import type {
   QuorumStatus,
   Verdict,
 } from '../lib/api.js'
+import { backupRemarks } from '../lib/status/backup-warnings.js'
 import { mailboxLines } from '../lib/status/mailbox-text.js'
 import { SERVER_TITLES, SERVERS } from '../lib/client/http-request.js'
 import { formatSpan, listOf, plural } from '../lib/status/wording.js'
@@ -170,9 +171,11 @@ function summary(s: DriveStatus, devices: readonly DeviceStatus[], nameOf: NameO
   ]
 }
 
-function backupText({ name, progress, lastSuccessMs }: BackupStatus): string {
+function backupText(backup: BackupStatus): string {
+  const { name, progress, lastSuccessMs } = backup
   if (progress) return `${name} (running: ${formatProgress(progress, 0)})`
-  return `${name} (${lastSuccessMs === null ? 'not run yet' : formatAge(lastSuccessMs)})`
+  const last = lastSuccessMs === null ? 'not run yet' : formatAge(lastSuccessMs)
+  return `${name} (${[last, ...backupRemarks(backup)].join(', ')})`
 }
 
 function presence({ isThisDevice, isConnected, isIndirect, isAway, lastSeenMs }: DeviceStatus): string {

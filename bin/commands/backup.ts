@@ -9,7 +9,7 @@ import type {
 } from '../../lib/api/backups.js'
 import { keepText } from '../../lib/backup/keep.js'
 import { fail } from '../../lib/errors.js'
-import { aheadAdvice, aheadState, leftOutState } from '../../lib/status/backup-warnings.js'
+import { aheadAdvice, aheadState, backupRemarks, leftOutState } from '../../lib/status/backup-warnings.js'
 import { untilAborted } from '../../lib/util/until-aborted.js'
 import { noteMinutes } from '../amounts.js'
 import { readAddress } from '../backend-option.js'
@@ -251,6 +251,9 @@ async function check(request: Request): Promise<number> {
     { sets, problems, repaired = [], paths, readBytes }: BackupCheck,
   ): Promise<void> => {
     for (const object of repaired) context.say(`damaged, but replaced by a later run: ${visible(object)}`)
+    if (sets.length === 0) return context.notice(`the backup ${name} has no set; run dfs backup run ${name}`)
+    if (sets.at(-1)!.isIncomplete)
+      context.notice(`the newest set of the backup ${name} is incomplete; dfs backup run ${name} names the files`)
     if (problems.length === 0)
       return context.say(`${name}: checked ${counted(sets.length)}, ${formatBytes(readBytes)} read: no problems found.`)
     for (const { object, problem } of problems) await writeLine(`${problem}: ${visible(object)}`)
@@ -302,12 +305,14 @@ async function list(request: Request): Promise<void> {
   }
 }
 
-function rowOf({ name, address, everyMs, keep, lastSuccessMs, isOverdue }: BackupStatus): string[] {
+function rowOf(backup: BackupStatus): string[] {
+  const { name, address, everyMs, keep, lastSuccessMs, isOverdue } = backup
+  const remarks = [...(isOverdue ? ['overdue'] : []), ...backupRemarks(backup)].join(', ')
   return [
     name,
     shownAddress(address),
     everyMs === null ? 'never' : formatSpan(everyMs),
     keepText(keep),
-    (lastSuccessMs === null ? 'none' : formatAge(lastSuccessMs)) + (isOverdue ? ' (overdue)' : ''),
+    (lastSuccessMs === null ? 'none' : formatAge(lastSuccessMs)) + (remarks && ` (${remarks})`),
   ]
 }

@@ -57,7 +57,7 @@ function ofBackups({ backups = [] }: DriveStatus): Condition[] {
     damaged: backups.filter((one) => one.isDamaged || one.missingSets),
     ahead: backups.filter((one) => one.aheadSets),
     overdue: backups.filter((one) => one.isOverdue && !one.progress),
-    failed: backups.filter((one) => (one.failure || one.incompleteMs) && !one.isOverdue),
+    failed: backups.filter((one) => (one.failure || one.incompleteMs || one.isEmpty) && !one.isOverdue),
   }
   // A daemon that has just started is about to run an overdue backup, and a failed one is tried again.
   const delays: Record<string, number> = { damaged: 0, ahead: 10 * MINUTE_MS, overdue: 10 * MINUTE_MS, failed: HOUR_MS }

@@ -47,8 +47,14 @@ export interface BackupStatus {
   checkEveryMs?: number | null
   /** The time of the newest set, if that is incomplete. */
   incompleteMs?: number
-  /** Set if a check has found damage, and no run has succeeded since. */
+  /** Set if a check has found damage, and since then no run has succeeded and no check has passed. */
   isDamaged?: true
+  /** The number of sets that a check has found to be damaged, until they are repaired or expire. */
+  damagedSets?: number
+  /** Set if the target had no set when it was last seen, although a run has succeeded. */
+  isEmpty?: true
+  /** Set if the target is a folder on the same disk as the store. */
+  isOnStoreDisk?: true
   /** The number of sets that have disappeared from the target, until a check has reported them and a run has followed. */
   missingSets?: number
   /** The sets with `isAhead`, oldest first. Absent if there are none. */
@@ -111,7 +117,7 @@ export interface BackupReport {
 export interface BackupCheck {
   /** A set is damaged if it uses one of the objects in `problems`. */
   sets: (BackupSet & { isDamaged: boolean })[]
-  /** `object` is the name of the object in the target. Empty if the backup is intact. */
+  /** `object` is the name of the object in the target. Empty if the backup has sets, and they are intact. */
   problems: { object: string; problem: string }[]
   /** Damaged or missing packs that are not in `problems`, because later runs have uploaded their data again. */
   repaired?: string[]

@@ -1,5 +1,6 @@
 /** The backups of one device: their plans, their schedule, and the calls of the API. */
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import type {
   AddBackupOptions,
   BackupCheck,
@@ -12,25 +13,30 @@ import type {
 } from '../api/backups.js'
 import type { OnProgress, Progress } from '../api/basics.js'
 import { fail } from '../errors.js'
+import { UNMARKED } from '../store/backends/folder.js'
+import { folderOf } from '../store/backends/folder-place.js'
 import { shownAddress } from '../store/backends/load.js'
 import { openCredentials, sealCredentials } from '../store/backends/providers.js'
 import type { TrafficRules } from '../traffic/traffic-rules.js'
 import { Alarm } from '../util/alarm.js'
 import { untilAborted } from '../util/until-aborted.js'
-import { publicSet } from './catalog.js'
+import { publicSet, readCatalog } from './catalog.js'
 import { BackupChecker } from './check.js'
-import { disksWithout, hasOtherDisks, noteKeys } from './disks.js'
+import { disksWithout, noteKeys } from './disks.js'
+import { countDamagedSets, noteAdded, noteChecked } from './evidence.js'
 import { IncompleteBackup } from './incomplete.js'
 import { keepText } from './keep.js'
 import { Ledger } from './ledger.js'
 import { setLostDevicesAside, type LostDevicesHost } from './lost-devices.js'
+import { placeOf, type Place } from './place.js'
 import { checkedOptions, isCheckDue, isDue, isIncompleteSetDue, isOverdue, type BackupPlan } from './plan.js'
 import { checkFolder, prepareTarget } from './prepare.js'
 import { previewTarget } from './preview.js'
+import { keepReports, ownReports } from './reported-damage.js'
 import { BackupRun, type RunHost } from './run.js'
 import { spotCheck } from './spot-check.js'
 import { Target } from './target.js'
-import { listBackup, type WriterRecord } from './writer.js'
+import { listBackup, NoBackup, type WriterRecord } from './writer.js'
 import { originalKeys } from '../membership/identities.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Tasks } from '../faults/tasks.js'
@@ -38,6 +44,7 @@ import { rm } from '../util/store-fs.js'
 
 /** The schedule compares wall-clock times at this interval, because timers stand still while a machine sleeps. */
 const TICK_MS = 30_000
+const NO_SETS = { object: 'sets', problem: 'missing' }
 
 export type BackupsHost = RunHost &
   LostDevicesHost & {
@@ -80,6 +87,8 @@ export class Backups {
   readonly #host: BackupsHost
   readonly #plans: Map<string, BackupPlan>
   readonly #jobs = new Set<Job>()
+  /** The names of the damaged backups that have run since their last check. */
+  readonly #mayBeRepaired = new Set<string>()
   readonly #ticker: Alarm
   #cleaning: Promise<void> | undefined
   #runningDue: Promise<void> | undefined
@@ -133,6 +142,7 @@ export class Backups {
     const nowMs = this.#host.clock.nowMs()
     return [...this.#plans.values()].map((plan) => {
       const { name, address, everyMs, keep, lastSuccessMs, failure, incompleteMs, isDamaged, missingSets } = plan
+      const damagedSets = countDamagedSets(plan)
       return {
         name,
         address,
@@ -144,6 +154,9 @@ export class Backups {
         checkEveryMs: plan.checkEveryMs ?? null,
         ...(incompleteMs !== undefined && { incompleteMs }),
         ...(isDamaged && { isDamaged }),
+        ...(damagedSets > 0 && { damagedSets }),
+        ...(plan.isEmpty && lastSuccessMs !== null && { isEmpty: true }),
+        ...(plan.place?.isOnStoreDisk && { isOnStoreDisk: true }),
         ...(missingSets && { missingSets }),
         ...(plan.ahead?.length && { aheadSets: plan.ahead.map(publicSet) }),
         ...(plan.leftOut && { leftOut: plan.leftOut }),
@@ -170,7 +183,13 @@ export class Backups {
         notices.push(
           `the backup keeps ${keepText(keep)} sets, so that its retention is not shortened; to keep fewer, add it again with --keep-daily, --keep-weekly and --keep-monthly`,
         )
-      this.#plans.set(name, { ...plan, keep })
+      const inventory = await target.list()
+      noteAdded(plan, await readCatalog(target, inventory, { driveId: this.#host.keys.driveId }))
+      // A run verifies reported packs by itself.
+      const reported = new Set(ownReports(this.#host.db))
+      const others = [...inventory.parts, ...inventory.members, ...inventory.sets.map(({ head }) => head)]
+      const damaged = new Set([...plan.damaged, ...others.map(({ name }) => name).filter((one) => reported.has(one))])
+      this.#plans.set(name, { ...plan, keep, damaged: [...damaged] })
       await this.#save()
       return { notices }
     })
@@ -197,8 +216,11 @@ export class Backups {
         credentials: sealCredentials(keys.backendKey, options.credentials ?? {}).toString('base64'),
         failure: null,
       }
-      const isFolder = plan.address.startsWith('file:')
-      const notices = isFolder ? await checkFolder(resolve(shownAddress(plan.address)), dir, job.abort.signal) : []
+      const folder = folderOf(plan.address)
+      if (folder !== undefined) plan.place = await checkFolder(folder, dir, job.abort.signal)
+      const notices = plan.place?.isOnStoreDisk
+        ? [`${folder} is on the same disk as the store, so it does not count as a backup; is its disk mounted?`]
+        : []
       const asked = {
         wanted: options,
         own: this.#writerOf(name),
@@ -227,7 +249,7 @@ export class Backups {
 
   /** See BackupsApi.removeBackup. */
   async remove(name: string): Promise<void> {
-    this.#planOf(name)
+    keepReports(this.#host, this.#planOf(name).damaged)
     this.#plans.delete(name)
     await Promise.all([this.#save(), this.#cancel(this.#jobsOf(name), `the backup ${name} was removed`)])
   }
@@ -263,7 +285,7 @@ export class Backups {
   async run(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport> {
     const report = await this.#run(name, true, { onProgress, signal })
     // The target may be a disk that is attached only for this call.
-    await this.#checkIfDue(name, signal)
+    await this.#checkAfterRun(name, signal)
     return report
   }
 
@@ -273,6 +295,7 @@ export class Backups {
       const keys = this.#laterKeys()
       const onSaved = ({ isIncomplete }: BackupSet, timeMs: number, leftOut?: LeftOutChanges): Promise<void> => {
         plan.incompleteMs = isIncomplete && Math.floor(timeMs)
+        if (!isIncomplete && plan.isDamaged) this.#mayBeRepaired.add(name)
         if (!isIncomplete) Object.assign(plan, { lastSuccessMs: Math.floor(timeMs), failure: null, isDamaged: false })
         plan.leftOut = leftOut
         noteKeys(plan, keys)
@@ -296,7 +319,7 @@ export class Backups {
         this.#host.tasks.track('backups', () => new BackupRun(this.#host, { ...options, target, ledger }).run())
       job.progress = { phase: 'preparing', done: 0, total: 0, unit: 'bytes' }
       try {
-        return await this.#use(plan, job, run, { skipsArchived: true })
+        return await this.#visit(plan, job, run, { skipsArchived: true })
       } catch (error) {
         if (!job.abort.signal.aborted) await this.#noteFailure(plan, error as Error)
         throw error
@@ -317,51 +340,46 @@ export class Backups {
   check(name: string, { data = false } = {}, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupCheck> {
     return this.#job(name, { transfer: `check the backup ${name}`, onProgress, signal }, (job) => {
       const plan = this.#planOf(name)
-      return this.#use(plan, job, async (target, ledger) => {
+      return this.#visit(plan, job, async (target, ledger) => {
         const report = await new BackupChecker({
           target,
           ledger,
           keys: this.#host.keys,
           scratchDir: this.#scratchDir,
           data,
+          suspects: new Set([...plan.damaged, ...ownReports(this.#host.db)]),
           onProgress: (progress) => this.#tell(job, progress),
         }).check()
-        // A damaged pack that no set uses any more is not checked, but could still be reused.
-        const inventory = await target.list()
-        const found = report.problems.map(({ object }) => object)
-        const known = new Set(plan.damaged)
-        if (report.sets.at(-1)?.isDamaged || found.some((object) => !known.has(object))) plan.isDamaged = true
-        plan.damaged = [
-          ...new Set([
-            ...found,
-            ...(report.repaired ?? []),
-            ...plan.damaged.filter((object) => hasOtherDisks(plan) || inventory.bytesOf(object) !== undefined),
-          ]),
-        ]
+        noteChecked(plan, report, await target.list())
         await this.#save()
+        const problems = report.sets.length > 0 ? report.problems : [...report.problems, NO_SETS]
         return {
           ...report,
           ...(report.repaired && { repaired: report.repaired.map((object) => target.prefix + object) }),
-          problems: report.problems.map(({ object, problem }) => ({ object: target.prefix + object, problem })),
+          problems: problems.map(({ object, problem }) => ({ object: target.prefix + object, problem })),
         }
       })
     })
   }
 
-  async #checkIfDue(name: string, signal?: AbortSignal): Promise<void> {
+  async #checkAfterRun(name: string, signal?: AbortSignal): Promise<void> {
     const { clock, notices } = this.#host
     const plan = this.#plans.get(name)
-    if (!plan || !isCheckDue(plan, clock.nowMs())) return
-    await this.#spotCheck(name, signal).catch((error: Error) =>
-      notices.emit(`cannot check the backup ${name}: ${error.message}`),
-    )
+    if (!plan) return
+    try {
+      // Only a check can tell whether the run has also repaired the older sets.
+      if (this.#mayBeRepaired.delete(name) && countDamagedSets(plan) > 0) await this.check(name, {}, undefined, signal)
+      if (isCheckDue(plan, clock.nowMs())) await this.#spotCheck(name, signal)
+    } catch (error) {
+      notices.emit(`cannot check the backup ${name}: ${(error as Error).message}`)
+    }
   }
 
   #spotCheck(name: string, signal?: AbortSignal): Promise<void> {
     const { keys, clock, notices, tasks } = this.#host
     return this.#job(name, { signal, transfer: `check the backup ${name}` }, async (job) => {
       const plan = this.#planOf(name)
-      const { damaged, lastPack } = await this.#use(plan, job, async (target, ledger) => {
+      const { damaged, lastPack } = await this.#visit(plan, job, async (target, ledger) => {
         const newest = (await ledger.read(await listBackup(target))).sets.at(-1)
         if (!newest) throw fail('EIO', `${target.shown} has no sets`)
         return tasks.track('backups', () => spotCheck(target, keys, newest, plan.checked?.lastPack ?? ''))
@@ -392,7 +410,7 @@ export class Backups {
         continue
       // The plan records the failure.
       const report = await this.#run(plan.name, isIncompleteSetDue(plan, clock.nowMs())).catch(() => {})
-      if (report) await this.#checkIfDue(plan.name)
+      if (report) await this.#checkAfterRun(plan.name)
     }
   }
 
@@ -434,6 +452,36 @@ export class Backups {
     db.setMeta('backups', JSON.stringify([...this.#plans.values()]))
     journal.touched()
     await journal.durable()
+  }
+
+  /** Like `#use`, and remembers where the target is, or that it has been erased. */
+  async #visit<T>(
+    plan: BackupPlan,
+    job: Job,
+    work: (target: Target, ledger: Ledger) => Promise<T>,
+    options?: { skipsArchived: boolean },
+  ): Promise<T> {
+    const folder = folderOf(plan.address)
+    const locate = async (): Promise<Place | undefined> =>
+      folder === undefined ? undefined : placeOf(folder, this.#host.dir, job.abort.signal).catch(() => undefined)
+    try {
+      const result = await this.#use(plan, job, work, options)
+      const place = await locate()
+      if (place && !isDeepStrictEqual(place, plan.place)) {
+        plan.place = place
+        await this.#save()
+      }
+      return result
+    } catch (error) {
+      // A disk that is merely unplugged leaves its folder on another file system.
+      const { place } = plan
+      const isUnmarked = (error as Error).message.includes(UNMARKED) && place?.isOnStoreDisk === false
+      if (error instanceof NoBackup || (isUnmarked && (await locate())?.mount === place.mount)) {
+        plan.isEmpty = true
+        await this.#save()
+      }
+      throw error
+    }
   }
 
   #use<T>(

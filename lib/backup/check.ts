@@ -34,6 +34,8 @@ export interface CheckOptions {
   keys: DriveKeys
   scratchDir: string
   data: boolean
+  /** Objects that were damaged earlier. They are read in full, even without `data`. */
+  suspects: ReadonlySet<string>
   onProgress: OnProgress
 }
 
@@ -59,7 +61,7 @@ export class BackupChecker {
 
   /** The names in `problems` do not include the prefix of the drive. */
   async check(): Promise<BackupCheck> {
-    const { target, ledger, data } = this.#options
+    const { target, ledger, data, suspects } = this.#options
     const inventory = await listBackup(target)
     const catalog = await ledger.read(inventory)
     for (const set of catalog.sets) await this.#checkSet(inventory, set)
@@ -69,12 +71,14 @@ export class BackupChecker {
       this.#noteDamage(head.name, mayNeedKey && 'damaged, or needs a newer key')
     for (const object of inventory.members)
       if (!(await recordsIn(target, object))) this.#problems.set(object.name, 'the list of members is damaged')
-    await (data ? this.#checkPacks() : this.#checkLists())
+    if (!data) await this.#checkLists()
+    await this.#checkPacks([...this.#packs.values()].filter(({ name }) => data || suspects.has(name)))
 
     const examined = new Set(data ? catalog.sets.slice(-1) : [])
     const damaged = [...this.#packs.values()].filter(({ name }) => this.#problems.has(name))
     for (const set of [...damaged.map(({ newest }) => newest), ...damaged.map(({ oldest }) => oldest)])
       examined.add(set)
+    for (const set of catalog.sets) if (suspects.has(set.head.name)) examined.add(set)
     const paths = new Set<string>()
     for (const set of [...examined].slice(0, MAX_EXAMINED_SETS)) {
       for (const path of await this.#missingFiles(set)) paths.add(path)
@@ -121,7 +125,7 @@ export class BackupChecker {
   }
 
   async #checkSet(inventory: Inventory, set: ListedSet): Promise<void> {
-    const { target, keys, data } = this.#options
+    const { target, keys, data, suspects } = this.#options
     const head = await this.#headOf(set)
     if (!head) return this.#noteDamage(set.head.name)
     for (const { name, bytes } of [...head.parts, ...head.packs]) {
@@ -131,7 +135,8 @@ export class BackupChecker {
     for (const pack of head.packs) {
       this.#packs.set(pack.name, { ...pack, oldest: this.#packs.get(pack.name)?.oldest ?? set, newest: set })
     }
-    const damaged = data ? await readMetadata(target, head, { keys, onPart: () => this.#tell('metadata') }) : undefined
+    if (!data && !head.parts.some(({ name }) => suspects.has(name))) return
+    const damaged = await readMetadata(target, head, { keys, onPart: () => this.#tell('metadata') })
     if (damaged) this.#noteDamage(damaged.name)
   }
 
@@ -148,11 +153,11 @@ export class BackupChecker {
     }
   }
 
-  async #checkPacks(): Promise<void> {
+  async #checkPacks(packs: readonly StoredObject[]): Promise<void> {
     const { target, onProgress } = this.#options
-    const total = [...this.#packs.values()].reduce((sum, { bytes }) => sum + bytes, 0)
+    const total = packs.reduce((sum, { bytes }) => sum + bytes, 0)
     let done = 0
-    for await (const [pack, bytes] of prefetch(this.#packs.values(), PARALLEL_PACKS, (pack) => target.read(pack))) {
+    for await (const [pack, bytes] of prefetch(packs, PARALLEL_PACKS, (pack) => target.read(pack))) {
       const { isIntact, ids } = await examinePack(target, pack, bytes)
       if (!isIntact) {
         this.#noteDamage(pack.name)

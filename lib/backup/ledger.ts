@@ -79,6 +79,7 @@ export class Ledger {
       const ahead = [...(plan.ahead ?? []), ...catalog.sets.filter(({ isAhead }) => isAhead).map(publicSet)]
       plan.ahead = inOrder([...new Map(ahead.map((set) => [set.id, set])).values()])
     }
+    plan.isEmpty = catalog.sets.length === 0
     plan.missingSets = catalog.missing.length
     return (this.#catalog = catalog)
   }

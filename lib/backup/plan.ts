@@ -6,6 +6,7 @@ import { Backoff } from '../util/backoff.js'
 import type { KnownDisks } from './disks.js'
 import { keepFor } from './keep.js'
 import { DAY_MS } from './layout.js'
+import type { Place } from './place.js'
 
 const MINUTE_MS = 60_000
 const MAX_RETRY_MS = 60 * MINUTE_MS
@@ -23,8 +24,14 @@ export interface BackupPlan
   checkEveryMs?: number | null
   /** When the daemon last checked a share of the data, and where it stopped. */
   checked?: { atMs: number; lastPack: string }
-  /** A check has found damage, and no run has succeeded since. */
+  /** A check has found damage, and since then no run has succeeded and no check has passed. */
   isDamaged?: boolean
+  /** The ids of the sets that the last check has found to be damaged. */
+  damagedSets?: string[]
+  /** The target had no set when it was last seen. */
+  isEmpty?: boolean
+  /** Where a folder was when it was last used. Absent in the plans of release 1.2. */
+  place?: Place | undefined
   /** The time of the newest set, if that is incomplete. */
   incompleteMs?: number
   missingSets?: number
@@ -55,11 +62,12 @@ export function checkedOptions(
 }
 
 /** Whether the daemon should start a run now. A time in the future means that the clock was set back. */
-export function isDue({ everyMs, lastSuccessMs, failure }: BackupPlan, nowMs: number, lacksKey = false): boolean {
+export function isDue(plan: BackupPlan, nowMs: number, lacksKey = false): boolean {
+  const { everyMs, lastSuccessMs, failure, isEmpty = false } = plan
   if (everyMs === null) return false
   if (failure && Math.abs(nowMs - failure.atMs) < Backoff.delayMs(MINUTE_MS, MAX_RETRY_MS, failure.count - 1))
     return false
-  return lacksKey || lastSuccessMs === null || Math.abs(nowMs - lastSuccessMs) >= everyMs
+  return lacksKey || isEmpty || lastSuccessMs === null || Math.abs(nowMs - lastSuccessMs) >= everyMs
 }
 
 export function isCheckDue({ checkEveryMs, checked, addedMs }: BackupPlan, nowMs: number): boolean {

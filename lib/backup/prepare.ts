@@ -1,19 +1,18 @@
 /** Tests a new target, so that a misconfiguration shows at once, and makes a backup its writer. */
-import { realpath, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { codeOf, fail, isDfsError } from '../errors.js'
 import { BackendError } from '../store/backends/backend.js'
 import type { FolderCalls } from '../store/backends/confined-folder.js'
 import { refuseDependentFolder } from '../store/backends/folder-place.js'
 import { withFolder } from '../store/backends/folder-process.js'
-import { mountOf, readMountTable } from '../util/mount-table.js'
+import { placeOf, type Place } from './place.js'
 import { unavailable, type Target } from './target.js'
 import { becomeWriter, isWriter, readWriter, takenBy, type WriterRecord } from './writer.js'
 
 const PROBE = 'probe'
 
 /**
- * Throws unless `folder` can be a target, and returns notices for the user. Only its last component may be missing:
+ * Throws unless `folder` can be a target, and returns its place. Only its last component may be missing:
  * otherwise its disk is probably not mounted.
  */
 export async function checkFolder(
@@ -21,15 +20,16 @@ export async function checkFolder(
   storeDir: string,
   signal?: AbortSignal,
   noun?: string,
-): Promise<string[]> {
+): Promise<Place> {
   try {
-    return await withFolder(folder, signal, (fs) => inspectFolder(fs, folder, storeDir))
+    await withFolder(folder, signal, (fs) => inspectFolder(fs, folder, storeDir))
+    return await placeOf(folder, storeDir, signal)
   } catch (error) {
     throw error instanceof BackendError ? unavailable(folder, error, noun) : error
   }
 }
 
-async function inspectFolder(fs: FolderCalls, folder: string, storeDir: string): Promise<string[]> {
+async function inspectFolder(fs: FolderCalls, folder: string, storeDir: string): Promise<void> {
   const parent = await fs.realpath(dirname(folder)).catch((error: unknown) => {
     if (error instanceof BackendError) throw error
     throw fail(
@@ -39,20 +39,8 @@ async function inspectFolder(fs: FolderCalls, folder: string, storeDir: string):
     )
   })
   await refuseDependentFolder(fs, folder, storeDir)
-  const [own, there] = await Promise.all([stat(storeDir), fs.stat(folder).catch(() => fs.stat(parent))])
+  const there = await fs.stat(folder).catch(() => fs.stat(parent))
   if (!there.isDirectory) throw fail('ENOTDIR', `${folder} is not a folder`)
-  const real = await fs.realpath(folder).catch(() => parent)
-  if (own.dev !== there.dev && !(await shareFileSystem(await realpath(storeDir), real))) return []
-  return [
-    `${folder} is on the same file system as the store, so one disk failure would destroy both; is its disk mounted?`,
-  ]
-}
-
-/** stat(2) gives each subvolume of btrfs its own device number. The mount table has that of the file system. */
-async function shareFileSystem(...paths: [string, string]): Promise<boolean> {
-  const table = (await readMountTable()) ?? []
-  const [a, b] = paths.map((path) => mountOf(table, Buffer.from(path).toString('latin1')))
-  return a !== undefined && a.device === b?.device
 }
 
 export interface PrepareOptions {

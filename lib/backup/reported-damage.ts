@@ -51,7 +51,16 @@ export async function verifyReports(target: Target, inventory: Inventory, option
   return found
 }
 
-function ownReports(db: Database): string[] {
+/** Keeps the damage that checks have found in a backup that is being removed, because it may be added again. */
+export function keepReports({ db, journal }: VerifyOptions['store'], objects: readonly string[]): void {
+  if (objects.length === 0) return
+  journal.check()
+  db.setMeta('backup_damage', [...new Set([...ownReports(db), ...objects])].join('\n'))
+  journal.touched()
+}
+
+/** The objects that this store has found to be damaged, apart from those in the plans of its backups. */
+export function ownReports(db: Database): string[] {
   return db.getMeta('backup_damage')?.split('\n') ?? []
 }
 

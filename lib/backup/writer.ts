@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { BackupKeep } from '../api/backups.js'
-import { fail } from '../errors.js'
+import { DfsError, fail } from '../errors.js'
 import type { Inventory } from './layout.js'
 import type { Target } from './target.js'
 
@@ -48,11 +48,14 @@ export async function becomeWriter(target: Target, inventory: Inventory, own: Wr
     throw fail('EIO', `the backup target ${target.shown} does not return the data that was written to it`)
 }
 
-/** Lists the target. Throws EIO if it has no backup of this drive. */
+/** The target answers, but has nothing of this drive. */
+export class NoBackup extends DfsError {}
+
+/** Lists the target. Throws NoBackup, with the code EIO. */
 export async function listBackup(target: Target): Promise<Inventory> {
   const inventory = await target.list()
   if (inventory.writer || inventory.sets.length > 0) return inventory
-  throw fail(
+  throw new NoBackup(
     'EIO',
     `${target.shown} has no backup of this drive; connect the right disk, or start a new backup there with dfs backup add`,
   )

@@ -59,7 +59,7 @@ const GAUGES: readonly [string, string, (status: DriveStatus) => Sample[]][] = [
   [
     'dfs_backup_damaged',
     '1 if a backup is damaged or has lost sets',
-    (s) => (s.backups ?? []).map((b) => [Number(Boolean(b.isDamaged ?? b.missingSets)), { name: b.name }]),
+    (s) => (s.backups ?? []).map((b) => [Number(Boolean(b.isDamaged ?? b.isEmpty ?? b.missingSets)), { name: b.name }]),
   ],
   [
     'dfs_backup_failed',

@@ -114,7 +114,7 @@ export class Mailboxes {
       throw fail('EEXIST', `the mailbox ${other.name} already uses ${shownAddress(other.address)}; remove it first`)
     const isBesideStore =
       address.startsWith('file:') &&
-      (await checkFolder(resolve(shownAddress(address)), dir, undefined, 'mailbox')).length > 0
+      (await checkFolder(resolve(shownAddress(address)), dir, undefined, 'mailbox')).isOnStoreDisk
     const credentials = sealCredentials(keys.backendKey, options.credentials ?? {}).toString('base64')
     const state = {
       storedBytes: 0,
@@ -128,7 +128,7 @@ export class Mailboxes {
     const plan = { ...state, ...known, name, address, credentials, limitBytes, failure: null }
     const mailbox = new Mailbox(this.#host, this.#recipients, plan, () => this.#persist())
     const notices = isBesideStore
-      ? [`${shownAddress(address)} is on the same file system as the store; is its disk mounted?`]
+      ? [`${shownAddress(address)} is on the same disk as the store; is its disk mounted?`]
       : []
     if (membership.isolation.isActive)
       notices.push(

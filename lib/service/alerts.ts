@@ -188,7 +188,7 @@ function signsOf(drive: Drive | StoragePeer): string {
   if (drive instanceof Drive) {
     const backups = drive.backupJobs
       .list()
-      .map((one) => [one.isOverdue, one.isDamaged, one.missingSets, Boolean(one.failure)])
+      .map((one) => [one.isOverdue, one.isDamaged, one.isEmpty, one.missingSets, Boolean(one.failure)])
     signs.push(drive.allConflicts.sign, drive.treeChecks.differences().length, backups)
     signs.push(drive.mountpoints.flatMap(({ below }) => below?.strays || []))
   }

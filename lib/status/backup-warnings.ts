@@ -7,7 +7,7 @@ import { timeText } from '../util/parse-time.js'
 const UNPLUGGED = /is not mounted or has been replaced/
 
 export function* backupFindings(backups: readonly BackupStatus[]): Generator<Finding> {
-  for (const { name, failure, incompleteMs, isDamaged, missingSets, aheadSets, leftOut } of backups) {
+  for (const { name, failure, incompleteMs, isDamaged, isEmpty, missingSets, aheadSets, leftOut } of backups) {
     const finding = (title: string, state: string, advice: string): Finding => ({
       level: 'warning',
       code: 'backup',
@@ -20,6 +20,7 @@ export function* backupFindings(backups: readonly BackupStatus[]): Generator<Fin
       const state = missingSets ? `has lost ${plural(missingSets, 'set')}` : 'is damaged'
       yield finding('Backup damaged', state, `Run ${check} for the details, then ${run} to write an intact set.`)
     }
+    if (isEmpty && !missingSets && !failure) yield finding('Backup is empty', 'has no set', `Run ${run}.`)
     if (aheadSets) yield finding('Backup has other changes', aheadState(aheadSets), aheadAdvice(name, aheadSets))
     // Changes that were merely on their way are no reason to warn until the next run.
     if (leftOut?.isDiskFull)
@@ -27,14 +28,16 @@ export function* backupFindings(backups: readonly BackupStatus[]): Generator<Fin
     if (incompleteMs !== undefined) {
       const state = `is incomplete: its set of ${timeText(incompleteMs)} lacks the contents of some files`
       yield finding('Backup incomplete', state, `Connect the device that has them. ${run} names the files.`)
-    } else if (failure && UNPLUGGED.test(failure.message)) {
+    } else if (failure && !isEmpty && UNPLUGGED.test(failure.message)) {
       const text = `The backup disk is not connected. The backup ${name} failed at ${timeText(failure.atMs)}: ${failure.message}.`
       yield { ...finding('Backup disk not connected', '', `Connect it, and run ${run}.`), text }
     } else if (failure) {
       yield finding(
         'Backup failed',
         `failed at ${timeText(failure.atMs)}: ${failure.message}`,
-        `Run ${run} to try again.`,
+        isEmpty
+          ? `It has no set. Connect the right disk or add the backup again, and run ${run}.`
+          : `Run ${run} to try again.`,
       )
     }
   }
@@ -60,9 +63,22 @@ export function leftOutState({ devices, isDiskFull }: LeftOutChanges): string {
   return `lacks changes from ${devices.length > 0 ? listOf(devices) : 'other devices'} that ${why}`
 }
 
-/** Whether a restore can be expected to give the drive as of `lastSuccessMs`, and that is recent. */
-export function isDependable({ lastSuccessMs, isOverdue, isDamaged, missingSets }: BackupStatus): boolean {
-  return lastSuccessMs !== null && !isOverdue && !isDamaged && !missingSets
+/** Whether the backup would survive the store's disk, and then give the whole drive as it was recently. */
+export function isDependable(backup: BackupStatus): boolean {
+  const { lastSuccessMs, isOverdue, isDamaged, isEmpty, isOnStoreDisk, missingSets, incompleteMs, leftOut } = backup
+  const isIncomplete = incompleteMs !== undefined || leftOut?.isDiskFull
+  return (
+    lastSuccessMs !== null && ![isOverdue, isDamaged, isEmpty, isOnStoreDisk, missingSets, isIncomplete].some(Boolean)
+  )
+}
+
+/** What a list of backups adds to the time of the last run. */
+export function backupRemarks({ isEmpty, isOnStoreDisk, damagedSets }: BackupStatus): string[] {
+  return [
+    ...(isEmpty ? ['has no set now'] : []),
+    ...(damagedSets ? [`${plural(damagedSets, 'set')} damaged`] : []),
+    ...(isOnStoreDisk ? ['on the same disk as the store'] : []),
+  ]
 }
 
 export function backupWarnings(backups: readonly BackupStatus[]): string[] {

@@ -1,5 +1,6 @@
 /** What a safe drive needs, for the page and `dfs doctor`. */
 import type { ChecklistItem, DeviceStatus, DriveStatus } from '../api.js'
+import type { BackupStatus } from '../api/backups.js'
 import { isDependable } from './backup-warnings.js'
 
 const SEAL_ADVICE = 'Run `dfs passphrase --keyring` on a desktop, or `dfs passphrase` elsewhere.'
@@ -41,10 +42,7 @@ export function checklistOf(
       code: 'backup',
       title: 'A backup',
       isDone: backups.some(isDependable) || isBackedUpElsewhere,
-      advice:
-        backups.length > 0
-          ? 'Run `dfs backup run`, and see `dfs status` if that does not help.'
-          : 'Run `dfs backup add NAME FOLDER` and `dfs backup run`, here or on another device.',
+      advice: backupAdvice(backups),
     },
     {
       code: 'alerts',
@@ -54,4 +52,11 @@ export function checklistOf(
     },
     ...(autostart ? [{ code: 'service' as const, title: 'Automatic start', ...autostart }] : []),
   ]
+}
+
+function backupAdvice(backups: readonly BackupStatus[]): string {
+  if (backups.length === 0) return 'Run `dfs backup add NAME FOLDER` and `dfs backup run`, here or on another device.'
+  return backups.every(({ isOnStoreDisk }) => isOnStoreDisk)
+    ? 'A backup on the same disk as the store does not count. Mount another disk, and run `dfs backup add NAME FOLDER`.'
+    : 'Run `dfs backup run`, and see `dfs status` if that does not help.'
 }

@@ -18,6 +18,8 @@ export interface Mount {
   path: string
   /** For example, "fuse.dfs". */
   type: string
+  /** For example, "/dev/sda1". */
+  source?: string
   /** The options of the file system, such as "user_id=0". */
   options?: string[]
 }
@@ -45,6 +47,7 @@ export function parseMountTable(text: string): Mount[] {
         root: unescape(fields[3]),
         path: unescape(fields[4]),
         type: fields[fields.indexOf('-', 6) + 1],
+        source: unescape(fields[fields.indexOf('-', 6) + 2] ?? ''),
         options: fields[fields.indexOf('-', 6) + 3]?.split(','),
       }
     })

@@ -60,7 +60,7 @@ test('a backup on another subvolume of the same btrfs gets a warning', async (t)
   const disk = await smallDisk(t, 'btrfs', 256, () => {})
   const [home, root] = [join(disk, 'home'), join(disk, 'root')]
   for (const path of [home, root]) await must('btrfs', ['subvolume', 'create', path])
-  t.is((await checkFolder(join(root, 'backup'), home)).length, 1)
+  t.ok((await checkFolder(join(root, 'backup'), home)).isOnStoreDisk)
 })
 
 test('a full btrfs: a daemon lives on, and files can be deleted, while others take all that is freed', async (t) => {

@@ -8,7 +8,7 @@ import type { AddBackupOptions } from '../../lib/api/backups.js'
 import { restoreBackup, type RestoreBackupOptions, type RestoredBackup } from '../../lib/backup/restore.js'
 import { fromMs, type Clock } from '../../lib/clock.js'
 import { Drive, type CreateOptions } from '../../lib/drive.js'
-import { scratchDir } from './scratch.js'
+import { otherDiskDir, scratchDir } from './scratch.js'
 
 export const DAY_MS = 86_400_000
 
@@ -33,8 +33,9 @@ export class MovableClock implements Clock {
 export class FolderTarget {
   readonly dir: string
 
-  constructor(t: Assert) {
-    this.dir = join(scratchDir(t), 'usb')
+  /** Only a target on another disk counts as a backup. */
+  constructor(t: Assert, { isOtherDisk = false } = {}) {
+    this.dir = join(isOtherDisk ? otherDiskDir(t) : scratchDir(t), 'usb')
   }
 
   get address(): string {
@@ -67,8 +68,9 @@ export async function backedUpDrive(
   t: Assert,
   options: Partial<AddBackupOptions> = {},
   create: CreateOptions = {},
+  target = new FolderTarget(t),
 ): Promise<BackedUp> {
-  const [dir, clock, target] = [scratchDir(t), new MovableClock(), new FolderTarget(t)]
+  const [dir, clock] = [scratchDir(t), new MovableClock()]
   await (await Drive.create(dir, create)).close()
   const drive = await Drive.open(dir, { clock })
   t.teardown(() => drive.close(), { force: true })

@@ -1,12 +1,12 @@
 /** Directories for tests, gone when the test is over, also when it fails. */
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Assert } from 'brittle'
 import { isDfsError, type DfsErrorCode } from '../../lib/errors.js'
 
-export function scratchDir(t: Pick<Assert, 'teardown'>): string {
-  const dir = mkdtempSync(join(tmpdir(), 'dfs-test-'))
+export function scratchDir(t: Pick<Assert, 'teardown'>, parent = tmpdir()): string {
+  const dir = mkdtempSync(join(parent, 'dfs-test-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }), { order: Infinity, force: true })
   return dir
 }
@@ -19,4 +19,10 @@ export async function codeOf(action: () => unknown): Promise<DfsErrorCode | 'non
   } catch (e) {
     return isDfsError(e) ? e.code : `not a DfsError: ${String(e)}`
   }
+}
+
+/** Like `scratchDir`, on another file system: one of the two is in memory. */
+export function otherDiskDir(t: Pick<Assert, 'teardown'>): string {
+  const parent = ['/dev/shm', '/var/tmp'].find((dir) => statSync(dir).dev !== statSync(tmpdir()).dev)!
+  return scratchDir(t, parent)
 }

@@ -81,7 +81,7 @@ test('the key and a bucket restore a drive', { skip: NO_S3 !== undefined }, asyn
 
 test('a copy from --at stays as it was, and a device that was believed lost keeps its changes', async (t) => {
   const [anna, past, fresh] = ['anna', 'past', 'fresh'].map((name) => new TestDevice(t, name))
-  const target = new FolderTarget(t)
+  const target = new FolderTarget(t, { isOtherDisk: true })
   await anna.mount()
   writeFileSync(anna.path('report'), randomBytes(100_000))
   t.is((await anna.dfs(['backup', 'add', 'self', anna.path('backup')])).code, 2, 'not onto the drive itself')

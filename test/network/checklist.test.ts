@@ -45,7 +45,7 @@ test('the backup of another device counts while it works and that device is arou
       (await laptop.devices()).map((device) => ({ ...device, ...change })),
     )
   keepBackupNote(desk)
-  await desk.addBackup('usb', { address: new FolderTarget(t).address })
+  await desk.addBackup('usb', { address: new FolderTarget(t, { isOtherDisk: true }).address })
   t.absent(await counts())
   await desk.runBackup('usb')
   await until('the laptop knows of the backup', counts)

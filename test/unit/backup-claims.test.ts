@@ -1,14 +1,23 @@
 /** A backup claims no safety for which it lacks the evidence. */
 import test, { type Assert } from 'brittle'
-import { cpSync, renameSync, rmSync } from 'node:fs'
+import { cpSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import type { BackupSet } from '../../lib/api/backups.js'
 import { FORMER_MEMBERS } from '../../lib/api/members.js'
 import { listSets } from '../../lib/backup/list-sets.js'
 import { restoreBackup } from '../../lib/backup/restore.js'
 import { Drive } from '../../lib/drive.js'
+import { isDependable } from '../../lib/status/backup-warnings.js'
 import { checklistOf } from '../../lib/status/checklist.js'
-import { backedUpDrive, DAY_MS, flipByte, restored, type BackedUp } from '../helpers/backups.js'
+import {
+  backedUpDrive,
+  DAY_MS,
+  flipByte,
+  FolderTarget,
+  restored,
+  writeRandom,
+  type BackedUp,
+} from '../helpers/backups.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 const KEEP_ONE = { keepDaily: 1, keepWeekly: 0, keepMonthly: 0 }
@@ -159,17 +168,23 @@ test('a check of one disk does not cancel the repair of another', async (t) => {
   t.is((await restored(t, key, { address })).lost.files, 0)
 })
 
+const onOtherDisk = (t: Assert): Promise<BackedUp> =>
+  backedUpDrive(t, {}, {}, new FolderTarget(t, { isOtherDisk: true }))
+
+/** Whether the verdict and the checklist count a backup. */
+async function claimsOf(drive: Drive): Promise<boolean[]> {
+  const status = await drive.status()
+  const findings = [status.verdict!, ...status.verdict!.others]
+  return [
+    findings.some(({ text }) => text.includes('since the last backup')),
+    checklistOf(status, [], true).find(({ code }) => code === 'backup')!.isDone,
+  ]
+}
+
 test('a backup that is overdue, damaged or has lost a set counts neither in the verdict nor in the checklist', async (t) => {
-  const world = await backedUpDrive(t)
+  const world = await onOtherDisk(t)
   const { drive, clock, target } = world
-  const claims = async (): Promise<boolean[]> => {
-    const status = await drive.status()
-    const findings = [status.verdict!, ...status.verdict!.others]
-    return [
-      findings.some(({ text }) => text.includes('since the last backup')),
-      checklistOf(status, [], true).find(({ code }) => code === 'backup')!.isDone,
-    ]
-  }
+  const claims = (): Promise<boolean[]> => claimsOf(drive)
   await drive.fs.writeFile('/a', 'a')
   t.alike(await claims(), [false, false], 'it has not run')
   await work(world, '/a')
@@ -187,6 +202,74 @@ test('a backup that is overdue, damaged or has lost a set counts neither in the 
   await drive.checkBackup('usb', { data: true })
   t.alike(await claims(), [false, false], 'damaged')
 })
+
+test('a backup on the disk of the store does not count, nor does an incomplete one', async (t) => {
+  const world = await backedUpDrive(t)
+  const { drive, target } = world
+  await work(world, '/a')
+  t.alike(await claimsOf(drive), [false, false])
+  const disk = new FolderTarget(t, { isOtherDisk: true })
+  cpSync(target.dir, disk.dir, { recursive: true })
+  rmSync(target.dir, { recursive: true })
+  symlinkSync(disk.dir, target.dir)
+  await work(world, '/b')
+  t.alike(await claimsOf(drive), [true, true], 'each run finds out where the folder is')
+  const [backup] = await drive.backups()
+  t.absent(isDependable({ ...backup, incompleteMs: 1 }))
+  t.absent(isDependable({ ...backup, leftOut: { devices: [], isDiskFull: true } }))
+})
+
+test('an erased disk does not count until it has a set again, and an older copy counts with its own age', async (t) => {
+  const world = await onOtherDisk(t)
+  const { drive, target } = world
+  const { address } = target
+  await work(world, '/a')
+  const old = join(scratchDir(t), 'old')
+  cpSync(target.dir, old, { recursive: true })
+  await work(world, '/b')
+
+  renameSync(target.dir, `${target.dir}.away`)
+  t.is(await codeOf(() => drive.checkBackup('usb')), 'EIO')
+  t.alike(await claimsOf(drive), [false, false], 'the disk is mounted, and the folder is gone')
+  renameSync(`${target.dir}.away`, target.dir)
+  await drive.checkBackup('usb')
+  t.alike(await claimsOf(drive), [true, true], 'a later check has found the sets')
+
+  rmSync(target.dir, { recursive: true })
+  await drive.addBackup('usb', { address })
+  t.alike(await claimsOf(drive), [false, false])
+  t.is((await drive.checkBackup('usb', { data: true })).problems.length, 1)
+  await work(world, '/c')
+  t.alike(await claimsOf(drive), [true, true])
+
+  rmSync(target.dir, { recursive: true })
+  cpSync(old, target.dir, { recursive: true })
+  await drive.addBackup('usb', { address })
+  t.ok((await drive.backups())[0].isOverdue)
+})
+
+for (const kind of ['packs', 'metadata'])
+  test(`damage to ${kind} is remembered until a check passes or a run repairs it`, async (t) => {
+    const { drive, target } = await onOtherDisk(t)
+    const problems = async (): Promise<number> => (await drive.checkBackup('usb')).problems.length
+    await writeRandom(drive, '/a', 100_000)
+    await drive.runBackup('usb')
+    const [object] = target.objects(kind)
+    flipByte(object, 100)
+    await drive.checkBackup('usb', { data: true })
+    t.is(await problems(), 1, 'a check without --data reads the object again')
+    flipByte(object, 100)
+    t.alike([await problems(), await claimsOf(drive)], [0, [true, true]])
+
+    flipByte(object, 100)
+    await drive.checkBackup('usb', { data: true })
+    await drive.removeBackup('usb')
+    await drive.addBackup('usb', { address: target.address })
+    t.is(await problems(), 1, 'after the backup was added again')
+    t.absent((await drive.runBackup('usb')).isUnchanged)
+    t.alike(await claimsOf(drive), [true, true])
+    t.is((await drive.backups())[0].damagedSets, kind === 'packs' ? undefined : 1, 'only contents can be repaired')
+  })
 
 test('a restored device forgets its report of a pack that turns out to be intact', async (t) => {
   const world = await backedUpDrive(t)

@@ -23,6 +23,10 @@ interface Backup {
   isOverdue: boolean
   lacksKey?: true
   isDamaged?: true
+  isEmpty?: true
+  isOnStoreDisk?: true
+  damagedSets?: number
+  incompleteMs?: number
   missingSets?: number
   aheadSets?: unknown[]
   leftOut?: { isDiskFull: boolean }
@@ -98,7 +102,8 @@ function BackupCard({
     )
   }
   const check = async (): Promise<void> => {
-    const { problems } = await work<{ problems: unknown[] }>('checkBackup', { name, data: true })
+    const { sets, problems } = await work<Record<'sets' | 'problems', unknown[]>>('checkBackup', { name, data: true })
+    if (sets.length === 0) throw new Error(`The backup “${name}” is empty. Back up now.`)
     if (problems.length > 0)
       throw new Error(
         `The backup “${name}” has ${plural(problems.length, 'damaged object')}. Back up again to repair it.`,
@@ -112,6 +117,9 @@ function BackupCard({
     !lacksKey &&
     !isDamaged &&
     !missingSets &&
+    !backup.isEmpty &&
+    !backup.isOnStoreDisk &&
+    backup.incompleteMs === undefined &&
     !backup.aheadSets &&
     !backup.leftOut?.isDiskFull
   return (
@@ -123,6 +131,9 @@ function BackupCard({
         <strong>{name}</strong>
         <span>
           {missingSets ? `${plural(missingSets, 'set')} missing. ` : isDamaged && 'Damaged. '}
+          {!isDamaged && backup.damagedSets && `${plural(backup.damagedSets, 'older set')} damaged. `}
+          {backup.isEmpty && 'Empty. '}
+          {backup.isOnStoreDisk && 'On the same disk as the drive, so one failure would destroy both. '}
           {isOverdue && 'Overdue. '}
           {backup.leftOut?.isDiskFull && 'Lacks changes, because the disk of this device was full. '}
           {lastSuccessMs === null ? 'No backup has completed yet.' : `Last backed up ${ago(lastSuccessMs)}.`}

@@ -65,13 +65,14 @@ export async function refuseOwnDrive(
     throw new BackendError('refused', `${folder} is inside the drive itself; ${advice}`)
 }
 
-function folderOf(address: string): string | undefined {
+/** Undefined unless the address is that of a folder. */
+export function folderOf(address: string): string | undefined {
   const { protocol, href } = parseAddress(address)
   return protocol === 'file:' ? resolve(shownAddress(href)) : undefined
 }
 
 /** Resolves the symbolic links in the part of `path` that exists. */
-async function realPathOf(fs: Pick<FolderCalls, 'realpath'>, path: string): Promise<string> {
+export async function realPathOf(fs: Pick<FolderCalls, 'realpath'>, path: string): Promise<string> {
   if (path === dirname(path)) return path
   return (await fs.realpath(path).catch(ignoreFileError)) ?? join(await realPathOf(fs, dirname(path)), basename(path))
 }

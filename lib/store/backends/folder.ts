@@ -15,6 +15,9 @@ import { pacedStreamOf, type Body } from './body.js'
 import { MARKER, type FileKind, type FolderCalls } from './confined-folder.js'
 import { folderAccess, ignoreFileError, withFolder } from './folder-process.js'
 
+/** Part of the error for a folder that lacks its marker. */
+export const UNMARKED = 'is not mounted or has been replaced'
+
 const PARALLEL_LISTINGS = 32
 const PARALLEL_READS = 8
 /** Even a slow folder must transfer this much within the timeout. */
@@ -234,10 +237,7 @@ export class FolderBackend implements Backend {
 
   async #check(fs: FolderCalls): Promise<void> {
     if (this.#isMarked && !(await fs.isMarked()))
-      throw new BackendError(
-        'temporary',
-        `${this.#dir} is not mounted or has been replaced: the file ${MARKER} is missing`,
-      )
+      throw new BackendError('temporary', `${this.#dir} ${UNMARKED}: the file ${MARKER} is missing`)
   }
 }
 
