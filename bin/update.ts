@@ -14,7 +14,7 @@ import type { Pair, Skip } from '../lib/transfer/pairs.js'
 import { roomCheck } from '../lib/transfer/room.js'
 import { SourceRemover } from '../lib/transfer/source-remover.js'
 import { syncFileSystem } from '../lib/transfer/sync-file-system.js'
-import { Updater, type UpdateOptions, type UpdateReport } from '../lib/transfer/updater.js'
+import { Updater, type Effect, type UpdateOptions, type UpdateReport } from '../lib/transfer/updater.js'
 import { usage, type Context } from './context.js'
 import { privacyOptions } from './copy-permissions.js'
 import { comparable } from './local-text.js'
@@ -44,7 +44,7 @@ interface Job {
 /** Hears of the files that are not copied, and of those that a dry run would copy. */
 export interface Observer {
   onSkip(path: Path, skip: Skip): void
-  onPlanned?(path: Path): Promise<void>
+  onPlanned?(path: Path, effect: Effect): Promise<void>
 }
 export type Outcome = UpdateReport & { removed: number | undefined }
 
@@ -88,12 +88,20 @@ export async function intoDrive(
   const { store, node } = context.config
   const { move = false } = wishes
   const drive = await context.drive()
-  const status = isHeld || move ? await drive.status() : undefined
+  // A token for one folder cannot read the status.
+  const status = node && !move ? await drive.status().catch(() => undefined) : await drive.status()
   if (move) requireCheckedKey(status!, wishes)
   const copy = { ...job.copy, ...(await privacyOptions(context, drive)), checkRoom: roomCheck(drive, context.signal) }
   const host = new HostFiles(hostXattrs())
   const sync = (): Promise<void> => drive.sync()
-  const comparer = new Comparer({ host, drive, signal: context.signal, fills: Boolean(isHeld && status!.chunks.owed) })
+  const comparer = new Comparer({
+    host,
+    drive,
+    signal: context.signal,
+    acceptsOffers: isHeld,
+    mayLackContent: status?.chunks.owed !== 0,
+    mayBeDamaged: status?.damaged !== 0,
+  })
   const { patterns, folders } = await localFolders(context, drive)
   const excludes = (folder: Pair, names: readonly Buffer[]): Skip | undefined => {
     const path = comparable(folder.to)
@@ -203,7 +211,7 @@ async function perform(
   const updater: Updater = new Updater({
     ...parts,
     replaces: update,
-    dryRun: dryRun ? async (path) => observer.onPlanned?.(path) : undefined,
+    dryRun: dryRun ? async (path, effect) => observer.onPlanned?.(path, effect) : undefined,
     copy: { ...copy, onProgress: ({ phase }) => progress.update(progressOf(phase, updater.copier.report, total)) },
     onSetAside(path, aside) {
       progress.clear()

@@ -565,6 +565,8 @@ export interface Locality {
   /** Of content, as extents say: holes count as neither. */
   bytesHere: number
   bytesElsewhere: number
+  /** The part of `bytesHere` that is known to be damaged. Absent if there is none. */
+  bytesDamaged?: number
   /** 'below': by way of a directory above it. */
   pinned: 'no' | 'itself' | 'below'
   pinnedBytes?: number

@@ -57,13 +57,12 @@ function tellPlan(context: Context, plan: Plan, say: (line: string) => void): vo
   const [path, target] = [shown(plan.path), shown(plan.target)]
   if (plan.step === 'none') return say(`${path} already leads to ${target}.`)
   if (plan.step === 'link') return say(`Will create ${path} as a symlink to ${target}.`)
-  const { size, isJoining, lowerMode, kept, replaced, warnings } = plan
+  const { size, isJoining, lowerMode, kept, replacing, warnings } = plan
   const verb = isJoining ? `join ${path} (${sizeText(size)}) with the existing` : `move ${path} (${sizeText(size)}) to`
   say(`Will ${verb} ${target}, and leave a symlink.`)
   if (lowerMode !== undefined) say(`  It gets the mode ${lowerMode.toString(8)}, to stay as private as it is now.`)
-  for (const one of replaced.slice(0, MAX_FORESEEN))
-    say(`  ${shown(one)} is newer, and will replace the drive's version.`)
-  if (replaced.length > MAX_FORESEEN) say(`  So will ${replaced.length - MAX_FORESEEN} more.`)
+  for (const one of replacing)
+    say(`  ${shown(one.path)} is newer, and will replace the drive's version${one.isCertain ? '' : ' if they differ'}.`)
   for (const one of kept.slice(0, MAX_FORESEEN)) say(`  ${shown(one.path)} will stay: ${one.text}.`)
   if (kept.length > MAX_FORESEEN) say(`  ${kept.length - MAX_FORESEEN} more will stay.`)
   if (kept.length > 0) say('  The symlink has to wait until the folder is empty.')

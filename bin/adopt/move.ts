@@ -35,6 +35,13 @@ export interface AdoptWishes {
 
 export type Kept = Skip & { path: string }
 
+/** A file that a dry run expects to replace the drive's version. */
+export interface Replacement {
+  path: string
+  /** False if the two could not be compared without a download. */
+  isCertain: boolean
+}
+
 export function copying(context: Context, parts: Pick<Copying, 'modeMask' | 'keepsXattr'>): Copying {
   return {
     ...parts,
@@ -51,18 +58,24 @@ export async function moveContents(
   { path, name }: Adoption,
   { update, force, dryRun }: AdoptWishes,
   isHeld: boolean,
-): Promise<{ removed: number; kept: Kept[] }> {
+): Promise<{ removed: number; kept: Kept[]; replacing: Replacement[] }> {
   const source = bytesOf(`${path}/`)
   const copy = copying(context, { modeMask: 0o7777, keepsXattr: putsXattr })
   const job = { sources: [{ path: source, name: source }], target: bytesOf(`/${name}`), copy, isHeld }
   const kept: Kept[] = []
+  const replacing: Replacement[] = []
   const { removed = 0 } = await intoDrive(
     context,
     job,
     { move: true, update, force, dryRun },
-    { onSkip: (file, skip) => kept.push({ ...skip, path: posix.resolve(latin1Of(file)) }) },
+    {
+      onSkip: (file, skip) => kept.push({ ...skip, path: posix.resolve(latin1Of(file)) }),
+      async onPlanned(file, effect) {
+        if (effect !== 'add') replacing.push({ path: posix.resolve(latin1Of(file)), isCertain: effect === 'replace' })
+      },
+    },
   )
-  return { removed, kept }
+  return { removed, kept, replacing }
 }
 
 /** Moves the folder, and removes it once it is empty. It has been removed unless something is `kept`. */
@@ -99,7 +112,7 @@ export async function moveFolder(
 }
 
 /** The files that replace the drive's versions, given those that a move keeps without `--update` and with it. */
-export function replacedAmong(differing: readonly Kept[], kept: readonly Kept[]): string[] {
+function replacedAmong(differing: readonly Kept[], kept: readonly Kept[]): string[] {
   const stay = new Set(kept.map(({ path }) => path))
   return differing.filter(({ path, reason }) => reason === 'differs' && !stay.has(path)).map(({ path }) => path)
 }

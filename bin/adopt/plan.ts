@@ -14,7 +14,7 @@ import { usage, type Context } from '../context.js'
 import { formatBytes } from '../output.js'
 import { checkSource } from '../update.js'
 import { whyNeededEarly } from './login-paths.js'
-import { moveContents, replacedAmong, requireShown, type Adoption, type AdoptWishes, type Kept } from './move.js'
+import { moveContents, requireShown, type Adoption, type AdoptWishes, type Kept, type Replacement } from './move.js'
 import { readOrigins } from './origins.js'
 import { allows, entryAt, entryPath, linkedFolder, privateMode, word } from './places.js'
 import { survey, type Survey } from './survey.js'
@@ -34,8 +34,7 @@ export type Plan = Adoption &
         lowerMode: number | undefined
         /** The files that are already known to stay. */
         kept: Kept[]
-        /** Those that are known to replace the drive's versions. */
-        replaced: string[]
+        replacing: Replacement[]
         warnings: string[]
       }
   )
@@ -79,15 +78,14 @@ export async function planAdoptions(
       plans.push({ ...adoption, step: 'link' })
       continue
     }
-    const kept = await rehearse(context, adoption, wishes)
-    const differing = wishes.update && isJoining ? await rehearse(context, adoption, { ...wishes, update: false }) : []
-    const replaced = replacedAmong(differing, kept)
+    const { kept, replacing } = await moveContents(context, adoption, { ...wishes, dryRun: true }, false)
+    refuseBlocked(adoption, kept)
     const found = await survey(path, await neighborsOf(context, adoption, all, mounts), context.signal)
     const targets = mounts.map((one) => posix.join(one.path, name))
     const mode = await privateMode(path, targets)
     const warnings = [...risksOf(found, wishes), ...(await warningsOf(context, path, found))]
     const lowerMode = mode === (stats.mode & 0o7777) ? undefined : mode
-    plans.push({ ...adoption, step: 'move', isJoining, size: found, lowerMode, kept, replaced, warnings })
+    plans.push({ ...adoption, step: 'move', isJoining, size: found, lowerMode, kept, replacing, warnings })
   }
   return plans
 }
@@ -157,12 +155,11 @@ async function checkTarget(context: Context, adoption: Adoption, wishes: AdoptWi
   return true
 }
 
-/** Returns the files that a move would keep, as far as that is known without reading them. */
-async function rehearse(context: Context, adoption: Adoption, wishes: AdoptWishes): Promise<Kept[]> {
-  const { kept } = await moveContents(context, adoption, { ...wishes, dryRun: true }, false)
+/** Throws if one of the files that a move would keep rules out the whole adoption. */
+function refuseBlocked(adoption: Adoption, kept: readonly Kept[]): void {
   const isTop = ({ path }: Kept): boolean => path === adoption.path
   const blocking = kept.find((one) => BLOCKING.has(one.reason) || (isTop(one) && one.reason !== 'differs'))
-  if (!blocking) return kept
+  if (!blocking) return
   const advice = blocking.reason === 'in-use' ? 'close that program first' : 'move it elsewhere first'
   const text = `cannot adopt ${shown(adoption.path)}${isTop(blocking) ? '' : ` because of ${shown(blocking.path)}`}: ${blocking.text}`
   throw fail(

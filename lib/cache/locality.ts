@@ -21,7 +21,8 @@ export async function localityOf(p: { tree: Tree; pins: Pins }, inode: Inode): P
   const pinned = p.pins.of(inode)
   const out: Locality = { files: 0, bytesHere: 0, bytesElsewhere: 0, pinned, ...(pinned !== 'no' && { pinnedBytes: 0 }) }
   for await (const file of filesBelow(p.tree, inode)) {
-    const { here, elsewhere } = await localBytes(p.tree, file)
+    const { here, elsewhere, damaged } = await localBytes(p.tree, file)
+    if (damaged > 0) out.bytesDamaged = (out.bytesDamaged ?? 0) + damaged
     out.files++
     out.bytesHere += here
     out.bytesElsewhere += elsewhere
@@ -37,12 +38,14 @@ export async function localXattr(tree: Tree, file: Inode): Promise<Buffer> {
 }
 
 /** Bytes of a file's content that lie here, and elsewhere; holes and what is not flushed yet are neither. */
-async function localBytes(tree: Tree, file: Inode): Promise<{ here: number; elsewhere: number }> {
+async function localBytes(tree: Tree, file: Inode): Promise<{ here: number; elsewhere: number; damaged: number }> {
   let here = 0
   let elsewhere = 0
+  let damaged = 0
   for await (const e of extentsOf(tree, file)) {
     if (e.seg === ELSEWHERE) elsewhere += e.len
     else here += e.len
+    if (e.seg !== ELSEWHERE && tree.rows.chunks.bad.has(e.chunk)) damaged += e.len
   }
-  return { here, elsewhere }
+  return { here, elsewhere, damaged }
 }

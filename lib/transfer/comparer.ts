@@ -1,10 +1,10 @@
 /** Compares local files with files in the drive. Content that the store lacks is first taken from the local files. */
-import type { DriveApi, OfferedPart, Path } from '../api.js'
-import { fail } from '../errors.js'
+import type { DriveApi, Locality, OfferedPart, Path } from '../api.js'
+import { fail, ifThere } from '../errors.js'
 import { ContentHasher, digestFiles, type Digest, type DigestsFiles } from './digest.js'
 import type { HostFiles } from './host.js'
 import { skipFor, type Pair } from './pairs.js'
-import { Group, Slots } from './slots.js'
+import { forEachAtOnce, Group, Slots } from './slots.js'
 import { dataBlocksOf } from './sparse.js'
 
 /** These keep a call within the limits of client/protocol.ts, even if each byte of a path has to be escaped. */
@@ -17,8 +17,11 @@ export interface ComparerParts {
   host: HostFiles
   drive: DriveApi & Partial<DigestsFiles>
   signal: AbortSignal
-  /** Whether the store lacks any content, and accepts offers. */
-  fills: boolean
+  acceptsOffers: boolean
+  /** False if the store is known to lack no content. */
+  mayLackContent: boolean
+  /** False if the store is known to have found no damage. */
+  mayBeDamaged: boolean
 }
 
 export class Comparer {
@@ -70,8 +73,31 @@ export class Comparer {
     }
   }
 
-  /** Offers the sources to the store. Returns the pairs that have turned out to differ. */
+  /** The pairs whose files in the drive are known to be damaged. */
+  async damaged(pairs: readonly Pair[]): Promise<Set<Pair>> {
+    return this.#p.mayBeDamaged ? this.#where(pairs, ({ bytesDamaged }) => bytesDamaged !== undefined) : new Set()
+  }
+
+  /** The pairs that can be compared without a download. */
+  local(pairs: readonly Pair[]): Promise<Set<Pair>> {
+    return this.#where(pairs, ({ bytesElsewhere }) => bytesElsewhere === 0)
+  }
+
+  async #where(pairs: readonly Pair[], test: (locality: Locality) => boolean): Promise<Set<Pair>> {
+    const found = new Set<Pair>()
+    await forEachAtOnce(pairs.values(), OFFERS_AT_ONCE, async (pair) => {
+      this.#check()
+      const locality = await ifThere(this.#p.drive.locality(pair.to))
+      if (locality && test(locality)) found.add(pair)
+    })
+    return found
+  }
+
+  /** Offers the sources to the store, for content that is missing or damaged. Returns the pairs that turn out to differ. */
   async fill(pairs: readonly Pair[]): Promise<Set<Pair>> {
+    const { acceptsOffers, mayLackContent } = this.#p
+    if (!acceptsOffers) return new Set()
+    const offered = mayLackContent ? pairs : [...(await this.damaged(pairs))]
     const differing = new Set<Pair>()
     const calls = new Group(new Slots(OFFERS_AT_ONCE))
     const next: { pair: Pair; part: OfferedPart; data: Buffer }[] = []
@@ -83,7 +109,7 @@ export class Comparer {
       ))
         differing.add(parts[i].pair)
     }
-    for (const group of this.#p.fills ? inCalls(pairs) : []) {
+    for (const group of inCalls(offered)) {
       for (const pair of group) {
         for await (const { offset, data } of this.#piecesOf(pair)) {
           if (differing.has(pair)) break
@@ -104,7 +130,8 @@ export class Comparer {
     const small = this.#readSmall(pair)
     if (small) return void (yield { offset: 0, data: small })
     try {
-      if ((await drive.locality(pair.to)).bytesElsewhere === 0) return
+      const { bytesElsewhere, bytesDamaged = 0 } = await drive.locality(pair.to)
+      if (bytesElsewhere + bytesDamaged === 0) return
       const file = await host.open(pair.source)
       try {
         for await (const { offset, block } of dataBlocksOf(file, pair.stats.size)) {

@@ -8,11 +8,19 @@ import { orElse } from '../util/processes.js'
 import { bytesOf, shown } from './latin1-paths.js'
 import { driveDataIn } from './needed-files.js'
 
-/** The names by which other sync tools mark their folders. A plain `.dropbox` is also in the home folder. */
-const MARKERS: [tool: string, name: RegExp][] = [
+/**
+ * The names by which other sync tools mark their folders. `isMarker` tells a marker from something else of that name: a
+ * folder `.dropbox` is in the home folder, and many programs could have a `.sync`.
+ */
+const MARKERS: [tool: string, name: RegExp, isMarker?: (entries: string[] | undefined) => boolean][] = [
   ['Syncthing', /^\.stfolder$/],
   ['Dropbox', /^\.dropbox\.cache$/],
-  ['Nextcloud or ownCloud', /^\._?sync_[0-9a-f]{12}\.db$/],
+  ['Dropbox', /^\.dropbox$/, (entries) => entries === undefined],
+  ['Nextcloud, ownCloud or OpenCloud', /^\.(_?sync_.+|csync_journal)\.db$/],
+  ['Resilio Sync', /^\.sync$/, (entries) => entries?.includes('IgnoreList') ?? false],
+  ['Synology Drive', /^\.SynologyWorkingDirectory$/],
+  ['MEGA', /^\.(debris|megaignore)$/],
+  ['Filen', /^\.filen\.trash\.local$/],
 ]
 /** These can show the files of the drive itself, for example through WebDAV or from another device. */
 const INDIRECT = /^(fuse(\..*)?|nfs4?|cifs|smb3|9p|virtiofs|vboxsf)$/
@@ -28,9 +36,9 @@ export function realPath(path: Path): Buffer {
 /** Says which other tool syncs a folder with these names, if one does. */
 export function syncToolOf(folder: Path, names: readonly Buffer[]): string | undefined {
   for (const name of names.map(String).filter((one) => one.startsWith('.'))) {
-    const isFile = (): boolean =>
-      !orElse(undefined, () => readdirSync(Buffer.concat([Buffer.from(folder), Buffer.from('/.dropbox')])))
-    const tool = name === '.dropbox' && isFile() ? 'Dropbox' : MARKERS.find(([, marker]) => marker.test(name))?.[0]
+    const entries = (): string[] | undefined =>
+      orElse(undefined, () => readdirSync(Buffer.concat([Buffer.from(folder), Buffer.from(`/${name}`)])))
+    const tool = MARKERS.find(([, marker, isMarker]) => marker.test(name) && (isMarker?.(entries()) ?? true))?.[0]
     if (tool)
       return `${tool} would delete the moved files on your other machines; remove the folder from ${tool} first, then delete its ${name}`
   }

@@ -39,13 +39,21 @@ const OWN_ASIDE: Skip = {
   reason: 'differs',
   text: 'the destination may have local changes; delete it to get this version',
 }
+const DAMAGED: Skip = {
+  reason: 'error',
+  text: 'the drive has another version, which is damaged; delete it there to copy this one',
+}
+const VERSIONS = new Set<Skip['reason']>(['newer', 'differs'])
+
+/** What a copy does at its destination. */
+export type Effect = 'add' | 'replace' | 'may-replace'
 
 export interface UpdateOptions extends Walk, Pick<Destination, 'sync'>, Pick<UnitRules, 'onSetAside'> {
   copy: Omit<CopyOptions, 'onSkip'>
   /** Whether an older destination is replaced. */
   replaces: boolean
   /** Changes nothing, and reports each path that would be copied. */
-  dryRun?: ((source: Path) => Promise<void>) | undefined
+  dryRun?: ((source: Path, effect: Effect) => Promise<void>) | undefined
   /** Present if the destination is a drive. */
   comparer?: Comparer
   /** Present for a move. */
@@ -59,6 +67,17 @@ export interface UpdateOptions extends Walk, Pick<Destination, 'sync'>, Pick<Uni
 export interface UpdateReport extends CopyReport {
   /** Files and symlinks that the destination had already. */
   unchanged: number
+}
+
+interface Comparison {
+  /** The pairs that need no copy. */
+  equal: Set<Pair>
+  /** Those of them whose contents were read to find that out. */
+  compared: Set<Pair>
+  /** The pairs that may be equal, but that a dry run has not read. */
+  unread: Set<Pair>
+  /** The pairs whose destination is a damaged copy of the same version. */
+  renewed: Set<Pair>
 }
 
 type Top = Omit<Pair, 'there'>
@@ -165,12 +184,14 @@ export class Updater {
     if (copy.signal.aborted) throw fail('EINTR', 'interrupted')
     if (movesInto) await protectJournals(movesInto, pairs)
     remover?.skipUnfit(pairs)
-    const { equal, compared } = await this.#findEqual(pairs.filter(({ there }) => there))
-    for (const pair of pairs) if (pair.there && !equal.has(pair)) pair.skip ??= await this.#whyKept(pair)
+    const { equal, compared, unread, renewed } = await this.#findEqual(pairs.filter(({ there }) => there))
+    await this.#skipKept(pairs.filter((pair) => pair.there && !equal.has(pair) && !renewed.has(pair)))
     if (to instanceof HostFiles) skipOpenCopies(pairs.filter((pair) => !equal.has(pair)))
     const due = pairs.filter((pair) => !equal.has(pair) && !isSkipped(pair))
     const links = this.#findLinks([...equal], due)
-    if (dryRun) for (const { source } of due) await dryRun(source)
+    if (dryRun)
+      for (const pair of due)
+        await dryRun(pair.source, unread.has(pair) ? 'may-replace' : pair.there ? 'replace' : 'add')
     else {
       const destination = { to, sync, copier: this.copier }
       const { replaces } = this.#options
@@ -195,9 +216,8 @@ export class Updater {
       )
   }
 
-  /** The pairs that need no copy, and those of them whose contents were read to find that out. */
-  async #findEqual(pairs: readonly Pair[]): Promise<{ equal: Set<Pair>; compared: Set<Pair> }> {
-    const { from, to, comparer, remover, dryRun } = this.#options
+  async #findEqual(pairs: readonly Pair[]): Promise<Comparison> {
+    const { from, to, comparer, remover, replaces, dryRun } = this.#options
     const equal = new Set<Pair>()
     const files: Pair[] = []
     await eachPair(pairs, async (pair) => {
@@ -206,13 +226,27 @@ export class Updater {
       if (type === 'file') return size === pair.there!.size && files.push(pair)
       if (type === 'directory' || (await from.readlink(pair.source)).equals(await to.readlink(pair.to))) equal.add(pair)
     })
-    const differing = dryRun ? undefined : await comparer?.fill(files)
-    const alike = files.filter((pair) => !pair.skip && !differing?.has(pair))
-    const isTrusted = (pair: Pair): boolean =>
-      remover && !dryRun ? false : hasSameTime(pair) || !this.#options.replaces
-    const compared = (!dryRun && (await comparer?.equal(alike.filter((pair) => !isTrusted(pair))))) || new Set<Pair>()
+    const differing = (await comparer?.fill(files)) ?? new Set<Pair>()
+    // Damage that the source could not repair.
+    const damaged = (replaces && (await comparer?.damaged(files))) || new Set<Pair>()
+    const alike = files.filter((pair) => !pair.skip && !differing.has(pair) && !damaged.has(pair))
+    const isTrusted = (pair: Pair): boolean => (remover && !dryRun ? false : hasSameTime(pair) || !replaces)
+    const doubtful = alike.filter((pair) => !isTrusted(pair))
+    // A dry run downloads nothing.
+    const readable = dryRun ? [...((await comparer?.local(doubtful)) ?? [])] : doubtful
+    const compared = (await comparer?.equal(readable)) ?? new Set<Pair>()
     for (const pair of alike) if (isTrusted(pair) || compared.has(pair)) equal.add(pair)
-    return { equal, compared }
+    const unread = new Set(doubtful).difference(new Set(readable))
+    const renewed = new Set([...damaged].filter((pair) => hasSameTime(pair) && !differing.has(pair)))
+    return { equal, compared, unread, renewed }
+  }
+
+  /** Skips the pairs whose destinations have to stay. */
+  async #skipKept(pairs: readonly Pair[]): Promise<void> {
+    const { comparer, replaces } = this.#options
+    for (const pair of pairs) pair.skip ??= await this.#whyKept(pair)
+    const kept = pairs.filter(({ skip, there }) => there!.type === 'file' && skip && VERSIONS.has(skip.reason))
+    if (replaces) for (const pair of (await comparer?.damaged(kept)) ?? []) pair.skip = DAMAGED
   }
 
   async #whyKept(pair: Pair): Promise<Skip | undefined> {

@@ -37,7 +37,14 @@ export async function moveIn(
 ): Promise<string[]> {
   const drive = before ? watched(real, before) : real
   const [host, sync] = [new HostFiles(hostXattrs()), () => drive.sync()]
-  const comparer = new Comparer({ host, drive, signal, fills: false })
+  const comparer = new Comparer({
+    host,
+    drive,
+    signal,
+    acceptsOffers: false,
+    mayLackContent: false,
+    mayBeDamaged: false,
+  })
   const remover = new SourceRemover({ host, drive, comparer, sync, needed: new NeededFiles([]) })
   const copy = { ...COPY, signal }
   const reasons: string[] = []

@@ -91,9 +91,10 @@ test('dfs adopt', async (t) => {
 
   await t.test('an update names what it replaces, and leaves the times of equal files', async (t) => {
     await sh(`mkdir copy drive/copy; echo same | tee copy/photo > drive/copy/photo; echo newer > copy/note
-      echo old > drive/copy/note; touch -d 2015-06-01 drive/copy/*`)
+      echo older > drive/copy/note; touch -d 2015-06-01 drive/copy/*`)
     const said = await ok('adopt', '--update', 'copy')
     matches(t, said, /copy\/note is newer, and will replace[^]*copy\/note has replaced/)
+    t.absent(said.includes('photo'))
     t.is(await sh('cat copy/note; date -r copy/photo +%Y'), 'newer\n2015\n')
   })
 

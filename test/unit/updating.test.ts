@@ -1,10 +1,13 @@
 /** The rules of `--update` and `--move`. crash/moving tests them with kills, a small disk and a second device. */
 import test, { type Assert } from 'brittle'
-import { closeSync, openSync } from 'node:fs'
-import { join } from 'node:path'
+import { closeSync, mkdirSync, openSync, readdirSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { connect } from '../../lib/client/index.js'
+import { syncToolOf } from '../../lib/transfer/local-checks.js'
 import { makeCli } from '../helpers/cli.js'
 import { need } from '../helpers/programs.js'
 import { shell } from '../helpers/run.js'
+import { scratchDir } from '../helpers/scratch.js'
 import { createAndServeHere } from '../helpers/serve-here.js'
 
 async function withSource(t: Assert) {
@@ -62,6 +65,44 @@ test('--move needs a checked key, and refuses the store and the folders of other
   await sh('rmdir src/.stfolder')
   await cli.ok('put', '-r', '--move', 'src', '/')
   t.is(await sh('ls'), 'store\n')
+})
+
+test('the folders of other sync tools are told from folders with similar names', (t) => {
+  const toolAt = (path: string): string | undefined => {
+    const dir = scratchDir(t)
+    mkdirSync(dirname(join(dir, path)), { recursive: true })
+    writeFileSync(join(dir, path), '')
+    return syncToolOf(dir, readdirSync(dir, 'buffer'))
+  }
+  const journals = ['.sync_journal.db', '.csync_journal.db', '._sync_0123456789ab.db', '.sync_0123456789ab.db']
+  for (const path of [...journals, '.dropbox', '.sync/IgnoreList', '.debris/tmp']) t.ok(toolAt(path), path)
+  for (const path of ['.dropbox/info.json', '.sync/notes', 'sync_journal.db']) t.absent(toolAt(path), path)
+})
+
+test('--update repairs a damaged file, and fails for one that it may not replace', async (t) => {
+  const { cli, sh, report } = await withSource(t)
+  await sh('for f in same newer cut; do head -c 300000 /dev/urandom > src/$f; done')
+  await report('put', '-u', 'src/', '/')
+  const drive = await connect(cli.store)
+  t.teardown(() => drive.close(), { order: -1 })
+  // An offer cannot recreate a chunk of which the file has only a part.
+  await drive.fs.truncate('/cut', 250_000)
+  await drive.utimes('/cut', 1e12, 1e12)
+  await drive.sync()
+  await sh('truncate -s 250000 src/cut; touch -d @1000000000 src/cut; echo old > src/newer; touch -r src/a src/newer')
+  await sh(`for f in $(find store/segments -type f -size +100k); do for at in $(seq 20 20 $(($(stat -c %s $f) / 1024 - 1))); do
+    printf damage | dd of=$f bs=1k seek=$at conv=notrunc status=none; done; done`)
+  t.is((await cli.dfs(['scrub'])).code, 5)
+  t.alike(await report('put', '-u', 'src/', '/'), [1, 1, 'src/newer error'])
+  await cli.ok('get', '/same', '/cut', '.')
+  t.is(await sh('cmp same src/same && cmp cut src/cut && echo equal'), 'equal\n')
+})
+
+test('a dry run reads the files that only their contents tell apart', async (t) => {
+  const { sh, report } = await withSource(t)
+  await report('put', '-u', 'src/', '/')
+  await sh('echo A > src/a; touch src/b')
+  t.alike(await report('put', '-u', '--move', '--dry-run', 'src/', '/'), [0, 1])
 })
 
 /** `old` has a loose ref and a write-ahead log. `new` has one more commit and row, in packed-refs and in the database. */
