@@ -11,7 +11,7 @@ import { isHiddenEntry } from './hidden.js'
 import { scopedTo } from './scoped-drive.js'
 import { refuseMixture } from './outgoing.js'
 import { sendStreamed } from './streamed.js'
-import { entriesOf } from './walk.js'
+import { depthFirst, entriesOf, type Level } from './walk.js'
 import { zip, type ZipEntry } from './zip.js'
 
 const BLOCK_BYTES = 256 << 10
@@ -52,7 +52,7 @@ export function sendArchive(
 ): Promise<FastifyReply> {
   const fileName = Buffer.concat([name.length > 0 ? name : Buffer.from('files'), Buffer.from('.zip')])
   const headers = { ...contentHeaders(fileName), 'cache-control': 'no-store' }
-  return sendStreamed(reply, headers, () => zip(selection(drive, paths)))
+  return sendStreamed(reply, headers, () => zip(depthFirst(selection(drive, paths))))
 }
 
 /** A folder of the archive: its path with a trailing slash (empty at the top), and the names that it has so far. */
@@ -61,7 +61,7 @@ interface Folder {
   names: Set<string>
 }
 
-async function* selection(drive: DriveApi, paths: readonly Buffer[]): AsyncGenerator<ZipEntry> {
+async function* selection(drive: DriveApi, paths: readonly Buffer[]): Level<ZipEntry> {
   const top: Folder = { prefix: '', names: new Set() }
   for (const path of new Map(paths.map((one) => [one.toString('latin1'), one])).values()) {
     // The root of the drive has no name.
@@ -70,30 +70,30 @@ async function* selection(drive: DriveApi, paths: readonly Buffer[]): AsyncGener
   }
 }
 
-async function* children(drive: DriveApi, path: Buffer, into: Folder): AsyncGenerator<ZipEntry> {
-  for await (const { name, stats } of entriesOf(drive, path)) {
+async function* children(drive: DriveApi, path: Buffer, into: Folder, ino?: number): Level<ZipEntry> {
+  for await (const { name, stats } of entriesOf(drive, path, ino)) {
     const child = join(path, name)
     if (!isHiddenEntry(child)) yield* tree(drive, child, stats, into)
   }
 }
 
 /** Leaves out sockets, pipes and devices, and files that are deleted before their turn comes. */
-async function* tree(drive: DriveApi, path: Buffer, stats: Stats, into: Folder): AsyncGenerator<ZipEntry> {
+async function* tree(drive: DriveApi, path: Buffer, stats: Stats, into: Folder): Level<ZipEntry> {
   const name = into.prefix + (await freeName(drive, path, into))
   const about = { name, mode: stats.mode & MODE_MASK, mtimeMs: stats.mtimeMs }
   if (stats.type === 'directory') {
-    yield { ...about, name: `${name}/`, content: Buffer.alloc(0) }
-    yield* children(drive, path, { prefix: `${name}/`, names: new Set() })
+    yield { item: { ...about, name: `${name}/`, content: Buffer.alloc(0) } }
+    yield { below: children(drive, path, { prefix: `${name}/`, names: new Set() }, stats.ino) }
   } else if (stats.type === 'symlink') {
     const content = await ifThere(drive.readlink(path))
-    if (content) yield { ...about, content }
+    if (content) yield { item: { ...about, content } }
   } else if (stats.type === 'file') {
     const file = await ifThere(drive.open(path))
     if (!file) return
     try {
       const { size, mtimeMs } = await file.stat()
       const content = size <= BLOCK_BYTES ? await file.read(0, size) : { maxBytes: size, blocks: blocks(file, size) }
-      yield { ...about, mtimeMs, content }
+      yield { item: { ...about, mtimeMs, content } }
     } finally {
       await file.close()
     }

@@ -6,11 +6,12 @@ import { IncomingMessage } from 'node:http'
 import type { Readable } from 'node:stream'
 import { fail } from '../errors.js'
 import { freeNow } from '../util/free-now.js'
+import { Reservation } from './body-memory.js'
 import { giveBlock, MAX_BLOCK_BYTES, takeBlock } from './spare-blocks.js'
 
 /** The largest body that counts as small. */
 export const SMALL_BYTES = 64 << 10
-/** Size of the first reusable block. Each further block is twice as large, up to MAX_BLOCK_BYTES. */
+/** Size of the first reusable block. Further blocks double up to MAX_BLOCK_BYTES, while there is plenty of memory. */
 const FIRST_BLOCK_BYTES = 2 * SMALL_BYTES
 
 /** Reads all of a body that is known to be small. */
@@ -48,24 +49,29 @@ export async function* bodyBlocks(parts: AsyncIterable<Buffer>): AsyncGenerator<
   let size = FIRST_BLOCK_BYTES
   let block: Buffer | undefined
   let filled = 0
-  for await (const part of parts) {
-    for (let at = 0; at < part.length;) {
-      block ??= takeBlock(size)
-      const copied = part.copy(block, filled, at)
-      at += copied
-      filled += copied
-      if (filled < size) continue
-      yield block
-      if (!isTaken(block)) giveBlock(block)
-      block = undefined
-      filled = 0
-      size = Math.min(2 * size, MAX_BLOCK_BYTES)
+  const reservation = new Reservation()
+  try {
+    for await (const part of parts) {
+      for (let at = 0; at < part.length;) {
+        block ??= takeBlock(size)
+        const copied = part.copy(block, filled, at)
+        at += copied
+        filled += copied
+        if (filled < size) continue
+        yield block
+        if (!isTaken(block)) giveBlock(block)
+        block = undefined
+        filled = 0
+        if (size < MAX_BLOCK_BYTES && reservation.growTo(2 * size - FIRST_BLOCK_BYTES, 'speed')) size *= 2
+      }
     }
+    if (!block) return
+    const last = block.subarray(0, filled)
+    yield size === FIRST_BLOCK_BYTES && filled <= SMALL_BYTES ? Buffer.from(last) : last
+    if (!isTaken(block)) giveBlock(block)
+  } finally {
+    reservation.release()
   }
-  if (!block) return
-  const last = block.subarray(0, filled)
-  yield size === FIRST_BLOCK_BYTES && filled <= SMALL_BYTES ? Buffer.from(last) : last
-  if (!isTaken(block)) giveBlock(block)
 }
 
 function isTaken(block: Buffer): boolean {

@@ -4,7 +4,7 @@
  */
 import type { FastifyInstance } from 'fastify'
 import type { DriveApi } from '../api.js'
-import { turn } from '../clock.js'
+import { slicer } from '../clock.js'
 import { fail } from '../errors.js'
 import { join } from '../transfer/host.js'
 import { pathFields } from '../util/names.js'
@@ -16,7 +16,6 @@ import { sendStreamed } from './streamed.js'
 import { entriesOf } from './walk.js'
 
 const MAX_FOUND = 1000
-const ENTRIES_A_TURN = 500
 
 export function addFind(app: FastifyInstance, drive: () => DriveApi): void {
   app.get<{ Querystring: { words: string; path?: string; pathBase64?: string; limit?: number } }>(
@@ -65,13 +64,17 @@ async function* find(drive: DriveApi, top: Buffer, search: Search, signal: Abort
   let searched = 0
   let found = 0
   // Breadth-first, so that the nearest matches come first.
-  const folders = [top]
-  for (let folder = folders.shift(); folder; folder = folders.shift()) {
-    for await (const entry of entriesOf(drive, folder)) {
+  const folders: { folder: Buffer; ino?: number }[] = [{ folder: top }]
+  const pause = slicer()
+  for (let next = folders.shift(); next; next = folders.shift()) {
+    const { folder, ino } = next
+    await pause()
+    for await (const entry of entriesOf(drive, folder, ino)) {
       signal.throwIfAborted()
-      if (++searched % ENTRIES_A_TURN === 0) await turn()
+      searched++
+      await pause()
       const path = join(folder, entry.name)
-      if (entry.type === 'directory') folders.push(path)
+      if (entry.type === 'directory') folders.push({ folder: path, ino: entry.ino })
       const name = plain(entry.name.toString())
       if (!words.every((word) => name.includes(word) || isLike(name, word))) continue
       if (++found > limit) {

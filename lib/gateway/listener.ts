@@ -11,6 +11,7 @@ import { HTTP_LINGER_MS } from '../limits.js'
 import { formatAddress, parseAddress } from '../swarm/net/address.js'
 import { Alarm } from '../util/alarm.js'
 import type { AccessFile } from './access-file.js'
+import { limitBodies } from './body-memory.js'
 import type { Host, OnFault } from './host.js'
 import { lingeringClose } from './lingering-close.js'
 import { listenOnOwnSocket } from './own-socket.js'
@@ -79,6 +80,7 @@ export async function makeApp(
     },
   })
   app.server.maxConnections = MAX_CONNECTIONS
+  limitBodies(app, MAX_BODY_BYTES)
   app.decorate('site', site).decorate('certificate', certificate)
   if (certificate) {
     detectPlainHttp(app, { servesLoopback: isNode, idleMs, format })

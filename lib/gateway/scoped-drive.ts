@@ -13,12 +13,14 @@ import { DOT_DFS } from '../tree/system-folder.js'
 import { PathApi, split } from '../vfs/path-api.js'
 import { error as pathError } from '../vfs/paths.js'
 import { absolute, type Confinement } from './address.js'
-import { isHiddenEntry } from './hidden.js'
+import { isHiddenEntry, isHiddenName } from './hidden.js'
 
 /** The methods that take a path, by name. */
 const PATH_CALLS = new Map<string | symbol, Call>(
   Object.entries<Call>(DRIVE_CALLS).filter(([, call]) => fieldsOf(call).some(([, field]) => field.path)),
 )
+
+const scopedDrives = new WeakSet<DriveApi>()
 
 /**
  * Returns the drive itself if the token covers the whole drive. `also` is a top-level folder that is allowed too.
@@ -102,7 +104,7 @@ export function scopedTo(
       if ((await drive.stat(path)).type !== 'directory') throw fail('EEXIST', `${path.toString()}: already exists`)
     },
   }
-  return new Proxy<DriveApi>(drive, {
+  const scoped = new Proxy<DriveApi>(drive, {
     get(target, name) {
       const value: unknown = Reflect.get(Object.hasOwn(own, name) ? own : target, name, target)
       if (typeof value !== 'function') return value
@@ -116,6 +118,12 @@ export function scopedTo(
       }
     },
   })
+  scopedDrives.add(scoped)
+  return scoped
+}
+
+export function isScoped(drive: DriveApi): boolean {
+  return scopedDrives.has(drive)
 }
 
 /** Throws EACCES unless the path is inside the folder and passes through no symlink. */
@@ -139,11 +147,9 @@ function isShown(folder: Path, { name, type }: Dirent): boolean {
 
 /** Checks only the names below the shared folder, which its owner has chosen. */
 function refuseHidden(folder: Path, path: Path): void {
-  let at = absolute(folder)
-  for (const name of split(path).slice(split(folder).length)) {
-    at = join(at, name)
-    if (isHiddenEntry(at)) throw pathError('ENOENT', path)
-  }
+  const [names, top] = [split(path), split(folder).length]
+  if (names.some((name, i) => i >= top && isHiddenName(name, i === 1 ? names[0] : undefined)))
+    throw pathError('ENOENT', path)
 }
 
 /** A link to the root shares the present files, not those that were deleted and are still in a snapshot. */

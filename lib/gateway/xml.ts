@@ -2,6 +2,7 @@
 import { parser as saxParser, type QualifiedTag } from 'sax'
 import type { Readable } from 'node:stream'
 import { fail } from '../errors.js'
+import { Reservation, STREAM_BYTES, tooManyUploads } from './body-memory.js'
 
 export interface Element {
   /** The local name, without a prefix. */
@@ -31,16 +32,22 @@ const XMLNS_SPACE = 'http://www.w3.org/2000/xmlns/'
 /** sax checks the characters of a name, but not where its colons are, or how the part after one begins. */
 const QUALIFIED_NAME = /^(?:[^:]+:)?[^\u0300-\u036f:\d.\u00b7\u203f\u2040-][^:]*$/u
 
-/** Reads a whole body, which is expected to be XML or empty. Throws E2BIG if it exceeds the limit. */
+/** Reads a whole body, which should be XML or empty. Throws E2BIG above the limit, and EAGAIN if memory is short. */
 export async function bodyText(body: Readable | AsyncIterable<Buffer>, limitBytes = MAX_XML_BYTES): Promise<Buffer> {
   const parts: Buffer[] = []
   let bytes = 0
-  for await (const part of body as AsyncIterable<Buffer>) {
-    bytes += part.length
-    if (bytes > limitBytes) throw fail('E2BIG', `the XML body exceeds the limit of ${limitBytes} bytes`)
-    parts.push(part)
+  const reservation = new Reservation()
+  try {
+    for await (const part of body as AsyncIterable<Buffer>) {
+      bytes += part.length
+      if (bytes > limitBytes) throw fail('E2BIG', `the XML body exceeds the limit of ${limitBytes} bytes`)
+      if (!reservation.growTo(bytes - STREAM_BYTES, 'need')) throw tooManyUploads()
+      parts.push(part)
+    }
+    return Buffer.concat(parts)
+  } finally {
+    reservation.release()
   }
-  return Buffer.concat(parts)
 }
 
 /** Returns the root, or undefined for an empty body. Throws EINVAL for invalid XML, a DTD, or an exceeded limit. */

@@ -93,8 +93,11 @@ export class PathApi {
   async stat(path: Path): Promise<Stats> { return statsOf(this.#inode(path, true)) }
   async lstat(path: Path): Promise<Stats> { return statsOf(this.#inode(path, false)) }
 
-  async *opendir(path: Path, { after = 0 }: { after?: number } = {}): AsyncIterable<Dirent> {
-    const dir = this.#inode(path, true)
+  opendir(path: Path, { after = 0 }: { after?: number } = {}): AsyncIterable<Dirent> { return this.entriesIn(path, undefined, after) }
+
+  /** As `opendir`. With `found`, the path is not resolved again. */
+  async *entriesIn(path: Path, found: Inode | undefined, after = 0): AsyncIterable<Dirent> {
+    const dir = found ?? this.#inode(path, true)
     if (!dir.isDir) throw error('ENOTDIR', path)
     let cookie = after
     let damaged: Buffer | undefined

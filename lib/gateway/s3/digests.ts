@@ -9,6 +9,7 @@ import type { Worker } from 'node:worker_threads'
 import { fail } from '../../errors.js'
 import { endThread, startThread } from '../../util/threads.js'
 import { transferListOf } from '../../util/transfer.js'
+import { Reservation } from '../body-memory.js'
 import { blockOf, giveBlock } from '../spare-blocks.js'
 import type { HashAnswer, HashJob } from './hash-worker.js'
 import { Hashers, type Algorithm, type Sums } from './hashers.js'
@@ -24,14 +25,19 @@ export interface Digest {
 const SCRIPT = new URL('./hash-worker.js', import.meta.url)
 /** For smaller bodies, the messages to the thread cost more than they save. */
 const MIN_THREAD_BYTES = 512 << 10
-/** The most bytes of one body that may be queued for the thread. */
+/** The most bytes of one body that may be queued for the thread, while there is plenty of memory. */
 const MAX_AHEAD_BYTES = 8 << 20
 
 interface Job {
   aheadBytes: number
+  reservation: Reservation
   wake: () => void
   resolve(sums: Sums): void
   reject(error: Error): void
+}
+
+function mayContinue({ aheadBytes, reservation }: Job): boolean {
+  return aheadBytes < MAX_AHEAD_BYTES && reservation.growTo(aheadBytes, 'speed')
 }
 
 export class Digests {
@@ -57,7 +63,13 @@ export class Digests {
   #threaded(worker: Worker, algorithms: readonly Algorithm[]): Digest {
     const token = this.#next++
     const post = (job: HashJob, moved?: Uint8Array[]): void => worker.postMessage(job, transferListOf(moved))
-    const job: Job = { aheadBytes: 0, wake: () => {}, resolve: () => {}, reject: () => {} }
+    const job: Job = {
+      aheadBytes: 0,
+      reservation: new Reservation(),
+      wake: () => {},
+      resolve: () => {},
+      reject: () => {},
+    }
     const sums = new Promise<Sums>((resolve, reject) => Object.assign(job, { resolve, reject }))
     sums.catch(() => {})
     this.#jobs.set(token, job)
@@ -68,7 +80,7 @@ export class Digests {
         job.aheadBytes += data.length
         const block = blockOf(data)
         post({ token, data, block }, block && [block])
-        if (job.aheadBytes < MAX_AHEAD_BYTES || !this.#jobs.has(token)) return undefined
+        if (!this.#jobs.has(token) || mayContinue(job)) return undefined
         return new Promise((resolve) => {
           job.wake = resolve
         })
@@ -78,6 +90,7 @@ export class Digests {
         return sums
       },
       giveUp: () => {
+        job.reservation.release()
         if (this.#jobs.delete(token)) post({ token, isGivenUp: true })
       },
     }
@@ -92,8 +105,9 @@ export class Digests {
         const job = this.#jobs.get(token)
         if (!job) return
         job.aheadBytes -= bytes
-        if (job.aheadBytes < MAX_AHEAD_BYTES) job.wake()
+        if (mayContinue(job)) job.wake()
         if (!sums) return
+        job.reservation.release()
         this.#jobs.delete(token)
         // Buffers arrive from the thread as plain Uint8Arrays.
         job.resolve(Object.fromEntries(Object.entries(sums).map(([name, sum]) => [name, Buffer.from(sum)])))
@@ -111,6 +125,7 @@ export class Digests {
 
   #fail(error: Error): void {
     for (const job of this.#jobs.values()) {
+      job.reservation.release()
       job.reject(error)
       job.wake()
     }

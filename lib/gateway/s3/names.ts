@@ -13,7 +13,7 @@ export interface Target {
   key: string | undefined
 }
 
-const MAX_KEY_BYTES = 1024
+export const MAX_KEY_BYTES = 1024
 /** S3's own rules, and the capitals and underscores that it once allowed. */
 const NEW_BUCKET = /^[a-z0-9][\w.-]{1,61}[a-z0-9]$/i
 

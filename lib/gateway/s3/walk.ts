@@ -5,6 +5,7 @@ import { ROOT_INO } from '../../tree/inode.js'
 import { PathApi } from '../../vfs/path-api.js'
 import type { Host } from '../host.js'
 import { inodeOf, placeOf, type Folders } from './folders.js'
+import { MAX_KEY_BYTES } from './names.js'
 import { describe, noteAt, type Described } from './notes.js'
 import type { DriveApi } from '../../api.js'
 
@@ -55,7 +56,10 @@ export function objectAt(drive: PathApi, path: Buffer, isFolder: boolean): Descr
   return typeof inode === 'object' && (isFolder ? inode.isDir : inode.isFile) ? describe(drive, inode) : undefined
 }
 
-/** `base` is the key of `dir`, or '' for the bucket. */
+/**
+ * `base` is the key of `dir`, or '' for the bucket. Keys that are too long for any other request are left out, which also
+ * limits the depth.
+ */
 export async function* walk(
   drive: PathApi,
   folders: Folders,
@@ -86,6 +90,7 @@ export async function* walk(
       if (key > prefix) return
       continue
     }
+    if (key.length > MAX_KEY_BYTES) continue
     if (!isFolder) {
       if (key > after) yield { key, inode, isWhole: false }
     } else if (isWithin && isWhole(key)) {

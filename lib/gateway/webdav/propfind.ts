@@ -11,7 +11,7 @@ import { streamOf } from '../listener.js'
 import { locate, lstatIfAny, writtenAt } from '../locate.js'
 import { settle } from '../settle.js'
 import { sendStreamed } from '../streamed.js'
-import { entriesOf } from '../walk.js'
+import { depthFirst, entriesOf, type Level } from '../walk.js'
 import { bodyText, parseXml, XML_HEAD, type Element } from '../xml.js'
 import { hrefOf } from './addresses.js'
 import { checkConditions, checkLocks, DavError, keyOf, locksOn, xml, type Call, type Paths } from './call.js'
@@ -47,9 +47,10 @@ export async function propfind(call: Call): Promise<FastifyReply> {
   const wanted = wantedIn(await bodyText(streamOf(request), MAX_XML_BYTES))
   const stats = await (isAbove(scope, path) ? drive.lstat(path) : drive.stat(path))
   const location = await locate(drive, path)
+  const levels = depth === '0' ? 0 : depth === '1' ? 1 : Infinity
   const pieces = async function* (): AsyncGenerator<string> {
     let piece = `${XML_HEAD}<D:multistatus xmlns:D="DAV:">`
-    for await (const [at, of] of tree(call, location, stats, depth === '0' ? 0 : depth === '1' ? 1 : Infinity)) {
+    for await (const [at, of] of depthFirst(tree(call, location, stats, levels))) {
       piece += await response(call, at, of, wanted)
       if (piece.length < PIECE_CHARS) continue
       yield piece
@@ -64,8 +65,8 @@ export async function propfind(call: Call): Promise<FastifyReply> {
  * Yields `depth` levels of a folder. A symlink is shown as its target but not descended into, because it may form a
  * cycle. Above a token's folder, only the path to that folder is shown.
  */
-async function* tree(call: Call, paths: Paths, stats: Stats, depth: number): AsyncGenerator<[Paths, Stats]> {
-  yield [paths, stats]
+async function* tree(call: Call, paths: Paths, stats: Stats, depth: number): Level<[Paths, Stats]> {
+  yield { item: [paths, stats] }
   if (stats.type !== 'directory' || depth === 0) return
   const { drive, scope } = call
   const below = (name: Buffer): Paths => {
@@ -75,17 +76,18 @@ async function* tree(call: Call, paths: Paths, stats: Stats, depth: number): Asy
   if (isAbove(scope, paths.path)) {
     const next = below(split(scope.folder)[split(paths.path).length])
     const found = await lstatIfAny(drive, next.path)
-    if (found && found.type !== 'symlink') yield* tree(call, next, found, depth - 1)
+    if (found && found.type !== 'symlink') yield { below: tree(call, next, found, depth - 1) }
     return
   }
-  for await (const entry of entriesOf(drive, paths.path)) {
+  for await (const entry of entriesOf(drive, paths.path, stats.ino)) {
     const at = below(entry.name)
     if (isHidden(at.entry)) continue
-    if (entry.type === 'directory') yield* tree(call, at, entry.stats, depth - 1)
-    else if (entry.type === 'file') yield [at, entry.stats]
+    if (entry.type === 'directory') yield { below: tree(call, at, entry.stats, depth - 1) }
+    else if (entry.type === 'file') yield { item: [at, entry.stats] }
     else if (entry.type === 'symlink' && scope.folder === '/') {
       const target = await drive.stat(at.path).catch(() => undefined)
-      if (target?.type === 'file' || target?.type === 'directory') yield [await locate(drive, at.path), target]
+      if (target?.type === 'file' || target?.type === 'directory')
+        yield { item: [await locate(drive, at.path), target] }
     }
   }
 }
