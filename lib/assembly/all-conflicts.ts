@@ -17,7 +17,7 @@ import { checkContents, described, folderConflicts, type FolderConflict } from '
 import type { MinorCopies } from '../whole-folders/minor-copies.js'
 import { resolveFolder, type ResolveFolderHost } from '../whole-folders/resolve-folder.js'
 
-export interface AllConflictsHost extends ResolveFolderHost {
+export type AllConflictsHost = ResolveFolderHost & {
   readonly repositories: NotableRepositories
   readonly minorCopies: MinorCopies
   readonly partedJournals: Pick<PartedJournals, 'reunite'>
@@ -125,9 +125,10 @@ export class AllConflicts {
 
   #isInside(conflicts: readonly FolderConflict[]): (copy: Inode) => boolean {
     const { tree } = this.#host
+    // A checkout holds the repository, whose conflicts are not resolved with it.
     const isBelow = this.#isBelow(
-      conflicts.flatMap(({ folder, mixtures, versions }) =>
-        [folder ?? [], mixtures, versions.map(({ inode }) => inode)].flat(),
+      conflicts.flatMap(({ folder, checkout, mixtures, versions }) =>
+        [folder ?? [], mixtures, versions.map(({ inode }) => inode)].flat().filter((one) => one !== checkout?.top),
       ),
     )
     // Without a history, a mixed folder stays beside the chosen version, with its conflict copies.

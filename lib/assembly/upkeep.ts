@@ -37,6 +37,7 @@ import { PathApi } from '../vfs/path-api.js'
 import { SupersededCopies } from '../vfs/superseded/superseded-copies.js'
 import { PartedJournals } from '../vfs/views/parted-journals.js'
 import { SyncWishes } from '../vfs/sync-wishes.js'
+import { CheckoutJudge } from '../whole-folders/checkout-judge.js'
 import { ClosedMixtures } from '../whole-folders/closed-mixtures.js'
 import { savedVersions } from '../whole-folders/folder-conflicts.js'
 import { FolderViews } from '../whole-folders/folder-views.js'
@@ -190,10 +191,18 @@ export function openUpkeep(
   const closedMixtures = new ClosedMixtures(below)
   const folderViews = life.own('intake', new FolderViews({ ...below, versions, closedMixtures }))
   posix.folders.bind(folderViews)
-  const folders = { ...below, paths, versions, closedMixtures, folderViews, edits: new VersionEdits(below) }
+  const folders = {
+    ...below,
+    paths,
+    versions,
+    closedMixtures,
+    folderViews,
+    fileViews: order.views,
+    edits: new VersionEdits(below),
+  }
   const versionSaver = life.own(
     'intake',
-    new VersionSaver({ ...folders, transactions, delegations: order.delegations, fileViews: order.views }),
+    new VersionSaver({ ...folders, transactions, delegations: order.delegations }),
   )
   below.inbox.gate.bind(versionSaver)
   const binaryLimitOf = (copy: number): number | undefined => stateLimitOf(below.tree, copy)
@@ -216,6 +225,7 @@ export function openUpkeep(
     repositories,
     versionSaver,
     folderViews,
+    life.own('intake', new CheckoutJudge(folders)),
     life.own('intake', new MixtureRemover(folders)),
     minorCopies,
     new DoubtfulLines(below),

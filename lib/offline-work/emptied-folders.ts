@@ -1,9 +1,11 @@
 /**
  * A move wins against a removal. But a folder is removed file by file, and those removals do not conflict with its move, so
- * the merge leaves the moved folder empty. It gets back what the moving device had in it.
+ * the merge leaves the moved folder empty. It gets back what the moving device had in it. So does a git repository that
+ * one device has removed while another worked in it, because its changed files are of no use without the rest.
  */
 import { foldersAbove, foldersFrom } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
+import { folderName } from '../tree/tree-units.js'
 import { isPutAside } from '../tree/whole-folders.js'
 import { bytesOf, isMove, type Move, type Name } from './recent-ops.js'
 import { RefilledFiles } from './refilled-files.js'
@@ -17,9 +19,11 @@ interface Removed {
   id: number
 }
 
-/** A folder that `move` has saved from the op `removal`. */
+/** A folder that a move, or the last work in it, has saved from the op `removal`. */
 interface Rescue {
-  move: Move
+  id: number
+  /** The folder that it lay in before the move. */
+  from?: number
   removal: number
 }
 
@@ -36,7 +40,7 @@ export class EmptiedFolders {
     this.#refilled = new RefilledFiles(scene)
   }
 
-  /** Call it for each file and folder whose names have changed. */
+  /** Call it for each file and folder whose names have changed, or that was removed. */
   *refill(ino: number): Generator<Step, undefined> {
     if (this.#refilled.has(ino)) yield () => this.#refilled.unite(ino)
     const rescue = this.#rescueOf(ino)
@@ -70,39 +74,61 @@ export class EmptiedFolders {
     const isRescue = (one: Move): boolean =>
       ops.areConcurrent(one.id, removal) && !isByDfs(one) && !this.#scene.trash.leadsInto(one)
     const move = ops.changesOf(ino).filter(isMove).findLast(isRescue)
-    return move && places.isOrdinary(folder, places.of(folder)) ? { move, removal } : undefined
+    const id = this.#lastWorkIn(folder, removal) ?? move?.id
+    const last = move && id !== undefined && ops.hasSeen(move.id, id) ? move.id : id
+    if (last === undefined || !places.isOrdinary(folder, places.of(folder))) return undefined
+    return { id: last, removal, ...(move && { from: move.lost.dir }) }
   }
 
-  /** Whether the moving device had the item, only the removing device has taken it away, and nothing has taken its place. */
-  #isDue({ inode, name, id }: Removed, former: number, place: Name, { move, removal }: Rescue): boolean {
+  /** If the folder was a repository or a work tree, the last change in it that is concurrent with its removal. */
+  #lastWorkIn(folder: Inode, removal: number): number | undefined {
+    const { tree, ops, places, knowsGit } = this.#scene
+    const removed = new Set(knowsGit ? this.#removedFrom(folder.ino).map(({ name }) => name) : [])
+    const had = (name: string): boolean => removed.has(name) || places.at({ dir: folder.ino, name }) !== undefined
+    if (!knowsGit || !(had('.git') || ['HEAD', 'objects', 'refs'].every(had))) return undefined
+    if (isPutAside(folderName(tree, folder))) return undefined
+    const isInside = (ino: number): boolean => {
+      const inode = tree.get(ino)
+      return Boolean(inode?.nlink) && ino !== folder.ino && tree.isWithin(tree.get(inode!.parent)!, folder)
+    }
+    return ops.written
+      .filter(isInside)
+      .flatMap((ino) => ops.writesTo(ino))
+      .filter((id) => ops.areConcurrent(id, removal) && !ops.isTidying(id))
+      .sort((a, b) => ops.compare(a, b))
+      .at(-1)
+  }
+
+  /** Whether the rescuing device had the item, only the removing device has taken it away, and nothing has taken its place. */
+  #isDue({ inode, name, id }: Removed, former: number, place: Name, rescue: Rescue): boolean {
     const { tree, ops, places } = this.#scene
-    const file = tree.get(inode.ino)
+    const [file, { removal }] = [tree.get(inode.ino), rescue]
     const creation = ops.creations.get(inode.ino)
     const isHere = (one: Name | undefined): boolean => ops.isSame(one, { dir: former, name })
     const changes = ops.changesOf(inode.ino)
     // The removal of another hard link says nothing about this one.
     const losses = changes.filter(({ lost, gained, discarded }) => lost && (gained || discarded || isHere(lost)))
-    const isNewName = changes.some((change) => isHere(change.gained) && !ops.hasSeen(move.id, change.id))
+    const isNewName = changes.some((change) => isHere(change.gained) && !ops.hasSeen(rescue.id, change.id))
     return (
       file !== undefined &&
       (file.nlink === 0 || (!file.isDir && !isNewName && !tree.rows.conflicts.has(file.ino))) &&
       Boolean(tree.get(place.dir)?.nlink) &&
-      !ops.hasSeen(move.id, id) &&
+      !ops.hasSeen(rescue.id, id) &&
       [id, ...losses.map((loss) => loss.id)].every((one) => ops.hasSeen(removal, one)) &&
-      (creation === undefined || ops.hasSeen(move.id, creation)) &&
+      (creation === undefined || ops.hasSeen(rescue.id, creation)) &&
       !places.at(place) &&
-      !ops.isFilledAfter(place, move.id)
+      !ops.isFilledAfter(place, rescue.id)
     )
   }
 
-  #bringBack(inode: Inode, place: Name, { move }: Rescue): void {
+  #bringBack(inode: Inode, place: Name, rescue: Rescue): void {
     const { tree, ops, edits } = this.#scene
     if (inode.isDir) return void edits.createLike(inode, place)
     // Contents that the moving device has not seen were written in the folder's former place, or through another name.
     const isChanged = ops
       .writesTo(inode.ino)
-      .some((write) => !ops.hasSeen(move.id, write) && ops.factsOf(write)?.reason !== 'refill')
-    const left = isChanged ? foldersFrom(tree, move.lost.dir) : []
+      .some((write) => !ops.hasSeen(rescue.id, write) && ops.factsOf(write)?.reason !== 'refill')
+    const left = isChanged && rescue.from !== undefined ? foldersFrom(tree, rescue.from) : []
     const file = tree.get(inode.ino)!
     if (file.nlink > 0) return void edits.link(file, place, isChanged ? [...left, ...foldersAbove(tree, file)] : [])
     const copy = this.#refilled.copiesOf(file).at(-1)

@@ -168,6 +168,7 @@ export class OfflineWork implements MergeFollower {
         reserve: () => space.takeChange(),
         submit: (op) => replica.engine.ownLog!.submitNow(op),
         isBeingWritten: (ino) => Boolean(files.find(ino)?.writers || files.find(ino)?.isDirty),
+        knowsGit: replica.settings.knowsGit,
         notice: (noted) => this.#noted.push(noted),
       },
       window,

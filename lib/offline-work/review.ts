@@ -21,7 +21,8 @@ import { TrashMoves } from './trash-moves.js'
 import { TrashReturns } from './trash-returns.js'
 import { TreeEdits, type TreeEditsHost } from './tree-edits.js'
 
-export type ReviewHost = TreeEditsHost & Pick<Scene, 'isBeingWritten' | 'notice'> & { readonly order: Order }
+export type ReviewHost = TreeEditsHost &
+  Pick<Scene, 'isBeingWritten' | 'notice' | 'knowsGit'> & { readonly order: Order }
 
 /** One pass over the ops of a window (lib/replica/concurrency.ts). */
 export class Review {
@@ -30,10 +31,10 @@ export class Review {
   #step: (() => void) | undefined
 
   constructor(host: ReviewHost, window: Vector) {
-    const { tree, order, isBeingWritten, notice } = host
+    const { tree, order, isBeingWritten, notice, knowsGit } = host
     const ops = (this.#ops = new RecentOps(order, tree, window))
     const places = new Places(tree)
-    const seen = { tree, ops, places, trash: new TrashMoves(tree, ops, places), isBeingWritten, notice }
+    const seen = { tree, ops, places, trash: new TrashMoves(tree, ops, places), isBeingWritten, notice, knowsGit }
     this.#steps = stepsIn(ops, (reason) => ({ ...seen, edits: new TreeEdits(host, reason) }))
   }
 
@@ -64,7 +65,7 @@ function* stepsIn(ops: RecentOps, because: (reason: Reason) => Scene): Generator
   for (const ino of trash.isEmpty ? [] : ops.written) yield () => trash.check(ino)
   for (const ino of trash.due) yield () => trash.bringBack(ino)
   const emptied = new EmptiedFolders(because('refill'))
-  for (const ino of renamed) yield* emptied.refill(ino)
+  for (const ino of new Set([...renamed, ...ops.removals.keys()])) yield* emptied.refill(ino)
   yield* each(ops.written, because('former-name'), moveBackRestored)
   yield* each(ops.succeeded, because('moved-save'), joinVersions)
   yield* each(ops.written, because('former-path'), copyToFormerPath)

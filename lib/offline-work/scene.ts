@@ -12,6 +12,8 @@ export interface Scene {
   readonly places: Places
   readonly trash: TrashMoves
   readonly edits: TreeEdits
+  /** The setting `git`. */
+  readonly knowsGit: boolean
   /** Whether a program on this device has the file open for writing, or has unflushed writes to it. */
   isBeingWritten(ino: number): boolean
   /** Tells the user of this device. Each device has to find its notices, also if another one has made the changes. */

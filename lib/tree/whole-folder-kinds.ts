@@ -54,6 +54,8 @@ const JUJUTSU: readonly MinorFile[] = [
 ]
 
 export const MARKED_FOLDER: WholeFolderKind = { title: 'folder', entries: ['.dfs-whole'] }
+/** A work tree is in conflict as a whole only if devices have switched it to different branches, so it is not in the table. */
+export const GIT_CHECKOUT: WholeFolderKind = { title: 'git checkout', entries: ['.git'] }
 export const REFTABLES: WholeFolderKind = {
   title: 'list of git branches',
   name: 'reftable',

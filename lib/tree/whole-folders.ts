@@ -25,6 +25,17 @@ export interface VersionNote {
   includes?: Record<string, number> | undefined
   /** A resolution has kept this version. */
   isChosen?: boolean | undefined
+  /** Present for a version of a git checkout, whose work tree is `mixed`. */
+  checkout?: CheckoutNote | undefined
+}
+
+export interface CheckoutNote {
+  /** The `folderId` of its git directory. */
+  gitDir: string
+  /** The counter of the last op with which the version's device changed `HEAD`. */
+  switched: number
+  /** That device has written the version into the work tree. `rival` is then a device whose version it still lacked. */
+  isRestored: boolean
 }
 
 export function versionNoteOp(ino: number, clock: Clock, fields: Partial<VersionNote> = {}): XattrOp {
@@ -43,10 +54,18 @@ export function versionNoteOf(tree: Tree, folder: Inode): VersionNote | undefine
 function noteIn(value: Buffer | null | undefined): VersionNote | undefined {
   if (!value) return undefined
   try {
-    const { savedMs, mixed, rival, includes, isChosen } = JSON.parse(value.toString()) as VersionNote
+    const { savedMs, mixed, rival, includes, isChosen, checkout } = JSON.parse(value.toString()) as VersionNote
     const isTime = typeof savedMs === 'number' && Math.abs(savedMs) < 8e15
     if (!isTime || typeof mixed !== 'string' || typeof rival !== 'string') return undefined
-    return { savedMs, mixed, rival, includes: includes ?? undefined, isChosen: isChosen === true }
+    if (checkout && (typeof checkout.gitDir !== 'string' || !Number.isSafeInteger(checkout.switched))) return undefined
+    return {
+      savedMs,
+      mixed,
+      rival,
+      includes: includes ?? undefined,
+      isChosen: isChosen === true,
+      checkout: checkout ?? undefined,
+    }
   } catch {
     return undefined
   }
@@ -55,7 +74,7 @@ function noteIn(value: Buffer | null | undefined): VersionNote | undefined {
 /** Whether a folder is a version that has displaced its mixture, and that nobody has chosen yet. */
 export function isUndecided(tree: Tree, folder: Inode): boolean {
   const note = versionNoteOf(tree, folder)
-  return note?.includes !== undefined && !note.isChosen
+  return note?.includes !== undefined && !note.isChosen && !note.checkout
 }
 
 /**

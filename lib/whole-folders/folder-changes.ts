@@ -153,6 +153,7 @@ export class LogChanges {
 /** A resolution marks the version that it keeps. A user may also rename one by hand. */
 function isChoice(op: Op): op is RenameOp | XattrOp {
   return (
-    noteWrittenBy(op)?.isChosen === true || (op.type === 'rename' && isConflictName(op.name) && plainName(op.name).equals(op.newName))
+    noteWrittenBy(op)?.isChosen === true ||
+    (op.type === 'rename' && isConflictName(op.name) && plainName(op.name).equals(op.newName))
   )
 }

@@ -7,13 +7,15 @@ import type { Replica } from '../replica/replica.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { extentsOf, filesBelow } from '../tree/walk.js'
-import { MARKED_FOLDER, type WholeFolderKind } from '../tree/whole-folder-kinds.js'
+import { GIT_CHECKOUT, MARKED_FOLDER, type WholeFolderKind } from '../tree/whole-folder-kinds.js'
 import { folderName } from '../tree/tree-units.js'
 import { folderWithId, isPutAside, isUndecided, kindOf, versionNoteOf } from '../tree/whole-folders.js'
 import { sideOf, type ConflictParts } from '../vfs/conflicts.js'
 import { FolderList } from '../vfs/folder-list.js'
 import { beside } from '../vfs/path-api.js'
 import { inodeBelow } from '../git/directories.js'
+import type { CheckoutFolders } from './checkout-files.js'
+import { checkoutVersions, type CheckoutVersion } from './checkout-versions.js'
 import type { ClosedMixtures } from './closed-mixtures.js'
 import type { FolderViews } from './folder-views.js'
 
@@ -34,6 +36,8 @@ export interface FolderConflict {
   path: Buffer
   /** The folder at `path`, unless it has been removed. */
   folder: Inode | undefined
+  /** Present if that folder is a git checkout, whose versions lack the repository. */
+  checkout?: CheckoutFolders
   /** Whether that folder has changes of several devices. Otherwise it is the last of the `versions`. */
   isMixed: boolean
   /** The folders with the changes of several devices that the versions have displaced. */
@@ -62,7 +66,8 @@ export function folderConflicts(host: FolderConflictsHost): FolderConflict[] {
   const { tree, versions, closedMixtures } = host
   const byPath = new Map<string, Version[]>()
   const copiesAt = (path: Buffer): Version[] => byPath.getOrInsert(path.toString('latin1'), [])
-  for (const inode of versions.folders) {
+  const ofCheckouts = checkoutVersions(host)
+  for (const inode of versions.folders.filter((one) => !ofCheckouts.some((version) => version.inode === one))) {
     const [name, note] = [folderName(tree, inode), versionNoteOf(tree, inode)]
     const isBeside = isConflictName(name)
     const version = note && (isBeside || isUndecided(tree, inode)) && versionOf(host, inode)
@@ -77,6 +82,11 @@ export function folderConflicts(host: FolderConflictsHost): FolderConflict[] {
   }
   return [...byPath]
     .map(([path, copies]) => conflictOf(host, Buffer.from(path, 'latin1'), copies))
+    .concat(
+      [...Map.groupBy(ofCheckouts, ({ top }) => top.ino).values()].flatMap(
+        (all) => checkoutConflictOf(host, all) ?? [],
+      ),
+    )
     .filter(
       (one) =>
         one.isMixed ||
@@ -146,6 +156,40 @@ function conflictOf(host: FolderConflictsHost, path: Buffer, copies: Version[]):
     versions,
     missing,
     hasUnsaved: absent.length > missing.length && (isMixed || mixtures.length > 0),
+  }
+}
+
+/** `all` are the versions of one checkout. Only those with conflict names are listed. */
+function checkoutConflictOf(host: FolderConflictsHost, all: CheckoutVersion[]): FolderConflict | undefined {
+  const { tree, replica } = host
+  const [{ top, gitDir }] = all
+  const side = sideOf(host, top)
+  if (!side) return undefined
+  const copies = all.flatMap(({ inode }) => (isConflictName(folderName(tree, inode)) && versionOf(host, inode)) || [])
+  const open = all.filter(({ note }) => !note.isChosen)
+  const restored = open.filter(({ note }) => note.checkout.isRestored)
+  const isWaiting = ({ inode, switchOp }: CheckoutVersion): boolean =>
+    !replica.applier.order.to.unsettled.isFinal(switchOp) && copies.some((copy) => copy.inode === inode)
+  const isMixed = restored.length === 0 && open.length === all.length && open.some(isWaiting)
+  const missing = (isMixed ? open.filter(isWaiting) : restored)
+    .map(({ note }) => Buffer.from(note.rival, 'hex'))
+    .filter((key) => key.length > 0 && !copies.some((copy) => copy.side.device === encodeZ32(key)))
+    .map((key) => replica.members.author(key)?.name ?? 'another device')
+  const isThisDevice =
+    restored.length === 1
+      ? sideOf(host, restored[0].inode)!.isThisDevice
+      : !copies.some((copy) => copy.side.isThisDevice)
+  const inUse = { inode: top, side: { ...side, device: null, deviceName: '', isThisDevice, isComplete: true } }
+  return {
+    kind: GIT_CHECKOUT,
+    path: side.path,
+    folder: top,
+    checkout: { top, gitDir },
+    isMixed,
+    mixtures: [],
+    versions: isMixed ? copies : [...copies, inUse],
+    missing: [...new Set(missing)],
+    hasUnsaved: false,
   }
 }
 

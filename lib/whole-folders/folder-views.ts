@@ -86,6 +86,7 @@ export class FolderViews implements ShownFolders, MergeFollower {
     const { tree, versions } = this.#host
     this.update()
     for (const version of versions.folders) {
+      if (versionNoteOf(tree, version)?.checkout) continue
       if (this.#views.has(version.ino) || !isConflictName(folderName(tree, version))) continue
       for (const [key, former] of dentries.get(version.parent) ?? [])
         if (former?.ino === version.ino) this.#show(version, tree.openName(Buffer.from(key, 'latin1'), former.name))

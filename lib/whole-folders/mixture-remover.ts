@@ -2,7 +2,6 @@
 import type { Timers } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { Tasks } from '../faults/tasks.js'
-import { removeTree } from '../history/snapshots/remove-tree.js'
 import { tidyingOf, type MergeFollower, type TidyingHost } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
 import type { Inode } from '../tree/inode.js'
@@ -11,10 +10,10 @@ import { folderName } from '../tree/tree-units.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
 import type { FolderList } from '../vfs/folder-list.js'
-import type { Posix } from '../vfs/posix.js'
 import { asideMixtureOf, isNamedForGood } from './folder-conflicts.js'
 import { openFilesIn, type FolderViewsHost } from './folder-views.js'
 import { hasLaterWork } from './later-work.js'
+import type { VersionEdits } from './version-edits.js'
 
 const TASK = 'whole-folders'
 const RETRY_MS = { first: 200, longest: 60_000 }
@@ -24,7 +23,7 @@ export interface MixtureRemoverHost extends TidyingHost, Pick<FolderViewsHost, '
   readonly tree: Tree
   readonly tasks: Tasks
   readonly timers: Timers
-  readonly posix: Posix
+  readonly edits: VersionEdits
   readonly versions: FolderList
 }
 
@@ -65,7 +64,8 @@ export class MixtureRemover implements MergeFollower {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#alarm.close()
-    await this.#running
+    this.#host.edits.close()
+    if (!this.#host.replica.localLog.isHeld) await this.#running
   }
 
   #later(): void {
@@ -109,7 +109,7 @@ export class MixtureRemover implements MergeFollower {
       try {
         if (await hasLaterWork(tree, mixture, versions)) this.#kept.add(mixture.ino)
         else if (tree.lookup(tree.get(parent) ?? mixture, name) === mixture.ino)
-          await removeTree(host, parent, name, mustStop, 'superseded-copy')
+          await host.edits.remove({ parent, name }, 'superseded-copy')
       } catch (error) {
         if (!isDfsError(error)) throw error
       }

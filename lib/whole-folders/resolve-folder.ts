@@ -4,7 +4,6 @@
  */
 import type { Keep } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
-import type { Files } from '../file/files.js'
 import { listOf } from '../status/wording.js'
 import { conflictName, isConflictName, markedName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
@@ -15,17 +14,13 @@ import type { Eventual, Place, TreeWriter } from '../tree/writer/tree-writer.js'
 import { pathOf } from '../vfs/conflicts.js'
 import { error } from '../vfs/paths.js'
 import { posixWriter } from '../vfs/posix-writer.js'
-import type { Posix } from '../vfs/posix.js'
 import { beside, text, type PathApi } from '../vfs/path-api.js'
-import type { FolderConflict, FolderConflictsHost, Version } from './folder-conflicts.js'
+import type { FolderConflict, Version } from './folder-conflicts.js'
 import { hasLaterWork } from './later-work.js'
+import { chooseCheckout, type ResolveCheckoutHost } from './resolve-checkout.js'
 import { placeOf } from './version-edits.js'
 
-export interface ResolveFolderHost extends FolderConflictsHost {
-  readonly paths: PathApi
-  readonly posix: Posix
-  readonly files: Pick<Files, 'openForWriting'>
-}
+export type ResolveFolderHost = ResolveCheckoutHost & { readonly paths: PathApi }
 
 /**
  * `named` is the path of the folder or of one version. Returns the paths that are left. Nothing has changed if it throws
@@ -54,6 +49,17 @@ export async function resolveFolder(
     ...(stays ? others : versions).map(({ inode }) => inode),
     ...(stays || !folder ? [] : [folder]),
   ])
+  if (conflict.checkout) {
+    const former = await chooseCheckout(host, conflict.checkout, path, stays ? undefined : chosen.inode)
+    const aside = new Aside(host, conflict)
+    const [kept, discarded] = [[path], [] as Buffer[]]
+    if (former) (keep === 'both' ? kept : discarded).push(former)
+    for (const version of versions.filter(({ inode }) => inode !== folder)) {
+      const to = await aside.put(version.inode, version.side.deviceName || REPLACED_MARK)
+      ;(keep === 'both' && version !== chosen ? kept : discarded).push(to)
+    }
+    return [...kept, ...(await discard(host, discarded))]
+  }
   // Git deletes the commits that no branch leads to, so the other branches stay in the list until the user has fetched them.
   const staysListed = kind === REFTABLES && keep !== 'both'
   const aside = new Aside(host, conflict)
@@ -155,7 +161,8 @@ class Aside {
     const { tree, replica } = this.host
     const safe = Buffer.from(mark.replace(/[/\0()]/g, '-')).toString('latin1')
     const to = await this.#move(folder, markedName(this.#place.name, safe, this.#isTaken))
-    if (isUndecided(tree, folder)) await replica.engine.submit(versionNoteOp(folder.ino, replica.clock))
+    if (isUndecided(tree, folder) || versionNoteOf(tree, folder)?.checkout)
+      await replica.engine.submit(versionNoteOp(folder.ino, replica.clock))
     return to
   }
 

@@ -2,7 +2,6 @@
  * Puts a copy of a whole folder in the folder's place. If two devices do so, the merge leaves the path to the earlier
  * copy, and gives the later one a conflict name.
  */
-import { removeTree } from '../history/snapshots/remove-tree.js'
 import type { RenameOp } from '../log/ops.js'
 import { logOf } from '../replica/concurrency.js'
 import type { Replica } from '../replica/replica.js'
@@ -67,9 +66,8 @@ export async function withCopy(
     const begin = (): FolderCopy => new FolderCopy(tree, edits.writer, filter, folder, temporary)
     await edits.copy(begin, isInside, (copy) => finish(copy, temporary))
   } finally {
-    await removeTree(host, parent, temporary.name, () => edits.isClosed, 'folder-version')
+    await edits.remove(temporary, 'folder-version')
     if (!edits.isClosed) unfinished.ended(temporary.name)
-    host.posix.watchers.tell(null, (watcher) => watcher.entryChanged(parent, temporary.name))
   }
 }
 

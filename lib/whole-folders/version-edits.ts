@@ -2,6 +2,8 @@
 import { timeSlice, type Clock, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import type { Files } from '../file/files.js'
+import { removeTree } from '../history/snapshots/remove-tree.js'
+import type { Reason } from '../log/facts.js'
 import { INO_HIGH, type FactualOp, type Op } from '../log/ops.js'
 import { tidyingOf, type TidyingHost } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
@@ -107,6 +109,28 @@ export class VersionEdits {
     for (const file of dirty()) void files.flushSmall(file, Infinity)?.catch(() => {})
     advance(() => false)
     finish(copy)
+  }
+
+  /** Runs steps that use `writer`, as long as `goesOn` returns true before a slice. Throws as `apply`. */
+  async inSlices(steps: Iterator<undefined>, goesOn = (): boolean => true): Promise<void> {
+    const { timers } = this.#host
+    const slice = (isOver: () => boolean): boolean => {
+      while (!steps.next().done) if (isOver()) return true
+      return false
+    }
+    while (goesOn() && this.apply(() => slice(timeSlice(SLICE_MS, timers)))) await nextTurn(timers)
+  }
+
+  /** Deletes a folder with its contents. Stops early if the drive is closed. */
+  async remove({ parent, name }: Place, reason: Reason): Promise<void> {
+    try {
+      await removeTree(this.#host, parent, name, () => this.isClosed, reason)
+    } finally {
+      this.#host.posix.watchers.tell(null, (watcher) => {
+        watcher.entryChanged(parent, name)
+        watcher.inodeChanged(parent, 0, 0)
+      })
+    }
   }
 
   close(): void {

@@ -29,11 +29,12 @@ import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
 import type { Warnings } from '../util/warnings.js'
 import type { FolderList } from '../vfs/folder-list.js'
+import { CheckoutSaver, type CheckoutSaverHost, type Switch } from './checkout-saver.js'
 import type { ClosedMixtures } from './closed-mixtures.js'
 import { ArrivingChanges, LogChanges } from './folder-changes.js'
 import { asideMixtureOf } from './folder-conflicts.js'
 import { openFilesIn } from './folder-views.js'
-import { followMove, saveVersion, type SaveVersionHost } from './save-version.js'
+import { followMove, saveVersion } from './save-version.js'
 import type { Transactions } from './transactions.js'
 
 const TASK = 'whole-folders'
@@ -42,7 +43,7 @@ const RETRY_MS = { first: 2000, longest: 300_000 }
 const MAX_TRANSACTION_WAIT_MS = 60_000
 const TRANSACTION_POLL_MS = 100
 
-export interface VersionSaverHost extends SaveVersionHost {
+export interface VersionSaverHost extends CheckoutSaverHost {
   readonly tasks: Tasks
   readonly closedMixtures: ClosedMixtures
   readonly warnings: Warnings
@@ -59,6 +60,9 @@ export class VersionSaver implements MergeGate, MergeFollower {
   readonly #mixing = new WeakMap<Arrived, { ino: number; devices: string[] }[]>()
   /** The folders to save, each with the device whose change is waiting, or only to wait for. */
   readonly #due = new Map<number, Buffer | undefined>()
+  /** The checkouts to save, by git directory, each with the device whose change is waiting. */
+  readonly #dueCheckouts = new Map<number, { change: Switch; rival: Buffer }>()
+  readonly #checkouts: CheckoutSaver
   /** The folders that could not be saved for another reason than space. Their changes are merged anyway. */
   readonly #failed = new Set<number>()
   readonly #retry: Alarm
@@ -70,6 +74,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
 
   constructor(host: VersionSaverHost) {
     this.#host = host
+    this.#checkouts = new CheckoutSaver(host)
     this.#retry = new Alarm(host.timers)
     // The ops of the open batch are taken back, and their numbers are used again.
     host.replica.localLog.holding.on(() => this.#changes.clear())
@@ -78,6 +83,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
   check(): ((entry: Arrived) => boolean) | undefined {
     const { replica, tasks, tree } = this.#host
     this.#due.clear()
+    this.#dueCheckouts.clear()
     if (!this.#isOn) return undefined
     const folders = new WholeFolders(tree)
     const arriving = new ArrivingChanges(tree, folders)
@@ -103,10 +109,10 @@ export class VersionSaver implements MergeGate, MergeFollower {
 
   prepare(): Promise<void> | undefined {
     if (this.#due.size === 0) this.#waitingSinceMs = undefined
-    if (this.#due.size === 0 || this.#isClosed || this.#retry.isSet) return undefined
+    if (this.#due.size + this.#dueCheckouts.size === 0 || this.#isClosed || this.#retry.isSet) return undefined
     const { tasks, replica } = this.#host
     const saving = (this.#saving ??= tasks
-      .track(TASK, () => this.#saveAll([...this.#due]))
+      .track(TASK, () => this.#saveAll([...this.#due], [...this.#dueCheckouts.values()]))
       .catch(() => {})
       .finally(() => (this.#saving = undefined)))
     return new Promise((resolve) => {
@@ -127,7 +133,9 @@ export class VersionSaver implements MergeGate, MergeFollower {
       if (versions.length === 0) return
       const moves = arrived.flatMap(({ ops }) => ops.filter((op) => op.type === 'rename'))
       for (const { copy, original } of versions)
-        for (const op of moves) if (op.ino === original.ino) followMove(this.#host, copy, original, op)
+        for (const op of moves)
+          if (op.ino === original.ino && !versionNoteOf(tree, copy)!.checkout)
+            followMove(this.#host, copy, original, op)
       const changed = [...inodes].flatMap(([ino, was]) => {
         const now = tree.get(ino)
         if (!was || !now?.nlink) return []
@@ -177,7 +185,11 @@ export class VersionSaver implements MergeGate, MergeFollower {
     const changersOf = (folder: number): number[] =>
       [...unseen].flatMap(([inc, from]) => (this.#changesOf(inc).hasChanged(folder, from, folders) ? inc : []))
     const mixed = new Set(entry.ops.flatMap((op) => arriving.removedFoldersOf(op)))
-    let isHeld = false
+    const ownUnseen = new Map(this.#mayWrite ? [...unseen].filter(([inc]) => this.#isOwn(inc)) : [])
+    const switches = this.#checkouts.endangeredBy(entry.ops, ownUnseen, folders)
+    for (const change of switches)
+      this.#dueCheckouts.set(change.gitDir, { change, rival: replica.log.deviceOf(entry.inc) })
+    let isHeld = switches.length > 0
     for (const folder of new Set(entry.ops.flatMap((op) => arriving.foldersOf(op)))) {
       if (this.#isOutOfUse(folder)) continue
       const maySave = this.#mayWrite && folder.nlink > 0 && !this.#failed.has(folder.ino)
@@ -250,31 +262,44 @@ export class VersionSaver implements MergeGate, MergeFollower {
     })
   }
 
-  async #saveAll(due: [ino: number, rival: Buffer | undefined][]): Promise<void> {
+  async #saveAll(
+    due: [ino: number, rival: Buffer | undefined][],
+    checkouts: { change: Switch; rival: Buffer }[],
+  ): Promise<void> {
     const { tree, warnings, inbox } = this.#host
     for (const [ino, rival] of due) {
       const folder = tree.get(ino)
-      try {
-        if (folder?.nlink && this.#mustWaitFor(folder))
-          return void this.#retry.after(TRANSACTION_POLL_MS, () => inbox.kick())
-        if (folder?.nlink && rival) await saveVersion(this.#host, folder, rival)
-      } catch (error) {
-        if (!isDfsError(error)) throw error
-        if (this.#isClosed) return
-        if (error.code === 'EINTR') return void this.#retry.after(TRANSACTION_POLL_MS, () => inbox.kick())
-        if (error.code === 'ENOSPC') {
-          warnings.set(
-            TASK,
-            'changes from other devices are waiting, because a folder in conflict has to be saved first and the disk is full',
-          )
-          return void this.#retry.after(this.#backoff.next(), () => inbox.kick())
-        }
-        this.#failed.add(ino)
-        process.emitWarning(`cannot save this device's version of a folder before a merge (${error.code})`)
-      }
+      if (!folder?.nlink) continue
+      if (this.#mustWaitFor(folder)) return void this.#retry.after(TRANSACTION_POLL_MS, () => inbox.kick())
+      if (rival && !(await this.#attempt(saveVersion(this.#host, folder, rival), () => this.#failed.add(ino)))) return
     }
+    for (const { change, rival } of checkouts)
+      if (!(await this.#attempt(this.#checkouts.prepare(change, rival), () => this.#checkouts.skip(change)))) return
     this.#backoff.reset()
     warnings.clear(TASK)
+  }
+
+  /** Returns false if the save has to be repeated later. */
+  async #attempt(saving: Promise<void>, giveUp: () => void): Promise<boolean> {
+    const { warnings, inbox } = this.#host
+    try {
+      await saving
+    } catch (error) {
+      if (!isDfsError(error)) throw error
+      if (this.#isClosed) return false
+      if (error.code === 'ENOSPC')
+        warnings.set(
+          TASK,
+          'changes from other devices are waiting, because a folder in conflict has to be saved first and the disk is full',
+        )
+      if (error.code === 'ENOSPC' || error.code === 'EINTR') {
+        this.#retry.after(error.code === 'ENOSPC' ? this.#backoff.next() : TRANSACTION_POLL_MS, () => inbox.kick())
+        return false
+      }
+      giveUp()
+      process.emitWarning(`cannot save this device's version of a folder before a merge (${error.code})`)
+    }
+    return true
   }
 
   #mustWaitFor(folder: Inode): boolean {

@@ -152,9 +152,8 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
 
   // A whole folder.
   const vault = page.locator('.conflict', { hasText: 'vault' })
-  await vault.getByRole('button', { name: 'Keep it as it is now' }).click()
-  await page.getByRole('dialog').getByText('check that its program works').waitFor()
-  await button(page, 'Cancel').click()
+  await vault.getByRole('button', { name: 'Keep this version' }).nth(1).waitFor()
+  await vault.getByText('(in use)').waitFor()
   await vault.getByRole('listitem').filter({ hasText: 'bert' }).getByRole('button').click()
   await page.getByRole('dialog').getByRole('button', { name: 'Keep', exact: true }).click()
   await vault.waitFor({ state: 'detached' })

@@ -55,6 +55,12 @@ test('programs on two devices each go on in their own version', async (t) => {
     return here === there && here
   })
   t.ok([own('a'), own('b')].includes(winner))
+  await until('no mount shows the mixture', async () => {
+    for (const { drive } of devices.all) drive.replica.acknowledge()
+    await devices.settle()
+    for (const { drive } of devices.all) await drive.replica.finalize().then(() => drive.afterMerge.flush())
+    return !`${await desk.sh('ls')}${await lap.sh('ls')}`.includes('mixed')
+  })
   await desk.drive.resolveConflict('/db', winner === own('a') ? 'theirs' : 'mine')
   await devices.settle()
   t.is(await lap.sh(show('db')), own(winner === own('a') ? 'b' : 'a'))

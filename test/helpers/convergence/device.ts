@@ -173,6 +173,7 @@ export class Device {
       reserve: () => {},
       submit: (op: Op) => engine.submitNow(op),
       isBeingWritten: (ino: number) => ino === this.handle,
+      knowsGit: true,
       notice: (noted: Noted) => void this.notices.push(noted),
     }
     const before = this.#nextOp

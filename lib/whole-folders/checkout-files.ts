@@ -1,0 +1,140 @@
+/** Says which files belong to the version of a git checkout, and writes a version into the work tree. */
+import { OPERATIONS } from '../git/checkout.js'
+import { inodeBelow } from '../git/directories.js'
+import type { Files } from '../file/files.js'
+import { isConflictName, plainName } from '../tree/conflict-name.js'
+import { S_IFMT, type Inode } from '../tree/inode.js'
+import { hasSameContent } from '../tree/seen-file.js'
+import { TEMPORARY } from '../tree/system-folder.js'
+import { fileUnit } from '../tree/tree-units.js'
+import type { Tree } from '../tree/tree.js'
+import { entriesOf } from '../tree/walk.js'
+import { kindOf } from '../tree/whole-folders.js'
+import { contentOf, originalOf } from '../tree/writer/original.js'
+import type { Place, TreeWriter } from '../tree/writer/tree-writer.js'
+import { must, type EntryFilter } from './folder-copy.js'
+
+const DOT_GIT = Buffer.from('.git')
+/** The entries of a git directory that describe its checkout, apart from `HEAD` and the index. */
+const OPERATION_STATE = [...OPERATIONS, 'MERGE_MSG', 'MERGE_MODE', 'AUTO_MERGE', 'REBASE_HEAD', 'sequencer']
+const STATE = [...OPERATION_STATE, 'index', 'HEAD']
+
+/** A work tree, and the git directory that has its `HEAD` and index. */
+export interface CheckoutFolders {
+  readonly top: Inode
+  readonly gitDir: Inode
+}
+
+/** Tells what programs have done since the versions were saved. It stays as it is. */
+export interface LaterWork {
+  hasName(place: Place): boolean
+  hasFile(ino: number): boolean
+}
+
+export const NO_LATER_WORK: LaterWork = { hasName: () => false, hasFile: () => false }
+
+/** A version has the working files, and a folder `.git` with nothing but the state of the checkout. */
+export function checkoutEntries(tree: Tree, { top, gitDir }: CheckoutFolders): EntryFilter {
+  return (dir, name, inode) => {
+    if (dir === gitDir.ino) return STATE.includes(name.toString('latin1')) ? inode : undefined
+    if (dir === top.ino && name.equals(DOT_GIT)) return tree.get(gitDir.ino)
+    return isOwnUnit(tree, name, inode) ? undefined : inode
+  }
+}
+
+/** Other checkouts and whole folders inside a work tree have their own conflicts. */
+function isOwnUnit(tree: Tree, name: Buffer, inode: Inode): boolean {
+  if (name.includes(TEMPORARY)) return true
+  return inode.isDir && (inodeBelow(tree, inode, '.git') !== undefined || kindOf(tree, inode) !== undefined)
+}
+
+export interface RestoreHost {
+  readonly tree: Tree
+  readonly files: Pick<Files, 'find'>
+  readonly writer: TreeWriter
+}
+
+type Steps = Generator<undefined, undefined>
+
+/** Makes a checkout equal to a version in place, so that editors, shells and local folders keep their folders. */
+export class CheckoutRestore {
+  constructor(
+    private readonly host: RestoreHost,
+    private readonly later: LaterWork,
+  ) {}
+
+  /** It yields wherever other work may run. Throws if an op is refused, as with ENOSPC. */
+  *steps(version: Inode, { top, gitDir }: CheckoutFolders): Steps {
+    const { tree } = this.host
+    const state = inodeBelow(tree, version, '.git')
+    const [head, savedHead] = [gitDir, state].map((dir) => dir && inodeBelow(tree, dir, 'HEAD'))
+    if (!state || !head || !savedHead || this.#isLater(head, { parent: gitDir.ino, name: Buffer.from('HEAD') })) return
+    // An index that git has written since then describes the other branch.
+    const forState = hasSameContent(tree, head, savedHead) ? this : new CheckoutRestore(this.host, NO_LATER_WORK)
+    // Git must never find the index of one version with the HEAD of another, so nothing runs in between.
+    for (const name of STATE) Array.from(forState.#entry(state.ino, { parent: gitDir.ino, name: Buffer.from(name) }))
+    yield* this.#folder(version.ino, top.ino)
+  }
+
+  /** `from` is 0 to empty the folder. */
+  *#folder(from: number, to: number): Steps {
+    const { tree } = this.host
+    for (const { name } of entriesOf(tree, to)) yield* this.#workingEntry(from, { parent: to, name })
+    for (const { name } of from === 0 ? [] : entriesOf(tree, from))
+      if (!this.#at({ parent: to, name })) yield* this.#workingEntry(from, { parent: to, name })
+  }
+
+  *#workingEntry(from: number, place: Place): Steps {
+    yield
+    const { tree } = this.host
+    const present = this.#at(place)
+    if (place.name.equals(DOT_GIT) || (present && isOwnUnit(tree, place.name, present))) return
+    // A database and its journals are not written one by one.
+    const plain = isConflictName(place.name) ? plainName(place.name) : place.name
+    if (present?.isFile && fileUnit(tree, place.parent, plain).kind === 'database') return
+    yield* this.#entry(from, place)
+  }
+
+  *#entry(from: number, place: Place): Steps {
+    const { tree, writer } = this.host
+    const wanted = this.#at({ parent: from, name: place.name })
+    let present = this.#at(place)
+    if (!tree.get(place.parent)?.nlink || this.#isLater(present, place)) return
+    if (present && wanted && this.#canBecome(present, wanted)) {
+      if (present.isDir) return yield* this.#folder(wanted.ino, present.ino)
+      if (present.isFile && !hasSameContent(tree, present, wanted)) must(writer.write(present, contentOf(tree, wanted)))
+      return void must(writer.setAttributes(present.ino, originalOf(tree, wanted, [])))
+    }
+    if (present?.isDir) {
+      yield* this.#folder(0, present.ino)
+      present = this.#at(place)
+    }
+    // A folder stays if it has later work.
+    if (present && writer.remove(present, place) !== '') return
+    if (!wanted) return
+    const original = { ...originalOf(tree, wanted, []), linkKey: undefined }
+    const ino = must(writer.copy(original, place, wanted.isFile ? contentOf(tree, wanted) : undefined))
+    if (wanted.isDir) yield* this.#folder(wanted.ino, ino)
+  }
+
+  /** A write to a file with hard links would change it under its other names too. */
+  #canBecome(present: Inode, wanted: Inode): boolean {
+    const { tree } = this.host
+    if ((present.mode & S_IFMT) !== (wanted.mode & S_IFMT)) return false
+    if (present.isLink) return tree.readlink(present).equals(tree.readlink(wanted))
+    return !present.isFile || present.nlink === 1 || hasSameContent(tree, present, wanted)
+  }
+
+  #isLater(present: Inode | undefined, place: Place): boolean {
+    if (this.later.hasName(place)) return true
+    if (!present || present.isDir) return false
+    const file = this.host.files.find(present.ino)
+    return this.later.hasFile(present.ino) || Boolean(file?.isDirty || file?.writers)
+  }
+
+  #at({ parent, name }: Place): Inode | undefined {
+    const { tree } = this.host
+    const dir = tree.get(parent)
+    return dir && tree.get(tree.lookup(dir, name))
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * Saves this device's version of a git checkout in which it has switched branches, before a concurrent change is merged into
+ * it. Whether the other device has switched too shows only later, so the version has a hidden name at first (checkout-judge.ts).
+ */
+import { isDfsError } from '../errors.js'
+import type { ReadEngine } from '../file/read.js'
+import { WorkTrees } from '../git/work-trees.js'
+import { INO_HIGH, type Op } from '../log/ops.js'
+import { logOf } from '../replica/concurrency.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { TEMPORARY } from '../tree/system-folder.js'
+import { folderId, isInSavedVersion, versionNoteOp, type WholeFolders } from '../tree/whole-folders.js'
+import type { FolderList } from '../vfs/folder-list.js'
+import { checkoutEntries } from './checkout-files.js'
+import { checkoutVersions, isByDfs, OwnSwitches } from './checkout-versions.js'
+import { must } from './folder-copy.js'
+import { appliedOps, withCopy, type SaveVersionHost } from './save-version.js'
+import { recentOp } from './version-edits.js'
+
+export interface CheckoutSaverHost extends SaveVersionHost {
+  readonly reader: ReadEngine
+  readonly versions: FolderList
+}
+
+export interface Switch {
+  readonly gitDir: number
+  /** The last op with which this device has changed its `HEAD`. */
+  readonly op: number
+}
+
+/** The name of a version that is not listed. */
+export function hiddenName(tree: SaveVersionHost['tree'], version: Inode): Buffer {
+  return Buffer.from(`${TEMPORARY}checkout-${folderId(tree, version)}`)
+}
+
+export class CheckoutSaver {
+  readonly #host: CheckoutSaverHost
+  readonly #switches = new Map<number, OwnSwitches>()
+  /** By the op of a switch, the work tree, or 0 if it needs no version. Finding it may take a read. */
+  readonly #tops = new Map<number, number>()
+
+  constructor(host: CheckoutSaverHost) {
+    this.#host = host
+    host.replica.localLog.holding.on(() => {
+      this.#switches.clear()
+      this.#tops.clear()
+    })
+  }
+
+  /** The switches that `prepare` has to see before these ops are merged. `unseen` has the first counter in each own log that they lack. */
+  endangeredBy(ops: readonly Op[], unseen: ReadonlyMap<number, number>, folders: WholeFolders): Switch[] {
+    const { tree, replica } = this.#host
+    if (!replica.settings.knowsGit) return []
+    return [...unseen].flatMap(([inc, from]) => {
+      const opAt = (counter: number): Op | undefined => recentOp(replica, inc * INO_HIGH + counter)
+      const switches = this.#switches.getOrInsertComputed(inc, () => new OwnSwitches(tree, opAt))
+      return switches.since(from).flatMap(([gitDir, counter]) => {
+        const op = inc * INO_HIGH + counter
+        const top = this.#tops.get(op)
+        if (top === 0 || folders.around(gitDir) || this.#isSaved(gitDir, inc * INO_HIGH + from)) return []
+        return top === undefined || ops.some((one) => this.#touches(one, [top, gitDir])) ? { gitDir, op } : []
+      })
+    })
+  }
+
+  /** Throws as `VersionEdits.copy`. */
+  async prepare({ gitDir: ino, op }: Switch, rival: Buffer): Promise<void> {
+    const host = this.#host
+    const { tree, edits, replica, clock } = host
+    const [gitDir, top] = [tree.get(ino), tree.get(this.#tops.get(op) ?? 0)]
+    if (!this.#tops.has(op) || !gitDir?.nlink || !top?.nlink) return this.#findTop(gitDir, op)
+    await withCopy(host, top, checkoutEntries(tree, { top, gitDir }), (copy, temporary) => {
+      const checkout = { gitDir: folderId(tree, gitDir), switched: op % INO_HIGH, isRestored: false }
+      const note = { mixed: folderId(tree, top), rival: rival.toString('hex'), includes: appliedOps(replica), checkout }
+      const name = hiddenName(tree, tree.get(copy.ino)!)
+      edits.apply(() => {
+        must(edits.writer.submit(versionNoteOp(copy.ino, clock, note)))
+        must(edits.writer.move(copy.ino, temporary, { parent: temporary.parent, name }, []))
+      })
+    })
+    this.skip({ gitDir: ino, op })
+  }
+
+  /** Lets changes be merged without a version. */
+  skip({ op }: Switch): void {
+    this.#tops.set(op, 0)
+  }
+
+  async #findTop(gitDir: Inode | undefined, op: number): Promise<void> {
+    const { tree, replica } = this.#host
+    const { unsettled } = replica.applier.order.to
+    for (const other of this.#tops.keys()) if (unsettled.isFinal(other)) this.#tops.delete(other)
+    const isKnown = this.#tops.has(op)
+    this.#tops.set(op, 0)
+    if (isKnown || !gitDir?.nlink) return
+    try {
+      const top = await new WorkTrees(this.#host).topOf(gitDir)
+      if (top && top.ino !== ROOT_INO && !isInSavedVersion(tree, top)) this.#tops.set(op, top.ino)
+    } catch (error) {
+      if (!isDfsError(error)) throw error
+    }
+  }
+
+  /** Whether this device has a version from the op `from` on. Another one would be a copy of a mixture. */
+  #isSaved(gitDir: number, from: number): boolean {
+    return checkoutVersions(this.#host).some(
+      (one) => one.gitDir.ino === gitDir && logOf(one.switchOp) === logOf(from) && one.switchOp >= from,
+    )
+  }
+
+  #touches(op: Op, tops: readonly number[]): boolean {
+    const { tree } = this.#host
+    if (isByDfs(op)) return false
+    const dirs = op.type === 'content' ? [tree.get(op.ino)?.parent ?? 0] : 'parent' in op ? [op.parent] : []
+    if (op.type === 'rename') dirs.push(op.newParent)
+    // A removed folder counts where it was last.
+    return dirs.some((dir) => {
+      const seen = new Set<number>()
+      for (let at = tree.get(dir); at && !seen.has(at.ino); at = tree.get(at.parent)) seen.add(at.ino)
+      return tops.some((top) => seen.has(top))
+    })
+  }
+}

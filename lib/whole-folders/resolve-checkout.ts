@@ -1,0 +1,48 @@
+/** Resolves the conflict of a git checkout. The work tree stays where it is, because it holds the repository. */
+import { fail } from '../errors.js'
+import { inodeBelow } from '../git/directories.js'
+import type { Inode } from '../tree/inode.js'
+import { markedName } from '../tree/conflict-name.js'
+import { REPLACED_MARK, versionNoteOp } from '../tree/whole-folders.js'
+import { beside, text } from '../vfs/path-api.js'
+import { checkoutEntries, CheckoutRestore, NO_LATER_WORK, type CheckoutFolders } from './checkout-files.js'
+import { checkoutVersions } from './checkout-versions.js'
+import { must } from './folder-copy.js'
+import type { FolderConflictsHost } from './folder-conflicts.js'
+import { withCopy, type SaveVersionHost } from './save-version.js'
+import { placeOf } from './version-edits.js'
+
+export type ResolveCheckoutHost = FolderConflictsHost & SaveVersionHost
+
+/**
+ * Writes `chosen` into the work tree, if it is given. Returns the path of a copy of what was there before. Throws EBUSY
+ * while git is running.
+ */
+export async function chooseCheckout(
+  host: ResolveCheckoutHost,
+  checkout: CheckoutFolders,
+  path: Buffer,
+  chosen: Inode | undefined,
+): Promise<Buffer | undefined> {
+  const { tree, edits, clock, files } = host
+  const { top, gitDir } = checkout
+  if (chosen && ['index.lock', 'HEAD.lock'].some((name) => inodeBelow(tree, gitDir, name)))
+    throw fail('EBUSY', `git is running in ${text(path)}; try again when it has finished`)
+  // From here on, no device restores its own version.
+  edits.apply(() => {
+    for (const { inode, note } of checkoutVersions(host).filter((one) => one.top.ino === top.ino))
+      must(edits.writer.submit(versionNoteOp(inode.ino, clock, { ...note, isChosen: true })))
+  })
+  if (!chosen) return undefined
+  let former: Buffer | undefined
+  await withCopy(host, top, checkoutEntries(tree, checkout), (copy, temporary) => {
+    const isTaken = (one: Buffer): boolean => tree.lookup(tree.get(temporary.parent)!, one) !== 0
+    const name = markedName(placeOf(tree, top).name, REPLACED_MARK, isTaken)
+    edits.apply(() => must(edits.writer.move(copy.ino, temporary, { parent: temporary.parent, name }, [])))
+    former = beside(path, name)
+  })
+  await edits.inSlices(
+    new CheckoutRestore({ tree, files, writer: edits.writer }, NO_LATER_WORK).steps(chosen, checkout),
+  )
+  return former
+}

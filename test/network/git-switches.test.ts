@@ -1,0 +1,153 @@
+/** A checkout is never a mixture of two branches, and a repository never comes back in part (docs/guide/git.md). */
+import test, { type Assert } from 'brittle'
+import { longTest } from '../helpers/long-test.js'
+import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
+import { need } from '../helpers/programs.js'
+import { until } from '../helpers/until.js'
+
+const GIT = 'export GIT_CONFIG_GLOBAL=/dev/null EMAIL=a@example.org GIT_AUTHOR_NAME=a GIT_COMMITTER_NAME=a'
+const FILES = "grep -r '' . --exclude-dir=.git --exclude=.git | sort | xargs"
+const STATE = `git branch --show-current; git status --porcelain | xargs; ${FILES}`
+const WORK = {
+  desk: 'git switch -q release; echo desk >>price; echo draft >draft',
+  lap: 'git switch -q trial; echo lap >new/file; git commit -qam lap; echo staged >login; git add login',
+}
+
+const git = (device: MountedDevice, script: string, dir = 'repo'): Promise<string> =>
+  device.sh(`${GIT}; cd "${dir}"; ${script}`)
+
+async function repository(t: Assert, names = ['desk', 'lap']): Promise<MountedDevices> {
+  need('git')
+  const devices = await MountedDevices.start(t, names, { retention: 'auto' })
+  await git(
+    devices.all[0],
+    `git init -q --template= -b main repo; cd repo; mkdir old; for f in price login old/file; do echo main >$f; done
+    git add -A; git commit -qm first; git switch -qc release; echo release >price; git commit -qam release
+    git switch -qc trial main; git mv old new; echo trial >login; git commit -qam trial; git switch -q main`,
+    '.',
+  )
+  await devices.part()
+  return devices
+}
+
+/** Lets the devices meet, and do all their work after the merge. */
+async function rest(devices: MountedDevices): Promise<void> {
+  await devices.meet()
+  await until('no work is left', async () => {
+    let hadWork = false
+    for (const { drive } of devices.all) if (await drive.afterMerge.flush()) hadWork = true
+    await devices.settle()
+    return !hadWork
+  })
+}
+
+async function switched(t: Assert, dir = 'repo') {
+  const devices = await repository(t)
+  const [desk, lap] = devices.all
+  if (dir !== 'repo') {
+    await git(
+      desk,
+      `git worktree add -q -b side ../${dir}; echo "gitdir: ../repo/.git/worktrees/${dir}" >../${dir}/.git`,
+    )
+    await devices.meet()
+    await devices.part()
+  }
+  const states = {
+    desk: await git(desk, `${WORK.desk}; ${STATE}`, dir),
+    lap: await git(lap, `${WORK.lap}; ${STATE}`, dir),
+  }
+  await rest(devices)
+  return { devices, desk, lap, states }
+}
+
+for (const dir of ['repo', 'linked']) {
+  const declare = dir === 'repo' ? test : longTest
+  declare(`after switches to different branches, the checkout in ${dir} is one device's`, async (t) => {
+    const { devices, desk, lap, states } = await switched(t, dir)
+    for (const device of devices.all) t.is(await git(device, STATE, dir), states.lap)
+    const [{ aside, plain, folder }, ...others] = await desk.drive.conflicts()
+    t.alike(
+      [String(plain!.path), folder!.kind, folder!.isMixed, aside.isThisDevice, others],
+      [`/${dir}`, 'git checkout', false, true, []],
+    )
+    t.is(await git(lap, FILES, `.${aside.path.toString()}`), states.desk.split('\n').at(-1))
+    await git(lap, 'echo later >later', dir)
+    await devices.settle()
+    await desk.drive.resolveConflict(`/${dir}`, 'mine')
+    await rest(devices)
+    t.is(await git(lap, STATE, dir), states.desk)
+    t.is(await git(lap, 'git fsck --no-dangling; git log -1 --format=%s trial'), 'lap')
+    t.alike(await lap.drive.conflicts(), [])
+    await desk.drive.undelete(`/${dir} (replaced)`)
+    t.is(await desk.drive.fs.readFile(`/${dir} (replaced)/later`, 'utf8'), 'later\n')
+  })
+}
+
+test('the first device to hear of both switches keeps its checkout, and its later work', async (t) => {
+  const devices = await repository(t, ['desk', 'lap', 'relay'])
+  const [desk, lap, relay] = devices.all
+  const pass = async (device: MountedDevice): Promise<void> => {
+    const two = new MountedDevices([relay, device])
+    await rest(two)
+    await two.part()
+  }
+  const own = await git(desk, `${WORK.desk}; ${STATE}`)
+  const theirs = await git(lap, `${WORK.lap}; ${FILES}`)
+  await pass(lap)
+  await pass(desk)
+  t.is(await git(desk, STATE), own)
+  t.alike((await desk.drive.conflicts())[0].folder!.missing, ['lap'])
+  const later = await git(desk, `git commit -qam later; git rm -q old/file; echo later >login; ${STATE}`)
+  await rest(devices)
+  for (const device of devices.all) t.is(await git(device, STATE), later)
+  const [{ aside, folder }, ...others] = await desk.drive.conflicts()
+  t.alike([await git(desk, FILES, `.${aside.path.toString()}`), folder!.missing, others], [theirs, [], []])
+  await relay.disconnect()
+  await lap.drive.fs.rm(aside.path, { recursive: true })
+  const last = await git(lap, `echo last >price; ${STATE}`)
+  await new MountedDevices([desk, lap]).part()
+  await desk.stop().then(() => desk.start())
+  await rest(devices)
+  t.alike(
+    [await git(desk, STATE), await desk.drive.conflicts()],
+    [last, []],
+    'deleting the version by hand undoes nothing',
+  )
+})
+
+test('a switch on one device, or to the same branch, is no conflict and leaves no copy', async (t) => {
+  const devices = await repository(t)
+  const [desk, lap] = devices.all
+  for (const [branch, other] of [
+    ['release', 'echo note >note'],
+    ['main', 'git switch -q main'],
+  ]) {
+    await git(desk, `git switch -q ${branch}`)
+    await git(lap, other)
+    await until('no version is left', async () => {
+      await rest(devices)
+      for (const { drive } of devices.all) drive.replica.acknowledge()
+      return (await desk.sh('ls -A')) === 'repo'
+    })
+    t.alike([await git(lap, 'git status -sb'), await lap.drive.conflicts()], [`## ${branch}\n?? note`, []])
+    await devices.part()
+  }
+})
+
+for (const deletesFirst of [true, false]) {
+  const declare = deletesFirst ? test : longTest
+  declare(
+    `a repository comes back whole if it is deleted ${deletesFirst ? 'before' : 'after'} work elsewhere`,
+    async (t) => {
+      const devices = await repository(t)
+      const [desk, lap] = devices.all
+      if (deletesFirst) await desk.sh('rm -rf repo')
+      const state = await git(lap, `echo more >>price; git rm -q login; git commit -qam train; ${STATE}`)
+      if (!deletesFirst) await desk.sh('rm -rf repo')
+      await rest(devices)
+      for (const device of devices.all) t.is(await git(device, `git fsck --no-dangling; ${STATE}`), state)
+      t.is(await git(desk, 'git log --all --format=%s | sort | xargs'), 'first release train trial')
+      t.alike(await desk.drive.conflicts(), [])
+    },
+  )
+}
