@@ -1,5 +1,6 @@
 /** `dfs join --from`: what the user is told about a restored backup. */
 import type { RestoredBackup } from '../lib/backup/restore.js'
+import { RESTORED_CHOICES } from '../lib/status/backup-warnings.js'
 import type { Context } from './context.js'
 import { EXIT } from './exit-codes.js'
 import { visible, writeJson, writeLine } from './output.js'
@@ -66,7 +67,6 @@ function nextSteps({ kind, order }: RestoredBackup): string {
   if (kind !== 'full') return `${mount} The key is read-only, so this device cannot change any files.`
   if (order === 'raft')
     return `${mount} If all voters are lost, the drive is read-only until you run \`dfs quorum rebuild --force\`.`
-  if (order.startsWith('etcd'))
-    return `${mount} If the etcd cluster is lost, the drive is read-only until you run \`dfs quorum move ADDRESS --force\`.`
+  if (order.startsWith('etcd')) return `${mount} The drive is read-only for now. ${RESTORED_CHOICES}.`
   return `${mount} Backups are not set up on this device yet; see \`dfs backup --help\`.`
 }

@@ -186,7 +186,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   planRemoval(id: string, options?: RemoveOptions): Promise<RemovalPlan> { return planRemoval(this, id, options) }
 
   recoverFiles(device: string, onProgress?: OnProgress): Promise<RecoveredFiles> { return recoverFiles(this, device, onProgress) }
-  rejoinDevices(onProgress?: OnProgress): Promise<{ snapshot: string }> { return rejoinDevices(this, onProgress) }
+  rejoinDevices(onProgress?: OnProgress): Promise<{ snapshot?: string }> { return rejoinDevices(this, onProgress) }
   removeDevice(id: string, options?: RemoveOptions): Promise<MemberName[]> { return removeDevice(this, id, options) }
 
   invite(options?: InviteOptions): Promise<Invitation> { return this.#invitations.invite(options) }

@@ -182,7 +182,8 @@ async function rejoin(context: Context, device: string | undefined, options: Opt
   const drive = await context.drive()
   const { snapshot } = await context.working((onProgress) => drive.rejoinDevices(onProgress))
   if (options.json) return writeJson({ snapshot })
-  context.say(`Saved the restored drive in /.dfs/snapshots/${snapshot}. This device is now catching up with the others; see dfs status.`)
+  const saved = snapshot === undefined ? '' : `Saved the restored drive in /.dfs/snapshots/${snapshot}. `
+  context.say(`${saved}This device is now catching up with the others; see dfs status.`)
 }
 
 async function listKeys(context: Context, options: Options): Promise<void> {

@@ -104,7 +104,8 @@ export interface MembersApi {
   /**
    * On an isolated device: saves the drive in a named snapshot, and starts to resync from the devices that the backup knew.
    * Throws EINVAL if it is not isolated, ENOENT if none of them has connected, EOPNOTSUPP with a read-only key or strong
-   * order, and like `createSnapshot`.
+   * order, and like `createSnapshot`. A drive with etcd that has not been moved since the restore just follows its cluster
+   * again, and has no `snapshot`.
    */
-  rejoinDevices(onProgress?: OnProgress): Promise<{ snapshot: string }>
+  rejoinDevices(onProgress?: OnProgress): Promise<{ snapshot?: string }>
 }

@@ -6,22 +6,34 @@ import type { OnProgress } from '../api/basics.js'
 import type { SnapshotsApi } from '../api/snapshots.js'
 import type { Clock } from '../clock.js'
 import { fail } from '../errors.js'
+import type { Journal } from '../log/journal.js'
 import type { Membership } from '../membership/membership.js'
 
 export interface RejoinHost extends Pick<SnapshotsApi, 'createSnapshot'> {
   readonly keys: { readonly canWrite: boolean }
   readonly engine: { readonly ownLog?: unknown }
   readonly membership: Membership
+  readonly order: { readonly follower: { readonly isRestored: boolean } | undefined }
+  readonly journal: Pick<Journal, 'check' | 'touched' | 'durable'>
   readonly clock: Pick<Clock, 'nowMs'>
 }
 
 /** See MembersApi.rejoinDevices. */
-export async function rejoinDevices(host: RejoinHost, onProgress?: OnProgress): Promise<{ snapshot: string }> {
+export async function rejoinDevices(host: RejoinHost, onProgress?: OnProgress): Promise<{ snapshot?: string }> {
+  const { order, journal, membership } = host
+  // Such a drive has been read-only since the restore, so the backup has all of it.
+  if (order.follower?.isRestored) {
+    journal.check()
+    membership.isolation.end()
+    journal.touched()
+    await journal.durable()
+    return {}
+  }
   check(host)
   const time = new Date(host.clock.nowMs()).toISOString().slice(0, 19).replaceAll(':', '')
   const { name } = await host.createSnapshot(`restored-${time}Z`, {}, onProgress)
   check(host)
-  host.membership.isolation.rejoin()
+  membership.isolation.rejoin()
   return { snapshot: name }
 }
 

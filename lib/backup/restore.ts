@@ -103,8 +103,7 @@ export async function restoreBackup(
         membership.change({ added: [{ key: device.publicKey, role: 'read-only', kind: 'added', name: '', knows: [] }] })
       if (!isCopy) noteLostDevices(db, restored.set.timeMs)
       else db.setMeta('backup_copy_ms', restored.set.timeMs)
-      // An etcd cluster delivers its changes without any other device.
-      if (!isCopy && !restored.order.startsWith('etcd')) membership.isolation.begin(device.publicKey)
+      if (!isCopy) membership.isolation.begin(device.publicKey)
       restored.isIsolated = membership.isolation.isActive
     })
     return { ...joined, ...restored }

@@ -107,6 +107,13 @@ export class Isolation {
     this.#membership.changed.emit()
   }
 
+  /** Ends the isolation of a drive that has not changed since the restore, and so needs no resync. */
+  end(): void {
+    this.#db.setMeta('rejoined', 1)
+    this.#outsiders.clear()
+    this.#membership.changed.emit()
+  }
+
   /** Call it with the new index when a resync has received it. */
   resynced(taken: Database): void {
     if (this.isRejoining) noteRejoined(taken, this.tag)

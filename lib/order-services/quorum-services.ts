@@ -89,7 +89,9 @@ export class QuorumServices extends QuorumReaderServices {
     return this.#removal.check(devices, options)
   }
 
-  override remove(devices: readonly Buffer[], sign: () => void, options: RemoveOptions = {}): Promise<void> {
+  override async remove(devices: readonly Buffer[], sign: () => void, options: RemoveOptions = {}): Promise<void> {
+    // Removing the earlier devices ends the isolation.
+    this.follower.checkDecided()
     return this.#removal.remove(devices, sign, options)
   }
 

@@ -22,6 +22,7 @@ import type { Database } from '../store/index/database.js'
 import { ROOT_INO } from '../tree/inode.js'
 import type { Settings } from '../tree/settings.js'
 import { Alarm } from '../util/alarm.js'
+import { RESTORED_CHOICES } from '../status/backup-warnings.js'
 import { DIVERGED, type Warnings } from '../util/warnings.js'
 import type { Inbox } from '../replica/inbox.js'
 import type { Replica } from '../replica/replica.js'
@@ -140,7 +141,10 @@ export class Quorum {
       driveId: keys.driveId,
       timers,
       era: () => this.#era,
-      checkAllowed: () => this.#checkMember(),
+      checkAllowed: () => {
+        this.#checkMember()
+        this.checkDecided()
+      },
       cluster: db.getMeta(CLUSTER),
       onCluster: (id) => {
         db.setMeta(CLUSTER, id)
@@ -176,6 +180,25 @@ export class Quorum {
   }
   get sequencer(): Sequencer {
     return this.#sequencer
+  }
+
+  /**
+   * Whether the drive was restored from a backup, and still has the address of its earlier devices. That cluster would
+   * deliver everything since the backup, including the damage from which the user wants to recover.
+   */
+  get isRestored(): boolean {
+    return isEtcdAddress(this.#engine.name) && !(this.#era?.id ?? '').startsWith(this.#eraMark)
+  }
+
+  /** Throws EBUSY while `isRestored`. */
+  checkDecided(): void {
+    if (this.isRestored) throw fail('EBUSY', `this drive was restored from a backup. ${RESTORED_CHOICES}`)
+  }
+
+  /** The ids of the eras that isolated devices begin start with their tag, so that all of those devices recognize them. */
+  get #eraMark(): string {
+    const { isolation } = this.#p.membership
+    return isolation.isActive ? isolation.tag.toString('hex', 0, 4) : ''
   }
 
   /** Builds the drive's initial state. `make` changes the tree. */
@@ -259,14 +282,12 @@ export class Quorum {
     const isMoved = await this.#sequencer.move({
       order,
       isForced,
+      isRestored: this.isRestored,
       seal: () => this.callKeys.eraSeal(),
       next: () => {
         const number = (this.#era?.number ?? 0) + 1
-        const id = createHash('sha256')
-          .update(`dfs era ${number}\0`)
-          .update(this.#sharedLog.head.hash)
-          .digest('hex')
-          .slice(0, 16)
+        const hash = createHash('sha256').update(`dfs era ${number}\0`).update(this.#sharedLog.head.hash).digest('hex')
+        const id = `${this.#eraMark}${hash}`.slice(0, 16)
         return { number, id, base: this.#engine.place, order }
       },
       begin: async (era) => {

@@ -1,9 +1,11 @@
 /** A backup restores a drive in every ordering mode, after its devices and its cluster are lost. */
 import test, { type Assert } from 'brittle'
+import { FORMER_MEMBERS } from '../../lib/api/members.js'
 import type { Drive } from '../../lib/drive.js'
 import { backedUpDrive, describe, restored, restoredTree, writeRandom } from '../helpers/backups.js'
 import { ORDER as CHAIN } from '../helpers/chain.js'
 import { EtcdCluster, HAS_ETCD } from '../helpers/etcd.js'
+import { codeOf } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
 const WITH_ETCD = { skip: !HAS_ETCD }
@@ -56,4 +58,29 @@ test('etcd', WITH_ETCD, async (t) => {
     lose: () => lost.kill(0),
     recover: (copy) => copy.moveOrder({ address: `etcd://${next.endpoints}/drive`, force: true }),
   })
+})
+
+test('a surviving etcd cluster changes a restored drive only after a rejoin', WITH_ETCD, async (t) => {
+  const cluster = `etcd://${(await EtcdCluster.start(t)).endpoints}`
+  const { drive, key, target } = await backedUpDrive(t, {}, { order: `${cluster}/drive` })
+  const textIn = (one: Drive): Promise<string> => one.fs.readFile('/thesis', 'utf8')
+  await until('the drive is writable', () => drive.fs.writeFile('/thesis', 'good').then(() => true))
+  await drive.runBackup('usb')
+  await drive.fs.writeFile('/thesis', 'ruined')
+  await drive.sync()
+
+  const { copy: kept, isIsolated } = await restored(t, key, { address: target.address })
+  t.ok(isIsolated)
+  await until('the status has the choices', async () => JSON.stringify(await kept.status()).includes('devices rejoin'))
+  t.is(await codeOf(() => kept.removeDevice(FORMER_MEMBERS, { isForced: true })), 'EBUSY')
+  t.is(await codeOf(() => kept.moveOrder({ force: true })), 'USAGE')
+  await kept.moveOrder({ address: `${cluster}/restored`, force: true })
+  await kept.removeDevice(FORMER_MEMBERS)
+  await until('the restored drive is writable', () => writeRandom(kept, '/later', 100))
+  t.is(await textIn(kept), 'good')
+
+  await drive.fs.writeFile('/thesis', 'the earlier device goes on')
+  const { copy: rejoined } = await restored(t, key, { address: target.address })
+  await rejoined.rejoinDevices()
+  await until('it has caught up', async () => (await textIn(rejoined)) === 'the earlier device goes on')
 })

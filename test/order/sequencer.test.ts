@@ -125,6 +125,7 @@ test('a call that waits for a connection does not get into the next era', WITH_E
   await sequencer.move({
     order: address,
     isForced: false,
+    isRestored: false,
     seal: () => ({ name: 'seal', value: Buffer.alloc(1) }),
     next,
     begin: async (begun) => {

@@ -209,12 +209,12 @@ export class EtcdSequencer implements Sequencer {
     await (await this.#round.promise).cluster.silence(session)
   }
 
-  async move({ order, isForced, seal, next, begin }: MoveRequest): Promise<boolean> {
+  async move({ order, isForced, isRestored, seal, next, begin }: MoveRequest): Promise<boolean> {
     if (this.#isMoving) throw fail('EBUSY', 'the drive is already being moved')
     const follower = this.#follower!
     const [old, address] = [this.#address, this.#addressOf(order)]
     const to = await this.#reach(address)
-    const from = await this.#reach(old).catch(() => undefined)
+    const from = isRestored ? undefined : await this.#reach(old).catch(() => undefined)
     this.#isMoving = true
     try {
       this.#cluster?.close()
@@ -224,6 +224,7 @@ export class EtcdSequencer implements Sequencer {
         isSameAddress: JSON.stringify(old) === JSON.stringify(address),
         clusterId: this.#clusterId,
         isForced,
+        isRestored,
         seal,
         next,
         feedOf: (cluster) => new CallFeed(cluster, follower, this.#pace, this.#p.timers),

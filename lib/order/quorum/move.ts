@@ -20,6 +20,8 @@ export interface MoveParts {
   readonly clusterId: string | undefined
   /** Changes that only other devices have may be given up. */
   readonly isForced: boolean
+  /** See MoveRequest.isRestored. `from` is then undefined. */
+  readonly isRestored: boolean
   feedOf(cluster: Cluster): CallFeed
   /** The place of the last call that is applied here. */
   place(): number
@@ -41,6 +43,11 @@ export async function moveOrder(p: MoveParts): Promise<Era | undefined> {
   const { from, to } = p
   const found = await to.find()
   if (found.drive === 'other') throw to.taken()
+  if (p.isRestored && found.drive === 'ours' && found.era?.id !== p.next().id)
+    throw fail(
+      'USAGE',
+      'that address has the changes of your earlier devices; to keep the restored drive, run dfs quorum move --force with an address that ends in another name',
+    )
   const source =
     (from && (await follow(p, from, p.clusterId))) ?? (await follow(p, to, p.isForced ? undefined : p.clusterId))
   if (source && source.cluster === from && p.isSameAddress && !source.isSealed) return undefined

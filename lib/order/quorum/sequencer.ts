@@ -65,6 +65,8 @@ export interface MoveRequest {
   /** See Era.order. */
   order: string
   isForced: boolean
+  /** The drive was restored. It takes nothing from its former cluster, and leaves that to the earlier devices. */
+  isRestored: boolean
   /** The call that ends an era after the follower's last call. */
   seal(): Named
   /** The era that would begin after the follower's last call. */
