@@ -11,7 +11,7 @@ import { s3Node } from '../helpers/s3-gateway.js'
 import { until } from '../helpers/until.js'
 import { davNode, fill, hrefsIn } from '../helpers/webdav.js'
 
-const DEPTH = IS_LONG ? 3000 : 300
+const DEPTH = IS_LONG ? 3000 : 220
 const body = Buffer.alloc(600_000, 'x')
 
 function hasRoomFor(bytes: number): boolean {

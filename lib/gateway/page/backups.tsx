@@ -133,10 +133,10 @@ function BackupCard({
           {missingSets ? `${plural(missingSets, 'set')} missing. ` : isDamaged && 'Damaged. '}
           {!isDamaged && backup.damagedSets && `${plural(backup.damagedSets, 'older set')} damaged. `}
           {backup.isEmpty && 'Empty. '}
-          {backup.isOnStoreDisk && 'On the same disk as the drive, so one failure would destroy both. '}
           {isOverdue && 'Overdue. '}
           {backup.leftOut?.isDiskFull && 'Lacks changes, because the disk of this device was full. '}
           {lastSuccessMs === null ? 'No backup has completed yet.' : `Last backed up ${ago(lastSuccessMs)}.`}
+          {backup.isOnStoreDisk && ' It is on the same disk as the drive, so one failure would destroy both.'}
           {backup.aheadSets && ' It has changes that this device lacks; run dfs status to see how to get them back.'}
           {lacksKey && ' Your newest key cannot restore it until it has run with each of its disks.'}
         </span>
