@@ -5,8 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import type { IndexDamage } from '../../api.js'
 import { rmSync, writeFileSync } from '../../util/store-fs.js'
-import type { Database } from './database.js'
-import { countAffected, lostRowsOf } from './lost-rows.js'
+import { countAffected, lostRowsOf, type Index } from './lost-rows.js'
 
 export const DAMAGE_SUFFIX = '-damage'
 /** What a user can do about an index that cannot be read. */
@@ -24,7 +23,7 @@ type Note = [sec: string, kind: NoteKind, page: string]
 const isOpenNote = ([, kind]: Note): boolean => kind === 'damaged' || kind === 'asked'
 
 /** Returns undefined if there is none. */
-export function indexDamageOf(db: Pick<Database, 'path' | 'getMeta'>, nowMs: number): IndexDamage | undefined {
+export function indexDamageOf(db: Index & { path: string }, nowMs: number): IndexDamage | undefined {
   const notes = notesOf(db.path)
   const pages = (kind: NoteKind, sinceMs = nowMs - SHOWN_MS): number =>
     new Set(notes.filter(([sec, what]) => what === kind && Number(sec) * 1000 > sinceMs).map((note) => note[2])).size

@@ -3,7 +3,6 @@
  * exchanges no changes, because its tree is not the drive's.
  */
 import { fail } from '../../errors.js'
-import type { Database } from './database.js'
 
 /** No inode has this number. Its entry makes a copy of a folder fail if the folder may have lost names. */
 export const LOST_NAMES_INO = 2
@@ -23,7 +22,9 @@ export interface LostRows {
   tables: string[]
 }
 
-type Index = Pick<Database, 'getMeta'>
+export interface Index {
+  getMeta(key: 'lost_rows'): string | undefined
+}
 
 export function lostRowsOf(db: Index): LostRows | undefined {
   const text = db.getMeta('lost_rows')
