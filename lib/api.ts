@@ -320,6 +320,15 @@ export interface QuorumStatus {
   mayLose: number | null
 }
 
+/** A device that was off during a wait. */
+export interface AbsentDevice {
+  device: string
+  name: string
+  /** The time of its last news, or null if there has been none. */
+  heardMs: number | null
+  standIn: { kind: 'storage' | 'mailbox'; name: string }
+}
+
 /** One connected device of the drive. */
 export interface PeerStatus {
   /** Its id, z-base-32 of its public key. */
@@ -754,10 +763,11 @@ export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, Invitation
   /** null: returns it to the `default` that `config` reports. `dir`: of this directory and all below it. USAGE for what there is not, EROFS, ENOENT, ENOTDIR. */
   setConfig(name: string, value: string | null, dir?: Path): Promise<void>
   /**
-   * As `sync`, and everything so far is on all devices that are to hold it. May take for ever: `onProgress` ends it by a throw.
+   * As `sync`; this device has what the others had when the call began, and everything so far is on all devices that are to hold it.
+   * Resolves to the devices that are off, and for which a storage device or a mailbox has stood in. May take for ever: `onProgress` ends it by a throw.
    * When all else is in place it throws CONTENT_LOST for files that no device has, and LAST_COPY for those that only drained devices have.
    */
-  waitPlaced(onProgress?: OnProgress): Promise<void>
+  waitPlaced(onProgress?: OnProgress): Promise<{ absent: AbsentDevice[] }>
   /**
    * Gives to connected devices what only this one has: log entries and content. Ends when nothing is left, nobody is connected who
    * could take it, or as `options` say; never throws for these. Gives what is still only here. `onProgress`: bytes that went over,

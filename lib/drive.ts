@@ -8,7 +8,7 @@ import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, Drive
   GcOptions, GcResult, HandOverOptions, Keep, KeyCheck, NamedFiles, MoveOrderOptions, Notice, OnlyHere, OnProgress, Path, RecordAnswer, RecordRequest, SettingStatus, VersionLog } from './api.js'
 import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
 import type { Conversion, ConvertOptions, LocalFolder, LocalPatterns } from './api/local.js'
-import type { FsckOptions, IndexRepair, SyncOptions } from './api.js'
+import type { AbsentDevice, FsckOptions, IndexRepair, SyncOptions } from './api.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
@@ -203,10 +203,10 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   async copiesOf(path: Path): Promise<FileCopies> { return fileCopies(this, this.fileAt(path)) }
 
-  async waitPlaced(onProgress?: OnProgress): Promise<void> {
-    if (this.backupJobs.copyOfMs !== undefined) return
-    await this.placement.wait(onProgress)
-    if (await this.afterMerge.flush()) await this.placement.wait(onProgress)
+  async waitPlaced(onProgress?: OnProgress): Promise<{ absent: AbsentDevice[] }> {
+    if (this.backupJobs.copyOfMs !== undefined) return { absent: [] }
+    const absent = await this.placement.wait(onProgress)
+    return { absent: await this.afterMerge.flush() ? await this.placement.wait(onProgress) : absent }
   }
 
   handOver(options?: HandOverOptions, onProgress?: OnProgress): Promise<OnlyHere> { return this.mailboxJobs.handOver(this.leaving.run(options, onProgress), options, onProgress) }

@@ -129,6 +129,7 @@ export function openUpkeep(
       ...below,
       onNotice,
       sync: () => posix.sync(),
+      exchangeMail: () => mailboxJobs.exchange(),
       get cache() {
         return cache
       },
@@ -171,7 +172,7 @@ export function openUpkeep(
   const past = { ...below, paths, content: new FormerAvailability(below) }
   const retention = life.own('intake', new Retention({ ...past, collector }))
   const backupJobs = life.own('intake', new Backups({ ...below, collector }))
-  const mailboxJobs = life.own(
+  const mailboxJobs: Mailboxes = life.own(
     'intake',
     new Mailboxes({ ...below, reports, copies: placement.copies, soles, cache, former, owed }),
   )

@@ -171,6 +171,20 @@ export class Mailboxes {
     return this.#run(slot, { reason: 'asked', onProgress, signal })
   }
 
+  /**
+   * Runs a round on every mailbox. Returns the devices that are not linked, and with which a mailbox has exchanged everything:
+   * this device has what they have posted, and they will find what only it has. The plans record any failures.
+   */
+  async exchange(): Promise<{ device: string; mailbox: string }[]> {
+    const served = [...this.#slots.values()].map(async (slot) => {
+      const onlyHere = await this.#onlyHere()
+      const { name, delays } = await this.#run(slot, { reason: 'asked' })
+      const isComplete = delays.length === 0 && (await slot.mailbox.offers(onlyHere, AbortSignal.timeout(IDLE_MS)))
+      return isComplete ? slot.mailbox.unlinked.map((device) => ({ device, mailbox: name })) : []
+    })
+    return (await Promise.allSettled(served)).flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
+  }
+
   /** See MailboxesApi.recoverMailbox. */
   async recover(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<MailboxRecovery> {
     const slot = this.#slotOf(name)

@@ -3,7 +3,7 @@
  * that all agree on, the plan that follows from them, what this device lacks of
  * its share, what the others report, and how far all of it is met.
  */
-import type { DeviceChange, DriveStatus, OnProgress, SettingStatus } from '../api.js'
+import type { AbsentDevice, DeviceChange, DriveStatus, OnProgress, SettingStatus } from '../api.js'
 import type { Cache } from '../cache/cache.js'
 import type { Clock, Timers } from '../clock.js'
 import { fail } from '../errors.js'
@@ -15,6 +15,8 @@ import { Alarm } from '../util/alarm.js'
 import { Survey } from '../util/survey.js'
 import { pauseReason, type PausesHost } from '../traffic/paused-devices.js'
 import { delay } from '../util/wait.js'
+import type { Awaited } from './awaited.js'
+import { Barrier, type BarrierHost } from './barrier.js'
 import { Departures, type DeparturesHost } from './departures.js'
 import { Fleet } from './fleet.js'
 import { KnownCopies, NOTHING_LOST, type KnownCopiesHost, type Lost } from './known-copies.js'
@@ -46,7 +48,8 @@ const LOST_MS = 500
 const PAUSED_MS = 4000
 
 /** Read when it is used: parts of the drive may be made after this one. */
-export interface PlacementHost extends KnownCopiesHost, Pick<DeparturesHost, 'order'>, PausesHost {
+export interface PlacementHost extends KnownCopiesHost, Pick<DeparturesHost, 'order'>, Pick<BarrierHost, 'exchangeMail'>, PausesHost {
+  readonly receipts: KnownCopiesHost['receipts'] & BarrierHost['receipts']
   readonly db: Database
   readonly keys: DriveKeys
   readonly device: Device
@@ -109,6 +112,7 @@ export class DrivePlacement {
     this.reports = new Reports({
       table: new ReportTable(db), driveId: keys.driveId, device, clock, timers, ownShare, isMember: (key) => members.get(key) !== undefined, logs: () => this.dirs.heads ?? log.headsById(),
       chunks, keepsEverything: () => p.cache.keepsEverything, isFull: () => p.cache.isFull, usedBytes: () => p.cache.usedBytes, settle: () => journal.settleUrgent(), touched,
+      enterWrites: () => this.#enterWrites(), heads: () => log.headsById(),
       isAboutToOffer: () => keys.canWrite && p.cache.givenBytes === null && this.fleet.budgetBytes === Infinity,
     })
     this.progress = new ReplicationProgress({
@@ -268,13 +272,25 @@ export class DrivePlacement {
 
   get #logs(): string { return [...this.#p.replica.log.heads()].join() }
 
-  /** As DriveApi.waitPlaced. */
-  async wait(onProgress?: OnProgress): Promise<void> {
-    const { replica, timers } = this.#p
+  async #enterWrites(): Promise<void> {
     await this.#p.sync()
     // What a sync leaves in the redo file is no log entry yet.
-    await replica.journal.entered()
-    const waiting = this.progress.awaited()
+    await this.#p.replica.journal.entered()
+  }
+
+  /** As DriveApi.waitPlaced. */
+  async wait(onProgress?: OnProgress): Promise<AbsentDevice[]> {
+    const { replica, timers } = this.#p
+    await this.#enterWrites()
+    using barrier = new Barrier(this.#p, this)
+    let waiting: Awaited | undefined
+    // Content is awaited once all entries are here. A stand-in does not replace a copy that the plan asks for.
+    const awaitedNow = () => {
+      const pending = barrier.pending()
+      if (pending.length > 0) waiting = undefined
+      else waiting ??= this.progress.awaited()
+      return waiting?.devices(lost.byGroup).filter((peer) => this.#hasShare(peer) || !barrier.standInFor(peer)) ?? pending
+    }
     let owed = 0
     let lost = NOTHING_LOST
     let unblockedMs = timers.nowMs()
@@ -283,7 +299,7 @@ export class DrivePlacement {
       this.#p.membership.refuseIfRemoved('sync')
       const askedMs = timers.nowMs()
       // The plan gives a returning device its share only after some seconds.
-      const awaited = [...waiting.devices(lost.byGroup), ...this.fleet.returning().map((key) => key.toString('hex'))]
+      const awaited = [...awaitedNow(), ...this.fleet.returning().map((key) => key.toString('hex'))]
       // With many missing chunks, asking would otherwise take much of the time that fetching them needs.
       const pauseMs = Math.max(WAIT_MS, Math.min(1000, 20 * (timers.nowMs() - askedMs)))
       if (awaited.length === 0) {
@@ -291,10 +307,11 @@ export class DrivePlacement {
         lost = await this.copies.lost()
         // An offer that has just arrived changes the plan only in the next turn.
         this.fleet.replan()
-        if (waiting.devices(lost.byGroup).length === 0) break
+        if (awaitedNow().length === 0) break
         continue
       }
-      if (!awaited.every((peer) => this.#isHeldByPause(peer))) unblockedMs = timers.nowMs()
+      const isAsking = !waiting && awaited.every((peer) => barrier.isConnected(peer))
+      if (isAsking || !awaited.every((peer) => this.#isHeldByPause(peer))) unblockedMs = timers.nowMs()
       else if (timers.nowMs() - unblockedMs > PAUSED_MS) throw fail('EBUSY', `some data has not reached ${awaited.map((peer) => this.#nameOf(peer)).join(', ')}, because ${pauseReason(this.#p)}`)
       // These look at all chunks.
       if (onProgress && n % OWED_EVERY === 0) owed = (await this.progress.status())?.bytes ?? 0
@@ -305,6 +322,12 @@ export class DrivePlacement {
     }
     if (lost.files > 0) throw lostError(lost)
     if (this.copies.remaining().some((d) => d.isLeaving)) await checkDrained(this.copies)
+    return barrier.absent()
+  }
+
+  #hasShare(peer: string): boolean {
+    const { plan } = this.ownShare
+    return (plan?.placement.shares[plan.peers.indexOf(peer)] ?? 0) > 0
   }
 
   /** Whether a pause keeps data from reaching a device (in hex), as far as this one can tell. */

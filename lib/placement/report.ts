@@ -12,12 +12,11 @@ import { fail } from '../errors.js'
 import { MAX_FACTORS, MAX_LACKS, MAX_REPORT_BYTES, PLACEMENT_GROUPS } from '../limits.js'
 import { Reader, Writer } from '../util/codec.js'
 import { groupOf } from './placement.js'
+import { readDialog, readHeads, writeDialog, writeHeads, type Dialog } from './questions.js'
 
 const CONTEXT = Buffer.from('dfs holding report 2\0')
 const SIGNATURE_BYTES = 64
 const BITMAP_BYTES = PLACEMENT_GROUPS / 8
-const INCARNATION_BYTES = 16
-const MAX_LOGS = 4096
 /** In place of a digest: who has none means to hold everything, or nothing. */
 export const NO_PLAN = Buffer.alloc(32)
 
@@ -48,6 +47,7 @@ export interface Report {
   whole: Buffer
   /** Groups that it is to hold and has not whole; the first MAX_LACKS of them. */
   lacks: Map<number, Lack>
+  dialog?: Dialog
 }
 
 /** What a device that means to hold everything lacks of that. */
@@ -103,11 +103,7 @@ export function writeReport(r: Report, driveId: Buffer, secretKey: Buffer): Buff
   w.byte(r.stage ? STAGE_BYTES[r.stage] : r.isFull ? 1 : 0)
   w.uint(r.heldBytes)
   w.uint(r.usedBytes)
-  w.uint(r.logs.size)
-  for (const [incarnation, seq] of r.logs) {
-    w.fixed(Buffer.from(incarnation, 'latin1'))
-    w.uint(seq)
-  }
+  writeHeads(w, r.logs)
   w.byte(r.whole.length / BITMAP_BYTES)
   for (let at = 0; at < r.whole.length; at += BITMAP_BYTES) writeBits(w, r.whole.subarray(at, at + BITMAP_BYTES))
   const lacks = [...r.lacks].sort((a, b) => a[0] - b[0]).slice(0, MAX_LACKS)
@@ -119,6 +115,7 @@ export function writeReport(r: Report, driveId: Buffer, secretKey: Buffer): Buff
     w.uint(bytes)
     last = group
   }
+  if (r.dialog) writeDialog(w, r.dialog)
   const body = w.take()
   const signature = Buffer.alloc(SIGNATURE_BYTES)
   sodium.crypto_sign_detached(signature, Buffer.concat([CONTEXT, driveId, body]), secretKey)
@@ -137,8 +134,7 @@ export function readReport(bytes: Buffer, driveId: Buffer): Report {
   if (!sodium.crypto_sign_verify_detached(bytes.subarray(body.length), Buffer.concat([CONTEXT, driveId, body]), device)) throw fail('EIO', 'holding report has an invalid signature')
   const clockMs = r.uint(), plan = r.fixed(32), state = r.byte(), heldBytes = r.uint(), usedBytes = r.uint()
   const stage = state === STAGE_BYTES.leaving ? 'leaving' : state === STAGE_BYTES.left ? 'left' : undefined
-  const logs = new Map<string, number>()
-  for (let n = r.count(MAX_LOGS); n > 0; n--) logs.set(r.fixed(INCARNATION_BYTES).toString('latin1'), r.uint())
+  const logs = readHeads(r)
   const factors = r.byte()
   if (factors < 1 || factors > MAX_FACTORS) throw fail('EIO', 'holding report has an invalid number of replication factors')
   const whole = Buffer.concat(Array.from({ length: factors }, () => readBits(r)))
@@ -148,8 +144,9 @@ export function readReport(bytes: Buffer, driveId: Buffer): Report {
     if (group >= factors * PLACEMENT_GROUPS) throw fail('EIO', 'holding report names an invalid group')
     lacks.set(group, { chunks: r.uint(), bytes: r.uint() })
   }
+  const dialog = r.left > 0 ? readDialog(r) : undefined
   if (r.left !== 0) throw fail('EIO', 'holding report has trailing bytes')
-  return { device, clockMs, plan, isFull: state === 1, ...(stage && { stage }), heldBytes, usedBytes, logs, whole, lacks }
+  return { device, clockMs, plan, isFull: state === 1, ...(stage && { stage }), heldBytes, usedBytes, logs, whole, lacks, ...(dialog && { dialog }) }
 }
 
 /** Whole bytes of ones and of zeros by their number: most devices hold everything of what they hold. */

@@ -12,6 +12,7 @@ import type { ChunkTable } from '../store/chunk-table.js'
 import type { ReportTable } from './report-table.js'
 import type { OwnShare } from './own-share.js'
 import type { Plan } from './plan.js'
+import { Questions, type OpenQuestion, type QuestionsHost } from './questions.js'
 import { isWhole, lackOfAll, NO_PLAN, readReport, writeReport, type Lack, type Report, type Stage } from './report.js'
 import { Signal } from '../util/signal.js'
 
@@ -26,7 +27,7 @@ const MAX_PAUSE_MS = 10_000
 /** Reports go into the index so often: some kilobytes each, and a new one of each device every two seconds. */
 const FLUSH_MS = 30_000
 
-export interface ReportsHost {
+export interface ReportsHost extends QuestionsHost {
   readonly table: ReportTable
   readonly driveId: Buffer
   readonly device: { readonly publicKey: Buffer; readonly secretKey: Buffer }
@@ -55,6 +56,7 @@ export class Reports {
   readonly #known = new Map<string, { report: Report; bytes: Buffer; from?: string }>()
   /** The devices that have another history of the log, in hex. */
   readonly #diverged = new Set<string>()
+  readonly #questions: Questions
   #state = ''
   #logs = ''
   #madeAtMs = -Infinity
@@ -74,6 +76,7 @@ export class Reports {
 
   constructor(host: ReportsHost) {
     this.#p = host
+    this.#questions = new Questions(host)
     for (const bytes of host.table.all()) {
       try {
         const report = readReport(bytes, host.driveId)
@@ -131,7 +134,27 @@ export class Reports {
     this.#keep(key, report, Buffer.from(bytes), from)
     if (isDeparture) void this.#acknowledge(Buffer.from(bytes))
     else this.received.emit(bytes, from)
+    if (report.dialog?.question !== undefined) this.#answer()
     return true
+  }
+
+  /** Asks all other devices what they have now. */
+  ask(): OpenQuestion {
+    const question = this.#questions.ask()
+    this.#hurry()
+    return question
+  }
+
+  #answer(): void {
+    const self = this.#self
+    const questions = [...this.#known].flatMap(([key, { report }]) => (key === self ? [] : report.dialog?.question ?? []))
+    void this.#questions.answer(questions).then((isNew) => { if (isNew) this.#hurry() })
+  }
+
+  /** Somebody waits for the next report, so it skips the pause. */
+  #hurry(): void {
+    this.#nextAtMs = 0
+    this.#madeAtMs = -Infinity
   }
 
   /**
@@ -190,6 +213,7 @@ export class Reports {
     const nowMs = timers.nowMs()
     if (nowMs >= this.#flushAtMs) this.flush()
     if (this.#making || nowMs < this.#nextAtMs || this.#isUnsure) return
+    this.#answer()
     const state = this.#stateNow()
     const logs = [...this.#p.logs()].join(' ')
     this.#pauseAfter(nowMs)
@@ -244,7 +268,7 @@ export class Reports {
   #stateNow(): string {
     const { ownShare, chunks, keepsEverything } = this.#p
     const lacks = ownShare.plan ? `${ownShare.size} ${chunks.spare.totals.elsewhere}` : keepsEverything() ? chunks.lackedCount : -1
-    return `${this.#stage} ${ownShare.plan?.digest.toString('latin1') ?? ''} ${lacks} ${this.#p.isFull()} ${ownShare.plan ? ownShare.heldBytes : 0}`
+    return `${this.#stage} ${this.#questions.state} ${ownShare.plan?.digest.toString('latin1') ?? ''} ${lacks} ${this.#p.isFull()} ${ownShare.plan ? ownShare.heldBytes : 0}`
   }
 
   #make(clockMs: number): Report {
@@ -256,7 +280,8 @@ export class Reports {
     if (plan?.isTakingPart) for (const group of plan.groupsOf(plan.self)) whole[group >> 3]! |= 1 << (group & 7)
     if (all?.isExact) whole.fill(255)
     for (const group of lacks.keys()) whole[group >> 3]! &= ~(1 << (group & 7))
-    const report = { device: device.publicKey, clockMs, plan: plan?.digest ?? NO_PLAN, isFull: isFull(), heldBytes: ownShare.heldBytes, usedBytes: usedBytes(), logs: logs(), whole, lacks }
+    const { dialog } = this.#questions
+    const report = { device: device.publicKey, clockMs, plan: plan?.digest ?? NO_PLAN, isFull: isFull(), heldBytes: ownShare.heldBytes, usedBytes: usedBytes(), logs: logs(), whole, lacks, ...(dialog && { dialog }) }
     return this.#stage === 'staying' ? report : { ...report, stage: this.#stage, isFull: false, whole: whole.fill(0), lacks: new Map() }
   }
 

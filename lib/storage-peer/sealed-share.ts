@@ -62,6 +62,13 @@ export class SealedShare {
       touched,
       isMember: (key) => members.get(key) !== undefined,
       logs: () => (kept.knowsAllChunks ? (coveredLogs = log.headsById()) : coveredLogs),
+      enterWrites: () => Promise.resolve(),
+      heads: () => {
+        // It may have entries of a removed device that no other device accepts any more.
+        const removed = members.removedWriters().map((member) => member.device)
+        const heads = [...log.heads()].filter(([inc]) => !removed.some((key) => key.equals(log.deviceOf(inc))))
+        return new Map(heads.map(([inc, seq]) => [log.incarnationId(inc).toString('latin1'), seq]))
+      },
       keepsEverything: () => kept.knowsAllChunks,
       usedBytes: () => [...store.usage().values()].reduce((sum, bytes) => sum + bytes, 0),
       settle: () => journal.settle(),

@@ -45,8 +45,8 @@ export class SimPlacing implements Placed {
       planChanged: (isOther: boolean) => { if (isOther) this.#sinceMs = timers.nowMs() },
     }
     const placement: DrivePlacement = this.#placement = life.own('intake', new DrivePlacement({
-      ...parts, cache, get diskBytes() { return device.diskBytes }, sync: () => journal.durable(),
-      receipts: { peers: [], poll: async () => ({ held: new Set(), lacked: new Set() }) },
+      ...parts, cache, get diskBytes() { return device.diskBytes }, sync: () => journal.durable(), exchangeMail: async () => [],
+      receipts: { members: [], peers: [], poll: async () => ({ held: new Set(), lacked: new Set() }) },
       onNotice: (text) => {
         device.world.count(text.includes('lost') ? 'called lost' : text.includes('back') ? 'called back' : 'doubted')
         if (text.includes('failed to prove')) device.world.broken(device, new Error(text))
