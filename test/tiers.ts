@@ -54,11 +54,14 @@ const OTHER_TIER = new Set([
  */
 export const BUDGET_SECONDS = { core: 9 * 60, full: 45 * 60 }
 
-/** Slow tests of the browser, of NAT routers, of kills and of restores. The full tier has shorter tests of each. */
+/**
+ * Slow tests of the browser, of NAT routers, of many devices, of pauses, of programs with strong order, of kills and of
+ * restores. The full tier has shorter tests of each.
+ */
 export const LONG = new Set([
   ...within('gateway', 'page-changes page-manage page-photos'),
-  'network/internet',
-  'network/running-copy',
+  ...within('network', 'internet many pause running-copy staying'),
+  'order/programs',
   ...within('crash', 'kill quota repack'),
   'sim/kills',
 ])
