@@ -1,6 +1,6 @@
 /** `dfs join --from`: what the user is told about a restored backup. */
 import type { RestoredBackup } from '../lib/backup/restore.js'
-import { RESTORED_CHOICES } from '../lib/status/backup-warnings.js'
+import { RESTORED_CHOICES } from '../lib/membership/isolation.js'
 import type { Context } from './context.js'
 import { EXIT } from './exit-codes.js'
 import { visible, writeJson, writeLine } from './output.js'

@@ -6,7 +6,7 @@ import { fail } from '../../lib/errors.js'
 import { parseKey } from '../../lib/keys/capability.js'
 import { linkKey } from '../../lib/transfer/copy.js'
 import { HostFiles } from '../../lib/transfer/host.js'
-import { bytesOf, latin1Of } from '../../lib/transfer/latin1-paths.js'
+import { bytesOf, latin1Of } from '../../lib/util/latin1-paths.js'
 import { orElse } from '../../lib/util/processes.js'
 
 /** From a bare key to a key sheet with its QR code. */

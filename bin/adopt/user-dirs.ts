@@ -5,7 +5,7 @@
 import { appendFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { latin1Of } from '../../lib/transfer/latin1-paths.js'
+import { latin1Of } from '../../lib/util/latin1-paths.js'
 import { realPath } from '../../lib/transfer/local-checks.js'
 import { entriesAlong } from '../../lib/transfer/needed-files.js'
 import { isWithin } from '../../lib/util/mount-table.js'

@@ -3,7 +3,7 @@ import { realpath, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { realPathOf } from '../store/backends/folder-place.js'
 import { ignoreFileError, withFolder } from '../store/backends/folder-process.js'
-import { latin1Of } from '../transfer/latin1-paths.js'
+import { latin1Of } from '../util/latin1-paths.js'
 import { mountOf, readMountTable } from '../util/mount-table.js'
 import { shareDisk } from '../util/physical-disks.js'
 

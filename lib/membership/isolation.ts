@@ -10,6 +10,11 @@ import { BoundedMap } from '../util/bounded-map.js'
 import type { Member } from './record.js'
 import { hex, type Standing } from './standing.js'
 
+/** For a restored drive that uses etcd. */
+export const RESTORED_CHOICES =
+  'To keep it as it is, run `dfs quorum move --force ADDRESS` with a new name at the end of the address. ' +
+  'To take all changes since the backup from its cluster, including deletions, run `dfs devices rejoin`'
+
 const RANDOM_BYTES = 8
 const PREFIX_BYTES = 4
 /** Leaves room in a handshake, and is enough for 510 members. */

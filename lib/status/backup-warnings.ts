@@ -6,11 +6,6 @@ import { timeText } from '../util/parse-time.js'
 
 const UNPLUGGED = /is not mounted or has been replaced/
 
-/** For a restored drive that uses etcd. */
-export const RESTORED_CHOICES =
-  'To keep it as it is, run `dfs quorum move --force ADDRESS` with a new name at the end of the address. ' +
-  'To take all changes since the backup from its cluster, including deletions, run `dfs devices rejoin`'
-
 export function* backupFindings(backups: readonly BackupStatus[]): Generator<Finding> {
   for (const { name, failure, incompleteMs, isDamaged, isEmpty, missingSets, aheadSets, leftOut } of backups) {
     const finding = (title: string, state: string, advice: string): Finding => ({

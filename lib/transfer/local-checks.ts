@@ -5,7 +5,7 @@ import type { Path } from '../api.js'
 import { fail } from '../errors.js'
 import { isWithin, mountOf, readMountTable } from '../util/mount-table.js'
 import { orElse } from '../util/processes.js'
-import { bytesOf, shown } from './latin1-paths.js'
+import { bytesOf, shown } from '../util/latin1-paths.js'
 import { driveDataIn } from './needed-files.js'
 
 /**
