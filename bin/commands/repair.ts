@@ -10,7 +10,7 @@ import { repairIndex, type IndexOutcome } from '../repair-index.js'
 type Options = GlobalOptions & { json?: boolean; force?: boolean }
 
 const NEXT_STEPS = {
-  waiting: 'the index is damaged, and no other device could be reached; start dfs on one, then run dfs repair again',
+  waiting: 'the index is damaged, and no device with an intact one could be reached; start dfs on one, then run dfs repair again, with --peer if this device has lost its address',
   alone: 'the index is damaged, and the drive has no other device; restore a backup into a new store, or run dfs repair --force to go on without what is listed above',
 }
 
@@ -22,7 +22,7 @@ remounted. It then replaces damaged or missing data with copies from other devic
 long as data keeps arriving. Use \`dfs scrub\` to search the data for more damage.
 If something cannot be recovered, it lists the affected files and exits with code 5.
 Ctrl-C stops the waiting, and the daemon continues the repair.`)
-    .option('--force', 'if no other device is left: give up the files that a damaged index has lost')
+    .option('--force', 'if all other devices have been removed: give up the files that a damaged index has lost')
     .addOption(peerOption())
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
@@ -49,7 +49,7 @@ Examples:
 }
 
 async function tellIndex(context: Context, { state, problems, givenUp, wasDamaged }: IndexOutcome): Promise<void> {
-  for (const { path = '', detail } of [...givenUp, ...problems]) await writeLine(`${visible(path)}: ${visible(detail)}`)
+  for (const { path = '', detail } of [...givenUp, ...problems]) await writeLine(visible(path === '' ? detail : `${path}: ${detail}`))
   if (state === 'waiting' || state === 'alone') context.warn(NEXT_STEPS[state])
   else if (wasDamaged) context.say('The index was damaged, and has been rebuilt. `dfs status` says if anything was lost.')
 }

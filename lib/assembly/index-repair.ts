@@ -136,17 +136,15 @@ export class IndexRepairer {
     return { state: 'reopening', problems }
   }
 
-  /** Their trees would differ from this one for good. */
+  /** A device that was only set aside would resync to this tree when it returns, and lose its intact files. */
   #refuseWhileShared(): void {
-    const { members, replica, device, keys } = this.#parts
+    const { members, device, keys } = this.#parts
     if (!keys.canWrite) throw fail('KEY_KIND', 'a read-only device can only be repaired from another device')
-    const other = members
-      .writers()
-      .find((one) => !one.device.equals(device.publicKey) && !replica.fencing.isAway(one.device))
+    const other = members.all().find((one) => !one.device.equals(device.publicKey))
     if (other)
       throw fail(
         'EBUSY',
-        `${other.name} has the files that are damaged here; start dfs there and run dfs repair, or run dfs devices aside if that device is gone`,
+        `${other.name} may have the files that are damaged here; start dfs there and run dfs repair, or, if that device is gone or damaged too, remove it with dfs devices remove`,
       )
   }
 

@@ -56,7 +56,7 @@ import { VersionLimits } from './version-limits.js'
 import { outdatedIndexes } from './git-indexes.js'
 import { addNotes } from '../store/index/damage-notes.js'
 import { lostRowsOf } from '../store/index/lost-rows.js'
-import { isReplayed, mayCompare } from './lost-changes.js'
+import { isReplayed, keepRestrictions, mayCompare } from './lost-changes.js'
 
 /** Added to an inode number, it notes the copy that a repair has made. */
 const REPAIR_COPY = 2 ** 52
@@ -120,7 +120,10 @@ class Rebase {
     const lost = lostRowsOf(this.#old.db)
     const isComplete = lost !== undefined && isReplayed(this.#old, this.#m)
     if (!isComplete) this.#m.roster.endFormer(this.#old.log.incarnations.filter((_, i) => this.#old.log.deviceOf(i).equals(this.#device)))
-    if (lost && !isComplete) addNotes(this.#m.db.path, 'changes')
+    if (lost && !isComplete) {
+      addNotes(this.#m.db.path, 'changes')
+      keepRestrictions(this.#old, lost, this.#m, this.#writer)
+    }
     if (lost && (isComplete || !mayCompare(lost))) return this.#keepUnsharedFiles()
     const differing = this.#old.db.getMeta('repair_from') ? differingNames({ old: this.#old, replica: this.#m }, this.#keys) : []
     const keepsAll = this.#m.settings.get('late-files') === 'keep'

@@ -5,6 +5,7 @@ import { chosenDeviceName } from '../keys/device-name.js'
 import { entryHash, headerIn } from '../log/entry.js'
 import { INO_HIGH } from '../log/ops.js'
 import { encodeVector } from '../log/version-vector.js'
+import { QUORUM_LOG } from '../order/quorum/identity.js'
 import { SIGNATURE_BYTES, verifyEntry } from '../seal/entry.js'
 import { INDEX_VERSION, WITH_BACKEND } from '../store/index/database.js'
 import type { Meta } from '../store/index/meta.js'
@@ -18,6 +19,7 @@ const INODES_SKIPPED = 2 ** 20
 /** Whether the drive has other devices. It may have, if no table is left that would say so. */
 export function hasPeers(index: DamagedIndex): boolean {
   const own = [index.device, ...(index.device.former ?? [])].map(({ publicKey }) => publicKey)
+  own.push(...index.column<Buffer>('SELECT device FROM incarnation WHERE id = ?', QUORUM_LOG))
   const isOther = (key: Buffer): boolean => key.some(Boolean) && !own.some((one) => one.equals(key))
   const known = ['SELECT key FROM device', 'SELECT device FROM incarnation']
   if (index.hasTable('report')) known.push('SELECT device FROM report')
@@ -47,6 +49,10 @@ export function restoreIdentity(index: DamagedIndex): void {
     index.value<string>('SELECT name FROM author WHERE inc = ?', own)
   const backend = index.hasTable('backend') ? index.value('SELECT max(id) FROM backend') : undefined
   const earlier = index.column('SELECT inc FROM counter WHERE inc != ?', own)
+  const isShared = hasPeers(index) || index.value('SELECT 1 FROM seen') !== undefined
+  // Only another device can tell which order the drive has. A quorum keeps other things in place of version vectors.
+  if (index.getMeta('order') === undefined && index.value('SELECT 1 FROM incarnation WHERE id = ?', QUORUM_LOG))
+    index.run('UPDATE seen SET context = ?', encodeVector(new Map()))
   const derived: Partial<Meta> = {
     index_version: INDEX_VERSION + (backend ? WITH_BACKEND : 0),
     ...(backend && { backend_now: backend, backend_tag: randomBytes(8).toString('hex') }),
@@ -56,7 +62,7 @@ export function restoreIdentity(index: DamagedIndex): void {
     device_name: name ?? chosenDeviceName(),
     ...(keys.canRead && { order: 'causal' }),
     ...(keys.canRead &&
-      (hasPeers(index) ? { shared: 1, base_key: Date.now() } : { lineage: JSON.stringify([...earlier, own]) })),
+      (isShared ? { shared: 1, base_key: Date.now() } : { lineage: JSON.stringify([...earlier, own]) })),
   }
   for (const [key, value] of Object.entries(derived)) index.run('INSERT OR IGNORE INTO meta VALUES (?, ?)', key, value)
 }

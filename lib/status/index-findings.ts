@@ -6,7 +6,7 @@ const LOSSES: Record<IndexDamage['losses'][number], [what: string, advice: strin
   history: ['previous versions and deleted files', 'Other devices and backups may still have them.'],
   settings: [
     'some settings of this device',
-    'Check its backups, mailboxes, pins, cache size and the addresses of other devices.',
+    'Check its backups, mailboxes, pins, cache size, ordering mode and the addresses of other devices.',
   ],
   changes: [
     'some changes that had not synced',

@@ -9,7 +9,7 @@
  * Each device refuses its own programs' changes to frozen inodes. Ops of other devices are applied as usual, so the
  * rules of merging are the same for all versions of dfs.
  */
-import { fail } from '../errors.js'
+import { fail, understood } from '../errors.js'
 import { startsWith } from '../util/short-bytes.js'
 import { ROOT_INO, type Inode } from './inode.js'
 import type { Tree } from './tree.js'
@@ -39,8 +39,14 @@ export class SystemFolder {
   get ino(): number {
     const ino = this.#named()
     if (ino === 0 || ino === this.#marked) return ino
-    const inode = this.#tree.get(ino)
-    return inode?.isDir && this.#tree.getXattr(inode, FROZEN_XATTR) ? (this.#marked = ino) : 0
+    try {
+      const inode = this.#tree.get(ino)
+      return inode?.isDir && this.#tree.getXattr(inode, FROZEN_XATTR) ? (this.#marked = ino) : 0
+    } catch (error) {
+      // Damage to this one inode must not fail every listing of the root, and every change.
+      if (understood(error)?.code === 'STORE_DAMAGED') return ino
+      throw error
+    }
   }
 
   /** Whether the user has a file or folder at `/.dfs`. */

@@ -33,6 +33,9 @@ export interface Outcome {
   isReported: boolean
 }
 
+/** A synced file whose mode is lowered afterwards. */
+export const RESTRICTED = '/folder-0/file-16'
+
 const contentOf = (seed: string, bytes: number): string =>
   createHash('shake256', { outputLength: bytes / 2 })
     .update(seed)
@@ -46,6 +49,7 @@ export class DamagedStore {
   readonly #peerDir: string | undefined
   readonly #synced: Files = new Map()
   #latest: Files = new Map()
+  #systemIno = 0
   /** The bytes of each file, by its path. */
   readonly #image = new Map<string, Buffer>()
   readonly #closers: (() => Promise<unknown>)[] = []
@@ -59,10 +63,10 @@ export class DamagedStore {
   /** With `hasCrashed`, the image is that of a killed process, with a WAL, a redo file and an intent ring. `xattrs` are paths. */
   static async create(
     root: string,
-    { hasPeer = false, hasCrashed = false, files = 120, xattrs = [] as string[] } = {},
+    { hasPeer = false, hasCrashed = false, hasSnapshot = false, files = 120, xattrs = [] as string[] } = {},
   ): Promise<DamagedStore> {
     const store = new DamagedStore(root, hasPeer)
-    await store.#fill(files, hasCrashed, xattrs).finally(() => store.close())
+    await store.#fill(files, { hasCrashed, hasSnapshot }, xattrs).finally(() => store.close())
     return store
   }
 
@@ -78,6 +82,19 @@ export class DamagedStore {
     try {
       const query = 'SELECT pageno FROM dbstat WHERE name = ? AND pagetype = ? ORDER BY path'
       return sql.prepare(query).pluck().all(table, type) as number[]
+    } finally {
+      sql.close()
+    }
+  }
+
+  /** The page that has the inode of `/.dfs`. */
+  pageOfSystemFolder(): number {
+    this.#reset()
+    const sql = connect(join(this.dir, 'index.db'))
+    try {
+      const query = `SELECT pageno FROM (SELECT pageno, sum(ncell) OVER (ORDER BY path) AS rows FROM dbstat
+        WHERE name = 'inode' AND pagetype = 'leaf') WHERE rows > (SELECT count(*) FROM inode WHERE ino < ?)`
+      return sql.prepare(query).pluck().get(this.#systemIno) as number
     } finally {
       sql.close()
     }
@@ -141,7 +158,7 @@ export class DamagedStore {
     for (const close of this.#closers.splice(0).reverse()) await close().catch(() => {})
   }
 
-  async #fill(count: number, hasCrashed: boolean, xattrs: string[]): Promise<void> {
+  async #fill(count: number, { hasCrashed, hasSnapshot }: Record<string, boolean>, xattrs: string[]): Promise<void> {
     const drive = await Drive.create(this.dir)
     this.#closers.push(() => drive.close())
     let files = this.#synced
@@ -163,6 +180,8 @@ export class DamagedStore {
     await drive.fs.symlink('file-0', '/folder-0/link')
     files.set('/folder-0/link', '-> file-0')
     await drive.sync()
+    if (hasSnapshot) await drive.createSnapshot('one')
+    this.#systemIno = drive.posix.systemFolder.ino
     if (this.#peerDir) await this.#join(drive, this.#peerDir)
 
     files = this.#latest = new Map(this.#synced)
@@ -170,6 +189,7 @@ export class DamagedStore {
     await write('/folder-1/file-13', 700, 'late edit')
     await drive.fs.rename('/folder-2/file-14', '/new/moved')
     await drive.fs.unlink('/folder-3/file-15')
+    await drive.fs.chmod(RESTRICTED, 0o600)
     files.set('/new/moved', files.get('/folder-2/file-14')!)
     for (const path of ['/folder-2/file-14', '/folder-3/file-15']) files.delete(path)
     await drive.sync()

@@ -6,8 +6,9 @@ import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
 import { connectForRepair } from '../../lib/service/network.js'
 import { connect, PAGE_BYTES } from '../../lib/store/index/connect.js'
-import { DamagedStore, overwrite } from '../helpers/damaged-store.js'
+import { DamagedStore, overwrite, RESTRICTED } from '../helpers/damaged-store.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
+import { Household } from '../helpers/household.js'
 import { IS_LONG } from '../helpers/long.js'
 import { longTest } from '../helpers/long-test.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
@@ -53,6 +54,8 @@ test('unsynced files survive the loss of their log entries', async (t) => {
   const log = store.pagesOf('log', 'overflow')
   const { misplaced, lost } = await store.zero(...log)
   t.alike([misplaced, lost], [['/folder-3/file-15'], []], 'only the deletion is undone')
+  const drive = await Drive.open(store.dir)
+  t.is((await drive.stat(RESTRICTED).finally(() => drive.close())).mode & 0o777, 0o600, 'a restriction stays')
   if (!IS_LONG) return
   const moved = await store.zero(...log, ...store.pagesOf('symlink'))
   t.ok(moved.misplaced.length > 1)
@@ -89,6 +92,34 @@ test('the changes of both devices are merged, including those made while the ind
     }).catch(() => {})
     t.alike(await contentsOf(drive), expected)
   }
+})
+
+test('files are given up only when no device can return that would then lose them', async (t) => {
+  const home = new Household(t)
+  const [desk, laptop] = [await home.add('desk'), await home.add('laptop')]
+  await write(desk.drive, '/file', randomBytes(100))
+  const id = await home.leave(laptop)
+  await home.setAside(desk, id, { isForced: true })
+  await desk.stop()
+  zero(desk.dir, 'extent')
+  await desk.start()
+  if ((await desk.drive.repairIndex()).state === 'reopening') await desk.stop().then(() => desk.start())
+  t.is(await codeOf(() => desk.drive.repairIndex({ force: true })), 'EBUSY')
+  await desk.drive.removeDevice(id, { isForced: true })
+  t.is((await desk.drive.repairIndex({ force: true })).state, 'reopening')
+})
+
+test('a drive with strong order opens after it has lost its ordering mode', async (t) => {
+  const dir = join(scratchDir(t), 'store')
+  let drive = await Drive.create(dir, { order: 'raft' })
+  await drive.fs.writeFile('/before', 'before').finally(() => drive.close())
+  zero(dir, 'meta')
+  drive = await Drive.open(dir)
+  t.teardown(() => drive.close(), { order: -1, force: true })
+  await drive.fs.writeFile('/after', 'after')
+  t.is(await drive.fs.readFile('/before', 'utf8'), 'before')
+  t.alike([(await drive.repairIndex()).state, (await drive.fsck()).problems], ['sound', []])
+  t.ok((await drive.status()).indexDamage?.losses.includes('settings'))
 })
 
 test('a storage device finds its chunks again, and a drive can be repaired from it', async (t) => {

@@ -74,6 +74,13 @@ test('a write that needs a damaged page survives', async (t) => {
   t.alike([await verdictsOf(reopened), (await reopened.fsck()).problems], [['warning'], []])
 })
 
+test('the root stays usable if the inode of the folder of snapshots is lost', async (t) => {
+  const store = await DamagedStore.create(scratchDir(t), { files: 60, hasSnapshot: true })
+  store.zeroing(store.pageOfSystemFolder())()
+  const drive = await open(t, store)
+  t.ok((await drive.fs.readdir('/')).includes('folder-0'))
+})
+
 test('a file whose ACL may be lost is closed to others', async (t) => {
   const store = await DamagedStore.create(scratchDir(t), { files: 60, xattrs: ['/folder-1/file-1'] })
   t.ok((await store.zero(...store.pagesOf('xattr'))).listed.includes('/folder-1/file-1'))
