@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { chunkId } from '../../lib/seal/chunk.js'
 import { DfsError } from '../../lib/errors.js'
 import { MAX_BATCH_BYTES } from '../../lib/limits.js'
+import { blake3Into } from '../../lib/util/blake3.js'
 import { BlockPool } from '../../lib/util/block-pool.js'
 import type { SegmentRecord } from '../../lib/store/segments/batch.js'
 import { StoreLock } from '../../lib/store/lock.js'
@@ -272,16 +273,25 @@ test('a truncated segment is dropped only if a back end has it', async (t) => {
   }
 })
 
-test('segments of another drive, of a newer format, or no segments are refused', async (t) => {
+test('segments of another drive or a newer format are refused, but damaged ones are not', async (t) => {
   const dir = scratchDir(t)
   const store = openStore(t, dir)
   await store.append([record(1000)])
   await store.close()
   t.is(await codeOf(() => SegmentStore.open(dir, { driveId: Buffer.alloc(32, 6) })), 'STORE_DAMAGED')
-  patch(store.pathOf(1), 8, Buffer.from([9]))
+  const header = segmentHeader(1, driveId)
+  header[8] = 9
+  patch(store.pathOf(1), 0, header)
+  const damaged = openStore(t, dir)
+  t.alike([...damaged.scan(1)].map(({ ok }) => ok), [true], 'the checksum does not confirm this version')
+  await damaged.close()
+  const hash = Buffer.alloc(32)
+  blake3Into(header.subarray(0, 56), hash)
+  patch(store.pathOf(1), 56, hash.subarray(0, 8))
   t.is(await codeOf(() => SegmentStore.open(dir, { driveId })), 'STORE_NEWER')
   writeFileSync(store.pathOf(1), randomBytes(2000))
-  t.is(await codeOf(() => SegmentStore.open(dir, { driveId })), 'STORE_DAMAGED')
+  const [place] = await openStore(t, dir).append([record(1000)])
+  t.is(place!.segment, 2)
 })
 
 test('a full disk leaves nothing half-written, and the store goes on when there is room', async (t) => {

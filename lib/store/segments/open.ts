@@ -23,7 +23,7 @@ export interface OpenedSegments {
   nextNumber: number
   /** No index row refers to these bytes, unless the disk has lost synced data. */
   cut: CutTail[]
-  /** Segments with a damaged header but intact records. They are read, but not appended to. */
+  /** Segments with a damaged header. They are read, but not appended to. */
   damaged: number[]
   /** A segment that was there at the last clean close has gone or shrunk. After a crash, compaction may have removed it. */
   mayHaveLostSome: boolean

@@ -36,8 +36,8 @@ export type HeaderVerdict = 'ok' | 'newer' | 'foreign' | 'damaged'
 
 export function judgeSegmentHeader(header: Buffer, number: number, driveId: Buffer): HeaderVerdict {
   if (!header.subarray(0, 8).equals(SEGMENT_MAGIC)) return 'damaged'
-  if (header.readUInt32LE(8) > SEGMENT_VERSION) return 'newer'
   if (!check64(header.subarray(0, 56)).equals(header.subarray(56, 64))) return 'damaged'
+  if (header.readUInt32LE(8) > SEGMENT_VERSION) return 'newer'
   return header.readUInt32LE(12) === number && header.subarray(16, 48).equals(driveId) ? 'ok' : 'foreign'
 }
 

@@ -24,8 +24,8 @@ const SEARCH_BYTES = 1024 * 1024
 
 /**
  * Size and state of a segment file, and whether its last page is empty (it was made of blocks that were kept back, and not used up when it was left): 'empty' if neither its header nor any record is there (a crash when it was
- * made), 'damaged' if records are intact but the header is not. STORE_NEWER, or STORE_DAMAGED for a
- * segment of another drive or place and for a file that is no segment.
+ * made), 'damaged' for any other bad header. STORE_NEWER, or STORE_DAMAGED for a
+ * segment of another drive or place.
  */
 export function checkHeader(path: string, number: number, driveId: Buffer): { size: number; state: 'ok' | 'empty' | 'damaged'; endsInZeros: boolean } {
   const header = Buffer.alloc(HEADER_BYTES)
@@ -46,8 +46,7 @@ export function checkHeader(path: string, number: number, driveId: Buffer): { si
     case 'foreign': throw fail('STORE_DAMAGED', `segment ${path} belongs to a different drive or has been renamed; move it out of the store`)
     case 'damaged':
       for (const record of scanSegment(path, number, true)) if (record.ok) return { size, state: 'damaged', endsInZeros }
-      if (header.every((b) => b === 0)) return { size, state: 'empty', endsInZeros }
-      throw fail('STORE_DAMAGED', `${path} is not a segment, or is completely damaged; move it out of the store`)
+      return { size, state: header.every((b) => b === 0) ? 'empty' : 'damaged', endsInZeros }
   }
 }
 
