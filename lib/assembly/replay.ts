@@ -6,28 +6,36 @@
  */
 import { isDiskError } from '../faults/causes.js'
 import { SMALL_FILE_BYTES, type OpenFile } from '../file/file.js'
-import { lostIntents, type LostChange, type LostFile, type LostIntents, type LostOp } from '../log/intents/lost.js'
+import {
+  lostIntents,
+  type LostChange,
+  type LostFile,
+  type LostIntents,
+  type LostOp,
+  type RingDamage,
+} from '../log/intents/lost.js'
 import { openRuns, readNote, type Note } from '../log/intents/note.js'
 import type { FileChange, RecordedOp } from '../log/intents/records.js'
 import type { RingFile } from '../log/intents/ring-file.js'
 import { COMMIT_STEP, Trial } from '../log/intents/trial.js'
 import type { FileChanges } from '../log/intents/unflushed-changes.js'
-import type { LostWrites } from '../log/journaled-writes.js'
-import type { Op, PlacedChunk } from '../log/ops.js'
+import { LostWrites } from '../log/journaled-writes.js'
+import type { Op } from '../log/ops.js'
 import type { IntentReplay } from '../log/recovery.js'
-import { sealedLength } from '../seal/chunk.js'
 import { EntrySealer } from '../seal/entry.js'
 import { NEVER_LINKED, ROOT_INO } from '../tree/inode.js'
 import { ChangedPaths } from '../vfs/changed-paths.js'
-import { noteSkipped } from '../vfs/skipped-changes.js'
+import { noteDamage, noteSkipped } from '../vfs/skipped-changes.js'
 import type { Content } from './content.js'
 import type { Disk } from './disk.js'
 import type { Metadata } from './metadata.js'
+import { hasChunks, salvage } from './salvage.js'
 
 /** Small files are flushed with the replay's commit, up to this many bytes, so that none appears without its content. */
 const INLINE_BYTES = 4 << 20
 /** If this many starts have replayed changes and ended before they were flushed, the flush may be what ends them. */
 const MAX_STARTS = 2
+const SALVAGE_STEP = 'salvage'
 
 type Parts = Disk & Metadata & Content
 type DueFile = [lost: LostFile, records: FileChanges]
@@ -38,6 +46,9 @@ export class Replay implements IntentReplay {
   readonly #note: Note | undefined
   readonly #trial: Trial
   #lost: LostIntents | undefined
+  #damage: RingDamage | undefined
+  /** The files that were created behind the damage. */
+  #salvaged: LostFile[] = []
   /** For each file in the records, the first record that no replayed op contains. */
   readonly #covered = new Map<number, number>()
   /** The files whose content ops cannot be applied, because an earlier one was skipped. */
@@ -70,11 +81,11 @@ export class Replay implements IntentReplay {
 
   // --- ops ------------------------------------------------------------------
 
-  ops(redo: LostWrites | undefined, lastRedo: number): number | undefined {
+  ops(redo: LostWrites | undefined, lastRedo: number, isRedoDamaged: boolean): number | undefined {
     const { keys, journal, replica } = this.#p
     const note = this.#note
     if (!note) return undefined
-    const lost = lostIntents(this.#file, note, openRuns(new EntrySealer(keys), note.runs), lastRedo)
+    const { lost, damage } = lostIntents(this.#file, note, openRuns(new EntrySealer(keys), note.runs), lastRedo)
     this.#lost = lost && (lost.ops[0]?.counter ?? 0) <= journal.nextOpCounter ? lost : undefined
     const givenUp = replica.heldOps.recover(journal.nextOpCounter)
     // The ops of a hold come back only when that ends.
@@ -88,7 +99,38 @@ export class Replay implements IntentReplay {
       const named = op.type === 'rename' ? [op.ino, op.exchange ? op.over : 0] : op.type === 'link' ? [op.ino] : []
       for (const ino of named) this.#named.set(ino, [...(this.#named.get(ino) ?? []), number])
     }
+    this.#damage = damage
+    if (damage) this.#salvage(damage, note, !isRedoDamaged && !replica.heldOps.inherited)
     return this.#lost?.redo
+  }
+
+  /** Keeps the files that were created behind the damage, if `mayKeep`, and names those that may lack a change. */
+  #salvage({ before, behind }: RingDamage, note: Note, mayKeep: boolean): void {
+    const { journal, tree } = this.#p
+    const isNew = ({ counter }: LostOp): boolean => counter >= journal.nextOpCounter
+    const cover = ({ cover }: LostOp): unknown => cover && this.#covered.set(cover.file, cover.before)
+    const ops = behind.ops.filter(isNew)
+    const isKept = mayKeep && !this.#trial.isSkipped(SALVAGE_STEP) && !this.#isCareful
+    noteDamage(this.#p)
+    this.#isComplete = false
+    for (const one of [...before.ops, ...behind.ops]) if (!isNew(one)) cover(one)
+    for (const { op } of [...before.ops.filter(isNew), ...(isKept ? [] : ops)]) this.#report(this.#paths.ofSkipped(op))
+    const records = ops.map(({ op, counter }) => ({ number: 0, firstOp: counter, ops: [op], covered: [], writes: [] }))
+    const keep = (): Set<number> => salvage(this.#p, { behind: records, incomplete: [] }, new LostWrites(undefined))
+    const whole = isKept ? this.#trial.run(SALVAGE_STEP, keep) : new Set<number>()
+    this.#salvaged = behind.files.filter(({ ino }) => whole.has(ino))
+    for (const one of ops) if (one.op.type === 'content' && whole.has(one.op.ino)) cover(one)
+
+    // The damaged records may have changed any file that was being written.
+    const doubtful = new Set(note.still.map(([, , ino]) => ino))
+    for (const { op } of before.ops) if (op.type === 'create') doubtful.add(op.ino)
+    for (const { ino, changes } of before.files) {
+      if (this.#lost && changes.at(-1)!.change.isClosed) doubtful.delete(ino)
+      else doubtful.add(ino)
+    }
+    for (const lost of behind.files)
+      if (!whole.has(lost.ino) && this.#lacking(lost, 0).some(isContent)) doubtful.add(lost.ino)
+    for (const ino of doubtful) if (tree.get(ino)?.isFile) this.#report(this.#paths.of(ino))
   }
 
   /** Returns whether the tree has the op now. */
@@ -138,7 +180,7 @@ export class Replay implements IntentReplay {
     const { journal, space } = this.#p
     const appended = new Map(redo?.appends.map(({ ino, pieces }) => [ino, sum(pieces.map(({ data }) => data))]))
     const due: DueFile[] = []
-    for (const lost of this.#lost?.files ?? []) {
+    for (const lost of [...(this.#lost?.files ?? []), ...this.#salvaged]) {
       const { file, ino } = lost
       const changes = this.#lacking(lost, appended.get(ino) ?? 0)
       const last = changes.findLast(isContent)
@@ -151,7 +193,8 @@ export class Replay implements IntentReplay {
     }
     for (const [, changes] of due) journal.intents.changes.inherit(changes)
     const freeBytes = (): number => space.freeBytes(this.#p.files.dirtyBytes)
-    journal.intents.start({ file: this.#file, before: this.#note, next: this.#lost?.next, freeBytes })
+    const next = (this.#damage?.behind ?? this.#lost)?.next
+    journal.intents.start({ file: this.#file, before: this.#note, next, freeBytes })
     if (this.#p.replica.heldOps.inherited) return this.#postpone(due)
     // Files with new names come first, while no flush in the background can take half of one.
     due.sort(([a], [b]) => Number(this.#named.has(b.ino)) - Number(this.#named.has(a.ino)))
@@ -212,7 +255,8 @@ export class Replay implements IntentReplay {
     if (isInline && !this.#isCareful) this.#flush(file, SMALL_FILE_BYTES)
     // If the store is a copy, only a resync can tell whether the original has passed these lines on. It knows them as recovered.
     const hasLines = changes.some(({ change }) => change.kind === 'append' && !change.data!.includes(0))
-    if (hasLines && !this.#isCareful && !this.#p.engine.isHeld) this.#flushAll(file)
+    // Another replay could not read across the damage.
+    if ((hasLines || this.#damage) && !this.#isCareful && !this.#p.engine.isHeld) this.#flushAll(file)
     files.release(file, true)
   }
 
@@ -291,7 +335,8 @@ export class Replay implements IntentReplay {
 
   commit(): void {
     const { journal, files } = this.#p
-    if (this.#isCareful || (!this.#lost?.ops.length && this.#replayed.length === 0)) journal.commit()
+    if (this.#isCareful || (!this.#lost?.ops.length && !this.#damage?.behind.ops.length && this.#replayed.length === 0))
+      journal.commit()
     else this.#trial.run(COMMIT_STEP, () => journal.commit())
     const isOnTrial = this.#isCareful || (this.#note?.starts ?? 0) >= MAX_STARTS
     for (const { ino } of isOnTrial ? this.#replayed : []) {
@@ -321,12 +366,6 @@ export class Replay implements IntentReplay {
     this.#isComplete = false
     for (const path of paths) noteSkipped(this.#p, path)
   }
-}
-
-/** A copy of a store in use may lack the end of a segment. */
-export function hasChunks({ store }: Disk, op: Op): boolean {
-  const chunks = op.type === 'content' ? (op.chunks as PlacedChunk[]) : []
-  return chunks.every(({ seg, off, len }) => seg === 0 || store.holds(seg, off, sealedLength(len)))
 }
 
 function stepOf(ino: number): string {

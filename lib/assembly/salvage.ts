@@ -1,12 +1,15 @@
 /**
- * Keeps what is safe of the redo file's records behind a damaged one: the files and folders that these records create.
+ * Keeps what is safe of the records behind a damaged one, in the redo file or the intent ring: the files and folders
+ * that these records create.
+ *
  * Any other file may lack a change from the damaged record, and later changes would give it a state that it never had.
  * It stays as it was before, and is reported. The new files are closed to other users, because the damaged record may
  * have made their folder private.
  */
 import type { LostWrites } from '../log/journaled-writes.js'
-import type { Op } from '../log/ops.js'
+import type { Op, PlacedChunk } from '../log/ops.js'
 import type { RedoDamage } from '../log/redo-tail.js'
+import { sealedLength } from '../seal/chunk.js'
 import { ROOT_INO } from '../tree/inode.js'
 import type { Outcome } from '../tree/tree.js'
 import { TreeWriter } from '../tree/writer/tree-writer.js'
@@ -14,14 +17,17 @@ import { ChangedPaths } from '../vfs/changed-paths.js'
 import { noteDamage, noteSkipped } from '../vfs/skipped-changes.js'
 import type { Disk } from './disk.js'
 import type { Metadata } from './metadata.js'
-import { hasChunks } from './replay.js'
 
 /** A wider gap is no damage: the index is much older than the redo file. */
 const MAX_LOST_OPS = 10_000
 const GROUP_AND_OTHERS = 0o077
 
-/** Applies the ops that are safe, and adds the writes that are safe to `writes`. */
-export function salvage(parts: Disk & Metadata, { behind, incomplete }: RedoDamage, writes: LostWrites): void {
+/** Applies the ops that are safe, and adds the writes that are safe to `writes`. Returns the inodes that it has kept whole. */
+export function salvage(
+  parts: Disk & Metadata,
+  { behind, incomplete }: Pick<RedoDamage, 'behind' | 'incomplete'>,
+  writes: LostWrites,
+): Set<number> {
   const { journal, replica, tree } = parts
   const paths = new ChangedPaths(tree)
   /** The inodes that have all their changes so far. */
@@ -65,4 +71,11 @@ export function salvage(parts: Disk & Metadata, { behind, incomplete }: RedoDama
     'recovery',
   )
   for (const inode of [...whole].map((ino) => tree.get(ino))) if (inode?.nlink) writer.close(inode, GROUP_AND_OTHERS)
+  return whole
+}
+
+/** A copy of a store in use may lack the end of a segment. */
+export function hasChunks({ store }: Disk, op: Op): boolean {
+  const chunks = op.type === 'content' ? (op.chunks as PlacedChunk[]) : []
+  return chunks.every(({ seg, off, len }) => seg === 0 || store.holds(seg, off, sealedLength(len)))
 }

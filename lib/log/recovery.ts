@@ -9,7 +9,7 @@ import type { RedoDamage, RedoTail } from './redo-tail.js'
 /** The steps that replay the intent ring. `redo` has the writes of the redo file, and `last` is its last record. */
 export interface IntentReplay {
   /** Returns the number of the last redo record whose changes the ring has, or undefined if the ring is not used. */
-  ops(redo: LostWrites | undefined, last: number): number | undefined
+  ops(redo: LostWrites | undefined, last: number, isRedoDamaged: boolean): number | undefined
   files(redo: LostWrites | undefined): void
   commit(): void
 }
@@ -55,7 +55,7 @@ export function recoverLost({ journal, db, tail, together }: RecoveryHost, recov
   }
   lost?.ops.forEach(redo)
   together(() => {
-    const reached = replay?.ops(lost?.writes, lost?.last ?? 0)
+    const reached = replay?.ops(lost?.writes, lost?.last ?? 0, lost?.damage !== undefined)
     if (!lost?.damage || (reached ?? 0) >= lost.damage.last) return
     // A ring that is used has the changes of all intact records.
     salvage(reached === undefined ? lost.damage : { ...lost.damage, behind: [], incomplete: [] }, lost.writes)

@@ -4,7 +4,8 @@ import { join } from 'node:path'
 import { isDfsError } from '../../lib/errors.js'
 import { decodeIntent, encodeChange, encodeOps } from '../../lib/log/intents/records.js'
 import { DiskRingFile } from '../../lib/log/intents/ring-file.js'
-import { recordsOf, Ring, RING_START, type Place } from '../../lib/log/intents/ring.js'
+import { RingScan } from '../../lib/log/intents/ring-scan.js'
+import { Ring, RING_START, type Place } from '../../lib/log/intents/ring.js'
 import { encodeOp, type ContentOp, type PlacedChunk } from '../../lib/log/ops.js'
 import { intentSealer, ringAddon, type RingAddon } from '../../lib/seal/intents.js'
 import { Writer } from '../../lib/util/codec.js'
@@ -43,9 +44,11 @@ for (const [way, addon] of Object.entries(WAYS)) {
       const headBytes = 1 + Math.floor(random() * Math.min(40, plain.length - 1))
       if (ring.append(plain.subarray(0, headBytes), plain.subarray(headBytes))) needed.push({ place, plain })
       else refused++
-      const found = [...recordsOf(file, runs, needed[0]?.place ?? ring.next)]
+      const found = [...new RingScan(file, runs).from(needed[0]?.place ?? ring.next)]
       if (found.length !== needed.length || found.some(({ plain }, n) => !plain.equals(needed[n].plain))) wrong++
       if (random() > 0.1) continue
+      const behind = new RingScan(file, runs, ring.next).behind(needed[0].place)
+      if (behind.some(({ plain }, n) => !plain.equals(needed.at(n - behind.length)!.plain))) wrong++
       needed.splice(0, Math.ceil(random() * needed.length))
       ring.release(needed[0]?.place)
     }
@@ -54,7 +57,7 @@ for (const [way, addon] of Object.entries(WAYS)) {
   })
 }
 
-test('a ring ends at a damaged record, and does not grow on a nearly full disk', (t) => {
+test('a bad bit before the known end is corrected, and a ring does not grow on a nearly full disk', (t) => {
   const file = new DiskRingFile(join(scratchDir(t), 'intents'))
   t.teardown(() => file.close())
   const ring = new Ring(file, FIRST, FIRST, () => 1 << 20)
@@ -64,8 +67,12 @@ test('a ring ends at a damaged record, and does not grow on a nearly full disk',
   for (let at = RING_START; at < ends[2]; at++) {
     const byte = file.read(at, 1)
     file.write(at, Buffer.of(byte[0] ^ 1))
-    const found = [...recordsOf(file, runs, FIRST)].length
+    const found = [...new RingScan(file, runs).from(FIRST)].length
     if (found !== ends.findIndex((end) => at < end)) t.fail(`${found} records with damage at ${at}`)
+    if (at % 5 === 0 || at < RING_START + 4) {
+      const corrected = [...new RingScan(file, runs, ring.next).from(FIRST)].map(({ plain }) => plain).join()
+      if (corrected !== 'one,two,three') t.fail(`${corrected} with damage at ${at}`)
+    }
     file.write(at, byte)
   }
   t.absent(ring.append(Buffer.alloc(file.size)))

@@ -7,6 +7,7 @@ import { rescueStore } from '../../lib/assembly/rescue.js'
 import { Drive } from '../../lib/drive.js'
 import { FlushEngine } from '../../lib/file/flush.js'
 import { readNote } from '../../lib/log/intents/note.js'
+import { RING_START } from '../../lib/log/intents/ring.js'
 import { OpBatch } from '../../lib/log/op-batch.js'
 import type { Op } from '../../lib/log/ops.js'
 import { Replica } from '../../lib/replica/replica.js'
@@ -295,6 +296,41 @@ test('a ring that is behind the redo file does not undo an fsync', async (t) => 
   t.is(await textOf(await dying.open(), '/file'), 'new')
   t.absent(dying.drive.journal.intents.isReplayComplete)
 })
+
+/** Writes /f0 to /f9, of which each fills 1,000 bytes of the ring, and opens the drive after a kill and the damage. */
+async function openDamaged(t: Assert, damage: (ring: Buffer) => unknown, isShared = false): Promise<DyingDrive> {
+  const dying = await DyingDrive.create(t, { isShared })
+  await dying.drive.fs.writeFile('/old', 'old')
+  await dying.drive.sync()
+  await dying.drive.journal.settle()
+  for (let i = 0; i < 10; i++) await dying.drive.fs.writeFile(`/f${i}`, String(i).repeat(1000))
+  await dying.drive.fs.appendFile('/old', ' and new')
+  await dying.kill()
+  const ring = dying.read('intents')
+  damage(ring)
+  writeFileSync(join(dying.store, 'intents'), ring)
+  await dying.open()
+  return dying
+}
+
+test('a bad bit in the ring loses nothing', async (t) => {
+  const { drive: d } = await openDamaged(t, (ring) => (ring[RING_START + 10] ^= 1))
+  t.alike([(await namesIn(d)).length, await textOf(d, '/old'), await warningOf(d)], [11, 'old and new', undefined])
+  t.ok(d.journal.intents.isReplayComplete)
+})
+
+for (const isShared of [false, true]) {
+  test(`worse damage in the ring is reported, and new files behind it are kept (${isShared ? 'shared' : 'alone'})`, async (t) => {
+    const dying = await openDamaged(t, (ring) => ring.fill(0, RING_START + 1800, RING_START + 4000), isShared)
+    const d = await dying.restart()
+    t.alike(await namesIn(d), ['f0', 'f1', 'f4', 'f5', 'f6', 'f7', 'f8', 'f9', 'old'])
+    for (const i of [0, 4, 9]) t.is(await textOf(d, `/f${i}`), String(i).repeat(1000))
+    t.alike([await textOf(d, '/f1'), await textOf(d, '/old')], ['', 'old'])
+    t.ok((await warningOf(d))?.includes('changes to /f1, /old after'), await warningOf(d))
+    t.ok((await d.status()).warnings?.some((text) => text.includes('damaged or incomplete')))
+    t.alike((await d.fsck({ data: true })).problems, [])
+  })
+}
 
 test('a stream that is larger than the ring survives, and the ring shrinks afterwards', async (t) => {
   setKnobs(t, { 'ring.MAX_BYTES': 8 << 20 })

@@ -16,6 +16,7 @@ import { Signal } from '../../util/signal.js'
 import type { EntrySealer } from '../log.js'
 import type { OpBatch } from '../op-batch.js'
 import { isFactual, type ContentOp, type Op } from '../ops.js'
+import { EndMark } from './end-mark.js'
 import { sealRun, writeNote, type Note, type NotedRun } from './note.js'
 import { encodeChange, encodeOps, type FileChange, type OpsRecord } from './records.js'
 import type { RingFile } from './ring-file.js'
@@ -70,6 +71,7 @@ export class Intents {
   #file: RingFile | undefined
   /** Undefined if the device does without a ring, and so without the invariant. */
   #ring: Ring | undefined
+  #endMark: EndMark | undefined
   #runs: NotedRun[] = []
   #commit = 0
   #starts = 0
@@ -223,6 +225,7 @@ export class Intents {
   #append(data?: Uint8Array): boolean {
     const ring = this.#ring!
     const isWritten = ring.append(this.#writer.since(0), data)
+    if (isWritten) this.#endMark!.write(ring.next, this.#commit)
     if (ring.shareFrom() > FILLING_SHARE) this.filling.emit()
     return isWritten
   }
@@ -291,6 +294,7 @@ export class Intents {
   #beginRun(ring: Ring): void {
     const key = randomBytes(INTENT_KEY_BYTES)
     const sealer = (ring.sealer = intentSealer(key, this.#file!.addon))
+    this.#endMark = new EndMark(this.#file!, key)
     const first = ring.next.number
     const run = sealRun(this.#p.sealer, { first, cipher: sealer.cipher, key })
     this.#runs = [...this.#runs.filter((earlier) => earlier.first < first), run]

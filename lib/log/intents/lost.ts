@@ -5,10 +5,12 @@
  * the index. It is then used only as far as it continues the index without a gap, and only if that reaches at least as
  * far as the redo file. Otherwise an old write could replace a newer one that an fsync has confirmed.
  */
+import { acknowledgedEnd } from './end-mark.js'
 import type { Note } from './note.js'
 import { decodeIntent, type FileChange, type Intent, type RecordedOp } from './records.js'
 import type { RingFile } from './ring-file.js'
-import { recordsOf, type Place, type Run } from './ring.js'
+import { RingScan, type FoundRecord } from './ring-scan.js'
+import type { Place, Run } from './ring.js'
 
 export interface LostOp extends RecordedOp {
   counter: number
@@ -39,13 +41,37 @@ export interface LostIntents {
   redo: number
 }
 
-/** `redo` is the number of the last record in the redo file. Returns undefined if the ring must not be used. */
-export function lostIntents(file: RingFile, note: Note, runs: readonly Run[], redo: number): LostIntents | undefined {
+/** An acknowledged record is damaged or missing. */
+export interface RingDamage {
+  /** The records before it, even if they must not be used. */
+  before: LostIntents
+  /** The intact records after it. Its `next` is the acknowledged end. */
+  behind: LostIntents
+}
+
+/** `redo` is the number of the last record in the redo file. `lost` is undefined if the ring must not be used. */
+export function lostIntents(
+  file: RingFile,
+  note: Note,
+  runs: readonly Run[],
+  redo: number,
+): { lost: LostIntents | undefined; damage: RingDamage | undefined } {
+  const end = acknowledgedEnd(file, note, runs)
+  const scan = new RingScan(file, runs, end)
+  const before = collect(scan.from(note.tail), note)
+  const isDamaged = end !== undefined && before.next.number < end.number
+  return {
+    lost: before.next.number > note.last && before.redo >= redo ? before : undefined,
+    damage: isDamaged ? { before, behind: { ...collect(scan.behind(before.next), note), next: end } } : undefined,
+  }
+}
+
+function collect(records: Iterable<FoundRecord>, note: Note): LostIntents {
   const still = new Map(note.still.map(([id, from, ino]) => [id, { from, ino }]))
   const files = new Map<number, LostFile>()
   const ops: LostOp[] = []
   let [next, redoReached] = [note.tail, note.redo]
-  for (const record of recordsOf(file, runs, note.tail)) {
+  for (const record of records) {
     const { place } = record
     const intent = decoded(record.plain)
     const isLater = place.number > note.last
@@ -61,9 +87,7 @@ export function lostIntents(file: RingFile, note: Note, runs: readonly Run[], re
       redoReached = Math.max(redoReached, intent.redo)
     }
   }
-  return next.number > note.last && redoReached >= redo
-    ? { ops, files: [...files.values()], next, redo: redoReached }
-    : undefined
+  return { ops, files: [...files.values()], next, redo: redoReached }
 }
 
 function decoded(plain: Buffer): Intent | undefined {

@@ -3,11 +3,11 @@
  * it, or starts again at the beginning. The file grows while records are needed, and shrinks at rest.
  */
 import { knob } from '../../knobs.js'
-import { LENGTH_BYTES, openIntent, RECORD_OVERHEAD_BYTES } from '../../seal/intents.js'
+import { RECORD_OVERHEAD_BYTES } from '../../seal/intents.js'
 import type { IntentCipher, IntentSealer } from '../../seal/intents.js'
 import { MAX_RING_BYTES, type RingFile } from './ring-file.js'
 
-/** The bytes before the first record belong to trial.ts. */
+/** The bytes before the first record belong to trial.ts and end-mark.ts. */
 export const RING_START = 4096
 /** The size at rest. It keeps deleting fast on a full disk. */
 const MIN_BYTES = knob('ring.MIN_BYTES', 256 << 10, 2 * RING_START)
@@ -136,33 +136,4 @@ export class Ring {
     this.#limit = MAX_BYTES.value
     if (this.#file.size !== MIN_BYTES.value) this.#file.resize(MIN_BYTES.value)
   }
-}
-
-export interface FoundRecord {
-  readonly place: Place
-  readonly plain: Buffer
-  /** The place of the next record. */
-  readonly next: Place
-}
-
-/** The records from `tail` on, up to the first one that is missing or damaged. */
-export function* recordsOf(file: RingFile, runs: readonly Run[], tail: Place): Generator<FoundRecord> {
-  for (let place = tail; ;) {
-    const { number } = place
-    const run = runs.findLast(({ first }) => first <= number)
-    const found = run && (recordAt(file, run, place) ?? recordAt(file, run, { number, at: RING_START }))
-    if (!found) return
-    yield found
-    place = found.next
-  }
-}
-
-function recordAt(file: RingFile, { cipher, key }: Run, place: Place): FoundRecord | undefined {
-  const { number, at } = place
-  const header = file.read(at, LENGTH_BYTES)
-  const plainBytes = header.length === LENGTH_BYTES ? header.readUInt32LE() : 0
-  const end = at + plainBytes + RECORD_OVERHEAD_BYTES
-  if (plainBytes === 0 || plainBytes > MAX_RECORD_BYTES || end > file.size) return undefined
-  const plain = openIntent(cipher, key, number, file.read(at + LENGTH_BYTES, end - at - LENGTH_BYTES))
-  return plain && { place, plain, next: { number: number + 1, at: end } }
 }

@@ -4,8 +4,8 @@
  * death proves nothing, because a process can be killed at any moment.
  */
 import { isDiskError } from '../../faults/causes.js'
+import { END_MARK_AT } from './end-mark.js'
 import type { RingFile } from './ring-file.js'
-import { RING_START } from './ring.js'
 
 const MAX_DEATHS = 2
 /** So many steps fit into the note. If more fail, all are skipped. */
@@ -28,7 +28,7 @@ export class ReplayFailure extends Error {}
 export class Trial {
   readonly #file: RingFile
   readonly #state: State
-  #noteBytes = RING_START
+  #noteBytes = END_MARK_AT
 
   constructor(file: RingFile, of: string) {
     this.#file = file
@@ -76,7 +76,7 @@ export class Trial {
 
 function stateIn(file: RingFile, of: string): State {
   try {
-    const state = JSON.parse(file.read(0, RING_START).toString('latin1').split('\0')[0]) as State
+    const state = JSON.parse(file.read(0, END_MARK_AT).toString('latin1').split('\0')[0]) as State
     const isSound = typeof state.step === 'string' && typeof state.failed.times === 'number'
     if (state.of === of && isSound && Array.isArray(state.skipped)) return state
   } catch {
