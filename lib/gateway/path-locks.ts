@@ -1,8 +1,8 @@
 /**
  * Makes the check of a condition and the write that depends on it atomic, for HTTP, WebDAV and S3 alike.
  *
- * Writers of one path take turns on a device. On a drive that a quorum orders, a conditional writer also takes a lock
- * that holds on all devices. A device that gets this lock has applied everything that its previous holder wrote.
+ * Writers of one path take turns on a device. A conditional writer also takes a lock that holds on all connected
+ * devices, or with a quorum on all. A device that gets this lock has applied everything that its previous holder wrote.
  */
 import { createHash, randomBytes } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
@@ -15,9 +15,13 @@ import { ROOT_INO } from '../tree/inode.js'
 /** For each path that is being written, the writers that wait for it. */
 const waitingByDrive = new WeakMap<DriveApi, Map<string, (() => void)[]>>()
 
-/** Null unless a quorum orders the drive. */
-export function quorumLocksOf(drive: DriveApi): FileLocks | null {
-  return (drive as DriveApi & { order?: OrderServices }).order?.strictLocks ?? null
+type Hold = <T>(path: Buffer, write: () => Promise<T>) => Promise<T>
+
+/** Undefined if no other device takes part. */
+export function sharedLockOf(drive: DriveApi): Hold | undefined {
+  const { strictLocks, heldNames } = (drive as DriveApi & { order?: OrderServices }).order ?? {}
+  if (strictLocks) return (path, write) => holdOnAllDevices(strictLocks, path, write)
+  return heldNames && ((path, write) => heldNames.hold(path, write))
 }
 
 /** Whether an HTTP or WebDAV request depends on the state of a file. Brackets enclose an ETag in the If header. */
@@ -31,7 +35,7 @@ export function hasConditions(headers: IncomingHttpHeaders): boolean {
 
 /**
  * Runs `write` under the locks of the paths. Pass the whole drive, not one that is confined to a folder. Throws
- * ENOLCK if the write is conditional and the quorum does not answer.
+ * ENOLCK if the write is conditional and the other devices cannot grant the lock.
  */
 export function holdPaths<T>(
   drive: DriveApi,
@@ -43,8 +47,7 @@ export function holdPaths<T>(
   const [path, ...rest] = [...paths].sort((a, b) => a.compare(b))
   const others = rest.filter((other) => !other.equals(path))
   const next = others.length > 0 ? () => holdPaths(drive, others, isConditional, write) : write
-  const locks = isConditional ? quorumLocksOf(drive) : null
-  return holdOnDevice(drive, path, locks ? () => holdOnAllDevices(locks, path, next) : next)
+  return holdOnDevice(drive, path, () => (isConditional && sharedLockOf(drive)?.(path, next)) || next())
 }
 
 async function holdOnDevice<T>(drive: DriveApi, path: Buffer, write: () => Promise<T>): Promise<T> {

@@ -37,6 +37,10 @@ export class CausalServices extends OrderServices {
     return this.deviceLocks.exclusively(folder, change)
   }
 
+  override get heldNames(): DeviceLocks['names'] {
+    return this.deviceLocks.names
+  }
+
   override locksForMount(): MountLocks {
     return this.deviceLocks.forMount()
   }

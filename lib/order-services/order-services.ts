@@ -20,6 +20,7 @@ import type { Lifetime } from '../util/lifetime.js'
 import type { Interim, InterimHost } from '../vfs/interim.js'
 import type { DeviceLocks, DeviceLocksHost } from '../vfs/locks/device-locks.js'
 import type { Delegations } from '../vfs/locks/delegations.js'
+import type { HeldNames } from '../vfs/locks/held-names.js'
 import type { MountLocks } from '../vfs/locks/mount-locks.js'
 import type { Posix } from '../vfs/posix.js'
 import type { ReplicatedSync } from '../vfs/replicated-sync.js'
@@ -103,6 +104,11 @@ export class OrderServices {
   /** The locks of one mount. Undefined if the kernel keeps them. */
   locksForMount(): MountLocks | undefined {
     return this.strictLocks
+  }
+
+  /** See DeviceLocks.names. */
+  get heldNames(): HeldNames | undefined {
+    return undefined
   }
 
   /** See DeviceLocks.exclusively. A quorum orders all changes anyway. */

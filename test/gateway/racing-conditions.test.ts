@@ -1,15 +1,22 @@
-/** When conditional requests race on the HTTP and WebDAV servers of a quorum drive, exactly one wins. */
-import test from 'brittle'
+/** When conditional requests race on the HTTP and WebDAV servers of two devices, exactly one wins. */
+import test, { type Assert } from 'brittle'
+import type { Drive } from '../../lib/drive.js'
 import { AccessFile } from '../../lib/gateway/access-file.js'
 import { serveHttp } from '../../lib/gateway/server.js'
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
+import { Group } from '../helpers/group.js'
 import { ownAsker, type Answer, type Question } from '../helpers/http.js'
 import { orderedDrives, TestQuorum } from '../helpers/quorum.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
-test('If-Match, If-None-Match and Overwrite hold between devices and protocols', async (t) => {
-  const drives = await orderedDrives(t, 2, new TestQuorum({ delayMs: 20 }))
+test('If-Match, If-None-Match and Overwrite hold between devices and protocols, with a quorum', async (t) =>
+  race(t, await orderedDrives(t, 2, new TestQuorum({ delayMs: 20 }))))
+
+test('they also hold between connected devices with the default order', async (t) =>
+  race(t, (await Group.of(t, ['anna', 'bert'])).drives))
+
+async function race(t: Assert, drives: Drive[]): Promise<void> {
   const nodes = await Promise.all(
     drives.map(async (drive, i) => {
       const store = scratchDir(t)
@@ -51,4 +58,4 @@ test('If-Match, If-None-Match and Overwrite hold between devices and protocols',
         send(method, `/${name}`, { headers: { destination: `${base}/${method}`, overwrite: 'F' } }),
       ),
     )
-})
+}

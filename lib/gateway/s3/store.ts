@@ -5,7 +5,7 @@ import type { PathApi } from '../../vfs/path-api.js'
 import { bodyParts } from '../body.js'
 import type { Confirmation } from '../confirmation.js'
 import { withNewFile, type NewFile, type NewFileOptions, type Placed } from '../new-file.js'
-import { holdPaths, quorumLocksOf } from '../path-locks.js'
+import { holdPaths, sharedLockOf } from '../path-locks.js'
 import { bodyOf } from './body.js'
 import { driveFor, type Call } from './call.js'
 import { checkConditions, isConditional, preconditionFailed } from './conditions.js'
@@ -126,8 +126,8 @@ async function stamp(drive: PathApi & DriveApi, ino: number, note: Note): Promis
   }
 }
 
-/** Saves the client from sending a body in vain. Skipped with a quorum, because this device may lag behind. */
+/** Saves the client from sending a body in vain. Skipped if this device may lag behind others. */
 export function checkConditionsEarly({ gateway, headers }: Pick<Call, 'gateway' | 'headers'>, path: Buffer): void {
   const drive = treeOf(gateway)
-  if (isConditional(headers) && !quorumLocksOf(drive)) checkConditions(headers, objectAt(drive, path, false))
+  if (isConditional(headers) && !sharedLockOf(drive)) checkConditions(headers, objectAt(drive, path, false))
 }

@@ -22,6 +22,7 @@ import { delay } from '../../util/wait.js'
 import type { Claim } from './claims.js'
 import { Delegations } from './delegations.js'
 import { includes, isSame, type FileKey } from './file-key.js'
+import { HeldNames } from './held-names.js'
 import type { FoundLock, LockMode, LockRequest, LockResult, MountLocks } from './mount-locks.js'
 import type { Tasks } from '../../faults/tasks.js'
 
@@ -66,6 +67,7 @@ export class DeviceLocks {
   readonly freed = new Signal<[node: number]>()
   readonly #host: DeviceLocksHost
   readonly #views: FileViews
+  readonly #names: HeldNames
   readonly #table = new LockTable(undefined, MAX_LOCKS)
   readonly #locked = new Map<number, FileView>()
   /** The locked files that had already lost their name in a merge when they were locked. */
@@ -99,6 +101,7 @@ export class DeviceLocks {
       // If the changes cannot arrive, programs work on this device's version, as they do while it is offline.
       hasApplied: (logs) => host.tasks.isSuspended('receiving') || this.#hasApplied(logs),
     })
+    this.#names = new HeldNames(this.delegations, host.timers)
     this.#table.granted.on((_session, ask) => this.#asks.get(ask)?.(''))
   }
 
@@ -172,6 +175,11 @@ export class DeviceLocks {
       return await change()
     }
     return isFree() ? change() : acquired()
+  }
+
+  /** Undefined while locks apply only to this device. */
+  get names(): HeldNames | undefined {
+    return this.#isDelegating ? this.#names : undefined
   }
 
   /** Whether a program on another device may be using a database without this device knowing of its locks. */
@@ -459,7 +467,7 @@ export class DeviceLocks {
   }
 
   #use(file: FileKey): LockMode | undefined {
-    if (this.#hasReserved(file)) return 'write'
+    if (this.#hasReserved(file) || this.#names.has(file)) return 'write'
     const modes = this.#lockedAs(file).map(({ node }) => this.#table.strongest(node))
     return modes.includes('write') ? 'write' : modes[0]
   }
