@@ -1,6 +1,7 @@
 /** Recovers what the index has lost in a crash, from the redo file and the intent ring. */
 import { fail } from '../errors.js'
 import { opOfAppends, opOfWrite } from '../file/lost-writes.js'
+import { noteDamage } from '../vfs/skipped-changes.js'
 import type { Content } from './content.js'
 import type { Disk } from './disk.js'
 import type { Metadata } from './metadata.js'
@@ -29,6 +30,7 @@ export function recover(
       if (outcome) throw fail('STORE_DAMAGED', `the redo file ${redoPath} does not match the index (${outcome})`)
     },
     replay,
+    reportLoss: () => noteDamage(parts),
     salvage: (damage, writes) => salvage(parts, damage, writes),
   })
   return replay

@@ -24,6 +24,8 @@ export interface Recovery {
   /** Submits an op for appends, on a drive with other devices. */
   appended: (write: JournaledWrite) => void
   replay: IntentReplay | undefined
+  /** Reports that changes may be lost whose paths are not known. */
+  reportLoss: () => void
   /** Reports the damage, and keeps what is safe of the records behind it. */
   salvage: (damage: RedoDamage, writes: LostWrites) => void
 }
@@ -44,6 +46,7 @@ export interface RecoveryHost {
 export function recoverLost({ journal, db, tail, together }: RecoveryHost, recovery: Recovery): void {
   const { path, apply, written, appended, replay, salvage } = recovery
   const from = journal.nextOpCounter
+  const hasLostFile = path !== undefined && tail.hasLostFile(path, from)
   const lost = path === undefined ? undefined : tail.lost(path, from)
   const redo = (op: Op): void => {
     const outcome = journal.redo(op, apply)
@@ -56,6 +59,7 @@ export function recoverLost({ journal, db, tail, together }: RecoveryHost, recov
   lost?.ops.forEach(redo)
   together(() => {
     const reached = replay?.ops(lost?.writes, lost?.last ?? 0, lost?.damage !== undefined)
+    if (hasLostFile) recovery.reportLoss()
     if (!lost?.damage || (reached ?? 0) >= lost.damage.last) return
     // A ring that is used has the changes of all intact records.
     salvage(reached === undefined ? lost.damage : { ...lost.damage, behind: [], incomplete: [] }, lost.writes)

@@ -4,11 +4,12 @@
  * Each record is durable before the next one is written, and has the next number. So a missing number below that of an
  * intact record is damage. A bad record with a higher number was either torn or damaged later, and counts as damage too.
  */
-import { existsSync, readFileSync } from 'node:fs'
+import { closeSync, existsSync, readFileSync, readSync } from 'node:fs'
 import { fail } from '../errors.js'
-import { REDO_HALF_BYTES } from '../limits.js'
+import { MAX_REDO_RECORD_BYTES, REDO_HALF_BYTES } from '../limits.js'
 import { flipUntil, MAX_CORRECTED_BYTES } from '../util/flip-until.js'
-import { BLOCK, HEADER_BYTES, headerOf, readRecord, type RedoOwner, type RedoRecord } from './redo.js'
+import { openSync } from '../util/store-fs.js'
+import { BLOCK, HEADER_BYTES, headerOf, readRecord, sessionOf, type RedoOwner, type RedoRecord } from './redo.js'
 
 /** Records that were sealed for an earlier incarnation fail too, and there may be hundreds. They have low numbers. */
 const MAX_CORRECTIONS = 2
@@ -54,6 +55,22 @@ export function scanRedo(path: string, session: Buffer, owner: RedoOwner, commit
     lastDamaged: Math.max(0, ...damaged),
     lastDamagedBefore: Math.max(0, ...damaged.filter((number) => number <= committed)),
   }
+}
+
+/**
+ * Whether the file begins with a record of another session than `session` that is later than op `nextOp` of the index.
+ * A session writes records only once the index names it durably, so the index has lost commits.
+ */
+export function isAheadOfIndex(path: string, session: Buffer | undefined, owner: RedoOwner, nextOp: number): boolean {
+  const bytes = Buffer.alloc(MAX_REDO_RECORD_BYTES)
+  const fd = openSync(path, 'r')
+  try {
+    readSync(fd, bytes, 0, bytes.length, 0)
+  } finally {
+    closeSync(fd)
+  }
+  const record = session?.equals(sessionOf(bytes)) ? undefined : readRecord(bytes, sessionOf(bytes), owner)
+  return record !== undefined && record.firstOp + record.ops.length > nextOp
 }
 
 function halfOf(at: number): number {

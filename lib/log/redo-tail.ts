@@ -7,12 +7,13 @@
  * crash only the redo file has them.
  */
 import { randomBytes } from 'node:crypto'
+import { statSync } from 'node:fs'
 import { MAX_REDO_RECORD_BYTES } from '../limits.js'
 import type { Database } from '../store/index/database.js'
 import type { Writer } from '../util/codec.js'
 import { JournaledWrites, LostWrites, type Covered, type JournaledWrite } from './journaled-writes.js'
 import type { ContentOp, Op, PlacedChunk } from './ops.js'
-import { scanRedo } from './redo-scan.js'
+import { isAheadOfIndex, scanRedo } from './redo-scan.js'
 import { RedoFile, SESSION_BYTES, type Batch, type RedoOwner, type RedoRecord } from './redo.js'
 
 /** `nextOp` is the counter of the op after the batch. */
@@ -172,6 +173,14 @@ export class RedoTail {
     this.begin()
   }
 
+  /** Whether a crash was followed by the loss of the file at `path`, or of the commits that its records build on. */
+  hasLostFile(path: string, nextOp: number): boolean {
+    const session = this.#db.getMeta('redo_session')
+    if (isMissing(path)) return session !== undefined && this.#db.hasCrashed
+    // A hold takes ops back from the index.
+    return !this.#db.getMeta('held_ops') && isAheadOfIndex(path, session, this.#owner(), nextOp)
+  }
+
   /**
    * Returns the changes that the file at `path` has and the index lacks, or undefined if there was no redo file. After
    * this call, `open` can create a file at `path`.
@@ -181,6 +190,8 @@ export class RedoTail {
     const session = this.#db.getMeta('redo_session')
     if (!session) return undefined
     const writes = new LostWrites(this.#db.getMeta('redo_writes'))
+    // A stopped store can do without the file, so a later crash must not find it missing.
+    if (isMissing(path)) this.#db.sql.exec("DELETE FROM meta WHERE key = 'redo_session'")
     const ops: Op[] = []
     const { records, lastDamaged, lastDamagedBefore } = scanRedo(path, session, this.#owner(), writes.last)
     let { last } = writes
@@ -235,4 +246,8 @@ export class RedoTail {
   close(): void {
     this.#file?.close()
   }
+}
+
+function isMissing(path: string): boolean {
+  return !statSync(path, { throwIfNoEntry: false })?.size
 }

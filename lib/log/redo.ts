@@ -223,6 +223,9 @@ export class RedoFile {
 /** `number`: 0 in version 1, which has only ops. */
 export interface RedoRecord { number: number; firstOp: number; ops: Op[]; covered: Covered[]; writes: JournaledWrite[] }
 
+/** The session that a header names, before it is authenticated. */
+export function sessionOf(bytes: Buffer): Buffer { return bytes.subarray(8, 8 + SESSION_BYTES) }
+
 /** What a header says before it is authenticated. Half of the session id identifies it, in case the other half is damaged. */
 export function headerOf(bytes: Buffer, session: Buffer): { isOfSession: boolean; isNewer: boolean; number: number; length: number } {
   const half = SESSION_BYTES / 2

@@ -188,6 +188,13 @@ test('after a crash, a flipped bit in the WAL is corrected, and other damage is 
   )
 })
 
+test('a WAL that is missing beside its WAL-index is reported', (t) => {
+  const db = filled(t)
+  const path = join(scratchDir(t), 'index.db')
+  for (const suffix of ['', '-shm']) copyFileSync(db.path + suffix, path + suffix)
+  t.alike([using(path, countRows), damageOf(path).hasLostCommits], [0, true])
+})
+
 test('a checkpoint passes a damaged frame on, and only its rows fail', (t) => {
   const db = filled(t)
   const wal = readFileSync(`${db.path}-wal`)

@@ -1,6 +1,6 @@
 /** Damage in the redo file is corrected, or costs only what depends on it, and is reported. */
 import test, { type Assert } from 'brittle'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Drive } from '../../lib/drive.js'
 import { append, contentOf, drive, make } from '../helpers/cut-store.js'
@@ -94,4 +94,22 @@ test('a save behind a lost record does not replace an older file, and stays unde
   const again = await openDamaged((redo) => redo.fill(0, 2 * BLOCK, 3 * BLOCK))
   t.is(await filesOf(again), 'draft=saved log=01 m1=one m3=three')
   t.ok((await warningsOf(again))[1].includes('/m1, /draft'))
+})
+
+test('a redo file or WAL that is missing after a crash is reported, but not after a stop', async (t) => {
+  const { open, keep, cut, store } = await drive(t)
+  await (await open()).close()
+  const d = await open()
+  for (const name of ['a', 'b', 'c']) await append(d, make(d, name), Buffer.from(name))
+  keep()
+  for (const name of ['redo', 'index.db-wal']) {
+    const copy = await cut(name)
+    rmSync(join(copy, name))
+    t.is((await warningsOf(await open(copy))).length, 1, name)
+  }
+  await d.close()
+  rmSync(join(store, 'redo'))
+  await open()
+  keep()
+  t.alike(await warningsOf(await open(await cut('later'))), [])
 })

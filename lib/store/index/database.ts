@@ -19,7 +19,7 @@ import { fsyncPath } from '../../util/fsync-path.js'
 import { Sqlite, type SqliteStatement } from '../../util/sqlite.js'
 import { watchAutocommit } from './autocommit.js'
 import { overwriteInPlace } from './in-place.js'
-import { hasLostCommit } from './wal-end.js'
+import { hasLostCommit, hasLostWal } from './wal-end.js'
 import { addNotes, DAMAGE_ADVICE } from './damage-notes.js'
 import { refuseUnverifiable } from './page-checks.js'
 import { connect, createDatabase, countFrames, FRAME_BYTES, mapsWalIndex, PAGE_BYTES } from './connect.js'
@@ -177,6 +177,8 @@ const NAMES_BY_INODE = 'CREATE INDEX IF NOT EXISTS dentry_ino ON dentry(ino)'
 export class Database {
   readonly sql: Db
   readonly path: string
+  /** The index had a WAL when it was opened, so it had not been closed. */
+  hasCrashed = false
   #walFd = -1
   #getMeta: Statement | undefined
   #setMeta: Statement | undefined
@@ -242,6 +244,7 @@ export class Database {
       overwriteInPlace(dirname(path))
       refuseUnverifiable(path)
       const hasCrashed = existsSync(path + '-wal')
+      if (!hasCrashed && hasLostWal(path)) addNotes(path, 'lost')
       sql = connect(path, { fileMustExist: true })
       pragmas(sql)
       const row = sql.prepare('SELECT value FROM meta WHERE key = ?').get('index_version') as { value: number } | undefined
@@ -252,6 +255,7 @@ export class Database {
       }
       if (version < OLDEST_INDEX_VERSION) throw fail('STORE_DAMAGED', `the index has format ${row.value}, which no release of dfs has written; keep this store, and get the files from another device or a backup`)
       db = new Database(sql, path)
+      db.hasCrashed = hasCrashed
       db.#openWal()
       if (hasCrashed && hasLostCommit(sql, db.#walFd)) addNotes(path, 'lost')
       if (version < INDEX_VERSION) db.#upgrade(version, row.value - version)

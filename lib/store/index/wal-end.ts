@@ -1,9 +1,21 @@
 /** SQLite takes the first bad frame of a WAL for its end, and says nothing of the commits behind it. */
-import { fstatSync, readSync } from 'node:fs'
+import { existsSync, fstatSync, readFileSync, readSync } from 'node:fs'
 import type { Sqlite } from '../../util/sqlite.js'
 import { FRAME_BYTES, FRAME_HEADER_BYTES, FRAME_SALTS_AT, SALTS_AT, WAL_HEADER_BYTES } from './connect.js'
 
 const COMMIT_AT = 4
+/** mxFrame and nBackfill of the WAL-index (walformat.html, 2.1). */
+const FRAMES_AT = 16
+const CHECKPOINTED_AT = 96
+
+/**
+ * Whether the WAL of the index at `path` is gone, although it had commits that the index lacks. SQLite itself deletes
+ * the WAL-index first. Call it only if there is no WAL: closing the WAL-index would drop the locks of a connection.
+ */
+export function hasLostWal(path: string): boolean {
+  const shm = existsSync(`${path}-shm`) ? readFileSync(`${path}-shm`) : Buffer.alloc(0)
+  return shm.length >= CHECKPOINTED_AT + 4 && shm.readUInt32LE(FRAMES_AT) > shm.readUInt32LE(CHECKPOINTED_AT)
+}
 
 /** Whether the WAL `fd` has a commit that SQLite has not recovered. Call it after a crash, before the first write. */
 export function hasLostCommit(sql: Sqlite, fd: number): boolean {
