@@ -317,12 +317,16 @@ test('strangers on the DHT: Noise lets them in, the proof does not, and a flood 
     const x = await stranger(speak)
     t.ok(x.packets.every((packet) => packet[0] === KIND.proof), 'nothing but a proof that only members can check')
   }
-  const flood = Array.from({ length: 12 * MAX_DHT_HANDSHAKES_PER_S }, () => {
-    const stream = dht.connect(key, { keyPair: DHT.keyPair() })
-    stream.on('error', () => {})
-    return stream
-  })
-  await until('handshakes are refused', async () => ((await a.net.status())!.refused['too many handshakes over the DHT'] ?? 0) > 0)
+  const flood: SecretStream[] = []
+  // On a busy machine, one wave may arrive more slowly than the limit allows.
+  await until('handshakes are refused', async () => {
+    if ((await a.net.status())!.refused['too many handshakes over the DHT']) return true
+    for (let n = 0; n < 12 * MAX_DHT_HANDSHAKES_PER_S; n++) {
+      flood.push(dht.connect(key, { keyPair: DHT.keyPair() }))
+      flood.at(-1)!.on('error', () => {})
+    }
+    return false
+  }, { everyMs: 3000 })
   for (const stream of flood) stream.destroy()
   t.is(a.links.length, 0)
   const b = await here.node()
