@@ -87,6 +87,8 @@ export class Replay implements IntentReplay {
     if (!note) return undefined
     const { lost, damage } = lostIntents(this.#file, note, openRuns(new EntrySealer(keys), note.runs), lastRedo)
     this.#lost = lost && (lost.ops[0]?.counter ?? 0) <= journal.nextOpCounter ? lost : undefined
+    // Only ops from behind the damage can build on a lost change.
+    if (damage && lost !== damage.before) for (const ino of damage.incomplete) this.#incomplete.add(ino)
     const givenUp = replica.heldOps.recover(journal.nextOpCounter)
     // The ops of a hold come back only when that ends.
     this.#isComplete = this.#lost !== undefined && !replica.heldOps.inherited
@@ -100,12 +102,12 @@ export class Replay implements IntentReplay {
       for (const ino of named) this.#named.set(ino, [...(this.#named.get(ino) ?? []), number])
     }
     this.#damage = damage
-    if (damage) this.#salvage(damage, note, !isRedoDamaged && !replica.heldOps.inherited)
+    if (damage) this.#salvage(damage, !isRedoDamaged && !replica.heldOps.inherited)
     return this.#lost?.redo
   }
 
   /** Keeps the files that were created behind the damage, if `mayKeep`, and names those that may lack a change. */
-  #salvage({ before, behind }: RingDamage, note: Note, mayKeep: boolean): void {
+  #salvage({ before, behind, incomplete }: RingDamage, mayKeep: boolean): void {
     const { journal, tree } = this.#p
     const isNew = ({ counter }: LostOp): boolean => counter >= journal.nextOpCounter
     const cover = ({ cover }: LostOp): unknown => cover && this.#covered.set(cover.file, cover.before)
@@ -122,7 +124,7 @@ export class Replay implements IntentReplay {
     for (const one of ops) if (one.op.type === 'content' && whole.has(one.op.ino)) cover(one)
 
     // The damaged records may have changed any file that was being written.
-    const doubtful = new Set(note.still.map(([, , ino]) => ino))
+    const doubtful = new Set(incomplete)
     for (const { op } of before.ops) if (op.type === 'create') doubtful.add(op.ino)
     for (const { ino, changes } of before.files) {
       if (this.#lost && changes.at(-1)!.change.isClosed) doubtful.delete(ino)

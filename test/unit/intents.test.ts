@@ -332,6 +332,23 @@ for (const isShared of [false, true]) {
   })
 }
 
+test('damage from before the last commit costs only the files that were written by then', async (t) => {
+  const dying = await DyingDrive.create(t)
+  const d = dying.drive
+  await d.fs.writeFile('/document', 'old')
+  await d.sync()
+  await d.journal.settle()
+  for (const name of ['first', 'second']) await d.files.write(make(d, name), 0, Buffer.from(name.repeat(100)))
+  d.journal.commit()
+  const { tail } = readNote(d.db)!
+  await d.rename('/first', '/document')
+  await dying.kill()
+  writeFileSync(join(dying.store, 'intents'), dying.read('intents').fill(0, tail.at, tail.at + 200))
+  const again = await dying.open()
+  t.alike([await textOf(again, '/document'), await textOf(again, '/second')], ['old', 'second'.repeat(100)])
+  t.ok((await warningOf(again))?.includes('changes to /document, /first after'))
+})
+
 test('a stream that is larger than the ring survives, and the ring shrinks afterwards', async (t) => {
   setKnobs(t, { 'ring.MAX_BYTES': 8 << 20 })
   const dying = await DyingDrive.create(t)

@@ -41,12 +41,14 @@ export interface LostIntents {
   redo: number
 }
 
-/** An acknowledged record is damaged or missing. */
+/** An acknowledged record is damaged or missing. It has no records if those behind the damage can be replayed as usual. */
 export interface RingDamage {
   /** The records before it, even if they must not be used. */
   before: LostIntents
   /** The intact records after it. Its `next` is the acknowledged end. */
   behind: LostIntents
+  /** The inodes that may lack a change from before the last commit. */
+  incomplete: number[]
 }
 
 /** `redo` is the number of the last record in the redo file. `lost` is undefined if the ring must not be used. */
@@ -59,10 +61,21 @@ export function lostIntents(
   const end = acknowledgedEnd(file, note, runs)
   const scan = new RingScan(file, runs, end)
   const before = collect(scan.from(note.tail), note)
-  const isDamaged = end !== undefined && before.next.number < end.number
+  const ifUsable = (found: LostIntents): LostIntents | undefined =>
+    found.next.number > note.last && found.redo >= redo ? found : undefined
+  if (!end || before.next.number >= end.number) return { lost: ifUsable(before), damage: undefined }
+
+  const records = scan.behind(before.next)
+  const behind = { ...collect(records, note), next: end }
+  const first = (records[0]?.place ?? end).number
+  if (first > note.last + 1 || !ifUsable(behind))
+    return { lost: ifUsable(before), damage: { before, behind, incomplete: note.still.map(([, , ino]) => ino) } }
+  // The index has the ops of the damaged records, so only files whose unflushed changes began by then are affected.
+  const incomplete = new Set(note.still.flatMap(([, from, ino]) => (from < first ? [ino] : [])))
+  const nothing = { ...behind, ops: [], files: [] }
   return {
-    lost: before.next.number > note.last && before.redo >= redo ? before : undefined,
-    damage: isDamaged ? { before, behind: { ...collect(scan.behind(before.next), note), next: end } } : undefined,
+    lost: { ...behind, files: behind.files.filter(({ ino }) => !incomplete.has(ino)) },
+    damage: { before: nothing, behind: nothing, incomplete: [...incomplete] },
   }
 }
 
