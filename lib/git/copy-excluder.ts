@@ -28,6 +28,8 @@ import { WorkTrees } from './work-trees.js'
 const EXCLUDE = 'info/exclude'
 const STAGED = `${EXCLUDE}.dfs.lock`
 const PATTERN = '* (conflict, *)*'
+/** The folders that dfs keeps beside a whole folder or a nested checkout while they are in conflict. */
+const FOLDER_PATTERNS = '* (mixed)/\n.dfs-copy-*/'
 const COMMENT = '# Conflict copies of dfs. List them with `dfs conflicts`.'
 /** A new entry with one of these names can make a repository around existing copies, or take the pattern away. */
 const DECISIVE_NAMES = ['.git', 'exclude'].map((name) => Buffer.from(name))
@@ -256,7 +258,7 @@ async function addPattern(host: CopyExcluderHost, repository: Inode): Promise<vo
     const isOpen = current !== undefined && (host.files.find(current.ino)?.writers ?? 0) > 0
     if (isOpen || stateOf(files.at(EXCLUDE)) !== state) throw fail('EBUSY', `a program is changing ${EXCLUDE}`)
   }
-  const extended = `${text}${text === '' || text.endsWith('\n') ? '' : '\n'}${COMMENT}\n${PATTERN}`
+  const extended = `${text}${text === '' || text.endsWith('\n') ? '' : '\n'}${COMMENT}\n${FOLDER_PATTERNS}\n${PATTERN}`
   if (current) {
     const leftOver = files.at(STAGED)
     if (leftOver) await files.remove(leftOver, STAGED)

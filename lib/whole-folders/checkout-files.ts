@@ -1,4 +1,5 @@
 /** Says which files belong to the version of a git checkout, and writes a version into the work tree. */
+import { hash } from 'node:crypto'
 import { OPERATIONS } from '../git/checkout.js'
 import { inodeBelow } from '../git/directories.js'
 import type { Files } from '../file/files.js'
@@ -8,7 +9,7 @@ import { hasSameContent } from '../tree/seen-file.js'
 import { TEMPORARY } from '../tree/system-folder.js'
 import { fileUnit } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
-import { entriesOf } from '../tree/walk.js'
+import { entriesOf, filesBelow } from '../tree/walk.js'
 import { kindOf } from '../tree/whole-folders.js'
 import { contentOf, originalOf } from '../tree/writer/original.js'
 import type { Place, TreeWriter } from '../tree/writer/tree-writer.js'
@@ -29,9 +30,11 @@ export interface CheckoutFolders {
 export interface LaterWork {
   hasName(place: Place): boolean
   hasFile(ino: number): boolean
+  /** Whether a program has written contents that no version has. */
+  isUnsaved(file: Inode): boolean
 }
 
-export const NO_LATER_WORK: LaterWork = { hasName: () => false, hasFile: () => false }
+export const NO_LATER_WORK: LaterWork = { hasName: () => false, hasFile: () => false, isUnsaved: () => false }
 
 /** A version has the working files, and a folder `.git` with nothing but the state of the checkout. */
 export function checkoutEntries(tree: Tree, { top, gitDir }: CheckoutFolders): EntryFilter {
@@ -46,6 +49,14 @@ export function checkoutEntries(tree: Tree, { top, gitDir }: CheckoutFolders): E
 function isOwnUnit(tree: Tree, name: Buffer, inode: Inode): boolean {
   if (name.includes(TEMPORARY)) return true
   return inode.isDir && (inodeBelow(tree, inode, '.git') !== undefined || kindOf(tree, inode) !== undefined)
+}
+
+/** Returns a test whether any of the versions has the contents of a file. A version shares the extents of its originals. */
+export async function savedContents(tree: Tree, versions: readonly Inode[]): Promise<(file: Inode) => boolean> {
+  const keyOf = ({ ino, size }: Inode): string => hash('sha256', JSON.stringify([size, tree.rows.allExtents(ino)]))
+  const keys = new Set<string>()
+  for (const version of versions) for await (const file of filesBelow(tree, version)) keys.add(keyOf(file))
+  return (file) => keys.has(keyOf(file))
 }
 
 export interface RestoreHost {
@@ -92,6 +103,7 @@ export class CheckoutRestore {
     // A database and its journals are not written one by one.
     const plain = isConflictName(place.name) ? plainName(place.name) : place.name
     if (present?.isFile && fileUnit(tree, place.parent, plain).kind === 'database') return
+    if (present?.isFile && this.later.isUnsaved(present)) return
     yield* this.#entry(from, place)
   }
 

@@ -23,7 +23,7 @@ import { noteWrittenBy, versionNoteOf, versionNoteOp } from '../tree/whole-folde
 import type { Place } from '../tree/writer/tree-writer.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
-import { CheckoutRestore, type LaterWork } from './checkout-files.js'
+import { CheckoutRestore, savedContents, type LaterWork } from './checkout-files.js'
 import { hiddenName, type CheckoutSaverHost } from './checkout-saver.js'
 import { checkoutVersions, includesOp, isByDfs, switchBy, type CheckoutVersion } from './checkout-versions.js'
 import { must } from './folder-copy.js'
@@ -203,18 +203,16 @@ export class CheckoutJudge implements MergeFollower {
     const peers = connection.network?.peers() ?? []
     const isComing = absent.some((key) => peers.some(({ device }) => device === encodeZ32(key)))
     if (isComing && timers.nowMs() - this.#due.get(version.inode.ino)! < RIVAL_WAIT_MS) return false
-    // Until its version arrives, only the history has the files of a device that never comes back.
-    const mayRestore = absent.length === 0 || replica.settings.retentionMs !== 0
-    if (!mayRestore || rivals.some((rival) => this.#losesTo(version, rival))) {
+    // Until its version arrives, only the work tree has the files of a device that never comes back.
+    if (absent.length > 0 || rivals.some((rival) => this.#losesTo(version, rival))) {
       this.#list(version)
       return true
     }
     const later = await this.#laterWork(version, rivals)
     const { note, inode } = version
-    const rival = absent.at(0)?.toString('hex') ?? ''
     if (merges !== this.#merges) return false
-    if (!note.checkout.isRestored || note.rival !== rival) {
-      const restored = { ...note, rival, checkout: { ...note.checkout, isRestored: true } }
+    if (!note.checkout.isRestored || note.rival !== '') {
+      const restored = { ...note, rival: '', checkout: { ...note.checkout, isRestored: true } }
       edits.apply(() => must(edits.writer.submit(versionNoteOp(inode.ino, replica.clock, restored))))
     }
     this.#hide(version)
@@ -288,19 +286,14 @@ export class CheckoutJudge implements MergeFollower {
     return { branch: branch.startsWith('refs/') ? branch : '', isRebasing: name !== undefined }
   }
 
-  /** The changes that are in no version. A device whose version is still to come has all that it has done so far. */
+  /** The changes that are in no version. */
   async #laterWork(version: CheckoutVersion, rivals: readonly Rival[]): Promise<LaterWork & { catchUp(): void }> {
     const { tree, replica } = this.#host
     const { journal, engine } = replica
     const [names, inos, pause] = [new Set<string>(), new Set<number>(), slicer()]
     const keyOf = ({ parent, name }: Place): string => `${tree.rows.resolve(parent)}/${name.toString('latin1')}`
-    const isSaved = (id: number): boolean =>
-      includesOp(tree, version.note, id) ||
-      rivals.some((rival) =>
-        rival.version
-          ? includesOp(tree, rival.version.note, id)
-          : logOf(id) === logOf(rival.switchOp) && !hasSeen(this.#order!, id, version.switchOp),
-      )
+    const versions = [version, ...rivals.flatMap((rival) => rival.version ?? [])]
+    const isSaved = (id: number): boolean => versions.some((one) => includesOp(tree, one.note, id))
     const note = (op: Op): void => {
       if ('parent' in op) names.add(keyOf(op))
       if (op.type === 'rename') names.add(keyOf({ parent: op.newParent, name: op.newName }))
@@ -318,11 +311,20 @@ export class CheckoutJudge implements MergeFollower {
       }
       return next.get(inc) === end
     }
+    const hasCopy = await savedContents(
+      tree,
+      versions.map(({ inode }) => inode),
+    )
+    const isUnsaved = (file: Inode): boolean => {
+      const op = file.version === 0 ? undefined : recentOp(replica, file.version)
+      return op !== undefined && !isByDfs(op) && !hasCopy(file)
+    }
     const logs = (): number[] => [journal.incarnation, ...this.#order!.timeline.incarnations()]
     for (const inc of logs()) while (!read(inc, 256)) await pause()
     return {
       hasName: (place) => names.has(keyOf(place)),
       hasFile: (ino) => inos.has(ino),
+      isUnsaved,
       catchUp: () => logs().forEach((inc) => read(inc, Infinity)),
     }
   }

@@ -28,27 +28,30 @@ export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonl
     const own = versionNoteOf(tree, version)?.includes ? [] : ops.filter((op) => logOf(op) === logOf(version.ino))
     return own.length > 0 ? own.reduce((a, b) => Math.min(a, b)) : []
   })
-  const isSaved = (op: number): boolean =>
-    notes.some((includes) => op % INO_HIGH < includes[tree.logIdOf(op).toString('hex')]) ||
+  const isSaved = (op: number, by = notes): boolean =>
+    by.some((includes) => op % INO_HIGH < includes[tree.logIdOf(op).toString('hex')]) ||
     starts.some((start) => logOf(op) === logOf(start) && op < start)
   const [minor, pause] = [new MinorFiles(tree), slicer()]
-  const folders = [{ dir: mixture.ino, copies: versions.map(({ ino }) => ino) }]
+  const folders = [{ dir: mixture.ino, copies: versions.map((copy, i) => ({ copy, includes: notes[i] })) }]
   for (const { dir, copies } of folders) {
     const gitFolder = new GitFolders(tree).of(dir)
     for (const { name, ino } of entriesOf(tree, dir)) {
       await pause()
       const [inode, role] = [tree.get(ino), minor.roleAt(dir, name)]
       if (!inode || role === 'cache' || role === 'lock') continue
-      const namesakes = copies
-        .flatMap((copy) => tree.get(copy) ?? [])
-        .flatMap((copy) => tree.get(tree.lookup(copy, name) || tree.lookup(copy, plainName(name))) ?? [])
-        .filter((one) => one.isDir === inode.isDir)
-      if (inode.isDir) folders.push({ dir: ino, copies: namesakes.map((one) => one.ino) })
+      const namesakes = copies.flatMap(({ copy: parent, includes }) => {
+        const folder = tree.get(parent.ino)
+        const copy = folder && tree.get(tree.lookup(folder, name) || tree.lookup(folder, plainName(name)))
+        return copy?.isDir === inode.isDir ? { copy, includes } : []
+      })
+      if (inode.isDir) folders.push({ dir: ino, copies: namesakes })
       if (gitFolder && mayBeTidying(gitFolder, name, inode)) continue
       if (inode.pending) return true
-      if (namesakes.some((one) => hasSameContents(tree, one, inode))) continue
+      if (namesakes.some(({ copy }) => hasSameContents(tree, copy, inode))) continue
       const isWritten = inode.isFile && inode.version !== 0
-      if (isWritten && !isSaved(inode.version)) return true
+      // A device may have written the file elsewhere, while another one moved it here.
+      const holders = namesakes.map(({ includes }) => includes)
+      if (isWritten && !isSaved(inode.version, holders)) return true
       if (!(isWritten && namesakes.length > 0) && !isSaved(nameOp(dir, name))) return true
     }
   }

@@ -83,7 +83,7 @@ for (const dir of ['repo', 'linked']) {
   })
 }
 
-test('the first device to hear of both switches keeps its checkout, and its later work', async (t) => {
+test('the work of a device stays in the checkout until its version has arrived', async (t) => {
   const devices = await repository(t, ['desk', 'lap', 'relay'])
   const [desk, lap, relay] = devices.all
   const pass = async (device: MountedDevice): Promise<void> => {
@@ -91,17 +91,16 @@ test('the first device to hear of both switches keeps its checkout, and its late
     await rest(two)
     await two.part()
   }
-  const own = await git(desk, `${WORK.desk}; ${STATE}`)
-  const theirs = await git(lap, `${WORK.lap}; ${FILES}`)
+  const own = await git(desk, `${WORK.desk}; ${FILES}`)
+  const theirs = await git(lap, `${WORK.lap}; echo thesis >thesis; ${STATE}`)
   await pass(lap)
   await pass(desk)
-  t.is(await git(desk, STATE), own)
-  t.alike((await desk.drive.conflicts())[0].folder!.missing, ['lap'])
-  const later = await git(desk, `git commit -qam later; git rm -q old/file; echo later >login; ${STATE}`)
+  const { missing, isMixed } = (await desk.drive.conflicts())[0].folder!
+  t.alike([missing, isMixed, await git(desk, 'cat thesis login | xargs')], [['lap'], true, 'thesis staged'])
   await rest(devices)
-  for (const device of devices.all) t.is(await git(device, STATE), later)
+  for (const device of devices.all) t.is(await git(device, STATE), theirs)
   const [{ aside, folder }, ...others] = await desk.drive.conflicts()
-  t.alike([await git(desk, FILES, `.${aside.path.toString()}`), folder!.missing, others], [theirs, [], []])
+  t.alike([await git(desk, FILES, `.${aside.path.toString()}`), folder!.missing, others], [own, [], []])
   await relay.disconnect()
   await lap.drive.fs.rm(aside.path, { recursive: true })
   const last = await git(lap, `echo last >price; ${STATE}`)
@@ -113,6 +112,22 @@ test('the first device to hear of both switches keeps its checkout, and its late
     [last, []],
     'deleting the version by hand undoes nothing',
   )
+})
+
+test('edits stay if another device has moved their folder into a checkout or a whole folder', async (t) => {
+  const devices = await repository(t)
+  const [desk, lap] = devices.all
+  await desk.sh('mkdir docs whole; echo old >docs/file; echo old >log; touch whole/.dfs-whole; echo old >whole/state')
+  await devices.meet()
+  await devices.part()
+  await git(lap, 'git switch -q trial; echo edit >../docs/file; echo new >../docs/new')
+  await lap.sh('echo lap >whole/state; echo line >>log')
+  await git(desk, 'git switch -q release; mv ../docs .; mv ../log ../whole/')
+  await rest(devices)
+  for (const { drive } of devices.all) drive.replica.acknowledge()
+  await rest(devices)
+  t.is(await desk.sh('cat repo/docs/file repo/docs/new | xargs'), 'edit new')
+  t.is(await desk.sh('cat whole*/log | grep -c line'), '1')
 })
 
 test('a switch on one device, or to the same branch, is no conflict and leaves no copy', async (t) => {
