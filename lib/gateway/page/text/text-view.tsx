@@ -75,7 +75,7 @@ export function TextView({ file, isSmall, mayEdit }: PreviewProps): JSX.Element 
           </button>
         )}
       </p>
-      <div class="preview text" tabIndex={0} role="region" aria-label={`Contents of ${name}`}>
+      <div class="preview text" tabIndex={0} role="group" aria-label={`Contents of ${name}`}>
         {text === '' ? (
           <p class="quiet">This file is empty.</p>
         ) : Formatted && !showsSource ? (
