@@ -207,6 +207,8 @@ async function remove(paths: PathApi, path: Buffer): Promise<boolean> {
     await paths.rm(path, { recursive: true, force: true })
     return true
   } catch (cause) {
+    // MixtureRemover, or another device, may be removing it too.
+    if (isDfsError(cause, 'ENOENT')) return remove(paths, path)
     if (isDfsError(cause, 'ENOTEMPTY') || isDfsError(cause, 'EBUSY')) return false
     throw cause
   }

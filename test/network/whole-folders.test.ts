@@ -270,7 +270,12 @@ test('through a mailbox, a choice waits for the version that it needs', async (t
   await turns(a, b)
   t.alike((await until('bert has saved', async () => (await b.conflicts())[0])).folder!.missing, ['anna'])
   for (const keep of ['theirs', 'both'] as const) t.is(await errnoOf(b.resolveConflict('/db', keep)), 'EBUSY')
-  await until('it can be resolved', () => turns(b, a, b).then(() => b.resolveConflict('/db', 'theirs')))
+  await until('both versions are here', async () => {
+    await turns(b, a, b)
+    const { missing, versions } = (await b.conflicts())[0].folder!
+    return missing.length === 0 && versions.length === 2 && versions.every(({ isComplete }) => isComplete)
+  })
+  await b.resolveConflict('/db', 'theirs')
   t.alike(await driveFiles(b, '/db'), version('a'))
 })
 
