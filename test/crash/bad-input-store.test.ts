@@ -9,6 +9,7 @@ import { isAlive, isMounted, kill, makeMount, withMount, withStore, type TestMou
 import { errnoOf, refused } from '../helpers/refused.js'
 import { sleep } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { blake3Into } from '../../lib/util/blake3.js'
 import { Sqlite } from '../../lib/util/sqlite.js'
 import { connect } from '../../lib/store/index/connect.js'
 
@@ -172,7 +173,13 @@ for (const [what, bump, commands] of [
   }, ['ls', 'mount']],
   ['segment', (store: string) => {
     const [name] = readdirSync(join(store, 'segments')).filter((f) => f.endsWith('.seg'))
-    flip(join(store, 'segments', name!), 9)
+    const path = join(store, 'segments', name!)
+    flip(path, 9)
+    // Without a matching checksum, it would be a damaged header.
+    const [bytes, hash] = [readFileSync(path), Buffer.alloc(32)]
+    blake3Into(bytes.subarray(0, 56), hash)
+    hash.copy(bytes, 56, 0, 8)
+    writeFileSync(path, bytes)
   }, ['ls', 'mount']],
 ] as const) {
   test(`a store whose ${what} has a newer format is left alone`, async (t) => {
