@@ -32,6 +32,7 @@ export class Program {
     program: string,
     args: string[],
     readonly echo: (mark: string) => string,
+    readonly beforeAsking: () => Promise<void> = async () => {},
   ) {
     this.child = spawn('sh', ['-c', 'exec "$@" 2>&1', 'sh', program, ...args])
     this.child.stdout.on('data', (part: Buffer) => {
@@ -43,6 +44,7 @@ export class Program {
 
   /** Runs a command and returns what it printed. */
   async ask(command: string): Promise<string> {
+    await this.beforeAsking()
     const mark = `done-${++this.#asked}`
     this.output = ''
     this.child.stdin.write(`${command}\n${this.echo(mark)}\n`)
@@ -62,6 +64,8 @@ export class Program {
 }
 
 export class MountedDevice {
+  /** The device that has run the latest command. */
+  static #latest: MountedDevice | undefined
   drive!: Drive
   #unmount: (() => Promise<void>) | undefined
 
@@ -113,26 +117,52 @@ export class MountedDevice {
     return stdout.trim()
   }
 
-  attempt(script: string): Promise<Ran> {
+  async attempt(script: string): Promise<Ran> {
+    await this.#takeTurn()
     return runCheaply('sh', ['-ec', `cd "$0"; ${script}`, this.dir])
   }
 
   /** A shell in the mounted folder. */
   async shell(): Promise<Program> {
-    const shell = new Program(this.t, 'bash', [], (mark) => `echo ${mark}`)
+    const shell = new Program(
+      this.t,
+      'bash',
+      [],
+      (mark) => `echo ${mark}`,
+      () => this.#takeTurn(),
+    )
     await shell.ask(`cd "${this.dir}"`)
     return shell
   }
 
   /** A program that keeps a database open. */
   database(name: string): Program {
-    return new Program(this.t, 'sqlite3', [this.path(name)], (mark) => `.print ${mark}`)
+    return new Program(
+      this.t,
+      'sqlite3',
+      [this.path(name)],
+      (mark) => `.print ${mark}`,
+      () => this.#takeTurn(),
+    )
   }
 
   /** Runs SQL in a new sqlite3 process and returns its output, including errors. */
   async sql(name: string, text: string): Promise<string> {
+    await this.#takeTurn()
     const { stdout, stderr } = await runCheaply('sqlite3', [this.path(name), text])
     return (stdout + stderr).trim()
+  }
+
+  /**
+   * Makes the changes of devices that are apart sort in the order of their commands. An entry has the time at which it
+   * is made, and a timer would make the last one of the previous device up to a second later.
+   */
+  async #takeTurn(): Promise<void> {
+    const previous = MountedDevice.#latest
+    MountedDevice.#latest = this
+    if (!previous || previous === this || !previous.#unmount) return
+    const { network, journal } = previous.drive
+    if (!network && !journal.isHeld) await journal.entered()
   }
 }
 
