@@ -1,6 +1,7 @@
 /** Combines the three kinds of conflicts: copies of files, versions of whole folders, and git's conflict branches. */
 import type { Conflict, Keep } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
+import type { CopyExcluder } from '../git/copy-excluder.js'
 import { foldersUpFrom } from '../git/directories.js'
 import type { NotableRepositories } from '../git/notable-repositories.js'
 import { Places } from '../offline-work/places.js'
@@ -21,6 +22,7 @@ export type AllConflictsHost = ResolveFolderHost & {
   readonly repositories: NotableRepositories
   readonly minorCopies: MinorCopies
   readonly partedJournals: Pick<PartedJournals, 'reunite'>
+  readonly gitExcludes: Pick<CopyExcluder, 'keepIgnored'>
 }
 
 export class AllConflicts {
@@ -62,7 +64,10 @@ export class AllConflicts {
 
   /** See DriveApi.resolveConflict. */
   async resolve(given: Buffer, keep: Keep): Promise<Buffer[]> {
-    const host = this.#host
+    const host = {
+      ...this.#host,
+      beforeKeeping: (plain: Buffer, to: Buffer) => this.#host.gitExcludes.keepIgnored(plain, to),
+    }
     const [path, folders] = [normal(given), await this.#folders()]
     const isNamed = (one: FolderConflict): boolean =>
       one.path.equals(path) || described(host, one).folder!.versions.some((side) => side.path.equals(path))

@@ -37,6 +37,9 @@ import { PathApi } from '../vfs/path-api.js'
 import { SupersededCopies } from '../vfs/superseded/superseded-copies.js'
 import { PartedJournals } from '../vfs/views/parted-journals.js'
 import { SyncWishes } from '../vfs/sync-wishes.js'
+import type { Inode } from '../tree/inode.js'
+import { needsAllObjects } from '../whole-folders/checkout-versions.js'
+import { CheckoutGate } from '../whole-folders/checkout-gate.js'
 import { CheckoutJudge } from '../whole-folders/checkout-judge.js'
 import { ClosedMixtures } from '../whole-folders/closed-mixtures.js'
 import { savedVersions } from '../whole-folders/folder-conflicts.js'
@@ -80,6 +83,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly namedSnapshots: NamedSnapshots
   readonly gitRefs: RefKeeper
   readonly gitExcludes: CopyExcluder
+  readonly checkoutGate: CheckoutGate
   readonly arrivingPacks: ArrivingPacks
   readonly repositories: NotableRepositories
   readonly allConflicts: AllConflicts
@@ -183,11 +187,12 @@ export function openUpkeep(
   const historyBudget = life.own('intake', new HistoryBudget({ ...below, collector, cache }))
   life.own('intake', new LostHistory({ ...below, ownShare, copies: placement.copies }))
   life.own('intake', new DownloadRoom({ ...below, collector, cache, tiering, repair, historyBudget }))
-  const gitRefs = life.own('intake', new RefKeeper(below))
+  const versions = savedVersions(replica)
+  const hasOtherVersion = (repository: Inode): boolean => needsAllObjects({ replica, versions }, repository)
+  const gitRefs = life.own('intake', new RefKeeper({ ...below, versions, hasOtherVersion }))
   const gitExcludes = life.own('intake', new CopyExcluder(below))
   const arrivingPacks = life.own('intake', new ArrivingPacks({ ...below, cache }))
   const repositories = new NotableRepositories(below)
-  const versions = savedVersions(replica)
   const transactions = new Transactions(below)
   const closedMixtures = new ClosedMixtures(below)
   const folderViews = life.own('intake', new FolderViews({ ...below, versions, closedMixtures }))
@@ -211,8 +216,10 @@ export function openUpkeep(
   const supersededCopies = life.own('intake', new SupersededCopies(below))
   const minorCopies = life.own('intake', new MinorCopies({ ...below, transactions, conflictBases, supersededCopies }))
   const partedJournals = life.own('intake', new PartedJournals(below))
-  const allConflicts = new AllConflicts({ ...folders, repositories, minorCopies, partedJournals })
+  const allConflicts = new AllConflicts({ ...folders, repositories, minorCopies, partedJournals, gitExcludes })
   const offlineWork = life.own('intake', new OfflineWork(below))
+  const checkoutJudge = life.own('intake', new CheckoutJudge(folders))
+  const checkoutGate = new CheckoutGate(folders, checkoutJudge)
   const afterMerge = new AfterMerge(below, [
     conflictBases,
     supersededCopies,
@@ -226,7 +233,7 @@ export function openUpkeep(
     repositories,
     versionSaver,
     folderViews,
-    life.own('intake', new CheckoutJudge(folders)),
+    checkoutJudge,
     life.own('intake', new MixtureRemover(folders)),
     minorCopies,
     new DoubtfulLines(below),
@@ -287,6 +294,7 @@ export function openUpkeep(
     pastFolders,
     namedSnapshots,
     gitRefs,
+    checkoutGate,
     gitExcludes,
     arrivingPacks,
     repositories,

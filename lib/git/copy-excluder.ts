@@ -13,13 +13,14 @@ import { tidyingOf, type MergeFollower, type TidyingHost } from '../replica/afte
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { isConflictName } from '../tree/conflict-name.js'
-import type { Inode } from '../tree/inode.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { TEMPORARY } from '../tree/system-folder.js'
 import { TreeUnits } from '../tree/tree-units.js'
 import { isInSavedVersion } from '../tree/whole-folders.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
 import { delay } from '../util/wait.js'
-import { commonDirOf, GitFolders } from './directories.js'
+import { commonDirOf, GitFolders, inodeBelow } from './directories.js'
 import { GitFiles } from './git-files.js'
 import { LOCK_SEC, MAX_CONFIG_BYTES } from './limits.js'
 import { LASTING_ERRORS, type RepositoryHost } from './repository.js'
@@ -103,6 +104,26 @@ export class CopyExcluder implements MergeFollower {
     })
   }
 
+  /**
+   * Call it before a conflict copy of the file at `plain` gets an ordinary name at `to`, in the same folder. Unless git
+   * tracks that file, it goes on ignoring the copy. Throws if the pattern cannot be written now.
+   */
+  async keepIgnored(plain: Buffer, to: Buffer): Promise<void> {
+    const { tree } = this.#host
+    const nameOf = (path: Buffer): string => path.toString('latin1', path.lastIndexOf('/') + 1)
+    const folder = inodeBelow(tree, tree.get(ROOT_INO)!, to.toString('latin1', 0, to.lastIndexOf('/')))
+    if (!folder || !this.#isOn) return
+    await unlessHopeless(async () => {
+      const repository = await this.#repositoryAround(folder.ino)
+      if (!repository || isInSavedVersion(tree, repository)) return
+      const { top, path } = this.#workTrees.around(folder.ino)!
+      if (await this.#workTrees.isTracked((await this.#workTrees.gitDirOf(top))!, path + nameOf(plain))) return
+      // The star covers the journals of a database. A pattern cannot contain the end of a line.
+      const pattern = `/${(path + nameOf(to)).replace(/[\\*?[]/g, '\\$&').replace(/[\r\n]/g, '?')}*`
+      await this.#excludePatiently(repository, pattern)
+    })
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true
     this.#alarm.close()
@@ -125,7 +146,7 @@ export class CopyExcluder implements MergeFollower {
   #notice(op: Op): void {
     if (op.type !== 'create' && op.type !== 'rename') return
     const [folder, name] = op.type === 'rename' ? [op.newParent, op.newName] : [op.parent, op.name]
-    if (isConflictName(name)) this.#add(folder)
+    if (isConflictName(name) || (op.facts?.reason === 'folder-version' && name.includes(TEMPORARY))) this.#add(folder)
     else if (this.#host.tree.rows.conflicts.size > 0 && DECISIVE_NAMES.some((one) => one.equals(name)))
       this.#searchSoon()
   }
@@ -224,10 +245,10 @@ export class CopyExcluder implements MergeFollower {
   }
 
   /** A program that has just closed the file may still count as its writer. */
-  async #excludePatiently(repository: Inode): Promise<void> {
+  async #excludePatiently(repository: Inode, pattern?: string): Promise<void> {
     for (let tries = 1; ; tries++) {
       try {
-        return await this.#exclude(repository)
+        return await this.#exclude(repository, pattern)
       } catch (error) {
         if (!isDfsError(error, 'EBUSY') || tries === LOCK_TRIES || this.#isClosed) throw error
       }
@@ -235,30 +256,31 @@ export class CopyExcluder implements MergeFollower {
     }
   }
 
-  async #exclude(repository: Inode): Promise<void> {
+  async #exclude(repository: Inode, pattern?: string): Promise<void> {
     const { ino } = repository
     while (this.#writing.has(ino)) await this.#writing.get(ino)!.catch(() => {})
     if (this.#isClosed) return
-    const writing = addPattern(this.#host, repository).finally(() => this.#writing.delete(ino))
+    const writing = addPattern(this.#host, repository, pattern).finally(() => this.#writing.delete(ino))
     this.#writing.set(ino, writing)
     return writing
   }
 }
 
 /** The new text depends only on the old one, so devices that do this at once write equal files, which do not conflict. */
-async function addPattern(host: CopyExcluderHost, repository: Inode): Promise<void> {
+async function addPattern(host: CopyExcluderHost, repository: Inode, pattern = PATTERN): Promise<void> {
   const files = new GitFiles(host, repository)
   const current = files.at(EXCLUDE)
   if (current && !current.isFile) throw fail('EINVAL', `${EXCLUDE} is not a regular file`)
   const state = stateOf(current)
   const text = await files.read(current, MAX_CONFIG_BYTES)
-  if (text.split(/\r?\n/).includes(PATTERN)) return
+  if (text.split(/\r?\n/).includes(pattern)) return
   const guard = (): void => {
     // Further writes would go to the file that has been replaced.
     const isOpen = current !== undefined && (host.files.find(current.ino)?.writers ?? 0) > 0
     if (isOpen || stateOf(files.at(EXCLUDE)) !== state) throw fail('EBUSY', `a program is changing ${EXCLUDE}`)
   }
-  const extended = `${text}${text === '' || text.endsWith('\n') ? '' : '\n'}${COMMENT}\n${FOLDER_PATTERNS}\n${PATTERN}`
+  const added = pattern === PATTERN ? `${COMMENT}\n${FOLDER_PATTERNS}\n${PATTERN}` : pattern
+  const extended = `${text}${text === '' || text.endsWith('\n') ? '' : '\n'}${added}`
   if (current) {
     const leftOver = files.at(STAGED)
     if (leftOver) await files.remove(leftOver, STAGED)

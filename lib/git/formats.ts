@@ -151,6 +151,16 @@ export async function foldersInIndex(index: Buffer, idBytes: 20 | 32, pause: Pau
   return folders
 }
 
+/** Whether an index has a file at `path`, or below it. */
+export async function isInIndex(index: Buffer, idBytes: 20 | 32, path: string, pause: Pause): Promise<boolean> {
+  for (const entry of entriesInIndex(index, idBytes)) {
+    if (entry.path === path || entry.path.startsWith(`${path}/`)) return true
+    const paused = pause()
+    if (paused) await paused
+  }
+  return false
+}
+
 /** The length of an object id, from the text of `config`. */
 export function idBytesIn(config: string): 20 | 32 {
   return /objectformat = sha256/i.test(config) ? 32 : 20

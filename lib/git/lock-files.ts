@@ -41,10 +41,22 @@ interface LockingHost {
   readonly posix: Pick<Posix, 'standIns'>
   readonly reader: Pick<ReadEngine, 'start'>
   readonly gitExcludes: Pick<CopyExcluder, 'beforeLock'>
+  readonly checkoutGate: { beforeLock(gitDir: number): Promise<void> | undefined }
 }
 
 /** Await the result, if there is one, before a lock file is created. It rejects if git must not get the lock. */
 export function prepareLock(
+  host: LockingHost,
+  repository: Inode,
+  parent: number,
+  lockName: Buffer,
+): Promise<unknown> | undefined {
+  const prepare = (): Promise<unknown> | undefined => prepareFiles(host, repository, parent, lockName)
+  const settling = lockName.toString() === 'index.lock' ? host.checkoutGate.beforeLock(parent) : undefined
+  return settling ? settling.then(prepare) : prepare()
+}
+
+function prepareFiles(
   host: LockingHost,
   repository: Inode,
   parent: number,

@@ -6,7 +6,7 @@
  * the transaction that applies the change:
  *
  * - One device has packed a ref while another has written it. The ref's own file then hides the packed tip.
- * - Another device has pruned objects (pruned-objects.ts).
+ * - Git has pruned objects that another device or a saved version may need (pruned-objects.ts, local-prunes.ts).
  * - A tip has arrived while git holds the ref's lock here. Git is about to overwrite it unseen.
  */
 import { slicer } from '../clock.js'
@@ -26,6 +26,7 @@ import { Backoff } from '../util/backoff.js'
 import type { CheckoutHost } from './checkout.js'
 import { Checkouts } from './checkouts.js'
 import { commonDirOf, GitFolders, inodeBelow, type GitFolder } from './directories.js'
+import { LocalPrunes, type LocalPrunesHost } from './local-prunes.js'
 import { formerPlace, isObject, PrunedObjects } from './pruned-objects.js'
 import {
   hasConflictName,
@@ -45,7 +46,7 @@ const LONGEST_RETRY_MS = 5000
 /** How long finality waits for contents, or for git to release a lock. */
 const MAX_HOLD_MS = 600_000
 
-export interface RefKeeperHost extends CheckoutHost, TidyingHost {
+export interface RefKeeperHost extends CheckoutHost, TidyingHost, LocalPrunesHost {
   readonly db: Database
   readonly tasks: Tasks
   readonly replica: Replica
@@ -62,6 +63,7 @@ export class RefKeeper implements MergeFollower {
   /** The files that a resync has just created. They count as concurrent with all others. */
   readonly #reapplied = new Set<number>()
   readonly #checkouts: Checkouts
+  readonly #prunes: LocalPrunes
   readonly #alarm: Alarm
   readonly #backoff = new Backoff(GATHER_MS, LONGEST_RETRY_MS)
   #running: Promise<void> | undefined
@@ -73,6 +75,11 @@ export class RefKeeper implements MergeFollower {
     this.#host = host
     this.#checkouts = new Checkouts(host)
     this.#alarm = new Alarm(host.timers)
+    this.#prunes = new LocalPrunes(host, (objects) => {
+      if (!this.#isOn) return
+      for (const ino of objects) this.#due.add(ino)
+      this.#soon()
+    })
     for (const note of loadNotes(host.db)) this.#due.add(note)
     host.tree.accepted.on((op) => {
       if (op.type !== 'rename' && op.type !== 'create') return
@@ -108,6 +115,7 @@ export class RefKeeper implements MergeFollower {
   }
 
   async flush(): Promise<boolean> {
+    this.#prunes.flush()
     if (!this.#hasWork) return false
     await this.#running
     await this.#run()
@@ -116,6 +124,7 @@ export class RefKeeper implements MergeFollower {
 
   /** The state that each device had in a checkout, and a noted version that git has replaced, are only known until they are final. */
   mayBeFinal(): boolean {
+    if (this.#prunes.isWaiting) return false
     if (!this.#mayWork || this.#host.timers.nowMs() >= this.#holdsUntilMs) return true
     return !this.#checkouts.hasWork && [...this.#due].every((due) => typeof due === 'number')
   }
@@ -123,6 +132,7 @@ export class RefKeeper implements MergeFollower {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#alarm.close()
+    this.#prunes.close()
     await this.#running
   }
 

@@ -7,7 +7,7 @@ import type { Tree } from '../tree/tree.js'
 import { BoundedMap } from '../util/bounded-map.js'
 import type { Posix } from '../vfs/posix.js'
 import { commonDirOf, foldersUpFrom, inodeBelow, isGitDirectory, nameOf } from './directories.js'
-import { foldersInIndex, idBytesIn } from './formats.js'
+import { foldersInIndex, idBytesIn, isInIndex } from './formats.js'
 import { MAX_CONFIG_BYTES, MAX_INDEX_BYTES, MAX_LINE_FILE_BYTES } from './limits.js'
 import { readText, readWhole } from './read-whole.js'
 
@@ -75,17 +75,27 @@ export class WorkTrees {
 
   /** The paths of the folders that contain a file of the index, parents first. Throws EIO and EFBIG. */
   async trackedFolders(gitDir: Inode): Promise<ReadonlySet<string>> {
-    const { tree, posix, reader } = this.#host
-    const index = posix.lookup(gitDir.ino, INDEX)
+    const index = this.#host.posix.lookup(gitDir.ino, INDEX)
     if (typeof index === 'string') return new Set()
     const key = `${index.ino} ${index.version} ${index.size} ${index.mtime} ${index.mtimeNs}`
     const known = this.#cached.get(key)
     if (known) return known
-    const config = inodeBelow(tree, commonDirOf(tree, gitDir) ?? gitDir, 'config')
-    const idBytes = idBytesIn(await readText(reader, config, MAX_CONFIG_BYTES))
-    const folders = await foldersInIndex(await readWhole(reader, index, MAX_INDEX_BYTES), idBytes, slicer())
+    const folders = await foldersInIndex(...(await this.#read(gitDir, index)), slicer())
     this.#cached.set(key, folders)
     return folders
+  }
+
+  /** Whether the index has a file at or below a path. Throws EIO and EFBIG. */
+  async isTracked(gitDir: Inode, path: string): Promise<boolean> {
+    const index = this.#host.posix.lookup(gitDir.ino, INDEX)
+    return typeof index !== 'string' && isInIndex(...(await this.#read(gitDir, index)), path, slicer())
+  }
+
+  async #read(gitDir: Inode, index: Inode): Promise<[index: Buffer, idBytes: 20 | 32]> {
+    const { tree, reader } = this.#host
+    const config = inodeBelow(tree, commonDirOf(tree, gitDir) ?? gitDir, 'config')
+    const idBytes = idBytesIn(await readText(reader, config, MAX_CONFIG_BYTES))
+    return [await readWhole(reader, index, MAX_INDEX_BYTES), idBytes]
   }
 
   /** An absolute path begins with the mount point of some device, so its longest ending that fits is taken. */

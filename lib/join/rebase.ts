@@ -57,6 +57,9 @@ import { outdatedIndexes } from './git-indexes.js'
 import { addNotes } from '../store/index/damage-notes.js'
 import { lostRowsOf } from '../store/index/lost-rows.js'
 import { isReplayed, keepRestrictions, mayCompare } from './lost-changes.js'
+import { entriesOfCheckout, keepWorkTrees, takeDivergedCheckouts, type DivergedCheckout } from './diverged-checkouts.js'
+import { listedCheckoutNote } from '../whole-folders/checkout-versions.js'
+import { placeForCopies } from '../whole-folders/version-edits.js'
 
 /** Added to an inode number, it notes the copy that a repair has made. */
 const REPAIR_COPY = 2 ** 52
@@ -143,6 +146,8 @@ class Rebase {
     const contests = this.#contests
     contests.findFolders()
     const folders = takeDivergedFolders(sides)
+    const checkouts = this.#m.settings.knowsGit ? takeDivergedCheckouts(sides) : []
+    if (this.#m.settings.knowsGit) keepWorkTrees(sides)
     if (this.#m.settings.knowsGit) keepGitObjects(sides, folders)
     for (const { ino, parent } of this.#m.settings.knowsGit ? outdatedIndexes(sides) : []) this.#places.putAside(ino, { parent, name: Buffer.from(INDEX), op: 0 })
     contests.findFiles()
@@ -191,6 +196,7 @@ class Rebase {
     for (const ino of missing) if (!contests.ours.has(ino)) this.#changeByPath(ino)
     for (const copy of contests.copies) this.#copy(copy)
     for (const folder of folders) this.#copyFolder(folder)
+    for (const checkout of checkouts) this.#copyCheckout(checkout)
     for (const { file, parent, name } of this.#m.settings.knowsGit ? replacedVersions(this.#old.db, this.#old.tree) : []) {
       const dir = this.#dir(parent)
       this.#make(file, dir, this.#places.conflictName(dir, name))
@@ -373,15 +379,31 @@ class Rebase {
     const theirs = this.#old.now(was.ino)
     const top = this.#make(was, theirs?.parent ?? this.#dir(was.parent), theirs ? folderName(tree, theirs) : folderName(this.#old.tree, was), was.ino + FOLDER_COPY)
     if (top === undefined) return
-    const copies = new Map([[was.ino, top]])
-    for (const { parent: from, name, inode } of namesBelow(this.#old.tree, was)) {
+    this.#fill(top, namesBelow(this.#old.tree, was), 0)
+    if (theirs) closeVersion(this.#writer, tree, tree.get(top)!, theirs)
+    this.#submit(versionNoteOp(top, clock))
+  }
+
+  #copyCheckout({ ours, theirs }: DivergedCheckout): void {
+    const { tree, clock } = this.#m
+    const { parent, name } = placeForCopies(tree, theirs.top)
+    const top = this.#make(ours.top, parent, this.#places.conflictName(parent, name), ours.top.ino + FOLDER_COPY)
+    if (top === undefined) return
+    // Its folders may still be needed in the work tree, which has the repository and may have others.
+    this.#fill(top, entriesOfCheckout(this.#old.tree, ours), FOLDER_COPY)
+    closeVersion(this.#writer, tree, tree.get(top)!, theirs.top)
+    this.#submit(versionNoteOp(top, clock, listedCheckoutNote(tree, theirs)))
+  }
+
+  /** Makes the former entries below the folder `top`. Each is noted under its number plus `offset`. */
+  #fill(top: number, entries: Iterable<{ parent: number; name: Buffer; inode: Inode }>, offset: number): void {
+    const copies = new Map<number, number>()
+    for (const { parent: from, name, inode } of entries) {
       const parent = copies.get(from) ?? top
-      const ino = this.#make(inode, parent, name)
+      const ino = this.#make(inode, parent, name, inode.ino + offset)
       if (ino !== undefined && inode.isDir) copies.set(inode.ino, ino)
       else if (ino !== undefined && !this.#places.lookup(parent, name)) this.#writer.link(ino, { parent, name }, [])
     }
-    if (theirs) closeVersion(this.#writer, tree, tree.get(top)!, theirs)
-    this.#submit(versionNoteOp(top, clock))
   }
 
   /** What others do not have, or have removed. */

@@ -34,6 +34,12 @@ export interface CheckoutNote {
   gitDir: string
   /** The counter of the last op with which the version's device changed `HEAD`. */
   switched: number
+  /** When a working file or `HEAD` was last changed. */
+  changedMs: number
+  /** With reftables, the ref that `HEAD` names, or an empty string. */
+  branch?: string | undefined
+  /** It is not one device's version, but the result of a merge with a device whose version has not arrived. */
+  isMixture?: boolean | undefined
   /** That device has written the version into the work tree. `rival` is then a device whose version it still lacked. */
   isRestored: boolean
 }
@@ -57,7 +63,8 @@ function noteIn(value: Buffer | null | undefined): VersionNote | undefined {
     const { savedMs, mixed, rival, includes, isChosen, checkout } = JSON.parse(value.toString()) as VersionNote
     const isTime = typeof savedMs === 'number' && Math.abs(savedMs) < 8e15
     if (!isTime || typeof mixed !== 'string' || typeof rival !== 'string') return undefined
-    if (checkout && (typeof checkout.gitDir !== 'string' || !Number.isSafeInteger(checkout.switched))) return undefined
+    const numbers = checkout ? [checkout.switched, checkout.changedMs] : []
+    if (checkout && (typeof checkout.gitDir !== 'string' || !numbers.every(Number.isSafeInteger))) return undefined
     return {
       savedMs,
       mixed,

@@ -34,6 +34,8 @@ export interface ConflictParts {
   isNoConflict?: Except
   /** Selects the conflicts in which 'mine' and 'theirs' are ambiguous. */
   isAmbiguous?: (conflict: Conflict) => boolean
+  /** Called before a copy of the file at `plain` gets another ordinary name. */
+  beforeKeeping?: (plain: Buffer, to: Buffer) => Promise<void>
 }
 
 /** Selects the copies to leave out. */
@@ -149,7 +151,7 @@ export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buff
   for (const group of groups) {
     if (group[0]!.plain) left.push(group[0]!.plain.path)
     for (const c of group) {
-      if (keep === 'both') left.push(await keepBoth(api, c, isStrayJournal(p.tree, c.aside.path) ? 2 : 1))
+      if (keep === 'both') left.push(await keepBoth(api, p, c, isStrayJournal(p.tree, c.aside.path) ? 2 : 1))
       else if (keepsAside(c, keep)) await move(api, c.aside, c.plain!.path, contested)
       else await removeWithJournals(api, c.aside.path)
     }
@@ -229,7 +231,7 @@ export function keepsAside(conflict: Conflict, keep: 'mine' | 'theirs'): boolean
 }
 
 /** Gives what stands aside a name like any other: the plain one if that is free, else `name (2).ext`. The search starts at `first`. */
-async function keepBoth(api: PathApi, { aside }: Conflict, first: number): Promise<Buffer> {
+async function keepBoth(api: PathApi, p: ConflictParts, { aside }: Conflict, first: number): Promise<Buffer> {
   const slash = aside.path.lastIndexOf(47)
   const plain = aside.path.subarray(slash + 1).toString('latin1').replace(MARK, '')
   const dot = plain.lastIndexOf('.')
@@ -239,6 +241,7 @@ async function keepBoth(api: PathApi, { aside }: Conflict, first: number): Promi
     const to = beside(aside.path, name)
     if ((await Promise.all((['', ...JOURNALS] as const).map((suffix) => typeAt(api, withSuffix(to, suffix))))).some(Boolean)) continue
     if (first > 1 && await typeAt(api, splitSuffix(to).stem)) continue
+    if (n > 1) await p.beforeKeeping?.(beside(to, Buffer.from(plain, 'latin1')), to)
     await move(api, aside, to)
     return to
   }

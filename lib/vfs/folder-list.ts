@@ -32,6 +32,11 @@ export class FolderList {
     return [...new Set(found)].filter(({ nlink }) => nlink > 0)
   }
 
+  /** It may be false although all its folders have been deleted. */
+  get isEmpty(): boolean {
+    return this.#inos.size === 0
+  }
+
   async complete(): Promise<void> {
     if (this.#isComplete || !this.replica.isShared) return
     await (this.#searching ??= this.#search().finally(() => (this.#searching = undefined)))

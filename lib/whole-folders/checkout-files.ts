@@ -6,7 +6,7 @@ import type { Files } from '../file/files.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
 import { S_IFMT, type Inode } from '../tree/inode.js'
 import { hasSameContent } from '../tree/seen-file.js'
-import { TEMPORARY } from '../tree/system-folder.js'
+import { SystemFolder, TEMPORARY } from '../tree/system-folder.js'
 import { fileUnit } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
 import { entriesOf, filesBelow } from '../tree/walk.js'
@@ -14,6 +14,9 @@ import { kindOf } from '../tree/whole-folders.js'
 import { contentOf, originalOf } from '../tree/writer/original.js'
 import type { Place, TreeWriter } from '../tree/writer/tree-writer.js'
 import { must, type EntryFilter } from './folder-copy.js'
+import { WorkTrees, type WorkTreesHost } from '../git/work-trees.js'
+import { slicer } from '../clock.js'
+import { isDfsError } from '../errors.js'
 
 const DOT_GIT = Buffer.from('.git')
 /** The entries of a git directory that describe its checkout, apart from `HEAD` and the index. */
@@ -37,18 +40,61 @@ export interface LaterWork {
 export const NO_LATER_WORK: LaterWork = { hasName: () => false, hasFile: () => false, isUnsaved: () => false }
 
 /** A version has the working files, and a folder `.git` with nothing but the state of the checkout. */
-export function checkoutEntries(tree: Tree, { top, gitDir }: CheckoutFolders): EntryFilter {
+export function checkoutEntries(
+  tree: Tree,
+  { top, gitDir }: CheckoutFolders,
+  tracked: ReadonlySet<number>,
+): EntryFilter {
   return (dir, name, inode) => {
     if (dir === gitDir.ino) return STATE.includes(name.toString('latin1')) ? inode : undefined
     if (dir === top.ino && name.equals(DOT_GIT)) return tree.get(gitDir.ino)
-    return isOwnUnit(tree, name, inode) ? undefined : inode
+    return isOwnUnit(tree, name, inode, tracked) ? undefined : inode
   }
 }
 
-/** Other checkouts and whole folders inside a work tree have their own conflicts. */
-function isOwnUnit(tree: Tree, name: Buffer, inode: Inode): boolean {
-  if (name.includes(TEMPORARY)) return true
-  return inode.isDir && (inodeBelow(tree, inode, '.git') !== undefined || kindOf(tree, inode) !== undefined)
+/** Other checkouts and whole folders inside a work tree have their own conflicts, unless git tracks the latter. */
+export function isOwnUnit(tree: Tree, name: Buffer, inode: Inode, tracked: ReadonlySet<number>): boolean {
+  if (name.includes(TEMPORARY) || inode.ino === new SystemFolder(tree).ino) return true
+  return (
+    inode.isDir &&
+    (inodeBelow(tree, inode, '.git') !== undefined || (kindOf(tree, inode) !== undefined && !tracked.has(inode.ino)))
+  )
+}
+
+/** The whole folders of a work tree that its index has files in. None if that cannot be read. */
+export async function trackedUnits(host: WorkTreesHost, { top, gitDir }: CheckoutFolders): Promise<Set<number>> {
+  const [units, pause] = [new Set<number>(), slicer()]
+  const paths = await new WorkTrees(host).trackedFolders(gitDir).catch((error: unknown) => {
+    if (!isDfsError(error)) throw error
+    return []
+  })
+  for (const path of paths) {
+    const folder = inodeBelow(host.tree, top, path)
+    if (folder?.isDir && kindOf(host.tree, folder)) units.add(folder.ino)
+    await pause()
+  }
+  return units
+}
+
+/** The whole folders of a work tree that one of these copies of it has too, and that no program here has open. */
+export async function savedUnits(
+  { tree, files }: Omit<RestoreHost, 'writer'>,
+  top: Inode,
+  copies: readonly Inode[],
+): Promise<Set<number>> {
+  const [units, pause] = [new Set<number>(), slicer()]
+  const isOpen = (folder: Inode): boolean =>
+    [...files.opened()].some(({ inode }) => inode.nlink > 0 && tree.isWithin(tree.get(inode.parent)!, folder))
+  const pairs = copies.map((copy) => [copy.ino, top.ino])
+  for (const [copy, present] of pairs) {
+    for (const { name, ino } of entriesOf(tree, copy)) {
+      const folder = tree.get(ino)?.isDir && tree.get(present) && tree.get(tree.lookup(tree.get(present)!, name))
+      if (folder && folder.isDir) pairs.push([ino, folder.ino])
+      if (folder && folder.isDir && kindOf(tree, tree.get(ino)!) && !isOpen(folder)) units.add(folder.ino)
+      await pause()
+    }
+  }
+  return units
 }
 
 /** Returns a test whether any of the versions has the contents of a file. A version shares the extents of its originals. */
@@ -61,7 +107,7 @@ export async function savedContents(tree: Tree, versions: readonly Inode[]): Pro
 
 export interface RestoreHost {
   readonly tree: Tree
-  readonly files: Pick<Files, 'find'>
+  readonly files: Pick<Files, 'find' | 'opened'>
   readonly writer: TreeWriter
 }
 
@@ -72,6 +118,8 @@ export class CheckoutRestore {
   constructor(
     private readonly host: RestoreHost,
     private readonly later: LaterWork,
+    /** The result of `savedUnits`. */
+    private readonly units: ReadonlySet<number>,
   ) {}
 
   /** It yields wherever other work may run. Throws if an op is refused, as with ENOSPC. */
@@ -81,7 +129,9 @@ export class CheckoutRestore {
     const [head, savedHead] = [gitDir, state].map((dir) => dir && inodeBelow(tree, dir, 'HEAD'))
     if (!state || !head || !savedHead || this.#isLater(head, { parent: gitDir.ino, name: Buffer.from('HEAD') })) return
     // An index that git has written since then describes the other branch.
-    const forState = hasSameContent(tree, head, savedHead) ? this : new CheckoutRestore(this.host, NO_LATER_WORK)
+    const forState = hasSameContent(tree, head, savedHead)
+      ? this
+      : new CheckoutRestore(this.host, NO_LATER_WORK, this.units)
     // Git must never find the index of one version with the HEAD of another, so nothing runs in between.
     for (const name of STATE) Array.from(forState.#entry(state.ino, { parent: gitDir.ino, name: Buffer.from(name) }))
     yield* this.#folder(version.ino, top.ino)
@@ -99,7 +149,7 @@ export class CheckoutRestore {
     yield
     const { tree } = this.host
     const present = this.#at(place)
-    if (place.name.equals(DOT_GIT) || (present && isOwnUnit(tree, place.name, present))) return
+    if (place.name.equals(DOT_GIT) || (present && isOwnUnit(tree, place.name, present, this.units))) return
     // A database and its journals are not written one by one.
     const plain = isConflictName(place.name) ? plainName(place.name) : place.name
     if (present?.isFile && fileUnit(tree, place.parent, plain).kind === 'database') return

@@ -1,5 +1,5 @@
 /** Finds the saved versions of git checkouts, and the ops that bear on them. */
-import { GitFolders } from '../git/directories.js'
+import { commonDirOf, GitFolders } from '../git/directories.js'
 import { isTidying } from '../log/facts.js'
 import { INO_HIGH, isFactual, type Op } from '../log/ops.js'
 import { logOf } from '../replica/concurrency.js'
@@ -7,9 +7,12 @@ import type { Replica } from '../replica/replica.js'
 import type { Inode } from '../tree/inode.js'
 import { folderName } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
-import { folderWithId, versionNoteOf, type CheckoutNote, type VersionNote } from '../tree/whole-folders.js'
+import { folderId, folderWithId, versionNoteOf, type CheckoutNote, type VersionNote } from '../tree/whole-folders.js'
 import type { FolderList } from '../vfs/folder-list.js'
 import type { CheckoutFolders } from './checkout-files.js'
+import type { SaveVersionHost } from './save-version.js'
+import { isConflictName } from '../tree/conflict-name.js'
+import { TABLES_LIST } from '../git/reftables.js'
 
 const HEAD = Buffer.from('HEAD')
 
@@ -20,11 +23,18 @@ export interface CheckoutVersion extends CheckoutFolders {
   readonly switchOp: number
 }
 
-/** Leaves out the versions of checkouts that no longer exist. */
-export function checkoutVersions(host: {
+export interface CheckoutVersionsHost {
   readonly replica: Replica
   readonly versions: FolderList
-}): CheckoutVersion[] {
+}
+
+/** The copies that devices have made of their own state. */
+export function checkoutVersions(host: CheckoutVersionsHost): CheckoutVersion[] {
+  return checkoutCopies(host).filter(({ note }) => !note.checkout.isMixture)
+}
+
+/** Includes mixtures. Leaves out the copies of checkouts that no longer exist. */
+export function checkoutCopies(host: CheckoutVersionsHost): CheckoutVersion[] {
   const { tree, log } = host.replica
   return host.versions.folders.flatMap((inode) => {
     const note = versionNoteOf(tree, inode)
@@ -41,6 +51,28 @@ export function checkoutVersions(host: {
   })
 }
 
+/** Whether a repository has an index or reftables that git does not know of, in a version that is not resolved. */
+export function needsAllObjects(host: CheckoutVersionsHost, repository: Inode): boolean {
+  const { tree } = host.replica
+  const isListed = (folder: Inode): boolean => isConflictName(folderName(tree, folder))
+  const isOurs = (gitDir: Inode | undefined): boolean =>
+    gitDir !== undefined && commonDirOf(tree, gitDir)?.ino === repository.ino
+  return (
+    host.versions.folders.some((one) => isListed(one) && isOurs(tree.get(one.parent))) ||
+    checkoutCopies(host).some(({ inode, gitDir }) => isListed(inode) && isOurs(gitDir))
+  )
+}
+
+/** The note of a version that no device will restore by itself. */
+export function listedCheckoutNote(tree: Tree, { top, gitDir }: CheckoutFolders): Partial<VersionNote> {
+  const checkout = { gitDir: folderId(tree, gitDir), switched: 0, changedMs: 0, isRestored: false }
+  return { mixed: folderId(tree, top), isChosen: true, checkout }
+}
+
+export function isOwnOp({ replica, device }: Pick<SaveVersionHost, 'replica' | 'device'>, id: number): boolean {
+  return replica.log.deviceOf(logOf(id)).equals(device.publicKey)
+}
+
 export function includesOp(tree: Tree, { includes }: VersionNote, op: number): boolean {
   return op % INO_HIGH < (includes?.[tree.logIdOf(op).toString('hex')] ?? 0)
 }
@@ -50,7 +82,7 @@ export function isByDfs(op: Op): boolean {
   return isFactual(op) && (isTidying(op) || op.facts?.reason === 'folder-version')
 }
 
-/** If a program changes the `HEAD` of a checkout with this op, its git directory and the new file. */
+/** If a program changes the `HEAD` of a checkout with this op, its git directory and the new file. Any change of reftables counts. */
 export function switchBy(tree: Tree, op: Op): { gitDir: number; head: number } | undefined {
   if (!isFactual(op) || op.facts?.reason !== undefined) return undefined
   const isGitDir = (dir: number): boolean => new GitFolders(tree).of(dir)?.path === ''
@@ -64,6 +96,10 @@ export function switchBy(tree: Tree, op: Op): { gitDir: number; head: number } |
   }
   if (op.type !== 'rename' && op.type !== 'link') return undefined
   const [dir, name] = op.type === 'rename' ? [op.newParent, op.newName] : [op.parent, op.name]
+  if (name.toString('latin1') === TABLES_LIST) {
+    const folder = new GitFolders(tree).of(dir)
+    return folder && /^reftable[^/]*\/$/.test(folder.path) ? { gitDir: folder.gitDir.ino, head: op.ino } : undefined
+  }
   return name.equals(HEAD) && isGitDir(dir) ? { gitDir: tree.rows.resolve(dir), head: op.ino } : undefined
 }
 

@@ -9,13 +9,13 @@ import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { extentsOf, filesBelow } from '../tree/walk.js'
 import { GIT_CHECKOUT, MARKED_FOLDER, type WholeFolderKind } from '../tree/whole-folder-kinds.js'
 import { folderName } from '../tree/tree-units.js'
-import { folderWithId, isPutAside, isUndecided, kindOf, versionNoteOf } from '../tree/whole-folders.js'
+import { folderWithId, isPutAside, isUndecided, kindOf, MIXED_MARK, versionNoteOf } from '../tree/whole-folders.js'
 import { sideOf, type ConflictParts } from '../vfs/conflicts.js'
 import { FolderList } from '../vfs/folder-list.js'
 import { beside } from '../vfs/path-api.js'
 import { inodeBelow } from '../git/directories.js'
 import type { CheckoutFolders } from './checkout-files.js'
-import { checkoutVersions, type CheckoutVersion } from './checkout-versions.js'
+import { checkoutCopies, type CheckoutVersion } from './checkout-versions.js'
 import type { ClosedMixtures } from './closed-mixtures.js'
 import type { FolderViews } from './folder-views.js'
 
@@ -66,7 +66,7 @@ export function folderConflicts(host: FolderConflictsHost): FolderConflict[] {
   const { tree, versions, closedMixtures } = host
   const byPath = new Map<string, Version[]>()
   const copiesAt = (path: Buffer): Version[] => byPath.getOrInsert(path.toString('latin1'), [])
-  const ofCheckouts = checkoutVersions(host)
+  const ofCheckouts = checkoutCopies(host)
   for (const inode of versions.folders.filter((one) => !ofCheckouts.some((version) => version.inode === one))) {
     const [name, note] = [folderName(tree, inode), versionNoteOf(tree, inode)]
     const isBeside = isConflictName(name)
@@ -159,13 +159,20 @@ function conflictOf(host: FolderConflictsHost, path: Buffer, copies: Version[]):
   }
 }
 
-/** `all` are the versions of one checkout. Only those with conflict names are listed. */
-function checkoutConflictOf(host: FolderConflictsHost, all: CheckoutVersion[]): FolderConflict | undefined {
+/** `saved` are the copies of one checkout. Only those with conflict names are listed. */
+export function checkoutConflictOf(host: FolderConflictsHost, saved: CheckoutVersion[]): FolderConflict | undefined {
   const { tree, replica } = host
-  const [{ top, gitDir }] = all
-  const side = sideOf(host, top)
+  const [{ top, gitDir }] = saved
+  const side = sideOf(host, top, top.ino === ROOT_INO ? Buffer.from('/') : undefined)
   if (!side) return undefined
-  const copies = all.flatMap(({ inode }) => (isConflictName(folderName(tree, inode)) && versionOf(host, inode)) || [])
+  const listed = ({ inode }: CheckoutVersion): Version | [] =>
+    (isConflictName(folderName(tree, inode)) && versionOf(host, inode)) || []
+  const all = saved.filter(({ note }) => !note.checkout.isMixture)
+  const copies = all.flatMap(listed)
+  const mixtures = saved
+    .filter((one) => !all.includes(one))
+    .flatMap(listed)
+    .map((one) => ({ ...one, side: { ...one.side, device: null, deviceName: MIXED_MARK, isThisDevice: false } }))
   const open = all.filter(({ note }) => !note.isChosen)
   const restored = open.filter(({ note }) => note.checkout.isRestored)
   const isWaiting = ({ inode, switchOp }: CheckoutVersion): boolean =>
@@ -187,7 +194,7 @@ function checkoutConflictOf(host: FolderConflictsHost, all: CheckoutVersion[]): 
     checkout: { top, gitDir },
     isMixed,
     mixtures: [],
-    versions: isMixed ? copies : [...copies, inUse],
+    versions: [...copies, ...mixtures, ...(isMixed ? [] : [inUse])],
     missing: [...new Set(missing)],
     hasUnsaved: false,
   }

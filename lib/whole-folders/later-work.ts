@@ -17,9 +17,14 @@ const logOf = (id: number): number => Math.floor(id / INO_HIGH)
 /**
  * Whether the mixture has a name or contents that the saved versions do not account for. A version accounts for what it
  * has at the same path, and for all ops that its device had applied. Caches and locks do not count, and
- * neither does what dfs may have made in a git directory.
+ * neither does what dfs may have made in a git directory, or the folder `except`.
  */
-export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonly Inode[]): Promise<boolean> {
+export async function hasLaterWork(
+  tree: Tree,
+  mixture: Inode,
+  versions: readonly Inode[],
+  except?: Inode,
+): Promise<boolean> {
   const nameOp = (dir: number, name: Buffer): number => Math.abs(tree.rows.named(dir, tree.keyOf(dir, name)!)?.op ?? 0)
   const notes = versions.map((version) => versionNoteOf(tree, version)?.includes ?? {})
   // The notes of release 1.2 do not say what a version includes.
@@ -38,7 +43,7 @@ export async function hasLaterWork(tree: Tree, mixture: Inode, versions: readonl
     for (const { name, ino } of entriesOf(tree, dir)) {
       await pause()
       const [inode, role] = [tree.get(ino), minor.roleAt(dir, name)]
-      if (!inode || role === 'cache' || role === 'lock') continue
+      if (!inode || ino === except?.ino || role === 'cache' || role === 'lock') continue
       const namesakes = copies.flatMap(({ copy: parent, includes }) => {
         const folder = tree.get(parent.ino)
         const copy = folder && tree.get(tree.lookup(folder, name) || tree.lookup(folder, plainName(name)))

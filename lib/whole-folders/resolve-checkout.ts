@@ -5,14 +5,22 @@ import type { Inode } from '../tree/inode.js'
 import { markedName } from '../tree/conflict-name.js'
 import { REPLACED_MARK, versionNoteOp } from '../tree/whole-folders.js'
 import { beside, text } from '../vfs/path-api.js'
-import { checkoutEntries, CheckoutRestore, NO_LATER_WORK, type CheckoutFolders } from './checkout-files.js'
-import { checkoutVersions } from './checkout-versions.js'
+import {
+  checkoutEntries,
+  CheckoutRestore,
+  NO_LATER_WORK,
+  savedUnits,
+  trackedUnits,
+  type CheckoutFolders,
+} from './checkout-files.js'
+import { checkoutCopies } from './checkout-versions.js'
 import { must } from './folder-copy.js'
 import type { FolderConflictsHost } from './folder-conflicts.js'
-import { withCopy, type SaveVersionHost } from './save-version.js'
-import { placeOf } from './version-edits.js'
+import { withCopy } from './save-version.js'
+import { placeForCopies } from './version-edits.js'
+import type { CheckoutSaverHost } from './checkout-saver.js'
 
-export type ResolveCheckoutHost = FolderConflictsHost & SaveVersionHost
+export type ResolveCheckoutHost = FolderConflictsHost & CheckoutSaverHost
 
 /**
  * Writes `chosen` into the work tree, if it is given. Returns the path of a copy of what was there before. Throws EBUSY
@@ -30,19 +38,25 @@ export async function chooseCheckout(
     throw fail('EBUSY', `git is running in ${text(path)}; try again when it has finished`)
   // From here on, no device restores its own version.
   edits.apply(() => {
-    for (const { inode, note } of checkoutVersions(host).filter((one) => one.top.ino === top.ino))
+    for (const { inode, note } of checkoutCopies(host).filter((one) => one.top.ino === top.ino))
       must(edits.writer.submit(versionNoteOp(inode.ino, clock, { ...note, isChosen: true })))
   })
   if (!chosen) return undefined
   let former: Buffer | undefined
-  await withCopy(host, top, checkoutEntries(tree, checkout), (copy, temporary) => {
+  const saved = [chosen]
+  const tracked = (await trackedUnits(host, checkout)).union(await savedUnits(host, top, saved))
+  await withCopy(host, top, checkoutEntries(tree, checkout, tracked), (copy, temporary) => {
+    saved.push(tree.get(copy.ino)!)
     const isTaken = (one: Buffer): boolean => tree.lookup(tree.get(temporary.parent)!, one) !== 0
-    const name = markedName(placeOf(tree, top).name, REPLACED_MARK, isTaken)
+    const name = markedName(placeForCopies(tree, top).name, REPLACED_MARK, isTaken)
     edits.apply(() => must(edits.writer.move(copy.ino, temporary, { parent: temporary.parent, name }, [])))
     former = beside(path, name)
   })
   await edits.inSlices(
-    new CheckoutRestore({ tree, files, writer: edits.writer }, NO_LATER_WORK).steps(chosen, checkout),
+    new CheckoutRestore({ tree, files, writer: edits.writer }, NO_LATER_WORK, await savedUnits(host, top, saved)).steps(
+      chosen,
+      checkout,
+    ),
   )
   return former
 }

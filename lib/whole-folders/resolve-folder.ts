@@ -15,10 +15,13 @@ import { pathOf } from '../vfs/conflicts.js'
 import { error } from '../vfs/paths.js'
 import { posixWriter } from '../vfs/posix-writer.js'
 import { beside, text, type PathApi } from '../vfs/path-api.js'
-import type { FolderConflict, Version } from './folder-conflicts.js'
+import { checkoutVersions, type CheckoutVersion } from './checkout-versions.js'
+import { folderConflicts, type FolderConflict, type Version } from './folder-conflicts.js'
 import { hasLaterWork } from './later-work.js'
 import { chooseCheckout, type ResolveCheckoutHost } from './resolve-checkout.js'
-import { placeOf } from './version-edits.js'
+import { placeForCopies, placeOf } from './version-edits.js'
+
+const REMOVE_TRIES = 1000
 
 export type ResolveFolderHost = ResolveCheckoutHost & { readonly paths: PathApi }
 
@@ -49,10 +52,13 @@ export async function resolveFolder(
     ...(stays ? others : versions).map(({ inode }) => inode),
     ...(stays || !folder ? [] : [folder]),
   ])
+  if (!stays) refuseBeforeCheckout(host, conflict)
   if (conflict.checkout) {
     const former = await chooseCheckout(host, conflict.checkout, path, stays ? undefined : chosen.inode)
-    const aside = new Aside(host, conflict)
+    if (!stays) await chooseReftables(host, conflict.checkout.gitDir, chosen)
+    const aside = new Aside(host, conflict, keep)
     const [kept, discarded] = [[path], [] as Buffer[]]
+    if (former) await aside.keepIgnored(former)
     if (former) (keep === 'both' ? kept : discarded).push(former)
     for (const version of versions.filter(({ inode }) => inode !== folder)) {
       const to = await aside.put(version.inode, version.side.deviceName || REPLACED_MARK)
@@ -60,9 +66,9 @@ export async function resolveFolder(
     }
     return [...kept, ...(await discard(host, discarded))]
   }
-  // Git deletes the commits that no branch leads to, so the other branches stay in the list until the user has fetched them.
+  // Their commits are kept only while the other branches are listed, so those stay in the list until the user has fetched them.
   const staysListed = kind === REFTABLES && keep !== 'both'
-  const aside = new Aside(host, conflict)
+  const aside = new Aside(host, conflict, keep)
   const [left, unwanted] = [[path], [] as Buffer[]]
   const mixtures = [...conflict.mixtures]
   if (isMixed) host.closedMixtures.open(folder!)
@@ -85,6 +91,23 @@ export async function resolveFolder(
   }
   if (chosen) await aside.choose(chosen.inode)
   return [...left, ...(await discard(host, unwanted))]
+}
+
+/** Reftables have the `HEAD` of their checkout, so they follow its choice. */
+async function chooseReftables(host: ResolveFolderHost, gitDir: Inode, { side }: Version): Promise<void> {
+  const conflict = folderConflicts(host).find(({ kind, folder }) => kind === REFTABLES && folder?.parent === gitDir.ino)
+  const version = conflict?.versions.find((one) => side.device !== null && one.side.device === side.device)
+  if (version) await resolveFolder(host, conflict!, version.side.path, side.isThisDevice ? 'mine' : 'theirs')
+}
+
+function refuseBeforeCheckout(host: ResolveFolderHost, { kind, folder, path }: FolderConflict): void {
+  const isOpen = ({ gitDir, note }: CheckoutVersion): boolean => gitDir.ino === folder?.parent && !note.isChosen
+  const conflict =
+    kind === REFTABLES &&
+    checkoutVersions(host).some(isOpen) &&
+    folderConflicts(host).find(({ checkout }) => checkout && checkout.gitDir.ino === folder?.parent)
+  if (conflict)
+    throw fail('EBUSY', `${text(path)} has the current branch of ${text(conflict.path)}; resolve that first`)
 }
 
 /** The version to put at the path. Undefined if a mixture is to stay there. */
@@ -151,19 +174,30 @@ class Aside {
   constructor(
     private readonly host: ResolveFolderHost,
     private readonly conflict: FolderConflict,
+    private readonly keep: Keep,
   ) {
     const { path, folder, versions } = conflict
-    this.#place = { parent: (folder ?? versions[0].inode).parent, name: path.subarray(path.lastIndexOf('/') + 1) }
+    this.#place = folder
+      ? placeForCopies(host.tree, folder)
+      : { parent: versions[0].inode.parent, name: path.subarray(path.lastIndexOf('/') + 1) }
     this.#writer = posixWriter({ ...host, clock: host.replica.clock }, 'folder-version')
   }
 
   async put(folder: Inode, mark: string): Promise<Buffer> {
     const { tree, replica } = this.host
     const safe = Buffer.from(mark.replace(/[/\0()]/g, '-')).toString('latin1')
-    const to = await this.#move(folder, markedName(this.#place.name, safe, this.#isTaken))
+    const name = markedName(this.#place.name, safe, this.#isTaken)
+    await this.keepIgnored(beside(this.conflict.path, name))
+    const to = await this.#move(folder, name)
     if (isUndecided(tree, folder) || versionNoteOf(tree, folder)?.checkout)
       await replica.engine.submit(versionNoteOp(folder.ino, replica.clock))
     return to
+  }
+
+  /** Call it for a version that gets an ordinary name. It stays there if all are kept, or if there is no trash. */
+  async keepIgnored(to: Buffer): Promise<void> {
+    const { host, conflict, keep } = this
+    if (keep === 'both' || host.replica.settings.retentionMs === 0) await host.beforeKeeping?.(conflict.path, to)
   }
 
   /** Makes the folder a saved version that does not wait for any other. */
@@ -203,13 +237,15 @@ class Aside {
 
 /** Returns false if the folder stays, because something is being added to it. */
 async function remove(paths: PathApi, path: Buffer): Promise<boolean> {
-  try {
-    await paths.rm(path, { recursive: true, force: true })
-    return true
-  } catch (cause) {
-    // MixtureRemover, or another device, may be removing it too.
-    if (isDfsError(cause, 'ENOENT')) return remove(paths, path)
-    if (isDfsError(cause, 'ENOTEMPTY') || isDfsError(cause, 'EBUSY')) return false
-    throw cause
+  for (let tries = 0; tries < REMOVE_TRIES; tries++) {
+    try {
+      await paths.rm(path, { recursive: true, force: true })
+      return true
+    } catch (cause) {
+      if (isDfsError(cause, 'ENOTEMPTY') || isDfsError(cause, 'EBUSY')) return false
+      // MixtureRemover, or another device, may be removing it too.
+      if (!isDfsError(cause, 'ENOENT')) throw cause
+    }
   }
+  return false
 }

@@ -15,7 +15,7 @@ import type { FileViews } from '../vfs/views/file-views.js'
 import { FolderCopy, must, type EntryFilter } from './folder-copy.js'
 import type { FolderViews } from './folder-views.js'
 import { ownEntries } from './own-entries.js'
-import { placeOf, type VersionEdits, type VersionEditsHost } from './version-edits.js'
+import { placeForCopies, placeOf, type VersionEdits, type VersionEditsHost } from './version-edits.js'
 
 /** A note has to fit into an extended attribute. */
 const MAX_NOTED_LOGS = 500
@@ -58,7 +58,7 @@ export async function withCopy(
   finish: (copy: FolderCopy, temporary: Place) => void,
 ): Promise<void> {
   const { tree, edits, unfinished } = host
-  const parent = tree.rows.resolve(folder.parent)
+  const { parent } = placeForCopies(tree, folder)
   const temporary = { parent, name: unfinished.begin(parent) }
   const isInside = (file: Inode): boolean =>
     file.nlink > 0 && tree.isWithin(tree.get(file.parent)!, tree.get(folder.ino) ?? file)

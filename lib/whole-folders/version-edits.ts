@@ -9,7 +9,7 @@ import { tidyingOf, type TidyingHost } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
 import type { Space } from '../store/space.js'
 import { ChangeSet } from '../tree/changes.js'
-import type { Inode } from '../tree/inode.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 import { folderName } from '../tree/tree-units.js'
 import { TreeWriter, type Place } from '../tree/writer/tree-writer.js'
@@ -34,6 +34,11 @@ export interface VersionEditsHost extends TidyingHost {
 
 export function placeOf(tree: Tree, folder: Inode): Place {
   return { parent: tree.rows.resolve(folder.parent), name: folderName(tree, folder) }
+}
+
+/** The place after which the copies of a folder are named. Those of the top of the drive have to lie inside it. */
+export function placeForCopies(tree: Tree, folder: Inode): Place {
+  return folder.ino === ROOT_INO ? { parent: ROOT_INO, name: Buffer.from('checkout') } : placeOf(tree, folder)
 }
 
 /** An op that is not final. */

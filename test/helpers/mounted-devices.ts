@@ -161,8 +161,8 @@ export class MountedDevice {
     const previous = MountedDevice.#latest
     MountedDevice.#latest = this
     if (!previous || previous === this || !previous.#unmount) return
-    const { network, journal } = previous.drive
-    if (!network && !journal.isHeld) await journal.entered()
+    const { network, journal, files } = previous.drive
+    if (!network && !journal.isHeld) await files.flushAll().then(() => journal.entered())
   }
 }
 

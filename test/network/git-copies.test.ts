@@ -1,5 +1,6 @@
 /** Git commits no conflict copy by accident, and a conflict in the settings of a repository is listed. */
 import test from 'brittle'
+import { longTest } from '../helpers/long-test.js'
 import type { MountedDevice } from '../helpers/mounted-devices.js'
 import { git, repository } from '../helpers/repositories.js'
 import { until } from '../helpers/until.js'
@@ -75,4 +76,23 @@ test('conflicts in configuration, hooks and ignore rules are listed once, and ca
   await desk.drive.resolveConflict('/repo', 'mine')
   t.is(await git(desk, "git config --get-regexp '^test'"), 'test.desk yes\ntest.desk-again yes')
   t.alike(await conflicting(desk), [])
+})
+
+longTest('a copy that is kept stays ignored, unless git tracks the original', async (t) => {
+  const { desk, lap, meet } = await repository(
+    t,
+    `printf '.env\\nkey?1?.pem\\n/db\\n' >.gitignore; git add .gitignore; git commit -qm ignore; mkdir sub db; touch db/.dfs-whole`,
+  )
+  await git(desk, "echo desk | tee .env 'sub/key[1].pem' db/a >first")
+  await git(lap, "echo lap | tee .env 'sub/key[1].pem' db/a >first")
+  await meet()
+  await until('both versions are there', async () =>
+    (await desk.drive.conflicts()).every(({ folder }) => !folder?.missing.length),
+  )
+  for (const path of ['/repo/db', '/repo']) await desk.drive.resolveConflict(path, 'both')
+  t.is(
+    await git(desk, "ls -d .env* sub/* db\\ \\(lap* | xargs -d '\\n'"),
+    '.env .env (2) db (lap) sub/key[1] (2).pem sub/key[1].pem',
+  )
+  t.is(await git(desk, ADD_ALL), '.gitignore\nfirst\nfirst (2)')
 })

@@ -106,3 +106,65 @@ function indexWith(path: string): Buffer {
   entry.write(path, 62)
   return Buffer.concat([Buffer.from('DIRC\0\0\0\x02\0\0\0\x01'), entry, Buffer.alloc(20)])
 }
+
+/** A work tree on the branch main. The second device has left, and is set aside after `workOfDesk`. */
+async function resynced(t: Assert, workOfDesk: (drive: Drive) => Promise<void>, workOfLap: typeof workOfDesk) {
+  const home = new Household(t)
+  const [desk, lap] = [await home.add('desk'), await home.add('lap')]
+  await desk.drive.setConfig('git', 'on')
+  for (const path of ['.git/objects', '.git/refs/heads', 'src'])
+    await desk.drive.fs.mkdir(`/repo/${path}`, { recursive: true })
+  for (const path of ['src/a', 'src/b', 'c']) await replace(desk.drive, `/repo/${path}`, 'main')
+  await replace(desk.drive, '/repo/.git/HEAD', 'ref: refs/heads/main')
+  const lapId = await home.leave(lap)
+  await workOfDesk(desk.drive)
+  await home.setAside(desk, lapId)
+  await desk.stop()
+  await lap.start()
+  await workOfLap(lap.drive)
+  await lap.stop()
+  await desk.start()
+  await home.comeBack(lap, { resyncs: true })
+  const read = (path: string) =>
+    lap.drive.fs.readFile(path, 'utf8').then(
+      (text) => text.trim(),
+      () => '-',
+    )
+  const files = async (top: string) =>
+    (await Promise.all(['.git/HEAD', 'src/a', 'src/b', 'c', 'new'].map((path) => read(`${top}/${path}`)))).join()
+  return { lap, read, files }
+}
+
+test('after a resync, a checkout on different branches is that of the others, and the own one is listed', async (t) => {
+  const { lap, read, files } = await resynced(
+    t,
+    async (drive) => {
+      await replace(drive, '/repo/src/a', 'desk')
+      await replace(drive, '/repo/.git/HEAD', 'ref: refs/heads/desk')
+    },
+    async (drive) => {
+      await overwrite(drive, '/repo/src/b', 'train')
+      await drive.fs.rename('/repo/c', '/repo/new')
+      await replace(drive, '/repo/.git/refs/heads/lap', OF_LAP)
+      await replace(drive, '/repo/.git/HEAD', 'ref: refs/heads/lap')
+    },
+  )
+  const own = 'ref: refs/heads/lap,main,train,-,main'
+  t.alike(
+    [await files('/repo'), await read('/repo/.git/refs/heads/lap')],
+    ['ref: refs/heads/desk,desk,main,main,-', OF_LAP],
+  )
+  const [{ aside, folder }, ...others] = await lap.drive.conflicts()
+  t.alike([await files(String(aside.path)), folder!.kind, folder!.isMixed, others], [own, 'git checkout', false, []])
+  await lap.drive.resolveConflict('/repo', 'mine')
+  t.alike([await files('/repo'), await lap.drive.conflicts()], [own, []])
+})
+
+for (const deleter of ['desk', 'lap']) {
+  test(`after a resync, a work tree that ${deleter} has deleted comes back whole`, async (t) => {
+    const remove = ({ fs }: Drive) => fs.rm('/repo', { recursive: true })
+    const edit = (drive: Drive) => overwrite(drive, '/repo/src/b', 'work')
+    const { files } = await (deleter === 'desk' ? resynced(t, remove, edit) : resynced(t, edit, remove))
+    t.is(await files('/repo'), 'ref: refs/heads/main,main,work,main,-')
+  })
+}

@@ -2,44 +2,8 @@
 import test, { type Assert } from 'brittle'
 import { longTest } from '../helpers/long-test.js'
 import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
-import { need } from '../helpers/programs.js'
+import { FILES, git, repository, rest, STATE, WORK } from '../helpers/switches.js'
 import { until } from '../helpers/until.js'
-
-const GIT = 'export GIT_CONFIG_GLOBAL=/dev/null EMAIL=a@example.org GIT_AUTHOR_NAME=a GIT_COMMITTER_NAME=a'
-const FILES = "grep -r '' . --exclude-dir=.git --exclude=.git | sort | xargs"
-const STATE = `git branch --show-current; git status --porcelain | xargs; ${FILES}`
-const WORK = {
-  desk: 'git switch -q release; echo desk >>price; echo draft >draft',
-  lap: 'git switch -q trial; echo lap >new/file; git commit -qam lap; echo staged >login; git add login',
-}
-
-const git = (device: MountedDevice, script: string, dir = 'repo'): Promise<string> =>
-  device.sh(`${GIT}; cd "${dir}"; ${script}`)
-
-async function repository(t: Assert, names = ['desk', 'lap']): Promise<MountedDevices> {
-  need('git')
-  const devices = await MountedDevices.start(t, names, { retention: 'auto' })
-  await git(
-    devices.all[0],
-    `git init -q --template= -b main repo; cd repo; mkdir old; for f in price login old/file; do echo main >$f; done
-    git add -A; git commit -qm first; git switch -qc release; echo release >price; git commit -qam release
-    git switch -qc trial main; git mv old new; echo trial >login; git commit -qam trial; git switch -q main`,
-    '.',
-  )
-  await devices.part()
-  return devices
-}
-
-/** Lets the devices meet, and do all their work after the merge. */
-async function rest(devices: MountedDevices): Promise<void> {
-  await devices.meet()
-  await until('no work is left', async () => {
-    let hadWork = false
-    for (const { drive } of devices.all) if (await drive.afterMerge.flush()) hadWork = true
-    await devices.settle()
-    return !hadWork
-  })
-}
 
 async function switched(t: Assert, dir = 'repo') {
   const devices = await repository(t)
@@ -83,7 +47,7 @@ for (const dir of ['repo', 'linked']) {
   })
 }
 
-test('the work of a device stays in the checkout until its version has arrived', async (t) => {
+test('the work of a device stays beside the checkout until its version has arrived', async (t) => {
   const devices = await repository(t, ['desk', 'lap', 'relay'])
   const [desk, lap, relay] = devices.all
   const pass = async (device: MountedDevice): Promise<void> => {
@@ -91,24 +55,27 @@ test('the work of a device stays in the checkout until its version has arrived',
     await rest(two)
     await two.part()
   }
-  const own = await git(desk, `${WORK.desk}; ${FILES}`)
-  const theirs = await git(lap, `${WORK.lap}; echo thesis >thesis; ${STATE}`)
+  const own = await git(desk, `${WORK.desk}; ${STATE}`)
+  const theirs = await git(lap, `${WORK.lap}; echo thesis >thesis; ${FILES}`)
   await pass(lap)
   await pass(desk)
-  const { missing, isMixed } = (await desk.drive.conflicts())[0].folder!
-  t.alike([missing, isMixed, await git(desk, 'cat thesis login | xargs')], [['lap'], true, 'thesis staged'])
+  for (const device of [desk, relay]) t.is(await git(device, STATE), own)
+  const [{ aside: mixture, folder: waiting }] = await desk.drive.conflicts()
+  t.alike([waiting!.missing, waiting!.isMixed, mixture.isThisDevice], [['lap'], false, false])
+  t.is(await git(desk, 'cat thesis login | xargs', `.${mixture.path.toString()}`), 'thesis staged')
   await rest(devices)
-  for (const device of devices.all) t.is(await git(device, STATE), theirs)
+  for (const device of devices.all) t.is(await git(device, STATE), own)
   const [{ aside, folder }, ...others] = await desk.drive.conflicts()
-  t.alike([await git(desk, FILES, `.${aside.path.toString()}`), folder!.missing, others], [own, [], []])
+  t.alike([await git(desk, FILES, `.${aside.path.toString()}`), folder!.missing, others], [theirs, [], []])
+  t.is(folder!.versions.length, 2, 'the mixture has gone')
   await relay.disconnect()
-  await lap.drive.fs.rm(aside.path, { recursive: true })
-  const last = await git(lap, `echo last >price; ${STATE}`)
+  await desk.drive.fs.rm(aside.path, { recursive: true })
+  const last = await git(desk, `echo last >price; ${STATE}`)
   await new MountedDevices([desk, lap]).part()
-  await desk.stop().then(() => desk.start())
+  await lap.stop().then(() => lap.start())
   await rest(devices)
   t.alike(
-    [await git(desk, STATE), await desk.drive.conflicts()],
+    [await git(lap, STATE), await lap.drive.conflicts()],
     [last, []],
     'deleting the version by hand undoes nothing',
   )

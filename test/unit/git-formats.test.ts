@@ -2,6 +2,7 @@
 import test from 'brittle'
 import { digestOfIndex, foldersInIndex, packedRefsIn, Reflog, tipIn } from '../../lib/git/formats.js'
 import { MAX_PACKED_NAMES, MAX_REF_DEPTH, MAX_TRACKED_FOLDER_BYTES } from '../../lib/git/limits.js'
+import { headInTable } from '../../lib/git/reftables.js'
 import { mutated, textOf } from '../helpers/fuzzing.js'
 import fc from '../helpers/properties.js'
 
@@ -101,4 +102,15 @@ test('the compressed paths of an index cannot multiply the work or the memory', 
   const others = Array.from({ length: 100_000 }, (_, n): [number, string] => [8, `${100_000 + n}/f`])
   const many = await foldersInIndex(indexOf([deep, ...others]), 20, noPause)
   t.ok(many.size > 2001 && many.size * 4000 <= MAX_TRACKED_FOLDER_BYTES)
+})
+
+test('HEAD is found behind a pseudoref in a reftable, and any bytes can be read as one', async (t) => {
+  const records = `\0\x51AUTO_MERGE\0${'i'.repeat(20)}\0\x23HEAD\x03\x0crefs/heads/x`
+  const table = Buffer.from(`REFT\x01${'\0'.repeat(19)}r\0\0\0${records}\0\0\x1c\0\x01`, 'latin1')
+  table[27] = table.length
+  t.is(headInTable(table), 'refs/heads/x')
+  await fc.assert(
+    fc.property(mutated(table), (bytes) => (headInTable(bytes)?.length ?? 0) <= bytes.length),
+    { numRuns: 1000 },
+  )
 })

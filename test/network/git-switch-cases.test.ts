@@ -1,0 +1,111 @@
+/** Checkouts on different branches with more devices, other layouts, and git's own cleanup (docs/reference/git.md). */
+import { spawnSync } from 'node:child_process'
+import test from 'brittle'
+import { longTest } from '../helpers/long-test.js'
+import { MountedDevices } from '../helpers/mounted-devices.js'
+import { Skipped } from '../helpers/skipped.js'
+import { FILES, GIT, git, repository, rest, STATE, WORK } from '../helpers/switches.js'
+import { until } from '../helpers/until.js'
+
+test('the device that has worked last keeps the checkout, and git gc spares what the other has staged', async (t) => {
+  const devices = await repository(t)
+  const [desk, lap] = devices.all
+  await git(desk, WORK.desk)
+  const theirs = await git(lap, `${WORK.lap}; echo newer >login; ${STATE}`)
+  const own = await git(desk, `echo more >>draft; ${STATE}`)
+  await git(lap, 'touch .git/index.lock; rm .git/index.lock')
+  await devices.meet()
+  t.is(await git(lap, `git add -A --dry-run >/dev/null; ${STATE}`), own, 'git waits until the mixture has gone')
+  await rest(devices)
+  await git(desk, 'git gc -q --prune=now')
+  await rest(devices)
+  await lap.drive.resolveConflict('/repo', 'mine')
+  t.is(await git(lap, `${STATE}; git show :login`), `${theirs}\nstaged`)
+  await git(lap, 'git reset -q; git gc -q --prune=now')
+  await rest(devices)
+  t.is(await git(desk, 'git count-objects'), '0 objects, 0 kilobytes', 'after the resolution, nothing comes back')
+})
+
+longTest('the edits of a third device that arrive first do not keep a version from being saved', async (t) => {
+  const devices = await repository(t, ['desk', 'lap', 'third'])
+  const [desk, lap, third] = devices.all
+  await git(desk, WORK.desk)
+  await git(third, 'echo thesis >thesis')
+  const two = new MountedDevices([desk, third])
+  await until('the version of desk has no rival', async () => {
+    await rest(two)
+    third.drive.replica.acknowledge()
+    return (await desk.sh('ls -A')) === 'repo'
+  })
+  await two.part()
+  const own = await git(desk, FILES)
+  const theirs = await git(lap, `${WORK.lap}; ${STATE}`)
+  await rest(devices)
+  for (const device of devices.all) t.is(await git(device, STATE), theirs)
+  const [{ aside, folder }] = await third.drive.conflicts()
+  t.alike([await git(third, FILES, `.${aside.path.toString()}`), folder!.missing], [own, []])
+})
+
+longTest('a whole folder that git tracks belongs to its branch', async (t) => {
+  const devices = await repository(t)
+  const [desk, lap] = devices.all
+  const whole = (name: string) => `mkdir ${name}; touch ${name}/.dfs-whole; echo 1 >${name}/a`
+  await git(desk, `git switch -q release; ${whole('ours')}; git add -A; git commit -qm whole; git switch -q main`)
+  await devices.meet()
+  await devices.part()
+  const own = await git(desk, `git switch -q release; ${STATE}`)
+  const theirs = await git(lap, `git switch -q trial; ${whole('theirs')}; git add -A; ${STATE}`)
+  await rest(devices)
+  t.is(await git(desk, STATE), theirs)
+  await desk.drive.resolveConflict('/repo', 'mine')
+  t.is(await git(desk, STATE), own)
+})
+
+longTest('the versions of a checkout at the top of the drive lie inside it, where git ignores them', async (t) => {
+  const devices = await repository(t, ['desk', 'lap'], '.')
+  const [desk, lap] = devices.all
+  const state = 'git branch --show-current; git status --porcelain; cat price login */file'
+  await desk.drive.createSnapshot('before')
+  const own = await git(desk, `${WORK.desk}; ${state}`, '.')
+  const theirs = await git(lap, `${WORK.lap}; ${state}`, '.')
+  await rest(devices)
+  t.is(await git(desk, state, '.'), theirs)
+  t.is(await desk.sh('cat checkout*/draft; ls .dfs/snapshots'), 'draft\nbefore')
+  await desk.drive.resolveConflict('/', 'mine')
+  await rest(devices)
+  t.alike([await git(lap, state, '.'), await lap.drive.conflicts()], [own, []])
+})
+
+longTest('git ignores the hidden version of a nested checkout', async (t) => {
+  const devices = await repository(t)
+  const [desk, lap] = devices.all
+  await git(desk, 'git init -q --template= -b main inner; cd inner; git commit -qm first --allow-empty')
+  await git(desk, 'echo /inner >.gitignore; git add -A; git commit -qm ignore')
+  await devices.meet()
+  await devices.part()
+  await git(desk, 'git switch -qc side; echo secret >key', 'repo/inner')
+  await git(lap, 'echo note >note', 'repo/inner')
+  await desk.connect([await lap.connect([])])
+  await until('the version is there', async () => (await desk.sh('ls -A repo')).includes('.dfs-copy-checkout'))
+  t.is(await git(desk, 'git add -A; git status --porcelain'), '')
+})
+
+for (const format of ['sha1', 'sha256']) {
+  longTest(`with reftables and ${format}, the checkout fits the branch at the path`, async (t) => {
+    if (!spawnSync('sh', ['-c', `${GIT}; git init -h`]).stdout.includes('ref-format'))
+      throw new Skipped('git lacks reftables: micromamba create -p .ci/recent-git -c conda-forge git')
+    const init = `--ref-format=reftable --object-format=${format} repo; cd repo`
+    const devices = await repository(t, ['desk', 'lap'], init)
+    const [desk, lap] = devices.all
+    const states = [await git(desk, `${WORK.desk}; ${STATE}`), await git(lap, `${WORK.lap}; ${STATE}`)]
+    await rest(devices)
+    const loser = 1 - states.indexOf(await git(desk, STATE))
+    t.is(await git(lap, STATE), states[1 - loser])
+    await t.exception(devices.all[loser].drive.resolveConflict('/repo/.git/reftable', 'mine'), /resolve that first/)
+    await git(desk, 'git gc -q --prune=now')
+    await rest(devices)
+    await devices.all[loser].drive.resolveConflict('/repo', 'mine')
+    await rest(devices)
+    for (const device of devices.all) t.is(await git(device, `git fsck --no-dangling; ${STATE}`), states[loser])
+  })
+}
