@@ -14,6 +14,8 @@ export class WholeFolder implements Unit {
 
   async use(run: Run): Promise<void> {
     const { process } = run
+    // As with the lock file of a database, this is how dfs knows that the program is running.
+    await process.open(`${this.folder}/app/${MARKER}`, 'read')
     const tag = run.newTag()
     for (const part of PARTS) {
       await process.writeFile(`${this.folder}/app/${part}/${tag}`, 'exclusive', `${part} ${tag}`)
