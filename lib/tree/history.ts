@@ -33,6 +33,7 @@ import { Settings } from './settings.js'
 import { StepClock, type Evidence } from './step-clock.js'
 import { stepsOf, type ContentStep, type ExtentBefore, type How, type NameStep, type Step } from './steps.js'
 import type { UndoRecord } from './undo-record.js'
+import { UnfinishedFiles } from './unfinished-files.js'
 
 /**
  * Writes of one device to one file within `burstMs` of the first are one step, for programs write in pieces; when they
@@ -56,6 +57,8 @@ const MAX_NATURAL_TIMES = knob('history.MAX_NATURAL_TIMES', 4096)
  * although the writes were hours apart, so their times do not make them a burst.
  */
 const MOVED = 1
+/** Also there: the version that the row keeps was only a part of a file that a program was writing. */
+const UNFINISHED = 2
 const MARK_MOVED = `how = CASE what WHEN 1 THEN ${MOVED} ELSE how END`
 
 const WHAT: Step['what'][] = ['birth', 'content', 'name']
@@ -105,7 +108,7 @@ export interface HistoryParts {
 }
 
 interface Last {
-  n: number; what: Step['what']; op: number; tMs: number; after: number; size: number; version: number; isMoved: boolean
+  n: number; what: Step['what']; op: number; tMs: number; after: number; size: number; version: number; isMoved: boolean; isFinished: boolean
 }
 
 export class History {
@@ -132,6 +135,7 @@ export class History {
   /** Rows up to this one are as coarse as they get. */
   #coarse = 0
   #rowCount: number | undefined
+  readonly #unfinished = new UnfinishedFiles()
   readonly #unwritten: UnwrittenHistory
   readonly #insertExtent: Statement
   readonly #last: Statement
@@ -313,6 +317,8 @@ export class History {
     const evidence = this.evidence(id, keyMs)
     this.#arrivals.release(id)
     if (Settings.isPurge(op)) this.#purge()
+    const isFinished = op.type !== 'content' || !this.#unfinished.has(op.ino)
+    this.#unfinished.note(op)
     if (record.length === 0) return
     if (op.type === 'repack') return this.#noteRepack(op, record)
     const { chunks } = this.#p
@@ -324,7 +330,7 @@ export class History {
       const from = this.#next
       for (const s of steps) {
         if (s.what === 'content') {
-          for (const [, old] of this.#addContent(s, naturalMs, nowMs)) kept.add(old)
+          for (const [, old] of this.#addContent(s, naturalMs, nowMs, isFinished)) kept.add(old)
         } else this.#add(s, nowMs)
       }
       this.facts.add(op, steps)
@@ -370,7 +376,7 @@ export class History {
   }
 
   /** Gives the extents that it has taken over. */
-  #addContent(s: ContentStep, naturalMs: number, nowMs: number): [number, ExtentBefore][] {
+  #addContent(s: ContentStep, naturalMs: number, nowMs: number, isFinished: boolean): [number, ExtentBefore][] {
     const last = this.#lastOf(s.ino, Infinity)
     const lastMs = last && (this.#naturalMs.get(last.n) ?? (last.isMoved ? -Infinity : last.tMs))
     if (last && isBurst({ ...last, tMs: lastMs! }, { ...s, tMs: naturalMs }, this.grain.burstMs)) {
@@ -380,7 +386,7 @@ export class History {
     this.#isEmpty = false
     this.#count(1)
     const n = this.#next++
-    const how = s.tMs === naturalMs ? 0 : MOVED
+    const how = s.tMs !== naturalMs ? MOVED : isFinished ? 0 : UNFINISHED
     this.#unwritten.add(n, s.ino, 1, how, s.op, s.tMs, nowMs, s.after, s.version, s.size, s.mtime, s.mtimeNs, null, null, 0, 0)
     return this.#addExtents({ n, what: 'content', size: s.size }, s.extents)
   }
@@ -401,7 +407,7 @@ export class History {
     if (n !== Infinity) this.flush()
     const r = this.#unwritten.lastOf(ino) ?? this.#last.get(ino, this.#first, Math.min(n, Number.MAX_SAFE_INTEGER)) as Row | undefined
     if (!r || r[0] < this.#first) return undefined
-    return { n: r[0], what: WHAT[r[2]]!, op: r[4], tMs: r[5], after: r[7], size: r[9], version: r[8], isMoved: r[2] === 1 && r[3] === MOVED }
+    return { n: r[0], what: WHAT[r[2]]!, op: r[4], tMs: r[5], after: r[7], size: r[9], version: r[8], isMoved: r[2] === 1 && r[3] === MOVED, isFinished: r[2] === 1 && r[3] !== UNFINISHED }
   }
 
   /** Whether an inode without a name is kept for what it was. */
@@ -615,7 +621,7 @@ export class History {
     sql.prepare(`UPDATE history SET after = version, how = ${MOVED} WHERE n = ?`).run(gap)
   }
 
-  /** Writes of a minute become one step. */
+  /** Of the versions of a minute, the first finished one and the last one stay. */
   #thin(isOver: () => boolean): boolean {
     const before = this.#p.nowMs() - this.grain.coarseAfterMs
     for (;;) {
@@ -636,6 +642,9 @@ export class History {
     const last = this.#lastOf(s.ino, row[0])
     // What it has laid behind a smaller size is not known any more.
     if (!last || last.isMoved || s.size < last.size || !isBurst(last, s, this.grain.coarseBurstMs)) return
+    const first = last.isFinished ? this.#lastOf(s.ino, last.n) : undefined
+    const hasFirst = first !== undefined && !first.isMoved && isBurst(first, last, this.grain.coarseBurstMs)
+    if (row[3] !== UNFINISHED && !hasFirst) return
     this.#grow.run(s.after, last.n)
     const taken = new Set(this.#addExtents(last, s.extents).map(([off]) => off))
     for (const [off, old] of s.extents) if (old && taken.has(off)) this.#p.chunks.ref(old.chunk, 1)
@@ -645,7 +654,7 @@ export class History {
 }
 
 /** Whether `s` goes on with what `last` has begun. */
-function isBurst(last: Last, s: ContentStep, ms: number): boolean {
+function isBurst(last: Last, s: Pick<ContentStep, 'op' | 'version' | 'tMs'>, ms: number): boolean {
   if (Math.floor(last.op / INO_HIGH) !== Math.floor(s.op / INO_HIGH)) return false
   const goesOn = last.after === s.version || (last.what === 'birth' && s.version === 0)
   return goesOn && s.tMs >= last.tMs && s.tMs - last.tMs <= ms
