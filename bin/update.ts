@@ -31,6 +31,8 @@ export interface UpdateWishes {
   update?: boolean
   move?: boolean
   dryRun?: boolean
+  /** As in `UpdateOptions`. */
+  comparesUnits?: boolean
   force?: boolean
   json?: boolean
 }
@@ -196,7 +198,7 @@ async function localFolders(
 async function perform(
   context: Context,
   { sources, target, copy }: Job,
-  { update = false, dryRun }: UpdateWishes,
+  { update = false, dryRun, comparesUnits }: UpdateWishes,
   parts: Omit<UpdateOptions, 'copy' | 'replaces' | 'onSkip'>,
   observer: Observer,
 ): Promise<Outcome> {
@@ -211,6 +213,7 @@ async function perform(
   const updater: Updater = new Updater({
     ...parts,
     replaces: update,
+    comparesUnits,
     dryRun: dryRun ? async (path, effect) => observer.onPlanned?.(path, effect) : undefined,
     copy: { ...copy, onProgress: ({ phase }) => progress.update(progressOf(phase, updater.copier.report, total)) },
     onSetAside(path, aside) {

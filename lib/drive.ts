@@ -301,6 +301,8 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
 
   offerContent(parts: OfferedPart[], data: Buffer): Promise<number[]> { return this.#filler.offer(parts, data) }
 
+  listFolderCopy(path: Path): Promise<void> { return this.allConflicts.listFolderCopy(Buffer.from(path)) }
+
   async holdDownloads(forMs: number): Promise<void> { this.trafficRules.holdDownloads(forMs) }
 
   setCache(bytes: number | null): Promise<void> { return this.cache.setLimit(bytes) }

@@ -6,12 +6,14 @@ import { codeOf, fail } from '../../lib/errors.js'
 import { unitOfStore } from '../../lib/service/systemd/install.js'
 import { plural } from '../../lib/status/wording.js'
 import { bytesOf, shown } from '../../lib/util/latin1-paths.js'
+import { mountOf, type Mount } from '../../lib/util/mount-table.js'
 import { askYesOrNo } from '../ask.js'
 import { shouldAsk, type ConfirmOptions } from '../confirm-loss.js'
 import type { Context } from '../context.js'
 import { sizeText } from '../local-text.js'
 import { pathFields, visible, writeJson } from '../output.js'
 import { holdingDownloads, requireCheckedKey } from '../update.js'
+import { isConflict, moveKeepingBoth } from './keep-both.js'
 import { makeLink, moveFolder, type AdoptWishes, type Kept } from './move.js'
 import { noteOrigin } from './origins.js'
 import { mountsOfDrive, requireSymlinks, word } from './places.js'
@@ -22,6 +24,8 @@ export type AdoptOptions = AdoptWishes & ConfirmOptions
 
 /** The plan names this many of the files that will stay. */
 const MAX_FORESEEN = 5
+const ROOT_IS_SHUT_OUT =
+  'root cannot read the mount, so sudo and containers such as Docker will lose access to these folders; to allow it, add the line user_allow_other to /etc/fuse.conf, and mount the drive with -o allow_other'
 
 export async function adopt(context: Context, folders: readonly string[], options: AdoptOptions): Promise<void> {
   const mounts = await mountsOfDrive(context)
@@ -32,13 +36,14 @@ export async function adopt(context: Context, folders: readonly string[], option
     if (plans.some(({ step }) => step === 'move')) requireCheckedKey(status, options)
     const say = (line: string): void => (options.json ? undefined : context.say(visible(line)))
     const stopsResets = due.some(({ path }) => wouldBeReset(path))
-    for (const plan of plans) tellPlan(context, plan, say)
+    for (const plan of plans) tellPlan(context, plan, options, say)
+    if (due.some(({ target }) => shutsOutRoot(mounts, target))) context.notice(ROOT_IS_SHUT_OUT)
     if (stopsResets)
       say(
         `Will turn off xdg-user-dirs-update in ${userDirsSettings()}, which would reset these folders at a login before the mount.`,
       )
     if (options.dryRun) {
-      const results = plans.map((plan) => resultOf(plan, plan.step === 'move' ? plan.kept : []))
+      const results = plans.map((plan) => resultOf(plan, plan.step === 'move' ? staying(plan.kept, options) : []))
       return options.json ? writeJson({ folders: results }) : undefined
     }
     if (due.length > 0 && shouldAsk(options) && !(await askYesOrNo('Continue?')))
@@ -53,16 +58,29 @@ export async function adopt(context: Context, folders: readonly string[], option
   })
 }
 
-function tellPlan(context: Context, plan: Plan, say: (line: string) => void): void {
+/** The kernel admits only the user who has made a FUSE mount, unless it has `allow_other`. */
+function shutsOutRoot(mounts: readonly Mount[], target: string): boolean {
+  const options = mountOf(mounts, target)?.options
+  return options !== undefined && !options.includes('allow_other') && !options.includes('user_id=0')
+}
+
+function staying(kept: readonly Kept[], { keepBoth }: AdoptOptions): readonly Kept[] {
+  return keepBoth ? kept.filter((one) => !isConflict(one)) : kept
+}
+
+function tellPlan(context: Context, plan: Plan, options: AdoptOptions, say: (line: string) => void): void {
   const [path, target] = [shown(plan.path), shown(plan.target)]
   if (plan.step === 'none') return say(`${path} already leads to ${target}.`)
   if (plan.step === 'link') return say(`Will create ${path} as a symlink to ${target}.`)
-  const { size, isJoining, lowerMode, kept, replacing, warnings } = plan
+  const { size, isJoining, lowerMode, replacing, warnings } = plan
+  const kept = staying(plan.kept, options)
   const verb = isJoining ? `join ${path} (${sizeText(size)}) with the existing` : `move ${path} (${sizeText(size)}) to`
   say(`Will ${verb} ${target}, and leave a symlink.`)
   if (lowerMode !== undefined) say(`  It gets the mode ${lowerMode.toString(8)}, to stay as private as it is now.`)
   for (const one of replacing)
     say(`  ${shown(one.path)} is newer, and will replace the drive's version${one.isCertain ? '' : ' if they differ'}.`)
+  if (options.keepBoth && isJoining)
+    say("  Files and repositories that differ from the drive's will become conflict copies.")
   for (const one of kept.slice(0, MAX_FORESEEN)) say(`  ${shown(one.path)} will stay: ${one.text}.`)
   if (kept.length > MAX_FORESEEN) say(`  ${kept.length - MAX_FORESEEN} more will stay.`)
   if (kept.length > 0) say('  The symlink has to wait until the folder is empty.')
@@ -94,7 +112,8 @@ async function carryOut(
   if (plan.step === 'move') {
     // The move gives the source's mode to the copy before it has any contents.
     if (plan.lowerMode !== undefined) chmodSync(bytesOf(plan.path), plan.lowerMode)
-    const { removed, replaced, kept } = await moveFolder(context, plan, options, isHeld)
+    const move = options.keepBoth ? moveKeepingBoth : moveFolder
+    const { removed, replaced, kept } = await move(context, plan, options, isHeld, say)
     for (const one of replaced) say(`${shown(one)} has replaced the drive's version.`)
     if (kept.length > 0) {
       for (const one of kept) context.warn(`kept ${shown(one.path)}: ${one.text}`)
@@ -129,7 +148,9 @@ function adviceOn({ path, reason }: Kept, plan: Plan, { update }: AdoptOptions):
   switch (reason) {
     case 'differs':
     case 'newer':
-      return update ? compare : `${compare} With --update, a newer file replaces the drive's.`
+      return update
+        ? compare
+        : `${compare} With --keep-both, it becomes a conflict copy. With --update, a newer file replaces the drive's.`
     case 'type':
       return 'Rename what is a file on one side and a folder on the other.'
     case 'special':

@@ -10,7 +10,7 @@ import { DFS_TYPE } from '../../lib/util/in-drive.js'
 import { mountOf, readMountTable } from '../../lib/util/mount-table.js'
 import { orElse } from '../../lib/util/processes.js'
 import { usage, type Context } from '../context.js'
-import { intoDrive, type Copying } from '../update.js'
+import { intoDrive, type Copying, type UpdateWishes } from '../update.js'
 import { putsXattr } from '../xattrs.js'
 import { entryAt } from './places.js'
 
@@ -29,6 +29,7 @@ export interface Adoption {
 export interface AdoptWishes {
   as?: string
   update?: boolean
+  keepBoth?: boolean
   force?: boolean
   dryRun?: boolean
 }
@@ -40,6 +41,12 @@ export interface Replacement {
   path: string
   /** False if the two could not be compared without a download. */
   isCertain: boolean
+}
+
+export interface Moved {
+  removed: number
+  replaced: string[]
+  kept: Kept[]
 }
 
 export function copying(context: Context, parts: Pick<Copying, 'modeMask' | 'keepsXattr'>): Copying {
@@ -56,7 +63,7 @@ export function copying(context: Context, parts: Pick<Copying, 'modeMask' | 'kee
 export async function moveContents(
   context: Context,
   { path, name }: Adoption,
-  { update, force, dryRun }: AdoptWishes,
+  { update, force, dryRun, comparesUnits }: AdoptWishes & Pick<UpdateWishes, 'comparesUnits'>,
   isHeld: boolean,
 ): Promise<{ removed: number; kept: Kept[]; replacing: Replacement[] }> {
   const source = bytesOf(`${path}/`)
@@ -67,7 +74,7 @@ export async function moveContents(
   const { removed = 0 } = await intoDrive(
     context,
     job,
-    { move: true, update, force, dryRun },
+    { move: true, update, force, dryRun, comparesUnits },
     {
       onSkip: (file, skip) => kept.push({ ...skip, path: posix.resolve(latin1Of(file)) }),
       async onPlanned(file, effect) {
@@ -84,7 +91,7 @@ export async function moveFolder(
   adoption: Adoption,
   wishes: AdoptWishes,
   isHeld: boolean,
-): Promise<{ removed: number; replaced: string[]; kept: Kept[] }> {
+): Promise<Moved> {
   const { path } = adoption
   const replaced: string[] = []
   let removed = 0

@@ -16,4 +16,6 @@ export interface FillingApi {
   offerContent(parts: OfferedPart[], data: Buffer): Promise<number[]>
   /** Stops downloads in the background for up to a minute. 0 lets them continue. */
   holdDownloads(forMs: number): Promise<void>
+  /** Lists a folder with a conflict name as this device's version of the folder beside it. Ignores any other path. */
+  listFolderCopy(path: Path): Promise<void>
 }

@@ -2,16 +2,18 @@
 import type { Conflict, Keep } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
 import type { CopyExcluder } from '../git/copy-excluder.js'
-import { foldersUpFrom } from '../git/directories.js'
+import { foldersUpFrom, inodeBelow } from '../git/directories.js'
 import type { NotableRepositories } from '../git/notable-repositories.js'
 import { Places } from '../offline-work/places.js'
 import { isNamedForCan } from '../offline-work/trash-infos.js'
 import type { ConflictCounts } from '../status/conflict-findings.js'
-import type { Inode } from '../tree/inode.js'
+import { isConflictName, plainName } from '../tree/conflict-name.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { folderName, isSharedMemory } from '../tree/tree-units.js'
-import { isPutAside, kindOf } from '../tree/whole-folders.js'
+import { isPutAside, kindOf, versionNoteOf, versionNoteOp } from '../tree/whole-folders.js'
 import { countConflicts, listConflicts, normal, resolveConflict, sideOf } from '../vfs/conflicts.js'
 import { text } from '../vfs/path-api.js'
+import { error as pathError } from '../vfs/paths.js'
 import { maySidesBeSwapped } from '../vfs/swapped-sides.js'
 import type { PartedJournals } from '../vfs/views/parted-journals.js'
 import { checkContents, described, folderConflicts, type FolderConflict } from '../whole-folders/folder-conflicts.js'
@@ -98,6 +100,17 @@ export class AllConflicts {
     } catch (error) {
       throw (isDfsError(error, 'ENOENT') && (await this.#adviceFor(path))) || error
     }
+  }
+
+  /** See FillingApi.listFolderCopy. */
+  async listFolderCopy(path: Buffer): Promise<void> {
+    const { tree, replica } = this.#host
+    const copy = inodeBelow(tree, tree.get(ROOT_INO)!, normal(path).toString('latin1'))
+    const name = copy?.isDir && !versionNoteOf(tree, copy) && folderName(tree, copy)
+    const folder = name && isConflictName(name) && tree.get(tree.lookup(tree.get(copy.parent)!, plainName(name)))
+    if (!folder || !folder.isDir) return
+    const outcome = await replica.engine.submit(versionNoteOp(copy.ino, replica.clock))
+    if (outcome !== '') throw pathError(outcome, path)
   }
 
   /** Explains why nothing was resolved, if only other kinds of conflicts are at or below the path. */

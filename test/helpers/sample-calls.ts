@@ -55,6 +55,7 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   previewMerge: (c, path) => c.previewMerge(path),
   mergeConflict: (c, path) => c.mergeConflict(path, { token: 'token', from: ODD }),
   offerContent: (c, path) => c.offerContent([{ path, offset: 1, length: NAME.length }], NAME),
+  listFolderCopy: (c) => c.listFolderCopy('/a'),
   holdDownloads: (c) => c.holdDownloads(5),
   versions: (c, path) => c.versions(path, { limit: 2 }),
   restore: (c, path) => c.restore(path, { atMs: 1, to: ODD, signal }, onProgress),

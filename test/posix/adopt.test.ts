@@ -2,8 +2,10 @@
 import test, { type Assert } from 'brittle'
 import { closeSync, lstatSync, openSync, readFileSync, readlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import type { DriveStatus } from '../../lib/api.js'
 import { clearAway } from '../helpers/cleared.js'
 import { DFS, makeCli } from '../helpers/cli.js'
+import { longTest } from '../helpers/long-test.js'
 import { processesOf } from '../helpers/mount.js'
 import { mountpoints } from '../helpers/mounts.js'
 import { lacks } from '../helpers/programs.js'
@@ -209,6 +211,36 @@ test('dfs adopt', async (t) => {
     if (!lacks('xdg-user-dirs-update')) await sh('xdg-user-dirs-update')
     t.is(readFileSync(at('.config/user-dirs.dirs'), 'utf8'), 'XDG_MUSIC_DIR="$HOME/Music"\n')
   })
+})
+
+longTest('adopt --keep-both turns what differs into listed conflicts, and keeps units whole', async (t) => {
+  const { dfs, ok, sh, at, isAdopted, serve } = await mountedAtHome(t)
+  const key = (await dfs(['key'])).stdout
+  await dfs(['key', '--check'], { input: key })
+  // Files are listed as conflict copies only on a drive with several devices.
+  const { port } = (JSON.parse(await ok('status', '--json')) as DriveStatus).network!
+  await dfs(['--store', at('other'), 'join', '-', '--peer', `127.0.0.1:${port}`], { input: key })
+  await serve('--store', at('other'))
+  await until('the other device has joined', async () => (await ok('devices')).trim().split('\n').length > 2)
+  const commit = 'git -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m'
+  await sh(`git init -q both/app; git init -q top; for repo in both/app top; do
+      (cd $repo; echo same > same; ${commit} one); done; cp -a both top drive/
+      for repo in both/app top; do (cd $repo; ${commit} two); done
+      for at in both drive/both; do echo $at > $at/note.txt
+        sqlite3 $at/a.db 'pragma journal_mode=wal' '.dbconfig no_ckpt_on_close on' "create table t as select '$at'"; done
+      mkdir both/kind; echo file > drive/both/kind`)
+  t.is((await ok('adopt', '--keep-both', 'both', 'top')).match(/^Kept this machine's version/gm)?.length, 5)
+  t.ok(isAdopted('both') && isAdopted('top'))
+  t.is(
+    await sh("cat both/note*.txt; sqlite3 both/a\\ *.db 'select * from t'; ls -d top*"),
+    'both\ndrive/both\nboth\ntop\n',
+  )
+  for (const repo of ['both/app', 'drive/top'])
+    t.is(await sh(`cd ${repo}\\ *; cat same; git log --format=%s`), 'same\ntwo\none\n')
+  const listed = await ok('conflicts')
+  for (const path of ['/both/a.db', '/both/app', '/both/note.txt', '/top']) t.ok(listed.includes(path), path)
+  await ok('conflicts', 'resolve', '/top', '--keep', 'mine')
+  t.is(await sh('git -C top log --format=%s'), 'two\none\n')
 })
 
 test('mount explains a second mount, hidden files and a covered current folder; unmount finds the only mount', async (t) => {
