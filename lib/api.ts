@@ -539,11 +539,6 @@ export interface MendReport {
 }
 export interface GcReport { chunksDropped: number; bytesFreed: number; segmentsDropped: number; segmentsRewritten: number }
 
-export interface GcResult extends GcReport {
-  /** The disk is short of room, and the automatic history was kept because freeing it would not help. */
-  isHistoryKept?: boolean
-}
-
 /**
  * What exists on this device alone, as far as it knows: what no other device of the drive has said to have, but for those that keep
  * a cache, and guests. All zero on a drive without other devices.
@@ -824,7 +819,7 @@ export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, Invitation
    */
   repairIndex(options: { force?: boolean }, onProgress?: OnProgress): Promise<IndexRepair>
   /** Frees the space of deleted data, and by default this device's automatic history too. */
-  gc(onProgress?: OnProgress, options?: GcOptions): Promise<GcResult>
+  gc(onProgress?: OnProgress, options?: GcOptions): Promise<GcReport>
   /** The content of a file, or of all that is and will be below a directory, is fetched and stays here. */
   pin(path: Path): Promise<Locality>
   /** EINVAL if it is not pinned itself. */

@@ -5,7 +5,7 @@
  * `close` may be called twice. A store has one owner: it is locked while open.
  */
 import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FsckReport, TreeDifference,
-  GcOptions, GcResult, HandOverOptions, Keep, KeyCheck, NamedFiles, MoveOrderOptions, Notice, OnlyHere, OnProgress, Path, RecordAnswer, RecordRequest, SettingStatus, VersionLog } from './api.js'
+  GcOptions, GcReport, HandOverOptions, Keep, KeyCheck, NamedFiles, MoveOrderOptions, Notice, OnlyHere, OnProgress, Path, RecordAnswer, RecordRequest, SettingStatus, VersionLog } from './api.js'
 import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
 import type { Conversion, ConvertOptions, LocalFolder, LocalPatterns } from './api/local.js'
 import type { AbsentDevice, FsckOptions, IndexRepair, SyncOptions } from './api.js'
@@ -51,7 +51,6 @@ import { collectLastChanges } from './assembly/collect-last-changes.js'
 import { recoverFiles } from './join/recover-files.js'
 import { planRemoval, removeDevice } from './removal/removals.js'
 import type { MemberName, RecoveredFiles, RemovalPlan, RemoveOptions } from './api/members.js'
-import { isHistoryNoRemedy } from './status/room-shortage.js'
 import type { MountedOn } from './status/stray-files.js'
 import { folderIdOf } from './vfs/folder-id.js'
 import { unlessDamaged } from './store/index/page-checks.js'
@@ -313,7 +312,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     return this.tiering.move(onProgress)
   }
 
-  async gc(onProgress?: OnProgress, { keepHistory, purgeHistory }: GcOptions = {}): Promise<GcResult> {
+  async gc(onProgress?: OnProgress, { keepHistory, purgeHistory }: GcOptions = {}): Promise<GcReport> {
     if (keepHistory && purgeHistory) throw fail('USAGE', 'the history cannot be both kept and purged')
     await this.clearLeftovers()
     // Files that were deleted a moment ago may still have unflushed writes.
@@ -322,10 +321,8 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     await this.replica.finalize()
     this.conflictBases.sweep({ isAll: purgeHistory })
     await this.retention.sweep()
-    const isHistoryKept = keepHistory === undefined && !purgeHistory && this.replica.history.isAuto && await isHistoryNoRemedy(this)
-    if (!keepHistory && !isHistoryKept) await this.historyBudget.free()
-    const report = await this.local.gc(await this.repacker.run(() => this.collector.run(onProgress), onProgress), onProgress)
-    return isHistoryKept ? { ...report, isHistoryKept } : report
+    if (keepHistory === false || purgeHistory) await this.historyBudget.free()
+    return this.local.gc(await this.repacker.run(() => this.collector.run(onProgress), onProgress), onProgress)
   }
 
   checkKey(text: string): Promise<KeyCheck> { return checkKey(text, keyIdentifier(this), this) }

@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander'
-import type { DriveApi, GcOptions, GcResult } from '../../lib/api.js'
+import type { DriveApi, GcOptions, GcReport } from '../../lib/api.js'
 import { askYesOrNo } from '../ask.js'
 import { confirmLoss, shouldAsk } from '../confirm-loss.js'
 import { run, type GlobalOptions } from '../context.js'
@@ -9,7 +9,7 @@ import { historyText } from '../history-text.js'
 import { absentDevices, purgedText } from '../purge-text.js'
 import { formatBytes, progressLine, writeJson } from '../output.js'
 
-type Options = GlobalOptions & { json?: boolean; keepHistory?: boolean; history?: boolean; yes?: boolean }
+type Options = GlobalOptions & { json?: boolean; keepHistory?: boolean; freeHistory?: boolean; history?: boolean; yes?: boolean }
 
 export function define(command: Command): void {
   command
@@ -17,22 +17,23 @@ export function define(command: Command): void {
 automatically when it is idle; this command frees all that it can right now. It also repacks
 databases, disk images and logs, whose space returns once the other devices have confirmed that.
 
-With \`retention auto\`, it also frees the history on this device, so deleted files can no longer be
-restored here. On a terminal it asks first. History with a fixed retention is kept, and so is data
-that is needed by a device that has not seen the deletion yet.`)
-    .option('--keep-history', 'keep the automatic history of this device')
+The trash and the previous versions stay, unless you ask for that. With \`retention auto\`, a terminal
+offers to free them on this device. Data that is needed by a device that has not seen the deletion
+yet is always kept.`)
+    .option('--keep-history', 'do not offer to free the history')
+    .addOption(new Option('--free-history', 'also free the automatic history of this device').conflicts(['keepHistory', 'history']))
     .addOption(new Option('--history', 'purge all previous versions and deleted files on all devices, whatever the retention').conflicts('keepHistory'))
-    .option('-y, --yes', 'do not ask before history is dropped')
+    .option('-y, --yes', 'do not ask questions')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
-  dfs gc --keep-history
+  dfs gc --free-history
   dfs gc --history`)
     .action((options: Options) => run(command, async (context) => {
       const drive = await context.drive()
       const wishes = await wishesFor(drive, options)
       const progress = progressLine(context.quiet)
-      let report: GcResult
+      let report: GcReport
       try {
         report = await drive.gc(progress.update, wishes)
       } finally {
@@ -43,8 +44,7 @@ Examples:
       context.say(`Freed ${formatBytes(report.bytesFreed)}: removed ${report.chunksDropped} chunks and ${report.segmentsDropped} segments, and rewrote ${report.segmentsRewritten} segments.`)
       if (wishes.purgeHistory) context.say(purgedText(purgeWaitsFor!))
       const status = await drive.status()
-      if (report.isHistoryKept) context.say('The history was kept, because freeing it would not solve the lack of room on the disk. See dfs status.')
-      else if (status.history?.isAuto && !wishes.keepHistory && !wishes.purgeHistory) context.say('The trash and the previous versions on this device were emptied. Use --keep-history to keep them.')
+      if (status.history?.isAuto && wishes.keepHistory === false) context.say('The trash and the previous versions on this device were emptied.')
       const kept = formerText(status)
       if (kept !== undefined) context.say(kept)
     }))
@@ -53,6 +53,7 @@ Examples:
 /** Asks a person before history is lost. */
 async function wishesFor(drive: DriveApi, options: Options): Promise<GcOptions> {
   if (options.keepHistory) return { keepHistory: true }
+  if (options.freeHistory) return { keepHistory: false }
   const isAsking = shouldAsk(options)
   if (options.history) {
     if (isAsking) await confirmLoss(await retentionLossText(drive, '0'), 'Purge the history?')
@@ -60,7 +61,6 @@ async function wishesFor(drive: DriveApi, options: Options): Promise<GcOptions> 
   }
   if (!isAsking) return {}
   const { history } = await drive.status()
-  // The latest deletions may not be counted yet.
-  if (!history?.isAuto || !history.bytes) return { keepHistory: history?.isAuto }
+  if (!history?.isAuto || !history.bytes) return {}
   return { keepHistory: !(await askYesOrNo(`The history of this device ${historyText(history)}. Free it too?`)) }
 }

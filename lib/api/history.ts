@@ -13,10 +13,7 @@ export interface HistoryStatus {
 }
 
 export interface GcOptions {
-  /**
-   * Leaves this device's automatic history. By default `gc` frees it, unless the disk is short of room and that would
-   * not help. `false` frees it in any case.
-   */
+  /** `false` frees this device's automatic history too, with its trash and previous versions. */
   keepHistory?: boolean
   /** Purges the history up to now on all devices, whatever the retention. Requires the full key. */
   purgeHistory?: boolean

@@ -378,7 +378,9 @@ export const DRIVE_CALLS = {
     access: 'write-drive',
     isKeyless: true,
     params: [progress, options({ keepHistory: flag, purgeHistory: flag })],
-    rest: { summary: 'Free the space of deleted data now, including the automatic history of this device' },
+    rest: {
+      summary: 'Free the space of deleted data now; with keepHistory false, also the automatic history of this device',
+    },
   },
 
   // Drives with a quorum or a chain

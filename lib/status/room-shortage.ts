@@ -51,9 +51,3 @@ export async function shortageWithRemedy(host: ShortageHost & FreeableHost): Pro
   if (!mayHelp || (await freeableBytes(host, new Set(), slicer())) + indexBytes < neededBytes) return shortage
   return { ...shortage, remedy: garbageBytes >= neededBytes ? 'garbage' : 'history' }
 }
-
-/** Whether the disk is short of room, and giving up the automatic history would not change that. */
-export async function isHistoryNoRemedy(host: ShortageHost & FreeableHost): Promise<boolean> {
-  const shortage = await shortageWithRemedy(host)
-  return shortage !== undefined && shortage.remedy !== 'history'
-}

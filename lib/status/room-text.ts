@@ -5,8 +5,8 @@ import { formatSize } from './wording.js'
 
 const NOTABLE_BYTES = 1 << 20
 const REMEDIES = {
-  garbage: '`dfs gc --keep-history` makes room by freeing unused data.',
-  history: '`dfs gc` makes room, but empties the trash and the previous versions on this device.',
+  garbage: '`dfs gc` makes room by freeing unused data.',
+  history: '`dfs gc --free-history` makes room, but empties the trash and the previous versions on this device.',
 }
 
 /** Adds `dfs gc` to some advice, if it would help. */

@@ -140,7 +140,7 @@ export class StoragePeer extends withDeviceCalls(Unreadable) implements DriveApi
     if (purgeHistory) throw fail('KEY_KIND', 'purging the history requires a device with the full key')
     this.journal.check()
     const report: GcReport = { chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 }
-    await this.garbageCollector.run(report, onProgress, keepHistory)
+    await this.garbageCollector.run(report, onProgress, keepHistory ?? !purgeHistory)
     return report
   }
 }

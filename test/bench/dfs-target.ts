@@ -66,7 +66,7 @@ export async function dfsTarget(name: string, parent: string, profileDir: string
       await sleep(DEFERRED_MS)
       await untilQuiet(daemons)
     }
-    const tidy = async (): Promise<void> => void (await ok(first, 'gc'))
+    const tidy = async (): Promise<void> => void (await ok(first, 'gc', '--history', '--yes'))
     return { name, dir: first.dir, pid: daemons[0], daemons, catchUp: () => untilQuiet(daemons), rest, tidy, close }
   } catch (error) {
     await close()

@@ -93,7 +93,7 @@ for (const disk of DISKS) {
     await m.remount()
     t.alike(damaged(m, accepted), [], 'after mounting anew too')
     for (const name of accepted.keys()) await unlink(join(m.dir, name))
-    const gc = await m.dfs('gc')
+    const gc = await m.dfs('gc', '--free-history')
     t.is(gc.code, 0, gc.stderr + gc.stdout)
     // Workers close what they had open of removed segments a moment later.
     const freeMiB = () => Math.floor(statfsSync(m.disk).bavail * statfsSync(m.disk).bsize / 2 ** 20)
@@ -114,7 +114,7 @@ for (const disk of DISKS) {
       await unlink(join(m.dir, name))
       accepted.delete(name)
     }
-    const gc = await m.dfs('gc')
+    const gc = await m.dfs('gc', '--free-history')
     t.is(gc.code, 0, gc.stderr)
     const again = await fill(m, 'g')
     t.alike([again.errno, again.at], ['ENOSPC', 'write'])
@@ -197,7 +197,7 @@ for (const disk of DISKS) {
     await m.mount()
     t.alike(damaged(m, accepted), [])
     for (const name of readdirSync(m.dir)) await unlink(join(m.dir, name))
-    const gc = await m.dfs('gc')
+    const gc = await m.dfs('gc', '--free-history')
     t.is(gc.code, 0, gc.stderr)
     t.is(await isSound(m), '')
     t.is(await errnoOf(writeFile(join(m.dir, 'new'), randomBytes(PIECE_BYTES))), 'none', 'there is room again')

@@ -117,7 +117,7 @@ test('a flipped byte in a segment: EIO on that file alone, and fsck --data names
 
   await writeFile(join(m.dir, 'first'), contents.second)
   t.ok((await readFile(join(m.dir, 'first'))).equals(contents.second), 'written anew it is well')
-  await m.dfs('gc')
+  await m.dfs('gc', '--free-history')
   t.is((await fsck(m, '--data'))[0], 0)
 })
 
@@ -147,7 +147,7 @@ for (const [what, harm] of [
     for (const name of ['first', 'second'] as const) if (!isWhole.has(name)) t.is(await errnoOf(readFile(join(m.dir, name))), 'EIO', `${name} still is no wrong byte`)
     await Promise.all(['first', 'second'].map((name) => unlink(join(m.dir, name))))
     await m.unmount() // no handle and no memory of the kernel keeps them
-    await m.dfs('gc')
+    await m.dfs('gc', '--free-history')
     t.alike(await fsck(m, '--data'), [0, []], 'without them it is sound')
   })
 }

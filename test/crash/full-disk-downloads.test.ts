@@ -158,14 +158,16 @@ test('history stays if giving it up would let nothing in', async (t) => {
   const { text, advice } = await stopped(laptop)
   t.ok(/leave 39 MiB free.* shown as free include 12 MiB that history/.test(text), text)
   t.absent(advice!.includes('dfs gc'))
-  t.ok((await laptop.gc()).isHistoryKept)
+  await laptop.gc()
   await sleep(1500)
   t.ok((await historyBytes()) >= 12 * MIB)
 
   await laptop.pause()
   await laptop.setConfig('keep-free', '26M')
-  await until('gc is advised', async () => (await shortage(laptop))?.advice!.includes('`dfs gc` makes room'))
-  t.absent((await laptop.gc()).isHistoryKept)
+  await until('gc is advised', async () =>
+    (await shortage(laptop))?.advice!.includes('`dfs gc --free-history` makes room'),
+  )
+  await laptop.gc(undefined, { keepHistory: false })
   await laptop.resume()
   await until('the video arrives', () => isHere(laptop, '/video'))
 })

@@ -137,7 +137,7 @@ for (const [name, kind, mib] of IS_LONG ? ALL : USUAL) {
     const accepted = await fill(device.drive, WRITERS[name])
     await checkReopened(t, device, accepted)
     for (const path of accepted.keys()) await device.drive.rm(path, { recursive: true })
-    await device.drive.gc()
+    await device.drive.gc(undefined, { keepHistory: false })
     await device.drive.mkdir('/again')
     await device.drive.sync()
   })

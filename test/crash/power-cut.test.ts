@@ -149,7 +149,7 @@ async function machine(t: Assert, { hasPlace, ...options }: LossyOptions & { has
     disk: {
       killDaemon,
       /** Whatever becomes of it. */
-      collect: () => dfs(['--store', store, 'gc'], { cwd: scratch }),
+      collect: () => dfs(['--store', store, 'gc', '--free-history'], { cwd: scratch }),
       cut: () => ask('cut'),
       restore: (survival: Survival) => ask({ restore: survival }) as Promise<Survived>,
       /** The problems, in words. */

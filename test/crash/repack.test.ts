@@ -35,7 +35,7 @@ for (const places of SERIES) {
       if (!content.equals(await fs.readFile(device.path('db')))) t.fail('the file has changed')
       // A change of its own also acknowledges those of the other device.
       await save(device.path(`round-${round++}`), '')
-      await device.ok('gc', '--yes')
+      await device.ok('gc', '--free-history')
       const wasKilled = places.every((place) => !existsSync(join(device.scratch, place)))
       return wasKilled && (await device.status()).chunks.hereBytes < 1.1 * content.length
     }

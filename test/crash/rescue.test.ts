@@ -101,7 +101,11 @@ test("a copy reads the source's back end, and leaves it and the backups alone", 
   const before = await digestOf(outside)
   const copy = await mountedCopy(t, desk, key)
   t.ok((await fs.readFile(copy.path('file'))).equals(content))
-  for (const command of [['backend', 'move'], ['gc']]) await copy.ok(...command)
+  for (const command of [
+    ['backend', 'move'],
+    ['gc', '--free-history'],
+  ])
+    await copy.ok(...command)
   t.alike((await copy.status()).backups ?? [], [])
   await copy.unmount()
   t.is(await digestOf(outside), before)

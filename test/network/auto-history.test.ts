@@ -77,7 +77,7 @@ test('history that no device has any more is not lost data, and is not restored'
   await write(desk.drive, '/photo', randomBytes(BYTES))
   const atMs = await remove('/photo', desk)
   const laptop = await joined(t, desk)
-  await desk.drive.gc()
+  await desk.drive.gc(undefined, { keepHistory: false })
   await laptop.drive.waitPlaced()
   const { lost, chunks } = await laptop.drive.status()
   t.alike([lost?.files ?? 0, chunks.owed], [0, 0])
@@ -96,7 +96,7 @@ for (const replication of ['all', '2']) {
     }
     const atMs = await remove('/photo', desk)
     const laptop = await joined(t, desk)
-    await desk.drive.gc()
+    await desk.drive.gc(undefined, { keepHistory: false })
     await desk.drive.setConfig('retention', '90d')
     const owedBytes = async (): Promise<number> => (await laptop.drive.status()).chunks.owedBytes
     await until('the laptop waits for the history', async () => (await owedBytes()) === 2 * BYTES)
@@ -128,7 +128,7 @@ test('a storage device keeps history until the device with the longest has given
   await write(desk.drive, '/photo', randomBytes(BYTES))
   await keepsAll(box, desk)
   await remove('/photo', desk, laptop)
-  await desk.drive.gc()
+  await desk.drive.gc(undefined, { keepHistory: false })
   t.is(await storedBytes(desk.drive), 0)
   await until('the box has asked', async () => (await collect(box)) === 'none')
   t.is(await storedBytes(box.drive), BYTES)
@@ -139,7 +139,7 @@ test('a storage device keeps history until the device with the longest has given
   await collect(box)
   t.is(await storedBytes(box.drive), BYTES, 'also while that device is away')
   await until('gc on the box frees its own history', async () => {
-    await box.drive.gc()
+    await box.drive.gc(undefined, { keepHistory: false })
     return (await storedBytes(box.drive)) === 0
   })
 })

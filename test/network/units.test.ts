@@ -201,7 +201,7 @@ const FEATURES: Record<string, (t: Assert, kind: Kind) => Promise<void>> = {
     await write(a.drive, kind.base)
     await home.setAside(a, await home.leave(b))
     await write(a.drive, kind.changes('a'))
-    await a.drive.gc()
+    await a.drive.gc(undefined, { keepHistory: false })
     await a.stop()
     await b.start()
     await write(b.drive, kind.changes('b'))

@@ -146,7 +146,7 @@ runAlone(
       limitMs: 600_000,
       everyMs: 500,
     })
-    await fresh.dfs('gc')
+    await fresh.dfs('gc', '--free-history')
     const must = bytesOnDisk(fresh.store)
     await parts(fresh)
     log(

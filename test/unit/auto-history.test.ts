@@ -64,13 +64,13 @@ async function setUp(t: Assert, retention = 'auto') {
   return world
 }
 
-test('a deleted file comes back, and gc frees it unless it is told to keep the history', async (t) => {
+test('a deleted file comes back, and gc frees it only if it is told to', async (t) => {
   const w = await setUp(t)
   const photo = randomBytes(2 * MIB)
   await write(w.drive, '/photo', photo)
   const before = await w.moment()
   await w.drive.rm('/photo')
-  await w.drive.gc(undefined, { keepHistory: true })
+  await w.drive.gc()
   await w.reopen()
   const { isAuto, bytes, shortenedMs } = await w.history()
   t.alike([isAuto, Math.round(bytes! / MIB), shortenedMs], [true, 2, null])
@@ -78,9 +78,29 @@ test('a deleted file comes back, and gc frees it unless it is told to keep the h
   t.ok((await read(w.drive, '/photo')).equals(photo))
   t.ok((await w.history()).bytes! < MIB, 'content that a file has again is not history')
   await w.drive.rm('/photo')
-  t.ok((await w.drive.gc()).bytesFreed >= photo.length)
+  t.ok((await w.drive.gc(undefined, { keepHistory: false })).bytesFreed >= photo.length)
   t.is(await codeOf(() => w.drive.restore('/photo', { atMs: before })), 'ENOENT')
   t.alike((await w.drive.status()).warnings, [], 'a cut that was asked for is no warning')
+})
+
+test('after an hour, a minute keeps its first finished version and its last', async (t) => {
+  const w = await setUp(t)
+  const [original, file] = [randomBytes(2 * MIB), await w.drive.open('/note', 'w')]
+  await file.write(0, original.subarray(0, MIB))
+  const times = [await w.moment(1000)]
+  await file.write(MIB, original.subarray(MIB))
+  await file.close()
+  const texts = [original.subarray(0, MIB), original, ...[1, 2, 3].map((byte) => Buffer.alloc(2 * MIB, byte))]
+  for (const text of texts.slice(2)) {
+    times.push(await w.moment(1000))
+    await write(w.drive, '/note', text)
+  }
+  times.push(await w.moment(120_000))
+  await write(w.drive, '/note', Buffer.from('later'))
+  const kept = () => Promise.all(times.map((atMs, i) => w.isBack('/note', atMs, texts[i])))
+  t.alike(await kept(), [true, true, true, true, true])
+  await w.live(0.5)
+  t.alike(await kept(), [false, true, false, false, true])
 })
 
 test('older versions of a busy file go before a deleted file, and are reported as gone', async (t) => {
@@ -300,7 +320,7 @@ test('a fixed retention never gives way, but a purge ends it', async (t) => {
   await w.drive.setConfig('retention', '30d')
   w.foreignBytes = w.diskBytes
   w.drive.historyBudget.look()
-  await w.drive.gc()
+  await w.drive.gc(undefined, { keepHistory: false })
   t.ok(await w.isBack('/secret', before, secret))
   await w.drive.gc(undefined, { purgeHistory: true })
   t.is(await codeOf(() => w.drive.openThen('/secret', before)), 'ENOENT')
@@ -309,7 +329,7 @@ test('a fixed retention never gives way, but a purge ends it', async (t) => {
   const later = await w.moment()
   await w.drive.rm('/later')
   await w.reopen()
-  await w.drive.gc()
+  await w.drive.gc(undefined, { keepHistory: false })
   t.ok(await w.isBack('/later', later, secret), 'history goes on after it')
 })
 
