@@ -78,7 +78,7 @@ export interface Dirent {
 }
 
 export interface SyncOptions {
-  /** So many other devices are to have made it durable too, up to 16; 'mounts': as many as the mounts of the drive ask for. Default 0. */
+  /** So many other devices are to have made it durable too, up to 16; 'mounts': as many as the mounts of the drive ask for. Default 0, except that with strong order, the sync of a file waits for a second copy if a device can take one. */
   acks?: number | 'mounts'
   /** On a drive with a chain: until so many blocks follow the one that has it. */
   confirms?: number

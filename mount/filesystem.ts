@@ -460,7 +460,7 @@ export class Filesystem implements Operations {
     if (this.#kept?.isFenced(fh)) return E.EIO
     const inode = this.#handles.file(fh)?.inode ?? this.#inode(ino)
     if (!inode) return E.ENOENT
-    return this.#synced(signal, (wish) => this.#drive.posix.fsync(inode, wish, TRANSACTION_BYTES))
+    return this.#synced(signal, (wish) => this.#drive.posix.fsync(inode, wish, TRANSACTION_BYTES), this.#wish ?? this.#drive.wishes.byDefault({ timeoutMs: this.#waitMs }))
   }
 
   fsyncdir(_ino: number, signal: Interrupt): Reply<0> {
@@ -468,12 +468,12 @@ export class Filesystem implements Operations {
   }
 
   /** What waits for this device alone is seen through. */
-  #synced(signal: Interrupt, sync: (wish?: AckOptions) => Promise<void>): Promise<0> {
-    if (!this.#wish) return sync().then(() => 0)
+  #synced(signal: Interrupt, sync: (wish?: AckOptions) => Promise<void>, wish = this.#wish): Promise<0> {
+    if (!wish) return sync().then(() => 0)
     const waits = new AbortController()
     this.#syncs.add(waits)
     signal.onInterrupt(() => waits.abort())
-    return sync({ ...this.#wish, signal: waits.signal }).then(() => 0 as const).finally(() => this.#syncs.delete(waits))
+    return sync({ ...wish, signal: waits.signal }).then(() => 0 as const).finally(() => this.#syncs.delete(waits))
   }
 
   fallocate(ino: number, fh: number, offset: number, length: number, mode: number, caller: Caller): Reply<0> {

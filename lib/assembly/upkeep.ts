@@ -160,6 +160,7 @@ export function openUpkeep(
   const former = life.own('intake', new FormerContent({ ...below, cache }))
   const wishes = new SyncWishes({
     isConnected: () => connection.network !== null,
+    hasStrongOrder: () => !below.engine.ownLog,
     checkConfirms: () => order.checkConfirms(),
   })
   const paths = new PathApi({ ...below, cache, wishes })

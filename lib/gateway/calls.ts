@@ -26,15 +26,18 @@ import { scopedTo } from './scoped-drive.js'
 import { trashAnswer, undeleteAnswer } from './trash-answers.js'
 import { withSides } from '../calls/results.js'
 
-/** `drive` is confined to the folder of the token. */
-type Served = { drive: DriveApi; host: Host }
+/** `drive` is confined to the folder of the token. A call that changes the tree has a `confirmation`. */
+type Served = { drive: DriveApi; host: Host; confirmation: Confirmation | undefined; signal: AbortSignal }
 type Handlers = { [Name in CallName]?: (served: Served, ...params: ParamsOf<Rows[Name]>) => Promise<unknown> }
 
 /** The routes that do more than call the drive, or whose answers contain paths. */
 const HANDLERS: Handlers = {
   status: ({ host }) => host.status(),
   lstat: async ({ drive }, path) => ({ ...pathFields(path), ...statsFields(await drive.lstat(path)) }),
-  rename: ({ drive }, from, to) => moveWithin(drive, Buffer.from(from), Buffer.from(to)),
+  async rename({ drive, confirmation, signal }, from, to) {
+    await moveWithin(drive, Buffer.from(from), Buffer.from(to))
+    await confirmation!.waitForMoved(Buffer.from(from), Buffer.from(to), signal)
+  },
   async copy({ drive, host }, from, to, signal) {
     const confirmation = new Confirmation(host.drive)
     await confirmation.wait(await copyWithin(drive, Buffer.from(from), Buffer.from(to), { signal }), signal)
@@ -148,14 +151,17 @@ async function answer(
   await permit(whole, request.scope, call, args)
   const events = request.headers.accept?.includes('text/event-stream') ? new Events(reply) : undefined
   try {
-    const value = await whileConnected(reply.raw, (signal) => {
+    const value = await whileConnected(reply.raw, async (signal) => {
       const onProgress: OnProgress = (progress) => {
         if (signal.aborted) throw fail('EINTR', 'the request was canceled')
         events?.progress(progress)
       }
       const incoming = { args, signal, onProgress, onNotice: () => {}, payload: Buffer.alloc(0) }
-      const served: Served = { drive: scopedTo(whole, request.scope), host }
-      return dispatch(name, call, incoming, HANDLERS, served)
+      const confirmation = call.changesTree && new Confirmation(whole)
+      const served: Served = { drive: scopedTo(whole, request.scope), host, confirmation, signal }
+      const result = await dispatch(name, call, incoming, HANDLERS, served)
+      await confirmation?.waitForNames(signal)
+      return result
     })
     if (!isReading) await whole.told?.()
     if (!events) return value ?? {}

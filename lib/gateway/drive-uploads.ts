@@ -134,7 +134,7 @@ export class DriveUploads extends DataStore {
         }
       } finally {
         // Sync first, because the client may discard data once it is acknowledged.
-        await file.sync().finally(() => file.close())
+        await file.sync({ acks: 0 }).finally(() => file.close())
       }
     } catch (error) {
       // The upload's file is gone, or it occupies space on a full disk.

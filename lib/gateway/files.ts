@@ -17,7 +17,6 @@ import { send } from './outgoing.js'
 import { hasConditions, holdPaths } from './path-locks.js'
 import { copyWithin, moveWithin } from './relocate.js'
 import { scopedTo } from './scoped-drive.js'
-import { settle } from './settle.js'
 import type { Size } from './thumbnails/job.js'
 import { sourceAt, THUMBNAIL_OPTION, VERSION_OPTION, type Thumbnails } from './thumbnails/thumbnails.js'
 
@@ -153,11 +152,12 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
       const isFolder = /\/$/.test(request.originalUrl.split(/[?#]/, 1)[0])
       // A request that fails its condition must not leave new folders behind.
       if (request.headers['if-match'] !== undefined && !(await ifThere(drive().stat(path)))) throw new Changed(path)
+      const confirmation = new Confirmation(whole())
       const parent = parentOf(path)
       if (request.query.parents && !isAbove(request.scope, parent)) await drive().mkdir(parent, { recursive: true })
       if (isFolder) {
         await drive().mkdir(path)
-        await settle(drive())
+        await confirmation.waitForNames(reply.raw)
         return reply.code(201).send({ ...pathFields(path), url: base + urlOf(path) })
       }
       const before = await ifThere(drive().stat(path))
@@ -165,7 +165,6 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
         if (conditionOf(request.headers, there && etagOf(there), there?.mtimeMs ?? 0, false)) throw new Changed(path)
       }
       check(before)
-      const confirmation = new Confirmation(whole())
       const placing: Placing = request.headers['if-none-match'] === '*' ? 'create' : 'replace'
       const real = await writtenAt(drive(), path)
       const body = request.body ?? Readable.from([])
@@ -201,6 +200,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
     async (request, reply) => {
       const { path, drive } = await target(request, true)
       if (path.length === 1) throw fail('EBUSY', 'the root of the drive cannot be removed')
+      const confirmation = new Confirmation(whole())
       await holding(request, [path], async () => {
         const stats = await drive().lstat(path)
         await checkConditions(drive(), path, request)
@@ -208,7 +208,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
           throw fail('EISDIR', `${path.toString()} is a folder; add ?recursive=true to remove it and everything in it`)
         await drive().rm(path, { recursive: request.query.recursive ?? false })
       })
-      await settle(drive())
+      await confirmation.waitForNames(reply.raw)
       return reply.code(204).send()
     },
   )
@@ -230,14 +230,14 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
           isThere = (await ifThere(drive().lstat(to))) !== undefined
           if (isThere && noReplace) throw new Changed(to)
         }
-        const confirmation = method === 'COPY' ? new Confirmation(whole()) : undefined
+        const confirmation = new Confirmation(whole())
         const copies = await holding(request, method === 'MOVE' ? [from, to] : [to], async () => {
           await checkConditions(drive(), from, request)
           await check()
           if (method === 'MOVE') return moveWithin(drive(), from, to, { noReplace }).then(() => [])
           return whileConnected(reply.raw, (signal) => copyWithin(drive(), from, to, { signal, check, noReplace }))
         })
-        await (confirmation ? confirmation.wait(copies, reply.raw) : settle(drive()))
+        await (method === 'MOVE' ? confirmation.waitForMove(from, to, reply.raw) : confirmation.wait(copies, reply.raw))
         return reply.code(isThere ? 200 : 201).send({ ...pathFields(to), url: base + urlOf(to) })
       },
     })

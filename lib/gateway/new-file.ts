@@ -160,7 +160,7 @@ export class NewFile {
   async offer(): Promise<number> {
     const file = await this.create()
     await this.#stage(file)
-    await file.sync()
+    await file.sync({ acks: 0 })
     return (await file.stat()).ino
   }
 

@@ -55,6 +55,7 @@ export class QuorumServices extends QuorumReaderServices {
     const voter = (this.voter =
       founding?.voter ?? (engine.name === RAFT && !sequencer ? new RaftQuorum(host) : undefined))
     if (voter) engine.upkeep.bind(upkeepPolicy(host, engine, life.own('order', voter)))
+    host.replicatedSync.quorum.bind({ hasOneVoter: () => voter?.view.ids.length === 1 })
     const quorum = (this.follower = life.own('order', new Quorum(host, engine, sequencer ?? voter?.sequencer)))
     const giveUp = life.own('order', new Alarm(timers))
     this.strictLocks = life.own('order', new FileLocks(host, engine, quorum))

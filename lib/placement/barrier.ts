@@ -1,7 +1,7 @@
 /**
  * Finds out when this device has the log entries that the others had when a request began. Only answers to a question
  * that was asked after that count (questions.ts). A storage device that answers, or a mailbox that is read and written,
- * stands in for a device that is off.
+ * stands in for a device that is off. The answers also show which devices have this one's entries.
  */
 import type { AbsentDevice } from '../api.js'
 import type { Timers } from '../clock.js'
@@ -62,6 +62,13 @@ export class Barrier implements Disposable {
     if (asked.some((device) => this.#isOff(device))) this.#useMailboxes()
     const own = this.#host.replica.log.headsById()
     return asked.filter((device) => !this.#hasEntriesOf(device, own) && this.standInFor(device) === undefined)
+  }
+
+  /** The devices that have answered, and whether each had these entries on its disk then. Call it repeatedly. */
+  whoHas(wanted: Heads): Map<string, boolean> {
+    for (const device of this.#host.receipts.members) this.#noteAnswer(device)
+    const covers = (heads: Heads): boolean => [...wanted].every(([log, seq]) => (heads.get(log) ?? 0) >= seq)
+    return new Map([...this.#answers].map(([device, heads]) => [device, covers(heads)]))
   }
 
   isConnected(device: string): boolean {

@@ -278,11 +278,14 @@ export class DrivePlacement {
     await this.#p.replica.journal.entered()
   }
 
+  /** Asks all other devices what they have now. */
+  barrier(): Barrier { return new Barrier(this.#p, this) }
+
   /** As DriveApi.waitPlaced. */
   async wait(onProgress?: OnProgress): Promise<AbsentDevice[]> {
     const { replica, timers } = this.#p
     await this.#enterWrites()
-    using barrier = new Barrier(this.#p, this)
+    using barrier = this.barrier()
     let waiting: Awaited | undefined
     // Content is awaited once all entries are here. A stand-in does not replace a copy that the plan asks for.
     const awaitedNow = () => {

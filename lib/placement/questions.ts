@@ -69,9 +69,9 @@ export interface OpenQuestion extends Disposable {
 
 export class Questions {
   readonly #host: QuestionsHost
-  /** Own questions, oldest first. A report carries the last one. */
+  /** Own questions since the oldest one that is open, in order. A report carries the last one. */
   #asked: string[] = []
-  #openCount = 0
+  readonly #open = new Set<string>()
   #answered: readonly string[] = []
   #heads: Heads = new Map()
   #isAnswering = false
@@ -82,21 +82,30 @@ export class Questions {
 
   /** The next report carries the question. */
   ask(): OpenQuestion {
-    const index = this.#asked.push(randomBytes(QUESTION_BYTES).toString('hex')) - 1
-    this.#openCount++
+    const own = randomBytes(QUESTION_BYTES).toString('hex')
+    this.#asked.push(own)
+    this.#open.add(own)
     return {
       answerIn: (dialog) =>
-        this.#asked.slice(index).some((question) => dialog?.answered.includes(question)) ? dialog!.heads : undefined,
+        dialog?.answered.some((question) => this.#asked.includes(question, this.#asked.indexOf(own)))
+          ? dialog.heads
+          : undefined,
       [Symbol.dispose]: () => {
-        if (--this.#openCount === 0) this.#asked = []
+        this.#open.delete(own)
+        const [oldest] = this.#open
+        this.#asked = oldest === undefined ? [] : this.#asked.slice(this.#asked.indexOf(oldest))
       },
     }
   }
 
   /** Takes the present questions of all other devices. Resolves to true if there are new answers to report. */
   async answer(questions: readonly string[]): Promise<boolean> {
-    this.#answered = this.#answered.filter((question) => questions.includes(question))
-    if (this.#isAnswering || questions.every((question) => this.#answered.includes(question))) return false
+    if (this.#isAnswering) return false
+    // An answer stays until the next one replaces it, or a device that keeps asking would never see any.
+    if (questions.every((question) => this.#answered.includes(question))) {
+      this.#answered = this.#answered.filter((question) => questions.includes(question))
+      return false
+    }
     this.#isAnswering = true
     try {
       await this.#host.enterWrites()

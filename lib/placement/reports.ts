@@ -73,6 +73,8 @@ export class Reports {
   #stageFromMs = 0
   /** A new one, of ours or another's: to be passed on to all but `from` (hex). */
   readonly received = new Signal<[bytes: Buffer, from: string]>()
+  /** Somebody waits for the next report, so `tick` should be called now. */
+  readonly hurried = new Signal()
 
   constructor(host: ReportsHost) {
     this.#p = host
@@ -155,6 +157,7 @@ export class Reports {
   #hurry(): void {
     this.#nextAtMs = 0
     this.#madeAtMs = -Infinity
+    this.hurried.emit()
   }
 
   /**
@@ -220,7 +223,7 @@ export class Reports {
     if (state === this.#state && (logs === this.#logs || nowMs - this.#madeAtMs < LOGS_MS)) return
     if (crowd > 0 && nowMs - this.#madeAtMs < crowd * MS_PER_DEVICE[this.#isLacking ? 'lacking' : 'whole']) return
     this.#making = true
-    const made = this.#makeNext()
+    const [made, asked] = [this.#makeNext(), this.#questions.state]
     this.#pauseAfter(nowMs)
     this.#p.settle().then(() => {
       this.#making = false
@@ -228,6 +231,7 @@ export class Reports {
       this.#logs = logs
       this.#madeAtMs = nowMs
       this.#publish(made)
+      if (this.#questions.state !== asked) this.#hurry()
     }, () => { /* stopped; every caller learns from check() */ })
   }
 

@@ -1,32 +1,31 @@
 /**
- * Waits until other devices have an upload, as the setting `upload-copies` asks. The evidence is their receipts, which
- * they send once the log entry and each chunk are on their disks.
+ * Waits until other devices have a change that a server has made, as the setting `upload-copies` asks. The evidence is what
+ * they say after the request began: receipts for its new log entry and its chunks, or else their answers at the barrier.
  *
- * With `auto`, only chunks with a connected holder are awaited. Otherwise, one node that is down would make a cluster
- * refuse nearly every large upload until that node counts as lost.
+ * With `auto`, any connected device will do. A device that has been alone throughout the request does not wait.
  */
-import type { PeerStatus } from '../api.js'
 import type { Timers } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'
 import { knob } from '../knobs.js'
-import type { Journal } from '../log/journal.js'
+import type { EntryPlace, Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
 import type { DriveEngine } from '../order/engine.js'
-import type { ChunkTable } from '../store/chunk-table.js'
+import type { Replica } from '../replica/replica.js'
+import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Inode } from '../tree/inode.js'
 import type { Settings } from '../tree/settings.js'
 import type { Tree } from '../tree/tree.js'
 import { extentsOf, filesBelow } from '../tree/walk.js'
-import { Alarm } from '../util/alarm.js'
 import { delay } from '../util/wait.js'
 import type { AckSource } from '../vfs/replicated-sync.js'
+import type { Barrier } from './barrier.js'
 import type { TreeFactors } from './directory-factors.js'
 import type { OwnShare } from './own-share.js'
 
 /** The wait ends after this long without progress. */
 const UPLOAD_WAIT_MS = 30_000
-const POLL_MS = 10
-const LAST_PROMPT_MS = 500
+const POLL_MS = 5
+const LONGEST_PAUSE_MS = 500
 /** Chunks that are awaited at a time. */
 const BATCH_CHUNKS = knob('upload-copies.BATCH_CHUNKS', 1024)
 /** Without a plan, a device keeps either every chunk or none. */
@@ -36,43 +35,43 @@ export interface UploadCopiesHost {
   readonly tree: Tree
   readonly chunks: ChunkTable
   readonly timers: Timers
-  readonly log: Pick<Log, 'head'>
-  readonly journal: Pick<Journal, 'entered'>
-  readonly engine: Pick<DriveEngine, 'ownLog'>
-  readonly replica: { readonly writtenLog: number }
+  readonly log: Pick<Log, 'head' | 'incarnationId'>
+  readonly journal: Pick<Journal, 'entered' | 'incarnation' | 'check'>
+  readonly engine: Pick<DriveEngine, 'ownLog' | 'settled'>
+  readonly replica: Pick<Replica, 'writtenLog' | 'members'>
   readonly settings: Pick<Settings, 'get' | 'replication'>
-  readonly placement: { readonly dirs: TreeFactors; readonly ownShare: OwnShare }
+  readonly placement: { readonly dirs: TreeFactors; readonly ownShare: OwnShare; barrier(): Barrier }
   readonly receipts: AckSource & {
     readonly members: string[]
     readonly peers: string[]
-    readonly network: { readonly to: { askWho(peer: string, ids: Buffer[]): void } }
     isKept(id: Buffer): boolean
   }
   readonly order: { readonly voter?: { readonly view: { readonly ids: readonly string[] } } | undefined }
-  peers(): Promise<PeerStatus[]>
 }
 
 export class UploadCopies {
   readonly #host: UploadCopiesHost
   /** The number of other devices that must have the upload. Undefined for `auto`. */
   readonly #demanded: number | undefined
-  /** The devices that were connected when the upload began, or when it was complete. */
-  readonly #connected = new Set<string>()
+  /** The end of this device's log when the request began. */
+  readonly #began: EntryPlace
+  /** The number of devices that were connected when the request began, or when it was complete. */
+  #mostConnected = 0
   #hadKeeper = false
 
   /**
-   * Call it when an upload begins. Returns undefined if uploads wait for no other device. Throws EAGAIN if too few devices
+   * Call it when a request begins. Returns undefined if uploads wait for no other device. Throws EAGAIN if too few devices
    * are connected for the number of copies that the drive demands.
    */
   static begin(host: UploadCopiesHost): UploadCopies | undefined {
     const setting = host.settings.get('upload-copies')
     if (setting === 'none' || setting === '1') return undefined
     if (setting === 'auto') {
-      const hasFactor = host.settings.replication !== undefined || host.placement.dirs.dirs.size > 0
-      return hasFactor ? new UploadCopies(host, undefined) : undefined
+      const factors = [host.settings.replication ?? 1, ...host.placement.dirs.dirs.values()]
+      return factors.some((factor) => factor > 1) ? new UploadCopies(host, undefined) : undefined
     }
     const copies = new UploadCopies(host, Number(setting) - 1)
-    const devices = copies.#connected.size + 1
+    const devices = copies.#mostConnected + 1
     if (devices >= Number(setting)) return copies
     throw fail(
       'EAGAIN',
@@ -83,81 +82,131 @@ export class UploadCopies {
   private constructor(host: UploadCopiesHost, demanded: number | undefined) {
     this.#host = host
     this.#demanded = demanded
+    this.#began = { log: host.journal.incarnation, seq: host.log.head(host.journal.incarnation).seq }
     this.#noteConnected()
   }
 
-  /** Whether any device is connected, or was when the upload began. */
+  /** Whether any device is connected, or was when the request began. */
   get hasPeers(): boolean {
     this.#noteConnected()
-    return this.#connected.size > 0
+    return this.#mostConnected > 0
+  }
+
+  /** Whether a move of this file or folder needs the wait for its content. Searching every moved folder would be slow. */
+  needsCopies(moved: Inode, formerFolder: Inode | undefined): boolean {
+    if (!moved.isDir || !formerFolder) return true
+    return (this.#factorOf(formerFolder) ?? 1) < 2 && (this.#factorOf(moved) ?? 1) >= 2
   }
 
   /** Takes files and folders whose content is flushed. Throws EAGAIN if the copies are not made, and EINTR. */
-  async wait(inos: Iterable<number>, signal?: AbortSignal): Promise<void> {
-    this.#noteConnected()
+  async waitForContent(inos: Iterable<number>, signal?: AbortSignal): Promise<void> {
+    await this.#explaining(() => this.#waitForContent(inos, signal))
+  }
+
+  /** As `waitForContent`, and then waits for all changes that this device has made so far. */
+  wait(inos: Iterable<number>, signal?: AbortSignal): Promise<void> {
+    return this.#explaining(async () => {
+      const isUnreplicated = await this.#waitForContent(inos, signal)
+      if (this.#demanded !== undefined || (!isUnreplicated && this.hasPeers && this.#hasOtherHolder()))
+        await this.#waitForEntries(signal)
+    })
+  }
+
+  async #explaining<T>(wait: () => Promise<T>): Promise<T> {
     try {
-      // Content that was overwritten meanwhile is fetched by nobody, so the wait restarts with what is there now.
-      while (!(await this.#attempt(inos, signal)));
+      return await wait()
     } catch (error) {
       if (!isDfsError(error, 'EIO')) throw error
-      throw fail('EAGAIN', `the upload is not confirmed: ${error.message}; try again later`, error)
+      throw fail('EAGAIN', `the change is not confirmed: ${error.message}; try again later`, error)
     }
   }
 
   #noteConnected(): void {
-    const { receipts, placement } = this.#host
-    for (const peer of [...receipts.members, ...receipts.peers]) this.#connected.add(peer)
+    const { receipts, placement, replica } = this.#host
+    const isMember = (peer: string): boolean => replica.members.get(Buffer.from(peer, 'hex')) !== undefined
+    const connected = new Set([...receipts.members, ...receipts.peers.filter(isMember)])
+    this.#mostConnected = Math.max(this.#mostConnected, connected.size)
     if (!placement.ownShare.plan) this.#hadKeeper ||= receipts.isKept(ANY_CHUNK)
   }
 
-  async #attempt(inos: Iterable<number>, signal: AbortSignal | undefined): Promise<boolean> {
-    const { tree, journal, receipts } = this.#host
-    const acks = this.#demanded ?? 1
-    const waitFor = async (ids: Buffer[]): Promise<boolean> =>
-      receipts.wait({ ...(await journal.entered()), ids, acks, waitMs: UPLOAD_WAIT_MS, signal })
-    let isAwaited = this.#demanded !== undefined
+  /** Returns true if there are files, and none of them needs a second copy. */
+  async #waitForContent(inos: Iterable<number>, signal: AbortSignal | undefined): Promise<boolean> {
+    this.#noteConnected()
+    // Content that was overwritten meanwhile is fetched by nobody, so the wait restarts with what is there now.
+    for (;;) {
+      const result = await this.#attempt(inos, signal)
+      if (result !== 'again') return result === 'unreplicated'
+    }
+  }
+
+  async #attempt(inos: Iterable<number>, signal?: AbortSignal): Promise<'done' | 'unreplicated' | 'again'> {
+    const { tree } = this.#host
+    let [hasFile, hasReplicatedFile] = [false, false]
     let batch: Buffer[] = []
     for (const ino of inos) {
       const top = tree.get(ino)
       if (!top || top.nlink === 0) continue
       for await (const file of filesBelow(tree, top)) {
         const factor = this.#factorOf(file)
+        hasFile = true
         if (this.#demanded === undefined && (factor ?? 1) < 2) continue
-        let isEmpty = true
+        hasReplicatedFile = true
         for await (const id of this.#chunksOf(file, factor)) {
-          isEmpty = false
-          if (!this.#awaits(id)) continue
-          isAwaited = true
-          if (batch.push(id) < BATCH_CHUNKS.value) continue
-          if (!(await waitFor(batch))) return false
+          if (!this.#awaits(id) || batch.push(id) < BATCH_CHUNKS.value) continue
+          if (!(await this.#waitForReceipts(batch, signal))) return 'again'
           batch = []
         }
-        // A file without content is only its log entry, which every device stores.
-        isAwaited ||= isEmpty && this.#hasHolder()
       }
     }
-    if (!isAwaited) return true
-    if (!(await this.#prompting(batch, waitFor(batch)))) return false
-    if (this.#host.order.voter?.view.ids.length === 1)
-      await this.#prompting(batch.slice(-1), this.#waitForSharedLog(acks, signal))
-    return true
+    if (batch.length > 0 && !(await this.#waitForReceipts(batch, signal))) return 'again'
+    return hasFile && !hasReplicatedFile ? 'unreplicated' : 'done'
   }
 
-  /**
-   * With strong order, a device does not announce the small chunks that it gets from the quorum, and commits only once
-   * a second unless it is asked about a chunk. So it is asked again soon, until `wait` ends.
-   */
-  async #prompting<T>(ids: Buffer[], wait: Promise<T>): Promise<T> {
-    const { engine, receipts, timers } = this.#host
-    if (engine.ownLog || ids.length === 0) return wait
-    const alarm = new Alarm(timers)
-    const askAfter = (delayMs: number): Alarm =>
-      alarm.after(delayMs, () => {
-        for (const peer of receipts.members) receipts.network.to.askWho(peer, ids)
-        if (delayMs < LAST_PROMPT_MS) askAfter(2 * delayMs)
-      })
-    askAfter(POLL_MS)
-    return wait.finally(() => alarm.close())
+  /** Without a plan, a cache may drop its copy because this device has one, so only keepers count. */
+  async #waitForReceipts(ids: Buffer[], signal: AbortSignal | undefined): Promise<boolean> {
+    const { journal, receipts, placement } = this.#host
+    const goal = { ids, acks: this.#demanded ?? 1, waitMs: UPLOAD_WAIT_MS, signal }
+    return receipts.wait({ ...(await journal.entered()), ...goal, takesAnyHolder: placement.ownShare.plan !== null })
+  }
+
+  async #waitForEntries(signal: AbortSignal | undefined): Promise<void> {
+    const { engine, journal, order } = this.#host
+    const acks = this.#demanded ?? 1
+    if (engine.ownLog) {
+      const { log, seq } = await journal.entered()
+      // The receipts for an entry that is older than the request may be older too.
+      if (log === this.#began.log && seq === this.#began.seq) return this.#waitAtBarrier(acks, signal)
+      while (!(await this.#waitForReceipts([], signal)));
+      return
+    }
+    // A shared log has no receipts, but a majority of the voters has answered. That may be too few disks.
+    await engine.settled()
+    const voters = order.voter?.view.ids.length
+    if (voters !== undefined && Math.floor(voters / 2) < acks) await this.#waitAtBarrier(acks, signal)
+  }
+
+  async #waitAtBarrier(acks: number, signal: AbortSignal | undefined): Promise<void> {
+    const { log, replica, journal, placement, timers } = this.#host
+    const id = log.incarnationId(replica.writtenLog).toString('latin1')
+    const wanted = new Map([[id, log.head(replica.writtenLog).seq]])
+    const endMs = timers.nowMs() + UPLOAD_WAIT_MS
+    const holders = new Set<string>()
+    await journal.entered()
+    for (let pauseMs = POLL_MS; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
+      using barrier = placement.barrier()
+      // A device that answers before the entries have reached it has to be asked again.
+      for (let isBehind = false; !isBehind;) {
+        if (signal?.aborted) throw fail('EINTR', 'the request was canceled')
+        if (timers.nowMs() > endMs) throw fail('EIO', 'too few other devices have received it')
+        await delay(timers, pauseMs)
+        journal.check()
+        for (const [device, hasAll] of barrier.whoHas(wanted)) {
+          if (hasAll) holders.add(device)
+          else isBehind = true
+        }
+        if (holders.size >= acks) return
+      }
+    }
   }
 
   /** Undefined: every device that has no cache limit stores the file. */
@@ -182,39 +231,25 @@ export class UploadCopies {
 
   /** Throws EAGAIN if the plan gives the chunk fewer holders than the drive demands. */
   #awaits(id: Buffer): boolean {
-    const { plan } = this.#host.placement.ownShare
+    const { chunks, placement } = this.#host
+    const { plan } = placement.ownShare
+    // A chunk that this device lacks is not lost with it.
+    if (this.#demanded === undefined && chunks.placeOf(chunks.findById(id))?.seg === ELSEWHERE) return false
     if (!plan) return this.#demanded !== undefined || this.#hadKeeper
     const holders = plan.holdersOf(id)
-    if (this.#demanded === undefined) return holders.some((peer) => this.#connected.has(peer))
+    if (this.#demanded === undefined)
+      return this.#mostConnected > 0 && holders.some((peer) => peer !== plan.peers[plan.self])
     if (holders.length > this.#demanded) return true
     throw fail(
       'EAGAIN',
-      `the upload is not confirmed: upload-copies demands ${this.#demanded + 1} copies, but the drive keeps only ${holders.length}; raise replication, or add a device`,
+      `the change is not confirmed: upload-copies demands ${this.#demanded + 1} copies, but the drive keeps only ${holders.length}; raise replication, or add a device`,
     )
   }
 
-  #hasHolder(): boolean {
+  /** Whether the drive keeps a second copy of any files, on a device that may be down at present. */
+  #hasOtherHolder(): boolean {
     const { plan } = this.#host.placement.ownShare
     if (!plan) return this.#hadKeeper
-    const holds = (i: number): boolean =>
-      !plan.placement.devices[i].isDrained && plan.placement.devices[i].capacityBytes > 0
-    return plan.peers.some((peer, i) => this.#connected.has(peer) && holds(i))
-  }
-
-  /** A quorum of a single voter keeps names on one disk, and the shared log has no receipts. */
-  async #waitForSharedLog(acks: number, signal: AbortSignal | undefined): Promise<void> {
-    const { log, replica, journal, timers } = this.#host
-    const wanted = log.head(replica.writtenLog).seq
-    const endMs = timers.nowMs() + UPLOAD_WAIT_MS
-    for (;;) {
-      const { seq } = log.head(replica.writtenLog)
-      // `owedToPeer` counts from the last durable entry.
-      await journal.entered()
-      const peers = await this.#host.peers()
-      if (peers.filter(({ role, owedToPeer }) => role !== 'guest' && seq - owedToPeer >= wanted).length >= acks) return
-      if (signal?.aborted) throw fail('EINTR', 'the upload was canceled')
-      if (timers.nowMs() > endMs) throw fail('EIO', 'the other devices have not received its name')
-      await delay(timers, POLL_MS)
-    }
+    return plan.placement.devices.some((d, i) => i !== plan.self && !d.isDrained && d.capacityBytes > 0)
   }
 }

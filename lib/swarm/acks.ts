@@ -17,6 +17,7 @@
 import { knob } from '../knobs.js'
 import { Backoff } from '../util/backoff.js'
 import { keyOf, type Peer } from './messages.js'
+import type { Shortfall } from './temporary-holders.js'
 
 /** Chunks in one wait. */
 export const MAX_WAIT_CHUNKS = knob('acks.MAX_WAIT_CHUNKS', 1024)
@@ -44,6 +45,8 @@ export interface Goal {
   count: number
   /** Given up when so long nothing of it has come. */
   waitMs: number
+  /** A copy counts on any device, and not only on one that keeps the chunk. */
+  takesAnyHolder?: boolean | undefined
 }
 
 export type AckEffect =
@@ -58,6 +61,8 @@ export type AckEffect =
 interface Chunk {
   readonly id: Buffer
   readonly holders: Set<Peer>
+  /** Devices that have it, although they are not meant to keep it. */
+  readonly others: Set<Peer>
   readonly waits: Set<Wait>
   askAtMs: number
   retries: number
@@ -73,6 +78,8 @@ interface Wait {
   missing: Set<string> | undefined
   isOld: boolean
 }
+
+const copiesFor = ({ goal }: Wait, { holders, others }: Chunk): number => holders.size + (goal.takesAnyHolder ? others.size : 0)
 
 export class Acks {
   readonly #host: AckHost
@@ -126,17 +133,21 @@ export class Acks {
     return this.#end(nowMs)
   }
 
-  /** It holds these durably. */
-  holds(nowMs: number, peer: Peer, ids: readonly Buffer[]): AckEffect[] {
+  /** It holds these durably. `isStaying`: it may count for a wait that takes any holder. */
+  holds(nowMs: number, peer: Peer, ids: readonly Buffer[], isStaying = false): AckEffect[] {
     if (this.#chunks.size === 0 || !this.#peers.has(peer)) return []
     for (const id of ids) {
       const key = keyOf(id)
       const chunk = this.#chunks.get(key)
-      if (!chunk || chunk.holders.has(peer) || !this.#host.keeps(peer, id)) continue
-      chunk.holders.add(peer)
+      if (!chunk || chunk.holders.has(peer)) continue
+      const keeps = this.#host.keeps(peer, id)
+      if (!keeps && (!isStaying || chunk.others.has(peer))) continue
+      chunk.others.delete(peer)
+      chunk[keeps ? 'holders' : 'others'].add(peer)
       for (const wait of [...chunk.waits]) {
+        if (!keeps && !wait.goal.takesAnyHolder) continue
         wait.untilMs = nowMs + wait.goal.waitMs
-        if (chunk.holders.size >= wait.goal.count) this.#has(wait, key, chunk)
+        if (copiesFor(wait, chunk) >= wait.goal.count) this.#has(wait, key, chunk)
       }
     }
     return this.#end(nowMs)
@@ -154,6 +165,14 @@ export class Acks {
     if (this.#waits.has(token) || goal.ids.length > MAX_WAIT_CHUNKS.value) throw new Error(`invariant: wait ${token} for ${goal.ids.length} chunks`)
     this.#waits.set(token, { token, goal, untilMs: nowMs + goal.waitMs, heads: this.#headsAt(goal.seq), missing: undefined, isOld: false })
     return this.#end(nowMs)
+  }
+
+  /** Undefined if the wait lacks no chunk, or stands in the queue. */
+  shortfall(nowMs: number, token: number): Shortfall | undefined {
+    const wait = this.#waits.get(token)
+    if (!wait?.missing?.size) return undefined
+    const chunks = () => [...wait.missing!].map((key) => this.#chunks.get(key)!).map(({ id, holders, others }) => ({ id, holders: [...holders, ...others] }))
+    return { count: wait.goal.count, stalledMs: Math.max(0, nowMs - wait.untilMs + wait.goal.waitMs), chunks }
   }
 
   /** Nobody waits any more. */
@@ -202,7 +221,7 @@ export class Acks {
 
   #fewest(wait: Wait): number {
     let n = wait.goal.seq > 0 ? wait.heads : wait.goal.count
-    for (const key of wait.missing ?? []) n = Math.min(n, this.#chunks.get(key)!.holders.size)
+    for (const key of wait.missing ?? []) n = Math.min(n, copiesFor(wait, this.#chunks.get(key)!))
     return Math.min(n, wait.goal.count)
   }
 
@@ -230,11 +249,11 @@ export class Acks {
       const key = keyOf(id)
       let chunk = this.#chunks.get(key)
       if (!chunk) {
-        chunk = { id, holders: new Set(), waits: new Set(), askAtMs: nowMs + ASK_AGAIN_MS, retries: 0 }
+        chunk = { id, holders: new Set(), others: new Set(), waits: new Set(), askAtMs: nowMs + ASK_AGAIN_MS, retries: 0 }
         this.#chunks.set(key, chunk)
         fresh.push(chunk)
       }
-      if (chunk.holders.size >= wait.goal.count) continue
+      if (copiesFor(wait, chunk) >= wait.goal.count) continue
       wait.missing.add(key)
       chunk.waits.add(wait)
     }

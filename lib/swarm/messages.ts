@@ -197,6 +197,10 @@ export interface CancelChunks { type: 'cancelChunks'; ids: Buffer[] }
 export interface HaveChunks { type: 'haveChunks'; copies: number; ids: Buffer[] }
 /** Which of these do you hold durably? With `copies`: as one of so many that there are to be, as far as you know. Each is then named in a `haveChunks` or a `noChunks`. */
 export interface AskChunks { type: 'askChunks'; copies: number; ids: Buffer[] }
+/** Store these even if they are not in your share, and name them in a `haveChunks` (chunks/hold-requests.ts). */
+export interface HoldChunks { type: 'holdChunks'; ids: Buffer[] }
+/** Answers `holdChunks`: the sender is paused, or has no room. */
+export interface CannotHold { type: 'cannotHold' }
 /** Before the last own copy goes: prove that you hold it. */
 export interface Challenge { type: 'challenge'; id: Buffer; nonce: Buffer }
 /** BLAKE3(nonce || sealed). Without the chunk: `noChunks`. */
@@ -271,7 +275,7 @@ export interface Factors { type: 'factors'; buckets: { bucket: number; chunks: {
 
 export type PlacementMessage = PlanMessage | AskFactors | Factors
 export type ReleaseMessage = AskReleases | Releases
-export type PeerMessage = Status | Records | RivalRecords | RelayFor | SmallChunks | Compare | Bye
+export type PeerMessage = Status | Records | RivalRecords | RelayFor | SmallChunks | HoldChunks | CannotHold | Compare | Bye
 export type Message = StreamMessage | LockMessage | MeshMessage | SyncMessage | SnapshotMessage | ChunkMessage | CustodyMessage | PlacementMessage | ReleaseMessage | AskFreed | Freed | PeerMessage
 
 /** Map key of an id or a log's name. */

@@ -415,7 +415,7 @@ export class Peers {
     }
     this.#moved(peer, m)
     const { numbers } = this.#peers.get(peer)!
-    if (m.type === 'lockAnswer' || m.type === 'askChunks') this.#inflow.hurry()
+    if (m.type === 'lockAnswer' || m.type === 'askChunks' || m.type === 'holdChunks') this.#inflow.hurry()
     if (m.type === 'have') numbers.received(m)
     if (m.type === 'advances') m = numbers.expand(m) ?? m
     switch (m.type) {
@@ -436,7 +436,7 @@ export class Peers {
         if (m.type === 'wantSnapshot' && !this.#anew.mayGiveOwn(peer)) return this.#send(peer, { type: 'snapshotRefused', reason: 'none' }, 'bulk')
         this.#snapshots.message(peer, m, this.#peers.get(peer)!.hello.kind)
         return
-      case 'wantChunks': case 'hurryChunks': case 'chunk': case 'noChunks': case 'cancelChunks': case 'haveChunks': case 'askChunks': case 'challenge': case 'proof': case 'status': case 'smallChunks':
+      case 'wantChunks': case 'hurryChunks': case 'chunk': case 'noChunks': case 'cancelChunks': case 'haveChunks': case 'askChunks': case 'challenge': case 'proof': case 'status': case 'smallChunks': case 'holdChunks': case 'cannotHold':
         return this.chunks.message(peer, m)
       case 'snapshotBegin': case 'snapshotPiece': case 'snapshotEnd': case 'snapshotRefused':
         if (m.type === 'snapshotPiece') this.#anew.receiving(peer)

@@ -40,7 +40,7 @@ export class PlanGossip {
       for (const peer of host.peers.keys()) this.#plan(peer)
     }), host.reports.received.on((report, from) => {
       this.bulletins.post(report, clockOf(report), from)
-    })]
+    }), host.reports.hurried.on(() => this.tick())]
   }
 
   up(peer: Peer): void {

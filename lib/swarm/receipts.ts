@@ -7,12 +7,14 @@ import { Alarm } from '../util/alarm.js'
 import type { AckGoal, AckSource } from '../vfs/replicated-sync.js'
 import type { Timers } from '../clock.js'
 import { fail } from '../errors.js'
+import type { DriveEngine } from '../order/engine.js'
 import type { Members } from '../replica/members/members.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import { Acks, MAX_WAIT_CHUNKS, type AckEffect, type Goal } from './acks.js'
 import type { Peer } from './messages.js'
 import { Signal } from '../util/signal.js'
 import { pauseReason, type PausesHost } from '../traffic/paused-devices.js'
+import { TemporaryHolders, type Search } from './temporary-holders.js'
 import { Port } from '../util/port.js'
 
 const TICK_MS = 200
@@ -25,11 +27,14 @@ export interface ReceiptsHost extends PausesHost {
   readonly timers: Timers
   readonly members: Pick<Members, 'get'>
   readonly chunks: Pick<ChunkTable, 'isUnused'>
+  readonly engine: Pick<DriveEngine, 'ownLog'>
   /** `incarnation`: local index of the log that we write. */
   readonly journal: { readonly incarnation: number }
 }
 
-interface Waiting { goal: Goal; resolve: (isDone: boolean) => void; reject: (e: Error) => void }
+type Wish = Goal & Pick<AckGoal, 'isOptional'>
+
+interface Waiting { goal: Wish; search: Search; resolve: (isDone: boolean) => void; reject: (e: Error) => void }
 
 interface Poll { answer(peer: Peer, ids: readonly Buffer[], isHeld: boolean): void; end(): void }
 
@@ -38,6 +43,10 @@ export interface ChunkQueries {
   /** As AckHost.keeps. */
   keeps(peer: Peer, id: Buffer): boolean
   askWho(peer: Peer, ids: Buffer[]): void
+  askToHold(peer: Peer, ids: Buffer[]): void
+  /** A member that is not being discarded. */
+  isStaying(peer: Peer): boolean
+  isPaused(peer: Peer): boolean
   /** Links devices that are reached only through others. Absent without a network. See chunks/holder-search.ts. */
   readonly search?: {
     readonly mesh: { readonly dialable: Peer[]; reach(devices: readonly Peer[]): Promise<void> | undefined }
@@ -49,6 +58,7 @@ export interface ChunkQueries {
 export class Receipts implements AckSource {
   readonly #host: ReceiptsHost
   readonly #acks: Acks
+  readonly #temporary: TemporaryHolders
   readonly #waiting = new Map<number, Waiting>()
   readonly #watchers = new Set<(ids: readonly Buffer[], isHeld: boolean) => void>()
   readonly #polls = new Set<Poll>()
@@ -58,7 +68,7 @@ export class Receipts implements AckSource {
   readonly #ticker: Alarm
   #noticeAtMs = 0
   #isClosed = false
-  readonly network = new Port<ChunkQueries>({ keeps: () => false, askWho: () => {} })
+  readonly network = new Port<ChunkQueries>({ keeps: () => false, askWho: () => {}, askToHold: () => {}, isStaying: () => false, isPaused: () => false })
   /** What a person should know. */
   readonly notices = new Signal<[text: string]>()
 
@@ -70,23 +80,34 @@ export class Receipts implements AckSource {
       keeps: (peer, id) => this.network.to.keeps(peer, id),
       isNeeded: (id) => !host.chunks.isUnused(id),
     })
+    this.#temporary = new TemporaryHolders({
+      timers: host.timers,
+      available: () => [...this.#said].filter((peer) => this.network.to.isStaying(peer) && !this.network.to.isPaused(peer)),
+      keeps: (peer, id) => this.network.to.keeps(peer, id),
+      unlinkedHolders: (id) => {
+        const { search } = this.network.to
+        return search?.likely(id).filter((peer) => !this.#said.has(peer) && search.mesh.dialable.includes(peer)).length ?? 0
+      },
+      askToHold: (peer, ids) => this.network.to.askToHold(peer, ids),
+    })
   }
 
-  async wait({ log, seq, ids, acks: count, waitMs, signal }: AckGoal): Promise<boolean> {
+  async wait({ log, seq, ids, acks: count, waitMs, signal, takesAnyHolder, isOptional }: AckGoal): Promise<boolean> {
+    const wish = { count, waitMs, takesAnyHolder, isOptional }
     let part: Buffer[] = []
     let isFirst = true
     for (const id of ids) {
       if (this.#host.chunks.isUnused(id)) continue
       part.push(id)
       if (part.length < MAX_WAIT_CHUNKS.value) continue
-      if (log !== this.#host.journal.incarnation || !(await this.#one({ seq: isFirst ? seq : 0, ids: part, count, waitMs }, signal))) return false
+      if (log !== this.#host.journal.incarnation || !(await this.#one({ seq: isFirst ? seq : 0, ids: part, ...wish }, signal))) return false
       part = []
       isFirst = false
     }
-    return log === this.#host.journal.incarnation && this.#one({ seq: isFirst ? seq : 0, ids: part, count, waitMs }, signal)
+    return log === this.#host.journal.incarnation && this.#one({ seq: isFirst ? seq : 0, ids: part, ...wish }, signal)
   }
 
-  #one(goal: Goal, signal: AbortSignal | undefined): Promise<boolean> {
+  #one(goal: Wish, signal: AbortSignal | undefined): Promise<boolean> {
     if (this.#isClosed) return Promise.reject(closed())
     if (signal?.aborted) return Promise.reject(interrupted())
     if (goal.ids.length > 0 && this.#host.trafficRules?.isPaused) goal = { ...goal, waitMs: Math.min(goal.waitMs, PAUSED_WAIT_MS) }
@@ -99,11 +120,27 @@ export class Receipts implements AckSource {
         reject(interrupted())
       }
       const over = () => signal?.removeEventListener('abort', abort)
-      this.#waiting.set(token, { goal, resolve: (is) => { over(); resolve(is) }, reject: (e) => { over(); reject(e) } })
+      this.#waiting.set(token, { goal, search: { asksKeepers: !this.#host.engine.ownLog }, resolve: (is) => { over(); resolve(is) }, reject: (e) => { over(); reject(e) } })
       signal?.addEventListener('abort', abort, { once: true })
       this.#do(this.#acks.wait(this.#now(), token, goal))
+      this.#findHolders(token)
       if (this.#acks.size > 0 && !this.#ticker.isSet) this.#ticker.every(TICK_MS, () => this.#tick())
     })
+  }
+
+  /** As AckSource.hasTaker. */
+  get hasTaker(): boolean { return !this.#host.trafficRules?.isPaused && this.#temporary.candidates.length > 0 }
+
+  #findHolders(token: number): void {
+    const waiting = this.#waiting.get(token)
+    if (!waiting?.goal.takesAnyHolder) return
+    if (waiting.goal.isOptional && !this.hasTaker) {
+      this.#waiting.delete(token)
+      this.#do(this.#acks.giveUp(this.#now(), token))
+      return waiting.reject(fail('EAGAIN', 'no connected device can take a copy'))
+    }
+    const shortfall = this.#acks.shortfall(this.#now(), token)
+    if (shortfall) this.#temporary.ask(waiting.search, shortfall)
   }
 
   /** Devices that are connected, but for guests. */
@@ -197,7 +234,7 @@ export class Receipts implements AckSource {
     for (const heard of this.#watchers) heard([], true)
   }
   chunks(peer: Peer, ids: readonly Buffer[]): void {
-    this.#do(this.#acks.holds(this.#now(), peer, ids))
+    this.#do(this.#acks.holds(this.#now(), peer, ids, this.#acks.size > 0 && this.network.to.isStaying(peer)))
     for (const poll of this.#polls) poll.answer(peer, ids, true)
     if (this.#watchers.size === 0) return
     const kept = ids.filter((id) => this.network.to.keeps(peer, id))
@@ -206,6 +243,10 @@ export class Receipts implements AckSource {
   lacks(ids: readonly Buffer[], peer: Peer): void {
     for (const poll of this.#polls) poll.answer(peer, ids, false)
     for (const heard of this.#watchers) heard(ids, false)
+  }
+  cannotHold(peer: Peer): void {
+    this.#temporary.refused(peer)
+    for (const token of this.#waiting.keys()) this.#findHolders(token)
   }
   renewed(): void { this.#do(this.#acks.renewed(this.#now())) }
 
@@ -222,6 +263,7 @@ export class Receipts implements AckSource {
 
   #tick(): void {
     this.#do(this.#acks.tick(this.#now()))
+    for (const token of this.#waiting.keys()) this.#findHolders(token)
     if (this.#acks.size === 0) this.#ticker.cancel()
   }
 

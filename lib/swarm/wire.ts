@@ -28,7 +28,7 @@ const TYPES = {
   wantSnapshot: 8, snapshotBegin: 9, snapshotPiece: 10, snapshotCredit: 11, snapshotEnd: 12, snapshotRefused: 13, snapshotCancel: 14,
   wantChunks: 16, chunk: 17, noChunks: 18, cancelChunks: 19,
   haveChunks: 20, askChunks: 21, challenge: 22, proof: 23,
-  status: 24, bye: 25, hurryChunks: 26, plan: 27, askReleases: 29, releases: 30, askFactors: 31, factors: 15, records: 38, relayFor: 48, smallChunks: 49, compare: 50, rival: 51, askFreed: 52, freed: 53,
+  status: 24, bye: 25, hurryChunks: 26, plan: 27, askReleases: 29, releases: 30, askFactors: 31, factors: 15, records: 38, relayFor: 48, smallChunks: 49, compare: 50, rival: 51, askFreed: 52, freed: 53, holdChunks: 55, cannotHold: 56,
   ...STREAM_TYPES, ...LOCK_TYPES, ...MESH_TYPES,
 } as const satisfies Record<Message['type'], number>
 
@@ -94,7 +94,8 @@ export function encode(m: Message): Buffer {
     case 'snapshotRefused': w.byte(SNAPSHOT_REFUSALS.indexOf(m.reason)); break
     case 'snapshotCancel': break
     case 'wantChunks': case 'hurryChunks': w.byte(URGENCIES.indexOf(m.urgency)); writeIds(w, m.ids); break
-    case 'noChunks': case 'cancelChunks': case 'smallChunks': writeIds(w, m.ids); break
+    case 'noChunks': case 'cancelChunks': case 'smallChunks': case 'holdChunks': writeIds(w, m.ids); break
+    case 'cannotHold': break
     case 'haveChunks': case 'askChunks': w.byte(m.copies); writeIds(w, m.ids); break
     case 'challenge': w.fixed(m.id); w.fixed(m.nonce); break
     case 'proof': w.fixed(m.id); w.fixed(m.mac); break
@@ -219,7 +220,8 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
       if (r.left < MIN_SEALED_CHUNK_BYTES || r.left > MAX_SEALED_CHUNK_BYTES) throw wrong('invalid chunk length')
       return { type, id, sealed: bytes.subarray(1 + ID_BYTES) }
     }
-    case 'noChunks': case 'cancelChunks': case 'smallChunks': return { type, ids: readIds(r) }
+    case 'noChunks': case 'cancelChunks': case 'smallChunks': case 'holdChunks': return { type, ids: readIds(r) }
+    case 'cannotHold': return { type }
     case 'haveChunks': case 'askChunks': return { type, copies: readCopies(r, 0), ids: readIds(r) }
     case 'challenge': return { type, id: r.fixed(ID_BYTES), nonce: r.fixed(NONCE_BYTES) }
     case 'proof': return { type, id: r.fixed(ID_BYTES), mac: r.fixed(HASH_BYTES) }
@@ -310,7 +312,7 @@ function sizeHint(m: Message): number {
     case 'factors': return m.buckets.reduce((n, { chunks }) => n + 8 + chunks.length * (ID_BYTES + 1), 16)
     case 'freed': return 32 + m.ids.length * ID_BYTES
     case 'releases': return 32 + m.logs.length * 64 + m.ids.length * ID_BYTES
-    case 'wantChunks': case 'hurryChunks': case 'noChunks': case 'cancelChunks': case 'haveChunks': case 'askChunks': case 'askReleases': return 16 + m.ids.length * ID_BYTES
+    case 'wantChunks': case 'hurryChunks': case 'noChunks': case 'cancelChunks': case 'haveChunks': case 'askChunks': case 'holdChunks': case 'askReleases': return 16 + m.ids.length * ID_BYTES
     default: return 128
   }
 }

@@ -119,7 +119,9 @@ export class Handle implements FileHandle {
   }
 
   async sync(options: SyncOptions = {}): Promise<void> {
-    await this.#api.posix.fsync(this.file.inode, this.#api.wishes.of(options))
+    const { posix, wishes } = this.#api
+    const wish = wishes.of(options) ?? (options.acks === 0 ? undefined : wishes.byDefault(options))
+    await posix.fsync(this.file.inode, wish)
   }
 
   async close(): Promise<void> {

@@ -13,13 +13,13 @@
  * most MAX_FILES files and MAX_CHUNKS chunks are remembered; what is forgotten is
  * walked again.
  */
-import { fail } from '../errors.js'
+import { fail, isDfsError } from '../errors.js'
 import { knob } from '../knobs.js'
 import { headerIn } from '../log/entry.js'
 import type { EntryPlace, Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
 import type { Op } from '../log/ops.js'
-import type { ChunkTable } from '../store/chunk-table.js'
+import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { ChangeSet } from '../tree/changes.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
@@ -42,6 +42,10 @@ export interface AckOptions {
   waitMs: number
   /** EINTR when it is aborted. */
   signal?: AbortSignal | undefined
+  /** Any connected device takes the place of a holder that is absent or silent. */
+  takesAnyHolder?: boolean | undefined
+  /** With `takesAnyHolder`: the wait ends with EAGAIN once no connected device can take a copy. */
+  isOptional?: boolean | undefined
 }
 
 export interface AckGoal extends AckOptions {
@@ -55,6 +59,8 @@ export interface AckGoal extends AckOptions {
 export interface AckSource {
   /** True: each has it. False: some is of no use any more, or is told anew; look again what there is. EIO, EINTR. */
   wait(goal: AckGoal): Promise<boolean>
+  /** Whether a connected device may take a copy: neither it nor this one is paused, and it has not just refused one. */
+  readonly hasTaker: boolean
 }
 
 export interface ReplicatedSyncHost {
@@ -75,12 +81,15 @@ export interface Confirmations {
 interface Known {
   /** For so many devices. */
   acks: number
+  isOptional: boolean
   isWalked: boolean
   readonly since: Map<string, Buffer>
 }
 
 export class ReplicatedSync {
   readonly blocks = new Port<Confirmations>({ confirmed: () => Promise.reject(new Error('invariant: confirmations without a chain')) })
+  /** With strong order, small chunks travel in the calls, so that each voter has them. */
+  readonly quorum = new Port<{ hasOneVoter(): boolean }>({ hasOneVoter: () => false })
   readonly #p: ReplicatedSyncHost
   readonly #files = new BoundedMap<number, Known>(MAX_FILES.value, (known) => { this.#chunks -= known.since.size })
   #chunks = 0
@@ -97,11 +106,12 @@ export class ReplicatedSync {
     // wait begins again with what is there now.
     for (let isMet = false; !isMet;) {
       await flush()
-      const place = await this.#entered(wish)
+      const place = wish.isOptional ? { log: this.#p.journal.incarnation, seq: 0 } : await this.#entered(wish)
       // Nobody else has heard of one without a name.
-      const known = inode.nlink > 0 ? this.#known(inode.ino, wish.acks) : undefined
+      const known = inode.nlink > 0 ? this.#known(inode.ino, wish) : undefined
       const since = known?.isWalked ? [...known.since] : undefined
-      const ids = since ? since.map(([, id]) => id) : known ? this.#under(inode) : []
+      const all = since ? since.map(([, id]) => id) : known ? this.#under(inode) : []
+      const ids = wish.isOptional ? Iterator.from(all).filter((id) => this.#mayBeOnlyHere(id)) : all
       try {
         isMet = wish.acks === 0 || await this.#p.receipts.wait({ ...wish, ...place, ids })
       } catch (e) {
@@ -113,6 +123,21 @@ export class ReplicatedSync {
       known.isWalked = true
       for (const [key] of since ?? []) if (known.since.delete(key) && this.#files.get(inode.ino) === known) this.#chunks--
     }
+  }
+
+  /** With strong order, after the quorum has the file's ops: waits for a second copy of its content, if a device can take one. */
+  async secondCopy(inode: Inode, wish: AckOptions): Promise<void> {
+    try {
+      if (this.#p.receipts.hasTaker) await this.file(inode, wish, () => {})
+    } catch (e) {
+      if (!isDfsError(e, 'EAGAIN')) throw e
+    }
+  }
+
+  #mayBeOnlyHere(id: Buffer): boolean {
+    const { chunks } = this.#p
+    const seg = chunks.placeOf(chunks.findById(id))?.seg ?? ELSEWHERE
+    return seg === 0 ? this.quorum.to.hasOneVoter() : seg !== ELSEWHERE
   }
 
   /** As `file`, for all that this device has written. */
@@ -148,7 +173,8 @@ export class ReplicatedSync {
   /** Ops of others were applied, or ours anew. */
   changed(changes: ChangeSet): void {
     if (this.#files.size === 0) return
-    for (const ino of [...changes.inodes.keys(), ...changes.ranges.keys()]) this.#forget(ino)
+    // A second copy is needed only of this device's own writes, which a shared log also returns as changes.
+    for (const ino of [...changes.inodes.keys(), ...changes.ranges.keys()]) if (!this.#files.get(ino)?.isOptional) this.#forget(ino)
   }
 
   /** Until all that was written here so far has its blocks. */
@@ -165,11 +191,11 @@ export class ReplicatedSync {
   }
 
   /** From here on its chunks are noted. */
-  #known(ino: number, acks: number): Known {
+  #known(ino: number, { acks, isOptional = false }: AckOptions): Known {
     const known = this.#files.get(ino)
-    if (known && known.acks >= acks) return known
+    if (known && known.acks >= acks && known.isOptional === isOptional) return known
     this.#forget(ino)
-    const fresh: Known = { acks, isWalked: false, since: new Map() }
+    const fresh: Known = { acks, isOptional, isWalked: false, since: new Map() }
     this.#files.set(ino, fresh)
     return fresh
   }

@@ -6,6 +6,7 @@ import type { AckOptions } from './replicated-sync.js'
 
 export interface SyncWishesHost {
   isConnected(): boolean
+  hasStrongOrder(): boolean
   /** Throws USAGE unless the drive has a chain. */
   checkConfirms(): void
 }
@@ -17,6 +18,12 @@ export class SyncWishes {
 
   constructor(host: SyncWishesHost) {
     this.#host = host
+  }
+
+  /** What the fsync of a file waits for if nobody has asked for `acks`. */
+  byDefault({ timeoutMs = READ_DEADLINE_MS, signal }: SyncOptions = {}): AckOptions | undefined {
+    if (!this.#host.hasStrongOrder()) return undefined
+    return { acks: 1, waitMs: timeoutMs, signal, takesAnyHolder: true, isOptional: true }
   }
 
   /** Undefined if the sync is local. Throws USAGE, or EIO if it needs other devices and there is no network. */

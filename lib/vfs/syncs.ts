@@ -42,7 +42,8 @@ export class Syncs {
 
   /** Resolves once all writes to `inode` so far survive a power loss. With `wish`, also waits for other devices. */
   file(inode: Inode, wish?: AckOptions, inlineBytes = FSYNC_INLINE_BYTES): Promise<void> {
-    return this.#inTime(this.#file(inode, wish, inlineBytes))
+    if (!wish?.isOptional) return this.#inTime(this.#file(inode, wish, inlineBytes))
+    return this.file(inode, undefined, inlineBytes).then(() => this.#p.replicatedSync.secondCopy(inode, wish))
   }
 
   #file(inode: Inode, wish: AckOptions | undefined, inlineBytes: number): Promise<void> {

@@ -44,7 +44,28 @@ function impatient({ receipts }: Drive): () => void {
   return () => (receipts.wait = wait)
 }
 
-async function has({ drive }: Device, path: string): Promise<boolean> {
+/** Makes the calls of an asynchronous method wait until the result is disposed. */
+function holding<Name extends string>(
+  part: Record<Name, (...args: never[]) => Promise<unknown>>,
+  name: Name,
+): Disposable {
+  const method = part[name].bind(part)
+  const { promise, resolve } = Promise.withResolvers<void>()
+  part[name] = (...args) => promise.then(() => method(...args))
+  return { [Symbol.dispose]: resolve }
+}
+
+async function orderedPair(t: Assert): Promise<Drive[]> {
+  const [drive, other] = await orderedDrives(t, 2)
+  const connect = (one: Drive, peers: string[]) =>
+    ServedNetwork.start(one, { peers, discovery: [], host: '127.0.0.1' }, { onNotice() {} })
+  await connect(drive, [])
+  await connect(other, [`127.0.0.1:${(await drive.network!.status())!.port}`])
+  await until('the other device is a member', () => drive.receipts.hasTaker)
+  return [drive, other]
+}
+
+async function has({ drive }: Pick<Device, 'drive'>, path: string): Promise<boolean> {
   return (await drive.locality(path)).bytesElsewhere === 0
 }
 
@@ -140,17 +161,85 @@ test('the factor of the file and the setting decide whether an upload waits', as
   }
 })
 
-test('an upload waits for no holder that is away, unless the drive demands its copy', async (t) => {
+test('another device takes the place of a holder that is away', async (t) => {
   const { home, drive, others, dav } = await cluster(t, 3, { replication: '2' })
   const put = (name: string) => resultOf(() => dav('PUT', `/in/${name}`, { body: fresh() }))
   await home.leave(others[1])
-  for (let n = 0; n < 12; n++) t.is(await put(`some-${n}`), 'ok')
+  const lacksShare = (): boolean => {
+    const { plan } = others[0].drive.placement.ownShare
+    return drive.chunks.scan(0, 1000).some(({ id }) => !plan!.isMine(id))
+  }
+  for (let n = 0; n < 3 || !lacksShare(); n++)
+    t.alike([await put(`some-${n}`), await has(others[0], `/in/some-${n}`)], ['ok', true])
   await drive.setConfig('upload-copies', '3')
   t.is(await put('refused'), 503)
-  t.absent((await namesIn({ drive }, '/in')).includes('refused'))
+  t.is((await dav('DELETE', '/in/some-0')).status, 503)
+  t.alike(
+    (await namesIn({ drive }, '/in')).filter((name) => ['refused', 'some-0'].includes(name)),
+    ['some-0'],
+  )
   await drive.setConfig('upload-copies', 'auto')
   await home.leave(others[0])
   t.is(await put('alone'), 'ok')
+})
+
+test('another device takes the place of a holder that is connected, but stores nothing', async (t) => {
+  const { drive, others, dav } = await cluster(t, 3, { replication: '2' })
+  const [healthy, stuck] = others
+  using _ = holding(stuck.drive.arrivals, 'keep')
+  t.is((await dav('PUT', '/in/large', { body: randomBytes(12 << 20) })).status, 201)
+  t.ok(await has(healthy, '/in/large'))
+  const { plan } = healthy.drive.placement.ownShare
+  t.ok(drive.chunks.scan(0, 1000).some(({ id }) => !plan!.isMine(id)))
+})
+
+test('a change of names is confirmed only once another device has it', async (t) => {
+  const { drive, others, http, dav, s3 } = await cluster(t, 2, { replication: '2' })
+  for (let n = 0; n < 7; n++) await writeFile(drive, `/in/${n}`, 'x')
+  await s3.s3('PUT', '/empty')
+  await settled([drive, others[0].drive])
+  const api = (name: string, body: object) => () =>
+    http('POST', `/api/${name}`, { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } })
+  const changes = [
+    () => http('PUT', '/files/in/http/'),
+    () => http('DELETE', '/files/in/0'),
+    () => http('MOVE', '/files/in/1', { headers: { destination: '/files/in/moved-1' } }),
+    api('mkdir', { path: '/in/api' }),
+    api('remove', { path: '/in/2' }),
+    api('rename', { from: '/in/3', to: '/in/moved-3' }),
+    () => dav('MKCOL', '/in/dav'),
+    () => dav('DELETE', '/in/4'),
+    () => dav('MOVE', '/in/5', { headers: { destination: '/in/moved-5' } }),
+    () => dav('COPY', '/empty', { headers: { destination: '/in/copied' } }),
+    () => s3.s3('PUT', '/bucket'),
+    () => s3.s3('PUT', '/in/s3/'),
+    () => s3.s3('DELETE', '/in/6'),
+    () => s3.s3('DELETE', '/empty'),
+  ]
+  const restore = impatient(drive)
+  const deaf = holding(others[0].drive.inbox, 'deliver')
+  try {
+    for (const [i, change] of changes.entries()) t.is(await resultOf(change), 503, `change ${i}`)
+  } finally {
+    deaf[Symbol.dispose]()
+  }
+  restore()
+  const barrier = drive.placement.barrier.bind(drive.placement)
+  let barriers = 0
+  drive.placement.barrier = () => (barriers++, barrier())
+  t.is(await resultOf(() => s3.s3('DELETE', '/in/6')), 'ok')
+  t.ok(barriers > 0, 'a repeated request makes no entry, so it asks')
+  t.alike(await namesIn(others[0], '/in'), await namesIn({ drive }, '/in'))
+})
+
+test('a move into a folder with more copies waits for them', async (t) => {
+  const { drive, others, dav } = await cluster(t, 2, { replication: '1' })
+  await drive.setConfig('replication', '2', '/in')
+  await drive.mkdir('/tree')
+  await writeFile(drive, '/tree/file', randomBytes(4 << 20))
+  await drive.sync()
+  t.is((await dav('MOVE', '/tree', { headers: { destination: '/in/tree' } })).status, 201)
+  t.ok(await has(others[0], '/in/tree'))
 })
 
 test('an upload is not confirmed if its holder leaves while it arrives', async (t) => {
@@ -162,24 +251,52 @@ test('an upload is not confirmed if its holder leaves while it arrives', async (
 })
 
 test('with a single voter, an upload waits until another device has its name', async (t) => {
-  const [drive, other] = await orderedDrives(t, 2)
-  const connect = (one: Drive, peers: string[]) =>
-    ServedNetwork.start(one, { peers, discovery: [], host: '127.0.0.1' }, { onNotice() {} })
-  await connect(drive, [])
-  await connect(other, [`127.0.0.1:${(await drive.network!.status())!.port}`])
-  await until('the other device is a member', () => drive.receipts.members.length > 0)
+  const [drive, other] = await orderedPair(t)
   await drive.setConfig('upload-copies', '2')
   const { dav } = await serversOf(t, drive)
   // The test quorum has no voters, and its devices never lag for long.
   const { device } = await drive.status()
   Object.assign(drive.order, { voter: { view: { ids: [device], learners: [] } } })
   t.teardown(() => void Object.assign(drive.order, { voter: undefined }), { order: -1, force: true })
-  const peers = drive.peers.bind(drive)
-  let polls = 0
-  drive.peers = async () => (++polls > 5 ? peers() : (await peers()).map((peer) => ({ ...peer, owedToPeer: 1000 })))
+  const headsById = other.log.headsById.bind(other.log)
+  const barrier = drive.placement.barrier.bind(drive.placement)
+  const before = headsById()
+  let barriers = 0
+  drive.placement.barrier = () => (barriers++, barrier())
+  other.log.headsById = () => (barriers > 2 ? headsById() : before)
   t.is((await dav('PUT', '/empty', { body: '' })).status, 201)
-  t.ok(polls > 5)
+  t.ok(barriers > 2)
   t.is((await other.stat('/empty')).size, 0)
+})
+
+test('with strong order, the sync of a file waits for a second copy if a device can take one', async (t) => {
+  const [drive, other] = await orderedPair(t)
+  const synced = async (path: string): Promise<void> => {
+    const file = await drive.open(path, 'wx')
+    try {
+      await file.write(0, randomBytes(2 << 20))
+      await file.sync({ timeoutMs: path === '/stuck' ? 300 : undefined })
+    } finally {
+      await file.close()
+    }
+  }
+  await synced('/kept')
+  t.ok(await has({ drive: other }, '/kept'))
+  {
+    using _ = holding(other.arrivals, 'keep')
+    await t.exception(synced('/stuck'), /only 0 of 1 other devices/)
+  }
+  await other.setCache(64 << 20)
+  await synced('/cached')
+  t.ok(await has({ drive: other }, '/cached'), 'a cache has room too')
+  await other.pause()
+  await until('the pause is known', () => !drive.receipts.hasTaker)
+  await synced('/paused')
+  await other.resume()
+  await until('the device is available', () => drive.receipts.hasTaker)
+  other.room.admits = () => false
+  await synced('/full')
+  t.absent(await has({ drive: other }, '/full'))
 })
 
 test('a removed device refuses uploads, also one that is under way', async (t) => {

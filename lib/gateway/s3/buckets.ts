@@ -3,7 +3,7 @@ import type { FastifyReply } from 'fastify'
 import { isDfsError } from '../../errors.js'
 import { ROOT_INO, type Inode } from '../../tree/inode.js'
 import { statsOf } from '../../vfs/path-api.js'
-import { settle } from '../settle.js'
+import { Confirmation } from '../confirmation.js'
 import { element } from '../xml.js'
 import { checkBucket, checkFolder, fromToken, numberIn, sendXml, timeText, toToken, type Call } from './call.js'
 import { S3Error, type S3Code } from './errors.js'
@@ -105,6 +105,7 @@ export async function createBucket(call: Call, bucket: string): Promise<FastifyR
   // A folder that was created on a mount is a bucket, whatever its name is.
   if (!folderAt(drive, [bucket])) checkNewBucket(bucket)
   const path = pathOf(bucket)
+  const confirmation = new Confirmation(drive)
   try {
     const mkdir = (): Promise<void> => drive.mkdir(path)
     await (call.gateway.tokenFolders.of(call.signed.token)?.making(path, mkdir) ?? mkdir())
@@ -119,7 +120,7 @@ export async function createBucket(call: Call, bucket: string): Promise<FastifyR
     )
   }
   await drive.setXattr(path, NOTE, encodeNote({ folder: 'bucket' }))
-  await settle(drive)
+  await confirmation.waitForNames(call.reply.raw)
   return call.reply.header('location', `/${bucket}`).send()
 }
 
@@ -129,13 +130,14 @@ export async function deleteBucket(call: Call, bucket: string): Promise<FastifyR
   const path = pathOf(bucket)
   checkFolder(call.signed.token, path)
   if (noteAt(drive, dir).folder === undefined) throw notMadeByS3()
+  const confirmation = new Confirmation(drive)
   try {
     await drive.rm(path, { isEmptyDirectory: true })
   } catch (error) {
     if (!isDfsError(error, 'ENOTEMPTY')) throw error
     throw new S3Error('BucketNotEmpty', 'the bucket is not empty', { BucketName: textOf(bucket) })
   }
-  await settle(drive)
+  await confirmation.waitForNames(call.reply.raw)
   return call.reply.code(204).send()
 }
 

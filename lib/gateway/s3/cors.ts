@@ -8,7 +8,7 @@ import type { FastifyReply } from 'fastify'
 import type { IncomingHttpHeaders } from 'node:http'
 import { MAX_XATTR_VALUE_BYTES } from '../../limits.js'
 import type { PathApi } from '../../vfs/path-api.js'
-import { settle } from '../settle.js'
+import { Confirmation } from '../confirmation.js'
 import { element } from '../xml.js'
 import { checkIsThere } from './buckets.js'
 import { checkFolder, sendXml, type Call } from './call.js'
@@ -158,10 +158,11 @@ export async function deleteBucketCors(call: Call, bucket: string): Promise<Fast
 async function setRules(call: Call, bucket: string, value: Buffer | null): Promise<void> {
   const dir = checkIsThere(call, bucket)
   const drive = treeOf(call.gateway)
+  const confirmation = new Confirmation(drive)
   const outcome = await drive.posix.setXattr(dir.ino, RULES, value, 0, false)
   if (outcome !== '' && outcome !== 'ENODATA') {
     throw new S3Error('ServiceUnavailable', `the CORS rules cannot be stored: ${outcome}`)
   }
   drive.changed(dir)
-  await settle(drive)
+  await confirmation.waitForNames(call.reply.raw)
 }

@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { DriveApi } from '../../api.js'
 import { slicer } from '../../clock.js'
 import { ifThere, isDfsError } from '../../errors.js'
-import { settle } from '../settle.js'
+import { Confirmation } from '../confirmation.js'
 import { element, type Element } from '../xml.js'
 import { holdPaths } from '../path-locks.js'
 import { checkIsThere, notMadeByS3 } from './buckets.js'
@@ -27,8 +27,9 @@ const CONDITION_ELEMENTS = {
 
 export async function deleteObject(call: Call, bucket: string, key: string): Promise<FastifyReply> {
   checkIsThere(call, bucket)
+  const confirmation = new Confirmation(call.gateway.host.drive)
   await remove(call, bucket, key, call.headers)
-  await settle(call.gateway.host.drive)
+  await confirmation.waitForNames(call.reply.raw)
   return call.reply.code(204).send()
 }
 
@@ -42,6 +43,7 @@ export async function deleteObjects(call: Call, bucket: string): Promise<Fastify
     throw new S3Error('MalformedXML', `Delete must contain 1 to ${MAX_KEYS} Object elements`)
   }
   for (const fields of objects) checkNames(fields, ['Key', 'VersionId', ...Object.keys(CONDITION_ELEMENTS)])
+  const confirmation = new Confirmation(call.gateway.host.drive)
   const pause = slicer()
   let answer = ''
   for (const fields of objects) {
@@ -60,7 +62,7 @@ export async function deleteObjects(call: Call, bucket: string): Promise<Fastify
     }
     await pause()
   }
-  await settle(call.gateway.host.drive)
+  await confirmation.waitForNames(call.reply.raw)
   return sendXml(call, 'DeleteResult', answer)
 }
 

@@ -2,7 +2,6 @@
 import type { FastifyReply } from 'fastify'
 import { isDfsError } from '../../errors.js'
 import { Confirmation } from '../confirmation.js'
-import { settle } from '../settle.js'
 import { despiteRemovals } from '../new-file.js'
 import { holdPaths } from '../path-locks.js'
 import { checkFolder, driveFor, type Call } from './call.js'
@@ -42,6 +41,7 @@ export async function putFolder(call: Call, bucket: string, key: string, kept: R
   const path = pathOf(bucket, key)
   const drive = driveFor(call, bucket, path)
   const tree = treeOf(gateway)
+  const confirmation = new Confirmation(tree)
   const make = (): Promise<void> =>
     holdPaths(tree, [path], isConditional(headers), async () => {
       const there = objectAt(tree, path, true)
@@ -61,7 +61,7 @@ export async function putFolder(call: Call, bucket: string, key: string, kept: R
       await drive.setXattr(path, NOTE, encodeNote({ ...(isOwn && { folder: 'object' }), headers: kept }))
     })
   await onTheWay(tree, drive, bucket, key, (makeFolder) => despiteRemovals(makeFolder, make))
-  await settle(gateway.host.drive)
+  await confirmation.waitForNames(call.reply.raw)
 }
 
 export function folderWithContent(): S3Error {

@@ -13,7 +13,6 @@ import { locate, lstatIfAny, shownStats, writtenAt } from '../locate.js'
 import { withNewFile, type Placed } from '../new-file.js'
 import { send } from '../outgoing.js'
 import { copyWithin, moveWithin, overlaps } from '../relocate.js'
-import { settle } from '../settle.js'
 import { bodyText, escapeXml } from '../xml.js'
 import { hrefOf, pathAt } from './addresses.js'
 import { checkConditions, checkLocks, checkParent, DavError, holding, keyOf, type Call } from './call.js'
@@ -109,14 +108,16 @@ export async function makeFolder(call: Call): Promise<FastifyReply> {
   await checkParent(call, path)
   checkConditions(call, undefined)
   checkLocks(call, await locate(drive, path), { isNamed: true })
+  const confirmation = new Confirmation(call.host.drive)
   await drive.mkdir(path)
-  await settle(call.host.drive)
+  await confirmation.waitForNames(reply.raw)
   return reply.code(201).send()
 }
 
 export async function remove(call: Call): Promise<FastifyReply> {
   const { reply, path, drive, locks } = call
   if (path.length === 1) throw new DavError(403, 'the root of the drive cannot be removed')
+  const confirmation = new Confirmation(call.host.drive)
   await holding(call, [path], async () => {
     checkConditions(call, await shownStats(drive, path))
     const location = await locate(drive, path)
@@ -124,16 +125,17 @@ export async function remove(call: Call): Promise<FastifyReply> {
     await drive.rm(path, { recursive: true })
     locks.removeBelow(keyOf(location.entry))
   })
-  await settle(call.host.drive)
+  await confirmation.waitForNames(reply.raw)
   return reply.code(204).send()
 }
 
 export async function copyOrMove(call: Call): Promise<FastifyReply> {
   const isMove = call.request.method === 'MOVE'
   const to = await destination(call, isMove)
-  const confirmation = isMove ? undefined : new Confirmation(call.host.drive)
+  const confirmation = new Confirmation(call.host.drive)
   const { hasReplaced, copies } = await holding(call, isMove ? [call.path, to] : [to], () => relocate(call, to, isMove))
-  await (confirmation ? confirmation.wait(copies, call.reply.raw) : settle(call.host.drive))
+  const client = call.reply.raw
+  await (isMove ? confirmation.waitForMove(call.path, to, client) : confirmation.wait(copies, client))
   return call.reply.code(hasReplaced ? 204 : 201).send()
 }
 

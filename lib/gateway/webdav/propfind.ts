@@ -9,7 +9,7 @@ import { isAbove } from '../address.js'
 import { FOLDER as UPLOADS } from '../upload-folder.js'
 import { streamOf } from '../listener.js'
 import { locate, lstatIfAny, writtenAt } from '../locate.js'
-import { settle } from '../settle.js'
+import { Confirmation } from '../confirmation.js'
 import { sendStreamed } from '../streamed.js'
 import { depthFirst, entriesOf, type Level } from '../walk.js'
 import { bodyText, parseXml, XML_HEAD, type Element } from '../xml.js'
@@ -150,8 +150,9 @@ export async function proppatch(call: Call): Promise<FastifyReply> {
   const stats = await drive.stat(path)
   checkConditions(call, stats)
   checkLocks(call, await locate(drive, path))
+  const confirmation = new Confirmation(call.host.drive)
   const done = await change(drive, await writtenAt(drive, path), stats, changes)
-  await settle(call.host.drive)
+  await confirmation.waitForNames(reply.raw)
   const href = hrefOf(call.base, path, stats)
   return xml(reply, 207, 'multistatus', `<D:response><D:href>${href}</D:href>${done}</D:response>`)
 }

@@ -20,7 +20,7 @@ import {
 import { locate, writtenAt } from '../locate.js'
 import { TokenFolders } from '../token-folders.js'
 import { TokenBook } from '../tokens.js'
-import { settle } from '../settle.js'
+import { Confirmation } from '../confirmation.js'
 import { checkWritable } from '../writable.js'
 import { bodyText, escapeXml, parseXml } from '../xml.js'
 import { checkUnambiguous } from './addresses.js'
@@ -167,9 +167,10 @@ async function lock(call: Call): Promise<FastifyReply> {
     const real = await writtenAt(drive, path)
     await checkParent(call, real)
     checkLocks(call, location, { isNamed: true })
+    const confirmation = new Confirmation(call.host.drive)
     // Locking a name that does not exist creates an empty file.
     await (await drive.open(real, 'wx', 0o644)).close()
-    await settle(call.host.drive)
+    await confirmation.waitForNames(reply.raw)
   }
   // Another client may have taken a lock in the meantime.
   const isTaken = locks.conflicts(wanted).length > 0

@@ -25,10 +25,11 @@ import type { SwarmHost } from '../host.js'
 import { headsHere, type LogHead } from '../log-sync/heads.js'
 import type { Mesh } from '../mesh/mesh.js'
 import { CrowdChunks } from './crowd-chunks.js'
+import { HoldRequests } from './hold-requests.js'
 import type { HolderSearch } from './holder-search.js'
 import type { NewChunk } from './spreading.js'
 import { KnownHolders } from './known-holders.js'
-import { keyOf, SENT_IDS, type Chunk, type ChunkMessage, type CustodyMessage, type Entries, type Peer, type SmallChunks, type Status, type Urgency } from '../messages.js'
+import { keyOf, SENT_IDS, type CannotHold, type Chunk, type ChunkMessage, type CustodyMessage, type Entries, type HoldChunks, type Peer, type SmallChunks, type Status, type Urgency } from '../messages.js'
 import { Missing } from './missing.js'
 import { RequestBatches } from './request-batches.js'
 import { SmallContent } from './small-content.js'
@@ -79,6 +80,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   readonly #waiters = new Map<string, Waiter[]>()
   readonly #possession = new Possession()
   readonly #confirmer: Confirmer
+  readonly #holdRequests: HoldRequests
   readonly #known = new KnownHolders()
   readonly #small: SmallFirst
   readonly #passing: SmallContent
@@ -130,11 +132,18 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#stopWatchingRoom = drive.room.changed.on(() => drive.timers.soon(() => this.#roomChanged()))
     this.#passing = new SmallContent(drive, (id) => this.#isMissing(id))
     this.#giving = new Giving(drive, links, this.#traffic, () => this.moreMissing())
+    this.#holdRequests = new HoldRequests({
+      timers: drive.timers,
+      stateOf: (id) => (drive.journal.stopped || drive.chunks.findById(id) === 0 ? 'unknown' : this.#giving.has(id) ? 'here' : this.#isComing(id) ? 'storing' : 'absent'),
+      mayTake: (id) => !drive.journal.stopped && !drive.trafficRules?.holdsDownloads && this.#hasRoom(id),
+      fetch: (id, signal) => this.fetch(id, { urgency: 'ahead', signal, isBackground: true }),
+      confirm: (peer, ids) => void this.#check(peer, 0, ids),
+      refuse: (peer) => links.send(peer, { type: 'cannotHold' }, 'now'),
+    })
     this.#confirmer = new Confirmer({
       nowMs: () => this.#now(),
       after: (ms, f) => drive.timers.after(ms, f),
-      // A device that is being discarded is about to delete its copies.
-      isMember: (peer) => drive.members.get(Buffer.from(peer, 'hex')) !== undefined && drive.reports?.of(peer)?.stage === undefined,
+      isMember: (peer) => this.isStaying(peer),
       read: (id) => this.#giving.read(id),
       challenge: (peer, id, nonce) => this.#ask(this.#possession.challenge(this.#now(), peer, id, nonce)),
       ask: (peer, ids, copies) => this.#ask(this.#possession.ask(this.#now(), peer, ids, copies)),
@@ -286,6 +295,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#requests.drop(peer)
     this.#traffic.peerDown(peer)
     this.#confirmer.peerDown(peer)
+    this.#holdRequests.forget(peer)
     this.#ask(this.#possession.peerDown(peer))
     this.#giving.peerDown(peer)
     this.#do(this.#exchange.peerDown(this.#now(), peer))
@@ -313,6 +323,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
       this.#passSmall()
     }
     this.#ask(this.#possession.tick(this.#now()))
+    this.#holdRequests.wake()
   }
 
   /** Entries of others were applied: chunks may be missing that were not known before. */
@@ -339,6 +350,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   }
 
   #fetchNew(isAnyMissing: boolean): void {
+    this.#holdRequests.wake()
     this.#hurrySmall()
     this.#do(isAnyMissing ? this.#exchange.moreMissing(this.#now()) : this.#exchange.wake(this.#now()))
   }
@@ -396,9 +408,11 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#lent = undefined
   }
 
-  message(peer: Peer, m: ChunkMessage | CustodyMessage | Status | SmallChunks): void | Promise<void> {
+  message(peer: Peer, m: ChunkMessage | CustodyMessage | Status | SmallChunks | HoldChunks | CannotHold): void | Promise<void> {
     switch (m.type) {
       case 'smallChunks': return this.#passing.offered(m.ids)
+      case 'holdChunks': return this.isStaying(peer) ? this.#holdRequests.asked(peer, m.ids) : undefined
+      case 'cannotHold': return this.#drive.receipts?.cannotHold(peer)
       case 'wantChunks': case 'hurryChunks': case 'cancelChunks': this.#giving.message(peer, m); return
       case 'chunk': this.#do(this.#exchange.message(this.#now(), peer, m)); return
       case 'noChunks':
@@ -420,6 +434,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   close(): void {
     this.#isClosed = true
+    this.#holdRequests.close()
     this.#confirmer.close()
     this.#giving.close()
     this.#traffic.close()
@@ -503,6 +518,15 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   /** As Confirmer.keeps. */
   keeps(peer: Peer, id: Buffer): boolean { return this.#confirmer.keeps(peer, id) }
+
+  /** A member of the drive. One that is being discarded is about to delete its copies. */
+  isStaying(peer: Peer): boolean { return this.#drive.members.get(Buffer.from(peer, 'hex')) !== undefined && this.#drive.reports?.of(peer)?.stage === undefined }
+
+  isPaused(peer: Peer): boolean { return this.#traffic.isPeerPaused(peer) }
+
+  askToHold(peer: Peer, ids: Buffer[]): void {
+    for (let at = 0; at < ids.length; at += SENT_IDS.value) this.#links.send(peer, { type: 'holdChunks', ids: ids.slice(at, at + SENT_IDS.value) }, 'now')
+  }
 
   /** Asks a peer which of these it holds durably; it is told to the drive's receipts. */
   askWho(peer: Peer, ids: Buffer[]): void {
@@ -609,7 +633,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     const num = this.#drive.chunks.findById(id)
     const ownShare = num === 0 ? Promise.resolve(false) : this.#drive.arrivals.keep(num, sealed, waiters?.some((w) => !w.isBackground) ? 'user' : this.#useOf(id))
     this.#storing.add(key)
-    const stored = () => { this.#storing.delete(key) }
+    const stored = () => { this.#storing.delete(key); this.#holdRequests.wake() }
     ownShare.then(stored, stored)
     if (waiters) {
       for (const w of waiters) w.resolve(sealed)

@@ -33,7 +33,7 @@ const MAX_GATHER_MS = 1000
 export const NOT_NEEDED = 'the device is reached through others'
 
 /** Requests whose answers a closed link would lose. Entries and chunks are simply requested elsewhere. */
-const KEEPS_LINK = /^(snapshot|wantSnapshot|lock|stream|askChunks|challenge|askReleases|compare)/
+const KEEPS_LINK = /^(snapshot|wantSnapshot|lock|stream|askChunks|holdChunks|challenge|askReleases|compare)/
 
 /** The port through which the mesh directs the network. */
 export interface Dialing {
