@@ -18,7 +18,7 @@ import { isAheadOfStore, obstacleIn, ownObstacle, type Obstacle } from './obstac
 import { sizeOf } from './pack-poster.js'
 import { covers, entryCount, positionOf } from './positions.js'
 import { Receiver } from './receiver.js'
-import { isOutdated, type Recipients } from './recipients.js'
+import { isOutdated, type Recipient, type Recipients } from './recipients.js'
 import {
   describeLostChanges,
   formerObstacles,
@@ -96,11 +96,17 @@ export class Mailbox {
 
   /** The ids of the devices that depend on this mailbox now. */
   get unlinked(): string[] {
+    return this.#unlinked().map(({ device }) => device)
+  }
+
+  /** Those of them that have left a letter. Another device may never look into this mailbox. */
+  get subscribers(): string[] {
+    return this.#unlinked().flatMap(({ device, isSubscribed }) => (isSubscribed ? [device] : []))
+  }
+
+  #unlinked(): Recipient[] {
     const linked = linkedDevices(this.#host)
-    return this.#recipients
-      .list(this.#contents.letters)
-      .map(({ device }) => device)
-      .filter((device) => !linked.includes(device))
+    return this.#recipients.list(this.#contents.letters).filter(({ device }) => !linked.includes(device))
   }
 
   /** The devices that are set aside, and whose last files nobody has copied from this mailbox. */

@@ -172,7 +172,7 @@ export class Mailboxes {
   }
 
   /**
-   * Runs a round on every mailbox. Returns the devices that are not linked, and with which a mailbox has exchanged everything:
+   * Runs a round on every mailbox. Returns the devices that use it and are not linked, and with which a mailbox has exchanged everything:
    * this device has what they have posted, and they will find what only it has. The plans record any failures.
    */
   async exchange(): Promise<{ device: string; mailbox: string }[]> {
@@ -180,7 +180,7 @@ export class Mailboxes {
       const onlyHere = await this.#onlyHere()
       const { name, delays } = await this.#run(slot, { reason: 'asked' })
       const isComplete = delays.length === 0 && (await slot.mailbox.offers(onlyHere, AbortSignal.timeout(IDLE_MS)))
-      return isComplete ? slot.mailbox.unlinked.map((device) => ({ device, mailbox: name })) : []
+      return isComplete ? slot.mailbox.subscribers.map((device) => ({ device, mailbox: name })) : []
     })
     return (await Promise.allSettled(served)).flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
   }

@@ -1,11 +1,15 @@
 /** A wait for the other devices ends only on answers that they gave after it began. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import type { Drive } from '../../lib/drive.js'
 import { encodeZ32 } from '../../lib/keys/zbase32.js'
 import { Questions } from '../../lib/placement/questions.js'
+import { Group } from '../helpers/group.js'
 import { withMailbox, turns } from '../helpers/mailbox.js'
 import { dfs } from '../helpers/mount.js'
+import { scratchDir } from '../helpers/scratch.js'
 import { first, joined, keepsAll, read, storing, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
@@ -98,4 +102,17 @@ test('a mailbox stands in for a device that is off, in both directions', async (
   t.ok(SLIDES.equals(await read(bert, '/slides')))
   await turns(anna)
   t.ok(SLIDES.subarray(1).equals(await read(anna, '/notes')))
+})
+
+test('a mailbox does not stand in for a device that has never used it', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  await group.apart()
+  const [anna, bert] = group.drives
+  const box = { address: pathToFileURL(join(scratchDir(t), 'box')).href, limitBytes: 64 << 20 }
+  await anna.mailboxJobs.add('box', box, 0)
+  await write(anna, '/slides', SLIDES)
+  t.alike(await anna.mailboxJobs.exchange(), [])
+  await bert.mailboxJobs.add('box', box, 0)
+  await turns(bert, anna)
+  t.is((await anna.mailboxJobs.exchange()).length, 1)
 })
