@@ -93,16 +93,19 @@ export function stampOf({ tree }: PathApi, inode: Inode): Stamp {
   return [tree.globalId(inode).toString('base64url'), inode.version % INO_HIGH, log]
 }
 
-/** If the file was edited after its upload, the note keeps only the headers that do not depend on the content. */
+/**
+ * If the file was edited after its upload, the note keeps only the headers that do not depend on the content. A copy
+ * keeps all headers, but no ETag or checksum, because nothing shows whether it has been edited.
+ */
 export function describe(drive: PathApi, inode: Inode, stats = statsOf(inode)): Described {
   const note = noteAt(drive, inode)
   if (inode.isDir) return { inode, stats, note, etag: FOLDER_ETAG }
-  if (note.etag !== undefined && isCurrent(drive, note, inode, stats)) {
-    return { inode, stats, note, etag: note.etag }
-  }
+  const subject = subjectOf(drive, note, inode, stats)
+  if (note.etag !== undefined && subject === 'this') return { inode, stats, note, etag: note.etag }
   const kept = Object.entries(note.headers ?? {})
   // A note without a size was written by hand, and is not tied to any content.
-  const headers = Object.fromEntries(kept.filter(([name]) => note.size === undefined || PRESENTATION.includes(name)))
+  const keepsAll = note.size === undefined || subject === 'original'
+  const headers = Object.fromEntries(kept.filter(([name]) => keepsAll || PRESENTATION.includes(name)))
   // The suffix tells clients that this is not an MD5 of the content.
   const etag = `${createHash('md5')
     .update(etagOf({ ...stats, ino: stats.ino % INO_HIGH }))
@@ -110,11 +113,18 @@ export function describe(drive: PathApi, inode: Inode, stats = statsOf(inode)): 
   return { inode, stats, note: { headers }, etag }
 }
 
-function isCurrent(drive: PathApi, { size, mtimeMs, stamp }: Note, inode: Inode, stats: Stats): boolean {
-  if (size !== stats.size || mtimeMs !== stats.mtimeMs) return false
+/** Which content a note describes: this, an earlier one, or that of the file from which this one was copied (cp -a). */
+function subjectOf(
+  drive: PathApi,
+  { size, mtimeMs, stamp }: Note,
+  inode: Inode,
+  stats: Stats,
+): 'this' | 'earlier' | 'original' {
+  if (size !== stats.size || mtimeMs !== stats.mtimeMs) return 'earlier'
+  if (!stamp) return 'this'
   const [ino, version, log] = stampOf(drive, inode)
-  // A copy that preserved the attribute and the time (cp -a) has another inode.
-  return stamp?.[0] !== ino || (stamp[1] === version && (stamp[2] ?? log) === log && !inode.pending)
+  if (stamp[0] !== ino) return 'original'
+  return stamp[1] === version && (stamp[2] ?? log) === log && !inode.pending ? 'this' : 'earlier'
 }
 
 /** The headers of an upload that are stored with the object. */
