@@ -1,5 +1,5 @@
 /** /files/PATH: reads, writes, moves, copies and removes files, and lists folders. */
-import type { FastifyInstance, FastifyRequest } from 'fastify'
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { Readable } from 'node:stream'
 import type { Dirent, DriveApi, Path, Placing, Stats } from '../api.js'
 import { turn } from '../clock.js'
@@ -59,8 +59,8 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
     await checkScope(whole(), request.scope, path, { isItself })
     return { path, drive: () => scopedTo(whole(), request.scope) }
   }
-  const holding = <T>({ headers }: FastifyRequest, paths: Buffer[], write: () => Promise<T>): Promise<T> =>
-    holdPaths(whole(), paths, hasConditions(headers), write)
+  const holding = <T>({ request, raw }: FastifyReply, paths: Buffer[], write: () => Promise<T>): Promise<T> =>
+    holdPaths(whole(), paths, { isConditional: hasConditions(request.headers), client: raw }, write)
 
   app.route<{ Querystring: { after?: number; limit?: number; locality?: boolean; atMs?: number; thumbnail?: Size } }>({
     method: ['GET', 'HEAD'],
@@ -171,7 +171,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
       // Check the conditions again, because the file may have changed during the upload.
       const placed = await receive(drive(), real, body, digestIn(request.headers), async (file) => {
         await confirmation.waitForContent(file, reply.raw)
-        return holding(request, [real], () => file.place(placing, check))
+        return holding(reply, [real], () => file.place(placing, check))
       })
       await confirmation.wait([placed], reply.raw)
       const { size, hash, stats } = placed
@@ -201,7 +201,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
       const { path, drive } = await target(request, true)
       if (path.length === 1) throw fail('EBUSY', 'the root of the drive cannot be removed')
       const confirmation = new Confirmation(whole())
-      await holding(request, [path], async () => {
+      await holding(reply, [path], async () => {
         const stats = await drive().lstat(path)
         await checkConditions(drive(), path, request)
         if (stats.type === 'directory' && !request.query.recursive)
@@ -231,7 +231,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
           if (isThere && noReplace) throw new Changed(to)
         }
         const confirmation = new Confirmation(whole())
-        const copies = await holding(request, method === 'MOVE' ? [from, to] : [to], async () => {
+        const copies = await holding(reply, method === 'MOVE' ? [from, to] : [to], async () => {
           await checkConditions(drive(), from, request)
           await check()
           if (method === 'MOVE') return moveWithin(drive(), from, to, { noReplace }).then(() => [])

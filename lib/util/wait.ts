@@ -11,6 +11,16 @@ export function nextTurn(timers: Timers): Promise<void> {
   return new Promise((resolve) => timers.soon(resolve))
 }
 
+/** Settles as `work` does, or rejects with the signal's reason. The work continues either way. */
+export function unlessAborted<T>(signal: AbortSignal, work: Promise<T> | T): Promise<T> {
+  const { promise, resolve, reject } = Promise.withResolvers<T>()
+  const abort = (): void => reject(signal.reason)
+  if (signal.aborted) abort()
+  else signal.addEventListener('abort', abort, { once: true })
+  Promise.resolve(work).then(resolve, reject)
+  return promise.finally(() => signal.removeEventListener('abort', abort))
+}
+
 /** Settles as `work` does, or resolves to undefined after `limitMs`. The work continues either way. */
 export function within<T>(limitMs: number, work: Promise<T>, timers = systemTimers): Promise<T | undefined> {
   let cancel: () => void

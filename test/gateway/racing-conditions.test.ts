@@ -1,7 +1,11 @@
 /** When conditional requests race on the HTTP and WebDAV servers of two devices, exactly one wins. */
 import test, { type Assert } from 'brittle'
+import { IncomingMessage, ServerResponse } from 'node:http'
+import { Socket } from 'node:net'
 import type { Drive } from '../../lib/drive.js'
+import type { DfsError } from '../../lib/errors.js'
 import { AccessFile } from '../../lib/gateway/access-file.js'
+import { holdPaths } from '../../lib/gateway/path-locks.js'
 import { serveHttp } from '../../lib/gateway/server.js'
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
 import { Group } from '../helpers/group.js'
@@ -59,3 +63,33 @@ async function race(t: Assert, drives: Drive[]): Promise<void> {
       ),
     )
 }
+
+test('a conditional write stops waiting for its path after a while, or when its client has gone', async (t) => {
+  const causal = (await Group.of(t, ['anna', 'bert'])).drives
+  for (const [holder, other] of [causal, await orderedDrives(t, 2)]) {
+    const paths = [Buffer.from('/state')]
+    const writer = (limitMs?: number) => {
+      const client = new ServerResponse(new IncomingMessage(new Socket()))
+      return { isConditional: true, client, limitMs }
+    }
+    const [held, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const holding = holdPaths(holder, paths, writer(), () => (held.resolve(), released.promise))
+    await held.promise
+    try {
+      for (const drive of [holder, other]) {
+        const write = async (): Promise<string> => 'written'
+        const outcomeOf = (one: ReturnType<typeof writer>): Promise<string> =>
+          holdPaths(drive, paths, one, write).catch(({ code }: DfsError) => code)
+        t.is(await outcomeOf(writer(50)), 'ENOLCK')
+        const leaving = writer()
+        const outcome = outcomeOf(leaving)
+        leaving.client.req.socket.destroy()
+        t.is(await outcome, 'EINTR')
+      }
+    } finally {
+      released.resolve()
+    }
+    await holding
+    for (const drive of [other, holder]) t.is(await holdPaths(drive, paths, writer(), async () => 'free'), 'free')
+  }
+})

@@ -80,7 +80,8 @@ async function remove(call: Call, bucket: string, key: string, conditions: Incom
   const path = pathOf(bucket, key)
   const drive = driveFor(call, bucket, path)
   const tree = treeOf(call.gateway)
-  const wasThere = await holdPaths(tree, [path], isConditional(conditions), async () => {
+  const writer = { isConditional: isConditional(conditions), client: call.reply.raw }
+  const wasThere = await holdPaths(tree, [path], writer, async () => {
     const object = objectAt(tree, path, key.endsWith('/'))
     if (!object) return false
     checkConditions(conditions, object)

@@ -43,7 +43,7 @@ export async function putFolder(call: Call, bucket: string, key: string, kept: R
   const tree = treeOf(gateway)
   const confirmation = new Confirmation(tree)
   const make = (): Promise<void> =>
-    holdPaths(tree, [path], isConditional(headers), async () => {
+    holdPaths(tree, [path], { isConditional: isConditional(headers), client: call.reply.raw }, async () => {
       const there = objectAt(tree, path, true)
       checkConditions(headers, there)
       try {

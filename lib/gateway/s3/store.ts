@@ -82,7 +82,7 @@ async function annotate(file: NewFile, note: Note): Promise<Note> {
   return whole
 }
 
-function placeObject({ gateway, headers }: Call, file: NewFile, note: Note): Promise<Placed> {
+function placeObject({ gateway, headers, reply }: Call, file: NewFile, note: Note): Promise<Placed> {
   const { path } = file
   const drive = treeOf(gateway)
   const hasConditions = isConditional(headers)
@@ -100,7 +100,7 @@ function placeObject({ gateway, headers }: Call, file: NewFile, note: Note): Pro
     }
     if (hasConditions) checkConditions(headers, there && describe(drive, there))
   }
-  return holdPaths(drive, [path], hasConditions, async () => {
+  return holdPaths(drive, [path], { isConditional: hasConditions, client: reply.raw }, async () => {
     try {
       // With a quorum, 'create' also fails if an unconditional writer on another device came first.
       const placed = await file.place(headers['if-none-match'] === '*' ? 'create' : 'replace', check)

@@ -81,7 +81,7 @@ export function checkConditions({ request }: Call, stats: Stats | undefined): vo
 /** Runs `write` while no other request changes these paths. The If header must still hold then. */
 export function holding<T>(call: Call, paths: Buffer[], write: () => Promise<T>): Promise<T> {
   const isConditional = hasConditions(call.request.headers)
-  return holdPaths(call.host.drive, paths, isConditional, async () => {
+  return holdPaths(call.host.drive, paths, { isConditional, client: call.reply.raw }, async () => {
     if (isConditional) await checkIf(call, new Set())
     return write()
   })

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import type { Timers } from '../../clock.js'
 import { fail } from '../../errors.js'
-import { delay } from '../../util/wait.js'
+import { delay, unlessAborted } from '../../util/wait.js'
 import type { Delegations } from './delegations.js'
 import { isSame, type FileKey } from './file-key.js'
 
@@ -27,14 +27,15 @@ export class HeldNames {
 
   /**
    * Runs `work` while no connected device holds the path, and after the changes of its last holder have arrived. Callers on
-   * this device have to take turns themselves. Throws ENOLCK if a device answers, but its changes do not arrive.
+   * this device have to take turns themselves. Throws ENOLCK if a device answers, but its changes do not arrive, and
+   * the reason of `signal` if that ends the wait.
    */
-  async hold<T>(path: Buffer, work: () => Promise<T>): Promise<T> {
+  async hold<T>(path: Buffer, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     const id = createHash('sha256').update(path).digest().toString('latin1', 0, KEY_BYTES)
     const key = { name: id, inode: id }
-    await this.#delegations.turn(key)
+    await unlessAborted(signal, this.#delegations.turn(key))
     while (!this.#delegations.has(key, 'write')) {
-      const result = await this.#delegations.acquire(key, 'write', true)
+      const result = await unlessAborted(signal, this.#delegations.acquire(key, 'write', true))
       if (result === 'ENOLCK')
         throw fail(
           'ENOLCK',
