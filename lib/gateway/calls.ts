@@ -163,7 +163,7 @@ async function answer(
       await confirmation?.waitForNames(signal)
       return result
     })
-    if (!isReading) await whole.told?.()
+    if (!isReading && !call.changesTree) await whole.told?.()
     if (!events) return value ?? {}
     events.end('done', value ?? {})
   } catch (error) {

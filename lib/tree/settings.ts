@@ -51,7 +51,7 @@ export const SETTINGS = {
     normal: (text) => (text === 'all' ? text : String(whole(text, 1, MAX_COPIES, `replication expects a number of copies from 1 to ${MAX_COPIES}, or "all"`))),
   },
   'upload-copies': {
-    about: `how many copies an upload by HTTP, S3 or WebDAV needs before it is confirmed: 1 to ${MAX_COPIES}, "none" to wait for no other device, or "auto" for two if replication is a number above 1 and a holder is connected`,
+    about: `how many copies a change by HTTP, S3 or WebDAV needs before it is confirmed: 1 to ${MAX_COPIES}, "none" to wait for no other device, or "auto" for two if replication is a number above 1 and a device is connected`,
     default: 'auto',
     normal: (text) => (text === 'auto' || text === 'none' ? text : String(whole(text, 1, MAX_COPIES, `upload-copies expects "auto", "none", or a number of copies from 1 to ${MAX_COPIES}`))),
   },

@@ -114,7 +114,7 @@ export const FORMS: Record<string, SettingForm | undefined> = {
   },
   'upload-copies': {
     title: 'Copies before an upload is confirmed',
-    help: 'For uploads by HTTP, S3 or WebDAV. “Automatic” waits for two if the drive keeps a number of copies above 1 and a holder is connected.',
+    help: 'For changes by HTTP, S3 or WebDAV. “Automatic” waits for two if the drive keeps a number of copies above 1 and a device is connected.',
     choices: [
       ['none', 'Do not wait'],
       ['auto', 'Automatic'],
