@@ -47,6 +47,7 @@ export const CATALOG: Record<string, Record<string, Script>> = {
     apps: { file: 'soak/apps', about: 'real programs on three daemons while things fail' },
     balance: { file: 'soak/balance', about: 'the shares of five devices of different capacities', threads: 32 },
     churn: { file: 'soak/churn', about: 'two devices that keep creating and rewriting files', threads: 32 },
+    confirmed: { file: 'soak/confirmed', about: 'what three servers confirm, while they are killed, frozen and wiped' },
     exhaustive: { file: 'properties/all-scripts', about: 'all short scripts on two devices, whenever they finalize' },
     fsrand: { file: 'posix/fsrand', about: 'random calls on a mount and on the disk, compared' },
     gc: { file: 'soak/gc', about: 'garbage collection while programs share chunks', threads: 96 },
