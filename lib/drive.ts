@@ -8,7 +8,7 @@ import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, Drive
   GcOptions, GcReport, HandOverOptions, Keep, KeyCheck, NamedFiles, MoveOrderOptions, Notice, OnlyHere, OnProgress, Path, RecordAnswer, RecordRequest, SettingStatus, VersionLog } from './api.js'
 import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
 import type { Conversion, ConvertOptions, LocalFolder, LocalPatterns } from './api/local.js'
-import type { AbsentDevice, FsckOptions, IndexRepair, SyncOptions } from './api.js'
+import type { AbsentDevice, FileHandle, FsckOptions, IndexRepair, SyncOptions } from './api.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
@@ -50,7 +50,7 @@ import { rejoinDevices } from './backup/rejoin.js'
 import { collectLastChanges } from './assembly/collect-last-changes.js'
 import { recoverFiles } from './join/recover-files.js'
 import { planRemoval, removeDevice } from './removal/removals.js'
-import type { MemberName, RecoveredFiles, RemovalPlan, RemoveOptions } from './api/members.js'
+import type { KeptFile, MemberName, RecoveredFiles, RemovalPlan, RemoveOptions } from './api/members.js'
 import type { MountedOn } from './status/stray-files.js'
 import { folderIdOf } from './vfs/folder-id.js'
 import { unlessDamaged } from './store/index/page-checks.js'
@@ -185,6 +185,9 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   planRemoval(id: string, options?: RemoveOptions): Promise<RemovalPlan> { return planRemoval(this, id, options) }
 
   recoverFiles(device: string, onProgress?: OnProgress): Promise<RecoveredFiles> { return recoverFiles(this, device, onProgress) }
+  async keptFiles(): Promise<KeptFile[]> { return this.unsharedFiles.list() }
+  async openKeptFile(id: number): Promise<FileHandle> { return this.unsharedFiles.open(id) }
+  releaseKeptFiles(ids: number[]): Promise<void> { return this.unsharedFiles.release(ids) }
   rejoinDevices(onProgress?: OnProgress): Promise<{ snapshot?: string }> { return rejoinDevices(this, onProgress) }
   removeDevice(id: string, options?: RemoveOptions): Promise<MemberName[]> { return removeDevice(this, id, options) }
 

@@ -178,6 +178,7 @@ export interface DriveStatusHost extends StatusHost, Pick<FreeableHost, 'chunks'
   readonly soles: Pick<SoleCopies, 'status'>
   readonly backupJobs: { list(): NonNullable<DriveStatus['backups']>; readonly copyOfMs: number | undefined }
   readonly mailboxJobs: { list(): NonNullable<DriveStatus['mailboxes']>; unrecovered(): { device: string; name: string; mailbox: string }[] }
+  readonly unsharedFiles: { list(): { path: Buffer }[] }
   readonly historyBudget: { status(): DriveStatus['history'] }
   readonly allConflicts: { counts(): Promise<ConflictCounts> }
   readonly repositories: { withReftables(): Promise<Inode[]> }
@@ -351,6 +352,7 @@ async function fullStatus(d: DriveStatusHost): Promise<DriveStatus> {
     resync: d.network?.resync ?? (d.replica.isEnded ? 'waiting' : undefined),
     awaitsAcceptance: awaitsAcceptance(d),
     unrecovered: [...d.network?.late?.list().filter(({ hasFiles, isRecovered }) => hasFiles && !isRecovered).map(({ device, name, isAside }) => ({ device: encodeZ32(device), name, isAside })) ?? [], ...d.mailboxJobs.unrecovered()],
+    keptPaths: d.unsharedFiles.list().map(({ path }) => path.toString()),
     builtOnRemoved: d.inbox.builtOnRemoved().map(encodeZ32),
     isReceiving: appliedEntries(d) !== applied || isBehind(d),
     refused: d.replica.members.writers().filter(({ device }) => d.replica.roster.hasEnded(device)).map(({ device }) => encodeZ32(device)),

@@ -11,7 +11,7 @@ import { noticeUpgrades } from '../upgrade-notice.js'
 import { isSameName } from '../../lib/util/typed-name.js'
 import { similarZones } from '../../lib/placement/zones.js'
 
-interface Options extends GlobalOptions { json?: boolean; role?: 'read-only' | 'storage'; name?: string; capacity?: string; zone?: string; trust?: boolean; undo?: boolean; force?: boolean; yes?: boolean; keys?: boolean; former?: boolean; keep?: string[]; only?: string[] }
+interface Options extends GlobalOptions { json?: boolean; role?: 'read-only' | 'storage'; name?: string; capacity?: string; zone?: string; trust?: boolean; undo?: boolean; force?: boolean; yes?: boolean; keys?: boolean; former?: boolean; to?: string; keep?: string[]; only?: string[] }
 
 export function define(command: Command): void {
   command
@@ -48,6 +48,7 @@ of them connects, either rejoin them, or keep the restored state with remove --f
     .option('--keep <members...>', 'with remove: also keep these members, which the removed device has added; or "all" of them')
     .option('--only <members...>', 'with remove: keep only these devices and keys, and this device')
     .option('--former', 'with remove, on a restored device: remove all devices and keys that the backup knew')
+    .option('--to <dir>', 'with recover, on a read-only device: move the files that only it has into this new folder')
     .option('--keys', 'list the keys with which a device can join')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
@@ -111,7 +112,7 @@ async function rename(context: Context, device: string | undefined, name: string
   context.say(`Renamed ${former} to ${name}.`)
 }
 
-const OF: Record<string, string> = { role: 'add', name: 'add', capacity: 'set', zone: 'set', trust: 'set', undo: 'drain', force: 'drain|aside|remove', yes: 'set|drain|remove', former: 'remove', keep: 'remove', only: 'remove' }
+const OF: Record<string, string> = { role: 'add', name: 'add', capacity: 'set', zone: 'set', trust: 'set', undo: 'drain', force: 'drain|aside|remove', yes: 'set|drain|remove', former: 'remove', keep: 'remove', only: 'remove', to: 'recover' }
 
 function refuse(options: Options, but: string[]): void {
   if (options.keys && !but.includes('keys')) throw usage('--keys cannot be combined with an action')
@@ -171,7 +172,9 @@ async function changeMembers(context: Context, action: 'remove' | 'follow', devi
 }
 
 async function recover(context: Context, device: string | undefined, options: Options): Promise<void> {
-  refuse(options, [])
+  refuse(options, ['to'])
+  if (options.to !== undefined && device !== undefined) throw usage('--to cannot be combined with a device')
+  if (options.to !== undefined) return (await import('../save-kept-files.js')).saveKeptFiles(context, options.to, options)
   if (device === undefined) throw usage('dfs devices recover requires the name or id of a device that was removed or set aside')
   return (await import('../recover-files.js')).recoverFiles(context, device, options)
 }

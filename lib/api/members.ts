@@ -1,4 +1,5 @@
 /** Removing devices and keys from a drive (docs/reference/removal.md). */
+import type { FileHandle } from '../api.js'
 import type { OnProgress } from './basics.js'
 
 /** On an isolated device, this id stands for all the devices and keys that its backup knew. */
@@ -54,6 +55,15 @@ export interface FollowOptions {
   confirmed?: string[]
 }
 
+/** A file that only this read-only device had when a resync replaced its tree. */
+export interface KeptFile {
+  id: number
+  /** Where it was. */
+  path: Buffer
+  size: number
+  mtimeMs: number
+}
+
 /** The result of `recoverFiles`. Each list has the number of files, and the first of their original paths. */
 export interface RecoveredFiles {
   /** The new folder, or null if there was nothing to copy. */
@@ -94,6 +104,12 @@ export interface MembersApi {
    * device has any of its changes, and KEY_KIND without the full key.
    */
   recoverFiles(device: string, onProgress?: OnProgress): Promise<RecoveredFiles>
+  /** The files that this device keeps outside the drive, because it cannot write to it. */
+  keptFiles(): Promise<KeptFile[]>
+  /** Opens one of them for reading. Throws ENOENT. */
+  openKeptFile(id: number): Promise<FileHandle>
+  /** Deletes these files for good. */
+  releaseKeptFiles(ids: number[]): Promise<void>
   /** Changes nothing. Throws ENOENT if the device is not on another side, and EINVAL if that side has removed this device. */
   planFollow(id: string): Promise<FollowPlan>
   /**

@@ -16,6 +16,7 @@ import { RecentChangeLog } from '../history/recent/recent-changes.js'
 import { NamedSnapshots } from '../history/snapshots/named-snapshots.js'
 import { Trash } from '../history/trash.js'
 import { DoubtfulLines } from '../join/doubtful-lines.js'
+import { KeptFiles } from '../join/kept-files.js'
 import { Mailboxes } from '../mailbox/mailboxes.js'
 import { Collector } from '../maintenance/gc.js'
 import type { Owed } from '../maintenance/missing-chunks.js'
@@ -92,6 +93,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly offlineWork: OfflineWork
   readonly afterMerge: AfterMerge
   readonly waitingCost: WaitingCost
+  readonly unsharedFiles: KeptFiles
   /** Which chunks should be on this device. */
   owed(): Owed
   /** Removes the temporary files that a killed session has left. */
@@ -305,6 +307,7 @@ export function openUpkeep(
     offlineWork,
     afterMerge,
     waitingCost,
+    unsharedFiles: new KeptFiles({ ...below, paths }),
     owed,
     clearLeftovers,
   }

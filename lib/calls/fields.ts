@@ -80,7 +80,7 @@ export function texts(maxChars = Infinity): Field<string[]> {
   return checked('a list of strings', isValid, { type: 'array', items: text.schema })
 }
 
-export function listOf<T extends object | string>(item: Field<T>): Field<T[]> {
+export function listOf<T extends object | string | number>(item: Field<T>): Field<T[]> {
   const list = checked('a list', (value): value is unknown[] => Array.isArray(value))
   return {
     pack: (values, request) => values.map((value) => item.pack?.(value, request) ?? value),

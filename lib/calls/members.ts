@@ -1,7 +1,8 @@
 /** The rows of the call table for removing devices. A removal cannot be undone, so no token may request one. */
 import { arg, options, type Call } from './call.js'
-import { boolean, optional, text, texts } from './fields.js'
+import { boolean, count, listOf, optional, text, texts } from './fields.js'
 import { progress } from './params.js'
+import * as results from './results.js'
 
 const removal = [arg('id', text), options({ isForced: optional(boolean), keep: optional(texts()) })] as const
 
@@ -10,6 +11,9 @@ export const MEMBER_CALLS = {
   planRemoval: { access: 'owner', survivesReopen: true, params: [...removal] },
   removeDevice: { access: 'owner', params: [...removal] },
   recoverFiles: { access: 'owner', changesTree: true, params: [arg('device', text), progress] },
+  keptFiles: { access: 'owner', params: [], result: results.keptFiles },
+  openKeptFile: { access: 'owner', params: [arg('id', count)] },
+  releaseKeptFiles: { access: 'owner', params: [arg('ids', listOf(count))] },
   planFollow: { access: 'owner', isKeyless: true, survivesReopen: true, params: [arg('id', text)] },
   followDevice: {
     access: 'owner',

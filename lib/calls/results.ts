@@ -1,5 +1,6 @@
 /** The encoding of results that contain bytes. Names and paths are sent as Latin-1, which holds every byte. */
 import type { Conflict, ConflictSide, Dirent, Notice, OnlyHere, Path, VersionLog, WatchEvent } from '../api.js'
+import type { KeptFile } from '../api/members.js'
 import { packPath, unpackPath } from './fields.js'
 
 /** An answer has either a JSON value or a payload. */
@@ -70,6 +71,11 @@ export const conflicts = converted(
   (list: Conflict[]) =>
     list.map((one) => withSides(one, (side: ConflictSide) => ({ ...side, path: toText(side.path) }))),
   (list) => list.map((one) => withSides(one, (side) => ({ ...side, path: toBytes(side.path) })) as Conflict),
+)
+
+export const keptFiles = converted(
+  (list: KeptFile[]) => list.map((one) => ({ ...one, path: toText(one.path) })),
+  (list) => list.map((one) => ({ ...one, path: toBytes(one.path) })),
 )
 
 export const notices = converted(

@@ -46,7 +46,7 @@ interface Waiting {
 }
 
 /** The methods that only forward a call. The class makes them from the call table. */
-type Forwarded = Exclude<MethodsWith<Call>, MethodsWith<{ access: 'process' }> | 'opendir' | 'open' | 'status' | 'watch'>
+type Forwarded = Exclude<MethodsWith<Call>, MethodsWith<{ access: 'process' }> | 'opendir' | 'open' | 'openKeptFile' | 'status' | 'watch'>
 export interface Client extends Pick<Required<DriveApi>, Forwarded> {}
 
 /** What a client may do with a daemon of any version. These calls must never gain an argument. */
@@ -144,7 +144,14 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
   }
 
   async open(path: Path, flags?: string, mode?: number): Promise<FileHandle> {
-    const handle = await this.#invoke('open', path, flags, mode)
+    return this.#fileOf(await this.#invoke('open', path, flags, mode))
+  }
+
+  async openKeptFile(id: number): Promise<FileHandle> {
+    return this.#fileOf(await this.#invoke('openKeptFile', id))
+  }
+
+  #fileOf(handle: unknown): FileHandle {
     return new RemoteFile((call, args, payload) => this.#call(call, { args: { handle, ...args }, payload }))
   }
 

@@ -28,7 +28,19 @@ export interface DoubtfulFilesHost {
 type Row = [parent: number, key: Buffer, name: Buffer, ino: number, op: number]
 const NAMES = 'SELECT dentry.parent, key, name, ino, iif(version, version, abs(op)) FROM dentry JOIN inode USING (ino)'
 
+type Searcher = Pick<DoubtfulFilesHost, 'old' | 'replica' | 'areRejected' | 'isCopied'>
+
 export function keepDoubtfulFiles(host: DoubtfulFilesHost, isDoubtful: (op: number) => boolean): void {
+  const dirs = new Map<number, number>()
+  for (const { was, parent, name, op } of doubtfulFiles(host, isDoubtful))
+    host.copy(was, folderFor(host, parent, dirs), name, op)
+}
+
+/** The former files with a doubtful version that this device has in full, and that the new tree lacks. */
+export function* doubtfulFiles(
+  host: Searcher,
+  isDoubtful: (op: number) => boolean,
+): Generator<{ was: Inode; parent: number; name: Buffer; op: number }> {
   const { old } = host
   const rows: Row[] = []
   const beneath = host.areRejected ? doubtfulBeneathAppends(old, isDoubtful) : new Map<number, number>()
@@ -36,10 +48,9 @@ export function keepDoubtfulFiles(host: DoubtfulFilesHost, isDoubtful: (op: numb
     const op = isDoubtful(last) ? last : beneath.get(ino)
     if (op !== undefined) rows.push([parent, key, name, ino, op])
   }
-  const dirs = new Map<number, number>()
   for (const [parent, key, name, ino, op] of rows) {
     const was = old.tree.get(ino)!
-    if (isOnlyHere(host, was)) host.copy(was, folderFor(host, parent, dirs), old.tree.openName(key, name), op)
+    if (isOnlyHere(host, was)) yield { was, parent, name: old.tree.openName(key, name), op }
   }
 }
 
@@ -53,7 +64,7 @@ function doubtfulBeneathAppends({ db }: FormerIndex, isDoubtful: (op: number) =>
   return found
 }
 
-function isOnlyHere(host: DoubtfulFilesHost, was: Inode): boolean {
+function isOnlyHere(host: Searcher, was: Inode): boolean {
   const { old, replica } = host
   if (!(was.isLink || (was.isFile && was.size > 0)) || host.isCopied(was)) return false
   const now = replica.tree.get(old.number(was.ino) ?? 0)

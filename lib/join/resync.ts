@@ -31,6 +31,7 @@ import { decodeAside } from '../log/ops.js'
 import { carryPins } from '../cache/pinned-names.js'
 import type { Replica } from '../replica/replica.js'
 import { carryClones } from './carry-clones.js'
+import { keepUnsharedFiles } from './kept-files.js'
 import { rescue, rebased } from './rebase.js'
 import { ChunkTable } from '../store/chunk-table.js'
 import { DAMAGE_SUFFIX, forgetDamagedPages } from '../store/index/damage-notes.js'
@@ -262,11 +263,12 @@ export function finishResync(p: { former: FormerIndex | undefined; db: Database;
   replica.localLog.whenReady(() => {
     const { journal } = replica
     if (journal.stopped) return
-    const before = keys.canWrite ? former?.open() : undefined
+    const before = keys.canWrite || replica.engine.ownLog ? former?.open() : undefined
     const watchAgain = activity.unwatched()
     const changes = replica.tree.rows.changes = isLate ? new ChangeSet() : null
     try {
-      if (before && replica.engine.ownLog) rescue(before, replica, keys, treeSealer(keys), p.device.publicKey)
+      if (before && !keys.canWrite) keepUnsharedFiles(before, replica, keys, p.device.publicKey)
+      else if (before && replica.engine.ownLog) rescue(before, replica, keys, treeSealer(keys), p.device.publicKey)
       if (before) carryClones(before, replica, keys, p.device.publicKey)
     } catch (e) {
       process.emitWarning(`cannot reapply the changes that existed only on this device (they remain in ${former!.name}): ${(e as Error).message}`)

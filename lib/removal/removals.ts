@@ -227,13 +227,11 @@ function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: r
   return [
     ...about(absent, 'not connected. A device goes on trusting the removed one until it has connected to a member.'),
     ...about(mayHaveMore('storage'), `${HAS_MORE} You can get those files later, with dfs devices recover.`),
+    ...about(mayHaveMore('full'), fateOfLateFiles(replica, 'It will move those files into a folder named recovered.')),
     ...about(
-      mayHaveMore('full'),
-      replica.settings.get('late-files') === 'keep'
-        ? `${HAS_MORE} It will move those files into a folder named recovered.`
-        : `${HAS_MORE} ${DISCARDS} Or have them moved into a folder, with dfs config set late-files keep.`,
+      mayHaveMore('read-only'),
+      fateOfLateFiles(replica, 'It will keep those files, and name them in its status.'),
     ),
-    ...about(mayHaveMore('read-only'), `${HAS_MORE} ${DISCARDS}`),
     ...(absent.length > 0 && keysOf(removed).has(hex(host.keys.driveId))
       ? [
           'If a device has joined through one of those and is not listed here, it loses its membership. To keep it, sync first.',
@@ -254,4 +252,9 @@ function credentialNotices({ tiering, backupJobs, mailboxJobs }: RemovalHost, re
     'Replace the other credentials that were on the device: access keys of back ends, backups and mailboxes' +
       `${known.length > 0 ? ` (this device uses ${known.join(', ')})` : ''}, tokens for other devices, and passwords in the drive's files.`,
   ]
+}
+
+function fateOfLateFiles({ settings }: Replica, ifKept: string): string {
+  if (settings.get('late-files') === 'keep') return `${HAS_MORE} ${ifKept}`
+  return `${HAS_MORE} ${DISCARDS} Or have them moved into a folder, with dfs config set late-files keep.`
 }

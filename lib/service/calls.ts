@@ -189,6 +189,7 @@ const HANDLERS: Partial<Handlers> & Pick<Handlers, Exclude<keyof typeof OTHER_CA
   },
   open: (session, path, flags, mode) =>
     session.add(async () => ({ file: await session.drive.open(path, flags, mode), mayWrite: flags !== undefined && flags !== 'r' })),
+  openKeptFile: (session, id) => session.add(async () => ({ file: await session.drive.openKeptFile(id), mayWrite: false })),
   watch: (session, path, options) => session.add(async () => ({ watch: await session.drive.watch!(path, options) })),
   async watchEvents({ service, watches }, signal) {
     await watches.wait(signal)

@@ -49,6 +49,8 @@ export interface VerdictFacts extends ResyncFacts {
   strays?: readonly Finding[]
   /** The removed devices that have left files on a storage device. */
   unrecovered?: readonly { device: string; name: string; isAside?: boolean; mailbox?: string }[]
+  /** The former paths of the files that this read-only device has kept through a resync. */
+  keptPaths?: readonly string[]
 }
 
 /** The facts, and the other enrolled devices that the drive still counts on. */
@@ -513,7 +515,14 @@ function storing(situation: Situation): Finding[] {
 }
 
 /** Things that the user has to do, although no data is at risk because of them. */
-function* chores({ status, daemon, others, unrecovered = [], conflictCounts }: Situation): Generator<Finding> {
+function* chores({
+  status,
+  daemon,
+  others,
+  unrecovered = [],
+  keptPaths = [],
+  conflictCounts,
+}: Situation): Generator<Finding> {
   const { conflicts, peers, keyKind } = status
   // A device that waits for the repair of its index has no network either.
   if (daemon === 'stopped' && others.length > 0 && !status.indexDamage?.unrepaired)
@@ -543,6 +552,14 @@ function* chores({ status, daemon, others, unrecovered = [], conflictCounts }: S
       `${isAside ? `They come back when ${name} connects. If it is gone, run` : 'Run'} \`${command}\` to copy them into a folder.`,
     )
   }
+  if (keptPaths.length > 0)
+    yield finding(
+      'warning',
+      'late-files',
+      'Files that only this device has',
+      `This device has kept ${plural(keptPaths.length, 'file')} that the drive lacks, such as ${keptPaths[0]}.`,
+      'Run `dfs devices recover --to DIR` to save them in a new folder.',
+    )
   if (conflicts)
     yield finding(
       'warning',

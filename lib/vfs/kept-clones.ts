@@ -21,7 +21,7 @@ import type { Posix } from './posix.js'
 const RETRY_MS = 500
 
 /** The keys of `meta` that hold such a list, as sealed JSON. */
-export const CLONE_LISTS = ['unsent_writes', 'doubtful_lines'] as const
+export const CLONE_LISTS = ['unsent_writes', 'doubtful_lines', 'kept_files'] as const
 export type CloneList = (typeof CLONE_LISTS)[number]
 
 export interface KeptClone {

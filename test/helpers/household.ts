@@ -24,7 +24,12 @@ export class Household {
   }
 
   /** The first device creates the drive. Later ones join it and connect to all running devices. */
-  async add(name: string, cacheBytes?: number, dir = clearedDir(this.#t, () => this.stop())): Promise<Device> {
+  async add(
+    name: string,
+    cacheBytes?: number,
+    dir = clearedDir(this.#t, () => this.stop()),
+    kind: 'full' | 'read-only' = 'full',
+  ): Promise<Device> {
     const peers = this.#running().map((device) => device.address)
     if (peers.length === 0) {
       const drive = await Drive.create(dir)
@@ -32,7 +37,7 @@ export class Household {
       await drive.setConfig('prefetch', 'off')
       await drive.setCache(cacheBytes ?? null).finally(() => drive.close())
     } else {
-      await prepareJoin(dir, await this.#running()[0].drive.key('full'), {
+      await prepareJoin(dir, await this.#running()[0].drive.key(kind), {
         deviceName: name,
         cacheBytes: cacheBytes ?? null,
       })

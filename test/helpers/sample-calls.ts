@@ -118,6 +118,9 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   removeDevice: (c) => c.removeDevice('id', { isForced: true }),
   rejoinDevices: (c) => c.rejoinDevices(),
   recoverFiles: (c) => c.recoverFiles('laptop'),
+  keptFiles: (c) => c.keptFiles(),
+  openKeptFile: async (c) => (await c.openKeptFile(7)).close(),
+  releaseKeptFiles: (c) => c.releaseKeptFiles([7]),
   planFollow: (c) => c.planFollow('id'),
   followDevice: (c) => c.followDevice('id', { confirmed: ['id'] }),
   soleFiles: (c) => c.soleFiles(),
@@ -202,6 +205,7 @@ const RESULTS: Record<string, unknown> = {
   previewMerge: { merged: 'text' },
   mergeConflict: [ODD],
   offerContent: [0],
+  keptFiles: [{ id: 7, path: ODD, size: 1, mtimeMs: 1 }],
   conflicts: [{ aside: { path: ODD, size: 1 }, plain: null }],
   versions: {
     fromMs: null,
@@ -241,7 +245,9 @@ export function answering<T extends object>(onCall: (name: string, params: unkno
       if (['then', 'ready', 'permit'].includes(name)) return undefined
       return (...params: unknown[]) => {
         onCall(name, params)
-        return name === 'opendir' ? entries() : Promise.resolve(name === 'open' ? self : RESULTS[name])
+        return name === 'opendir'
+          ? entries()
+          : Promise.resolve(['open', 'openKeptFile'].includes(name) ? self : RESULTS[name])
       }
     },
   })

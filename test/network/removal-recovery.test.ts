@@ -124,6 +124,39 @@ test('with late-files set to drop, a device keeps no file of the removed one', a
   t.alike(await names(lap.drive), ['new'])
 })
 
+test('a read-only device keeps the files that only it has, until the user saves them', async (t) => {
+  const home = new Household(t)
+  const desk = await home.add('desk')
+  const [tv, lost] = [await home.add('tv', undefined, undefined, 'read-only'), await home.add('lost')]
+  await desk.drive.addDevice((await tv.drive.status()).device, 'read-only', 'tv')
+  await write(desk.drive, '/edited', Buffer.from('old'))
+  await write(desk.drive, '/shared', Buffer.from('shared'))
+  await home.leave(desk)
+  const late = { edited: Buffer.from('new'), 'work/thesis': randomBytes(700_000) }
+  await lost.drive.mkdir('/work')
+  for (const [path, data] of Object.entries(late)) await write(lost.drive, `/${path}`, data)
+  await home.leave(lost)
+  await tv.stop()
+  const removal = await dfs(['--store', desk.dir, 'devices', 'remove', 'lost', '--yes', '--keep', 'all'])
+  t.ok(/tv: may have changes.*keep those files/.test(removal.stderr))
+  await desk.start()
+  await home.comeBack(tv, { resyncs: true })
+  await settled([desk.drive, tv.drive])
+  await assertSameTrees([desk.dir, tv.dir])
+  await tv.drive.gc()
+  await tv.stop()
+
+  const onTv = (...args: string[]) => dfs(['--store', tv.dir, ...args])
+  t.ok(/kept 2 files that the drive lacks/.test((await onTv('status')).stdout))
+  t.is((await onTv('fsck')).code, 0)
+  const folder = scratchDir(t)
+  t.not((await onTv('devices', 'recover', '--to', folder)).code, 0, 'the folder must be new')
+  const saving = await onTv('devices', 'recover', '--to', `${folder}/saved`)
+  t.ok(saving.stdout.includes('Moved 2 files'), saving.stderr)
+  for (const [path, data] of Object.entries(late)) t.ok(data.equals(readFileSync(`${folder}/saved/${path}`)), path)
+  t.absent(/that the drive lacks/.test((await onTv('status')).stdout))
+})
+
 test('a device that has removed itself is reported, and can be removed by its name', async (t) => {
   const [desk, lost] = ['desk', 'lost'].map((name) => new TestDevice(t, name, LOOPBACK))
   await desk.mount()

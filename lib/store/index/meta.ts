@@ -60,6 +60,8 @@ export interface Meta {
   unsent_writes: Buffer
   /** The lines that a resync has not reapplied, because the drive may have them (lib/join/doubtful-lines.ts), sealed. */
   doubtful_lines: Buffer
+  /** The files that only this read-only device had before a resync (lib/join/kept-files.ts), sealed. */
+  kept_files: Buffer
   /** The cluster that decides the order. */
   quorum_cluster: string
   /** An era that this device has begun (lib/order/quorum/era.ts), JSON. */

@@ -78,7 +78,7 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
   ),
   ...all('index', 'git_packs', 'git_notable', 'folder_versions', 'mixed_folders', 'forked_logs', 'reviewed'),
   // These refer to inodes, so lib/join/carry-clones.ts translates them.
-  ...all('index', 'unsent_writes', 'doubtful_lines'),
+  ...all('index', 'unsent_writes', 'doubtful_lines', 'kept_files'),
 }
 
 /** lib/replica/snapshot/tables.ts sends the `drive` tables, and lib/join/resync.ts carries the `device` tables. */
