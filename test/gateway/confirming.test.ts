@@ -44,15 +44,15 @@ function impatient({ receipts }: Drive): () => void {
   return () => (receipts.wait = wait)
 }
 
-/** Makes the calls of an asynchronous method wait until the result is disposed. */
+/** Makes the calls of an asynchronous method wait until the returned function is called. */
 function holding<Name extends string>(
   part: Record<Name, (...args: never[]) => Promise<unknown>>,
   name: Name,
-): Disposable {
+): () => void {
   const method = part[name].bind(part)
   const { promise, resolve } = Promise.withResolvers<void>()
   part[name] = (...args) => promise.then(() => method(...args))
-  return { [Symbol.dispose]: resolve }
+  return resolve
 }
 
 async function orderedPair(t: Assert): Promise<Drive[]> {
@@ -186,7 +186,7 @@ test('another device takes the place of a holder that is away', async (t) => {
 test('another device takes the place of a holder that is connected, but stores nothing', async (t) => {
   const { drive, others, dav } = await cluster(t, 3, { replication: '2' })
   const [healthy, stuck] = others
-  using _ = holding(stuck.drive.arrivals, 'keep')
+  t.teardown(holding(stuck.drive.arrivals, 'keep'), { order: -1, force: true })
   t.is((await dav('PUT', '/in/large', { body: randomBytes(12 << 20) })).status, 201)
   t.ok(await has(healthy, '/in/large'))
   const { plan } = healthy.drive.placement.ownShare
@@ -217,11 +217,11 @@ test('a change of names is confirmed only once another device has it', async (t)
     () => s3.s3('DELETE', '/empty'),
   ]
   const restore = impatient(drive)
-  const deaf = holding(others[0].drive.inbox, 'deliver')
+  const hear = holding(others[0].drive.inbox, 'deliver')
   try {
     for (const [i, change] of changes.entries()) t.is(await resultOf(change), 503, `change ${i}`)
   } finally {
-    deaf[Symbol.dispose]()
+    hear()
   }
   restore()
   const barrier = drive.placement.barrier.bind(drive.placement)
@@ -282,10 +282,8 @@ test('with strong order, the sync of a file waits for a second copy if a device 
   }
   await synced('/kept')
   t.ok(await has({ drive: other }, '/kept'))
-  {
-    using _ = holding(other.arrivals, 'keep')
-    await t.exception(synced('/stuck'), /only 0 of 1 other devices/)
-  }
+  const release = holding(other.arrivals, 'keep')
+  await t.exception(synced('/stuck').finally(release), /only 0 of 1 other devices/)
   await other.setCache(64 << 20)
   await synced('/cached')
   t.ok(await has({ drive: other }, '/cached'), 'a cache has room too')

@@ -43,7 +43,7 @@ test('what is written is read back', async (t) => {
 
 test('every kind of message is among those tried', async (t) => {
   const kinds = new Set((await fc.sample(anyMessage, { numRuns: 3000 })).map((m) => m.type))
-  t.is(kinds.size, 47)
+  t.is(kinds.size, 49)
 })
 
 test('a message that was cut anywhere is refused', async (t) => {
