@@ -33,6 +33,10 @@ export interface Outcome {
   isReported: boolean
 }
 
+/** Lost contents cost this much time. It also ends reads of intact files on a slow machine, so those are repeated. */
+const READ_DEADLINE_MS = 2000
+const READ_ATTEMPTS = 30
+
 /** A synced file whose mode is lowered afterwards. */
 export const RESTRICTED = '/folder-0/file-16'
 
@@ -230,7 +234,7 @@ export class DamagedStore {
   }
 
   async #open(dir: string): Promise<Drive> {
-    const drive = await Drive.open(dir, { readDeadlineMs: 2000 })
+    const drive = await Drive.open(dir, { readDeadlineMs: READ_DEADLINE_MS })
     this.#closers.push(() => drive.close())
     return drive
   }
@@ -270,10 +274,13 @@ export class DamagedStore {
       return drive.db.getMeta('anew') !== 1 && drive.receipts.peers.length === 1 && heads(drive) === heads(peer.drive)
     }
     await until('the devices have the same entries', isDone, { limitMs: 40_000 })
-    const ours = await readAll(drive, this.#latest)
+    const { damaged, chunks } = await drive.status()
+    const mayBeLost = (path: string): boolean =>
+      damaged + chunks.owed > 0 && this.#latest.get(path) !== this.#synced.get(path)
+    const ours = await readAll(drive, this.#latest, mayBeLost)
     // A file shows its former contents until the new ones have arrived.
     const isSame = async (): Promise<boolean> => {
-      const { found } = await readAll(peer.drive, this.#latest)
+      const { found } = await readAll(peer.drive, this.#latest, (path) => ours.failed.has(path))
       const differing = [...ours.found.keys(), ...found.keys()].find(
         (path) => !ours.failed.has(path) && found.get(path) !== ours.found.get(path),
       )
@@ -313,7 +320,11 @@ export function overwrite(path: string, at: number, bytes: Buffer): void {
 }
 
 /** Lists every folder, and reads each listed or expected file. An error that does not say what is wrong is thrown. */
-async function readAll(drive: Drive, expected: Files): Promise<{ found: Files; failed: Set<string> }> {
+async function readAll(
+  drive: Drive,
+  expected: Files,
+  mayBeLost = (_path: string): boolean => false,
+): Promise<{ found: Files; failed: Set<string> }> {
   const [found, failed] = [new Map<string, string>(), new Set<string>()]
   const paths = new Set(['/', ...expected.keys()])
   for (const path of paths) {
@@ -324,7 +335,7 @@ async function readAll(drive: Drive, expected: Files): Promise<{ found: Files; f
         for await (const { name } of drive.opendir(path)) paths.add(join(path, name.toString()))
       } else if (stats.type === 'symlink') found.set(path, `-> ${(await drive.readlink(path)).toString()}`)
       else {
-        const content = await drive.fs.readFile(path, 'latin1')
+        const content = await readFile(drive, path, mayBeLost(path) ? 1 : READ_ATTEMPTS)
         found.set(path, content.length === stats.size ? content : 'a wrong size')
       }
     } catch (error) {
@@ -334,4 +345,13 @@ async function readAll(drive: Drive, expected: Files): Promise<{ found: Files; f
     }
   }
   return { found, failed }
+}
+
+async function readFile(drive: Drive, path: string, attempts: number): Promise<string> {
+  try {
+    return await drive.fs.readFile(path, 'latin1')
+  } catch (error) {
+    if (attempts === 1 || !(error as Error).message.includes('timed out')) throw error
+    return readFile(drive, path, attempts - 1)
+  }
 }
