@@ -9,6 +9,7 @@
 import type { LostWrites } from '../log/journaled-writes.js'
 import type { Op, PlacedChunk } from '../log/ops.js'
 import type { RedoDamage } from '../log/redo-tail.js'
+import type { RedoRecord } from '../log/redo.js'
 import { sealedLength } from '../seal/chunk.js'
 import { ROOT_INO } from '../tree/inode.js'
 import type { Outcome } from '../tree/tree.js'
@@ -56,7 +57,7 @@ export function salvage(
       // These ops change nothing. They keep the numbers of the later ones, by which they refer to each other.
       for (let n = record.firstOp + i - journal.nextOpCounter; n > 0; n--) redo({ type: 'close', ino: ROOT_INO })
       if (!isSafe(op) || !hasChunks(parts, op) || !redo(op)) {
-        report(paths.ofSkipped(op))
+        if (!isFlushOfIntactWrites(op, record, writes)) report(paths.ofSkipped(op))
         if (op.type === 'content') whole.delete(op.ino)
       } else if (op.type === 'create') whole.add(op.ino)
     }
@@ -72,6 +73,11 @@ export function salvage(
   )
   for (const inode of [...whole].map((ino) => tree.get(ino))) if (inode?.nlink) writer.close(inode, GROUP_AND_OTHERS)
   return whole
+}
+
+/** Skipping such an op loses nothing, because the writes are recovered from their own records. */
+function isFlushOfIntactWrites(op: Op, { covered }: RedoRecord, writes: LostWrites): boolean {
+  return op.type === 'content' && covered.some((one) => one.ino === op.ino && writes.endsWith(one, op.ctime))
 }
 
 /** A copy of a store in use may lack the end of a segment. */

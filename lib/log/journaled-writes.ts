@@ -103,6 +103,12 @@ export class LostWrites {
     this.#writes = this.#writes.filter(({ write, number }) => write.ino !== ino || number > upTo)
   }
 
+  /** Whether the last write to a file is from record `upTo`, and is the change that gave it this `ctime`. */
+  endsWith({ ino, upTo }: Covered, ctime: Time): boolean {
+    const last = this.#writes.findLast(({ write }) => write.ino === ino)
+    return last?.number === upTo && last.write.ctime.sec === ctime.sec && last.write.ctime.nsec === ctime.nsec
+  }
+
   /** The files whose writes the index lacks since before record `number`, which is not later than `last`. */
   needing(number: number): number[] {
     return [...this.#still].flatMap(([ino, after]) => (after < number ? [ino] : []))

@@ -70,6 +70,15 @@ test('behind a lost record, new files are kept, and other files keep an earlier 
   }
 })
 
+test('a file is not named if only the flush of its intact writes is behind a lost record', async (t) => {
+  const { d, openDamaged } = await crashed(t)
+  await d.files.flushAll()
+  await d.posix.fsync(make(d, 'last'))
+  const again = await openDamaged((redo) => redo.fill(0, 3 * BLOCK, 4 * BLOCK))
+  t.is(await filesOf(again), 'last= log=01 m1=one m2=two m3=three')
+  t.ok((await warningsOf(again))[1].includes('changes to /log after'))
+})
+
 test('a last record with several bad bytes is reported', async (t) => {
   const { openDamaged } = await crashed(t)
   const d = await openDamaged((redo) => redo.fill(0, 5 * BLOCK + 60, 5 * BLOCK + 70))
