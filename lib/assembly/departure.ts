@@ -57,17 +57,11 @@ export class Departure implements Restarts {
 
   /** Downloads a peer's metadata into a second index, while the drive stays in use. */
   beginResync(links: Linked, onNotice: (text: string) => void): void {
-    const { life, dir, keys, device, clock, timers, log, journal, order, membership } = this.#parts
+    const { life, log, journal, order, membership } = this.#parts
     if (this.#resync || life.isClosing) return
     const checkHistory = order.historyCheck()
-    this.#resync = Resync.begin({
-      dir,
-      keys,
-      device,
-      clock,
-      timers,
+    this.#resync = Resync.begin(this.#parts, {
       links,
-      membership,
       onNotice,
       check: (taken) => {
         if (this.#parts.db.getMeta('anew') === 1 && !journal.isHeld)
@@ -79,9 +73,7 @@ export class Departure implements Restarts {
         membership.isolation.resynced(taken)
       },
       incarnation: log.incarnationId(journal.incarnation),
-      onReady: () => {
-        if (!life.isClosing) this.reopenNeeded.emit()
-      },
+      onReady: () => this.reopenNeeded.emit(),
     })
   }
 

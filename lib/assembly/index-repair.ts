@@ -4,7 +4,7 @@
  */
 import type { IndexRepair, OnProgress } from '../api.js'
 import { fail } from '../errors.js'
-import { JoiningLinks, joinerHello } from '../join/joining-links.js'
+import { JoiningLinks, joinerNet } from '../join/joining-links.js'
 import { Resync } from '../join/resync.js'
 import { checkIndexAside } from '../maintenance/index-check.js'
 import { unreadablePaths } from '../maintenance/unreadable-paths.js'
@@ -20,9 +20,8 @@ import { storedSegments } from '../store/object-table.js'
 import { hasRoomForCopy } from '../store/replace-index.js'
 import { openSegments } from '../store/segments/directory.js'
 import { circleOf } from '../swarm/circle.js'
-import { keptAddresses, knownPeers } from '../swarm/known-peers.js'
 import type { NetOptions } from '../swarm/net/link.js'
-import { Net } from '../swarm/net/net.js'
+import type { Net } from '../swarm/net/net.js'
 import { Lifetime } from '../util/lifetime.js'
 import { Signal } from '../util/signal.js'
 import { delay } from '../util/wait.js'
@@ -68,20 +67,10 @@ export class IndexRepairer {
 
   /** Looks for a device that has the metadata, in place of the drive's usual network. */
   async connect(network: Partial<NetOptions>): Promise<void> {
-    const { db, dir, keys, device, clock, timers, membership, replica, notices, life } = this.#parts
+    const { db, keys, device, clock, timers, membership, replica, notices, life } = this.#parts
     if (this.#net || !lostRowsOf(db)?.hasPeers) return
     const joiner = { keys, device, name: replica.deviceName, membership, timers }
-    const net = new Net({
-      ...network,
-      peers: knownPeers(db),
-      kept: keptAddresses(db, clock.nowMs()),
-      driveId: keys.driveId,
-      topic: keys.topic,
-      proofKey: keys.proofKey,
-      device,
-      circle: circleOf(membership, keys),
-      hello: () => joinerHello(joiner),
-    })
+    const net = joinerNet(joiner, db, clock.nowMs(), { ...network, circle: circleOf(membership, keys) })
     await net.ready().catch((error: unknown) => net.close().then(() => Promise.reject(error as Error)))
     this.#net = net
     life.defer(
@@ -90,18 +79,12 @@ export class IndexRepairer {
     )
     const links = new JoiningLinks(net, joiner)
     life.defer('network', () => links.close())
-    this.#resync = Resync.begin({
-      dir,
-      keys,
-      device,
-      clock,
-      timers,
+    this.#resync = Resync.begin(this.#parts, {
       links,
-      membership,
       onNotice: (text) => notices.emit(text),
       onProgress: ({ done, total }) => (this.#progress = { atMs: timers.nowMs(), done, total }),
       complete: (former, taken) => this.#complete(former, taken),
-      onReady: () => life.isClosing || this.reopenNeeded.emit(),
+      onReady: () => this.reopenNeeded.emit(),
     })
     links.start()
   }
@@ -112,6 +95,16 @@ export class IndexRepairer {
 
   /** See DriveApi.repairIndex. */
   async run(isForced: boolean, onProgress?: OnProgress): Promise<IndexRepair> {
+    try {
+      return await this.#run(isForced, onProgress)
+    } catch (error) {
+      // The metadata can arrive at any moment, and the daemon then closes this index.
+      if (this.#parts.life.isClosing) return { state: 'reopening', problems: [] }
+      throw error
+    }
+  }
+
+  async #run(isForced: boolean, onProgress?: OnProgress): Promise<IndexRepair> {
     const { db, tree, timers, journal, life } = this.#parts
     if (await needsRebuild(this.#parts)) return { state: 'reopening', problems: [] }
     const lost = lostRowsOf(db)

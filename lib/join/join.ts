@@ -30,12 +30,12 @@ import { sealCredentials } from '../store/backends/providers.js'
 import { Database } from '../store/index/database.js'
 import { StoreLock } from '../store/lock.js'
 import { ObjectTable } from '../store/object-table.js'
-import { keepAddresses, keptAddresses, knownPeers, rememberPeers } from '../swarm/known-peers.js'
+import { keepAddresses, rememberPeers } from '../swarm/known-peers.js'
 import type { NetOptions } from '../swarm/net/link.js'
-import { Net } from '../swarm/net/net.js'
+import type { Net } from '../swarm/net/net.js'
 import { setOwnIncarnation } from '../log/log.js'
 import { SnapshotIntake } from '../swarm/snapshots/download.js'
-import { JoiningLinks, joinerCertificate, joinerHello, type Joiner } from './joining-links.js'
+import { JoiningLinks, joinerCertificate, joinerNet, type Joiner } from './joining-links.js'
 import { Membership } from '../membership/membership.js'
 import { ticketKeyPair } from '../keys/key-pairs.js'
 import { circleOf } from '../swarm/circle.js'
@@ -158,18 +158,17 @@ export async function finishJoin(storeDir: string, options: FinishOptions): Prom
     const membership = new Membership({ db, keys, device, clock: new SystemClock() })
     const joiner = { keys, device, name: deviceNameIn(db), membership, timers: systemTimers }
     rememberPeers(db, options.network.peers ?? [])
-    const network = { ...options.network, peers: knownPeers(db), kept: keptAddresses(db, Date.now()), driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey }
     if (membership.isAwaited) {
       // Members answer only members on the DHT, so a later key connects under its own identity until the device has enrolled.
       const identity = ticketKeyPair(keys.ticket) ?? device
-      net = new Net({ ...network, device: identity, hello: () => joinerHello({ ...joiner, device: identity }) })
+      net = joinerNet({ ...joiner, device: identity }, db, Date.now(), options.network)
       await net.ready()
       await awaitRecords(joiner, net, options)
       await net.close()
     }
     if (membership.isRemoved) throw removedKey()
     if (keys.canRead) {
-      const second = net = new Net({ ...network, device, circle: circleOf(membership, keys), hello: () => joinerHello(joiner) })
+      const second = net = joinerNet(joiner, db, Date.now(), { ...options.network, circle: circleOf(membership, keys) })
       const stopWatching = membership.changed.on(() => second.setCircle(circleOf(membership, keys)))
       await net.ready()
       await takeSnapshot(db, joiner, net, options).finally(stopWatching)

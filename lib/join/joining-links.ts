@@ -4,9 +4,12 @@ import { certify } from '../keys/certificate.js'
 import type { DriveKeys } from '../keys/derive.js'
 import type { Membership } from '../membership/membership.js'
 import { mismatchText, PROTOCOL } from '../protocol.js'
+import type { Database } from '../store/index/database.js'
 import { readHello, writeHello } from '../swarm/hello.js'
+import { keptAddresses, knownPeers } from '../swarm/known-peers.js'
 import { MemberGate } from '../swarm/member-gate.js'
-import type { Link } from '../swarm/net/link.js'
+import type { Link, NetOptions } from '../swarm/net/link.js'
+import { Net } from '../swarm/net/net.js'
 import type { Linked } from '../swarm/snapshots/download.js'
 
 export interface Joiner {
@@ -34,6 +37,19 @@ export function joinerHello(joiner: Joiner): Buffer {
     isolation: isolation.tag,
     standing: digest && { digest, pass, hasRejected: false },
   })
+}
+
+/** The network of a device that wants only a snapshot. It dials the addresses that `db` knows. */
+export function joinerNet(
+  joiner: Joiner & Pick<NetOptions, 'device'>,
+  db: Database,
+  nowMs: number,
+  options: Partial<NetOptions>,
+): Net {
+  const { driveId, topic, proofKey } = joiner.keys
+  const addresses = { peers: knownPeers(db), kept: keptAddresses(db, nowMs) }
+  const { device } = joiner
+  return new Net({ ...options, ...addresses, driveId, topic, proofKey, device, hello: () => joinerHello(joiner) })
 }
 
 export class JoiningLinks implements Linked {

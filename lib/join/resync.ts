@@ -167,14 +167,18 @@ export function mayBeginResync(db: Database, nowMs: number): boolean {
 
 // --- of a drive on a disk -----------------------------------------------------
 
-export interface TakingParts {
+export interface ResyncHost {
   dir: string
   keys: DriveKeys
   device: Device
   clock: Pick<Clock, 'nowMs'>
   timers: Timers
-  links: Linked
   membership: Membership
+  life: { readonly isClosing: boolean }
+}
+
+export interface ResyncOptions {
+  links: Linked
   /** As AnewParts.incarnation. */
   incarnation?: Buffer
   onNotice: (text: string) => void
@@ -183,20 +187,21 @@ export interface TakingParts {
   complete?: (former: Database, taken: Database) => Promise<void>
   /** Throws if what came must not take the place of this device's metadata. */
   check?: (taken: Database) => void
-  /** All of it is here: close the drive, and open it again. */
+  /** All of it is here: close the drive, and open it again. Not called while the drive is closing. */
   onReady: () => void
 }
 
 /** The metadata of others is taken in while the drive goes on, and takes the place of its own when it is closed. */
 export class Resync {
-  readonly #p: TakingParts
+  readonly #p: ResyncHost & ResyncOptions
   readonly #taken: Database
   readonly #abort = new AbortController()
   readonly #over: Promise<void>
   #isReady = false
 
   /** Undefined, and told, when there is no room for it. */
-  static begin(parts: TakingParts): Resync | undefined {
+  static begin({ dir, keys, device, clock, timers, membership, life }: ResyncHost, options: ResyncOptions): Resync | undefined {
+    const parts = { dir, keys, device, clock, timers, membership, life, ...options }
     try {
       return new Resync(parts, createTaken(parts.dir))
     } catch (e) {
@@ -205,13 +210,13 @@ export class Resync {
     }
   }
 
-  private constructor(parts: TakingParts, taken: Database) {
+  private constructor(parts: ResyncHost & ResyncOptions, taken: Database) {
     this.#p = parts
     this.#taken = taken
     const { links, keys, membership, incarnation, timers, onNotice, onProgress, onReady } = parts
     this.#over = resync({ taken, links, keys, membership, incarnation, timers, signal: this.#abort.signal, onNotice, onProgress }).then(() => parts.check?.(taken)).then(() => {
       this.#isReady = true
-      onReady()
+      if (!parts.life.isClosing) onReady()
     }, (e: Error) => { if (!this.#abort.signal.aborted) onNotice(`cannot apply the metadata from other devices: ${e.message}`) })
   }
 
