@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import type { FsckProblem, IndexRepair } from '../lib/api.js'
 import { Client } from '../lib/client/client.js'
 import { fail, isDfsError } from '../lib/errors.js'
+import { addNotes, lastRebuildSec } from '../lib/store/index/damage-notes.js'
 import type { Context } from './context.js'
 
 /** The index is rebuilt, replaced and given up at most once each, and so is that of the local folders. */
@@ -17,13 +18,14 @@ export interface IndexOutcome extends IndexRepair {
 
 export async function repairIndex(context: Context, isForced: boolean, peers: string[]): Promise<IndexOutcome> {
   const givenUp: FsckProblem[] = []
-  let drive = await context.drive().catch((error: unknown) => openAsked(context, error))
-  const { indexDamage } = await drive.status()
+  const index = join(context.config.store, 'index.db')
+  const rebuiltSec = lastRebuildSec(index)
+  let drive = await context.drive().catch((error: unknown) => openAsked(context, index, error))
   for (let reopens = 0; reopens <= MAX_REOPENS; reopens++) {
     if (!(drive instanceof Client)) await connect(context)
     else if (peers.length > 0) await drive.addPeers(peers)
     const report = await context.working((onProgress) => drive.repairIndex({ force: isForced }, onProgress))
-    const wasDamaged = reopens > 0 || indexDamage?.wasRebuilt === true
+    const wasDamaged = reopens > 0 || lastRebuildSec(index) !== rebuiltSec
     if (report.state !== 'reopening') return { ...report, wasDamaged, givenUp }
     givenUp.push(...report.problems)
     // A daemon reopens its store by itself.
@@ -33,10 +35,9 @@ export async function repairIndex(context: Context, isForced: boolean, peers: st
 }
 
 /** An index that is missing, or of which nothing can be read, is replaced only when the user asks for it. */
-async function openAsked(context: Context, error: unknown): ReturnType<Context['drive']> {
+async function openAsked(context: Context, index: string, error: unknown): ReturnType<Context['drive']> {
   if (!isDfsError(error, 'STORE_DAMAGED') || !error.message.includes('dfs repair') || context.config.node) throw error
-  const { addNotes } = await import('../lib/store/index/damage-notes.js')
-  addNotes(join(context.config.store, 'index.db'), 'asked')
+  addNotes(index, 'asked')
   return context.drive()
 }
 

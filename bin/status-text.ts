@@ -10,6 +10,7 @@ import type {
   QuorumStatus,
   Verdict,
 } from '../lib/api.js'
+import { hidesFiles } from '../lib/status/index-findings.js'
 import { backupRemarks } from '../lib/status/backup-warnings.js'
 import { mailboxLines } from '../lib/status/mailbox-text.js'
 import { SERVER_TITLES, SERVERS } from '../lib/client/http-request.js'
@@ -123,7 +124,7 @@ function summary(s: DriveStatus, devices: readonly DeviceStatus[], nameOf: NameO
       'Files',
       isStorage
         ? 'unknown: a storage device cannot read them'
-        : s.indexDamage?.damagedPages && s.files === 0
+        : hidesFiles(s)
           ? 'unknown'
           : `${s.files} (${formatBytes(s.logicalBytes)})`,
     ],

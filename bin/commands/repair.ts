@@ -1,5 +1,4 @@
 import type { Command } from 'commander'
-import { Client } from '../../lib/client/client.js'
 import { run, type Context, type GlobalOptions } from '../context.js'
 import { chunks, isWhole, tellDanger } from '../damage-report.js'
 import { EXIT } from '../exit-codes.js'
@@ -10,7 +9,7 @@ import { repairIndex, type IndexOutcome } from '../repair-index.js'
 type Options = GlobalOptions & { json?: boolean; force?: boolean }
 
 const NEXT_STEPS = {
-  waiting: 'the index is damaged, and no device with an intact one could be reached; start dfs on one, then run dfs repair again, with --peer if this device has lost its address',
+  waiting: 'the index is damaged, and no device with an intact one could be reached; start dfs on one, then run dfs repair again, with --peer if this device has lost its address. If all other devices are gone or damaged too, remove them with dfs devices remove, run dfs repair --force, and copy the files listed above from their mounts',
   alone: 'the index is damaged, and the drive has no other device; restore a backup into a new store, or run dfs repair --force to go on without what is listed above',
 }
 
@@ -42,9 +41,7 @@ Examples:
       const { damaged, missing, mended, fetched } = report
       if (damaged + missing > 0) context.say(`${chunks(damaged)} damaged, ${mended} repaired; ${chunks(missing)} missing, ${fetched} downloaded.`)
       else context.say(index.wasDamaged ? 'No data is damaged or missing.' : 'Nothing is damaged or missing.')
-      const code = await tellDanger(context, report.left)
-      if (code !== EXIT.ok && !(drive instanceof Client)) context.notice('the daemon is not running, so no other device was contacted; run dfs mount or dfs serve, then try again')
-      return code
+      return tellDanger(context, report.left)
     }))
 }
 

@@ -1,5 +1,4 @@
 import type { Command } from 'commander'
-import { Client } from '../../lib/client/client.js'
 import { metadataAdvice } from '../../lib/status/metadata-findings.js'
 import { parseSize } from '../amounts.js'
 import { run, usage, type GlobalOptions } from '../context.js'
@@ -45,7 +44,6 @@ Examples:
       for (const { detail, mended } of problems) await writeLine(`${mended ? 'repaired' : 'metadata'}: ${visible(detail)}`)
       if (unrepaired.length > 0) context.warn(`the metadata is damaged. ${metadataAdvice(unrepaired)}`)
       const code = await tellDanger(context, report.left)
-      if (code !== EXIT.ok && !(drive instanceof Client)) context.notice('the daemon is not running, so no other device was contacted; run dfs mount or dfs serve, then dfs repair')
       return unrepaired.length > 0 ? EXIT.damaged : code
     }))
 }

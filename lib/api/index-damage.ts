@@ -10,6 +10,11 @@ export interface IndexDamage {
   wasRebuilt: boolean
   /** What that may have cost: previous versions, settings of this device, or changes that had not synced. */
   losses: ('history' | 'settings' | 'changes')[]
-  /** The rebuilt index lacks rows of the tree, and waits for `repairIndex`. `files` counts the affected ones. */
-  unrepaired?: { files: number; hasPeers: boolean }
+  /** In the last week, a flipped bit in the key file was corrected. */
+  wasKeyFileCorrected?: true
+  /**
+   * The rebuilt index lacks rows, and waits for `repairIndex`. `files` counts the affected files, and is absent if that
+   * is unknown. `lacksOrder` says that the drive's ordering mode is lost.
+   */
+  unrepaired?: { files?: number; hasPeers: boolean; lacksOrder?: true }
 }

@@ -8,9 +8,10 @@
  */
 import { constants } from 'node:fs'
 import { mkdir, type FileHandle } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { dirname, join } from 'node:path'
 import sodium from 'sodium-native'
 import { codeOf, fail, isDfsError, isFullError } from '../errors.js'
+import { addNotes } from '../faults/damage-file.js'
 import {
   ARGON2_MEMORY_BYTES, ARGON2_PASSES, MAX_ARGON2_MEMORY_BYTES, MAX_ARGON2_PASSES, MAX_KEY_FILE_BYTES
 } from '../limits.js'
@@ -225,7 +226,11 @@ export async function changePassphrase(path: string, { current, next, cost, reco
 async function rewrite(path: string, change: (file: KeyFile) => KeyFile): Promise<void> {
   // Report a missing key file before the lock file is created beside it.
   await readKeyFile(path)
-  await withFileLock(`${path}-lock.db`, async () => writeKeyFile(path, change(await readKeyFile(path))))
+  await withFileLock(`${path}-lock.db`, async () => {
+    const { file, state } = await checkKeyFile(path)
+    await writeKeyFile(path, change(file))
+    if (state === 'corrected') addNotes(join(dirname(path), 'index.db'), 'keys')
+  })
 }
 
 async function pack(secrets: Secrets, passphrase: Buffer | undefined, cost: PassphraseCost | undefined, recoveryKeys: readonly Buffer[]): Promise<Pick<KeyFile, 'secrets' | 'kdf' | 'sealed' | 'recovery'>> {

@@ -53,6 +53,12 @@ export async function unreadablePaths(tree: Tree, lost?: LostRows): Promise<Fsck
   const report = (path: string, detail: string): void => {
     if (problems.length < MAX_PROBLEMS) problems.push({ kind: 'index', path: path || '/', detail, mended: false })
   }
+  if (lost?.lacksOrder)
+    problems.push({
+      kind: 'index',
+      detail: "the drive's ordering mode is lost; without it, the drive can only go on with causal order",
+      mended: false,
+    })
   const changes = CHANGES.map(([kind, detail]) => ({ inodes: new Set(lost?.[kind]), detail }))
   const reading = async (path: string, detail: string, read: () => Promise<void>): Promise<void> => {
     try {

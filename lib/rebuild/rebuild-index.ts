@@ -26,6 +26,7 @@ import {
   restoreIdentity,
   restoreLogs,
 } from './restore-records.js'
+import { restoreOrder } from './restore-order.js'
 import { restoreStorage } from './restore-storage.js'
 import { recountReferences, restoreTree, TREE_TABLES, type AffectedInodes } from './restore-tree.js'
 
@@ -108,6 +109,7 @@ function keepDamaged(path: string, kept: string): void {
 /** Returns the kinds of loss that the user has to be told of. */
 function restore(index: DamagedIndex): NoteKind[] {
   const notes: NoteKind[] = index.hasLost(...SETTINGS_TABLES) ? ['settings'] : []
+  const hasOrder = !index.keys.canRead || !index.hasLost('meta') || restoreOrder(index)
   restoreIdentity(index)
   // These are derived again.
   index.deleteMeta('factor_dirs', 'lacking_plan', 'scrub_problems')
@@ -135,12 +137,14 @@ function restore(index: DamagedIndex): NoteKind[] {
   const before = lostRowsOf(index)
   const rows: LostRows = {
     hasPeers: hasPeers(index),
+    ...((!hasOrder || before?.lacksOrder) && { lacksOrder: true }),
     ...UNAFFECTED,
     tables: [...new Set([...(before?.tables ?? []), ...lost])],
   }
   for (const kind of Object.keys(UNAFFECTED) as (keyof AffectedInodes)[])
     rows[kind] = [...new Set([...(before?.[kind] ?? []), ...affected[kind]])]
-  if (before || countAffected(rows) > 0 || (rows.hasPeers && isApart)) index.setMeta('lost_rows', JSON.stringify(rows))
+  if (before || !hasOrder || countAffected(rows) > 0 || (rows.hasPeers && isApart))
+    index.setMeta('lost_rows', JSON.stringify(rows))
   else index.run('DELETE FROM log WHERE seq < (SELECT first FROM log_head WHERE inc = log.inc)')
   return notes
 }

@@ -50,9 +50,6 @@ export function restoreIdentity(index: DamagedIndex): void {
   const backend = index.hasTable('backend') ? index.value('SELECT max(id) FROM backend') : undefined
   const earlier = index.column('SELECT inc FROM counter WHERE inc != ?', own)
   const isShared = hasPeers(index) || index.value('SELECT 1 FROM seen') !== undefined
-  // Only another device can tell which order the drive has. A quorum keeps other things in place of version vectors.
-  if (index.getMeta('order') === undefined && index.value('SELECT 1 FROM incarnation WHERE id = ?', QUORUM_LOG))
-    index.run('UPDATE seen SET context = ?', encodeVector(new Map()))
   const derived: Partial<Meta> = {
     index_version: INDEX_VERSION + (backend ? WITH_BACKEND : 0),
     ...(backend && { backend_now: backend, backend_tag: randomBytes(8).toString('hex') }),
@@ -60,7 +57,6 @@ export function restoreIdentity(index: DamagedIndex): void {
     finished: 1,
     incarnation: own,
     device_name: name ?? chosenDeviceName(),
-    ...(keys.canRead && { order: 'causal' }),
     ...(keys.canRead &&
       (isShared ? { shared: 1, base_key: Date.now() } : { lineage: JSON.stringify([...earlier, own]) })),
   }

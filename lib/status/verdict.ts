@@ -17,7 +17,7 @@ import { resyncFindings, type ResyncFacts } from './resync-findings.js'
 import type { RoomShortage } from './room-shortage.js'
 import { waitingForRoom, withRemedy } from './room-text.js'
 import { suspensionFindings } from './fault-text.js'
-import { indexFindings } from './index-findings.js'
+import { hidesFiles, indexFindings } from './index-findings.js'
 import { upgradeAdvice, upgradeFindings } from './upgrade-findings.js'
 import { conflictsText, type ConflictCounts } from './conflict-findings.js'
 
@@ -97,7 +97,10 @@ function copiesAndChores(situation: Situation): (Finding | undefined)[] {
   const { keyKind, backupCopyMs, backups = [] } = situation.status
   if (backupCopyMs !== undefined)
     return [finding('warning', 'backup-copy', 'Copy of a backup', `Read-only: ${backupCopyNote(backupCopyMs)}.`)]
-  const copies = keyKind === 'storage' ? storing(situation) : [arrival(situation), redundancy(situation)]
+  const copies =
+    keyKind === 'storage'
+      ? storing(situation)
+      : [arrival(situation), hidesFiles(situation.status) ? undefined : redundancy(situation)]
   // The others may have dropped what a removed device has sent them.
   const isStillTrue = (one: Finding | undefined): boolean => one?.level !== 'safe' && one?.code !== 'not-enrolled'
   const told = situation.status.membership?.removed ? copies.filter(isStillTrue) : copies
@@ -176,7 +179,7 @@ function* faults(situation: Situation): Generator<Finding> {
       'lost',
       'Data is lost',
       `No device has the contents of ${plural(lost.files, 'file')}: ${listOf(lost.paths, lost.files)}.`,
-      `Connect a device or a backup that has the data, or replace or delete the ${lost.files === 1 ? 'file' : 'files'}.`,
+      `Connect a device or a backup that has the data, or replace or delete the ${lost.files === 1 ? 'file' : 'files'}. \`dfs log FILE\` lists the previous versions that you can restore.`,
     )
   if (damaged > 0)
     yield finding(

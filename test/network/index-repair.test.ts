@@ -1,7 +1,7 @@
 /** Repairing a damaged index from another device. `npm run soak -- bits` tries many more pages. */
-import test from 'brittle'
+import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
 import { connectForRepair } from '../../lib/service/network.js'
@@ -109,18 +109,67 @@ test('files are given up only when no device can return that would then lose the
   t.is((await desk.drive.repairIndex({ force: true })).state, 'reopening')
 })
 
-test('a drive with strong order opens after it has lost its ordering mode', async (t) => {
-  const dir = join(scratchDir(t), 'store')
-  let drive = await Drive.create(dir, { order: 'raft' })
-  await drive.fs.writeFile('/before', 'before').finally(() => drive.close())
-  zero(dir, 'meta')
-  drive = await Drive.open(dir)
-  t.teardown(() => drive.close(), { order: -1, force: true })
-  await drive.fs.writeFile('/after', 'after')
-  t.is(await drive.fs.readFile('/before', 'utf8'), 'before')
-  t.alike([(await drive.repairIndex()).state, (await drive.fsck()).problems], ['sound', []])
-  t.ok((await drive.status()).indexDamage?.losses.includes('settings'))
+test('after the loss of its entries, a device keeps its restrictions, and what others have granted', async (t) => {
+  const desk = await first(t)
+  const modes = { '/granted': 0o600, '/regrouped': 0o640, '/restricted': 0o644, '/both': 0o640 }
+  for (const [path, mode] of Object.entries(modes)) await desk.drive.fs.writeFile(path, path, { mode })
+  const laptop = await joined(t, desk)
+  await settled([desk.drive, laptop.drive])
+  await laptop.swarm.close()
+  for (const path of ['/restricted', '/both']) await laptop.drive.fs.chmod(path, 0o600)
+  await laptop.stop()
+  for (const mode of [0o640, 0o644]) await desk.drive.fs.chmod('/granted', mode)
+  await desk.drive.fs.chown('/regrouped', process.getuid!(), 4321)
+  await desk.drive.fs.chmod('/both', 0o660)
+  await desk.drive.sync().then(() => desk.drive.journal.commit())
+  zero(laptop.dir, 'log')
+  await repair(laptop, desk.address)
+  await until('the repair has ended', () => laptop.drive.db.getMeta('anew') === 0)
+  await settled([desk.drive, laptop.drive])
+  t.ok((await laptop.drive.status()).indexDamage?.losses.includes('changes'))
+  const found = await Promise.all(Object.keys(modes).map(async (path) => (await desk.drive.stat(path)).mode & 0o777))
+  t.alike(found, [0o644, 0o640, 0o600, 0o600])
 })
+
+/** A drive with the file `/before`, whose table `meta` is lost. `harm` gets the closed store. */
+async function withoutMeta(t: Assert, order: string, harm?: (dir: string) => void) {
+  const dir = join(scratchDir(t), 'store')
+  let drive = await Drive.create(dir, { order })
+  t.teardown(() => drive.close(), { order: -1, force: true })
+  await drive.fs.writeFile('/before', 'before')
+  if (order !== 'raft') await until('it has a block', () => drive.db.sql.prepare('SELECT 1 FROM block').get())
+  await drive.close()
+  zero(dir, 'meta')
+  harm?.(dir)
+  return async (): Promise<Drive> => (drive = await drive.close().then(() => Drive.open(dir)))
+}
+
+test('a drive with raft finds its ordering mode again', async (t) => {
+  const drive = await (await withoutMeta(t, 'raft'))()
+  await drive.fs.writeFile('/after', 'after')
+  await drive.sync()
+  t.is(await drive.fs.readFile('/before', 'utf8'), 'before')
+  const { order, indexDamage } = await drive.status()
+  t.alike([order, (await drive.repairIndex()).state, (await drive.fsck()).problems], ['raft', 'sound', []])
+  t.ok(indexDamage?.losses.includes('settings'))
+})
+
+for (const order of IS_LONG ? ['chain', 'raft'] : ['chain']) {
+  test(`a drive that has lost its ordering mode ${order} for good becomes causal only by force`, async (t) => {
+    const reopen = await withoutMeta(t, order, (dir) => rmSync(join(dir, 'quorum'), { recursive: true, force: true }))
+    let drive = await reopen()
+    t.is(await drive.fs.readFile('/before', 'utf8'), 'before')
+    t.ok(JSON.stringify((await drive.status()).verdict).includes("has affected the drive's ordering mode"))
+    const { state, problems } = await drive.repairIndex()
+    t.alike([state, problems.map(({ detail }) => detail.includes('ordering mode'))], ['alone', [true]])
+    await drive.repairIndex({ force: true })
+    drive = await reopen()
+    await drive.fs.writeFile('/after', 'after')
+    t.alike((await drive.fs.readdir('/')).sort(), ['after', 'before'])
+    t.alike([(await drive.status()).order, (await drive.repairIndex()).state], ['causal', 'sound'])
+    t.alike((await drive.fsck()).problems, [])
+  })
+}
 
 test('a storage device finds its chunks again, and a drive can be repaired from it', async (t) => {
   const desk = await first(t)
@@ -173,6 +222,7 @@ longTest('dfs repair works with and without a daemon', async (t) => {
         'The index was damaged',
       ),
     )
+    t.ok((await laptop.ok('repair')).startsWith('Nothing is damaged'))
     if (!isRunning) await laptop.mount()
     await laptop.ok('resume')
     await sameTree(laptop, desk)

@@ -1,12 +1,14 @@
 /** A drive whose index is damaged, or has no checksums yet. */
 import test, { type Assert } from 'brittle'
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
+import { openKeyFile } from '../../lib/keys/keyfile.js'
 import { openWithChecksums } from '../../lib/store/add-checksums.js'
-import { connect, PAGE_BYTES } from '../../lib/store/index/connect.js'
+import { PAGE_BYTES } from '../../lib/store/index/connect.js'
 import { hasChecksums } from '../../lib/store/index/page-checks.js'
-import { identityOf, replacedIndex } from '../../lib/store/index/restored-backup.js'
+import { replacedIndex } from '../../lib/store/index/restored-backup.js'
+import { edit, removeChecksums } from '../helpers/index-file.js'
 import { errnoOf } from '../helpers/refused.js'
 import { scratchDir } from '../helpers/scratch.js'
 
@@ -37,15 +39,6 @@ async function unreadable({ fs }: Drive): Promise<string[]> {
   return failed.sort()
 }
 
-function edit<T>(index: string, work: (sql: ReturnType<typeof connect>) => T): T {
-  const sql = connect(index)
-  try {
-    return work(sql)
-  } finally {
-    sql.close()
-  }
-}
-
 /** Damages a page in the middle of a table. */
 function damage(index: string, table: string, harm: (page: Buffer) => unknown): void {
   const query = "SELECT pageno FROM dbstat WHERE name = ? AND pagetype = 'leaf' ORDER BY path"
@@ -53,19 +46,6 @@ function damage(index: string, table: string, harm: (page: Buffer) => unknown): 
   const [bytes, page] = [readFileSync(index), pages[pages.length >> 1]]
   harm(bytes.subarray((page - 1) * PAGE_BYTES, page * PAGE_BYTES))
   writeFileSync(index, bytes)
-}
-
-/** Gives the index the format of version 1.2, without room for checksums. */
-function removeChecksums(index: string, { isCopy = false } = {}): void {
-  const plain = `${index}.plain`
-  edit(plain, (sql) => {
-    sql.prepare('ATTACH ? AS former').run(index)
-    const parts = sql.prepare('SELECT type, name, sql FROM former.sqlite_schema WHERE sql IS NOT NULL').raw().all()
-    for (const [type, name, create] of parts as string[][])
-      sql.exec(type === 'table' ? `${create}; INSERT INTO main.${name} SELECT * FROM former.${name}` : create)
-    if (!isCopy) sql.prepare("UPDATE main.meta SET value = ? WHERE key = 'index_at'").run(identityOf(plain))
-  })
-  renameSync(plain, index)
 }
 
 async function findingsOf(drive: Drive): Promise<string[]> {
@@ -99,6 +79,17 @@ for (const table of ['inode', 'chunk']) {
     t.alike([...new Set(problems.flatMap(({ path }) => path ?? []))].sort(), failed)
   })
 }
+
+test('the status reports a corrected bit of the key file, also if another process has corrected it', async (t) => {
+  const dir = join(scratchDir(t), 'store')
+  await (await Drive.create(dir)).close()
+  const bytes = readFileSync(join(dir, 'keys'))
+  bytes[100] ^= 1
+  writeFileSync(join(dir, 'keys'), bytes)
+  await openKeyFile(join(dir, 'keys'))
+  const drive = await open(t, join(dir, 'index.db'))
+  t.alike([(await drive.status()).indexDamage?.wasKeyFileCorrected, await findingsOf(drive)], [true, ['warning']])
+})
 
 test('a name that was damaged before the checksums is found, and does not fail its folder', async (t) => {
   const index = await stored(t)

@@ -74,6 +74,12 @@ test('a write that needs a damaged page survives', async (t) => {
   t.alike([await verdictsOf(reopened), (await reopened.fsck()).problems], [['warning'], []])
 })
 
+test('a repair that the closing of its drive interrupts asks to be repeated', async (t) => {
+  const drive = await Drive.create(join(scratchDir(t), 'store'))
+  await drive.close()
+  t.is((await drive.indexRepair.run(false)).state, 'reopening')
+})
+
 test('the root stays usable if the inode of the folder of snapshots is lost', async (t) => {
   const store = await DamagedStore.create(scratchDir(t), { files: 60, hasSnapshot: true })
   store.zeroing(store.pageOfSystemFolder())()
@@ -103,5 +109,8 @@ test('an index that is gone is replaced only when the user asks for it', async (
   await t.exception(Drive.open(store.dir), /run dfs repair/)
   t.absent(existsSync(index))
   addNotes(index, 'asked')
-  t.alike((await (await open(t, store)).status()).indexDamage?.unrepaired?.hasPeers, true)
+  const { indexDamage, verdict } = await (await open(t, store)).status()
+  t.alike(indexDamage?.unrepaired, { hasPeers: true })
+  t.ok(verdict!.text.includes('an unknown number of files'))
+  t.absent(JSON.stringify(verdict).includes('No files yet'))
 })

@@ -10,6 +10,8 @@ export const LOST_NAMES_INO = 2
 export interface LostRows {
   /** Whether another device may have the drive's metadata. */
   hasPeers: boolean
+  /** The ordering mode is lost, and `meta.order` is a stand-in (lib/rebuild/restore-order.ts). */
+  lacksOrder?: true
   /** Inodes that still have a name, but no row. */
   missing: number[]
   /** Files of which it is no longer known where some contents are. */
@@ -37,6 +39,11 @@ export function hasLostRows(db: Index): boolean {
 
 export function countAffected({ missing, incomplete, closed, renamed }: LostRows): number {
   return new Set([missing, incomplete, closed, renamed].flat()).size
+}
+
+/** A file that has lost both its name and its inode leaves no trace. */
+export function isCountKnown({ tables }: LostRows): boolean {
+  return !['inode', 'dentry'].every((table) => tables.includes(table))
 }
 
 /** `action` completes the sentence "this device cannot". Throws STORE_DAMAGED. */
