@@ -270,6 +270,8 @@ export class Database {
       else sql?.close()
       if (isDfsError(e)) throw e
       if (NO_ROOM.includes(codeOf(e))) throw fail('ENOSPC', `cannot open the index ${path}, because its disk is full; free some space there and try again`, e)
+      // SQLite does not say why a sync has failed.
+      if (codeOf(e) === 'SQLITE_IOERR_FSYNC') throw fail('EIO', `cannot write the index ${path}; check whether its disk is full or failing`, e)
       const what = e instanceof Error ? e.message : String(e)
       throw fail('STORE_DAMAGED', `cannot read the index ${path} (${what}); ${DAMAGE_ADVICE}`, e)
     }
@@ -415,8 +417,8 @@ export class Database {
   }
 }
 
-/** The errors of a full disk. SQLite reports the second when it cannot extend the WAL-index. */
-const NO_ROOM = ['SQLITE_FULL', 'SQLITE_IOERR_SHMSIZE', 'ENOSPC', 'EDQUOT']
+/** The errors of a full disk. SQLite reports the second and third when it cannot extend the WAL-index. */
+const NO_ROOM = ['SQLITE_FULL', 'SQLITE_IOERR_SHMOPEN', 'SQLITE_IOERR_SHMSIZE', 'ENOSPC', 'EDQUOT']
 /** A value of the pragma auto_vacuum. */
 const INCREMENTAL = 2
 /** The log is kept at least this long; on a small disk, this share of it. */
