@@ -401,6 +401,8 @@ export class Daemon implements ServiceApi {
 
   /** The drive has another index: it is closed, opened again, and mounted where it was. What is open ends with an error. Never throws. */
   async renew(why: string): Promise<void> {
+    // The drive may get its next index while the last reopening still mounts it.
+    if (this.#state === 'running' && this.#reopening) await this.#reopening
     if (this.#state !== 'running' || !this.#options.reopen) return
     this.#options.log.line(why)
     await this.#openAgain(undefined)
@@ -408,8 +410,8 @@ export class Daemon implements ServiceApi {
 
   async #openAgain(cause: unknown, keepsMounts = false): Promise<void> {
     this.#state = 'reopening'
-    this.#reopening = this.#reopen(this.#options.reopen!, cause !== undefined, keepsMounts).then(() => {
-      this.#reopening = undefined
+    const reopening: Promise<void> = this.#reopening = this.#reopen(this.#options.reopen!, cause !== undefined, keepsMounts).then(() => {
+      if (this.#reopening === reopening) this.#reopening = undefined
       this.#tellMounts()
     }, (error: unknown) => {
       this.#options.log.fault('reopening the store', error)

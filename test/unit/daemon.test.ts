@@ -335,3 +335,18 @@ test('a daemon whose last mount goes while its store is opened again ends, too',
   await daemon.closed
   await (await Drive.open(store)).close()
 })
+
+test('calls wait for a reopening that was asked for while the last one mounted the drive', async (t) => {
+  const { daemon, mounter, mount } = await start(t, 'while-mounted')
+  for (const dir of ['/a', '/b']) await mount(dir)
+  const usual = mounter.mount.bind(mounter)
+  let second: Promise<void> | undefined
+  mounter.mount = (request) => {
+    second ??= daemon.renew('it has other metadata again')
+    return usual(request)
+  }
+  await daemon.renew('it has other metadata')
+  t.ok(daemon.ready())
+  await second
+  t.alike(daemon.mountpoints().map(({ dir }) => dir), ['/a', '/b'])
+})
