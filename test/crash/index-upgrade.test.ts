@@ -113,7 +113,7 @@ async function isMigrated(t: Assert, index: string): Promise<boolean> {
   }
 }
 
-test('an index gets checksums only when the disk has room for a copy, and works until then', async (t) => {
+longTest('an index gets checksums only when the disk has room for a copy, and works until then', async (t) => {
   const disk = await smallDisk(t, 'tmpfs', 64, () => {})
   const [index, filler] = [await withoutChecksums(disk, 16), join(disk, 'filler')]
   const { freeBytes, totalBytes } = diskSize(disk)

@@ -154,8 +154,8 @@ test('a drive with raft finds its ordering mode again', async (t) => {
   t.ok(indexDamage?.losses.includes('settings'))
 })
 
-for (const order of IS_LONG ? ['chain', 'raft'] : ['chain']) {
-  test(`a drive that has lost its ordering mode ${order} for good becomes causal only by force`, async (t) => {
+for (const order of ['chain', 'raft']) {
+  longTest(`a drive that has lost its ordering mode ${order} for good becomes causal only by force`, async (t) => {
     const reopen = await withoutMeta(t, order, (dir) => rmSync(join(dir, 'quorum'), { recursive: true, force: true }))
     let drive = await reopen()
     t.is(await drive.fs.readFile('/before', 'utf8'), 'before')
