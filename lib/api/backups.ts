@@ -55,6 +55,8 @@ export interface BackupStatus {
   isEmpty?: true
   /** Set if the target is a folder on the same disk as the store. */
   isOnStoreDisk?: true
+  /** Set if the target is a folder on another file system that a restart erases, such as a tmpfs. */
+  isInMemory?: true
   /** The number of sets that have disappeared from the target, until a check has reported them and a run has followed. */
   missingSets?: number
   /** The sets with `isAhead`, oldest first. Absent if there are none. */

@@ -157,6 +157,7 @@ export class Backups {
         ...(damagedSets > 0 && { damagedSets }),
         ...(plan.isEmpty && lastSuccessMs !== null && { isEmpty: true }),
         ...(plan.place?.isOnStoreDisk && { isOnStoreDisk: true }),
+        ...(plan.place?.isInMemory && { isInMemory: true }),
         ...(missingSets && { missingSets }),
         ...(plan.ahead?.length && { aheadSets: plan.ahead.map(publicSet) }),
         ...(plan.leftOut && { leftOut: plan.leftOut }),
@@ -221,6 +222,8 @@ export class Backups {
       const notices = plan.place?.isOnStoreDisk
         ? [`${folder} is on the same disk as the store, so it does not count as a backup; is its disk mounted?`]
         : []
+      if (plan.place?.isInMemory)
+        notices.push(`${folder} is in memory, so it does not count as a backup; is its disk mounted?`)
       const asked = {
         wanted: options,
         own: this.#writerOf(name),

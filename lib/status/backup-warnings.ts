@@ -66,18 +66,18 @@ export function leftOutState({ devices, isDiskFull }: LeftOutChanges): string {
 /** Whether the backup would survive the store's disk, and then give the whole drive as it was recently. */
 export function isDependable(backup: BackupStatus): boolean {
   const { lastSuccessMs, isOverdue, isDamaged, isEmpty, isOnStoreDisk, missingSets, incompleteMs, leftOut } = backup
+  const isUnsafe = isOnStoreDisk || backup.isInMemory
   const isIncomplete = incompleteMs !== undefined || leftOut?.isDiskFull
-  return (
-    lastSuccessMs !== null && ![isOverdue, isDamaged, isEmpty, isOnStoreDisk, missingSets, isIncomplete].some(Boolean)
-  )
+  return lastSuccessMs !== null && ![isOverdue, isDamaged, isEmpty, isUnsafe, missingSets, isIncomplete].some(Boolean)
 }
 
 /** What a list of backups adds to the time of the last run. */
-export function backupRemarks({ isEmpty, isOnStoreDisk, damagedSets }: BackupStatus): string[] {
+export function backupRemarks({ isEmpty, isOnStoreDisk, isInMemory, damagedSets }: BackupStatus): string[] {
   return [
     ...(isEmpty ? ['has no set now'] : []),
     ...(damagedSets ? [`${plural(damagedSets, 'set')} damaged`] : []),
     ...(isOnStoreDisk ? ['on the same disk as the store'] : []),
+    ...(isInMemory ? ['in memory, which a restart erases'] : []),
   ]
 }
 

@@ -56,6 +56,8 @@ export function checklistOf(
 
 function backupAdvice(backups: readonly BackupStatus[]): string {
   if (backups.length === 0) return 'Run `dfs backup add NAME FOLDER` and `dfs backup run`, here or on another device.'
+  if (backups.every(({ isInMemory }) => isInMemory))
+    return 'A backup in memory does not count. Mount a disk, and run `dfs backup add NAME FOLDER`.'
   return backups.every(({ isOnStoreDisk }) => isOnStoreDisk)
     ? 'A backup on the same disk as the store does not count. Mount another disk, and run `dfs backup add NAME FOLDER`.'
     : 'Run `dfs backup run`, and see `dfs status` if that does not help.'

@@ -10,6 +10,9 @@ import { fromMs, type Clock } from '../../lib/clock.js'
 import { Drive, type CreateOptions } from '../../lib/drive.js'
 import { otherDiskDir, scratchDir } from './scratch.js'
 
+/** The environment of a daemon whose backup is on "another disk", which may be a tmpfs. */
+export const TMPFS_IS_DISK = { DFS_TMPFS_IS_DISK: '1' }
+
 export const DAY_MS = 86_400_000
 
 /** The system's clock, which a test can move. */
@@ -36,6 +39,9 @@ export class FolderTarget {
   /** Only a target on another disk counts as a backup. */
   constructor(t: Assert, { isOtherDisk = false } = {}) {
     this.dir = join(isOtherDisk ? otherDiskDir(t) : scratchDir(t), 'usb')
+    if (!isOtherDisk || process.env.DFS_TMPFS_IS_DISK) return
+    Object.assign(process.env, TMPFS_IS_DISK)
+    t.teardown(() => void delete process.env.DFS_TMPFS_IS_DISK, { force: true })
   }
 
   get address(): string {

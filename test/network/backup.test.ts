@@ -4,7 +4,15 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { BackupCheck, BackupContents } from '../../lib/api.js'
-import { backedUpDrive, describe, flipByte, FolderTarget, restoredTree, writeRandom } from '../helpers/backups.js'
+import {
+  backedUpDrive,
+  describe,
+  flipByte,
+  FolderTarget,
+  TMPFS_IS_DISK,
+  restoredTree,
+  writeRandom,
+} from '../helpers/backups.js'
 import { makeCli } from '../helpers/cli.js'
 import { TestDevice } from '../helpers/devices.js'
 import { LinkedDrive } from '../helpers/linked-drive.js'
@@ -80,7 +88,7 @@ test('the key and a bucket restore a drive', { skip: NO_S3 !== undefined }, asyn
 })
 
 test('a copy from --at stays as it was, and a device that was believed lost keeps its changes', async (t) => {
-  const [anna, past, fresh] = ['anna', 'past', 'fresh'].map((name) => new TestDevice(t, name))
+  const [anna, past, fresh] = ['anna', 'past', 'fresh'].map((name) => new TestDevice(t, name, TMPFS_IS_DISK))
   const target = new FolderTarget(t, { isOtherDisk: true })
   await anna.mount()
   writeFileSync(anna.path('report'), randomBytes(100_000))

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { BackupSet } from '../../lib/api/backups.js'
 import { FORMER_MEMBERS } from '../../lib/api/members.js'
 import { listSets } from '../../lib/backup/list-sets.js'
+import { placeOf } from '../../lib/backup/place.js'
 import { restoreBackup } from '../../lib/backup/restore.js'
 import { Drive } from '../../lib/drive.js'
 import { isDependable } from '../../lib/status/backup-warnings.js'
@@ -217,6 +218,15 @@ test('a backup on the disk of the store does not count, nor does an incomplete o
   const [backup] = await drive.backups()
   t.absent(isDependable({ ...backup, incompleteMs: 1 }))
   t.absent(isDependable({ ...backup, leftOut: { devices: [], isDiskFull: true } }))
+})
+
+test('a backup on a tmpfs does not count', async (t) => {
+  const folder = join(scratchDir(t, '/dev/shm'), 'usb')
+  t.ok((await placeOf(folder, '/proc')).isInMemory)
+  const world = await onOtherDisk(t)
+  await work(world, '/a')
+  const [backup] = await world.drive.backups()
+  t.alike([isDependable(backup), isDependable({ ...backup, isInMemory: true })], [true, false])
 })
 
 test('an erased disk does not count until it has a set again, and an older copy counts with its own age', async (t) => {

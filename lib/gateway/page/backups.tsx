@@ -25,6 +25,7 @@ interface Backup {
   isDamaged?: true
   isEmpty?: true
   isOnStoreDisk?: true
+  isInMemory?: true
   damagedSets?: number
   incompleteMs?: number
   missingSets?: number
@@ -119,6 +120,7 @@ function BackupCard({
     !missingSets &&
     !backup.isEmpty &&
     !backup.isOnStoreDisk &&
+    !backup.isInMemory &&
     backup.incompleteMs === undefined &&
     !backup.aheadSets &&
     !backup.leftOut?.isDiskFull
@@ -137,6 +139,7 @@ function BackupCard({
           {backup.leftOut?.isDiskFull && 'Lacks changes, because the disk of this device was full. '}
           {lastSuccessMs === null ? 'No backup has completed yet.' : `Last backed up ${ago(lastSuccessMs)}.`}
           {backup.isOnStoreDisk && ' It is on the same disk as the drive, so one failure would destroy both.'}
+          {backup.isInMemory && ' It is in memory, so a restart would erase it.'}
           {backup.aheadSets && ' It has changes that this device lacks; run dfs status to see how to get them back.'}
           {lacksKey && ' Your newest key cannot restore it until it has run with each of its disks.'}
         </span>
