@@ -40,7 +40,10 @@ const HANDLERS: Handlers = {
   },
   async copy({ drive, host }, from, to, signal) {
     const confirmation = new Confirmation(host.drive)
-    await confirmation.wait(await copyWithin(drive, Buffer.from(from), Buffer.from(to), { signal }), signal)
+    await confirmation.wait(
+      await copyWithin(drive, Buffer.from(from), Buffer.from(to), { signal, confirmation }),
+      signal,
+    )
   },
   forgetPeer: async ({ drive }, address) => ({ wasKnown: await drive.forgetPeer(address) }),
   resolveConflict: async ({ drive }, path, keep) => (await drive.resolveConflict(path, keep)).map(pathFields),

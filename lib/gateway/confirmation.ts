@@ -34,10 +34,13 @@ export class Confirmation {
    * made. A client that found the file after that error would take it for stored, and might delete its own.
    */
   async waitForContent(file: NewFile, client?: Client): Promise<void> {
+    if (this.#copies?.hasPeers) await this.waitForTemporary(await file.offer(), client)
+  }
+
+  /** The same for a flushed file or folder that has a temporary name. */
+  async waitForTemporary(ino: number, client?: Client): Promise<void> {
     const copies = this.#copies
-    if (!copies?.hasPeers) return
-    const ino = await file.offer()
-    await serving(client, (signal) => copies.waitForContent([ino], signal))
+    if (copies?.hasPeers) await serving(client, (signal) => copies.waitForContent([ino], signal))
   }
 
   /**

@@ -235,7 +235,9 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
           await checkConditions(drive(), from, request)
           await check()
           if (method === 'MOVE') return moveWithin(drive(), from, to, { noReplace }).then(() => [])
-          return whileConnected(reply.raw, (signal) => copyWithin(drive(), from, to, { signal, check, noReplace }))
+          return whileConnected(reply.raw, (signal) =>
+            copyWithin(drive(), from, to, { signal, confirmation, check, noReplace }),
+          )
         })
         await (method === 'MOVE' ? confirmation.waitForMove(from, to, reply.raw) : confirmation.wait(copies, reply.raw))
         return reply.code(isThere ? 200 : 201).send({ ...pathFields(to), url: base + urlOf(to) })

@@ -13,6 +13,7 @@ import { ACL_ACCESS } from '../tree/acl.js'
 import { markedName } from '../tree/conflict-name.js'
 import { S_ISGID } from '../tree/inode.js'
 import { contains, nameOf, parentOf } from './address.js'
+import type { Confirmation } from './confirmation.js'
 import { hashed, hashing } from './hashed-copy.js'
 import { locate, shownStats, writtenAt, type Location } from './locate.js'
 import { withNewFile, type Placed } from './new-file.js'
@@ -26,6 +27,8 @@ export interface MoveOptions {
 
 export interface CopyOptions extends MoveOptions {
   signal: AbortSignal
+  /** The copy replaces nothing before its content has the copies that this waits for. */
+  confirmation: Confirmation
   /** Copies a folder without its entries. */
   isShallow?: boolean
   /** Called when the copy is complete, just before it gets its name. It may throw. */
@@ -73,16 +76,18 @@ export async function copyWithin(drive: DriveApi, from: Buffer, to: Buffer, opti
   if (entry.equals(source.entry)) return []
   if (overlaps(source, entry)) throw overlapping(from, to)
   if (type === 'file' && !isOntoFolder) return [await copyFile(drive, from, entry, options)]
+  const { signal, confirmation } = options
   const temporary = await drive.temporary(entry)
   try {
     if (type === 'directory' && options.isShallow) await copyFolderAlone(drive, from, temporary)
-    else if (type === 'file') await copyFile(drive, from, Buffer.from(temporary), { signal: options.signal })
-    else await copier(drive, options.signal).copy([from], temporary)
+    else if (type === 'file') await copyFile(drive, from, Buffer.from(temporary), { signal, confirmation })
+    else await copier(drive, signal).copy([from], temporary)
     const folder = await drive.lstat(parentOf(entry))
-    if (folder.mode & S_ISGID) await joinGroup(drive, Buffer.from(temporary), folder.gid, options.signal)
+    if (folder.mode & S_ISGID) await joinGroup(drive, Buffer.from(temporary), folder.gid, signal)
     // Renaming a folder does not flush the files in it.
     await drive.sync()
     const stats = await drive.lstat(temporary)
+    await confirmation.waitForTemporary(stats.ino, signal)
     await options.check?.()
     await replace(drive, temporary, entry, options)
     return [{ path: entry, stats }]
@@ -107,6 +112,7 @@ async function copyFile(drive: DriveApi, from: Buffer, to: Buffer, options: Copy
       for (const name of await drive.listXattrs(from))
         if (!name.equals(ACL_ACCESS)) await file.setXattr(name, await drive.getXattr(from, name))
       await file.setMtime(mtimeMs)
+      await options.confirmation.waitForContent(file, signal)
       await options.check?.()
       return file.place(noReplace ? 'create' : 'replace', undefined, { dropsXattrs: true })
     })

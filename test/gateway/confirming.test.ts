@@ -110,10 +110,11 @@ test('an upload is confirmed only once a second holder has it', async (t) => {
   )
   const names = await namesIn({ drive }, '/in')
   t.alike(
-    ways.filter(({ name, isCopy }) => !isCopy && names.includes(name)),
+    ways.filter(({ name }) => names.includes(name)),
     [],
     'a client that retries does not find its file',
   )
+  t.absent((await namesIn({ drive }, '/')).includes('copy'))
 })
 
 test('repeating an unconfirmed upload does not confirm it without its copy', async (t) => {

@@ -133,13 +133,20 @@ export async function copyOrMove(call: Call): Promise<FastifyReply> {
   const isMove = call.request.method === 'MOVE'
   const to = await destination(call, isMove)
   const confirmation = new Confirmation(call.host.drive)
-  const { hasReplaced, copies } = await holding(call, isMove ? [call.path, to] : [to], () => relocate(call, to, isMove))
+  const { hasReplaced, copies } = await holding(call, isMove ? [call.path, to] : [to], () =>
+    relocate(call, to, isMove, confirmation),
+  )
   const client = call.reply.raw
   await (isMove ? confirmation.waitForMove(call.path, to, client) : confirmation.wait(copies, client))
   return call.reply.code(hasReplaced ? 204 : 201).send()
 }
 
-async function relocate(call: Call, to: Buffer, isMove: boolean): Promise<{ hasReplaced: boolean; copies: Placed[] }> {
+async function relocate(
+  call: Call,
+  to: Buffer,
+  isMove: boolean,
+  confirmation: Confirmation,
+): Promise<{ hasReplaced: boolean; copies: Placed[] }> {
   const { request, reply, path, drive, locks } = call
   const noReplace = !mayOverwriteIn(request.headers)
   // Clients see a symlink as its target, so that is what they get a copy of.
@@ -169,7 +176,7 @@ async function relocate(call: Call, to: Buffer, isMove: boolean): Promise<{ hasR
     await moveWithin(drive, path, to, { replacesAnything: true, noReplace })
     locks.removeBelow(keyOf(source.entry))
   } else {
-    const options = { replacesAnything: true, noReplace, isShallow: depth === '0', check }
+    const options = { replacesAnything: true, noReplace, isShallow: depth === '0', check, confirmation }
     copies = await whileConnected(reply.raw, (signal) => copyWithin(drive, source.real, to, { ...options, signal }))
   }
   // Drop the locks on the contents of the replaced folder. The lock on the destination itself stays.
