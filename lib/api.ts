@@ -771,6 +771,8 @@ export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, Invitation
   handOver?(options?: HandOverOptions, onProgress?: OnProgress): Promise<OnlyHere>
   /** Enrols a device that holds a weaker key. KEY_KIND without the full key; EEXIST if it is enrolled; EINVAL for what is no device or name. */
   addDevice(device: string, role: 'read-only' | 'storage', name: string): Promise<void>
+  /** Opens one of `keptFiles` for reading. Throws ENOENT. */
+  openKeptFile(id: number): Promise<FileHandle>
   /** What merging has put aside, except the harmless copies in git directories. */
   conflicts(): Promise<Conflict[]>
   /** This device's notices of the last week, by kind and path. */

@@ -1,5 +1,4 @@
 /** Removing devices and keys from a drive (docs/reference/removal.md). */
-import type { FileHandle } from '../api.js'
 import type { OnProgress } from './basics.js'
 
 /** On an isolated device, this id stands for all the devices and keys that its backup knew. */
@@ -106,8 +105,6 @@ export interface MembersApi {
   recoverFiles(device: string, onProgress?: OnProgress): Promise<RecoveredFiles>
   /** The files that this device keeps outside the drive, because it cannot write to it. */
   keptFiles(): Promise<KeptFile[]>
-  /** Opens one of them for reading. Throws ENOENT. */
-  openKeptFile(id: number): Promise<FileHandle>
   /** Deletes these files for good. */
   releaseKeptFiles(ids: number[]): Promise<void>
   /** Changes nothing. Throws ENOENT if the device is not on another side, and EINVAL if that side has removed this device. */

@@ -88,7 +88,7 @@ export class KeptFiles {
     })
   }
 
-  /** See MembersApi.openKeptFile. */
+  /** See DriveApi.openKeptFile. */
   open(id: number): FileHandle {
     const { replica, files, paths } = this.#host
     const kept = this.#all.get(id)
