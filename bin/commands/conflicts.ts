@@ -29,8 +29,8 @@ last common version, and the other version. Save the result in the middle one.
 
 A folder that makes sense only as a whole, such as a Mercurial repository or a browser profile, is
 listed as one conflict. Specify that folder as PATH to get the version of one device, or both.
-\`--keep current\` keeps the folder as it is now. Otherwise, if the folder has changed since the
-versions were saved, it stays beside your choice as \`name (mixed)\`.
+\`--keep current\` keeps the folder as it is now. The versions that you do not keep go to the trash,
+with any work that was done in them since.
 
 In a git repository, conflict branches are listed. Merge or delete them with git.
 

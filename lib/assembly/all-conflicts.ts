@@ -4,6 +4,7 @@ import { fail, isDfsError } from '../errors.js'
 import type { CopyExcluder } from '../git/copy-excluder.js'
 import { foldersUpFrom, inodeBelow } from '../git/directories.js'
 import type { NotableRepositories } from '../git/notable-repositories.js'
+import type { RefKeeper } from '../git/ref-keeper.js'
 import { Places } from '../offline-work/places.js'
 import { isNamedForCan } from '../offline-work/trash-infos.js'
 import type { ConflictCounts } from '../status/conflict-findings.js'
@@ -25,6 +26,7 @@ export type AllConflictsHost = ResolveFolderHost & {
   readonly minorCopies: MinorCopies
   readonly partedJournals: Pick<PartedJournals, 'reunite'>
   readonly gitExcludes: Pick<CopyExcluder, 'keepIgnored'>
+  readonly gitRefs: Pick<RefKeeper, 'flush'>
 }
 
 export class AllConflicts {
@@ -76,6 +78,8 @@ export class AllConflicts {
     const named = folders.find(isNamed)
     if (named) {
       await checkContents(host, named)
+      // Git may just have removed objects that a version needs.
+      await host.gitRefs.flush()
       return resolveFolder(host, named, path, keep)
     }
     if (keep === 'current')

@@ -219,7 +219,7 @@ export function openUpkeep(
   const supersededCopies = life.own('intake', new SupersededCopies(below))
   const minorCopies = life.own('intake', new MinorCopies({ ...below, transactions, conflictBases, supersededCopies }))
   const partedJournals = life.own('intake', new PartedJournals(below))
-  const allConflicts = new AllConflicts({ ...folders, repositories, minorCopies, partedJournals, gitExcludes })
+  const allConflicts = new AllConflicts({ ...folders, repositories, minorCopies, partedJournals, gitExcludes, gitRefs })
   const offlineWork = life.own('intake', new OfflineWork(below))
   const checkoutJudge = life.own('intake', new CheckoutJudge(folders))
   const checkoutGate = new CheckoutGate(folders, checkoutJudge)

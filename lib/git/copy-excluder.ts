@@ -105,8 +105,8 @@ export class CopyExcluder implements MergeFollower {
   }
 
   /**
-   * Call it before a conflict copy of the file at `plain` gets an ordinary name at `to`, in the same folder. Unless git
-   * tracks that file, it goes on ignoring the copy. Throws if the pattern cannot be written now.
+   * Call it before a conflict copy of the file at `plain` gets an ordinary name at `to`, in the same folder. Unless that
+   * is a file which git tracks, it goes on ignoring the copy. Throws if the pattern cannot be written now.
    */
   async keepIgnored(plain: Buffer, to: Buffer): Promise<void> {
     const { tree } = this.#host
@@ -117,7 +117,10 @@ export class CopyExcluder implements MergeFollower {
       const repository = await this.#repositoryAround(folder.ino)
       if (!repository || isInSavedVersion(tree, repository)) return
       const { top, path } = this.#workTrees.around(folder.ino)!
-      if (await this.#workTrees.isTracked((await this.#workTrees.gitDirOf(top))!, path + nameOf(plain))) return
+      // A folder may have ignored files in it even if git tracks it.
+      const isFile = inodeBelow(tree, folder, nameOf(plain))?.isFile
+      if (isFile && (await this.#workTrees.isTracked((await this.#workTrees.gitDirOf(top))!, path + nameOf(plain))))
+        return
       // The star covers the journals of a database. A pattern cannot contain the end of a line.
       const pattern = `/${(path + nameOf(to)).replace(/[\\*?[]/g, '\\$&').replace(/[\r\n]/g, '?')}*`
       await this.#excludePatiently(repository, pattern)

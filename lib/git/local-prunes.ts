@@ -8,7 +8,7 @@ import { GitFolders } from './directories.js'
 import { formerPlace, isObject } from './pruned-objects.js'
 
 /** Objects that came back in the middle of `rm -r` would make it fail, so this waits until nothing more is deleted. */
-const QUIET_MS = 2000
+const QUIET_MS = 1000
 const MAX_WAIT_MS = 60_000
 
 export interface LocalPrunesHost {

@@ -78,6 +78,7 @@ export class RefKeeper implements MergeFollower {
     this.#prunes = new LocalPrunes(host, (objects) => {
       if (!this.#isOn) return
       for (const ino of objects) this.#due.add(ino)
+      this.#saveNotes()
       this.#soon()
     })
     for (const note of loadNotes(host.db)) this.#due.add(note)
@@ -130,6 +131,7 @@ export class RefKeeper implements MergeFollower {
   }
 
   async close(): Promise<void> {
+    if (this.#mayWork) this.#prunes.flush()
     this.#isClosed = true
     this.#alarm.close()
     this.#prunes.close()

@@ -40,8 +40,10 @@ export interface CheckoutNote {
   branch?: string | undefined
   /** It is not one device's version, but the result of a merge with a device whose version has not arrived. */
   isMixture?: boolean | undefined
-  /** That device has written the version into the work tree. `rival` is then a device whose version it still lacked. */
+  /** That device has written the version into the work tree. */
   isRestored: boolean
+  /** The keys in hex of the devices for whose missing versions it has saved a mixture first. */
+  absentees?: string[] | undefined
 }
 
 export function versionNoteOp(ino: number, clock: Clock, fields: Partial<VersionNote> = {}): XattrOp {
@@ -63,6 +65,7 @@ function noteIn(value: Buffer | null | undefined): VersionNote | undefined {
     const { savedMs, mixed, rival, includes, isChosen, checkout } = JSON.parse(value.toString()) as VersionNote
     const isTime = typeof savedMs === 'number' && Math.abs(savedMs) < 8e15
     if (!isTime || typeof mixed !== 'string' || typeof rival !== 'string') return undefined
+    if (checkout?.absentees !== undefined && !Array.isArray(checkout.absentees)) return undefined
     const numbers = checkout ? [checkout.switched, checkout.changedMs] : []
     if (checkout && (typeof checkout.gitDir !== 'string' || !numbers.every(Number.isSafeInteger))) return undefined
     return {

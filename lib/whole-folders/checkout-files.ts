@@ -4,7 +4,7 @@ import { OPERATIONS } from '../git/checkout.js'
 import { inodeBelow } from '../git/directories.js'
 import type { Files } from '../file/files.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
-import { S_IFMT, type Inode } from '../tree/inode.js'
+import { S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { hasSameContent } from '../tree/seen-file.js'
 import { SystemFolder, TEMPORARY } from '../tree/system-folder.js'
 import { fileUnit } from '../tree/tree-units.js'
@@ -100,9 +100,19 @@ export async function savedUnits(
 /** Returns a test whether any of the versions has the contents of a file. A version shares the extents of its originals. */
 export async function savedContents(tree: Tree, versions: readonly Inode[]): Promise<(file: Inode) => boolean> {
   const keyOf = ({ ino, size }: Inode): string => hash('sha256', JSON.stringify([size, tree.rows.allExtents(ino)]))
-  const keys = new Set<string>()
-  for (const version of versions) for await (const file of filesBelow(tree, version)) keys.add(keyOf(file))
-  return (file) => keys.has(keyOf(file))
+  const piecesOf = ({ ino }: Inode): string[] =>
+    tree.rows.allExtents(ino).map(({ chunk, coff, len }) => [chunk, coff, len].join())
+  const [keys, pieces] = [new Set<string>(), new Set<string>()]
+  for (const version of versions) {
+    for await (const file of filesBelow(tree, version)) {
+      keys.add(keyOf(file))
+      for (const piece of piecesOf(file)) pieces.add(piece)
+    }
+  }
+  // A merge joins the lines that two devices have appended.
+  const isJoined = (file: Inode): boolean =>
+    (file.flags & WAS_APPENDED_TO) !== 0 && piecesOf(file).every((piece) => pieces.has(piece))
+  return (file) => keys.has(keyOf(file)) || isJoined(file)
 }
 
 export interface RestoreHost {
@@ -154,7 +164,17 @@ export class CheckoutRestore {
     const plain = isConflictName(place.name) ? plainName(place.name) : place.name
     if (present?.isFile && fileUnit(tree, place.parent, plain).kind === 'database') return
     if (present?.isFile && this.later.isUnsaved(present)) return
+    if (present?.isFile && plain !== place.name && this.#isDisplacedOriginal(from, present, { ...place, name: plain }))
+      return
     yield* this.#entry(from, place)
+  }
+
+  /** Whether a conflict copy has the file of this version, which cannot get its name back because of later work. */
+  #isDisplacedOriginal(from: number, copy: Inode, place: Place): boolean {
+    const [wanted, present] = [this.#at({ parent: from, name: place.name }), this.#at(place)]
+    if (!wanted?.isFile || !hasSameContent(this.host.tree, copy, wanted)) return false
+    const stays = this.#isLater(present, place) || (present?.isFile === true && this.later.isUnsaved(present))
+    return stays && !(present && hasSameContent(this.host.tree, present, wanted))
   }
 
   *#entry(from: number, place: Place): Steps {

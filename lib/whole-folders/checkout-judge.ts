@@ -3,6 +3,7 @@
  * another device has switched to another branch, a version is either restored in the work tree, or listed beside it. It is
  * deleted otherwise. Invariant: a switch does not become final while its version is due, so a restart finds the same ops.
  */
+import { isDeepStrictEqual } from 'node:util'
 import type { PeerStatus } from '../api.js'
 import { isDfsError } from '../errors.js'
 import type { Tasks } from '../faults/tasks.js'
@@ -22,7 +23,7 @@ import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
 import { CheckoutRestore, savedUnits } from './checkout-files.js'
 import { mixturesFor, removeMixtures } from './checkout-mixtures.js'
-import { mayGetRival, rivalsOf, type Rival } from './checkout-rivals.js'
+import { concurrentVersions, mayGetRival, rivalsOf, type Rival } from './checkout-rivals.js'
 import { hiddenName, type CheckoutSaverHost } from './checkout-saver.js'
 import { checkoutVersions, isOwnOp, type CheckoutVersion } from './checkout-versions.js'
 import { must } from './folder-copy.js'
@@ -115,8 +116,9 @@ export class CheckoutJudge implements MergeFollower {
     return isConflictName(placeOf(this.#host.tree, inode).name)
   }
 
+  /** The version that a user has kept in the work tree still guards it against the work of a device that is away. */
   #isOver({ switchOp, note }: CheckoutVersion): boolean {
-    return note.isChosen === true || this.#order!.timeline.isFinal(switchOp)
+    return (note.isChosen === true && !note.checkout.isRestored) || this.#order!.timeline.isFinal(switchOp)
   }
 
   /** Whether the switch has become final before a decision was possible. The user then has to decide. */
@@ -169,7 +171,7 @@ export class CheckoutJudge implements MergeFollower {
       const merges = this.#merges
       try {
         if (this.#isOverdue(version)) this.#list(version)
-        else if (this.#isOver(version)) await this.#delete(version)
+        else if (this.#isOver(version)) await this.#end(version)
         else if (!this.#due.has(version.inode.ino)) await this.#deleteIfUnrivalled(version)
         else if ((await this.#judge(version)) && merges === this.#merges) this.#due.delete(version.inode.ino)
       } catch (error) {
@@ -183,11 +185,7 @@ export class CheckoutJudge implements MergeFollower {
     const { connection, timers, replica, edits, tree, files } = this.#host
     const merges = this.#merges
     const rivals = await rivalsOf(this.#host, version)
-    if (rivals.length === 0) {
-      // The other device may have switched back.
-      if (!version.note.checkout.isRestored) this.#hide(version)
-      return true
-    }
+    if (rivals.length === 0) return true
     if (rivals.some(({ isDiscarded }) => isDiscarded)) {
       if (!version.note.checkout.isRestored) this.#list(version)
       return true
@@ -196,18 +194,13 @@ export class CheckoutJudge implements MergeFollower {
     if (absent.length === 0) await removeMixtures(this.#host, version)
     const peers = connection.network?.peers() ?? []
     const isComing = absent.some((key) => peers.some(({ device }) => device === encodeZ32(key)))
-    if (
-      isComing &&
-      !version.note.checkout.isRestored &&
-      timers.nowMs() - this.#due.get(version.inode.ino)! < RIVAL_WAIT_MS
-    )
-      return false
+    if (isComing && timers.nowMs() - this.#due.get(version.inode.ino)! < RIVAL_WAIT_MS) return false
     if (rivals.some((rival) => this.#losesTo(version, rival))) {
       this.#list(version)
       return true
     }
     const versions = [version, ...rivals.flatMap((rival) => rival.version ?? [])]
-    const mixtures = await mixturesFor(this.#host, version, rivals)
+    const mixtures = await mixturesFor(this.#host, version, absent)
     const later = await unsavedWork(this.#host, [...versions, ...mixtures], absent)
     const units = await savedUnits(
       this.#host,
@@ -215,12 +208,12 @@ export class CheckoutJudge implements MergeFollower {
       [...versions, ...mixtures].map((one) => one.inode),
     )
     const { note, inode } = version
-    if (merges !== this.#merges) return false
-    const missing = absent.at(0)?.toString('hex') ?? ''
-    if (!note.checkout.isRestored || note.rival !== missing) {
-      const restored = { ...note, rival: missing, checkout: { ...note.checkout, isRestored: true } }
-      edits.apply(() => must(edits.writer.submit(versionNoteOp(inode.ino, replica.clock, restored))))
-    }
+    // A user may have resolved the conflict meanwhile.
+    if (merges !== this.#merges || !isDeepStrictEqual(versionNoteOf(tree, inode), note)) return false
+    const absentees = [...new Set([...(note.checkout.absentees ?? []), ...absent.map((key) => key.toString('hex'))])]
+    const checkout = { ...note.checkout, isRestored: true, absentees }
+    if (!isDeepStrictEqual(checkout, note.checkout))
+      edits.apply(() => must(edits.writer.submit(versionNoteOp(inode.ino, replica.clock, { ...note, checkout }))))
     this.#hide(version)
     const steps = new CheckoutRestore({ tree, files, writer: edits.writer }, later, units).steps(inode, version)
     await edits.inSlices(steps, () => (later.catchUp(), merges === this.#merges))
@@ -230,7 +223,7 @@ export class CheckoutJudge implements MergeFollower {
   /** A version that is in the work tree already stays there. Otherwise the device that has worked in it last wins. */
   #losesTo({ note, switchOp, gitDir }: CheckoutVersion, rival: Rival): boolean {
     const { tree, replica } = this.#host
-    if (!rival.version) return false
+    if (!rival.version || note.isChosen) return false
     if (rival.version.note.isChosen) return true
     // Reftables are a whole folder, whose version at the path decides about `HEAD`.
     const tables = note.checkout.branch === undefined ? undefined : inodeBelow(tree, gitDir, 'reftable')
@@ -264,7 +257,15 @@ export class CheckoutJudge implements MergeFollower {
   }
 
   async #deleteIfUnrivalled(version: CheckoutVersion): Promise<void> {
-    if (!version.note.checkout.isRestored && !mayGetRival(this.#host, version)) await this.#delete(version)
+    if (!version.note.checkout.isRestored && !mayGetRival(this.#host, version)) await this.#end(version)
+  }
+
+  /** A hidden version is the only copy of this device's files if another one has been restored over them. */
+  async #end(version: CheckoutVersion): Promise<void> {
+    const { isChosen, checkout } = version.note
+    const isDisplaced = concurrentVersions(this.#host, version).some(({ note }) => note.checkout.isRestored)
+    if (isDisplaced && !isChosen && !checkout.isRestored) this.#list(version)
+    else await this.#delete(version)
   }
 
   /** Deletes a version only if it is hidden. */

@@ -4,9 +4,8 @@
  */
 import { inodeBelow } from '../git/directories.js'
 import { MIXED_MARK } from '../tree/whole-folders.js'
-import type { Rival } from './checkout-rivals.js'
 import { saveCheckout, type CheckoutSaverHost } from './checkout-saver.js'
-import { checkoutCopies, checkoutVersions, includesOp, isOwnOp, type CheckoutVersion } from './checkout-versions.js'
+import { checkoutCopies, checkoutVersions, isOwnOp, type CheckoutVersion } from './checkout-versions.js'
 import { hasLaterWork } from './later-work.js'
 import { placeForCopies, placeOf } from './version-edits.js'
 
@@ -14,18 +13,18 @@ import { placeForCopies, placeOf } from './version-edits.js'
 export async function mixturesFor(
   host: CheckoutSaverHost,
   version: CheckoutVersion,
-  rivals: readonly Rival[],
+  absent: readonly Buffer[],
 ): Promise<CheckoutVersion[]> {
   const { tree, edits, clock } = host
-  const absent = rivals.filter((rival) => !rival.version)
-  const isSaved = ({ switchOp }: Rival): boolean =>
-    mixturesOf(host, version).some(({ note }) => includesOp(tree, note, switchOp))
-  const unsaved = absent.find((rival) => !isSaved(rival))
+  const mixedWith = mixturesOf(host, version).map(({ note }) => note.rival)
+  // A user may have discarded the mixture since.
+  const saved = [...mixedWith, ...(version.note.checkout.absentees ?? [])]
+  const unsaved = absent.find((key) => !saved.includes(key.toString('hex')))
   if (unsaved) {
     const checkout = { ...version.note.checkout, isMixture: true, isRestored: false }
     const name = (): Buffer =>
       edits.writer.conflictPlace(placeForCopies(tree, version.top), MIXED_MARK, clock.now().sec).name
-    await saveCheckout(host, version, checkout, unsaved.device, name)
+    await saveCheckout(host, version, checkout, unsaved, name)
   }
   return absent.length > 0 ? mixturesOf(host, version) : []
 }

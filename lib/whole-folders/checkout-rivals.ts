@@ -15,11 +15,25 @@ import { recentOp } from './version-edits.js'
 /** A device that has switched to another branch. */
 export interface Rival {
   readonly device: Buffer
-  /** Its last op that has changed `HEAD`. */
-  readonly switchOp: number
   readonly version: CheckoutVersion | undefined
   /** It has saved a version, which somebody has deleted since. */
   readonly isDiscarded: boolean
+}
+
+/** The versions of other devices that were saved without knowing of this switch, and that this version knows nothing of. */
+export function concurrentVersions(
+  host: CheckoutSaverHost,
+  { gitDir, switchOp, note }: CheckoutVersion,
+): CheckoutVersion[] {
+  const { tree } = host
+  return checkoutVersions(host).filter(
+    (one) =>
+      one.gitDir.ino === gitDir.ino &&
+      one.note.includes !== undefined &&
+      !isOwnOp(host, one.switchOp) &&
+      !includesOp(tree, one.note, switchOp) &&
+      !includesOp(tree, note, one.switchOp),
+  )
 }
 
 /** Throws EIO. */
@@ -27,7 +41,8 @@ export async function rivalsOf(host: CheckoutSaverHost, version: CheckoutVersion
   const { tree, replica } = host
   const { gitDir, switchOp, note } = version
   const [order, pause] = [orderOf(replica)!, slicer()]
-  const last = new Map<number, { id: number; head: number }>()
+  /** By log, the file of its last switch. */
+  const last = new Map<number, number>()
   const saved = new Set<number>()
   for (const { inc, first, count } of [...order.timeline.tail]) {
     const start = inc * INO_HIGH + first
@@ -35,7 +50,7 @@ export async function rivalsOf(host: CheckoutSaverHost, version: CheckoutVersion
     for (let id = start; id < start + count; id++) {
       const op = includesOp(tree, note, id) ? undefined : recentOp(replica, id)
       const found = op && switchBy(tree, op)
-      if (found?.gitDir === gitDir.ino) last.set(inc, { id, head: found.head })
+      if (found?.gitDir === gitDir.ino) last.set(inc, found.head)
       const checkout = op && noteWrittenBy(op)?.checkout
       if (checkout?.gitDir === note.checkout.gitDir && !checkout.isMixture) saved.add((op as XattrOp).ino)
       // Its device deletes a version that it has saved because of a third one, and saves another when it is needed.
@@ -45,15 +60,12 @@ export async function rivalsOf(host: CheckoutSaverHost, version: CheckoutVersion
   }
   const state = inodeBelow(tree, version.inode, '.git')
   const own = await branchOf(host, note.checkout.branch ?? (await headOfCopy(host, state)), state)
+  const versions = concurrentVersions(host, version)
+  // The op of a switch cannot be recognized once the folder of its reftables has gone.
+  for (const one of versions) last.getOrInsert(logOf(one.switchOp), 0)
   const rivals: Rival[] = []
-  for (const [inc, { id, head }] of last) {
-    const theirs = checkoutVersions(host).find(
-      (one) =>
-        one.gitDir.ino === gitDir.ino &&
-        logOf(one.switchOp) === inc &&
-        !includesOp(tree, one.note, switchOp) &&
-        !includesOp(tree, note, one.switchOp),
-    )
+  for (const [inc, head] of last) {
+    const theirs = versions.find((one) => logOf(one.switchOp) === inc)
     const copy = theirs && inodeBelow(tree, theirs.inode, '.git')
     const file = tree.get(head)
     const isInTables = note.checkout.branch !== undefined
@@ -68,7 +80,6 @@ export async function rivalsOf(host: CheckoutSaverHost, version: CheckoutVersion
     if (other.branch !== own.branch)
       rivals.push({
         device: replica.log.deviceOf(inc),
-        switchOp: id,
         version: theirs,
         isDiscarded: !theirs && saved.values().some((ino) => logOf(ino) === inc),
       })

@@ -51,14 +51,14 @@ export function checkoutCopies(host: CheckoutVersionsHost): CheckoutVersion[] {
   })
 }
 
-/** Whether a repository has an index or reftables that git does not know of, in a version that is not resolved. */
+/** Whether a repository has an index or reftables that git does not know of, in a saved version. */
 export function needsAllObjects(host: CheckoutVersionsHost, repository: Inode): boolean {
   const { tree } = host.replica
   const isListed = (folder: Inode): boolean => isConflictName(folderName(tree, folder))
   const isOurs = (gitDir: Inode | undefined): boolean =>
     gitDir !== undefined && commonDirOf(tree, gitDir)?.ino === repository.ino
   return (
-    host.versions.folders.some((one) => isListed(one) && isOurs(tree.get(one.parent))) ||
+    host.versions.folders.some((one) => folderName(tree, one).includes('reftable (') && isOurs(tree.get(one.parent))) ||
     checkoutCopies(host).some(({ inode, gitDir }) => isListed(inode) && isOurs(gitDir))
   )
 }

@@ -9,7 +9,7 @@ import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { extentsOf, filesBelow } from '../tree/walk.js'
 import { GIT_CHECKOUT, MARKED_FOLDER, type WholeFolderKind } from '../tree/whole-folder-kinds.js'
 import { folderName } from '../tree/tree-units.js'
-import { folderWithId, isPutAside, isUndecided, kindOf, MIXED_MARK, versionNoteOf } from '../tree/whole-folders.js'
+import { folderWithId, isPutAside, isUndecided, kindOf, versionNoteOf } from '../tree/whole-folders.js'
 import { sideOf, type ConflictParts } from '../vfs/conflicts.js'
 import { FolderList } from '../vfs/folder-list.js'
 import { beside } from '../vfs/path-api.js'
@@ -169,19 +169,26 @@ export function checkoutConflictOf(host: FolderConflictsHost, saved: CheckoutVer
     (isConflictName(folderName(tree, inode)) && versionOf(host, inode)) || []
   const all = saved.filter(({ note }) => !note.checkout.isMixture)
   const copies = all.flatMap(listed)
-  const mixtures = saved
-    .filter((one) => !all.includes(one))
-    .flatMap(listed)
-    .map((one) => ({ ...one, side: { ...one.side, device: null, deviceName: MIXED_MARK, isThisDevice: false } }))
+  const nameOf = (key: Buffer): string => replica.members.author(key)?.name ?? 'another device'
+  const rivalOf = ({ note }: CheckoutVersion): Buffer => Buffer.from(note.rival, 'hex')
+  const standIns = saved.filter((one) => !all.includes(one))
+  // A mixture has the files of the device whose version is missing.
+  const mixtures = standIns.flatMap((one) =>
+    [listed(one)].flat().map(({ inode, side }) => {
+      const key = rivalOf(one)
+      return { inode, side: { ...side, device: encodeZ32(key), deviceName: nameOf(key), isThisDevice: false } }
+    }),
+  )
   const open = all.filter(({ note }) => !note.isChosen)
   const restored = open.filter(({ note }) => note.checkout.isRestored)
-  const isWaiting = ({ inode, switchOp }: CheckoutVersion): boolean =>
-    !replica.applier.order.to.unsettled.isFinal(switchOp) && copies.some((copy) => copy.inode === inode)
+  const isUnsettled = ({ switchOp }: CheckoutVersion): boolean => !replica.applier.order.to.unsettled.isFinal(switchOp)
+  const isWaiting = (one: CheckoutVersion): boolean =>
+    isUnsettled(one) && copies.some((copy) => copy.inode === one.inode)
   const isMixed = restored.length === 0 && open.length === all.length && open.some(isWaiting)
-  const missing = (isMixed ? open.filter(isWaiting) : restored)
-    .map(({ note }) => Buffer.from(note.rival, 'hex'))
+  const missing = (isMixed ? open.filter(isWaiting) : standIns.filter(isUnsettled))
+    .map(rivalOf)
     .filter((key) => key.length > 0 && !copies.some((copy) => copy.side.device === encodeZ32(key)))
-    .map((key) => replica.members.author(key)?.name ?? 'another device')
+    .map(nameOf)
   const isThisDevice =
     restored.length === 1
       ? sideOf(host, restored[0].inode)!.isThisDevice

@@ -2,7 +2,7 @@
 import { fail } from '../errors.js'
 import { inodeBelow } from '../git/directories.js'
 import type { Inode } from '../tree/inode.js'
-import { markedName } from '../tree/conflict-name.js'
+import { isConflictName, markedName } from '../tree/conflict-name.js'
 import { REPLACED_MARK, versionNoteOp } from '../tree/whole-folders.js'
 import { beside, text } from '../vfs/path-api.js'
 import {
@@ -17,7 +17,7 @@ import { checkoutCopies } from './checkout-versions.js'
 import { must } from './folder-copy.js'
 import type { FolderConflictsHost } from './folder-conflicts.js'
 import { withCopy } from './save-version.js'
-import { placeForCopies } from './version-edits.js'
+import { placeForCopies, placeOf } from './version-edits.js'
 import type { CheckoutSaverHost } from './checkout-saver.js'
 
 export type ResolveCheckoutHost = FolderConflictsHost & CheckoutSaverHost
@@ -36,10 +36,15 @@ export async function chooseCheckout(
   const { top, gitDir } = checkout
   if (chosen && ['index.lock', 'HEAD.lock'].some((name) => inodeBelow(tree, gitDir, name)))
     throw fail('EBUSY', `git is running in ${text(path)}; try again when it has finished`)
-  // From here on, no device restores its own version.
+  // From here on, only a version that stays in the work tree is restored again.
   edits.apply(() => {
-    for (const { inode, note } of checkoutCopies(host).filter((one) => one.top.ino === top.ino))
-      must(edits.writer.submit(versionNoteOp(inode.ino, clock, { ...note, isChosen: true })))
+    for (const { inode, note } of checkoutCopies(host).filter((one) => one.top.ino === top.ino)) {
+      const state = {
+        ...note.checkout,
+        isRestored: note.checkout.isRestored && !chosen && !isConflictName(placeOf(tree, inode).name),
+      }
+      must(edits.writer.submit(versionNoteOp(inode.ino, clock, { ...note, checkout: state, isChosen: true })))
+    }
   })
   if (!chosen) return undefined
   let former: Buffer | undefined

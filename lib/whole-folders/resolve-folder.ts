@@ -138,8 +138,8 @@ function choose({ path, versions, missing }: FolderConflict, named: Buffer, keep
 }
 
 /** The version that gets the plain name if all are kept. */
-function firstOfAll({ path, versions, missing }: FolderConflict): Version {
-  refuseMissing(path, missing)
+function firstOfAll({ path, versions, missing, checkout, isMixed }: FolderConflict): Version {
+  if (!checkout || isMixed) refuseMissing(path, missing)
   const atPath = versions.find(({ side }) => side.path.equals(path))
   // The version of a device that returned by a resync has never had the path.
   return (

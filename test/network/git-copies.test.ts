@@ -81,7 +81,8 @@ test('conflicts in configuration, hooks and ignore rules are listed once, and ca
 longTest('a copy that is kept stays ignored, unless git tracks the original', async (t) => {
   const { desk, lap, meet } = await repository(
     t,
-    `printf '.env\\nkey?1?.pem\\n/db\\n' >.gitignore; git add .gitignore; git commit -qm ignore; mkdir sub db; touch db/.dfs-whole`,
+    `printf '.env\\nkey?1?.pem\\n/db\\n' >.gitignore; git add .gitignore; git commit -qm ignore; mkdir sub db; touch db/.dfs-whole
+    git add -f db; git commit -qm whole`,
   )
   await git(desk, "echo desk | tee .env 'sub/key[1].pem' db/a >first")
   await git(lap, "echo lap | tee .env 'sub/key[1].pem' db/a >first")
@@ -94,5 +95,5 @@ longTest('a copy that is kept stays ignored, unless git tracks the original', as
     await git(desk, "ls -d .env* sub/* db\\ \\(lap* | xargs -d '\\n'"),
     '.env .env (2) db (lap) sub/key[1] (2).pem sub/key[1].pem',
   )
-  t.is(await git(desk, ADD_ALL), '.gitignore\nfirst\nfirst (2)')
+  t.is(await git(desk, ADD_ALL), '.gitignore\ndb/.dfs-whole\nfirst\nfirst (2)')
 })

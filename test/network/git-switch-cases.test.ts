@@ -46,6 +46,48 @@ longTest('the edits of a third device that arrive first do not keep a version fr
   t.alike([await git(third, FILES, `.${aside.path.toString()}`), folder!.missing], [own, []])
 })
 
+longTest(
+  'lines that both branches have appended are parted again, and an open file hides no other version',
+  async (t) => {
+    const devices = await repository(t)
+    const [desk, lap] = devices.all
+    await git(desk, 'git switch -qc one; echo desk >>login; git commit -qam desk; echo desk >price')
+    const shell = await desk.shell()
+    await shell.ask('exec 3>>repo/price')
+    await git(lap, 'git switch -qc two; echo lap >>login; git commit -qam lap; echo lap >price')
+    await rest(devices)
+    await shell.ask('echo later >&3')
+    await shell.end()
+    await rest(devices)
+    t.is(await git(lap, 'git branch --show-current; cat login'), 'two\nmain\nlap')
+    t.is(await git(lap, 'cat price* | sort -u | xargs'), 'desk lap later')
+  },
+)
+
+longTest('a choice stands when the missing device returns with more work', async (t) => {
+  const devices = await repository(t, ['desk', 'lap', 'relay'])
+  const [desk, lap, relay] = devices.all
+  await git(lap, WORK.lap)
+  const own = await git(desk, `${WORK.desk}; ${STATE}`)
+  for (const device of [lap, desk]) {
+    const two = new MountedDevices([relay, device])
+    await rest(two)
+    await two.part()
+  }
+  await desk.drive.resolveConflict('/repo', 'current')
+  await desk.stop().then(() => desk.start())
+  await desk.drive.afterMerge.flush()
+  t.alike(await desk.drive.conflicts(), [])
+  const theirs = await git(lap, `echo more >price; echo thesis >thesis; ${FILES}`)
+  await rest(devices)
+  for (const device of devices.all) t.is(await git(device, STATE), own)
+  const [{ aside, folder }, ...others] = await desk.drive.conflicts()
+  t.alike(
+    [await git(desk, FILES, `.${String(aside.path)}`), folder!.isMixed, folder!.missing, others],
+    [theirs, false, [], []],
+  )
+})
+
 longTest('a whole folder that git tracks belongs to its branch', async (t) => {
   const devices = await repository(t)
   const [desk, lap] = devices.all
@@ -99,10 +141,16 @@ for (const format of ['sha1', 'sha256']) {
     const [desk, lap] = devices.all
     const states = [await git(desk, `${WORK.desk}; ${STATE}`), await git(lap, `${WORK.lap}; ${STATE}`)]
     await rest(devices)
+    await until('the mixed reftables have gone', async () => {
+      for (const { drive } of devices.all) drive.replica.acknowledge()
+      await rest(devices)
+      return !(await desk.sh('ls repo/.git')).includes('(mixed)')
+    })
     const loser = 1 - states.indexOf(await git(desk, STATE))
     t.is(await git(lap, STATE), states[1 - loser])
     await t.exception(devices.all[loser].drive.resolveConflict('/repo/.git/reftable', 'mine'), /resolve that first/)
     await git(desk, 'git gc -q --prune=now')
+    await desk.stop().then(() => desk.start())
     await rest(devices)
     await devices.all[loser].drive.resolveConflict('/repo', 'mine')
     await rest(devices)
