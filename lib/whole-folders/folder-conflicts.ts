@@ -180,7 +180,7 @@ export function checkoutConflictOf(host: FolderConflictsHost, saved: CheckoutVer
     }),
   )
   const open = all.filter(({ note }) => !note.isChosen)
-  const restored = open.filter(({ note }) => note.checkout.isRestored)
+  const restored = all.filter(({ note }) => note.checkout.isRestored)
   const isUnsettled = ({ switchOp }: CheckoutVersion): boolean => !replica.applier.order.to.unsettled.isFinal(switchOp)
   const isWaiting = (one: CheckoutVersion): boolean =>
     isUnsettled(one) && copies.some((copy) => copy.inode === one.inode)

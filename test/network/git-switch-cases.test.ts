@@ -86,6 +86,7 @@ longTest('a choice stands when the missing device returns with more work', async
     [await git(desk, FILES, `.${String(aside.path)}`), folder!.isMixed, folder!.missing, others],
     [theirs, false, [], []],
   )
+  t.absent((await relay.drive.conflicts())[0].folder!.versions.some(({ isThisDevice }) => isThisDevice))
 })
 
 longTest('a whole folder that git tracks belongs to its branch', async (t) => {
