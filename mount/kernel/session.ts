@@ -20,6 +20,7 @@ import { DirentSink } from './dirents.js'
 import { attributes, copied, copied64, created, data, done, entry, lookedUp, missing, nameTtl, opened, openedDir, passing, size32, sought, statfs, xattr, type Encode } from './encode.js'
 import { NEWEST, negotiate, type Agreed } from './init.js'
 import { flushed, getLock, lockFound, released, setLock, type Lockers } from './lock-requests.js'
+import { mayStayMissing } from './missing-names.js'
 import { Waiting, type Asked } from './pending-requests.js'
 import { PendingCall } from './interrupt.js'
 import { isPlaceholder, ReplayRequests } from './replay-requests.js'
@@ -168,7 +169,7 @@ export class Session {
     switch (w[b + In.OPCODE]) {
       case Op.LOOKUP: {
         const name = this.#name(0, length)
-        return this.#answer(lo, hi, ops.lookup(node, name, this.#caller()), this.replays.isContested(node, name) ? uncached : lookedUp)
+        return this.#answer(lo, hi, ops.lookup(node, name, this.#caller()), this.replays.isContested(node, name) ? uncached : mayStayMissing(name) ? lookedUp : entry)
       }
       case Op.FORGET:
         this.#forget(node, getU64(w, body))
