@@ -35,14 +35,19 @@ export function hasSeen({ timeline, unsettled }: Order, id: number, other: numbe
 /**
  * Extends `window`, which has the first entry to read in each log, by the entry `seq` of the log `inc`, if that has ops
  * and is concurrent with other ops. The entries that it had not seen belong to the window too, and so do the entries that
- * those had not seen, because a merge can arrive in parts.
+ * those had not seen, because a merge can arrive in parts. One more step leads to the start of a time apart on both sides.
  */
 export function widen(window: Vector, order: Order, inc: number, seq: number): void {
   if (!order.timeline.find(inc, seq)?.count) return
+  const add = ([log, from]: [number, number]): void => void window.set(log, Math.min(from, window.get(log) ?? Infinity))
   for (const unseen of firstUnseen(order, inc, seq)) {
     if ((order.contextAt(...unseen).get(inc) ?? 0) >= seq) continue
-    for (const [log, from] of [[inc, seq], unseen, ...firstUnseen(order, ...unseen)])
-      window.set(log, Math.min(from, window.get(log) ?? Infinity))
+    add([inc, seq])
+    add(unseen)
+    for (const earlier of firstUnseen(order, ...unseen)) {
+      add(earlier)
+      if (earlier[0] === inc && earlier[1] < seq) firstUnseen(order, ...earlier).forEach(add)
+    }
   }
 }
 

@@ -32,6 +32,8 @@ export async function repository(t: Assert, names = ['desk', 'lap'], init = 'rep
 
 /** Lets the devices meet, and do all their work after the merge. */
 export async function rest(devices: MountedDevices): Promise<void> {
+  // As after a real time apart, no device has work that is not in its log yet.
+  for (const { drive } of devices.all) await drive.files.flushAll().then(() => drive.journal.entered())
   await devices.meet()
   await until('no work is left', async () => {
     let hadWork = false
