@@ -252,7 +252,7 @@ const STEPS: Step[] = [
   command('rm', 'rm', '-r', '/put'),
   { id: 'cp', title: '20,000 files made on the mount', work: (b) => makeFiles(b.a.path('copy'), 20_000) },
   onMount('rm-mount', 'rm -r of 20,000 files on the mount', 'rm -r copy'),
-  command('gc', 'gc'),
+  command('gc', 'gc', '--free-history'),
   {
     id: 'restore',
     title: 'dfs restore of a folder',

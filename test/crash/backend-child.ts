@@ -21,7 +21,7 @@ async function write(): Promise<void> {
     process.stdout.write(`${next}\n`)
     // Remove some files, to create garbage to collect.
     if (next % 4 === 3) await drive.rm(`/${next - 2}`)
-    if (next % 64 === 0) await drive.gc()
+    if (next % 64 === 0) await drive.gc(undefined, { keepHistory: false })
   }
 }
 

@@ -60,7 +60,7 @@ test('content goes to a folder and comes back; the store is then as it was', asy
       await drive.rm(`/f${i}`)
       files.delete(`/f${i}`)
     }
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   await until('objects that nothing needs go', () => filesIn(folder) < before / 2 + 1)
   t.is(await same(), undefined)
   await drive.setBackend({ address: null })

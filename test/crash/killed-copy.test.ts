@@ -54,7 +54,7 @@ test('a put with the store to itself that is killed leaves nothing that gc does 
   index.close()
   const drive = await Drive.open(cli.store)
   t.teardown(() => drive.close(), { force: true })
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   await drive.close()
   t.alike(await list(cli), [])
   await cli.ok('fsck', '--data')

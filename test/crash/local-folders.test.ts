@@ -44,7 +44,7 @@ async function killed(t: Assert, convert: Conversion, step: number, committed: s
   if (code !== 0 && signal !== 'SIGKILL') throw new Error(stderr)
   drive = await Drive.open(store)
   try {
-    await drive.gc()
+    await drive.gc(undefined, { keepHistory: false })
     const paths = await localPaths(drive)
     const isLocal = paths.includes('/d')
     const read = (name: string) => (isLocal ? readLocal(drive, '/d', name) : drive.fs.readFile(`/d/${name}`, 'utf8'))
@@ -80,7 +80,7 @@ test('on a full disk, make and share fail and change nothing', AS_ROOT, async (t
   const [folder, filler] = [join(mount.dir, 'd'), join(mount.disk, 'filler')]
   const fillDisk = async (leftMib: number): Promise<void> => {
     // Otherwise garbage collection would make room.
-    await client.gc()
+    await client.gc(undefined, { keepHistory: false })
     await run('dd', ['if=/dev/zero', `of=${filler}`, 'bs=1M'])
     await must('truncate', ['-s', `-${leftMib}M`, filler])
   }

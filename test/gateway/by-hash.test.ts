@@ -156,7 +156,7 @@ test('small pieces that are put together later keep the hash of their file', asy
   const hash = sha256(Buffer.concat(parts))
   await drive.keepHash('/a', hash)
   const before = (await drive.chunksOf('/a')).chunks.length
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   const { chunks, hash: kept } = await drive.chunksOf('/a')
   t.ok(chunks.length < before, `${before} chunks became ${chunks.length}`)
   t.is(kept, hash)

@@ -36,7 +36,7 @@ export class Elsewhere implements ChunkSource {
 
 /** Takes all chunks of a drive into `source`; the drive knows them as before. */
 export async function takeAway(drive: Drive, source: Elsewhere): Promise<number> {
-  await drive.gc() // small content too
+  await drive.gc(undefined, { keepHistory: false }) // small content too
   const rows = drive.db.sql.prepare('SELECT num, seg, off, len, id FROM chunk WHERE seg > 0').all() as { num: number; seg: number; off: number; len: number; id: Buffer }[]
   for (const r of rows) {
     source.sealed.set(r.id.toString('hex'), await drive.store.read(r.seg, r.off, sealedLength(r.len)))

@@ -95,7 +95,7 @@ test('files on a storage device are reported and kept until their device has res
     await desk.drive.setDevice(device, { isAside: true, isForced: true })
     await meet(box, desk.address)
     await until('the files are reported', () => late().length > 0)
-    await until('the storage device has collected its garbage', () => box.drive.gc())
+    await until('the storage device has collected its garbage', () => box.drive.gc(undefined, { keepHistory: false }))
     const { folder, files } = await recoverFiles(network(), 'laptop')
     t.is(files, 1, 'only the files of this absence')
     t.is((await desk.drive.fs.readFile(`${folder}${name}`)).length, THESIS.length + name.length)

@@ -32,7 +32,7 @@ test('what was removed is given back once a device that is gone was set aside; i
       drive.journal.commit()
       if (drive.engine.owesStatement(1, 0)) drive.journal.state()
     }
-    await a.drive.gc()
+    await a.drive.gc(undefined, { keepHistory: false })
     return chunks() === 0
   }
   for (let i = 0; i < 3; i++) t.absent(await collected(), 'one is waited for')

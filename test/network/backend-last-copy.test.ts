@@ -155,7 +155,7 @@ test('a back end that refuses uploads still has its dropped objects removed', as
   // More segments than lanes are waiting.
   for (let n = 0; n < 4; n++) await write(drive, `/${n}`, randomBytes(100_000)).then(() => drive.store.sealHeads())
   await drive.rm('/file')
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   await until('all segments are uploaded', () => drive.moveSegments().then(() => true))
   t.absent(provider.objects.has(old))
 })

@@ -154,7 +154,7 @@ test('a file that is open on a cache and removed everywhere can be read to the e
     for (const { drive } of [a, b]) {
       drive.journal.commit()
       if (drive.engine.owesStatement(1, 0)) drive.journal.state()
-      await drive.gc()
+      await drive.gc(undefined, { keepHistory: false })
     }
     return chunks() === 0
   })
@@ -167,7 +167,7 @@ test('a file that is open on a cache and removed everywhere can be read to the e
     await opened[i]!.close()
   }
   await b.until(async () => {
-    await b.drive.gc()
+    await b.drive.gc(undefined, { keepHistory: false })
     return b.drive.cache.usedBytes < MIB
   })
   t.pass('and once it is closed it goes')

@@ -9,7 +9,7 @@ import { until } from '../helpers/until.js'
 
 const collect = (box: Awaited<ReturnType<typeof storing>>) =>
   until('the box has collected garbage', () =>
-    box.drive.gc().then(
+    box.drive.gc(undefined, { keepHistory: false }).then(
       () => true,
       () => false,
     ),
@@ -55,10 +55,11 @@ test('their content is not waited for, and stays only until its device has resyn
     (await read(desk.drive, '/kept').catch(() => undefined))?.equals(kept),
   )
   await box.start()
-  await until(
-    'the removed content is gone',
-    async () => (await collect(box)) && (await box.drive.status()).chunks.here === here - 1,
-  )
+  await until('the removed content is gone', async () => {
+    // The resync has to be final, and an idle device acknowledges only once a minute.
+    for (const { drive } of [desk, lap]) drive.replica.acknowledge()
+    return (await collect(box)) && (await box.drive.status()).chunks.here === here - 1
+  })
   t.pass()
 })
 

@@ -96,7 +96,7 @@ test('files that a device replaced before it left have their former content on t
   // Make the change final, as if all devices had seen it, so that it can no longer be undone.
   t.ok(desktop.replica.finality.to.mayBeFinal())
   t.ok(desktop.engine.settle([]) > 0)
-  await desktop.gc()
+  await desktop.gc(undefined, { keepHistory: false })
   await seen(t, desktop, old, 'when the change is final')
   await desktop.close()
   desktop = await Drive.open(a.store)

@@ -197,7 +197,7 @@ scenario('a laptop that was set aside returns: what it accepted while away can b
   for (const path of ['/diary', '/letter']) await desk.drive.rm(path)
   await write(desk.drive, '/both', Buffer.from('of the desktop'))
   await until('the diary is collected', async () => {
-    await desk.drive.gc()
+    await desk.drive.gc(undefined, { keepHistory: false })
     return (await desk.drive.status()).chunks.hereBytes < PHOTO.length + 1000
   })
   await home.comeBack(lap, { resyncs: true })

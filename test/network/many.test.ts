@@ -175,6 +175,6 @@ test('a cache, a storage device, a discard and a removal work among many', { ski
   await until('the others have the file', has(team.members.at(-1)!, 'later', Buffer.from('text')), PATIENT)
   await hasFewLinks(team)
   await team.checkEqual()
-  await storage.dfs('gc')
+  await storage.dfs('gc', '--free-history')
   t.absent([...team.members, storage].some(({ log }) => log.includes('disconnected the device')))
 })

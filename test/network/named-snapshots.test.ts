@@ -16,7 +16,7 @@ test('a device with a cache saves data that it does not have, without downloadin
   t.is((await laptop.drive.locality('/.dfs/snapshots/s')).bytesHere, 0)
   await laptop.drive.rm('/video')
   await desk.hears(laptop)
-  await desk.drive.gc()
+  await desk.drive.gc(undefined, { keepHistory: false })
   t.ok((await laptop.read('/.dfs/snapshots/s/video')).equals(content))
 })
 

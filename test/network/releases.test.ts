@@ -31,7 +31,7 @@ async function final(devices: Device[], chunks: number): Promise<void> {
     for (const { drive } of devices) {
       drive.journal.commit()
       if (drive.engine.owesStatement(1, 0)) drive.journal.state()
-      await drive.gc()
+      await drive.gc(undefined, { keepHistory: false })
     }
     return devices.every(({ drive }) => live(drive).chunks === chunks)
   })
@@ -82,7 +82,7 @@ test('after half of everything is removed its segments shrink; who then joins fr
   await final([a, b], left)
   await heard(s, [a, b])
   const phases = new Set<string>()
-  const report = await s.drive.gc((p) => phases.add(p.phase))
+  const report = await s.drive.gc((p) => phases.add(p.phase), { keepHistory: false })
   t.ok(report.chunksDropped >= all - left, `${report.chunksDropped} chunks went, of ${all}`)
   t.ok(phases.has('asking which chunks are in use') && phases.has('removing unused chunks'))
   const now = live(a.drive)
@@ -91,7 +91,7 @@ test('after half of everything is removed its segments shrink; who then joins fr
   t.ok(after < now.bytes * 1.15, `${before} bytes became ${after}, of which ${now.bytes} are needed`)
   t.ok(before > now.bytes * 1.8)
   t.alike((await s.drive.fsck({ data: true })).problems, [])
-  t.is((await s.drive.gc()).chunksDropped, 0, 'and once more changes nothing')
+  t.is((await s.drive.gc(undefined, { keepHistory: false })).chunksDropped, 0, 'and once more changes nothing')
 
   const full = await a.drive.key('full')
   await a.stop()
@@ -103,7 +103,7 @@ test('after half of everything is removed its segments shrink; who then joins fr
     await until(`${name} has all that is needed`, async () => (await names(c)).length === 20 && [...c.drive.db.sql.prepare(`SELECT c.seg FROM chunk c WHERE seg = ${ELSEWHERE} AND EXISTS (SELECT 1 FROM extent e WHERE e.chunk = c.num)`).all()].length === 0)
     for (const [path, content] of kept) if (!(await read(c.drive, path)).equals(content)) t.fail(path)
     await until('nothing more is waited for', async () => {
-      await c.drive.gc()
+      await c.drive.gc(undefined, { keepHistory: false })
       return (await c.drive.status()).chunks.owed === 0
     })
     t.alike((await c.drive.fsck({ data: true })).problems, [])
@@ -142,8 +142,8 @@ test('content that was removed, and is written again while what nobody needs goe
   a.drive.journal.commit()
   await heard(s, [a])
   // Nothing is final without B, so nothing goes.
-  await a.drive.gc()
-  t.is((await s.drive.gc()).chunksDropped, 0)
+  await a.drive.gc(undefined, { keepHistory: false })
+  t.is((await s.drive.gc(undefined, { keepHistory: false })).chunksDropped, 0)
   await b.stop()
   b.peers = [a.address, s.address]
   await b.start()
@@ -156,9 +156,9 @@ test('content that was removed, and is written again while what nobody needs goe
     while (!isOver) {
       for (const { drive } of [a, b]) {
         if (drive.engine.owesStatement(1, 0)) drive.journal.state()
-        await drive.gc()
+        await drive.gc(undefined, { keepHistory: false })
       }
-      await s.drive.gc().catch((e: unknown) => { if (!isDfsError(e, 'EBUSY')) throw e })
+      await s.drive.gc(undefined, { keepHistory: false }).catch((e: unknown) => { if (!isDfsError(e, 'EBUSY')) throw e })
     }
   })()
   for (let round = 0; round < 3; round++) {
@@ -205,12 +205,12 @@ test('what the history of the others needs stays, until that has passed', async 
     for (const { drive } of [a, b]) {
       drive.journal.commit()
       if (drive.engine.owesStatement(1, 0)) drive.journal.state()
-      await drive.gc()
+      await drive.gc(undefined, { keepHistory: false })
     }
     return isHistory(a) && isHistory(b)
   })
   await heard(s, [a, b])
-  t.is((await s.drive.gc()).chunksDropped, 0)
+  t.is((await s.drive.gc(undefined, { keepHistory: false })).chunksDropped, 0)
   t.is(knownTo(s), all)
   await a.drive.restore('/file', { atMs })
   await sees(b, '/file', 600_000)
@@ -220,7 +220,7 @@ test('what the history of the others needs stays, until that has passed', async 
   await a.drive.setConfig('retention', '0')
   await final([a, b], await chunksOf(a))
   await heard(s, [a, b])
-  await s.drive.gc()
+  await s.drive.gc(undefined, { keepHistory: false })
   t.is(knownTo(s), live(a.drive).chunks, 'past the retention it goes')
   t.ok(knownTo(s) < all)
 })
@@ -233,7 +233,7 @@ test('nobody who could say: nothing goes, and it says why', async (t) => {
   const known = knownTo(s)
   await a.stop()
   try {
-    await s.drive.gc()
+    await s.drive.gc(undefined, { keepHistory: false })
     t.fail('it has asked nobody')
   } catch (e) {
     t.ok(isDfsError(e, 'EBUSY'), String(e))

@@ -143,7 +143,7 @@ test('a read-only device keeps the files that only it has, until the user saves 
   await home.comeBack(tv, { resyncs: true })
   await settled([desk.drive, tv.drive])
   await assertSameTrees([desk.dir, tv.dir])
-  await tv.drive.gc()
+  await tv.drive.gc(undefined, { keepHistory: false })
   await tv.stop()
 
   const onTv = (...args: string[]) => dfs(['--store', tv.dir, ...args])

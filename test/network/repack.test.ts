@@ -52,7 +52,7 @@ test('a full device builds the new chunks itself, and programs there notice noth
   t.alike(await b.stat('/db'), { ...stat, hasXattrs: true })
   await group.apart()
   for (const drive of [a, b]) {
-    await drive.gc()
+    await drive.gc(undefined, { keepHistory: false })
     t.ok(isLean(drive) && (await holds(drive, content)))
     t.alike((await drive.fsck({ data: true })).problems, [])
   }
@@ -88,7 +88,7 @@ test('a repack meets a write, a removal and a real conflict', async (t) => {
   )
   await released([a, b])
   for (const drive of [a, b]) {
-    await drive.gc()
+    await drive.gc(undefined, { keepHistory: false })
     const [conflict, ...more] = await drive.conflicts()
     t.alike([more, (await drive.fs.readdir('/')).length], [[], 3])
     t.ok(await holds(drive, content))
@@ -166,7 +166,7 @@ test('a cache that was set aside keeps its version of a file that it never had i
   await repack(a.drive)
   await awaits(a.drive, 1)
   await a.drive.fs.appendFile('/db', 'more')
-  await a.drive.gc()
+  await a.drive.gc(undefined, { keepHistory: false })
   await a.stop()
   await cache.start()
   await patch(cache.drive, content)
@@ -203,7 +203,7 @@ test('a restored cache edits a file whose old chunks have gone', async (t) => {
   await settled([a.drive, cache.drive])
   await released([a.drive, cache.drive])
   await home.setAside(a, await home.leave(cache))
-  await a.drive.gc()
+  await a.drive.gc(undefined, { keepHistory: false })
   await a.stop()
   rmSync(cache.dir, { recursive: true })
   cpSync(saved, cache.dir, { recursive: true })

@@ -192,7 +192,7 @@ test('a copy omits lines that their writer has removed before their content arri
   await relay(desk.drive, laptop.drive)
   await laptop.stop()
   await until("the desk's changes are final", () => desk.drive.engine.unsettled(0) === undefined)
-  await desk.drive.gc()
+  await desk.drive.gc(undefined, { keepHistory: false })
   await household.comeBack(laptop, { resyncs: true })
   await arrive(laptop.drive, desk.drive)
   const texts = await Promise.all((await namesIn(desk)).map(async (name) => String(await readFile(desk.drive, name))))

@@ -104,7 +104,7 @@ async function makeFinal(d: LinkedDrive): Promise<void> {
   await until('the former versions are safe', () => d.drive.replica.finality.to.mayBeFinal())
   d.drive.journal.commit()
   d.drive.engine.settle([])
-  await d.drive.gc()
+  await d.drive.gc(undefined, { keepHistory: false })
 }
 
 async function pair(t: Assert, keeps: 'everything' | 'a cache' | 'a share'): Promise<[LinkedDrive, LinkedDrive]> {

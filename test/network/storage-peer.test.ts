@@ -321,7 +321,7 @@ test('by the command line: join with the storage key and serve; what needs to re
   await a.ok('devices', 'add', status.device, '--role', 'storage', '--name', 'shed')
   await until('it is enrolled', async () => (await s.json<{ devices: DeviceStatus[] }>('devices')).devices[0]!.role === 'storage')
   t.is((await a.json<{ peers: PeerStatus[] }>('peers')).peers[0]!.role, 'storage')
-  t.ok((await s.ok('gc')).includes('removed 0 chunks'), 'all of it is needed')
+  t.ok((await s.ok('gc', '--free-history')).includes('removed 0 chunks'), 'all of it is needed')
   await s.ok('stop')
   t.is(await served.ended, 0)
 })

@@ -84,6 +84,6 @@ test('such writes also survive two resyncs', (t) =>
     const unreachable = new TestQuorum()
     const sequencer = (): TestSequencer => Object.assign(new TestSequencer(unreachable), { isCut: true })
     const between = await Drive.open(dir, { sequencer })
-    await between.gc().finally(() => between.close())
+    await between.gc(undefined, { keepHistory: false }).finally(() => between.close())
     await resyncFrom(other, dir)
   }))

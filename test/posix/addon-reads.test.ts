@@ -132,7 +132,7 @@ for (const pages of [1, 100])
   test(`the addon keeps no removed segment, and leaves damage to those who know what to do (${pages * PAGE} bytes a read)`, async (t) => {
     const b = await setUp(t, pages)
     await b.warm()
-    await b.drive.gc()
+    await b.drive.gc(undefined, { keepHistory: false })
     t.alike(await removedButOpen(), [])
     t.alike(await b.differs(), [])
     await b.warm()
@@ -188,7 +188,7 @@ test('what was read and deleted takes no room', async (t) => {
   await b.file.close()
   await fs.rm(b.path)
   await b.drive.sync()
-  await b.drive.gc()
+  await b.drive.gc(undefined, { keepHistory: false })
   t.alike(
     readdirSync(join(b.store, 'segments')).filter((name) => name.endsWith('.seg')),
     [],

@@ -194,7 +194,7 @@ for (let seed = 1; seed <= (IS_LONG ? 20 : 1); seed++) {
     await a.drive.gc(undefined, { purgeHistory: true })
     for (const { drive, dir } of [a, b]) {
       await until('history is gone', async () => {
-        await drive.gc()
+        await drive.gc(undefined, { keepHistory: false })
         return (await output(dir, `ls .dfs/at/${times[0]}`)).endsWith('No data available')
       })
       t.alike((await drive.fsck({ data: true })).problems, [])
@@ -242,7 +242,7 @@ test('the past follows a device that returns, and becomes stale when history end
   await devices.meet()
   await until('the older change shows', async () => (await shell.ask('ls | xargs; cat late')) === 'first late\nlate')
   await a.drive.setConfig('retention', '0')
-  await a.drive.gc()
+  await a.drive.gc(undefined, { keepHistory: false })
   for (const command of ['read -u 3', 'cat unknown'])
     t.ok((await shell.ask(`LC_ALL=C ${command}`)).endsWith('Stale file handle'), command)
 })

@@ -74,7 +74,7 @@ async function run(t: Parameters<typeof scratchDir>[0], seed: number, steps: num
       } else if (kind < 0.73) {
         await new Promise((r) => setTimeout(r, Math.floor(rand() * 250)))
       } else if (kind < 0.74) {
-        await drive.gc()
+        await drive.gc(undefined, { keepHistory: false })
       } else if (kind < 0.76) {
         await drive.close()
         drive = await Drive.open(dir)

@@ -128,7 +128,7 @@ class GcSoak {
   }
 
   async #gc(member: Member): Promise<void> {
-    const { chunksDropped, bytesFreed } = await this.fleet.ask(member, (d) => d.gc())
+    const { chunksDropped, bytesFreed } = await this.fleet.ask(member, (d) => d.gc(undefined, { keepHistory: false }))
     this.#collected.runs++
     this.#collected.chunks += chunksDropped
     this.#collected.bytes += bytesFreed

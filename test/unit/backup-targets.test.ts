@@ -95,7 +95,7 @@ test('an incomplete set has all other files, and never displaces the last comple
   const { drive, key, clock, target } = world
   const [complete] = await runAfter(world, 0)
   await writeRandom(drive, '/secret name', 100_000)
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   const { seg, off } = drive.chunks.get(drive.tree.rows.allExtents((await drive.stat('/secret name')).ino)[0].chunk)!
   flipByte(drive.store.pathOf(seg), off)
   for (const text of ['draft', 'thesis']) {

@@ -85,7 +85,7 @@ test('a run writes only what has changed, and older sets are read-only copies', 
 
   clock.advance(60_000)
   await drive.rm('/deleted')
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   await drive.chmod('/kept', 0o600)
   t.ok((await drive.runBackup('usb')).writtenBytes < 100 * KIB)
   t.is(await restoredTree(t, await drive.key('read-only'), { address }), await describe(drive))
@@ -259,14 +259,14 @@ test('chunks that are deleted during a run stay until the set has them', async (
     } else if (name.includes('/metadata/')) {
       await drive.rm('/late')
       await makeFinal(drive)
-      await drive.gc()
+      await drive.gc(undefined, { keepHistory: false })
       t.ok(drive.chunks.deadCount > 0, 'only the backup holds them')
     }
   })
   await drive.runBackup('usb')
   end()
   t.is(await restoredTree(t, key, { address: target.address }), tree)
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   t.is(drive.chunks.deadCount, 0)
 })
 
@@ -276,7 +276,7 @@ test('damaged data on the device is not backed up, and does not replace a good c
   await writeRandom(drive, '/large', MIB)
   await drive.runBackup('usb')
   const spoil = async (path: string): Promise<void> => {
-    await drive.gc()
+    await drive.gc(undefined, { keepHistory: false })
     const [{ chunk }] = drive.tree.rows.allExtents((await drive.stat(path)).ino)
     const { seg, off } = drive.chunks.get(chunk)!
     flipByte(drive.store.pathOf(seg), off)

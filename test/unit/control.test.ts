@@ -276,6 +276,6 @@ test('a client does with a real drive what the drive does', async (t) => {
   await garbage.sync()
   await garbage.close()
   await client.rm('/garbage')
-  t.ok((await client.gc()).bytesFreed >= 2_000_000)
+  t.ok((await client.gc(undefined, { keepHistory: false })).bytesFreed >= 2_000_000)
   t.is(await client.key('full'), await drive.key('full'))
 })

@@ -34,7 +34,7 @@ test('the rows of deleted inodes are pruned, and the others stay', async (t) => 
   open().keep(inc, last - 1, last + 1)
   t.is(inos().length, 2)
   await drive.rm('/a', { recursive: true })
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   open().keep(inc, last, last)
   t.alike(inos(), [b])
 })

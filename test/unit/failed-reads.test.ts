@@ -32,7 +32,7 @@ const READERS: Record<string, (drive: Drive, spots: Spot[], t: Assert) => Promis
   'a program': (drive) => read(drive, '/file'),
   'a scrub': (drive) => drive.scrub(),
   fsck: (drive) => drive.fsck({ data: true, repair: true }),
-  compaction: (drive) => drive.rm('/garbage').then(() => drive.gc()),
+  compaction: (drive) => drive.rm('/garbage').then(() => drive.gc(undefined, { keepHistory: false })),
   'a backup': (drive, _, t) =>
     drive.addBackup('usb', { address: new FolderTarget(t).address }).then(() => drive.runBackup('usb')),
   'another device': (drive, [{ num }]) => {

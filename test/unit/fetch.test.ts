@@ -62,7 +62,7 @@ test('without a source, reading is EIO and all else works', async (t) => {
   t.teardown(() => alone.close(), { force: true })
   t.is(await codeOf(() => readAll(alone)), 'EIO')
   t.is((await alone.stat('/f')).size, 100_000)
-  await alone.gc()
+  await alone.gc(undefined, { keepHistory: false })
   t.alike((await alone.fsck({ data: true })).problems, [])
 })
 

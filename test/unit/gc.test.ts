@@ -44,7 +44,7 @@ test('chunks of deleted files go, and so do their segments', async (t) => {
   const kept = await digest(drive, '/keep')
   const before = (await drive.status()).disk.segments
   await drive.rm('/drop')
-  const report = await drive.gc()
+  const report = await drive.gc(undefined, { keepHistory: false })
   t.ok(report.chunksDropped > 50, 'chunks were dropped')
   t.ok(before >= 48 * MIB, 'both files were there')
   const after = (await drive.status()).disk.segments
@@ -62,7 +62,7 @@ test('who asks for it gets nearly all back, also of segments that are mostly ali
   }
   await drive.sync()
   for (let i = 0; i < 20; i += 4) await drive.rm(`/${i}`)
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   const { segments } = (await drive.status()).disk
   t.ok(segments < 15 * MIB * 1.12, `${segments} bytes for 15 files of 1 MiB`)
   await clean(t, drive)
@@ -82,7 +82,7 @@ test('gc frees a segment that was filled and closed while an earlier one is stil
   await save('/keep', 8 * MIB)
   await drive.rm('/drop')
   t.ok(store.isHead(first) && !store.isHead(first + 1))
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   const { segments } = (await drive.status()).disk
   t.ok(segments < 9 * MIB, `${segments} bytes for a file of 8 MiB`)
   await clean(t, drive)
@@ -110,7 +110,7 @@ test('gc while programs write takes what is dead and nothing else', async (t) =>
   }
   const writers = ['a', 'b'].map(writer)
   await drive.rm('/dead')
-  for (let i = 0; i < 6; i++) await drive.gc()
+  for (let i = 0; i < 6; i++) await drive.gc(undefined, { keepHistory: false })
   isOver = true
   await Promise.all(writers)
   await drive.sync()
@@ -119,7 +119,7 @@ test('gc while programs write takes what is dead and nothing else', async (t) =>
     if (!(await f.read(0, content.length + 1)).equals(content)) t.fail(path)
     await f.close()
   }
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   const { segments } = (await drive.status()).disk
   const live = [...contents.values()].reduce((n, c) => n + c.length, 0)
   t.ok(segments < live * 1.12 + MIB, `${live} bytes live in ${segments}`)
@@ -140,7 +140,7 @@ test('rounds of gc do not leave ever more segments', async (t) => {
     await f.close()
     await drive.sync()
     await drive.rm('/drop')
-    await drive.gc()
+    await drive.gc(undefined, { keepHistory: false })
   }
   await keep.close()
   const kept = await digest(drive, '/keep')
@@ -167,7 +167,7 @@ test('segments that are mostly dead are copied together', async (t) => {
   t.ok(before > 2 * 64 * MIB, 'more than two segments')
   for (let i = 0; i < 24; i++) if (i % 4 !== 0) await drive.rm(names[i]!)
   const kept = await digest(drive, '/f0')
-  const report = await drive.gc()
+  const report = await drive.gc(undefined, { keepHistory: false })
   t.ok(report.segmentsRewritten >= 1 && report.segmentsDropped >= 1, 'segments were rewritten')
   const after = (await drive.status()).disk.segments
   t.ok(after < before * 0.6, `${before} bytes became ${after}`)
@@ -187,7 +187,7 @@ test('content that fsync left in the index goes into segments', async (t) => {
   await f.close()
   const before = await digest(drive, '/log')
   t.is((await drive.status()).chunks.inline, 200)
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   t.is((await drive.status()).chunks.inline, 0)
   t.is(await digest(drive, '/log'), before)
   await clean(t, drive)

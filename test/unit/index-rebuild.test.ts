@@ -45,7 +45,10 @@ for (const table of IS_LONG ? ['inode', 'dentry', 'extent', 'chunk', 'chunk_inli
     let drive = await open(t, store)
     t.is((await verdictsOf(drive))[0], 'danger')
     t.alike(
-      [(await drive.gc()).chunksDropped, readdirSync(join(store.dir, 'segments')).includes('00000001.seg')],
+      [
+        (await drive.gc(undefined, { keepHistory: false })).chunksDropped,
+        readdirSync(join(store.dir, 'segments')).includes('00000001.seg'),
+      ],
       [0, true],
     )
     await drive.addBackup('usb', { address: `file://${scratchDir(t)}` })

@@ -158,7 +158,7 @@ test('orphans are listed until they are moved or deleted', async (t) => {
     await drive.makeLocal('/p/d')
     if (content !== 'third') await drive.rm('/p', { recursive: true })
   }
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   t.alike(await localPaths(drive), ['/p/d', '/p/d (2) orphaned', '/p/d (3) orphaned'])
   const [attached, first, second] = (await drive.localFolders()).folders
   t.is(await codeOf(() => drive.deleteLocal(attached.id)), 'EINVAL')

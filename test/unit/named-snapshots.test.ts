@@ -48,14 +48,14 @@ test('a snapshot preserves everything, copies no data, and needs no history', as
 
   await drive.fs.writeFile('/top', 'changed')
   await drive.rm('/a', { recursive: true })
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   t.alike(await describeTree(drive, SNAPSHOT), before)
   await drive.createSnapshot('second')
   t.alike(await codeOf(() => drive.stat('/.dfs/snapshots/second/.dfs')), 'ENOENT')
 
   await drive.removeSnapshot('s')
   t.alike(await namesIn({ drive }, '/.dfs/snapshots'), ['second'])
-  t.ok((await drive.gc()).chunksDropped > 0, 'removing it frees its data')
+  t.ok((await drive.gc(undefined, { keepHistory: false })).chunksDropped > 0, 'removing it frees its data')
   t.alike((await drive.fsck({ data: true })).problems, [])
 })
 
@@ -151,11 +151,11 @@ test('a clone shows one instant, with unflushed writes, whatever happens afterwa
   await drive.rm('/a', { recursive: true })
   await drive.rm('/moved', { recursive: true })
   await writeFiles(drive, { '/a/newer': 'newer', '/top': 'replaced' })
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
 
   await new TreeClone(drive, instant, []).run(ROOT_INO, Buffer.from('clone'), () => {})
   instant.close()
-  await drive.gc()
+  await drive.gc(undefined, { keepHistory: false })
   t.alike(await describeTree(drive, '/clone'), before)
   t.alike((await drive.fsck({ data: true })).problems, [])
 })

@@ -223,7 +223,7 @@ test('a storage device hears which chunks a full device has freed, and notices w
     await keepsAll(box, a)
     const ids = a.drive.chunks.scan(0, 100).map(({ id }) => id.toString('hex'))
     for (let i = 0; i < count; i++) await a.drive.rm(`/${i}`)
-    await until('they are freed', async () => (await a.drive.gc(), a.drive.chunks.scan(0, 1).length === 0))
+    await until('they are freed', async () => (await a.drive.gc(undefined, { keepHistory: false }), a.drive.chunks.scan(0, 1).length === 0))
     return ids.sort()
   }
   const hints = async (confirms = true) => {

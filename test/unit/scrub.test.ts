@@ -122,7 +122,7 @@ test('what the disk has spoilt is found, in segments and in the index, with the 
   t.alike(repaired.left.paths, ['/small'])
   t.is((await read(again, '/spoilt')).length, 2 * MIB)
   await again.rm('/small')
-  await again.gc()
+  await again.gc(undefined, { keepHistory: false })
   t.alike((await again.fsck({ data: true })).problems, [])
   t.is((await again.status()).damaged, 0)
 })
@@ -280,7 +280,7 @@ test('chunks that are removed, or moved by compaction, while they are looked at 
     async verify(path: string, places: readonly SealedPlace[]): Promise<Verdict[]> {
       if (rounds++ === 0) {
         for (let i = 0; i < 40; i += 2) await drive.rm(`/f${i}`)
-        await drive.gc()
+        await drive.gc(undefined, { keepHistory: false })
       }
       return real.verify(path, places)
     },
@@ -319,7 +319,7 @@ test('compaction keeps what is known to be damaged, finds what is not, and leave
   spoil([known!, unknown!])
   drive.chunks.bad.add(known!.num)
   for (let i = 0; i < 40; i += 2) await drive.rm(`/f${i}`)
-  t.ok((await drive.gc()).segmentsRewritten > 0)
+  t.ok((await drive.gc(undefined, { keepHistory: false })).segmentsRewritten > 0)
   t.alike([...drive.chunks.bad].sort(), [known!.num, unknown!.num].sort())
   t.alike((await drive.scrub()).left.paths, ['/f1', '/f3'])
   // Of the damaged file all but the piece that is damaged can still be read.

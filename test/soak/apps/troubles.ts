@@ -100,10 +100,9 @@ export class Troubles {
   async evict(): Promise<void> {
     const { household, journal } = this.#p
     const clean = async (member: Member, how: 'evict' | 'gc'): Promise<void> => {
-      const result = await ask<object>(member, (drive) => (how === 'gc' ? drive.gc() : drive.evict('/'))).then(
-        (report) => JSON.stringify(report),
-        String,
-      )
+      const result = await ask<object>(member, (drive) =>
+        how === 'gc' ? drive.gc(undefined, { keepHistory: false }) : drive.evict('/'),
+      ).then((report) => JSON.stringify(report), String)
       journal.note(`${member.name} has run ${how}: ${result}`)
     }
     await Promise.all([clean(household.desktop, 'gc'), clean(household.laptop, 'evict')])
