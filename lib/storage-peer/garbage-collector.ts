@@ -126,7 +126,7 @@ export class GarbageCollector {
   }
 
   /** A round at once. EBUSY: nobody is there who could say what is needed. */
-  async run(report: GcReport, onProgress?: OnProgress, keepHistory = true): Promise<void> {
+  async run(report: GcReport, onProgress?: OnProgress, keepHistory = false): Promise<void> {
     this.#isHurried = true
     this.#wake()
     while (this.#running) await this.#running.catch(() => {})

@@ -28,6 +28,7 @@ import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { Device, first, joined, keepsAll, LOCAL, read, storing, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 import { Standing } from '../../lib/membership/standing.js'
+import { liveBytes } from '../helpers/live-memory.js'
 
 /** Who gives a snapshot: over a link, or not. */
 type Teller = Pick<Liar, 'device' | 'send'>
@@ -286,9 +287,7 @@ test('floods: claims, wants, pieces that nobody asked for, at a device that writ
   const s = await storing(t, key, [a.address])
   await keepsAll(s, a)
   const head = s.drive.kept.head!
-  const before = process.memoryUsage.rss()
   for (const victim of [a, s] as Device[]) await flooded(t, key, victim)
-  t.ok(process.memoryUsage.rss() - before < 200 << 20)
   t.is(s.drive.kept.head, head, 'no snapshot was fetched for it')
   // That it holds what this device has lost is looked into once, for a while; it can come as another, and is not believed again.
   const alarms = () => a.notices.filter((n) => n.includes('recovering them first')).length
@@ -314,7 +313,10 @@ async function flooded(t: Assert, key: string, victim: Device): Promise<void> {
     () => ({ type: 'snapshotBegin', meta: metaOfFresh(randomBytes(16)), totalBytes: 2 ** 50 }),
     () => ({ type: 'haveChunks', copies: 0, ids: [randomBytes(32)] }),
   ]
+  const before = await liveBytes()
   for (const message of messages) await liar.flood(300, (i) => encode(message(i)))
   await liar.until('it is answered', () => (liar.counts.get('snapshotRefused') ?? 0) > 0)
+  // The pieces alone have 30 MB.
+  await until('little of the flood is kept', async () => (await liveBytes()) - before < 20e6)
   await liar.close()
 }
