@@ -16,6 +16,8 @@ const UNDOCUMENTED = new Set([
   'DFS_KEEP_SECONDS',
   // Tests make batches and caches small.
   'DFS_KNOBS',
+  // Tests have no second disk for backups.
+  'DFS_TMPFS_IS_DISK',
   // The supervisor passes these to its daemon.
   'DFS_SUPERVISED_BY',
   'DFS_SUPERVISOR_SECRET',
