@@ -3,7 +3,7 @@ import { mkdir, open, type FileHandle } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import type { DriveApi } from '../lib/api.js'
 import type { KeptFile } from '../lib/api/members.js'
-import { fail } from '../lib/errors.js'
+import { fail, isDfsError } from '../lib/errors.js'
 import { plural } from '../lib/status/wording.js'
 import { dataBlocksOf } from '../lib/transfer/sparse.js'
 import type { Context } from './context.js'
@@ -13,20 +13,29 @@ export async function saveKeptFiles(context: Context, dir: string, { json }: { j
   const drive = await context.drive()
   const kept = await drive.keptFiles()
   const folder = kept.length > 0 ? resolve(dir) : null
+  const saved: number[] = []
   if (folder !== null) {
     await mkdir(folder, { mode: 0o700 }).catch((error: NodeJS.ErrnoException) => {
       throw error.code === 'EEXIST' ? fail('EEXIST', `${dir} already exists; name a new folder`) : error
     })
     const copies = new Copies(folder)
-    for (const file of kept) await copies.add(drive, file)
+    for (const file of kept) {
+      try {
+        await copies.add(drive, file)
+        saved.push(file.id)
+      } catch (error) {
+        if (!isDfsError(error, 'EIO')) throw error
+        context.warn(`the copy of ${visible(file.path)} is incomplete, so this device keeps the file: ${error.message}`)
+      }
+    }
     await copies.sync()
-    await drive.releaseKeptFiles(kept.map(({ id }) => id))
+    await drive.releaseKeptFiles(saved)
   }
-  if (json) return writeJson({ folder, files: kept.length })
+  if (json) return writeJson({ folder, files: saved.length })
   context.say(
     folder === null
       ? 'There are no files to recover.'
-      : `Moved ${plural(kept.length, 'file')} to ${visible(folder)}. Check them before you use them, because a thief may have written them.`,
+      : `Moved ${plural(saved.length, 'file')} to ${visible(folder)}. Check them before you use them, because a thief may have written them.`,
   )
 }
 

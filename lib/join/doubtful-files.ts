@@ -36,7 +36,7 @@ export function keepDoubtfulFiles(host: DoubtfulFilesHost, isDoubtful: (op: numb
     host.copy(was, folderFor(host, parent, dirs), name, op)
 }
 
-/** The former files with a doubtful version that this device has in full, and that the new tree lacks. */
+/** The former files with a doubtful version that the new tree lacks. A cache may have only the parts that the drive lacks. */
 export function* doubtfulFiles(
   host: Searcher,
   isDoubtful: (op: number) => boolean,
@@ -69,7 +69,12 @@ function isOnlyHere(host: Searcher, was: Inode): boolean {
   if (!(was.isLink || (was.isFile && was.size > 0)) || host.isCopied(was)) return false
   const now = replica.tree.get(old.number(was.ino) ?? 0)
   if (now && now.nlink > 0 && old.isEqual(was, now)) return false
-  return old.tree.rows.allExtents(was.ino).every(({ chunk }) => old.chunks.get(chunk)!.seg !== ELSEWHERE)
+  const chunks = old.tree.rows.allExtents(was.ino).map(({ chunk }) => old.chunks.get(chunk)!)
+  const absent = chunks.filter(({ seg }) => seg === ELSEWHERE)
+  if (absent.length === 0) return true
+  const table = replica.tree.rows.chunks
+  const isInDrive = ({ h }: { h: Buffer }): boolean => Boolean(table.identity(table.findByHash(h))?.refs)
+  return absent.every(isInDrive) && !chunks.every(isInDrive)
 }
 
 /** Finds or creates the counterpart of a former folder. It has the same permissions, which protect the files in it. */

@@ -9,6 +9,7 @@ import type { LateChanges } from '../../lib/swarm/log-sync/late-changes.js'
 import { assertSameTrees } from '../helpers/agreement.js'
 import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { names } from '../helpers/group.js'
+import { longTest } from '../helpers/long-test.js'
 import { Household } from '../helpers/household.js'
 import { dfs } from '../helpers/mount.js'
 import { must } from '../helpers/run.js'
@@ -155,6 +156,30 @@ test('a read-only device keeps the files that only it has, until the user saves 
   t.ok(saving.stdout.includes('Moved 2 files'), saving.stderr)
   for (const [path, data] of Object.entries(late)) t.ok(data.equals(readFileSync(`${folder}/saved/${path}`)), path)
   t.absent(/that the drive lacks/.test((await onTv('status')).stdout))
+})
+
+longTest('a cache keeps a late edit of a large file whose other parts only the drive has', async (t) => {
+  const home = new Household(t)
+  const desk = await home.add('desk')
+  const [lap, lost] = [await home.add('lap', 64 << 20), await home.add('lost')]
+  const [image, edit, at] = [randomBytes(8 << 20), randomBytes(100_000), 7 << 20]
+  await write(desk.drive, '/image', image)
+  await home.leave(desk)
+  const file = await lost.drive.open('/image', 'r+')
+  await file.write(at, edit).finally(() => file.close())
+  edit.copy(image, at)
+  await settled([lost.drive, lap.drive])
+  const cached = await lap.drive.open('/image')
+  await cached.read(at, edit.length).finally(() => cached.close())
+  t.ok((await lap.drive.locality('/image')).bytesElsewhere > 0)
+  await home.leave(lost)
+  await lap.stop()
+  await dfs(['--store', desk.dir, 'devices', 'remove', 'lost', '--yes'])
+  await desk.start()
+  await home.comeBack(lap, { resyncs: true })
+  await settled([desk.drive, lap.drive])
+  const folder = (await names(desk.drive)).find((name) => name.startsWith('recovered'))
+  t.ok(image.equals(await desk.drive.fs.readFile(`/${folder}/image`)))
 })
 
 test('a device that has removed itself is reported, and can be removed by its name', async (t) => {
