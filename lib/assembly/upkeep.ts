@@ -38,6 +38,7 @@ import { PathApi } from '../vfs/path-api.js'
 import { SupersededCopies } from '../vfs/superseded/superseded-copies.js'
 import { PartedJournals } from '../vfs/views/parted-journals.js'
 import { SyncWishes } from '../vfs/sync-wishes.js'
+import { removeLostUploads } from '../maintenance/lost-uploads.js'
 import type { Inode } from '../tree/inode.js'
 import { needsAllObjects } from '../whole-folders/checkout-versions.js'
 import { CheckoutGate } from '../whole-folders/checkout-gate.js'
@@ -136,6 +137,7 @@ export function openUpkeep(
       onNotice,
       sync: () => posix.sync(),
       exchangeMail: () => mailboxJobs.exchange(),
+      removeLostUploads: (lost) => removeLostUploads({ ...below, paths }, lost),
       get cache() {
         return cache
       },
@@ -165,7 +167,7 @@ export function openUpkeep(
     hasStrongOrder: () => !below.engine.ownLog,
     checkConfirms: () => order.checkConfirms(),
   })
-  const paths = new PathApi({ ...below, cache, wishes })
+  const paths: PathApi = new PathApi({ ...below, cache, wishes })
   let clearing: Promise<void> | undefined
   const clearLeftovers = async (): Promise<void> => {
     if (!keys.canWrite) return

@@ -40,6 +40,8 @@ export interface KnownCopiesHost {
   }
   /** See maintenance/repair.ts. */
   readonly repair?: { filesOf(nums: Pick<Bits, 'has' | 'size'>): Promise<NamedFiles> }
+  /** See maintenance/lost-uploads.ts. */
+  readonly removeLostUploads?: (nums: Bits) => Promise<void>
 }
 
 export interface PlacementParts {
@@ -212,6 +214,7 @@ export class KnownCopies {
         if (nums.add(num)) byGroup.set(group, (byGroup.get(group) ?? 0) + 1)
       }
     }
+    await this.#host.removeLostUploads?.(nums)
     return { ...(await this.#filesOf(nums)), byGroup }
   }
 

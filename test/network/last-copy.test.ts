@@ -119,9 +119,11 @@ for (const replication of IS_LONG ? [undefined, '2'] : ['2']) {
 scenario('waiting ends well once a lost file is deleted, although history still refers to it', async (t) => {
   const { home, desk, lap } = await deskAndLaptop(t)
   await lap.drive.setConfig('retention', '30d')
+  await write(desk.drive, '/.dfs-copy-0123456789abcdef', randomBytes(100_000))
   await home.setAside(lap, await home.leave(desk), { isForced: true })
   const box = await home.add('box')
-  t.is(await codeOf(() => box.drive.waitPlaced()), 'CONTENT_LOST')
+  t.alike(await refusal(box.drive.waitPlaced()), ['CONTENT_LOST', '/photo'])
+  t.alike(await box.drive.fs.readdir('/'), ['photo'], 'an unfinished upload goes by itself')
   await box.drive.rm('/photo')
   await box.drive.waitPlaced()
   await until('it is no longer listed', async () => !(await box.drive.status()).lost)

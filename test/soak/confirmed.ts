@@ -218,7 +218,7 @@ runAlone(
   join(tmpdir(), 'dfs-soak-'),
   async (parent) => {
     log(`seed ${values.seed}, ${values.order} order`)
-    const cluster = new Cluster(parent, isRaft, log)
+    const cluster = new Cluster(parent, isRaft)
     await cluster.found()
     await cluster.healed()
     await new Soak(cluster).run()

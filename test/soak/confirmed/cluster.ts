@@ -1,5 +1,4 @@
 /** Three daemons that serve HTTP and keep two copies of each file. */
-import { isDfsError } from '../../../lib/errors.js'
 import { clientOf } from '../../helpers/client.js'
 import { askOwn, type Answer, type Question } from '../../helpers/http.js'
 import { Member, removeAll } from '../../helpers/member.js'
@@ -12,13 +11,11 @@ export class Cluster {
   readonly nodes: Member[] = []
   readonly #parent: string
   readonly #isRaft: boolean
-  readonly #log: (text: string) => void
   #made = 0
 
-  constructor(parent: string, isRaft: boolean, log: (text: string) => void) {
+  constructor(parent: string, isRaft: boolean) {
     this.#parent = parent
     this.#isRaft = isRaft
-    this.#log = log
   }
 
   async found(): Promise<void> {
@@ -82,10 +79,6 @@ export class Cluster {
       await client.waitPlaced(({ phase }) => {
         if (performance.now() > endMs) throw new Error(`${node.name} is still ${phase}`)
       })
-    } catch (error) {
-      // An upload that was under way is lost with its node. The ledger shows whether a confirmed one is.
-      if (!isDfsError(error) || !(await client.status()).lost) throw error
-      this.#log(`${node.name}: ${error.message}`)
     } finally {
       await client.close()
     }
