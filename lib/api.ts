@@ -26,7 +26,7 @@ import type { SnapshotsApi } from './api/snapshots.js'
 import type { TrafficApi, TrafficStatus } from './api/traffic.js'
 import type { RecentChangesApi } from './api/recent-changes.js'
 import type { TrashApi } from './api/trash.js'
-import type { RestoreDetails } from './api/trash.js'
+import type { RestoreDetails, RewindPlan } from './api/trash.js'
 import type { IndexDamage } from './api/index-damage.js'
 
 export type * from './api/backups.js'
@@ -696,12 +696,14 @@ export interface RestoreOptions {
   snapshot?: string
   to?: Path
   force?: boolean
+  /** With `atMs`, for a folder in place: moves renamed files back, and deletes newer ones. */
+  exact?: boolean
   /** Changes nothing, and reports what would be restored. */
   dryRun?: boolean
   signal?: AbortSignal
 }
-/** `files`: written or made. `unchanged`: were as they had been. */
-export interface RestoreReport extends RestoreDetails { files: number; directories: number; bytes: number; unchanged: number }
+/** `files`: written or made. `unchanged`: were as they had been. An exact restore to `rewind.undoMs` undoes this one. */
+export interface RestoreReport extends RestoreDetails { files: number; directories: number; bytes: number; unchanged: number; rewind?: RewindPlan & { undoMs: number } }
 
 export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, InvitationsApi, KeysApi, LocalApi, MailboxesApi, MembersApi, MergingApi, RecentChangesApi, SnapshotsApi, TrafficApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */

@@ -54,6 +54,8 @@ import type { KeptFile, MemberName, RecoveredFiles, RemovalPlan, RemoveOptions }
 import type { MountedOn } from './status/stray-files.js'
 import { folderIdOf } from './vfs/folder-id.js'
 import { unlessDamaged } from './store/index/page-checks.js'
+import type { RestoreOptions, RestoreReport } from './api.js'
+import type { FullRestoreOptions } from './history/restore.js'
 
 export type { CreateOptions }
 export type { DriveNetwork } from './swarm/host.js'
@@ -267,6 +269,12 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   async mergeNotices(): Promise<Notice[]> { return this.offlineWork.notices.list() }
 
   resolveConflict(path: Path, keep: Keep): Promise<Buffer[]> { return this.allConflicts.resolve(Buffer.from(path), keep).finally(() => this.local.reattach()) }
+
+  override async restore(path: Path, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> {
+    const localPaths = options.exact ? (await this.local.list()).flatMap((folder) => (folder.isOrphaned ? [] : folder.path)) : []
+    const full: FullRestoreOptions = { ...options, localPaths }
+    return super.restore(path, full, onProgress)
+  }
 
   previewMerge(path: Path): Promise<MergePreview> { return previewMerge(this, path) }
 

@@ -60,7 +60,7 @@ export const BUDGET_SECONDS = { core: 9 * 60, full: 45 * 60 }
  */
 export const LONG = new Set([
   ...within('gateway', 'page-changes page-manage page-photos'),
-  ...within('network', 'internet many pause running-copy staying'),
+  ...within('network', 'former-bytes internet many pause running-copy staying'),
   'order/programs',
   ...within('crash', 'kill quota repack'),
   'sim/kills',

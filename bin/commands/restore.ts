@@ -1,11 +1,12 @@
 import { Option, type Command } from 'commander'
 import type { Path, RestoreReport } from '../../lib/api.js'
-import { run, type Context, type GlobalOptions } from '../context.js'
+import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { formatBytes, pathFields, progressLine, visible, writeJson, writeLine } from '../output.js'
 import { formatTime, parseTime } from '../time.js'
+import { rewind } from '../rewind.js'
 import { noteMinutes } from '../amounts.js'
 
-interface Options extends GlobalOptions { json?: boolean; at?: string; snapshot?: string; dryRun?: boolean; to?: string; force?: boolean }
+interface Options extends GlobalOptions { json?: boolean; at?: string; snapshot?: string; dryRun?: boolean; to?: string; force?: boolean; exact?: boolean; yes?: boolean }
 
 export function define(command: Command): void {
   command
@@ -18,8 +19,8 @@ folder still exists, the latest deletion inside it is undone. Files that have ta
 deleted ones are left alone, unless you add --force.
 
 With --at, the restored contents of an existing file become a new version, so you can undo the
-restore. Files that were added to a folder since then are kept. --snapshot does the same with the
-state in a snapshot. Close a database before you restore it; its newer journals are renamed.
+restore. Files that were added to a folder since then are kept, unless you add --exact. --snapshot
+uses the state in a snapshot. Close a database before you restore it; its newer journals are renamed.
 
 No data is copied. If neither this device nor a connected one has the contents of a file, the
 command fails unless you add --force. Ctrl-C stops after the current file and reports how many
@@ -29,6 +30,8 @@ TIME is a date with an optional time of day, such as '2026-05-01 14:30', or an a
 days ago', 2h or 90s. The unit m means minutes; write mo for months.`)
     .option('--at <time>', 'the point in time to restore')
     .addOption(new Option('--snapshot <name>', 'restore the state in this snapshot').conflicts('at'))
+    .addOption(new Option('--exact', 'with --at, also move renamed files back, and newer ones to the trash').conflicts(['snapshot', 'to']))
+    .option('-y, --yes', 'with --exact, do not ask for confirmation')
     .option('--dry-run', 'list what would be restored, and change nothing')
     .option('--to <path>', 'restore to this path in the drive, and leave the original as it is')
     .option('--force', 'replace anything in the way: a newer file, a folder, or an existing --to path')
@@ -38,9 +41,11 @@ Examples:
   dfs restore /photos
   dfs restore /report.odt --at '2026-05-01 14:30'
   dfs restore /photos --at 3d --to /photos-before
+  dfs restore /project --at 2h --exact
   dfs restore /thesis --snapshot submitted --dry-run`)
     .action((path: string, options: Options) => run(command, async (context) => {
       const { at, snapshot, dryRun } = options
+      if (options.exact && at === undefined) throw usage('--exact requires --at')
       if ((at ?? snapshot) === undefined) return undelete(context, path, options)
       const atMs = at === undefined ? undefined : parseTime(at, Date.now())
       if (at !== undefined) noteMinutes(context, '--at', at)
@@ -48,6 +53,7 @@ Examples:
       const drive = await context.drive()
       const from = await context.path(path)
       const to = options.to === undefined ? undefined : await context.path(options.to)
+      if (options.exact) return rewind(context, from, atMs!, options)
       const progress = progressLine(context.quiet)
       let report: RestoreReport
       try {

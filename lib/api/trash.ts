@@ -56,6 +56,17 @@ export interface UndeleteOptions {
 }
 
 /** Each list has at most 1000 entries. */
+/** What an exact restore does besides restoring contents. The lists have at most 1,000 paths. */
+export interface RewindPlan {
+  /** Files and folders that get their former names back. */
+  moved: number
+  /** Newer files and folders, which go to the trash. */
+  removed: number
+  movedPaths: { from: string; to: string }[]
+  /** Without the contents of folders. */
+  removedPaths: string[]
+}
+
 export interface RestoreDetails {
   /** Only in a dry run: the paths that would be created or changed. */
   paths?: string[]

@@ -161,6 +161,7 @@ export const DRIVE_CALLS = {
         atMs: optional(number),
         snapshot: optional(text),
         force: flag,
+        exact: optional(boolean),
         dryRun,
         signal,
       }),

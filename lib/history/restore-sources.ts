@@ -38,7 +38,7 @@ export interface StateSource extends Source {
 
 export interface PastHost {
   tree: Tree
-  timers: Pick<Timers, 'nowMs'>
+  timers: Timers
   history: History
   past: Past
 }

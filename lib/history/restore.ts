@@ -6,12 +6,14 @@ import type { OnProgress, RestoreOptions, RestoreReport } from '../api.js'
 import { fail } from '../errors.js'
 import { withSuffix, type Suffix } from '../tree/companions.js'
 import { ROOT_INO, S_IFMT } from '../tree/inode.js'
+import { delay } from '../util/wait.js'
 import { split, text, type PathApi } from '../vfs/path-api.js'
 import { ContentCheck } from './content-check.js'
 import type { FormerAvailability } from './former-availability.js'
 import type { Former } from './former-file.js'
 import { PastState, snapshotState, type PastHost, type Place, type StateSource } from './restore-sources.js'
 import { sibling, type Goal } from './restore-writer.js'
+import { Rewind } from './rewind.js'
 import { below, liveJournals, Restorer, type Named, type RestorerHost } from './restorer.js'
 
 export interface RestoreParts extends RestorerHost, PastHost {
@@ -19,17 +21,22 @@ export interface RestoreParts extends RestorerHost, PastHost {
   canWrite: boolean
 }
 
+/** `localPaths` are the local folders of this device, which an exact restore must not cut off. */
+export type FullRestoreOptions = RestoreOptions & { localPaths?: readonly Buffer[] }
+
 /** See DriveApi.restore. */
 export async function restore(
   api: PathApi,
   host: RestoreParts,
   path: Buffer,
-  options: RestoreOptions,
+  options: FullRestoreOptions,
   onProgress?: OnProgress,
 ): Promise<RestoreReport> {
   const { atMs, snapshot } = options
   if ((atMs === undefined) === (snapshot === undefined))
     throw fail('EINVAL', 'a restore requires either a time (atMs) or a snapshot')
+  if (options.exact && (atMs === undefined || options.to !== undefined))
+    throw fail('EINVAL', 'an exact restore requires a time, and no other destination')
   if (!host.canWrite)
     throw fail('EROFS', 'the drive is read-only on this device, so you can view its history but cannot restore files')
   // The history must include everything that programs have written so far.
@@ -48,13 +55,14 @@ export async function contentAt(host: RestoreParts, path: Buffer, atMs: number):
   return { inode, content: source.content(inode, path), permissions: source.permissions.of(inode) }
 }
 
-type Options = RestoreOptions & { onProgress: OnProgress | undefined }
+type Options = FullRestoreOptions & { onProgress: OnProgress | undefined }
 
 class Restore {
   readonly #host: RestoreParts
   readonly #source: StateSource
   readonly #options: Options
   readonly #restorer: Restorer
+  readonly #rewind: Rewind | undefined
   readonly #contents: ContentCheck | undefined
   /** See RestorerOptions.namesInPlace. */
   readonly #namesInPlace = new Map<number, number>()
@@ -65,7 +73,9 @@ class Restore {
     this.#source = source
     this.#options = options
     this.#contents = force ? undefined : new ContentCheck(host.content)
+    this.#rewind = options.exact ? new Rewind(api, host, source, () => this.#restorer.checkSignal()) : undefined
     this.#restorer = new Restorer(api, host, source, {
+      rewind: this.#rewind,
       force,
       dryRun,
       resetsFolders: to === undefined,
@@ -85,11 +95,17 @@ class Restore {
     if (to !== undefined) restorer.checkDestination(Buffer.from(to), isDir)
     const names = split(to ?? path)
     const goal = restorer.goal(names)
+    const [rewind, undoMs] = [this.#rewind, Math.floor(this.#host.clock.nowMs())]
+    if (rewind && !isDir) throw fail('ENOTDIR', `${text(path)} was not a folder; restore a file without --exact`)
+    await rewind?.examine(ino, restorer.there(goal), goal.path, this.#options.localPaths ?? [])
     await this.#check(dir, top, goal)
     const journals = isFile ? await this.#checkJournals(await this.#source.placeOf(dir, top), goal) : []
     await this.#contents?.finish()
+    // The changes must be later than that time.
+    if (rewind) await delay(this.#host.timers, 2)
     await restorer.restore(ino, names, { inos: way, isSame: to === undefined }, journals)
-    return restorer.report
+    if (!this.#options.dryRun) await rewind?.finish()
+    return { ...restorer.report, ...(rewind && { rewind: { ...rewind.plan, undoMs } }) }
   }
 
   /** A database is not complete without the journals that it had. Returns them with the names that they are to get. */
@@ -120,7 +136,7 @@ class Restore {
     await source.pause()
     restorer.checkSignal()
     const inode = source.inode(ino)
-    const there = restorer.there(goal)
+    const there = restorer.plannedAt(ino, goal)
     if (there && (there.mode & S_IFMT) !== (inode.mode & S_IFMT) && !force) {
       throw fail(
         'EEXIST',

@@ -25,6 +25,7 @@ import type { PosixWriterHost } from '../vfs/posix-writer.js'
 import { NewerFiles } from './newer-files.js'
 import type { PermissionsThen } from './permissions-then.js'
 import { RestoreWriter, sibling, type Goal } from './restore-writer.js'
+import type { Rewind } from './rewind.js'
 import { haveSameBytes } from './same-bytes.js'
 
 export interface RestorerHost extends PosixWriterHost {
@@ -70,6 +71,8 @@ export interface RestorerOptions {
    * Undefined for a file that is to be copied.
    */
   namesInPlace: (file: Inode) => number | undefined
+  /** Present if the folders are to have exactly their former entries. */
+  rewind?: Pick<Rewind, 'occupant' | 'arrange'> | undefined
   onProgress?: OnProgress
   signal?: AbortSignal
 }
@@ -161,6 +164,12 @@ export class Restorer {
     return ino === 0 ? undefined : tree.get(ino)
   }
 
+  /** What will be at the goal when it is the turn of `ino`. Call it only before anything has changed. */
+  plannedAt(ino: number, goal: Goal): Inode | undefined {
+    const { rewind } = this.#options
+    return rewind ? rewind.occupant(ino, this.there(goal), goal) : this.there(goal)
+  }
+
   /**
    * Restores `ino` at the path `names`. `way` has the inodes of its former path, from the root on. Missing parent
    * folders are created like these if the path is the same, or else like their own parent. `journals` are restored into the
@@ -202,7 +211,7 @@ export class Restorer {
     const inode = this.#source.inode(ino)
     const done = report.files + report.directories + report.unchanged
     onProgress?.({ phase: 'restoring', done, total: this.total, unit: 'files' })
-    let there = this.there(goal)
+    let there = dryRun ? this.plannedAt(ino, goal) : this.there(goal)
     const isOther = there && (there.mode & S_IFMT) !== (inode.mode & S_IFMT)
     const isStale = there && !isOther && !inode.isDir && !inode.isFile && !this.#isAlike(inode, there)
     if (there && (isOther || isStale)) {
@@ -259,6 +268,7 @@ export class Restorer {
     if (there) await this.#closeAdded(there.ino, children, goal.path)
     if (there) await newer?.moveOut(there, goal.path, children)
     const parent = there?.ino ?? (await this.#make(goal, ino))
+    if (!this.#options.dryRun) await this.#options.rewind?.arrange(parent, goal.path, children)
     this.#formerFolders.push(own)
     const journals = journalsAmong(children)
     for (const { name, ino: child } of journals.size > 0 ? byDatabase(children) : children) {

@@ -60,6 +60,16 @@ test('mistakes are undone with the trash, the history and snapshots; backups sho
   await page.getByRole('dialog').getByRole('button', { name: 'Restore' }).click()
   await bertHas('thesis/intro.txt', 'first draft')
 
+  writeFileSync(bert.path('thesis/newer.txt'), 'newer')
+  await rowOf(page, 'newer.txt').waitFor()
+  await page.goBack()
+  await button(page, 'Rewind').click()
+  await page.getByText('1 newer item to the trash: /thesis/newer.txt').waitFor()
+  await page.getByRole('dialog').getByRole('button', { name: 'Rewind' }).click()
+  await until('the newer file has gone', () => !existsSync(bert.path('thesis/newer.txt')))
+  await button(page, 'Undo').click()
+  await bertHas('thesis/newer.txt', 'newer')
+
   await go(page, 'Backups')
   await page.getByRole('link', { name: 'Browse' }).click()
   await page.getByText('This is a snapshot').waitFor()

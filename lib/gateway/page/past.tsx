@@ -10,6 +10,7 @@ import { HISTORY_IS_OFF, turnOnHistory } from './losing.js'
 import { attempt, notify } from './notices.js'
 import { nameOf } from './places.js'
 import { choose } from './questions.js'
+import { rewind } from './rewind.js'
 import { goTo } from './route.js'
 import type { VersionLog } from './types.js'
 
@@ -88,9 +89,14 @@ export function PastBanner({ place, atMs, mayWrite }: { place: string; atMs: num
       <p>This is the folder as it was on {exactly(atMs)}.</p>
       <span class="actions">
         {mayWrite && (
-          <button type="button" onClick={() => attempt(() => restoreFrom([{ place }], atMs, place))}>
-            Restore this folder
-          </button>
+          <>
+            <button type="button" onClick={() => attempt(() => restoreFrom([{ place }], atMs, place))}>
+              Restore this folder
+            </button>
+            <button type="button" onClick={() => attempt(() => rewind(place, atMs))}>
+              Rewind
+            </button>
+          </>
         )}
         <button type="button" class="primary" onClick={() => goTo({ place })}>
           Back to now
