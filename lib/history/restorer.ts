@@ -25,7 +25,6 @@ import type { PosixWriterHost } from '../vfs/posix-writer.js'
 import { NewerFiles } from './newer-files.js'
 import type { PermissionsThen } from './permissions-then.js'
 import { RestoreWriter, sibling, type Goal } from './restore-writer.js'
-import type { Rewind } from './rewind.js'
 import { haveSameBytes } from './same-bytes.js'
 
 export interface RestorerHost extends PosixWriterHost {
@@ -55,6 +54,12 @@ export interface Source {
   pause(): Promise<void> | undefined
 }
 
+/** Moves existing entries to their former places. See rewind.ts. */
+export interface Arranger {
+  occupant(ino: number, there: Inode | undefined, goal: Goal): Inode | undefined
+  arrange(dir: number, path: Buffer, children: readonly Named[]): Promise<void>
+}
+
 export interface RestorerOptions {
   /** Replace a file of another type. */
   force: boolean
@@ -72,7 +77,7 @@ export interface RestorerOptions {
    */
   namesInPlace: (file: Inode) => number | undefined
   /** Present if the folders are to have exactly their former entries. */
-  rewind?: Pick<Rewind, 'occupant' | 'arrange'> | undefined
+  rewind?: Arranger | undefined
   onProgress?: OnProgress
   signal?: AbortSignal
 }

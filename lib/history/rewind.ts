@@ -12,7 +12,7 @@ import { folderUnit } from '../tree/tree-units.js'
 import { entriesOf } from '../tree/walk.js'
 import { text, type PathApi } from '../vfs/path-api.js'
 import { RestoreWriter, sibling, type Goal } from './restore-writer.js'
-import { below, type Named, type RestorerHost, type Source } from './restorer.js'
+import { below, type Arranger, type Named, type RestorerHost, type Source } from './restorer.js'
 import { isOwnTemporary } from './temporary-files.js'
 
 const MAX_LISTED = 1000
@@ -26,7 +26,7 @@ interface Entry extends Goal {
   fate: 'newer' | 'stays' | 'moves' | 'shelters'
 }
 
-export class Rewind {
+export class Rewind implements Arranger {
   readonly plan: RewindPlan = { moved: 0, removed: 0, movedPaths: [], removedPaths: [] }
   readonly #writer: RestoreWriter
   readonly #entries: Entry[] = []
