@@ -74,7 +74,7 @@ function isOnlyHere(host: Searcher, was: Inode): boolean {
   if (absent.length === 0) return true
   const table = replica.tree.rows.chunks
   const isInDrive = ({ h }: { h: Buffer }): boolean => Boolean(table.identity(table.findByHash(h))?.refs)
-  return absent.every(isInDrive) && !chunks.every(isInDrive)
+  return absent.length < chunks.length && absent.every(isInDrive)
 }
 
 /** Finds or creates the counterpart of a former folder. It has the same permissions, which protect the files in it. */

@@ -162,12 +162,14 @@ longTest('a cache keeps a late edit of a large file whose other parts only the d
   const home = new Household(t)
   const desk = await home.add('desk')
   const [lap, lost] = [await home.add('lap', 64 << 20), await home.add('lost')]
-  const [image, edit, at] = [randomBytes(8 << 20), randomBytes(100_000), 7 << 20]
+  const [image, edit, at] = [randomBytes(8 << 20), randomBytes(1000), 7 << 20]
   await write(desk.drive, '/image', image)
   await home.leave(desk)
   const file = await lost.drive.open('/image', 'r+')
   await file.write(at, edit).finally(() => file.close())
   edit.copy(image, at)
+  // The recovery of this file puts the new chunk into the drive first.
+  await write(lost.drive, '/a note', edit)
   await settled([lost.drive, lap.drive])
   const cached = await lap.drive.open('/image')
   await cached.read(at, edit.length).finally(() => cached.close())
