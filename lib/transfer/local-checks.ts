@@ -3,7 +3,7 @@ import { readdirSync, realpathSync } from 'node:fs'
 import { posix } from 'node:path'
 import type { Path } from '../api.js'
 import { fail } from '../errors.js'
-import { isWithin, mountOf, readMountTable } from '../util/mount-table.js'
+import { aliasesOf, isWithin, mountOf, readMountTable } from '../util/mount-table.js'
 import { orElse } from '../util/processes.js'
 import { bytesOf, shown } from '../util/latin1-paths.js'
 import { driveDataIn } from './needed-files.js'
@@ -72,11 +72,16 @@ export async function checkRemovable(path: Buffer, isForced: boolean): Promise<v
       'USAGE',
       `${shown(at)} is on a file system of the type ${type}; if it shows this very drive, a move would delete the only copy, so add --force only if it does not`,
     )
-  for (let folder = at; folder !== posix.dirname(folder); folder = posix.dirname(folder)) {
+  for (const folder of new Set(aliasesOf(table, at).flatMap(foldersAround))) {
     const names = orElse([], () => readdirSync(bytesOf(folder), 'buffer'))
     const data = driveDataIn(names)
     if (data) throw fail('USAGE', `${shown(folder)}: ${data}; to copy files from there, use --update instead of --move`)
     const why = syncToolOf(bytesOf(folder), names)
     if (why) throw fail('USAGE', `${shown(folder)}: ${why}`)
   }
+}
+
+/** The path and the folders above it, except the root. */
+function foldersAround(path: string): string[] {
+  return path === '/' ? [] : [path, ...foldersAround(posix.dirname(path))]
 }

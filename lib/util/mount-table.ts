@@ -5,6 +5,7 @@
  * intact. Source: proc(5), /proc/PID/mountinfo.
  */
 import { promises as fs } from 'node:fs'
+import { posix } from 'node:path'
 
 export interface Mount {
   id: number
@@ -77,6 +78,19 @@ export function mountOf<M extends Pick<Mount, 'id' | 'parent' | 'path'>>(
     passed.add(at)
     candidates = table.filter((mount) => mount.parent === at!.id && mount.id !== at!.id && !passed.has(mount))
   }
+}
+
+/** `path`, and the other paths at which bind mounts show the same file. */
+export function aliasesOf(table: readonly Mount[], path: string): string[] {
+  const own = mountOf(table, path)
+  if (!own) return [path]
+  const inside = posix.resolve(own.root, posix.relative(own.path, path))
+  const others = table.flatMap((mount) => {
+    if (mount === own || mount.device !== own.device || !isWithin(inside, mount.root)) return []
+    const alias = posix.resolve(mount.path, posix.relative(mount.root, inside))
+    return mountOf(table, alias) === mount ? alias : []
+  })
+  return [path, ...others]
 }
 
 /** Whether `path` is `directory`, or below it. */

@@ -9,7 +9,7 @@ import { filesIn, refuseStore } from '../../mount/hidden.js'
 import { lackingOptions } from '../../mount/options.js'
 import { parseMountinfo } from '../../mount/table.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
-import { mountOf } from '../../lib/util/mount-table.js'
+import { aliasesOf, mountOf, parseMountTable } from '../../lib/util/mount-table.js'
 
 /** Fake mounts that the test can remove or cover, as other programs do. */
 class Table implements Mounter {
@@ -141,4 +141,15 @@ test('a mount neither holds nor lies in its own store, by whatever name', async 
       t.is(await codeOf(() => refuseStore(join(dir, good), kept)), 'none', good)
   }
   t.is(await codeOf(() => refuseStore(join(dir, 'home'), join(dir, 'home/no/store/yet'))), 'USAGE')
+})
+
+test('a bind mount gives a file a second path', (t) => {
+  const table = parseMountTable(`1 0 8:1 / / rw - ext4 /dev/sda1 rw
+2 1 8:1 /home/sync/in /mnt/bound rw - ext4 /dev/sda1 rw
+3 1 8:2 / /mnt/other rw - ext4 /dev/sda2 rw
+4 1 8:1 /mnt/other/hidden /srv rw - ext4 /dev/sda1 rw`)
+  t.alike(aliasesOf(table, '/mnt/bound/a'), ['/mnt/bound/a', '/home/sync/in/a'])
+  t.alike(aliasesOf(table, '/home/sync/in'), ['/home/sync/in', '/mnt/bound'])
+  t.alike(aliasesOf(table, '/mnt/other/a'), ['/mnt/other/a'])
+  t.alike(aliasesOf(table, '/srv/a'), ['/srv/a'], 'another mount covers its second path')
 })
