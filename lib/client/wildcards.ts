@@ -26,8 +26,6 @@ type Lookup = Pick<DriveApi, 'opendir' | 'lstat' | 'stat'>
 const SLASH = 47
 const WILD = /[*?]/
 const BRACKETS = /\[[^/]+\]/
-/** Symlinks to parent folders could cause endless recursion. */
-const MAX_DEPTH = 64
 
 export function hasWildcards(path: Path, { isCareful = false }: MatchOptions = {}): boolean {
   const text = path.toString()
@@ -47,7 +45,7 @@ export async function matches(drive: Lookup, path: Path, options: MatchOptions =
   const first = isWild ? names.findIndex((name) => hasWildcards(name, options)) : 0
   // Try brackets literally first, because they are usually part of a name: `/[2024] *.jpg`.
   for (const withBrackets of isWild && BRACKETS.test(path.toString()) ? [false, true] : [false]) {
-    const found = await expand(drive, Buffer.from('/'), names, withBrackets, 0)
+    const found = unique(await expand(drive, Buffer.from('/'), names, withBrackets))
     const directories = bytesOf(path).at(-1) === SLASH
     const kept = directories ? await keep(found, (one) => isDirectory(drive, one)) : found
     if (kept.length > 0) {
@@ -68,28 +66,25 @@ export function inPlace(typed: Path, { tail, names }: Match): Path {
   return textOf(Buffer.concat([Buffer.from(before.map((part) => `${part}/`).join(''), 'latin1'), tail]))
 }
 
-async function expand(
-  drive: Lookup,
-  at: Buffer,
-  names: Buffer[],
-  withBrackets: boolean,
-  depth: number,
-): Promise<Buffer[]> {
+async function expand(drive: Lookup, at: Buffer, names: Buffer[], withBrackets: boolean): Promise<Buffer[]> {
   const [name, ...rest] = names
   if (name === undefined) return [at]
   const isDeep = name.toString() === '**'
-  const found = isDeep && rest.length > 0 ? await expand(drive, at, rest, withBrackets, depth) : []
+  const found = isDeep && rest.length > 0 ? await expand(drive, at, rest, withBrackets) : []
   const exact = below(at, name)
-  if (!isDeep && (await isThere(drive, exact))) return expand(drive, exact, rest, withBrackets, depth)
+  if (!isDeep && (await isThere(drive, exact))) return expand(drive, exact, rest, withBrackets)
   const isLike = patternOf(isDeep ? '*' : name.toString(), withBrackets)
   const next: Buffer[] = []
+  const folders = new Set<Buffer>()
   try {
     for await (const entry of drive.opendir(at)) {
       const text = entry.name.toString()
       // A leading dot must be matched explicitly.
       if ((text.startsWith('.') && !name.toString().startsWith('.')) || !isLike.test(text.normalize('NFC'))) continue
       const isWay = entry.type === 'directory' || (entry.type === 'symlink' && !isDeep)
-      if (rest.length === 0 || isWay) next.push(below(at, entry.name))
+      const path = below(at, entry.name)
+      if (rest.length === 0 || isWay) next.push(path)
+      if (entry.type === 'directory') folders.add(path)
     }
   } catch (error) {
     // The path leads through a file, or the folder has been removed.
@@ -97,12 +92,12 @@ async function expand(
     throw error
   }
   for (const one of next.sort(Buffer.compare)) {
-    if (!isDeep) found.push(...(await expand(drive, one, rest, withBrackets, depth)))
+    if (!isDeep) for (const path of await expand(drive, one, rest, withBrackets)) found.push(path)
     else if (rest.length === 0) found.push(one)
-    if (isDeep && depth < MAX_DEPTH && (rest.length > 0 || (await isDirectory(drive, one))))
-      found.push(...(await expand(drive, one, names, withBrackets, depth + 1)))
+    // As in bash, `**` follows no symlink, which could lead to a folder above it.
+    if (isDeep && folders.has(one)) for (const path of await expand(drive, one, names, withBrackets)) found.push(path)
   }
-  return unique(found)
+  return found
 }
 
 /** Converts one name of a shell pattern to a regular expression. */

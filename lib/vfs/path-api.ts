@@ -403,6 +403,8 @@ export class PathApi {
   /** False if `goesOn` said no before the end. */
   async #remove(parent: Inode, name: Buffer, inode: Inode, path: Path, goesOn: () => boolean = () => true): Promise<boolean> {
     if (inode.isDir) {
+      // Leaves the caller's stack, which a deep tree would overflow.
+      await Promise.resolve()
       for (;;) {
         const batch: [Buffer, number][] = []
         this.tree.list(inode, 0, (n, ino) => batch.length < LIST_BATCH.value && batch.push([n, ino]) > 0)

@@ -4,6 +4,7 @@ import { Drive, writeFile } from '../../lib/client/index.js'
 import { inPlace, matches, type MatchOptions } from '../../lib/client/wildcards.js'
 import { join } from 'node:path'
 import { scratchDir } from '../helpers/scratch.js'
+import { longTest } from '../helpers/long-test.js'
 
 test('wildcards match as in a shell, and what is there under that name comes first', async (t) => {
   const drive = await Drive.create(join(scratchDir(t), 'store'))
@@ -81,4 +82,25 @@ test('wildcards match as in a shell, and what is there under that name comes fir
       .slice(0, 1),
     '/',
   )
+})
+
+longTest('depth hides nothing from **, and does not stop a removal', async (t) => {
+  const drive = await Drive.create(join(scratchDir(t), 'store'))
+  t.teardown(() => drive.close(), { force: true })
+  const deep = '/d'.repeat(200)
+  await drive.mkdir(deep, { recursive: true })
+  await writeFile(drive, `${deep}/last.txt`, '')
+  await drive.symlink('/d', `${deep}/loop`)
+  t.alike(
+    (await matches(drive, '/**/*.txt')).map(({ path }) => path),
+    [`${deep}/last.txt`],
+  )
+  t.is((await matches(drive, '/d/**')).length, 201)
+  for (let round = 0; round < 50; round++) {
+    await drive.mkdir(`/new${deep}`, { recursive: true })
+    await drive.rename('/d', `/new${deep}/d`)
+    await drive.rename('/new/d', '/d')
+  }
+  await drive.rm('/d', { recursive: true })
+  t.alike(await matches(drive, '/d*'), [])
 })
