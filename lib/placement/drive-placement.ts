@@ -302,7 +302,8 @@ export class DrivePlacement {
       this.#p.membership.refuseIfRemoved('sync')
       const askedMs = timers.nowMs()
       // The plan gives a returning device its share only after some seconds.
-      const awaited = [...awaitedNow(), ...this.fleet.returning().map((key) => key.toString('hex'))]
+      const full = this.#neededButFull()
+      const awaited = [...new Set([...awaitedNow(), ...this.fleet.returning().map((key) => key.toString('hex')), ...full])]
       // With many missing chunks, asking would otherwise take much of the time that fetching them needs.
       const pauseMs = Math.max(WAIT_MS, Math.min(1000, 20 * (timers.nowMs() - askedMs)))
       if (awaited.length === 0) {
@@ -310,7 +311,7 @@ export class DrivePlacement {
         lost = await this.copies.lost()
         // An offer that has just arrived changes the plan only in the next turn.
         this.fleet.replan()
-        if (awaitedNow().length === 0) break
+        if (awaitedNow().length === 0 && this.#neededButFull().length === 0) break
         continue
       }
       const isAsking = !waiting && awaited.every((peer) => barrier.isConnected(peer))
@@ -319,13 +320,20 @@ export class DrivePlacement {
       // These look at all chunks.
       if (onProgress && n % OWED_EVERY === 0) owed = (await this.progress.status())?.bytes ?? 0
       if (n % OWED_EVERY === OWED_EVERY - 1) lost = await this.#lost.get(WAIT_MS) ?? NOTHING_LOST
-      const names = awaited.map((peer) => `${this.#nameOf(peer)}${this.reports.of(peer)?.isFull ? ' (full)' : this.#isHeldByPause(peer) ? ' (paused)' : ''}`)
+      const names = awaited.map((peer) => `${this.#nameOf(peer)}${full.includes(peer) || this.reports.of(peer)?.isFull ? ' (full)' : this.#isHeldByPause(peer) ? ' (paused)' : ''}`)
       onProgress?.({ phase: `${owed > 0 ? 'still to copy; ' : ''}waiting for ${names.join(', ')}`, done: owed, total: 0, unit: 'bytes' })
       await delay(timers, pauseMs)
     }
     if (lost.files > 0) throw lostError(lost)
     if (this.copies.remaining().some((d) => d.isLeaving)) await checkDrained(this.copies)
     return barrier.absent()
+  }
+
+  /** The devices (in hex) that the plan leaves out because their disks are full, if it has too few copies without them. */
+  #neededButFull(): string[] {
+    const { plan } = this.ownShare
+    if (!plan || plan.placement.copies >= (this.settings.replication ?? 0)) return []
+    return this.copies.staying().filter((d) => d.isOutOfRoom).map((d) => d.key.toString('hex'))
   }
 
   #hasShare(peer: string): boolean {

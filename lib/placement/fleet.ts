@@ -17,6 +17,8 @@ import type { PlacedDevice } from './devices.js'
 const NEW_OFFER = 0.2
 /** ...and not more often, unless there is less. */
 const OFFER_MS = 3_600_000
+/** A disk that was full offers its new room sooner, because copies may be missing until then. */
+const FIRST_ROOM_MS = 30_000
 /** A lost device counts again when it was there for so long. */
 const BACK_MS = 5000
 
@@ -47,6 +49,8 @@ export interface FleetParts {
 export interface FleetDevice extends PlacedDevice {
   /** What it has offered of its disk, or was given; undefined: neither yet. */
   readonly offeredBytes: number | undefined
+  /** It would keep a share if its disk had room. */
+  readonly isOutOfRoom: boolean
   readonly isLeaving: boolean
   readonly isLost: boolean
   /** It could not show what it has said that it holds. */
@@ -83,7 +87,7 @@ export class Fleet {
     const isLeaving = settings.ofDevice(key, 'drained') !== undefined
     const isLost = settings.ofDevice(key, 'lost') !== undefined
     const isDoubted = settings.ofDevice(key, 'doubted') !== undefined
-    return { key, capacityBytes: offeredBytes ?? 0, zone: settings.ofDevice(key, 'zone') ?? '', isDrained: isLeaving || isLost || isDoubted, offeredBytes, isLeaving, isLost, isDoubted }
+    return { key, capacityBytes: offeredBytes ?? 0, zone: settings.ofDevice(key, 'zone') ?? '', isDrained: isLeaving || isLost || isDoubted, offeredBytes, isOutOfRoom: disk === 0 && given !== 0, isLeaving, isLost, isDoubted }
   }
 
   get isLeaving(): boolean { return this.#p.settings.ofDevice(this.#p.self, 'drained') !== undefined }
@@ -127,7 +131,7 @@ export class Fleet {
     const known = said === undefined ? undefined : Number(said)
     if (known !== undefined) {
       if (Math.abs(rounded - known) <= known * NEW_OFFER) return
-      if (rounded > known && nowMs() - this.#offeredAtMs < OFFER_MS) return
+      if (rounded > known && nowMs() - this.#offeredAtMs < (known === 0 ? FIRST_ROOM_MS : OFFER_MS)) return
     }
     this.#offeredAtMs = nowMs()
     settings.setOfDevice(self, 'disk', String(rounded))

@@ -367,6 +367,9 @@ function shortfall(
   const stuck = (reason: string, advice?: string, how = level): Finding =>
     finding(how, code, title, `${text}; ${reason}.`, advice)
   const addDevice = 'Add a device, or give one more room with `dfs devices set DEVICE --capacity SIZE`.'
+  const roomless = situation.others.filter((d) => d.placement?.capacityBytes === 0)
+  if (holders.length === 0 && roomless.length > 0)
+    return stuck(`there is no room on ${namesOf(roomless)}`, `Free some space there. ${addDevice}`)
   if (
     holders.length === 0 ||
     (holders.length === 1 && !placement && cache.limitBytes !== null && code === 'few-copies' && copies === 1)

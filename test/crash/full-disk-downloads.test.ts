@@ -10,6 +10,7 @@ import type { CausalEngine } from '../../lib/order/causal/engine.js'
 import { ServedNetwork } from '../../lib/service/network.js'
 import { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { Group } from '../helpers/group.js'
+import { longTest } from '../helpers/long-test.js'
 import { must, sleep } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { smallDisk } from '../helpers/small-disk.js'
@@ -280,4 +281,21 @@ test('offline work waits while a disk refuses all changes, and is reviewed once 
   for (const drive of group.drives) await group.connect(drive)
   await until('the merge waits', () => laptop.journal.isShortOfRoom)
   await expectReviewWithRoom()
+})
+
+longTest('a wait does not succeed with too few copies because a disk was full from the start', async (t) => {
+  const { desk, laptop, filler } = await pair(t)
+  await writeFile(filler, Buffer.alloc(freeOf(laptop) - FLOOR / 4))
+  await desk.setConfig('replication', '2')
+  const offers = async () => (await desk.devices()).map(({ placement }) => placement?.capacityBytes)
+  await until('the laptop offers nothing', async () => (await offers()).includes(0))
+  const content = await save(desk, '/photo', MIB)
+  const phases: string[] = []
+  const waiting = desk.waitPlaced(({ phase }) => void phases.push(phase))
+  await Promise.race([waiting, until('the wait goes on', () => phases.length > 10)])
+  t.is(phases.at(-1), 'waiting for laptop (full)')
+  t.ok((await desk.status()).verdict?.text.includes('no room on laptop'))
+  await rm(filler)
+  await waiting
+  t.ok(content.equals(await laptop.fs.readFile('/photo')))
 })
