@@ -1,11 +1,12 @@
 /** The wait of `dfs sync --wait`, and what it tells the user. */
 import type { AbsentDevice, OnProgress } from '../lib/api.js'
-import { fail } from '../lib/errors.js'
+import { fail, isDfsError } from '../lib/errors.js'
 import type { Context } from './context.js'
 import { formatAge } from './table.js'
 
 /** Without a terminal there is no progress line, so a longer wait is explained once. */
 const EXPLAIN_MS = 10_000
+const MAX_REOPENS = 3
 
 /** Throws EAGAIN after `timeoutMs`, and DAEMON_UNREACHABLE if the other devices cannot be reached at all. */
 export async function waitForDevices(context: Context, timeoutMs = Infinity): Promise<void> {
@@ -29,7 +30,7 @@ export async function waitForDevices(context: Context, timeoutMs = Infinity): Pr
       isExplained = true
       context.notice(progress.phase)
     }
-  const { absent } = await context.working((show) => drive.waitPlaced(watching(show)))
+  const { absent } = await context.working((show) => acrossReopening(context, () => drive.waitPlaced(watching(show))))
   for (const device of absent) context.notice(describeAbsent(device))
   if (!process.stdout.isTTY || absent.length > 0) return
   context.say(
@@ -37,6 +38,17 @@ export async function waitForDevices(context: Context, timeoutMs = Infinity): Pr
       ? 'The data is on every device that should store it.'
       : 'The data is saved, but the drive has no other devices.',
   )
+}
+
+/** Repeats a call that was cut off because the daemon has reopened its store, as it does in a resync. */
+async function acrossReopening<T>(context: Context, call: () => Promise<T>): Promise<T> {
+  for (let reopens = 0; ; reopens++) {
+    try {
+      return await call()
+    } catch (error) {
+      if (!isDfsError(error, 'STORE_STOPPED') || reopens === MAX_REOPENS || !(await context.daemon())) throw error
+    }
+  }
 }
 
 function describeAbsent({ name, heardMs, standIn }: AbsentDevice): string {
