@@ -31,8 +31,6 @@ export interface UpdateWishes {
   update?: boolean
   move?: boolean
   dryRun?: boolean
-  /** As in `UpdateOptions`. */
-  comparesUnits?: boolean
   force?: boolean
   json?: boolean
 }
@@ -198,7 +196,7 @@ async function localFolders(
 async function perform(
   context: Context,
   { sources, target, copy }: Job,
-  { update = false, dryRun, comparesUnits }: UpdateWishes,
+  { update = false, dryRun }: UpdateWishes,
   parts: Omit<UpdateOptions, 'copy' | 'replaces' | 'onSkip'>,
   observer: Observer,
 ): Promise<Outcome> {
@@ -213,7 +211,6 @@ async function perform(
   const updater: Updater = new Updater({
     ...parts,
     replaces: update,
-    comparesUnits,
     dryRun: dryRun ? async (path, effect) => observer.onPlanned?.(path, effect) : undefined,
     copy: { ...copy, onProgress: ({ phase }) => progress.update(progressOf(phase, updater.copier.report, total)) },
     onSetAside(path, aside) {

@@ -16,7 +16,7 @@ import { holdingDownloads, requireCheckedKey } from '../update.js'
 import { isConflict, moveKeepingBoth } from './keep-both.js'
 import { makeLink, moveFolder, type AdoptWishes, type Kept } from './move.js'
 import { noteOrigin } from './origins.js'
-import { mountsOfDrive, requireSymlinks, word } from './places.js'
+import { entryAt, mountsOfDrive, requireSymlinks, word } from './places.js'
 import { planAdoptions, type Plan } from './plan.js'
 import { stopResets, userDirsSettings, wouldBeReset } from './user-dirs.js'
 
@@ -129,21 +129,9 @@ async function carryOut(
   return []
 }
 
-/** Deleting a repository would lose its own commits and stashes, which the drive never had. */
-function adviceOnRepository(gitDir: string, { path, target }: Plan): string {
-  const inside = posix.relative(path, posix.dirname(gitDir))
-  const saved = word(`${[path, ...inside.split('/')].filter(Boolean).join('-')}.git`)
-  const fetch = `git -C ${word(posix.join(target, inside))} fetch ${saved} 'refs/heads/*:refs/remotes/adopted/*'`
-  return (
-    `Do not delete ${shown(gitDir)}, which may have the only copy of commits and stashes. Move it out and fetch its branches: ` +
-    `\`mv -nT ${word(gitDir)} ${saved} && ${fetch}\`. The working files of both copies are mixed, so read \`git status\` before you commit.`
-  )
-}
-
-function adviceOn({ path, reason }: Kept, plan: Plan, { update }: AdoptOptions): string {
-  const { target } = plan
-  const isDifferent = reason === 'differs' || reason === 'newer'
-  if (isDifferent && posix.basename(path) === '.git') return adviceOnRepository(path, plan)
+function adviceOn({ path, reason }: Kept, { target }: Plan, { update }: AdoptOptions): string {
+  if (reason === 'differs' && entryAt(path)?.isDirectory() && entryAt(`${path}/.git`))
+    return `Do not delete ${shown(path)}, which may have the only copy of commits and stashes. Rename it, or add --keep-both to make it a conflict copy.`
   const compare = `Compare what differs with its version in ${shown(target)}. Rename yours to keep both, or delete it if you are sure that you do not need it.`
   switch (reason) {
     case 'differs':

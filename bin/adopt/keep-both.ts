@@ -10,7 +10,7 @@ import { conflictName } from '../../lib/tree/conflict-name.js'
 import { bytesOf, latin1Of, shown } from '../../lib/util/latin1-paths.js'
 
 import type { Context } from '../context.js'
-import { moveContents, moveFolder, type Adoption, type AdoptWishes, type Kept, type Moved } from './move.js'
+import { moveFolder, type Adoption, type AdoptWishes, type Kept, type Moved } from './move.js'
 import { entryAt } from './places.js'
 
 const MAX_ROUNDS = 3
@@ -19,9 +19,9 @@ export function isConflict({ reason }: Kept): boolean {
   return reason === 'differs' || reason === 'newer' || reason === 'type'
 }
 
-/** The files and folders that become conflict copies. A repository takes its work tree along, and a database its journals. */
+/** The files and folders that become conflict copies. A database takes its journals along. */
 function conflictsAmong(kept: readonly Kept[]): string[] {
-  const paths = new Set(kept.filter(isConflict).map(({ path }) => path.replace(/\/\.git$/, '')))
+  const paths = new Set(kept.filter(isConflict).map(({ path }) => path))
   const isPartOfOther = (path: string): boolean => {
     const { stem, suffix } = splitSuffix(bytesOf(path))
     if (suffix !== '' && paths.has(latin1Of(stem))) return true
@@ -42,12 +42,9 @@ export async function moveKeepingBoth(
   const drive = await context.drive()
   const { deviceName } = await drive.status()
   const move = (adoption: Adoption): Promise<Moved> => moveFolder(context, adoption, wishes, isHeld)
-  // A repository that differs must be found before its working files are joined with the drive's.
-  const { kept } = await moveContents(context, plan, { ...wishes, dryRun: true, comparesUnits: true }, isHeld)
-  let moved: Moved = { removed: 0, replaced: [], kept }
+  let moved = await move(plan)
   const copies: string[] = []
-  // The move itself compares the contents of ordinary files.
-  for (let round = 0; round === 0 || (round < MAX_ROUNDS && moved.kept.some(isConflict)); round++) {
+  for (let round = 0; round < MAX_ROUNDS && moved.kept.some(isConflict); round++) {
     const [conflicts, paths] = [conflictsAmong(moved.kept), new Set(moved.kept.map(({ path }) => path))]
     const asides = conflicts.map((path) => setAside(plan, path, paths, deviceName))
     for (const aside of asides) copies.push(posix.join('/', plan.name, posix.relative(plan.path, aside)))
@@ -59,7 +56,7 @@ export async function moveKeepingBoth(
       for (const one of moved.kept.splice(0)) context.warn(`kept ${shown(one.path)}: ${one.text}`)
     } else {
       const next = await move(plan)
-      moved = { ...next, removed: moved.removed + next.removed }
+      moved = { ...next, removed: moved.removed + next.removed, replaced: [...moved.replaced, ...next.replaced] }
     }
   }
   for (const path of copies) {

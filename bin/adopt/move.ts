@@ -10,7 +10,7 @@ import { DFS_TYPE } from '../../lib/util/in-drive.js'
 import { mountOf, readMountTable } from '../../lib/util/mount-table.js'
 import { orElse } from '../../lib/util/processes.js'
 import { usage, type Context } from '../context.js'
-import { intoDrive, type Copying, type UpdateWishes } from '../update.js'
+import { intoDrive, type Copying } from '../update.js'
 import { putsXattr } from '../xattrs.js'
 import { entryAt } from './places.js'
 
@@ -63,7 +63,7 @@ export function copying(context: Context, parts: Pick<Copying, 'modeMask' | 'kee
 export async function moveContents(
   context: Context,
   { path, name }: Adoption,
-  { update, force, dryRun, comparesUnits }: AdoptWishes & Pick<UpdateWishes, 'comparesUnits'>,
+  { update, force, dryRun }: AdoptWishes,
   isHeld: boolean,
 ): Promise<{ removed: number; kept: Kept[]; replacing: Replacement[] }> {
   const source = bytesOf(`${path}/`)
@@ -74,7 +74,7 @@ export async function moveContents(
   const { removed = 0 } = await intoDrive(
     context,
     job,
-    { move: true, update, force, dryRun, comparesUnits },
+    { move: true, update, force, dryRun },
     {
       onSkip: (file, skip) => kept.push({ ...skip, path: posix.resolve(latin1Of(file)) }),
       async onPlanned(file, effect) {

@@ -80,6 +80,8 @@ export async function reviewUnits(
     folder.skip = await settle(rules, folder, await wholeFolderIn(rules, folder, theirs.what, sources, copies))
     if (folder.skip) return
   }
+  if (!rules.replaces) folder.skip = await reviewWorkTree(rules, children.get('.git'))
+  if (folder.skip) return
   if (ours.kind === 'git') {
     const unit = unite('HEAD', GIT_STATE)
     if (folder.there) {
@@ -104,6 +106,14 @@ export async function reviewUnits(
     for (const pair of unit.members) pair.skip = skip
     folder.isIndivisible = true
   }
+}
+
+/** A move leaves a work tree where it is if its repository differs, because the working files belong to their own commits. */
+async function reviewWorkTree(rules: UnitRules, git: Pair | undefined): Promise<Skip | undefined> {
+  if (git?.stats.type !== 'directory' || git.there?.type !== 'directory') return undefined
+  const [sources, copies] = await Promise.all([list(rules.from, git.source), list(rules.to, git.to)])
+  if (folderUnit(git.source, sources).kind !== 'git') return undefined
+  return settle(rules, git, await repositoryIn(rules, git, sources, copies))
 }
 
 function folderUnit(path: Path, listing: Listing): Recognized {

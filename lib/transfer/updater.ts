@@ -54,8 +54,6 @@ export interface UpdateOptions extends Walk, Pick<Destination, 'sync'>, Pick<Uni
   replaces: boolean
   /** Changes nothing, and reports each path that would be copied. */
   dryRun?: ((source: Path, effect: Effect) => Promise<void>) | undefined
-  /** A dry run compares databases, repositories and whole folders as a real one does, even if that takes a download. */
-  comparesUnits?: boolean | undefined
   /** Present if the destination is a drive. */
   comparer?: Comparer
   /** Present for a move. */
@@ -151,8 +149,7 @@ export class Updater {
 
   #unitRules(): UnitRules {
     const { from, to, replaces, remover, dryRun, onSetAside } = this.#options
-    const findEqual = async (pairs: readonly Pair[]): Promise<Set<Pair>> =>
-      (await this.#findEqual(pairs, this.#options.comparesUnits)).equal
+    const findEqual = async (pairs: readonly Pair[]): Promise<Set<Pair>> => (await this.#findEqual(pairs)).equal
     return { from, to, replaces: replaces && !remover, isDryRun: Boolean(dryRun), findEqual, onSetAside }
   }
 
@@ -219,9 +216,8 @@ export class Updater {
       )
   }
 
-  async #findEqual(pairs: readonly Pair[], isThorough = false): Promise<Comparison> {
-    const { from, to, comparer, remover, replaces } = this.#options
-    const dryRun = this.#options.dryRun && !isThorough
+  async #findEqual(pairs: readonly Pair[]): Promise<Comparison> {
+    const { from, to, comparer, remover, replaces, dryRun } = this.#options
     const equal = new Set<Pair>()
     const files: Pair[] = []
     await eachPair(pairs, async (pair) => {

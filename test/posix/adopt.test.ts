@@ -100,14 +100,16 @@ test('dfs adopt', async (t) => {
     t.is(await sh('cat copy/note; date -r copy/photo +%Y'), 'newer\n2015\n')
   })
 
-  await t.test('the advice for a repository that differs keeps its commits', async (t) => {
+  await t.test('the work tree of a repository that differs stays whole', async (t) => {
     const commit = 'git -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m'
-    await sh(
-      `git init -q work/app; cd work/app; ${commit} one; cp -a ../../work ../../drive/; git switch -qc idea; ${commit} two`,
-    )
-    await sh(/`(mv .*?)`/.exec((await dfs(['adopt', 'work'])).stdout)![1])
-    await ok('adopt', 'work')
-    t.is(await sh('git -C work/app log --format=%s adopted/idea'), 'two\none\n')
+    await sh(`git init -q work/app; cd work/app; echo 1 > old; git add old; ${commit} one; cp -a ../../work ../../drive/
+      echo 2 > new; git add new; ${commit} two; touch ../beside`)
+    for (const flags of [[], ['--update']]) {
+      matches(t, (await dfs(['adopt', ...flags, 'work'])).stdout, /Do not delete \S+\/work\/app, /)
+      t.is(await sh('ls work; git -C work/app status -s; git -C drive/work/app status -s'), 'app\n')
+    }
+    await ok('adopt', '--keep-both', 'work')
+    t.is(await sh('cd work/app\\ *; git status -s; git log --format=%s'), 'two\none\n')
   })
 
   await t.test(
