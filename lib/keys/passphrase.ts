@@ -111,8 +111,19 @@ const MAX_HIDDEN_BYTES = 16 * 1024
 
 interface Lines { promptAfter(text: string): string | undefined; limitBytes: number }
 
+interface Asking { lines?: Lines; option?: string; idleMs?: number | undefined }
+
+const TERMINAL_CLOSED = 'the terminal was closed before a passphrase was entered'
+
+/** Every call on a terminal that has hung up fails with EIO, often before SIGHUP is handled. */
+function ask(prompt: string, asking: Asking = {}): Promise<Buffer> {
+  return readTyped(prompt, asking).catch((error: unknown) => {
+    throw codeOf(error) === 'EIO' ? fail('EINTR', TERMINAL_CLOSED, error) : error
+  })
+}
+
 /** Raw mode: the terminal echoes nothing, and Ctrl-C arrives as a byte. */
-async function ask(prompt: string, { lines, option = '--passphrase-file', idleMs }: { lines?: Lines; option?: string; idleMs?: number | undefined } = {}): Promise<Buffer> {
+async function readTyped(prompt: string, { lines, option = '--passphrase-file', idleMs }: Asking): Promise<Buffer> {
   let input: ReadStream
   try {
     input = new ReadStream(openSync('/dev/tty', 'r+'))
@@ -147,7 +158,7 @@ async function ask(prompt: string, { lines, option = '--passphrase-file', idleMs
         else if (typed.length <= (lines?.limitBytes ?? MAX_PASSPHRASE_BYTES)) typed.push(byte)
       }
     }
-    throw fail('PASSPHRASE_NEEDED', 'the terminal was closed before a passphrase was entered')
+    throw fail('EINTR', TERMINAL_CLOSED)
   } finally {
     clearTimeout(idle)
     typed.fill(0)

@@ -115,10 +115,20 @@ test('the end of its terminal ends a daemon in the foreground, in order', async 
   const cli = makeCli(t)
   const mnt = join(cli.dir, 'mnt')
   t.teardown(() => cli.dfs(['stop', '--lazy']), { force: true })
+  // For a new drive, the first line would be the question about a passphrase.
+  await cli.ok('create')
   const { ended } = await unread(t, cli, 'session', 'gone', ['mount', '-f', mnt])
   t.is(await ended, 143)
   // The hangup may have reached the command while the daemon was still starting.
   await until('the daemon has ended', () => !existsSync(join(cli.store, 'control.sock')) && !isMounted(mnt))
+})
+
+longTest('a hangup at the question about a passphrase counts as an interruption', async (t) => {
+  for (let n = 0; n < 10; n++) {
+    const cli = makeCli(t)
+    const { ended } = await unread(t, cli, 'session', 'gone', ['mount', '-f', join(cli.dir, 'mnt')])
+    t.ok([130, 143].includes((await ended)!))
+  }
 })
 
 test('a private DHT goes on when its address was read, and ends on SIGTERM', async (t) => {
