@@ -9,7 +9,9 @@ export async function readLines(versions: (limit: number) => Promise<VersionLog>
   for (let limit = count + SPARE_EVENTS; ; limit *= 4) {
     const log = await versions(limit)
     const isAll = log.events.length < limit
-    const lines = log.events.slice(0, isAll ? limit : -SPARE_EVENTS).filter((event) => !event.isPartOfSave)
+    const lines = log.events
+      .slice(0, isAll ? limit : -SPARE_EVENTS)
+      .filter((event) => !event.isPartOfSave && !event.isUnfinished)
     if (isAll || lines.length >= count) return { ...log, events: lines.slice(0, count) }
   }
 }

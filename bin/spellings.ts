@@ -31,7 +31,6 @@ export async function means(word: 'list' | 'remove', context: Context, argument:
 
 /** What to use instead of a command that other programs have. */
 export const SUGGESTIONS = new Map([
-  ['undo', 'use dfs restore PATH, and dfs trash to list what was deleted'],
   ['history', 'use dfs log PATH to list versions, or dfs trash to list what was deleted'],
   ['init', 'use dfs mount DIR, which creates a drive if there is none, or dfs create'],
 ])

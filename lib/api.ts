@@ -642,6 +642,10 @@ export interface VersionEvent {
   isSave?: true
   /** It is another step of such a save. */
   isPartOfSave?: true
+  /** The ID of the contents that a file had after it, for `restore` on this device. It holds after any rename. */
+  version?: string
+  /** The file was still being written, and the next event completes it. */
+  isUnfinished?: true
 }
 /** Where a change stands in a chain: the height of its block, and how many blocks follow it. */
 export interface Place { height: number; confirms: number }
@@ -684,16 +688,20 @@ export type RecordRequest =
 export interface RecordAnswer { names?: string[]; number?: number; data?: string }
 
 /** `fromMs`: nothing is known of what was before; null: nothing is kept at all. */
-export interface VersionLog { fromMs: number | null; retentionMs: number; events: VersionEvent[] }
+export interface VersionLog { fromMs: number | null; retentionMs: number; events: VersionEvent[]; earlier?: EarlierVersion[] }
+/** A version that was written before the history begins, and replaced within it. */
+export interface EarlierVersion { version: string; size: number; mtimeMs: number }
 
 /**
  * `to`: another path than where it was. `force`: what stands in the way is removed. `signal` ends it between two files: EINTR, when
  * nothing more changes, with a message that says what had come back.
  */
 export interface RestoreOptions {
-  /** Exactly one of these two is required. */
+  /** Exactly one of these three is required. */
   atMs?: number
   snapshot?: string
+  /** See `VersionEvent.version`. The file at the path gets these contents, wherever they were written. */
+  version?: string
   to?: Path
   force?: boolean
   /** With `atMs`, for a folder in place: moves renamed files back, and deletes newer ones. */
@@ -792,7 +800,7 @@ export interface DriveApi extends HistoryApi, BackupsApi, FillingApi, Invitation
    */
   versions(path: Path, options?: { limit?: number; recursive?: boolean }): Promise<VersionLog>
   /** A file as it was, for reading alone. Throws as `restore`; EISDIR. Absent: through a daemon. */
-  openThen?(path: Path, atMs: number): Promise<FileHandle>
+  openThen?(path: Path, when: number | { version: string }): Promise<FileHandle>
   /** Lists a folder as it was. Throws as `openThen`; ENOTDIR. Absent: through a daemon. */
   opendirThen?(path: Path, atMs: number, options?: { after?: number }): AsyncIterable<Dirent>
   /** Calls back after names, attributes or content of what is in a directory have changed, until the function that it gives is called. Absent: through a daemon. */

@@ -45,10 +45,11 @@ Examples:
       // A name with wildcards may be that of a file that was deleted.
       if (log.events.length === 0 && hasWildcards(path)) log = await read(await context.onePath(path))
       if (options.json) {
-        return writeJson({ retentionMs: log.retentionMs, from: log.fromMs === null ? null : new Date(log.fromMs).toISOString(), events: log.events.map(fields) })
+        return writeJson({ retentionMs: log.retentionMs, from: log.fromMs === null ? null : new Date(log.fromMs).toISOString(), events: log.events.map(fields), earlier: log.earlier })
       }
       const nameOf = await namesIn(drive)
       for (const e of log.events) await line(e, nameOf)
+      for (const { mtimeMs, size } of log.earlier ?? []) context.say(`An earlier version of ${formatBytes(size)}, modified at ${formatTime(mtimeMs)}, can still be restored.`)
       if (log.fromMs === null) context.notice('history is off; turn it on with dfs config set retention auto')
       else if (log.events.length === 0) context.say(`No changes since ${formatTime(log.fromMs)}. The history does not go back further (retention is ${formatSpan(log.retentionMs)}).`)
     }))

@@ -6,7 +6,7 @@ import { formatTime, parseTime } from '../time.js'
 import { rewind } from '../rewind.js'
 import { noteMinutes } from '../amounts.js'
 
-interface Options extends GlobalOptions { json?: boolean; at?: string; snapshot?: string; dryRun?: boolean; to?: string; force?: boolean; exact?: boolean; yes?: boolean }
+interface Options extends GlobalOptions { json?: boolean; at?: string; snapshot?: string; id?: string; dryRun?: boolean; to?: string; force?: boolean; exact?: boolean; yes?: boolean }
 
 export function define(command: Command): void {
   command
@@ -30,6 +30,7 @@ TIME is a date with an optional time of day, such as '2026-05-01 14:30', or an a
 days ago', 2h or 90s. The unit m means minutes; write mo for months.`)
     .option('--at <time>', 'the point in time to restore')
     .addOption(new Option('--snapshot <name>', 'restore the state in this snapshot').conflicts('at'))
+    .addOption(new Option('--id <version>', 'restore the version with this ID from dfs log --json').conflicts(['at', 'snapshot']))
     .addOption(new Option('--exact', 'with --at, also move renamed files back, and newer ones to the trash').conflicts(['snapshot', 'to']))
     .option('-y, --yes', 'with --exact, do not ask for confirmation')
     .option('--dry-run', 'list what would be restored, and change nothing')
@@ -44,12 +45,12 @@ Examples:
   dfs restore /project --at 2h --exact
   dfs restore /thesis --snapshot submitted --dry-run`)
     .action((path: string, options: Options) => run(command, async (context) => {
-      const { at, snapshot, dryRun } = options
+      const { at, snapshot, id: version, dryRun } = options
       if (options.exact && at === undefined) throw usage('--exact requires --at')
-      if ((at ?? snapshot) === undefined) return undelete(context, path, options)
+      if ((at ?? snapshot ?? version) === undefined) return undelete(context, path, options)
       const atMs = at === undefined ? undefined : parseTime(at, Date.now())
       if (at !== undefined) noteMinutes(context, '--at', at)
-      const state = atMs === undefined ? `in the snapshot ${visible(snapshot!)}` : `at ${formatTime(atMs)}`
+      const state = version !== undefined ? 'in that version' : atMs === undefined ? `in the snapshot ${visible(snapshot!)}` : `at ${formatTime(atMs)}`
       const drive = await context.drive()
       const from = await context.path(path)
       const to = options.to === undefined ? undefined : await context.path(options.to)
@@ -57,7 +58,7 @@ Examples:
       const progress = progressLine(context.quiet)
       let report: RestoreReport
       try {
-        report = await drive.restore(from, { atMs, snapshot, dryRun, ...(to !== undefined && { to }), ...(options.force && { force: true }), signal: context.signal }, progress.update)
+        report = await drive.restore(from, { atMs, snapshot, version, dryRun, ...(to !== undefined && { to }), ...(options.force && { force: true }), signal: context.signal }, progress.update)
       } finally {
         progress.end()
       }

@@ -5,7 +5,7 @@ import { noteMinutes } from '../amounts.js'
 import { run, type Context, type GlobalOptions } from '../context.js'
 import { namesIn, type NameOf } from '../device-names.js'
 import { formatBytes, pathFields, printable, visible, write, writeJson } from '../output.js'
-import { formatTime, parseTime } from '../time.js'
+import { formatTime, parseUntil } from '../time.js'
 import { means } from '../spellings.js'
 
 interface Options extends GlobalOptions {
@@ -21,7 +21,8 @@ to get something back. Deleted files stay in the trash for as long as the histor
 retention setting).
 
 The list leaves out the temporary files of editors and other programs, files that were replaced by
-a rename, and paths that exist again. Add --all to see those too.`
+a save or a rename, and those that are back. Add --all to see those too. If another file has taken the
+name, restore the deleted one with --to.`
 
 const EXAMPLES = `
 Examples:
@@ -32,7 +33,7 @@ Examples:
 export function define(command: Command): void {
   command
     .description(DESCRIPTION)
-    .option('-a, --all', 'include temporary files, replaced files, and paths that exist again')
+    .option('-a, --all', 'include temporary files, replaced files, and those that are back')
     .option('-n <count>', 'maximum number of entries to show', parseCount, 100)
     .option('--until <time>', 'show only what was deleted up to this time')
     .option('--json', 'print one JSON object')
@@ -67,12 +68,6 @@ async function list(context: Context, path: string | undefined, options: Options
   if (listing.entries.length > 0) return
   const hint = all ? '' : ' Add --all to include temporary files and paths that exist again.'
   context.say(`No deleted files found. The history starts at ${formatTime(listing.fromMs)}.${hint}`)
-}
-
-/** Times are printed in whole seconds, so a time that is copied from the list includes the rest of its second. */
-function parseUntil(text: string): number {
-  const ms = parseTime(text, Date.now())
-  return ms % 1000 === 0 ? ms + 999 : ms
 }
 
 function fields({ fromMs, entries, hasMore }: TrashListing): object {

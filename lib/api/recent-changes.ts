@@ -24,6 +24,8 @@ export interface RecentChange {
   isThisDevice: boolean
   /** The innermost folder that holds all items. */
   folder: Buffer
+  /** The path that this folder had before the change, if it was another. Only in the listing of the root. */
+  formerFolder?: Buffer
   /** The number of items of each kind. A folder that was added or deleted with its contents is one item. */
   counts: Record<ChangedItem['what'], number>
   /** The number of files, including those in such folders. */
@@ -40,6 +42,29 @@ export interface RecentChanges {
   /** Newest first. */
   changes: RecentChange[]
   hasMore: boolean
+}
+
+export type SummaryKind = 'followed' | 'returned' | 'copied' | 'withdrawn' | 'strays' | 'copies' | 'joined'
+
+/** The changes of one kind that dfs has made by itself. */
+export interface SummaryLine {
+  /** Later versions may add kinds. */
+  kind: SummaryKind
+  /** Such as "12 edits followed their files". It names no file. */
+  text: string
+  why: string
+  count: number
+  /** Up to 20 of them. */
+  items: ChangedItem[]
+  /** For `changeItems` and `undoChange` on this device. Null if the line cannot be undone. */
+  id: string | null
+}
+
+/** What dfs did by itself when devices met. */
+export interface MergeSummary {
+  startMs: number
+  endMs: number
+  lines: SummaryLine[]
 }
 
 export interface KeptItem {
@@ -60,6 +85,15 @@ export interface UndoReport {
   keptItems: KeptItem[]
 }
 
+export interface UndoOptions {
+  /** Leaves these paths alone, and everything below them. They are written as `changeItems` lists them. */
+  except?: string[]
+  /** Undoes only the items at and below these paths. */
+  only?: string[]
+  /** Stops the undo only until it has begun to change files. */
+  signal?: AbortSignal
+}
+
 export interface RecentChangesApi {
   /**
    * Lists the latest changes below a folder: 50 by default, and at most 1,000. A token for one folder may call it, so
@@ -67,10 +101,19 @@ export interface RecentChangesApi {
    * Throws ENOENT and ENOTDIR.
    */
   recentChanges(path: Path, options?: { limit?: number; signal?: AbortSignal }): Promise<RecentChanges>
+  /** The summaries of the last week, newest first. There are none if history is off. */
+  mergeSummaries(options?: { signal?: AbortSignal }): Promise<MergeSummary[]>
   /**
-   * Undoes a change, except for the items that the report lists as kept. The undo is a new change, and can be repeated
-   * after a failure. `signal` stops it only until it has begun to change files. Throws ENOENT if the history no longer
-   * has the change, EIO if no connected device has the former contents of a file, EINVAL, and EROFS.
+   * Call it before an action, and afterwards with the `mark` that it gave. `id` then stands for all that this device has
+   * changed in between, and is null if the history has nothing. Other programs may have contributed, so undo it with `only`.
    */
-  undoChange(id: string, options?: { signal?: AbortSignal }): Promise<UndoReport>
+  changeSince(mark?: string): Promise<{ mark: string; id: string | null }>
+  /** Lists all items that `undoChange` would try to undo. Throws ENOENT, E2BIG and EINVAL. */
+  changeItems(id: string, options?: { signal?: AbortSignal }): Promise<ChangedItem[]>
+  /**
+   * Undoes a change, except for the items that the report lists as kept. `id` may be up to 1,000 IDs with commas between
+   * them, which are undone newest first. The undo is a new change, and can be repeated after a failure. Throws ENOENT if
+   * the history no longer has a change, EIO if no connected device has the former contents of a file, EINVAL, and EROFS.
+   */
+  undoChange(id: string, options?: UndoOptions): Promise<UndoReport>
 }

@@ -21,7 +21,7 @@ export interface TrashEntry {
   isTemporary: boolean
   /** Another file was renamed over it, or took its name during a save. Listed only with `all`. */
   isReplaced: boolean
-  /** Something has this path now. Listed only with `all`. */
+  /** Something has this path now. Without `all`, only a file whose name has a different file now is listed. */
   existsAgain: boolean
 }
 
@@ -45,6 +45,8 @@ export interface TrashOptions {
 }
 
 export interface UndeleteOptions {
+  /** The `timeMs` of an entry of the trash. Later deletions and replacements of the path are passed over. */
+  deletedMs?: number
   /** Restore to this path instead of the original one. */
   to?: Path
   /** Replace files that have taken the place of deleted ones, and restore files whose contents are unavailable. */

@@ -20,7 +20,7 @@ import type {
   OnProgress,
   Path,
 } from '../api.js'
-import type { RecentChanges, UndoReport } from '../api/recent-changes.js'
+import type { ChangedItem, MergeSummary, RecentChanges, UndoOptions, UndoReport } from '../api/recent-changes.js'
 import type { AddMailboxOptions, MailboxRecovery, MailboxReport, MailboxStatus } from '../api/mailboxes.js'
 import { PathApi } from '../vfs/path-api.js'
 import type { Parts } from './assemble.js'
@@ -67,7 +67,19 @@ export class UpkeepApi extends PathApi {
     return this.changeLog.recentChanges(path, options)
   }
 
-  undoChange(id: string, options?: { signal?: AbortSignal }): Promise<UndoReport> {
+  mergeSummaries(options?: { signal?: AbortSignal }): Promise<MergeSummary[]> {
+    return this.changeLog.mergeSummaries(options)
+  }
+
+  changeSince(mark?: string): Promise<{ mark: string; id: string | null }> {
+    return this.changeLog.changeSince(mark)
+  }
+
+  changeItems(id: string, options?: { signal?: AbortSignal }): Promise<ChangedItem[]> {
+    return this.changeLog.changeItems(id, options)
+  }
+
+  undoChange(id: string, options?: UndoOptions): Promise<UndoReport> {
     return this.changeLog.undoChange(id, options)
   }
 
@@ -79,8 +91,8 @@ export class UpkeepApi extends PathApi {
     return { historyBytes: this.historyBudget.bytesBeyondCache(bytes) }
   }
 
-  openThen(path: Path, atMs: number): Promise<FileHandle> {
-    return this.retention.open(Buffer.from(path), atMs)
+  openThen(path: Path, when: number | { version: string }): Promise<FileHandle> {
+    return this.retention.open(Buffer.from(path), when)
   }
 
   opendirThen(path: Path, atMs: number, options?: { after?: number }): AsyncIterable<Dirent> {

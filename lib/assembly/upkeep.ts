@@ -295,7 +295,7 @@ export function openUpkeep(
     backupJobs,
     mailboxJobs,
     trashCan,
-    changeLog: new RecentChangeLog(past),
+    changeLog: new RecentChangeLog({ ...past, conflictBases }),
     pastFolders,
     namedSnapshots,
     gitRefs,

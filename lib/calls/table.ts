@@ -160,6 +160,7 @@ export const DRIVE_CALLS = {
         to: optional(followed),
         atMs: optional(number),
         snapshot: optional(text),
+        version: optional(text),
         force: flag,
         exact: optional(boolean),
         dryRun,

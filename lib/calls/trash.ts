@@ -42,7 +42,11 @@ export const TRASH_CALLS = {
   undelete: {
     access: 'write-drive',
     changesTree: true,
-    params: [path, options({ to: optional(followed), force: flag, dryRun, signal }), progress],
+    params: [
+      path,
+      options({ deletedMs: optional(number), to: optional(followed), force: flag, dryRun, signal }),
+      progress,
+    ],
     result: report,
     rest: { summary: 'Undo the latest deletion of a file or folder, or the latest deletion inside a folder' },
   },

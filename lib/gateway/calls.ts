@@ -20,7 +20,7 @@ import { Confirmation } from './confirmation.js'
 import { Events } from './events.js'
 import type { Host, OnFault } from './host.js'
 import { permit } from './permit.js'
-import { recentAnswer, undoAnswer } from './recent-answers.js'
+import { itemAnswer, recentAnswer, summaryAnswer, undoAnswer } from './recent-answers.js'
 import { copyWithin, moveWithin } from './relocate.js'
 import { scopedTo } from './scoped-drive.js'
 import { trashAnswer, undeleteAnswer } from './trash-answers.js'
@@ -51,6 +51,8 @@ const HANDLERS: Handlers = {
   trash: async ({ drive }, ...params) => trashAnswer(await drive.trash(...params)),
   undelete: async ({ drive }, ...params) => undeleteAnswer(await drive.undelete(...params)),
   recentChanges: async ({ drive }, ...params) => recentAnswer(await drive.recentChanges(...params)),
+  mergeSummaries: async ({ drive }, ...params) => (await drive.mergeSummaries(...params)).map(summaryAnswer),
+  changeItems: async ({ drive }, ...params) => (await drive.changeItems(...params)).map(itemAnswer),
   undoChange: async ({ drive }, ...params) => undoAnswer(await drive.undoChange(...params)),
   snapshots: async ({ drive }) => (await drive.snapshots()).map(snapshotFields),
   createSnapshot: async ({ drive }, ...params) => snapshotFields(await drive.createSnapshot(...params)),

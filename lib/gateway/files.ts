@@ -62,7 +62,16 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
   const holding = <T>({ request, raw }: FastifyReply, paths: Buffer[], write: () => Promise<T>): Promise<T> =>
     holdPaths(whole(), paths, { isConditional: hasConditions(request.headers), client: raw }, write)
 
-  app.route<{ Querystring: { after?: number; limit?: number; locality?: boolean; atMs?: number; thumbnail?: Size } }>({
+  app.route<{
+    Querystring: {
+      after?: number
+      limit?: number
+      locality?: boolean
+      atMs?: number
+      version?: string
+      thumbnail?: Size
+    }
+  }>({
     method: ['GET', 'HEAD'],
     url: `${PREFIX}/:path`,
     schema: {
@@ -87,23 +96,28 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
             type: 'number',
             description: 'Read the file or list the folder as it was at this time, in milliseconds since 1970',
           },
+          version: {
+            type: 'string',
+            description: 'Read the version with this ID from `versions`. The path only gives it a name.',
+          },
         },
       },
     },
     handler: async (request, reply) => {
       const { path, drive } = await target(request)
-      const { after = 0, limit = DEFAULT_ENTRIES, locality, atMs, thumbnail } = request.query
-      if (atMs !== undefined) {
+      const { after = 0, limit = DEFAULT_ENTRIES, locality, atMs, version, thumbnail } = request.query
+      const when = version === undefined ? atMs : { version }
+      if (when !== undefined) {
         checkWhole(request.scope)
         const past = drive()
         if (!past.openThen || !past.opendirThen) throw fail('EOPNOTSUPP', 'history is not available on this device')
-        const file = await past.openThen(path, atMs).catch((error: unknown) => {
+        const file = await past.openThen(path, when).catch((error: unknown) => {
           if (thumbnail || !isDfsError(error, 'EISDIR')) throw error
         })
         if (file && thumbnail) return thumbnails.send({ file, path, isElsewhere: false }, thumbnail, request, reply)
         if (file) return send(file, path, request, reply, { hash: async () => null })
         if (locality) throw fail('EINVAL', 'locality describes the present, and cannot be combined with atMs')
-        return list({ opendir: (_, options) => past.opendirThen!(path, atMs, options) }, path, {
+        return list({ opendir: (_, options) => past.opendirThen!(path, atMs!, options) }, path, {
           after,
           limit,
           fieldsOf: (entry) => ({

@@ -128,6 +128,11 @@ export class Folders {
     return names
   }
 
+  isInWorkTree(folder: Folder): boolean {
+    for (let at: Folder | undefined = folder; at; at = at.parent) if (this.occupant(at, DOT_GIT)) return true
+    return false
+  }
+
   pathOf(folder: Folder, name: Buffer): Buffer {
     return Buffer.concat([...this.namesTo(folder).flatMap((above) => [above, SLASH]), name])
   }

@@ -1,4 +1,5 @@
 /** Reads the removals of single names at or below a path, newest first. */
+import { isDeepStrictEqual } from 'node:util'
 import { JOURNALS, splitSuffix, type Suffix } from '../tree/companions.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import type { NameStep } from '../tree/steps.js'
@@ -29,6 +30,8 @@ export interface Removal {
   isInTemporaryFolder: boolean
   /** Another file was renamed over it, or took its name as part of a save. */
   isReplaced: boolean
+  /** Its name has another file now, which is neither a saved version nor a copy of it. False in a work tree. */
+  isNameReused: boolean
   /** The same name in the same folder was deleted again later. */
   isSuperseded: boolean
   /** Files that are named like its journals, and were deleted right after it, as by `rm *`. */
@@ -109,10 +112,21 @@ export class Removals {
       isTarget,
       // If the new version has moved on, the old one was not lost.
       isReplaced: isReplaced || (role === 'replaced' && tree.rows.dentry(step.ino, step.key) === 0),
+      isNameReused: role === undefined && this.#hasOtherFile(folder, name, inode),
       isSuperseded,
       isInTemporaryFolder,
       isTemporary: isInTemporaryFolder || role === 'backup' || this.#isTemporary(folder, name, inode),
     }
+  }
+
+  #hasOtherFile(folder: Folder, name: Buffer, deleted: Inode): boolean {
+    const { rows } = this.#host.tree
+    const now = deleted.isFile && deleted.size > 0 ? this.#folders.occupant(folder, name) : undefined
+    // Git deletes and creates files on every checkout.
+    if (!now || this.#folders.isInWorkTree(folder)) return false
+    if (!now.isFile || now.size !== deleted.size) return true
+    const hasSameTime = now.mtime === deleted.mtime && now.mtimeNs === deleted.mtimeNs
+    return !hasSameTime && !isDeepStrictEqual(rows.allExtents(now.ino), rows.allExtents(deleted.ino))
   }
 
   #journalsOf(place: string, deletedMs: number): Removal['journals'] {

@@ -15,6 +15,7 @@ import { PermissionsThen, SnapshotPermissions } from './permissions-then.js'
 import { currentContent, type Named, type Source } from './restorer.js'
 import { stepsBefore } from './steps-before.js'
 import { entriesOf } from '../tree/walk.js'
+import { findVersion } from './version-ids.js'
 
 const SLICE_MS = 20
 const MAX_RENAMES = 100
@@ -43,27 +44,35 @@ export interface PastHost {
   past: Past
 }
 
+/** A time, or the ID of a version. */
+export type When = number | { version: string }
+
 export class PastState implements StateSource {
   readonly permissions: PermissionsThen
   readonly #host: PastHost
   readonly #atMs: number
+  /** If present, every path stands for this version of a file. Its journals and permissions are those of `#atMs`. */
+  readonly #version: { id: string; ino: number } | undefined
   readonly #slicer: () => Promise<void> | undefined
   /** For a folder, the inodes that still have a name there that they had then. */
   readonly #stayed = new RecentMap<number, Set<number>>(CACHED_FOLDERS)
 
-  private constructor(host: PastHost, atMs: number) {
+  private constructor(host: PastHost, atMs: number, version?: { id: string; ino: number }) {
+    this.#version = version
     this.#host = host
     this.#atMs = atMs
     this.permissions = new PermissionsThen(host.tree, host.past, atMs)
     this.#slicer = slicer(SLICE_MS, host.timers)
   }
 
-  /** Throws as `checkPastTime` does. */
-  static async at(host: PastHost, atMs: number): Promise<PastState> {
+  /** Throws as `checkPastTime` and `findVersion` do. */
+  static async of(host: PastHost, when: When): Promise<PastState> {
     const { history, past, timers } = host
     while (!past.sync(timeSlice(SLICE_MS, timers))) await turn()
-    checkPastTime(history, Math.floor(atMs), past.untilMs)
-    return new PastState(host, Math.floor(atMs))
+    const found = typeof when === 'number' ? undefined : { ...findVersion(host, when.version), id: when.version }
+    const atMs = Math.floor(found ? Math.max(found.sinceMs, history.fromMs) : (when as number))
+    checkPastTime(history, atMs, past.untilMs)
+    return new PastState(host, atMs, found && { id: found.id, ino: found.inode.ino })
   }
 
   inode(ino: number): Inode {
@@ -83,6 +92,7 @@ export class PastState implements StateSource {
   content(inode: Inode, path: Buffer): ContentThen {
     const { past } = this.#host
     past.sync()
+    if (inode.ino === this.#version?.ino) return findVersion(this.#host, this.#version.id).content
     const then = past.content(inode.ino, this.#atMs)
     if (then) return then
     throw fail('ENOENT', `the history does not have the contents of ${text(path)} at ${timeText(this.#atMs)}`)
@@ -108,6 +118,7 @@ export class PastState implements StateSource {
 
   /** If nothing had the path then, it stands for a file that was moved there later, as it does in `dfs log`. */
   async resolve(path: Buffer, { followsMoves = true } = {}): Promise<number[]> {
+    if (this.#version) return this.#wayToVersion(this.#version.ino)
     const names = split(path)
     const way = await walk(this, ROOT_INO, names)
     const isFound = way.length > names.length
@@ -122,7 +133,7 @@ export class PastState implements StateSource {
 
   async placeOf(dir: number, { name, ino }: Named): Promise<Place> {
     const { tree, past } = this.#host
-    let place = { dir, name }
+    let place = ino === this.#version?.ino ? this.#lastPlaceOf(ino) : { dir, name }
     for (let n = 0; n < MAX_RENAMES && (await this.lookup(place.dir, place.name)) !== ino; n++) {
       const steps = await this.#read(stepsSince(this.#host, place.dir, this.#keyOf(place.dir, place.name), this.#atMs))
       const from = steps.flatMap((step) => past.siblings(step)).find(({ was }) => was === ino)
@@ -146,6 +157,20 @@ export class PastState implements StateSource {
     )
     this.#stayed.set(parent, stayed)
     return stayed.has(ino)
+  }
+
+  #wayToVersion(ino: number): number[] {
+    const way = new Set([ino])
+    for (let at = this.#lastPlaceOf(ino).dir; at !== ROOT_INO && !way.has(at); at = this.inode(at).parent) way.add(at)
+    return [ROOT_INO, ...[...way].reverse()]
+  }
+
+  #lastPlaceOf(ino: number): Place {
+    const { tree } = this.#host
+    const { nlink, parent } = this.inode(ino)
+    const place = nlink > 0 ? tree.rows.findName(parent, ino) : tree.rows.orphan(ino)
+    if (!place) throw fail('ENOENT', 'the history no longer has this version; list the versions again')
+    return { dir: place.parent, name: tree.openName(place.key, place.name) }
   }
 
   /** The way to the first file or folder that existed at the time, and that has been at `names` below `ino` since. */

@@ -11,7 +11,7 @@ import { split, text, type PathApi } from '../vfs/path-api.js'
 import { ContentCheck } from './content-check.js'
 import type { FormerAvailability } from './former-availability.js'
 import type { Former } from './former-file.js'
-import { PastState, snapshotState, type PastHost, type Place, type StateSource } from './restore-sources.js'
+import { PastState, snapshotState, type PastHost, type Place, type StateSource, type When } from './restore-sources.js'
 import { sibling, type Goal } from './restore-writer.js'
 import { Rewind } from './rewind.js'
 import { below, liveJournals, Restorer, type Named, type RestorerHost } from './restorer.js'
@@ -32,23 +32,24 @@ export async function restore(
   options: FullRestoreOptions,
   onProgress?: OnProgress,
 ): Promise<RestoreReport> {
-  const { atMs, snapshot } = options
-  if ((atMs === undefined) === (snapshot === undefined))
-    throw fail('EINVAL', 'a restore requires either a time (atMs) or a snapshot')
+  const { atMs, snapshot, version } = options
+  if ([atMs, snapshot, version].filter((one) => one !== undefined).length !== 1)
+    throw fail('EINVAL', 'a restore requires either a time (atMs), a snapshot or a version')
   if (options.exact && (atMs === undefined || options.to !== undefined))
     throw fail('EINVAL', 'an exact restore requires a time, and no other destination')
   if (!host.canWrite)
     throw fail('EROFS', 'the drive is read-only on this device, so you can view its history but cannot restore files')
   // The history must include everything that programs have written so far.
   await host.posix.sync()
-  const source = atMs === undefined ? snapshotState(host, snapshot!) : await PastState.at(host, atMs)
+  const source =
+    snapshot === undefined ? await PastState.of(host, atMs ?? { version: version! }) : snapshotState(host, snapshot)
   return new Restore(api, host, source, { ...options, onProgress }).run(path)
 }
 
 /** The content of a file at a past time, its inode as it is now, and the permissions that the version may have. */
-export async function contentAt(host: RestoreParts, path: Buffer, atMs: number): Promise<Former> {
+export async function contentAt(host: RestoreParts, path: Buffer, when: When): Promise<Former> {
   if (host.canWrite) await host.posix.sync()
-  const source = await PastState.at(host, atMs)
+  const source = await PastState.of(host, when)
   const inode = source.inode((await source.resolve(path, { followsMoves: false })).at(-1)!)
   if (!inode.isFile)
     throw fail(inode.isDir ? 'EISDIR' : 'EOPNOTSUPP', `${text(path)} was not a regular file at that time`)
@@ -103,7 +104,12 @@ class Restore {
     await this.#contents?.finish()
     // The changes must be later than that time.
     if (rewind) await delay(this.#host.timers, 2)
-    await restorer.restore(ino, names, { inos: way, isSame: to === undefined }, journals)
+    await restorer.restore(
+      ino,
+      names,
+      { inos: way, isSame: to === undefined && this.#options.version === undefined },
+      journals,
+    )
     if (!this.#options.dryRun) await rewind?.finish()
     return { ...restorer.report, ...(rewind && { rewind: { ...rewind.plan, undoMs } }) }
   }

@@ -82,8 +82,8 @@ export class Retention {
   }
 
   /** As DriveApi.openThen. */
-  async open(path: Buffer, atMs: number): Promise<FileHandle> {
-    return new FormerFile(await contentAt(this.#restoreParts(), path, atMs), this.#p.reader)
+  async open(path: Buffer, when: number | { version: string }): Promise<FileHandle> {
+    return new FormerFile(await contentAt(this.#restoreParts(), path, when), this.#p.reader)
   }
 
   #restoreParts(): RestoreParts {

@@ -73,7 +73,7 @@ export class TrashList {
     const { all, untilMs } = this.#options
     const existsAgain = this.#folders.occupant(removal.folder, removal.name) !== undefined
     // The contents of a folder that exists again are listed one by one, as far as they are still missing.
-    if (!all && (existsAgain || !isNoteworthy(removal) || this.#isInsideGit(removal))) return
+    if (!all && ((existsAgain && !removal.isNameReused) || !isNoteworthy(removal) || this.#isInsideGit(removal))) return
     const item = { removal, existsAgain, startMs: removal.timeMs, files: 0, directories: 0, bytes: 0 }
     if (removal.timeMs <= untilMs) this.#items.push(item)
     this.#oldestMs = Math.min(this.#oldestMs, removal.timeMs)

@@ -92,7 +92,9 @@ export class Trash implements TrashApi {
       entries.push(this.#entry(folders, item))
       await pause()
     }
-    const shown = moved.filter(({ origin, timeMs }) => timeMs <= untilMs && (all || !this.#inodeAt(origin)))
+    const shown = moved.filter(
+      ({ origin, timeMs, inode }) => timeMs <= untilMs && (all || inode.isFile || !this.#inodeAt(origin)),
+    )
     await this.#load(trashed, shown.slice(0, limit), signal)
     for (const { inode, info, origin, timeMs } of shown.slice(0, limit)) {
       const what = {
@@ -223,7 +225,10 @@ export class Trash implements TrashApi {
     }
   }
 
-  async #plan(path: Buffer, { signal, force = false, to }: UndeleteOptions): Promise<UndeletePlan | UntrashPlan> {
+  async #plan(
+    path: Buffer,
+    { signal, force = false, to, deletedMs = Infinity }: UndeleteOptions,
+  ): Promise<UndeletePlan | UntrashPlan> {
     const { replica, keys, posix } = this.#host
     const { tree, history } = replica
     if (!keys.canWrite) {
@@ -245,7 +250,8 @@ export class Trash implements TrashApi {
     const routine = to === undefined ? new RoutineRemovals(tree, folders, force, check) : undefined
     async function* ordinary(): AsyncGenerator<Removal> {
       for await (const removal of removals.read(check))
-        if (!trashed.explains(removal) && !(await routine?.excludes(removal))) yield removal
+        if (removal.timeMs <= deletedMs && !trashed.explains(removal) && !(await routine?.excludes(removal)))
+          yield removal
     }
     const plan = await planUndelete(tree, folders, ordinary())
     const leftAlone = routine?.finish(plan) ?? []
@@ -257,6 +263,7 @@ export class Trash implements TrashApi {
       )
     for (const items of trashed.deletionsAt(scope, target?.isDir === true)) {
       if (items[0].timeMs < sinceMs) break
+      if (items[0].timeMs > deletedMs) continue
       const hasEvicted = await this.#load(trashed, items, signal)
       const hasOlder =
         target?.isDir === true &&

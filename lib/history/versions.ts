@@ -26,6 +26,7 @@ import { Folders } from './folders.js'
 import { markSaves, type FileEvent as Event, type PlacedSave } from './mark-saves.js'
 import { newestSteps } from './newest-steps.js'
 import { stepsBefore, type StepsBefore } from './steps-before.js'
+import { earlierVersions, markVersions } from './mark-versions.js'
 
 export interface VersionParts {
   db: Database
@@ -96,7 +97,9 @@ class Versions {
     const { ino: dir, spot } = found
     if (spot) await this.#placeEvents(spot)
     if (tree.get(dir)?.isDir) await this.#directoryEvents(dir, spot?.path ?? EMPTY)
-    return this.#log()
+    const log = this.#log()
+    const earlier = log.events.length < this.#limit ? earlierVersions(this.#p, this.#known, this.#events, spot ? tree.rows.dentry(spot.dir, spot.key) : 0) : []
+    return earlier.length > 0 ? { ...log, earlier } : log
   }
 
   async listBelow(path: Buffer, changes: AsyncIterable<Change>): Promise<VersionLog> {
@@ -155,6 +158,8 @@ class Versions {
     const { history } = this.#p
     this.#cut()
     markSaves(this.#events, this.#followed, this.#p.past)
+    this.#p.past.sync()
+    markVersions(this.#p, this.#events, history.grain.burstMs)
     return { fromMs: history.fromMs === Infinity ? null : history.fromMs, retentionMs: history.retentionMs(), events: this.#events.map((e) => this.#signed(e)) }
   }
 

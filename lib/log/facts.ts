@@ -38,6 +38,7 @@ export const REASONS = [
   'joined-log',
   'journal',
   'hidden-edit',
+  'stray-file',
 ] as const
 
 export type Reason = (typeof REASONS)[number]

@@ -10,6 +10,7 @@ import { isPutAside } from '../tree/whole-folders.js'
 import { bytesOf, isMove, type Move, type Name } from './recent-ops.js'
 import { RefilledFiles } from './refilled-files.js'
 import type { Scene } from './scene.js'
+import { isStray } from './stray-files.js'
 
 /** A file or folder that has lost a name. */
 interface Removed {
@@ -92,7 +93,7 @@ export class EmptiedFolders {
       return Boolean(inode?.nlink) && ino !== folder.ino && tree.isWithin(tree.get(inode!.parent)!, folder)
     }
     return ops.written
-      .filter(isInside)
+      .filter((ino) => isInside(ino) && !isStray(this.#scene, tree.get(ino)!))
       .flatMap((ino) => ops.writesTo(ino))
       .filter((id) => ops.areConcurrent(id, removal) && !ops.isTidying(id))
       .sort((a, b) => ops.compare(a, b))

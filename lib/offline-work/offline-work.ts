@@ -13,6 +13,7 @@ import { ChangeSet } from '../tree/changes.js'
 import { Alarm } from '../util/alarm.js'
 import { Notices, type Noted } from './notices.js'
 import { Review } from './review.js'
+import { Signal } from '../util/signal.js'
 
 const TASK = 'offline-work'
 /** A review waits for the rest of a merge, which may finish a save or undo a move. */
@@ -34,6 +35,8 @@ export interface OfflineWorkHost extends TidyingJobHost {
 
 export class OfflineWork implements MergeFollower {
   readonly notices: Notices
+  /** Emitted when a review has changed files. */
+  readonly tidied = new Signal()
   readonly #host: OfflineWorkHost
   /** Undefined if the order has no concurrent ops. */
   readonly #order: Order | undefined
@@ -135,6 +138,7 @@ export class OfflineWork implements MergeFollower {
       rows.changes = null
     }
     if (changes.inodes.size > 0) posix.tellChanges(changes)
+    if (changes.inodes.size > 0) this.tidied.emit()
     this.#saveNotices()
     if (!this.#hasWork) this.#noteProgress()
     review.tookMs += timers.nowMs() - startMs

@@ -20,6 +20,7 @@ import { pairTrashInfos } from './trash-infos.js'
 import { TrashMoves } from './trash-moves.js'
 import { TrashReturns } from './trash-returns.js'
 import { TreeEdits, type TreeEditsHost } from './tree-edits.js'
+import { removeStrays } from './stray-files.js'
 
 export type ReviewHost = TreeEditsHost &
   Pick<Scene, 'isBeingWritten' | 'notice' | 'knowsGit'> & { readonly order: Order }
@@ -56,7 +57,7 @@ export class Review {
 /** `because` gives a scene whose edits are marked with a reason. */
 function* stepsIn(ops: RecentOps, because: (reason: Reason) => Scene): Generator<() => void, undefined> {
   const { renamed } = ops
-  if (renamed.length === 0) return
+  if (renamed.length === 0) return yield* strays(because('stray-file'))
   yield* each(renamed, because('privacy'), closeDisplaced)
   yield* giveWay(because('giving-way'))
   yield* pairTrashInfos(because('trash-info'))
@@ -70,8 +71,23 @@ function* stepsIn(ops: RecentOps, because: (reason: Reason) => Scene): Generator
   yield* each(ops.succeeded, because('moved-save'), joinVersions)
   yield* each(ops.written, because('former-path'), copyToFormerPath)
   yield* noticeHiddenWork(because('hidden-edit'))
+  yield* strays(because('stray-file'))
 }
 
-function* each(inos: number[], scene: Scene, rule: (scene: Scene, ino: number) => void): Generator<() => void> {
+function strays(scene: Scene): Generator<() => void, undefined> {
+  const { ops } = scene
+  // A folder is removed after its contents, and has to be examined before them.
+  const removed = [...ops.removals]
+    .filter(([ino]) => scene.tree.get(ino)?.nlink)
+    .sort(([, a], [, b]) => ops.compare(b, a))
+    .map(([ino]) => ino)
+  return each(removed, scene, removeStrays)
+}
+
+function* each(
+  inos: number[],
+  scene: Scene,
+  rule: (scene: Scene, ino: number) => void,
+): Generator<() => void, undefined> {
   for (const ino of inos) yield () => rule(scene, ino)
 }

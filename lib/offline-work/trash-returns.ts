@@ -11,6 +11,7 @@ import type { Tree } from '../tree/tree.js'
 import { unitOf, type Unit } from '../tree/units.js'
 import { isMove, type Move, type Name, type NameChange } from './recent-ops.js'
 import type { Scene } from './scene.js'
+import { isStray } from './stray-files.js'
 
 /** Stands for a folder whose permissions are no longer known. */
 const PRIVATE: Permissions = { mode: S_IFDIR | 0o700, uid: 0, gid: 0 }
@@ -54,6 +55,7 @@ export class TrashReturns {
     const items = this.#itemsAround(ino)
     const item = items.at(-1)
     if (!item || this.#due.has(item.ino)) return
+    if (!this.#trashings.has(ino) && isStray(this.#scene, this.#scene.tree.get(ino)!)) return
     const trashings = items.flatMap((one) => this.#trashings.get(one.ino)!)
     const { id } = this.#trashings.get(item.ino)!.at(-1)!
     const write = this.#writesTo(ino).find(

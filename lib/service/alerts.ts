@@ -5,6 +5,7 @@ import { deliver } from '../alerts/channels.js'
 import { channelsOf, readSettings } from '../alerts/settings.js'
 import { conditionsOf } from '../alerts/conditions.js'
 import { MassChanges, type MassChange } from '../alerts/mass-changes.js'
+import { MergeAlerts } from '../alerts/merge-alerts.js'
 import { advance, type Schedule } from '../alerts/schedule.js'
 import { systemTimers } from '../clock.js'
 import { Drive } from '../drive.js'
@@ -63,8 +64,15 @@ export class Alerts {
       this.#contained(async () => this.#queue(await massAlert(drive, change))),
     )
     drive.life.defer('intake', () => changes.flush())
+    const merges = new MergeAlerts(drive, (find) => this.#contained(async () => this.#queue(...(await find()))))
+    drive.life.defer('intake', () => merges.close())
+    drive.offlineWork.tidied.on(() => {
+      if (this.#channels.length > 0) merges.tidied()
+    })
     drive.inbox.applied.on((...applied) => {
-      if (this.#channels.length > 0) drive.tasks.run('alerts', () => changes.received(...applied))
+      if (this.#channels.length === 0) return
+      drive.tasks.run('alerts', () => changes.received(...applied))
+      merges.received(applied[0])
     })
   }
 

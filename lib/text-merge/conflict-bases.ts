@@ -15,6 +15,7 @@ import type { ChangeSet } from '../tree/changes.js'
 import { plainName } from '../tree/conflict-name.js'
 import type { Content } from '../tree/merge/state.js'
 import { Alarm } from '../util/alarm.js'
+import { RecentMap } from '../util/recent-map.js'
 import { nextTurn } from '../util/wait.js'
 import { CommonAncestors, type Fork } from './common-ancestor.js'
 import { isText, MAX_TEXT_BYTES } from './three-way.js'
@@ -22,6 +23,7 @@ import { isText, MAX_TEXT_BYTES } from './three-way.js'
 const MAX_TABLE_BYTES = 64 << 20
 /** Conflicts arrive in bursts, and one search serves them all. */
 const GATHER_MS = 1000
+const ENDED_BASES = 16
 const TASK = 'merge-bases'
 
 export interface BasesHost {
@@ -46,6 +48,8 @@ export class ConflictBases implements MergeFollower {
   readonly #reading = new Map<number, Fork>()
   /** Changed files. A conflict copy may compete with one of them for its name, without having come from it. */
   readonly #changed = new Set<number>()
+  /** The sealed bases of the last conflicts that have ended, for an undo. */
+  #ended = new RecentMap<number, Buffer>(ENDED_BASES)
   #storing: Promise<unknown> = Promise.resolve()
   #hasTable: boolean
 
@@ -184,6 +188,25 @@ export class ConflictBases implements MergeFollower {
     return sealed && new ValueSealer(keys).openValue('merge-base', Buffer.from(String(ino)), sealed)
   }
 
+  /** Gives the conflict of `copy` the base that the conflict of `former` had, if that is still known. */
+  carryOver(former: number, copy: number): void {
+    const { db, keys, replica } = this.#host
+    const old = this.#hasTable ? (this.#sealedOf(former) ?? this.#ended.get(former)) : undefined
+    if (!old) return
+    const sealer = new ValueSealer(keys)
+    const bytes = sealer.openValue('merge-base', Buffer.from(String(former)), old)
+    const sealed = sealer.sealValue('merge-base', Buffer.from(String(copy)), bytes)
+    replica.journal.check()
+    const { op } = replica.tree.rows.conflicts.get(copy)!
+    db.sql.prepare('INSERT OR REPLACE INTO conflict_base VALUES (?,?,?)').run(copy, op, sealed)
+    replica.journal.touched('derived')
+  }
+
+  #sealedOf(ino: number): Buffer | undefined {
+    return this.#host.db.sql.prepare('SELECT sealed FROM conflict_base WHERE ino = ?').pluck().get(ino) as
+      Buffer | undefined
+  }
+
   /** Drops the bases of conflicts that are over, or all of them. Returns the size of the rest. */
   sweep({ isAll = false } = {}): number {
     const { db, replica } = this.#host
@@ -191,9 +214,12 @@ export class ConflictBases implements MergeFollower {
     let keptBytes = 0
     const rows = db.sql.prepare('SELECT ino, op, length(sealed) FROM conflict_base').raw().all() as number[][]
     for (const [ino, op, bytes] of rows) {
-      if (isAll || replica.tree.rows.conflicts.get(ino)?.op !== op) this.#remove(ino)
-      else keptBytes += bytes
+      if (isAll || replica.tree.rows.conflicts.get(ino)?.op !== op) {
+        this.#ended.set(ino, this.#sealedOf(ino)!)
+        this.#remove(ino)
+      } else keptBytes += bytes
     }
+    if (isAll) this.#ended = new RecentMap(ENDED_BASES)
     return keptBytes
   }
 

@@ -152,7 +152,9 @@ export class BasisNotes {
     const name = op.type === 'create' ? op.name : op.newName
     const dir = isConflictName(name) ? this.#rows.get(op.type === 'create' ? op.parent : op.newParent) : undefined
     // A snapshot may contain both sides of a conflict, but nobody can resolve it there.
-    return dir !== undefined && this.#tree.lookup(dir, plainName(name)) !== 0 && !this.#systemFolder.contains(dir)
+    if (!dir || this.#systemFolder.contains(dir)) return false
+    // The undo of a resolution moves the copy back before it can restore the other side.
+    return this.#tree.lookup(dir, plainName(name)) !== 0 || (op.type === 'rename' && op.facts?.reason === 'restore')
   }
 
   #basisOf(op: BasedOp, id: number): Basis | undefined {

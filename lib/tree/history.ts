@@ -41,6 +41,8 @@ import { UnfinishedFiles } from './unfinished-files.js'
  */
 export interface Grain { burstMs: number; coarseBurstMs: number; coarseAfterMs: number }
 const GRAIN: Grain = { burstMs: 500, coarseBurstMs: 60_000, coarseAfterMs: 3_600_000 }
+/** A longer pause separates two changes of a device (history/recent). */
+export const CHANGE_PAUSE_MS = 2000
 /** A row that was written so far ahead was written by a clock that was wrong. */
 const MAX_AHEAD_MS = 86_400_000
 /** A clock that says less than this has not been set since the machine started. */
@@ -644,12 +646,20 @@ export class History {
     if (!last || last.isMoved || s.size < last.size || !isBurst(last, s, this.grain.coarseBurstMs)) return
     const first = last.isFinished ? this.#lastOf(s.ino, last.n) : undefined
     const hasFirst = first !== undefined && !first.isMoved && isBurst(first, last, this.grain.coarseBurstMs)
-    if (row[3] !== UNFINISHED && !hasFirst) return
+    if (row[3] !== UNFINISHED && (!hasFirst || this.#separatesBulkChange(last, s, row[0]))) return
     this.#grow.run(s.after, last.n)
     const taken = new Set(this.#addExtents(last, s.extents).map(([off]) => off))
     for (const [off, old] of s.extents) if (old && taken.has(off)) this.#p.chunks.ref(old.chunk, 1)
     this.#remove(row[0])
     this.#p.touched()
+  }
+
+  /** Whether a pause lies between the two, and either has changed other files too. An undo could not tell them apart once combined. */
+  #separatesBulkChange(last: Last, s: ContentStep, n: number): boolean {
+    // A row has the time of its first write. The file's time before `s` tells of the last one.
+    if ([last.tMs, s.mtime * 1000 + s.mtimeNs / 1e6].some((ms) => Math.abs(s.tMs - ms) <= CHANGE_PAUSE_MS)) return false
+    return [last, { n, op: s.op, tMs: s.tMs }].some((own) => (this.#around.all(own.n - OP_ROWS, own.n + OP_ROWS) as Row[]).some(([, ino, , , op, tMs]) =>
+      ino !== s.ino && Math.floor(op / INO_HIGH) === Math.floor(own.op / INO_HIGH) && Math.abs(tMs - own.tMs) <= CHANGE_PAUSE_MS))
   }
 }
 

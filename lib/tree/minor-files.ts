@@ -5,6 +5,7 @@ import type { Tree } from './tree.js'
 import type { MinorFile, MinorRole } from './whole-folder-kinds.js'
 import { folderName } from './tree-units.js'
 import { kindOf } from './whole-folders.js'
+import { FOLDER_VIEWS, isRegenerated, PYTHON_CACHE } from './regenerated-files.js'
 
 /** A folder that is or leads to one with minor files. `path` is relative to their whole folder, as `MinorFile.dir`. */
 interface Place {
@@ -37,13 +38,34 @@ export class MinorFiles {
   copyOf(ino: number): { copy: Inode; name: Buffer; role: MinorRole } | undefined {
     const { tree } = this
     const copy = tree.rows.conflicts.has(ino) ? tree.get(ino) : undefined
-    if (!copy?.nlink || copy.isDir || !this.mayBeIn(copy.parent)) return undefined
+    if (!copy?.nlink || copy.isDir) return undefined
+    const regenerated = this.#regeneratedName(copy)
+    if (regenerated) return { copy, name: regenerated, role: 'cache' }
+    if (!this.mayBeIn(copy.parent)) return undefined
     for (const place of tree.rows.namesOf(copy)) {
       const name = tree.openName(place.key, place.name)
       const role = place.parent === copy.parent && isConflictName(name) && this.roleAt(place.parent, name)
       if (role) return { copy, name, role }
     }
     return undefined
+  }
+
+  /** The name of a conflict copy of a file that its program makes again, if the other version has the plain name. */
+  #regeneratedName(copy: Inode): Buffer | undefined {
+    const { tree } = this
+    const dir = copy.isFile && copy.nlink === 1 ? tree.get(copy.parent) : undefined
+    if (!dir) return undefined
+    const has = (folder: Inode | undefined, name: string): number =>
+      folder ? tree.lookup(folder, Buffer.from(name, 'latin1')) : 0
+    const folder = has(tree.get(dir.parent), PYTHON_CACHE) === dir.ino ? PYTHON_CACHE : ''
+    // Finding a name scans its folder.
+    if (folder === '' && !FOLDER_VIEWS.some((name) => has(dir, name))) return undefined
+    const name = tree.rows
+      .namesOf(copy)
+      .map((place) => tree.openName(place.key, place.name))
+      .at(0)
+    const plain = name && isConflictName(name) ? plainName(name).toString('latin1') : ''
+    return isRegenerated(plain, folder) && tree.get(has(dir, plain))?.isFile ? name : undefined
   }
 
   mayBeIn(dir: number): boolean {

@@ -19,6 +19,7 @@ import { JOURNALS, splitSuffix, withSuffix } from '../tree/companions.js'
 import { SystemFolder } from '../tree/system-folder.js'
 import { fileUnit } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
+import { restoredAuthorOf } from '../tree/restored-author.js'
 
 /** What `dfs conflicts` shows at once; whoever has more resolves some. */
 const MAX_LISTED = 100_000
@@ -112,10 +113,11 @@ export function sideOf(p: ConflictParts, inode: Inode, known?: Buffer): Conflict
   const journal = inode.isFile && fileUnit(p.tree, inode.parent, name).journals.find(({ isCertain, size }) => isCertain && size > 0)
   const latest = (journal && rows.get(p.tree.lookup(rows.get(inode.parent)!, withSuffix(name, journal.suffix)))) || inode
   const inc = Math.floor((latest.version || latest.ino) / INO_HIGH)
-  const device = inc > 0 ? p.log.deviceOf(inc) : undefined
+  const restored = restoredAuthorOf(p.tree, latest)
+  const device = restored?.device ?? (inc > 0 ? p.log.deviceOf(inc) : undefined)
   return {
     path, type: typeOf(inode.mode), size: inode.size, mtimeMs: latest.mtime * 1000 + latest.mtimeNs / 1e6,
-    device: device ? encodeZ32(device) : null, deviceName: rows.author(inc), isThisDevice: device?.equals(p.device.publicKey) ?? false,
+    device: device ? encodeZ32(device) : null, deviceName: restored?.name ?? rows.author(inc), isThisDevice: device?.equals(p.device.publicKey) ?? false,
   }
 }
 

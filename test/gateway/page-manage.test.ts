@@ -8,7 +8,9 @@ import { SETTINGS, type SettingName, type SettingRule } from '../../lib/tree/set
 import { LAN_HOST, openPage } from '../helpers/browser.js'
 import { TestDevice } from '../helpers/devices.js'
 import { ask } from '../helpers/http.js'
+import { longTest } from '../helpers/long-test.js'
 import { act, button, complaints, faultsIn, go, rowOf, twoWithPage } from '../helpers/page.js'
+import { shell } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
 test('mistakes are undone with the trash, the history and snapshots; backups show their state', async (t) => {
@@ -68,6 +70,7 @@ test('mistakes are undone with the trash, the history and snapshots; backups sho
   await page.getByRole('dialog').getByRole('button', { name: 'Rewind' }).click()
   await until('the newer file has gone', () => !existsSync(bert.path('thesis/newer.txt')))
   await button(page, 'Undo').click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Rewind' }).click()
   await bertHas('thesis/newer.txt', 'newer')
 
   await go(page, 'Backups')
@@ -320,4 +323,54 @@ test('recent changes are listed by device and undone, and several items leave th
   // Over plain HTTP, the browser reports that it ignores this header.
   const ofGuest = guest.problems.filter((text) => !text.includes('Cross-Origin-Opener-Policy'))
   t.alike(faultsIn([...problems, ...ofGuest]), [])
+})
+
+longTest('an undo leaves out what the user unticks, and no action depends on the clock of the browser', async (t) => {
+  const { anna, bert, page, problems } = await twoWithPage(t)
+  const textOf = (path: string): string => readFileSync(anna.path(path), 'utf8')
+  const pause = (ms: number, fromMs = Date.now()) => until('a pause has passed', () => Date.now() > fromMs + ms)
+  await page.clock.setSystemTime(Date.now() + 60_000)
+  for (const folder of ['notes', 'letters', 'book']) mkdirSync(anna.path(folder))
+  const paths = ['notes/a', 'notes/b', 'letters/c']
+  for (const text of ['good', 'bad', 'worse']) {
+    for (const path of paths) writeFileSync(anna.path(path), text)
+    await anna.ok('sync', '--wait')
+    await pause(2200)
+  }
+  await go(page, 'Changes')
+  for (const n of [0, 1]) await page.getByLabel('Select: Changed 3 items').nth(n).check()
+  await button(page, 'Undo 2 changes').click()
+  await page.getByLabel('Everything in /letters').uncheck()
+  t.alike(await complaints(page), [], 'the items')
+  if (process.env.SHOT) await page.screenshot({ path: '/tmp/s1.png' })
+  await page.getByRole('dialog').getByRole('button', { name: 'Undo' }).click()
+  await page.getByText('Undone.').waitFor()
+  t.alike(paths.map(textOf), ['good', 'good', 'worse'])
+
+  await bert.ok('stop')
+  rmSync(anna.path('letters/c'))
+  mkdirSync(anna.path('.Trash-0/files'), { recursive: true })
+  renameSync(anna.path('book'), anna.path('.Trash-0/files/book'))
+  // By this process, which has read the file, it would be a save.
+  await shell('echo another > letters/c', { cwd: anna.dir })
+  await bert.ok('mkdir', '/book/chapter')
+  await bert.mount()
+  await until('the folder is back', () => existsSync(anna.path('book/chapter')))
+  await go(page, 'Trash')
+  await page.locator('li', { hasText: 'another file has its name now' }).getByRole('button').click()
+  await page.getByText('it is called “c (copy)”').waitFor()
+  t.is(textOf('letters/c (copy)'), 'worse')
+  await go(page, 'Changes')
+  await page.getByText('1 item came back').click()
+  t.alike(await complaints(page), [], 'the summary')
+  if (process.env.SHOT) await page.screenshot({ path: '/tmp/s2.png' })
+  await page.locator('li', { hasText: '1 item came back' }).getByRole('button', { name: 'Undo' }).click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Undo' }).click()
+  await until('it is in the trash again', () => !existsSync(bert.path('book')))
+
+  await go(page, 'Files')
+  await act(page, 'notes', 'Delete')
+  await page.locator('.notice', { hasText: 'Deleted' }).getByRole('button', { name: 'Undo' }).click()
+  await until('the deletion is undone', () => textOf('notes/a') === 'good')
+  t.alike(faultsIn(problems), [])
 })

@@ -6,6 +6,7 @@ import { shellWord } from '../../lib/util/shell-word.js'
 import { DFS, makeCli } from '../helpers/cli.js'
 import { need } from '../helpers/programs.js'
 import { must } from '../helpers/run.js'
+import { longTest } from '../helpers/long-test.js'
 
 const ERASE_LINE = '\r\u001b[K'
 
@@ -82,4 +83,16 @@ test('a name becomes one word of a shell, byte by byte', async (t) => {
     t.ok(/^[^\p{C}]*$/u.test(word), word)
     t.is(await must('bash', ['-c', `printf %s ${word} | od -An -v -tx1 | tr -d ' \\n'`]), name.toString('hex'))
   }
+})
+
+longTest('dfs changes lists, and dfs undo takes an ID or a span of time', async (t) => {
+  const cli = makeCli(t)
+  await cli.ok('create')
+  await cli.ok('mkdir', '/a', '/b')
+  const [id] = (await cli.ok('changes')).split('  ')
+  t.is(await cli.ok('undo', id, '--dry-run', '--except', '/b'), 'added /a/\n')
+  t.ok((await cli.fails('undo'))[1].includes('--since'))
+  t.ok((await cli.fails('undo', '--since', '1h', '--device', 'other'))[1].includes('no changes'))
+  t.is(await cli.ok('undo', '--since', '1h', '--except', '/b'), 'added /a/\nUndone.\n')
+  t.is((await cli.ok('ls', '/')).trim().replace('/', ''), 'b')
 })

@@ -1,58 +1,14 @@
 /** Recent changes and their undo, on drives in this process whose clock the test controls. */
-import test, { type Assert } from 'brittle'
+import test from 'brittle'
 import type { RecentChange, UndoReport } from '../../lib/api/recent-changes.js'
-import { fromMs } from '../../lib/clock.js'
-import { Drive } from '../../lib/drive.js'
+import type { Drive } from '../../lib/drive.js'
 import { turnKnobs } from '../../lib/knobs.js'
+import { create, openDrive, stateOf } from '../helpers/changing.js'
 import { Group } from '../helpers/group.js'
 import { orderedDrives } from '../helpers/quorum.js'
 import { errnoOf } from '../helpers/refused.js'
 import { get, put, Saver, WAYS } from '../helpers/saving.js'
-import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
-
-interface Setting {
-  drive: Drive
-  /** Makes a change a minute after the last one, and returns the newest listed change. */
-  change(work: () => Promise<unknown>): Promise<RecentChange>
-  wait(ms: number): void
-}
-
-async function openDrive(t: Assert, files: string[] = []): Promise<Setting> {
-  const dir = scratchDir(t)
-  await (await Drive.create(dir)).close()
-  let ms = Date.now()
-  const drive = await Drive.open(dir, { clock: { nowMs: () => ms, now: () => fromMs((ms += 0.01)) } })
-  t.teardown(() => drive.close())
-  await drive.setConfig('retention', '30d')
-  const change: Setting['change'] = async (work) => {
-    ms += 60_000
-    await work()
-    await drive.sync()
-    ms += 60_000
-    return (await drive.recentChanges('/')).changes[0]
-  }
-  await change(() => create(drive, files))
-  return { drive, change, wait: (more) => void (ms += more) }
-}
-
-/** Each file contains its path. A path that ends in a slash is a folder. */
-async function create(drive: Drive, paths: string[]): Promise<void> {
-  for (const path of paths) {
-    await drive.mkdir(path.slice(0, path.lastIndexOf('/') + 1), { recursive: true })
-    if (!path.endsWith('/')) await put(drive, path, path)
-  }
-}
-
-async function stateOf(drive: Drive, dir = ''): Promise<Record<string, string>> {
-  const state: Record<string, string> = {}
-  for await (const { name, type } of drive.opendir(dir || '/')) {
-    const path = `${dir}/${name.toString()}`
-    if (type === 'directory') Object.assign(state, { [path]: 'folder' }, await stateOf(drive, path))
-    else state[path] = type === 'file' ? await get(drive, path) : String(await drive.readlink(path))
-  }
-  return state
-}
 
 const itemsOf = ({ items }: RecentChange): string[] =>
   items.map(({ what, path, from }) => `${what} ${from ? `${from.toString()} to ` : ''}${path.toString()}`).sort()

@@ -136,7 +136,7 @@ test('an interrupted deletion is undone, and newer files stay unless forced', as
   await drive.rm('/d/saved')
   await drive.fs.writeFile('/d/saved', 'as git checkout does it')
   await drive.fs.writeFile('/d/untouched', 'edited')
-  t.alike(await listed(drive), ['/d/sub/ 1', '/d/a', '/d/old'])
+  t.alike(await listed(drive), ['/d/saved', '/d/c', '/d/b', '/d/sub/ 1', '/d/a', '/d/old'])
 
   const report = await drive.undelete('/d')
   t.alike([report.files, report.skippedPaths.map(String).sort()], [2, ['/d/b', '/d/c']])

@@ -4,19 +4,21 @@ import { plural } from './format.js'
 import type { Item } from './listing.js'
 import { mayLose } from './losing.js'
 import { notify } from './notices.js'
-import { below, homePlace, movedTo, nameOf, parentOf, pathArg, urlOf, withSuffix } from './places.js'
+import { below, movedTo, nameOf, parentOf, pathArg, urlOf, withSuffix } from './places.js'
+import { undoable } from './undoable.js'
 
 /** The server refuses longer headers. */
 const MAX_URL_CHARS = 60_000
 
 export async function remove(items: readonly Item[]): Promise<void> {
   if (!(await mayLose('Delete'))) return
-  const atMs = Date.now()
-  for (const { url } of items) await ask('DELETE', `${url}?recursive=true`)
-  notify(
-    items.length === 1 ? `Deleted “${items[0].name}”.` : `Deleted ${plural(items.length, 'item')}.`,
-    homePlace() === '' ? () => bringBack(items, atMs) : undefined,
+  const undo = await undoable(
+    items.map(({ place }) => place),
+    async () => {
+      for (const { url } of items) await ask('DELETE', `${url}?recursive=true`)
+    },
   )
+  notify(items.length === 1 ? `Deleted “${items[0].name}”.` : `Deleted ${plural(items.length, 'item')}.`, undo)
 }
 
 /** Restores the items to their state at `atMs`. */
@@ -63,13 +65,14 @@ export async function copyInto(items: readonly { place: string }[], folder: stri
 }
 
 /**
- * Calls `create` with 'a.txt', 'a (copy).txt', 'a (copy 2).txt' and so on, for as long as it fails with status 412.
+ * Calls `create` with 'a.txt', 'a (copy).txt', 'a (copy 2).txt' and so on, for as long as it fails with `takenStatus`.
  * Returns the place that was free.
  */
 export async function underFreeName(
   wanted: string,
   create: (place: string) => Promise<unknown>,
   isTaken = false,
+  takenStatus = 412,
 ): Promise<string> {
   for (let n = isTaken ? 1 : 0; ; n++) {
     const place = n === 0 ? wanted : withSuffix(wanted, n === 1 ? 'copy' : `copy ${n}`)
@@ -77,7 +80,7 @@ export async function underFreeName(
       await create(place)
       return place
     } catch (error) {
-      if (!hasStatus(error, 412)) throw error
+      if (!hasStatus(error, takenStatus)) throw error
     }
   }
 }

@@ -6,7 +6,7 @@ import { bytes, exactly } from './format.js'
 import { Icon } from './icons.js'
 import type { Item } from './listing.js'
 import { hasThumbnail, type Shown } from './pictures.js'
-import { placeOfPath, urlOf } from './places.js'
+import { urlOf } from './places.js'
 import { Preview } from './preview.js'
 import { readText } from './text/read-text.js'
 import type { Version } from './types.js'
@@ -28,7 +28,7 @@ export function Compare({
     name: item.name,
     size: then.size ?? 0,
     mtimeMs: then.timeMs,
-    url: `${urlOf(placeOfPath(then))}?atMs=${then.timeMs}`,
+    url: `${urlOf(item.place)}?version=${then.version}`,
   }
   return (
     <Dialog title={item.name} onClose={onClose} wide>

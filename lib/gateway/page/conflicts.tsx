@@ -2,7 +2,6 @@
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { ask, call, get, queryOf } from './api.js'
-import { bringBack } from './actions.js'
 import { Pair, type Half } from './compare.js'
 import { authorOf } from './device-names.js'
 import { bytes, exactly } from './format.js'
@@ -13,6 +12,7 @@ import { attempt, notify } from './notices.js'
 import { folderTextOf, nameOf, pathArg, placeOfPath, urlOf } from './places.js'
 import type { Conflict, Session, Side } from './types.js'
 import { ConflictBranch, ConflictHeader, FolderChoice, type ChoiceProps } from './folder-conflict.js'
+import { undoable } from './undoable.js'
 
 const MAX_MERGED_BYTES = 1 << 20
 const RELOAD_MS = 5000
@@ -93,11 +93,6 @@ async function isCurrent(shown: Pick<Conflict, 'aside' | 'plain'>): Promise<bool
   return (await get<Conflict[]>(queryOf('conflicts'))).map(stateOf).includes(stateOf(shown))
 }
 
-async function etagAt(place: string): Promise<string | undefined> {
-  const answer = await ask('HEAD', urlOf(place)).catch(() => undefined)
-  return answer?.headers.get('etag') ?? undefined
-}
-
 function Choice({ conflict: { aside, plain, isLaterSave }, session, onChanged }: ChoiceProps): JSX.Element {
   const [isOpen, open] = useState(false)
   const [isMerging, setMerging] = useState(false)
@@ -115,19 +110,12 @@ function Choice({ conflict: { aside, plain, isLaterSave }, session, onChanged }:
           throw new Error(`“${name}” has changed since it was listed. Compare the versions again.`)
         }
       }
-      const atMs = Date.now()
-      await call('keep' in how ? 'resolveConflict' : 'mergeConflict', { ...pathArg(placeOfPath(aside)), ...how })
+      const undo = await undoable(sides.map(placeOfPath), async () => {
+        await call('keep' in how ? 'resolveConflict' : 'mergeConflict', { ...pathArg(placeOfPath(aside)), ...how })
+      })
       setMerging(false)
       onChanged()
-      const etag = await etagAt(place)
-      notify(said, async () => {
-        if ((await etagAt(place)) !== etag) throw new Error(`Cannot undo, because “${name}” has changed again.`)
-        await bringBack(
-          sides.map((side) => ({ place: placeOfPath(side) })),
-          atMs,
-        )
-        onChanged()
-      })
+      notify(said, undo && (() => undo().finally(onChanged)))
     })
   // "Mine" is the side that this device wrote or saved last, or else the side with the plain name.
   const mine = plain && aside.isThisDevice && (isLaterSave || !plain.isThisDevice) ? aside : (plain ?? aside)

@@ -1,18 +1,17 @@
 /** The details of one file: where its content is, its earlier versions, and the actions for both. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { bringBack } from './actions.js'
 import { call, get, queryOf, work } from './api.js'
-import { Compare } from './compare.js'
-import { authorOf, deviceLabel } from './device-names.js'
-import { bytes, dayAndTime, exactly, plural } from './format.js'
+import { deviceLabel } from './device-names.js'
+import { bytes, exactly, plural } from './format.js'
 import { Icon } from './icons.js'
 import { isShareable, type Item } from './listing.js'
 import { useLoaded } from './loading.js'
 import { attempt, notify } from './notices.js'
-import { pathArg, placeOfPath } from './places.js'
+import { pathArg } from './places.js'
 import { Preview } from './preview.js'
-import type { Session, Version, VersionLog } from './types.js'
+import type { Session } from './types.js'
+import { Versions } from './versions.js'
 
 /** Interval between progress checks while a pinned file is being fetched. */
 const COMING_MS = 1000
@@ -218,134 +217,5 @@ async function free(item: Item): Promise<void> {
       : bytesUnconfirmed > 0
         ? 'No space was freed, because no other device has a complete copy yet.'
         : 'There was nothing to free.',
-  )
-}
-
-/** An atomic save creates a temporary file and renames it. Within this time, the two are shown as one event. */
-const AT_ONCE_MS = 3000
-
-function told(events: readonly Version[]): Version[] {
-  const out: Version[] = []
-  for (const event of events) {
-    const after = out.at(-1)
-    const isStep =
-      after?.what === 'renamed' &&
-      event.what === 'created' &&
-      after.size === event.size &&
-      after.timeMs - event.timeMs < AT_ONCE_MS
-    if (isStep) out[out.length - 1] = { ...after, what: 'saved' }
-    else out.push(event)
-  }
-  return out
-}
-
-/** Labels for the values of `what`. */
-const SAID: Record<string, string> = {
-  created: 'Created',
-  saved: 'Saved',
-  written: 'Modified',
-  renamed: 'Renamed',
-  linked: 'Linked',
-  deleted: 'Deleted',
-  aside: 'Saved as a conflict copy',
-}
-
-function Versions({
-  item,
-  session,
-  onChanged,
-}: {
-  item: Item
-  session: Session
-  onChanged(): void
-}): JSX.Element | null {
-  const [log, set] = useState<VersionLog>()
-  const [compared, compare] = useState<Version>()
-  useEffect(() => {
-    let isOver = false
-    get<VersionLog>(queryOf('versions', { ...pathArg(item.place), limit: '100' })).then(
-      (got) => {
-        if (!isOver) set(got)
-      },
-      () => {
-        if (!isOver) set(undefined)
-      },
-    )
-    return () => {
-      isOver = true
-    }
-  }, [item.place, item.mtimeMs, item.size, item.deletedMs])
-  if (!log) return null
-  const isFile = item.type === 'file'
-  // For a folder, show only its own events. Those of its files appear in their own details.
-  const events = told(log.events.filter((event) => isFile || placeOfPath(event) === item.place))
-  const last = events.find(({ what }) => what !== 'deleted')
-  const restore = (event: Version): void =>
-    attempt(async () => {
-      const nowMs = Date.now()
-      await bringBack([item], event.what === 'deleted' ? event.timeMs - 1 : event.timeMs)
-      onChanged()
-      notify(
-        item.deletedMs === undefined ? `Restored a previous version of “${item.name}”.` : `Restored “${item.name}”.`,
-        item.deletedMs === undefined ? () => bringBack([item], nowMs) : undefined,
-      )
-    })
-  return (
-    <section>
-      <h3>Versions</h3>
-      {log.fromMs === null && (
-        <p class="quiet">History is off. To keep previous versions, set “retention” on the Status page.</p>
-      )}
-      {item.deletedMs !== undefined && events[0] && session.mayWrite && (
-        <p class="actions">
-          <button type="button" class="primary" onClick={() => restore(events[0])}>
-            <Icon name="undo" />
-            Restore deleted {isFile ? 'file' : 'item'}
-          </button>
-        </p>
-      )}
-      <ol class="versions">
-        {events.map((event, i) => {
-          const isNow = event === last && item.deletedMs === undefined
-          const hasContent = isFile && event.what !== 'deleted' && event.size !== null
-          return (
-            <li key={`${event.timeMs} ${event.what} ${i}`}>
-              <div>
-                <strong>{isNow ? 'Now' : dayAndTime(event.timeMs)}</strong>
-                <span class="quiet">
-                  {SAID[event.what] ?? event.what} on {authorOf(event)}
-                  {event.size !== null && isFile ? `, ${bytes(event.size)}` : ''}
-                </span>
-              </div>
-              {!isNow && hasContent && (
-                <div class="actions">
-                  <button type="button" onClick={() => compare(event)}>
-                    {item.deletedMs === undefined ? 'Compare' : 'View'}
-                  </button>
-                  {session.mayWrite && (
-                    <button type="button" onClick={() => restore(event)}>
-                      Restore
-                    </button>
-                  )}
-                </div>
-              )}
-            </li>
-          )
-        })}
-      </ol>
-      {compared && (
-        <Compare
-          item={item}
-          then={compared}
-          onClose={() => compare(undefined)}
-          {...(session.mayWrite && {
-            onRestore: () => {
-              restore(compared)
-              compare(undefined)
-            },
-          })}
-        />
-      )}
-    </section>
   )
 }

@@ -66,7 +66,8 @@ export function whereOf(change: RecentChange): string {
   return files > countOf(change) ? `${plural(files, 'file')} · ${folder}` : folder
 }
 
-export function undoText(change: RecentChange): string {
-  const effects = (change.isPartial ? (Object.keys(KINDS) as Kind[]) : kindsOf(change)).map((kind) => KINDS[kind].undo)
-  return `${headlineOf(change)} (${whereOf(change)}). ${effects.join(' ')} Anything that was changed again later is left as it is.`
+export function undoText(items: readonly ChangedItem[]): string {
+  const kinds = new Set(items.map(({ what }) => what))
+  const effects = (Object.keys(KINDS) as Kind[]).flatMap((kind) => (kinds.has(kind) ? KINDS[kind].undo : []))
+  return `${effects.join(' ')} Anything that was changed again later is left as it is.`
 }

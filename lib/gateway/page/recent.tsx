@@ -2,19 +2,22 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { call, queryOf } from './api.js'
+import { Away } from './away.js'
+import { grouped, toggled } from './collections.js'
 import { authorOf } from './device-names.js'
 import { Dialog } from './dialog.js'
 import { Nothing } from './folder-bars.js'
 import { day, exactly, plural, sentence, time } from './format.js'
 import { Icon } from './icons.js'
+import { ItemLine } from './item-line.js'
 import { Pending, useLoaded } from './loading.js'
 import { attempt, notify } from './notices.js'
 import { HistoryOff } from './past.js'
-import { homePlace, nameOf, parentOf, pathArg, placeOfPath, textOf } from './places.js'
-import { choose } from './questions.js'
-import { countOf, headlineOf, iconFor, KEPT, undoText, verbOf, whereOf } from './recent-text.js'
+import { homePlace, nameOf, parentOf, pathArg, placeOfPath } from './places.js'
+import { countOf, headlineOf, iconFor, KEPT, whereOf } from './recent-text.js'
 import { hashOf } from './route.js'
-import type { ChangedItem, RecentChange, RecentChanges, Session, UndoReport } from './types.js'
+import type { RecentChange, RecentChanges, Session, UndoReport } from './types.js'
+import { UndoDialog } from './undo-dialog.js'
 
 const FIRST_CHANGES = 50
 /** The most that the server lists. */
@@ -28,15 +31,27 @@ export function Recent({ session }: { session: Session }): JSX.Element {
   // The shorter list stays while a longer one loads, so that the page does not scroll.
   const [shorter, setShorter] = useState<RecentChanges>()
   const listing = value ?? (error ? undefined : shorter)
-  const [undoing, setUndoing] = useState<string | null>()
+  const [undoing, setUndoing] = useState<string>()
+  const [asked, ask] = useState<string[]>()
+  const [selected, select] = useState<ReadonlySet<string | null>>(new Set())
   const [report, setReport] = useState<UndoReport>()
   const mayChange = session.mayWrite && homePlace() === ''
-  const undo = (change: RecentChange): void =>
+  const undoable = listing?.changes.filter(({ id }) => id !== null) ?? []
+  const chosen = undoable.filter(({ id }) => selected.has(id))
+  /** With Shift, a click also selects the changes of that device between this one and the one selected before. */
+  const toggle = (change: RecentChange, isSpan: boolean): void => {
+    const own = undoable.filter(({ device }) => device === change.device).map(({ id }) => id)
+    const ends = [own.indexOf([...selected].at(-1) ?? null), own.indexOf(change.id)].sort((a, b) => a - b)
+    if (isSpan && ends[0] >= 0) select(new Set([...selected, ...own.slice(ends[0], ends[1] + 1)]))
+    else select(toggled(selected, change.id))
+  }
+  const undo = (id: string, except: string[]): void =>
     attempt(async () => {
-      if (!(await choose('Undo this change?', undoText(change), ['Undo']))) return
-      setUndoing(change.id)
+      ask(undefined)
+      select(new Set())
+      setUndoing(id)
       try {
-        const outcome = await call<UndoReport>('undoChange', { id: change.id })
+        const outcome = await call<UndoReport>('undoChange', { id, except })
         if (outcome.kept > 0) setReport(outcome)
         else notify(outcome.undone > 0 ? 'Undone.' : 'These items are already as they were before that change.')
       } finally {
@@ -56,6 +71,7 @@ export function Recent({ session }: { session: Session }): JSX.Element {
       {typeof listing?.fromMs === 'number' && listing.changes.length === 0 && (
         <Nothing icon="time" text={`Nothing has changed since ${exactly(listing.fromMs)}.`} />
       )}
+      {homePlace() === '' && <Away onUndo={mayChange && undoing === undefined ? (id) => ask([id]) : undefined} />}
       {grouped(listing?.changes ?? [], ({ endMs }) => day(endMs)).map(([title, ofDay]) => (
         <section key={title}>
           <h2>{title}</h2>
@@ -68,10 +84,19 @@ export function Recent({ session }: { session: Session }): JSX.Element {
               <ul class="cards">
                 {changes.map((change) => (
                   <li key={change.id?.split('-')[0] ?? change.startMs}>
+                    {mayChange && (
+                      <input
+                        type="checkbox"
+                        aria-label={`Select: ${headlineOf(change)}`}
+                        disabled={change.id === null}
+                        checked={selected.has(change.id)}
+                        onClick={(event) => toggle(change, event.shiftKey)}
+                      />
+                    )}
                     <Line change={change} />
                     {mayChange && change.id !== null && (
-                      <button type="button" disabled={undoing !== undefined} onClick={() => undo(change)}>
-                        {undoing === change.id ? 'Undoing…' : 'Undo'}
+                      <button type="button" disabled={undoing !== undefined} onClick={() => ask([change.id!])}>
+                        {undoing?.split(',').includes(change.id) ? 'Undoing…' : 'Undo'}
                       </button>
                     )}
                     {mayChange && change.id === null && (
@@ -103,6 +128,22 @@ export function Recent({ session }: { session: Session }): JSX.Element {
       {value?.hasMore && limit === MAX_CHANGES && (
         <p class="quiet facts">These are the latest {plural(MAX_CHANGES, 'change')}.</p>
       )}
+      {chosen.length > 0 && (
+        <p class="actions facts selected-changes">
+          <button type="button" onClick={() => select(new Set())}>
+            Select none
+          </button>
+          <button
+            type="button"
+            class="primary"
+            disabled={undoing !== undefined}
+            onClick={() => ask(chosen.map(({ id }) => id!))}
+          >
+            Undo {plural(chosen.length, 'change')}
+          </button>
+        </p>
+      )}
+      {asked && <UndoDialog ids={asked} onUndo={undo} onClose={() => ask(undefined)} />}
       {report && <KeptDialog report={report} onClose={() => setReport(undefined)} />}
     </main>
   )
@@ -125,10 +166,7 @@ function Line({ change }: { change: RecentChange }): JSX.Element {
       </summary>
       <ul class="items">
         {items.map((item) => (
-          <li key={`${item.what} ${item.path}`}>
-            {verbOf(item)} <ItemPath item={item} />
-            {item.from && <span class="quiet"> from /{textOf(placeOfPath(item.from))}</span>}
-          </li>
+          <ItemLine item={item} key={`${item.what} ${item.path}`} />
         ))}
         {(others > 0 || isPartial) && (
           <li class="quiet">
@@ -146,16 +184,6 @@ function Line({ change }: { change: RecentChange }): JSX.Element {
         )}
       </ul>
     </details>
-  )
-}
-
-function ItemPath({ item }: { item: Pick<ChangedItem, 'path' | 'exists' | 'isFolder'> }): JSX.Element {
-  const place = placeOfPath(item)
-  if (!item.exists) return <bdi>/{textOf(place)}</bdi>
-  return (
-    <a class="link" href={hashOf(item.isFolder ? { place } : { place: parentOf(place), details: place })}>
-      <bdi>/{textOf(place)}</bdi>
-    </a>
   )
 }
 
@@ -189,19 +217,12 @@ function KeptDialog({ report, onClose }: { report: UndoReport; onClose(): void }
   )
 }
 
-function hashBefore({ folder, startMs }: RecentChange): string {
-  return hashOf({ place: placeOfPath(folder), atMs: startMs - 1 })
+function hashBefore({ folder, formerFolder = folder, startMs }: RecentChange): string {
+  return hashOf({ place: placeOfPath(formerFolder), atMs: startMs - 1 })
 }
 
 function deviceTitle(change: RecentChange): string {
   const name = authorOf({ ...change, isThisDevice: false })
   if (!change.isThisDevice) return name
   return change.deviceName ? `${name} (this device)` : sentence(authorOf(change))
-}
-
-/** The groups are in the order of their first members. */
-function grouped<T>(list: readonly T[], keyOf: (one: T) => string): [string, T[]][] {
-  const groups = new Map<string, T[]>()
-  for (const one of list) groups.set(keyOf(one), [...(groups.get(keyOf(one)) ?? []), one])
-  return [...groups]
 }

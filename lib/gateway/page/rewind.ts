@@ -14,7 +14,8 @@ interface Report {
   rewind: { moved: number; removed: number; removedPaths: string[]; undoMs: number }
 }
 
-export async function rewind(place: string, atMs: number): Promise<void> {
+/** Returns false if the user cancels. */
+export async function rewind(place: string, atMs: number): Promise<boolean> {
   const restore = (toMs: number, dryRun = false): Promise<Report> =>
     call('restore', { ...pathArg(place), atMs: toMs, exact: true, dryRun })
   const { files, directories, rewind: plan } = await restore(atMs, true)
@@ -25,8 +26,12 @@ export async function rewind(place: string, atMs: number): Promise<void> {
     plan.removed > 0 ? `It moves ${plural(plan.removed, 'newer item')} to the trash: ${named}` : '',
   ]
   const what = `“${nameOf(place) || 'All files'}”`
-  if (!(await choose(`Rewind ${what}?`, text.join(' ').trim(), ['Rewind']))) return
+  if (!(await choose(`Rewind ${what}?`, text.join(' ').trim(), ['Rewind']))) return false
   const { undoMs } = (await restore(atMs)).rewind
   goTo({ place })
-  notify(`Rewound ${what}.`, async () => void (await restore(undoMs)))
+  // Its plan shows any work that was done meanwhile.
+  notify(`Rewound ${what}.`, async () => {
+    if (!(await rewind(place, undoMs))) throw new Error('Nothing was undone.')
+  })
+  return true
 }

@@ -1,7 +1,8 @@
 /** The trash: everything that was deleted from the drive and can still be restored. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { queryOf, work } from './api.js'
+import { underFreeName } from './actions.js'
+import { call, queryOf, work } from './api.js'
 import { authorOf } from './device-names.js'
 import { Nothing } from './folder-bars.js'
 import { ago, bytes, exactly, plural } from './format.js'
@@ -27,6 +28,7 @@ interface Deleted {
   timeMs: number
   files: number
   bytes: number
+  existsAgain: boolean
   device: string | null
   deviceName: string
   isThisDevice: boolean
@@ -53,7 +55,7 @@ export function Trash({ session }: { session: Session }): JSX.Element {
         const remarks = new Set<string>()
         for (const entry of those) {
           setRestoring(entry)
-          for (const remark of await undelete(placeOfPath(entry))) remarks.add(remark)
+          for (const remark of await undelete(entry)) remarks.add(remark)
         }
         const place = placeOfPath(those[0])
         const what = those.length === 1 ? `“${nameOf(place)}” to ${folderTextOf(place)}` : plural(those.length, 'item')
@@ -131,6 +133,7 @@ export function Trash({ session }: { session: Session }): JSX.Element {
                 </strong>
                 <span class="quiet" title={exactly(entry.timeMs)}>
                   Deleted {ago(entry.timeMs)} on {authorOf(entry)} · was in {folderTextOf(place)} · {size}
+                  {entry.existsAgain && ' · another file has its name now'}
                 </span>
                 {latest.get(place) !== entry && (
                   <span class="quiet">
@@ -177,7 +180,17 @@ function durationOf(retention: Setting): string {
 }
 
 /** Returns remarks for the user. */
-async function undelete(place: string): Promise<string[]> {
+async function undelete(entry: Deleted): Promise<string[]> {
+  const place = placeOfPath(entry)
+  if (entry.existsAgain) {
+    const args = (to: string): object => ({
+      ...pathArg(place),
+      deletedMs: entry.timeMs,
+      toBase64: pathArg(to).pathBase64,
+    })
+    const copy = await underFreeName(place, (to) => call('undelete', args(to)), true, 409)
+    return [`Its name is taken, so it is called “${nameOf(copy)}”.`]
+  }
   const { skipped, leftAlone, mayBeIncomplete } = await work<{
     skipped: number
     leftAlone?: string[]

@@ -117,11 +117,16 @@ export interface Version {
   device: string | null
   deviceName: string
   isThisDevice: boolean
+  version?: string
+  isSave?: true
+  isPartOfSave?: true
+  isUnfinished?: true
 }
 export interface VersionLog {
   fromMs: number | null
   retentionMs: number
   events: Version[]
+  earlier?: { version: string; size: number; mtimeMs: number }[]
 }
 export interface Side {
   path: string
@@ -181,6 +186,7 @@ export interface RecentChange {
   deviceName: string
   isThisDevice: boolean
   folder: { path: string }
+  formerFolder?: { path: string }
   counts: Record<ChangedItem['what'], number>
   files: number
   items: ChangedItem[]
@@ -190,6 +196,11 @@ export interface RecentChanges {
   fromMs: number | null
   changes: RecentChange[]
   hasMore: boolean
+}
+export interface MergeSummary {
+  startMs: number
+  endMs: number
+  lines: { kind: string; text: string; why: string; count: number; items: ChangedItem[]; id: string | null }[]
 }
 export interface UndoReport {
   undone: number

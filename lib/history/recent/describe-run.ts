@@ -6,6 +6,7 @@ import type { Folder, Folders } from '../folders.js'
 import { changeId } from './change-id.js'
 import { effectsOf, upFrom, type Effect, type Spot } from './effects.js'
 import type { Run } from './runs.js'
+import type { Whereabouts } from './whereabouts.js'
 
 const LISTED_ITEMS = 20
 
@@ -19,6 +20,7 @@ export async function describeRun(
   tree: Tree,
   folders: Folders,
   run: Run,
+  before: Pick<Whereabouts, 'pathOf'>,
   pause: () => Promise<void> | undefined,
 ): Promise<Description | undefined> {
   const all = (await effectsOf(tree, folders, run.trails, pause)).flatMap(asShown)
@@ -29,26 +31,46 @@ export async function describeRun(
   for (const { what } of items) counts[what]++
   // The history of a folder has names that it had in private, or before it was moved to its present place.
   const isConfined = folders.names.length > 0
-  const pathOf = ({ folder, name }: Spot): Buffer => folders.pathOf(folder, name)
-  const exists = ({ folder, name }: Spot): boolean => folders.occupant(folder, name) !== undefined
   const listed: ChangedItem[] = []
   for (const item of items.reverse()) {
     if (listed.length === LISTED_ITEMS) break
-    const { what, at, from } = item
-    if (isConfined && !(exists(at) && folders.isInScope(at.folder))) continue
-    const source = from && !isConfined ? pathOf(from) : null
-    listed.push({ what, path: pathOf(at), from: source, isFolder: isFolder(item), exists: exists(at) })
+    const described = describe(tree, folders, item)
+    if (!isConfined) listed.push(described)
+    else if (described.exists && folders.isInScope(item.at.folder)) listed.push({ ...described, from: null })
   }
   const folder = [...upFrom(commonFolder(items))].find(({ current }) => !isConfined || current !== 0)!
+  const path = folder.parent ? folders.pathOf(folder.parent, folder.name) : Buffer.from('/')
+  const formerFolder = isConfined ? undefined : before.pathOf(folder.ino)
   return {
     id: isConfined || items.every(({ isManaged }) => isManaged) ? null : changeId(run),
     startMs: run.startMs,
     endMs: run.endMs,
-    folder: folder.parent ? folders.pathOf(folder.parent, folder.name) : Buffer.from('/'),
+    folder: path,
+    ...(formerFolder && !formerFolder.equals(path) && { formerFolder }),
     counts,
     files: new Set(all.filter((item) => !isFolder(item)).map(({ ino }) => ino)).size,
     items: listed,
     isPartial: run.isPartial,
+  }
+}
+
+/** All items of a change. */
+export async function itemsOf(
+  tree: Tree,
+  folders: Folders,
+  effects: Effect[],
+  pause: () => Promise<void> | undefined,
+): Promise<ChangedItem[]> {
+  return (await outermost(tree, effects.flatMap(asShown), pause)).reverse().map((item) => describe(tree, folders, item))
+}
+
+function describe(tree: Tree, folders: Folders, { what, at, from, ino }: Shown): ChangedItem {
+  return {
+    what,
+    path: folders.pathOf(at.folder, at.name),
+    from: from ? folders.pathOf(from.folder, from.name) : null,
+    isFolder: tree.get(ino)?.isDir === true,
+    exists: folders.occupant(at.folder, at.name) !== undefined,
   }
 }
 

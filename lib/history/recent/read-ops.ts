@@ -4,7 +4,7 @@
  */
 import { slicer } from '../../clock.js'
 import { knob } from '../../knobs.js'
-import type { Succession } from '../../log/facts.js'
+import { REASONS, type Reason, type Succession } from '../../log/facts.js'
 import type { LogFollower } from '../../order/engine.js'
 import { IS_SAVE_SQL, keptFactsOf, saveIn } from '../../tree/history-facts.js'
 import { INO_HIGH } from '../../tree/inode.js'
@@ -42,6 +42,8 @@ export interface PastOp {
   born: number[]
   written: number[]
   save?: Pick<Succession, 'ino' | 'predecessor'> | undefined
+  /** Why dfs has made the op. The history has it only for ops that create or name something. */
+  reason?: Reason | undefined
 }
 
 /** The ops that come next. */
@@ -56,6 +58,8 @@ export interface Batch {
   oldest(): PastOp | undefined
   /** The folders that they have changed, and the present folders of the files that they have written. */
   folders(): number[]
+  /** May be true although none of them has one of these reasons. */
+  hasReason(reasons: readonly Reason[]): boolean
 }
 
 type Summary = Record<'minId' | 'maxId' | 'minMs' | 'maxMs', number>
@@ -102,7 +106,9 @@ export async function* readOps(host: OpsHost, skips: (batch: Batch) => boolean):
     const oldest = () => (engine.unsettledEntries?.[at] === entry ? unsettledOps(host, at).at(0) : undefined)
     const maxId = minId + count - 1
     const folders = () => unsettledFolders(host, at)
-    if (skips({ minId, maxId, minMs: key, maxMs: key, isSteady: () => true, oldest, folders })) continue
+    const hasReason = (reasons: readonly Reason[]) =>
+      engine.unsettled(at)!.ops.some(({ op }) => reasons.some((reason) => 'facts' in op && op.facts?.reason === reason))
+    if (skips({ minId, maxId, minMs: key, maxMs: key, isSteady: () => true, oldest, folders, hasReason })) continue
     for (const op of unsettledOps(host, index).reverse()) if (op.tMs >= history.fromMs) yield op
   }
   for await (const op of finalOps(host, skips)) if (op.tMs >= history.fromMs && isFresh(op.id)) yield op
@@ -127,6 +133,7 @@ function unsettledOps({ engine, history }: OpsHost, index: number): PastOp[] {
     clock.place(op, steps, history.evidence(id, key), { lastMs: () => undefined, record: () => () => {} })
     const past = emptyOp(id, steps[0].tMs, Math.max(steps[0].tMs, key))
     past.save = saveIn(keptFactsOf(op, steps))
+    past.reason = 'facts' in op ? op.facts?.reason : undefined
     for (const step of steps) {
       if (step.what !== 'name') past[step.what === 'birth' ? 'born' : 'written'].push(step.ino)
       else {
@@ -149,10 +156,12 @@ async function* finalOps({ db, history }: OpsHost, skips: (batch: Batch) => bool
     'LEFT JOIN inode i ON i.ino = h.ino',
   ).pluck()
   const rows = query(
-    'h.op, h.t, since, after, h.ino, what, how, was, gone, lower(hex(key)), lower(hex(name)), f.ino, predecessor',
-    `LEFT JOIN history_fact f ON f.op = h.op AND ${IS_SAVE_SQL}`,
+    'h.op, h.t, since, after, h.ino, what, how, was, gone, lower(hex(key)), lower(hex(name)), ' +
+      `iif(${IS_SAVE_SQL}, f.ino, NULL), predecessor, reason`,
+    'LEFT JOIN history_fact f ON f.op = h.op',
     'ORDER BY n DESC',
   ).raw(true)
+  const reasonsIn = query('DISTINCT reason', 'JOIN history_fact USING (op)').pluck()
   history.flush()
   const first = firstRow(db)
   const opAt = db.sql.prepare('SELECT op FROM history WHERE n = ?').pluck()
@@ -170,6 +179,7 @@ async function* finalOps({ db, history }: OpsHost, skips: (batch: Batch) => bool
       isSteady: () => found.maxMs - found.minMs <= 1000 || steady.get(page) === 1,
       oldest: () => opsOf(rows.all(page) as Row[]).at(-1),
       folders: () => folders.all(page) as number[],
+      hasReason: (reasons) => (reasonsIn.all(page) as number[]).some((one) => reasons.includes(REASONS[one])),
     }
     if (!skips(batch)) yield* opsOf(rows.all(page) as Row[])
   }
@@ -177,9 +187,10 @@ async function* finalOps({ db, history }: OpsHost, skips: (batch: Batch) => bool
 
 function opsOf(rows: Row[]): PastOp[] {
   const ops: PastOp[] = []
-  for (const [id, tMs, sinceMs, after, ino, what, how, was, gone, key, sealed, saved, predecessor] of rows) {
+  for (const [id, tMs, sinceMs, after, ino, what, how, was, gone, key, sealed, saved, predecessor, reason] of rows) {
     if (ops.at(-1)?.id !== id) ops.push(emptyOp(id, tMs, Math.max(tMs, sinceMs)))
     const op = ops.at(-1)!
+    if (reason !== null) op.reason = REASONS[reason]
     if (saved && predecessor) op.save = { ino: saved, predecessor }
     if (WHAT[what] === 'name') op.names.push({ dir: ino, key, sealed, how: HOW[how], was, isGone: gone === 1 })
     else op[WHAT[what] === 'birth' ? 'born' : 'written'].push(ino)

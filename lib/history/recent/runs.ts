@@ -1,5 +1,6 @@
 /** Divides the history into runs: the ops that one device has made without a pause. */
 import { knob } from '../../knobs.js'
+import { CHANGE_PAUSE_MS as PAUSE_MS } from '../../tree/history.js'
 import type { Folders } from '../folders.js'
 import type { OpRange } from './change-id.js'
 import { spotOf } from './effects.js'
@@ -7,8 +8,6 @@ import { authorOf, readOps, type Batch, type OpsHost, type PastOp } from './read
 import { Trails } from './trails.js'
 import { Whereabouts } from './whereabouts.js'
 
-/** A longer pause ends a run. */
-const PAUSE_MS = 2000
 /** One listing follows this many files in all, and then only a sample of each further run. */
 const FOLLOWED_FILES = knob('runs.FOLLOWED_FILES', 10_000)
 const SAMPLED_FILES = knob('runs.SAMPLED_FILES', 200)
@@ -55,6 +54,11 @@ export class Runs {
       this.#after.rewind(op)
     }
     for (const author of this.#open.keys()) yield this.#close(author, -Infinity)
+  }
+
+  /** Where files were before the run that `read` has yielded last. */
+  get before(): Pick<Whereabouts, 'pathOf'> {
+    return this.#after
   }
 
   #close(author: number, boundMs: number): { run: Run; boundMs: number } {

@@ -17,10 +17,10 @@ import { currentContent } from '../restorer.js'
 import { haveSameBytes } from '../same-bytes.js'
 import type { TrashHost } from '../trash.js'
 import { ChangeContents } from './change-contents.js'
-import type { OpRange } from './change-id.js'
 import { effectsOf, upFrom, type Effect, type Spot } from './effects.js'
 import { readChange } from './read-change.js'
 import type { OpsHost } from './read-ops.js'
+import { keyOf, type ChosenChange } from './selection.js'
 
 export type UndoHost = TrashHost & OpsHost
 
@@ -39,6 +39,8 @@ export interface UndoPlan {
   /** The latest change first. */
   tasks: Task[]
   kept: { effect: Effect; why: KeptItem['why'] }[]
+  /** What the user has chosen not to undo. */
+  leftOut: Effect[]
   contents: ChangeContents
 }
 
@@ -48,7 +50,7 @@ type Tasks = Omit<UndoPlan, 'permissions'>
 type Verdict = Task | KeptItem['why'] | 'done'
 
 /** Throws as `readChange` does, and EIO if former contents are unavailable. */
-export async function planUndo(host: UndoHost, range: OpRange, check: () => void): Promise<UndoPlan> {
+export async function planUndo(host: UndoHost, { range, leftOut }: ChosenChange, check: () => void): Promise<UndoPlan> {
   const { tree, history, engine, journal, clock } = host
   const { trails, startMs } = await readChange(host, range, check)
   const slice = slicer()
@@ -57,7 +59,7 @@ export async function planUndo(host: UndoHost, range: OpRange, check: () => void
   while (!past.sync(() => true)) await pause()
   const folders = new Folders(tree, Buffer.from('/'))
   const effects = await effectsOf(tree, folders, trails, pause)
-  const plan = await new Planner(host, folders, effects, new ChangeContents(past, range, startMs), pause).plan()
+  const plan = await new Planner(host, folders, effects, new ChangeContents(past, range, startMs), pause).plan(leftOut)
   return { ...plan, permissions: new PermissionsThen(tree, past, Math.floor(startMs) - 1) }
 }
 
@@ -87,10 +89,14 @@ class Planner {
     this.#former = new Map(effects.filter(({ what }) => what !== 'added').map((one) => [idOf(one.at), one]))
   }
 
-  async plan(): Promise<Tasks> {
-    const plan: Tasks = { tasks: [], kept: [], contents: this.contents }
+  async plan(leftOut: ChosenChange['leftOut']): Promise<Tasks> {
+    const plan: Tasks = { tasks: [], kept: [], leftOut: [], contents: this.contents }
     for (const effect of this.effects) {
       await this.pause()
+      if (leftOut.has(keyOf(effect))) {
+        plan.leftOut.push(effect)
+        continue
+      }
       const verdict = this.#isWanted(effect) ? await this.#judge(effect) : 'done'
       if (typeof verdict === 'object') plan.tasks.push(verdict)
       else if (verdict !== 'done') this.#keep(plan, effect, verdict)

@@ -2,7 +2,7 @@
  * Carries out the plan of an undo. A task may need the name or the folder that another one frees or creates, so the
  * tasks are tried until none succeeds any more. Each checks its file again, in the turn in which it changes it.
  */
-import type { KeptItem, UndoReport } from '../../api/recent-changes.js'
+import type { KeptItem } from '../../api/recent-changes.js'
 import { slicer } from '../../clock.js'
 import { fail, isDfsError } from '../../errors.js'
 import type { Inode } from '../../tree/inode.js'
@@ -14,8 +14,8 @@ import { RestoreWriter, type Goal } from '../restore-writer.js'
 import { Restorer } from '../restorer.js'
 import { upFrom, type Effect, type Spot } from './effects.js'
 import type { Task, UndoHost, UndoPlan } from './undo-plan.js'
+import type { Revived } from './reopened-conflicts.js'
 
-const LISTED_ITEMS = 20
 /** A file gets its contents back before it is moved, and folders are removed once they are empty. */
 const ORDER: Effect['what'][] = ['changed', 'moved', 'added', 'deleted']
 /** The errors that mean that something is in the way. */
@@ -23,6 +23,12 @@ const OBSTACLES = ['EEXIST', 'ENOTEMPTY', 'EBUSY', 'EINVAL', 'ENOENT'] as const
 
 /** 'blocked' is tried again. */
 type Outcome = 'undone' | 'done' | KeptItem['why']
+
+export interface UndoResult {
+  undone: number
+  kept: KeptItem[]
+  revived: Revived[]
+}
 
 export class Undo {
   readonly #host: UndoHost
@@ -37,6 +43,7 @@ export class Undo {
   /** Whether deleted files may come back into another folder of the same name. */
   #mayMerge = false
   #undone = 0
+  readonly #revived: Revived[] = []
 
   constructor(host: UndoHost, plan: UndoPlan) {
     this.#host = host
@@ -58,8 +65,8 @@ export class Undo {
     for (const { what, ino } of plan.tasks) if (what === 'deleted') this.#successors.set(ino, 0)
   }
 
-  async run(): Promise<UndoReport> {
-    const { tasks, kept } = this.#plan
+  async run(): Promise<UndoResult> {
+    const { tasks, kept, leftOut } = this.#plan
     // An item that stays in a file manager's trash needs its record there.
     const isRecord = ({ what, at }: Task): boolean => what === 'added' && at.kind === 'can'
     let blocked = ORDER.flatMap((what) => tasks.filter((task) => task.what === what && !isRecord(task)))
@@ -70,7 +77,7 @@ export class Undo {
       if (task.duplicate !== undefined && this.#find(task.at)?.there?.ino === task.duplicate) continue
       kept.push({ effect: task, why: task.what === 'added' ? 'changed' : 'blocked' })
     }
-    if (kept.length === 0) await this.#runAll(tasks.filter(isRecord))
+    if (kept.length + leftOut.length === 0) await this.#runAll(tasks.filter(isRecord))
     return this.#report()
   }
 
@@ -85,12 +92,18 @@ export class Undo {
           throw error
         })
         if (outcome === 'blocked') blocked.push(task)
-        else if (outcome === 'undone') this.#undone += Number((task.from ?? task.at).kind === 'ordinary')
+        else if (outcome === 'undone') this.#count(task)
         else if (outcome !== 'done') this.#plan.kept.push({ effect: task, why: outcome })
       }
       if (blocked.length === tasks.length) return blocked
       tasks = blocked
     }
+  }
+
+  #count({ what, at, from, formerIno }: Task): void {
+    this.#undone += Number((from ?? at).kind === 'ordinary')
+    const ino = what !== 'added' ? this.#find(from ?? at)?.there?.ino : undefined
+    if (ino !== undefined) this.#revived.push({ ino, formerIno })
   }
 
   async #try(task: Task): Promise<Outcome> {
@@ -167,16 +180,17 @@ export class Undo {
   }
 
   /** A folder that stays because of its contents is not listed itself. */
-  #report(): UndoReport {
-    const { kept } = this.#plan
+  #report(): UndoResult {
+    const { kept, leftOut } = this.#plan
     const above = new Set<number>()
-    for (const { effect } of kept) for (const { ino } of upFrom(effect.at.folder)) above.add(ino)
+    for (const { at } of [...kept.map(({ effect }) => effect), ...leftOut])
+      for (const { ino } of upFrom(at.folder)) above.add(ino)
     const listed = kept.filter(({ effect: { what, ino } }) => what !== 'added' || !above.has(ino))
-    const keptItems = listed.slice(0, LISTED_ITEMS).map(({ effect: { at, from }, why }) => {
+    const keptItems = listed.map(({ effect: { at, from }, why }) => {
       const { folder, name } = at.kind === 'can' ? (from ?? at) : at
       return { path: this.#folders.pathOf(folder, name), why }
     })
-    return { undone: this.#undone, kept: listed.length, keptItems }
+    return { undone: this.#undone, kept: keptItems, revived: this.#revived }
   }
 }
 

@@ -2,6 +2,7 @@
  * Knows where files were while the history is read backwards. The history records a name only when a file leaves it, so
  * a file was at the place that it left next, or else where it is now.
  */
+import { ROOT_INO } from '../../tree/inode.js'
 import type { Tree } from '../../tree/tree.js'
 import { RecentMap } from '../../util/recent-map.js'
 import type { PastOp, Place } from './read-ops.js'
@@ -23,6 +24,18 @@ export class Whereabouts {
   placeOf(ino: number): Place | undefined {
     if (!this.#places.has(ino)) this.#places.set(ino, this.#lastPlace(ino))
     return this.#places.get(ino) ?? undefined
+  }
+
+  /** Undefined if the folder did not exist. */
+  pathOf(folder: number): Buffer | undefined {
+    const names = new Map<number, Buffer>()
+    for (let ino = folder; ino !== ROOT_INO;) {
+      const place = this.placeOf(ino)
+      if (!place || names.has(ino)) return undefined
+      names.set(ino, this.#tree.openName(Buffer.from(place.key, 'hex'), Buffer.from(place.sealed, 'hex')))
+      ino = place.dir
+    }
+    return Buffer.from(`/${[...names.values()].reverse().map((name) => name.toString('latin1')).join('/')}`, 'latin1')
   }
 
   /** The file that an op has put at a place, and that place with its name. */

@@ -1,0 +1,141 @@
+/** The versions of a file, to compare and restore. */
+import type { JSX } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import { call, get, queryOf } from './api.js'
+import { Compare } from './compare.js'
+import { authorOf } from './device-names.js'
+import { bytes, dayAndTime } from './format.js'
+import { Icon } from './icons.js'
+import type { Item } from './listing.js'
+import { attempt, notify } from './notices.js'
+import { pathArg, placeOfPath, textOf } from './places.js'
+import type { Session, Version, VersionLog } from './types.js'
+import { undoable } from './undoable.js'
+
+/** One row for each finished version, newest first. */
+function rowsOf({ events, earlier = [] }: VersionLog, { place }: Item): Version[] {
+  const unknown = { what: 'earlier', type: 'file', device: null, deviceName: '', isThisDevice: false } as const
+  return [
+    ...events.filter(({ isPartOfSave, isUnfinished }) => !isPartOfSave && !isUnfinished),
+    ...earlier.map(({ mtimeMs, ...version }) => ({
+      ...unknown,
+      ...version,
+      path: `/${textOf(place)}`,
+      timeMs: mtimeMs,
+    })),
+  ]
+}
+
+/** Labels for the values of `what`. */
+const SAID: Record<string, string> = {
+  created: 'Created',
+  saved: 'Saved',
+  written: 'Modified',
+  renamed: 'Renamed',
+  linked: 'Linked',
+  deleted: 'Deleted',
+  aside: 'Saved as a conflict copy',
+}
+
+export function Versions({
+  item,
+  session,
+  onChanged,
+}: {
+  item: Item
+  session: Session
+  onChanged(): void
+}): JSX.Element | null {
+  const [log, set] = useState<VersionLog>()
+  const [compared, compare] = useState<Version>()
+  useEffect(() => {
+    let isOver = false
+    get<VersionLog>(queryOf('versions', { ...pathArg(item.place), limit: '100' })).then(
+      (got) => {
+        if (!isOver) set(got)
+      },
+      () => {
+        if (!isOver) set(undefined)
+      },
+    )
+    return () => {
+      isOver = true
+    }
+  }, [item.place, item.mtimeMs, item.size, item.deletedMs])
+  if (!log) return null
+  const isFile = item.type === 'file'
+  // For a folder, show only its own events. Those of its files appear in their own details.
+  const events = rowsOf(log, item).filter((event) => isFile || placeOfPath(event) === item.place)
+  const last = events.find(({ what }) => what !== 'deleted')
+  const restore = (event: Version): void =>
+    attempt(async () => {
+      const { version, what, timeMs } = event
+      const when = version ? { version } : { atMs: what === 'deleted' ? timeMs - 1 : timeMs }
+      const undo = await undoable([item.place], () => call('restore', { ...pathArg(item.place), ...when }))
+      onChanged()
+      notify(
+        item.deletedMs === undefined ? `Restored a previous version of “${item.name}”.` : `Restored “${item.name}”.`,
+        undo,
+      )
+    })
+  return (
+    <section>
+      <h3>Versions</h3>
+      {log.fromMs === null && (
+        <p class="quiet">History is off. To keep previous versions, set “retention” on the Status page.</p>
+      )}
+      {item.deletedMs !== undefined && events[0] && session.mayWrite && (
+        <p class="actions">
+          <button type="button" class="primary" onClick={() => restore(events[0])}>
+            <Icon name="undo" />
+            Restore deleted {isFile ? 'file' : 'item'}
+          </button>
+        </p>
+      )}
+      <ol class="versions">
+        {events.map((event, i) => {
+          const isNow = event === last && item.deletedMs === undefined
+          const hasContent = isFile && event.version !== undefined && event.size !== null
+          return (
+            <li key={`${event.timeMs} ${event.what} ${i}`}>
+              <div>
+                <strong>{isNow ? 'Now' : dayAndTime(event.timeMs)}</strong>
+                <span class="quiet">
+                  {event.what === 'earlier'
+                    ? 'Earlier version'
+                    : `${SAID[event.isSave ? 'saved' : event.what] ?? event.what} on ${authorOf(event)}`}
+                  {event.size !== null && isFile ? `, ${bytes(event.size)}` : ''}
+                </span>
+              </div>
+              {!isNow && hasContent && (
+                <div class="actions">
+                  <button type="button" onClick={() => compare(event)}>
+                    {item.deletedMs === undefined ? 'Compare' : 'View'}
+                  </button>
+                  {session.mayWrite && (
+                    <button type="button" onClick={() => restore(event)}>
+                      Restore
+                    </button>
+                  )}
+                </div>
+              )}
+            </li>
+          )
+        })}
+      </ol>
+      {compared && (
+        <Compare
+          item={item}
+          then={compared}
+          onClose={() => compare(undefined)}
+          {...(session.mayWrite && {
+            onRestore: () => {
+              restore(compared)
+              compare(undefined)
+            },
+          })}
+        />
+      )}
+    </section>
+  )
+}
