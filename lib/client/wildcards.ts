@@ -101,7 +101,7 @@ async function expand(drive: Lookup, at: Buffer, names: Buffer[], withBrackets: 
 }
 
 /** Converts one name of a shell pattern to a regular expression. */
-function patternOf(name: string, withBrackets: boolean): RegExp {
+export function patternOf(name: string, withBrackets: boolean): RegExp {
   const source = name
     .normalize('NFC')
     .replace(

@@ -11,6 +11,7 @@ import { pathFields } from '../util/names.js'
 import { absolute, checkScope, pathsInQuery } from './address.js'
 import { entryFields, pathFrom } from './answers.js'
 import { UNBUFFERED } from './events.js'
+import { searchFor } from './name-search.js'
 import { scopedTo } from './scoped-drive.js'
 import { sendStreamed } from './streamed.js'
 import { entriesOf } from './walk.js'
@@ -24,7 +25,7 @@ export function addFind(app: FastifyInstance, drive: () => DriveApi): void {
       schema: {
         summary: 'Find files by name',
         description:
-          'Finds names that contain all the words, ignoring case and accents. A word with * is a pattern for the whole name. Returns one line of JSON per match, with the fields of a listing entry and its `path`. The last line is {searched, isAll}.',
+          'Finds names that contain all the words, ignoring case and accents. A word, or the whole text, with *, ? or brackets is a pattern for the whole name. Returns one line of JSON per match, with the fields of a listing entry and its `path`. The last line is {searched, isAll}.',
         querystring: {
           type: 'object',
           required: ['words'],
@@ -46,7 +47,7 @@ export function addFind(app: FastifyInstance, drive: () => DriveApi): void {
       const scoped = scopedTo(drive(), request.scope)
       if ((await scoped.stat(folder)).type !== 'directory')
         throw fail('ENOTDIR', `${folder.toString()} is not a folder`)
-      const search = { words: plain(words).split(/\s+/).filter(Boolean), limit, base: app.site.base }
+      const search = { isWanted: searchFor(words), limit, base: app.site.base }
       const headers = { ...UNBUFFERED, 'content-type': 'application/x-ndjson' }
       return sendStreamed(reply, headers, (signal) => find(scoped, folder, search, signal))
     },
@@ -54,13 +55,13 @@ export function addFind(app: FastifyInstance, drive: () => DriveApi): void {
 }
 
 interface Search {
-  words: readonly string[]
+  isWanted: (name: string) => boolean
   limit: number
   base: string
 }
 
 async function* find(drive: DriveApi, top: Buffer, search: Search, signal: AbortSignal): AsyncGenerator<string> {
-  const { words, limit, base } = search
+  const { isWanted, limit, base } = search
   let searched = 0
   let found = 0
   // Breadth-first, so that the nearest matches come first.
@@ -75,8 +76,7 @@ async function* find(drive: DriveApi, top: Buffer, search: Search, signal: Abort
       await pause()
       const path = join(folder, entry.name)
       if (entry.type === 'directory') folders.push({ folder: path, ino: entry.ino })
-      const name = plain(entry.name.toString())
-      if (!words.every((word) => name.includes(word) || isLike(name, word))) continue
+      if (!isWanted(entry.name.toString())) continue
       if (++found > limit) {
         yield `${JSON.stringify({ searched, isAll: false })}\n`
         return
@@ -85,23 +85,4 @@ async function* find(drive: DriveApi, top: Buffer, search: Search, signal: Abort
     }
   }
   yield `${JSON.stringify({ searched, isAll: true })}\n`
-}
-
-/** Each `*` stands for any text. A regular expression could take exponential time. */
-function isLike(name: string, pattern: string): boolean {
-  const [start, ...parts] = pattern.split('*')
-  const end = parts.pop()
-  if (end === undefined || !name.startsWith(start)) return false
-  let at = start.length
-  for (const part of parts) {
-    const found = name.indexOf(part, at)
-    if (found < 0) return false
-    at = found + part.length
-  }
-  return name.slice(at).endsWith(end)
-}
-
-/** Removes accents and case, which people omit when they search. */
-function plain(text: string): string {
-  return text.normalize('NFKD').replace(/\p{M}/gu, '').toLowerCase()
 }

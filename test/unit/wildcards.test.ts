@@ -5,6 +5,7 @@ import { inPlace, matches, type MatchOptions } from '../../lib/client/wildcards.
 import { join } from 'node:path'
 import { scratchDir } from '../helpers/scratch.js'
 import { longTest } from '../helpers/long-test.js'
+import { searchFor } from '../../lib/gateway/name-search.js'
 
 test('wildcards match as in a shell, and what is there under that name comes first', async (t) => {
   const drive = await Drive.create(join(scratchDir(t), 'store'))
@@ -103,4 +104,24 @@ longTest('depth hides nothing from **, and does not stop a removal', async (t) =
   }
   await drive.rm('/d', { recursive: true })
   t.alike(await matches(drive, '/d*'), [])
+})
+
+test('a search pattern may have spaces, question marks and brackets', (t) => {
+  const names = ['report 1.txt', 'Report 7.txt', 'report 70.txt', 'my report 7.txt', '[16] Café.jpg', 'a'.repeat(200)]
+  const wanted: Record<string, number[]> = {
+    'report 7*': [1, 2],
+    'report ?.txt': [0, 1],
+    'report [16].txt': [0],
+    '[16]': [4],
+    '[16] *.jpg': [4],
+    'cafe *.jpg': [4],
+    '7 REPORT': [1, 2, 3],
+    [`${'*a'.repeat(90)}b`]: [],
+  }
+  for (const [text, places] of Object.entries(wanted))
+    t.alike(
+      names.filter(searchFor(text)),
+      places.map((i) => names[i]),
+      text,
+    )
 })
