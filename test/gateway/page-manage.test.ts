@@ -11,6 +11,7 @@ import { ask } from '../helpers/http.js'
 import { longTest } from '../helpers/long-test.js'
 import { act, button, complaints, faultsIn, go, rowOf, twoWithPage } from '../helpers/page.js'
 import { shell } from '../helpers/run.js'
+import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
 test('mistakes are undone with the trash, the history and snapshots; backups show their state', async (t) => {
@@ -373,4 +374,44 @@ longTest('an undo leaves out what the user unticks, and no action depends on the
   await page.locator('.notice', { hasText: 'Deleted' }).getByRole('button', { name: 'Undo' }).click()
   await until('the deletion is undone', () => textOf('notes/a') === 'good')
   t.alike(faultsIn(problems), [])
+})
+
+longTest('the page holds up to slow answers, a lost network and a double click', async (t) => {
+  const { anna, page } = await twoWithPage(t)
+  for (const name of ['one', 'two']) {
+    writeFileSync(anna.path(name), name)
+    await anna.ok('share', `/${name}`)
+  }
+  await go(page, 'Share links')
+  await button(page, 'Revoke').first().dblclick({ delay: 300 })
+  await until('one link is left', async () => (await button(page, 'Revoke').count()) === 1)
+
+  await page.locator('.safety.safe').waitFor()
+  let answer!: () => void
+  const held = new Promise<void>((resolve) => (answer = resolve))
+  await page.route('**/api/status*', (route) => held.then(() => route.continue()))
+  await page.getByText('Status unknown').first().waitFor({ timeout: 60_000 })
+  answer()
+  await page.locator('.safety.safe').waitFor()
+  await page.context().setOffline(true)
+  await page.getByText('Cannot reach dfs. Reconnecting').waitFor({ timeout: 15_000 })
+  await go(page, 'Conflicts')
+  await page.getByRole('alert').waitFor()
+  await page.context().setOffline(false)
+  await page.getByText('No conflicts.').waitFor()
+  await go(page, 'Share links')
+  await button(page, 'Revoke').waitFor()
+  t.is(await button(page, 'Revoke').count(), 1)
+
+  const local = scratchDir(t)
+  for (const name of ['a', 'b', 'c']) {
+    mkdirSync(join(local, 'up', name), { recursive: true })
+    writeFileSync(join(local, 'up', name, 'file'), name)
+  }
+  let refusals = 5
+  await page.route('**/api/mkdir', (route) => (refusals-- > 0 ? route.abort() : route.continue()))
+  await go(page, 'Files')
+  await page.locator('input[webkitdirectory]').setInputFiles(join(local, 'up'))
+  await page.getByText('Uploaded 3 files.').waitFor()
+  t.is(readFileSync(anna.path('up/c/file'), 'utf8'), 'c')
 })

@@ -61,6 +61,11 @@ export function hasStatus(error: unknown, status: number): boolean {
   return error instanceof ApiError && error.status === status
 }
 
+/** Whether the request may succeed once the daemon or the network is back. */
+export function isPassing(error: unknown): boolean {
+  return [0, 502, 503, 504].some((status) => hasStatus(error, status))
+}
+
 export async function get<T>(url: string, signal?: AbortSignal): Promise<T> {
   return (await ask('GET', url, undefined, {}, signal)).json() as Promise<T>
 }

@@ -6,6 +6,7 @@ import { Pair, type Half } from './compare.js'
 import { authorOf } from './device-names.js'
 import { bytes, exactly } from './format.js'
 import { Icon } from './icons.js'
+import { Pending, useLoaded } from './loading.js'
 import { mayLose } from './losing.js'
 import { Merge } from './merge.js'
 import { attempt, notify } from './notices.js'
@@ -26,24 +27,24 @@ export function Conflicts({
   count: number | undefined
   onChanged(): void
 }): JSX.Element {
-  const [all, set] = useState<Conflict[]>()
-  const load = async (): Promise<void> => {
-    set(await get(queryOf('conflicts')))
+  const { value: all, error, reload } = useLoaded<Conflict[]>(queryOf('conflicts'), { dependsOn: count })
+  const load = (): void => {
+    reload()
     onChanged()
   }
   const files = all?.filter(({ folder, branch }) => !folder && !branch).length ?? 0
-  useEffect(() => attempt(load), [count])
   useEffect(() => {
     // The count stays the same when another version of a folder arrives.
     const isWaiting = all?.some(
       ({ folder }) => folder && (folder.missing.length > 0 || folder.versions.some((one) => !one.isComplete)),
     )
-    const timer = isWaiting ? setTimeout(() => attempt(load), RELOAD_MS) : undefined
+    const timer = isWaiting ? setTimeout(load, RELOAD_MS) : undefined
     return () => clearTimeout(timer)
   }, [all])
   return (
     <main class="sheet" tabIndex={0}>
       <h1>Conflicts</h1>
+      {!all && <Pending error={error} />}
       {all?.length === 0 && (
         <p class="nothing quiet">
           <Icon name="check" size={44} />
@@ -63,7 +64,7 @@ export function Conflicts({
       )}
       {all?.map((conflict) => {
         const Card = conflict.folder ? FolderChoice : conflict.branch ? ConflictBranch : Choice
-        return <Card conflict={conflict} session={session} key={conflict.aside.path} onChanged={() => attempt(load)} />
+        return <Card conflict={conflict} session={session} key={conflict.aside.path} onChanged={load} />
       })}
     </main>
   )

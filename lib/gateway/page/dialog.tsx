@@ -30,6 +30,7 @@ export function Dialog({
 }): JSX.Element {
   const own = useModal()
   const id = useId()
+  const isPressedOutside = useRef(false)
   return (
     <dialog
       ref={own}
@@ -40,8 +41,11 @@ export function Dialog({
         event.preventDefault()
         onClose()
       }}
+      onPointerDown={(event) => (isPressedOutside.current = event.target === own.current)}
       onClick={(event) => {
-        if (event.target === own.current) onClose()
+        // A field has typed text, or a secret that is shown only once.
+        const hasField = event.currentTarget.querySelector('input, textarea') !== null
+        if (event.target === own.current && isPressedOutside.current && !hasField) onClose()
       }}
     >
       <div class="dialog">

@@ -1,5 +1,5 @@
 /** Uploads to the drive. A file appears only when it is complete, and an interrupted upload resumes where it stopped. */
-import { addressOf, call, hasStatus } from './api.js'
+import { addressOf, call, hasStatus, isPassing } from './api.js'
 import { number } from './format.js'
 import { pagesOf, type Item } from './listing.js'
 import { mayLose } from './losing.js'
@@ -7,7 +7,8 @@ import { below, pathArg } from './places.js'
 import { choose } from './questions.js'
 import { CANCELED, enqueue, type Picked, type Send } from './uploads.js'
 
-const RETRY_MS = [0, 1000, 3000, 5000, 10_000, 20_000, 30_000, 60_000]
+/** An hour in all. The user can cancel at any time. */
+const RETRY_MS = [0, 1000, 3000, ...Array<number>(720).fill(5000)]
 /** Below the limit that nginx puts on a request by default. */
 const SMALL_REQUEST_BYTES = 1_000_000
 const [KEEP_BOTH, REPLACE, SKIP] = ['Keep both', 'Replace', 'Skip']
@@ -39,7 +40,7 @@ export async function upload(destination: string, picked: readonly Picked[]): Pr
         file: one.file,
         send: async (onProgress, signal) => {
           if (!folders.get(one.folder)) {
-            await call('mkdir', { ...pathArg(one.folder), parents: true })
+            await makeFolder(one.folder, signal)
             folders.set(one.folder, new Set())
           }
           const endpoint = addressOf(
@@ -49,6 +50,18 @@ export async function upload(destination: string, picked: readonly Picked[]): Pr
         },
       })),
   )
+}
+
+async function makeFolder(folder: string, signal: AbortSignal): Promise<void> {
+  for (let tries = 0; !signal.aborted; tries++) {
+    try {
+      return await call('mkdir', { ...pathArg(folder), parents: true })
+    } catch (error) {
+      if (!isPassing(error) || tries === RETRY_MS.length) throw error
+    }
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS[tries]))
+  }
+  throw new Error(CANCELED)
 }
 
 /** The names of the files in a folder. Undefined if it does not exist. */

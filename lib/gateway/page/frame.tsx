@@ -16,8 +16,11 @@ import { Uploads } from './uploads.js'
 
 export const SESSION_ENDED = 'Your login has expired or was revoked.'
 const LOOK_MS = 5000
-/** The status counts all files and chunks, so the pause between polls is at least this many times as long as a poll. */
+/** The status counts all files and chunks, so the pause is this many times as long as a poll. Cheap requests fill it. */
 const REST_TIMES = 20
+const MAX_REST_MS = 30_000
+/** A verdict is no longer shown once its successor takes this long. */
+const SLOW_MS = 8000
 /** A phone shows this many views, and the others in a menu. */
 const PHONE_VIEWS = 4
 
@@ -164,33 +167,36 @@ interface DriveState {
 /** Polls the status, and notices when the session ends. */
 function useDrive(session: Session): DriveState & { refresh(): void } {
   const [state, set] = useState<DriveState>({ devices: [], isAway: false })
-  const look = useRef(async () => {
+  const look = useRef(async (isWhole: boolean) => {
+    // A verdict that cannot be refreshed must not go on saying that all is well.
+    const doubt = (isAway: boolean): void =>
+      set((last) => ({ ...last, status: last.status && { ...last.status, verdict: undefined }, isAway }))
+    const slow = window.setTimeout(() => doubt(false), SLOW_MS)
     try {
-      if (session.folder !== '/') {
-        // Any request notices that the session has ended, but this login may not ask for the status.
+      if (!isWhole || session.folder !== '/') {
+        // A login for one folder may not ask for the status.
         await get<Session>(addressOf('/session'))
-        return set({ devices: [], isAway: false })
+        return set((last) => ({ ...last, isAway: false }))
       }
       const [status, devices] = await Promise.all([get<Status>(queryOf('status')), get<Device[]>(queryOf('devices'))])
       setDevices(devices)
       set({ status, devices, isAway: false })
     } catch (error) {
-      // A verdict that cannot be refreshed must not go on saying that all is well.
-      set((last) => ({
-        ...last,
-        status: last.status && { ...last.status, verdict: undefined },
-        isAway: hasStatus(error, 0),
-      }))
+      doubt(hasStatus(error, 0))
+    } finally {
+      clearTimeout(slow)
     }
   }).current
   useEffect(() => {
-    let timer = 0
+    let [timer, restUntilMs] = [0, 0]
     let isOver = false
     const poll = async (): Promise<void> => {
       const begunMs = performance.now()
-      if (!document.hidden) await look()
-      if (!isOver)
-        timer = window.setTimeout(() => void poll(), Math.max(LOOK_MS, REST_TIMES * (performance.now() - begunMs)))
+      const isWhole = begunMs >= restUntilMs
+      if (!document.hidden) await look(isWhole)
+      const nowMs = performance.now()
+      if (isWhole) restUntilMs = nowMs + Math.min(MAX_REST_MS, REST_TIMES * (nowMs - begunMs))
+      if (!isOver) timer = window.setTimeout(() => void poll(), LOOK_MS)
     }
     void poll()
     return () => {
@@ -198,5 +204,5 @@ function useDrive(session: Session): DriveState & { refresh(): void } {
       clearTimeout(timer)
     }
   }, [])
-  return { ...state, refresh: () => void look() }
+  return { ...state, refresh: () => void look(true) }
 }

@@ -1,8 +1,10 @@
 /** Loads data and code when a view needs them. */
 import type { ComponentType, JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { get } from './api.js'
+import { get, isPassing } from './api.js'
 import { sentence } from './format.js'
+
+const RETRY_MS = 3000
 
 export interface Loaded<T> {
   value: T | undefined
@@ -17,7 +19,7 @@ export interface LoadOptions {
   dependsOn?: unknown
 }
 
-/** Gets JSON from `url`, unless that is undefined. */
+/** Gets JSON from `url`, unless that is undefined. It tries again while the server cannot be reached. */
 export function useLoaded<T>(url: string | undefined, { everyMs, dependsOn }: LoadOptions = {}): Loaded<T> {
   const [state, set] = useState<{ url: string; value?: T; error?: Error }>()
   const [turn, setTurn] = useState(0)
@@ -26,6 +28,7 @@ export function useLoaded<T>(url: string | undefined, { everyMs, dependsOn }: Lo
     const leaving = new AbortController()
     let timer = 0
     const load = async (isWanted: boolean): Promise<void> => {
+      let nextMs = everyMs
       if (isWanted) {
         const outcome = await get<T>(url, leaving.signal).then(
           (value) => ({ value }),
@@ -33,8 +36,9 @@ export function useLoaded<T>(url: string | undefined, { everyMs, dependsOn }: Lo
         )
         if (leaving.signal.aborted) return
         set({ url, ...outcome })
+        if ('error' in outcome && isPassing(outcome.error)) nextMs = RETRY_MS
       }
-      if (everyMs) timer = window.setTimeout(() => void load(!document.hidden), everyMs)
+      if (nextMs) timer = window.setTimeout(() => void load(!everyMs || !document.hidden), nextMs)
     }
     void load(true)
     return () => {

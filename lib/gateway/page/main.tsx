@@ -94,4 +94,15 @@ function Login({ why, onEnter }: { why: string; onEnter(secret: string): Promise
   )
 }
 
+// The second half of a double click would repeat an action, or hit the button that has moved into its place.
+window.addEventListener(
+  'click',
+  (event) => {
+    if (event.detail < 2 || !(event.target as Element).closest('button:not([data-repeats])')) return
+    event.preventDefault()
+    event.stopPropagation()
+  },
+  { capture: true },
+)
+
 render(<App />, document.getElementById('page')!)

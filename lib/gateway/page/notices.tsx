@@ -4,11 +4,14 @@ import { useLayoutEffect, useState } from 'preact/hooks'
 import { sentence } from './format.js'
 import { Icon } from './icons.js'
 
+/** Resolves to false if the user cancels. */
+type Undo = () => Promise<boolean | void>
+
 interface Notice {
   id: number
   text: string
   isError: boolean
-  undo?: () => Promise<void>
+  undo?: Undo
 }
 
 const LASTS_MS = 10_000
@@ -26,7 +29,7 @@ function drop(id: number): void {
   change(notices.filter((notice) => notice.id !== id))
 }
 
-export function notify(text: string, undo?: () => Promise<void>): void {
+export function notify(text: string, undo?: Undo): void {
   add({ id: ++count, text, isError: false, ...(undo && { undo }) })
 }
 
@@ -66,8 +69,7 @@ export function Notices(): JSX.Element {
               onClick={() => {
                 drop(id)
                 attempt(async () => {
-                  await undo()
-                  notify('Undone.')
+                  if ((await undo()) !== false) notify('Undone.')
                 })
               }}
             >

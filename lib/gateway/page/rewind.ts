@@ -30,8 +30,6 @@ export async function rewind(place: string, atMs: number): Promise<boolean> {
   const { undoMs } = (await restore(atMs)).rewind
   goTo({ place })
   // Its plan shows any work that was done meanwhile.
-  notify(`Rewound ${what}.`, async () => {
-    if (!(await rewind(place, undoMs))) throw new Error('Nothing was undone.')
-  })
+  notify(`Rewound ${what}.`, () => rewind(place, undoMs))
   return true
 }

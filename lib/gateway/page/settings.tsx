@@ -86,10 +86,9 @@ function Row({ setting, mayWrite, onChanged }: RowProps): JSX.Element {
       }
       setTyping(false)
       onChanged()
-      notify(`${title}: ${labelOf(form, to ?? setting.default)}.`, async () => {
-        await changeSetting(setting, setting.value)
-        onChanged()
-      })
+      notify(`${title}: ${labelOf(form, to ?? setting.default)}.`, () =>
+        changeSetting(setting, setting.value).finally(onChanged),
+      )
     })
   const control = { id: `setting-${name}`, 'aria-describedby': `about-${name}`, disabled: !mayWrite }
   return (
@@ -159,7 +158,7 @@ function Space({ status }: { status: Status }): JSX.Element {
         limit === null
           ? 'This device now keeps all files.'
           : `This device now keeps at most ${bytes(limit)}. Other files are downloaded when you open them.`,
-        async () => void (await changeCache(limitBytes)),
+        () => changeCache(limitBytes),
       )
     })
   }

@@ -45,7 +45,11 @@ async function pump(): Promise<void> {
       const done = tasks.length - failed.length
       if (done > 0) notify(`Uploaded ${plural(done, 'file')}.`)
       if (failed.length > 0)
-        complain(new Error(`${plural(failed.length, 'file')} could not be uploaded: ${failed[0].why}`))
+        complain(
+          new Error(
+            `${plural(failed.length, 'file')} could not be uploaded: ${failed[0].why} (“${failed[0].file.name}”)`,
+          ),
+        )
     }
     return
   }

@@ -70,7 +70,14 @@ function Stage({ items, at, route, mayEdit = false, children }: ViewerProps & { 
   }
   // A disabled button would lose the focus, and the arrow keys would stop working.
   const arrow = (by: number, label: string): JSX.Element => (
-    <button type="button" class="icon-only" aria-label={label} aria-disabled={!items[at + by]} onClick={() => step(by)}>
+    <button
+      type="button"
+      class="icon-only"
+      aria-label={label}
+      data-repeats
+      aria-disabled={!items[at + by]}
+      onClick={() => step(by)}
+    >
       <Icon name={by < 0 ? 'back' : 'next'} />
     </button>
   )
