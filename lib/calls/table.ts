@@ -379,7 +379,7 @@ export const DRIVE_CALLS = {
   gc: {
     access: 'write-drive',
     isKeyless: true,
-    params: [progress, options({ keepHistory: flag, purgeHistory: flag })],
+    params: [progress, options({ keepHistory: optional(boolean), purgeHistory: flag })],
     rest: {
       summary: 'Free the space of deleted data now; with keepHistory false, also the automatic history of this device',
     },
