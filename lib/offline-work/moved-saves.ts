@@ -2,12 +2,13 @@
  * If one device moves a document while another replaces it by a new file, the merge leaves two files at two names. A
  * recorded save joins its document. Any other new file may be a different document, so both stay, and the user is told.
  */
+import { plainName } from '../tree/conflict-name.js'
 import { foldersFrom } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
 import { isCopyNumber } from '../tree/merge/numbers.js'
 import { hasSameContent, isAsDescribed, rootOf } from '../tree/seen-file.js'
 import { areForked, areRelated, isKnownDocument, movesUnseenBy, versionsOf, type Version } from './document-versions.js'
-import type { Name, NameChange } from './recent-ops.js'
+import { bytesOf, type Name, type NameChange } from './recent-ops.js'
 import { presentPlace } from './replaced-paths.js'
 import type { Scene } from './scene.js'
 
@@ -168,9 +169,17 @@ function noticeTakenPath(scene: Scene, { file, steps, moves }: Version): void {
 }
 
 /** The files that are listed as conflicts with a version, or with an earlier save of it. */
-function rivalsOf({ tree }: Scene, { file, steps }: Pick<Version, 'file' | 'steps'>): Inode[] {
+function rivalsOf({ tree, places }: Scene, { file, steps }: Pick<Version, 'file' | 'steps'>): Inode[] {
   const { rows } = tree
   const of = rows.conflicts.get(file.ino)?.of ?? 0
-  const inos = [of, file.ino, ...steps.map(({ ino }) => ino)].flatMap((one) => [...(rows.conflictsOf(one) ?? [])])
+  const plainOf = (one: Inode): Buffer => plainName(bytesOf(places.of(one).name))
+  // A copy that was made by a rename is a copy of no inode, so only its name tells which file it belongs to.
+  const isNamesake = (ino: number): boolean => {
+    const copy = tree.get(ino)
+    return copy?.parent === file.parent && copy.nlink > 0 && file.nlink > 0 && plainOf(copy).equals(plainOf(file))
+  }
+  const copiesOf = (ino: number): number[] =>
+    [...(rows.conflictsOf(ino) ?? [])].filter((one) => ino !== 0 || isNamesake(one))
+  const inos = [of, file.ino, ...steps.map(({ ino }) => ino)].flatMap(copiesOf)
   return [...new Set([of, ...inos])].flatMap((one) => (one !== file.ino && tree.get(one)?.nlink ? tree.get(one)! : []))
 }

@@ -200,3 +200,21 @@ test('the files of a moved folder come back with their tags and hard links, also
     t.alike(await drive.conflicts(), [])
   }
 })
+
+test('the conflict copy of one document is no rival of another', async (t) => {
+  const group = await pair(t, { '/d/budget': 'budget', '/d/letter': 'letter' })
+  await group.write(
+    async ({ fs }) => {
+      for (const name of ['budget', 'letter']) await fs.rename(`/d/${name}`, `/d/${name}2`)
+      await fs.writeFile('/d/letter2', 'letter of desk')
+    },
+    async (laptop) => {
+      for (const name of ['budget', 'letter']) await saveByRename(laptop, `/d/${name}`, `${name} of laptop`)
+    },
+  )
+  await expectFiles(t, group, [
+    '/d/budget2=budget of laptop',
+    '/d/letter2 (conflict, laptop)=letter of laptop',
+    '/d/letter2=letter of desk',
+  ])
+})
