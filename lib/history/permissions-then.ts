@@ -9,6 +9,12 @@ import type { Tree } from '../tree/tree.js'
 /** Stands for a folder that has expired from the history. */
 const UNKNOWN_FOLDER: Permissions = { mode: S_IFDIR | 0o700, uid: 0, gid: 0 }
 
+/** The set-ID bits with which former contents would run as a user or group that they did not run as. */
+function gainedRights(now: Permissions, then: Permissions): number {
+  const kept = then.mode & ((now.uid === then.uid ? S_ISUID : 0) | (now.gid === then.gid ? S_ISGID : 0))
+  return now.mode & (S_ISUID | S_ISGID) & ~kept
+}
+
 export class PermissionsThen {
   readonly #tree: Tree
   readonly #past: Pick<Past, 'permissionsAfter'>
@@ -25,7 +31,7 @@ export class PermissionsThen {
   of(inode: Inode): Permissions {
     const [now, then] = [permissionsOf(this.#tree, inode), this.#exact(inode)]
     if (!then || !(inode.isFile || inode.isDir)) return now
-    const closed = closing(now.mode, closedBy(now, then))
+    const closed = closing(now.mode, closedBy(now, then)) & ~(inode.isFile ? gainedRights(now, then) : 0)
     const [mode, uid] = letsOwnerIn(now, then) ? [closed & ~(S_ISUID | S_ISGID), then.uid] : [closed, now.uid]
     return { mode, uid, gid: now.gid, acl: now.acl && chmodAcl(now.acl, mode) }
   }
@@ -46,7 +52,7 @@ export class PermissionsThen {
   exposes(file: Inode, dir: number, model: Inode, left: readonly Permissions[]): boolean {
     const [now, then] = [permissionsOf(this.#tree, file), this.of(model)]
     const closed = closedBy(now, then) | closedByFolders(now, left, foldersFrom(this.#tree, dir))
-    return (now.mode & closed) !== 0 || letsOwnerIn(now, then)
+    return (now.mode & closed) !== 0 || letsOwnerIn(now, then) || gainedRights(now, then) !== 0
   }
 
   #parentOf({ ino, parent }: Inode): number {
