@@ -129,7 +129,9 @@ longTest('git ignores the hidden version of a nested checkout', async (t) => {
   await git(desk, 'git switch -qc side; echo secret >key', 'repo/inner')
   await git(lap, 'echo note >note', 'repo/inner')
   await desk.connect([await lap.connect([])])
-  await until('the version is there', async () => (await desk.sh('ls -A repo')).includes('.dfs-copy-checkout'))
+  // The version itself has no rival, and may be gone again at any moment.
+  const isIgnored = async () => (await git(desk, 'git check-ignore .dfs-copy-checkout-0/key || true')) !== ''
+  await until('the pattern is there', isIgnored)
   t.is(await git(desk, 'git add -A; git status --porcelain'), '')
 })
 

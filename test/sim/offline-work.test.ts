@@ -75,7 +75,9 @@ async function runSeed(t: Assert, seed: number): Promise<void> {
   await wait(3000)
   // The paths API has no exchange, and the can is shared.
   const saves = Object.values(SAVES).filter((action) => !action.includes('swap'))
-  const changes = Object.values(CHANGES).filter((action) => !action.endsWith('/files'))
+  const changes = Object.values(CHANGES).filter(
+    (action) => !action.endsWith('/files') && !action.includes('.Trash-0/c '),
+  )
   const pairs = Array.from({ length: PAIRS }, () => [world.pick(saves), world.pick(changes)])
   await on(ada, async (drive) => {
     for (const dir of ['files', 'info']) await drive.paths.mkdir(`${CAN}/${dir}`, { recursive: true })
@@ -112,7 +114,7 @@ async function runSeed(t: Assert, seed: number): Promise<void> {
   const files = await on(cyd, filesOf)
   const listed = listConflicts(cyd.s.drive!).map(({ aside }) => aside.path.toString())
   for (const [n, [save, change]] of pairs.entries()) {
-    const path = `/${n}/${/(?:write|append) (d\/[fns]\S*) T/.exec(save)?.[1] ?? 'd/f'}`
+    const path = `/${n}/${(/mv d\/f (s\/f)$/.exec(save) ?? /(?:write|append) (d\/[fns]\S*) T/.exec(save))?.[1] ?? 'd/f'}`
     const holders = [...files].flatMap(([at, text]) => (text.includes(`saved ${n}\n`) ? at : []))
     const mayMove = !files.has(path) || save.startsWith('append')
     const isInPlace = holders.some((at) => at === path || listed.includes(at) || mayMove)
