@@ -18,7 +18,7 @@ interface Options extends GlobalOptions, Choice, ConfirmOptions {
 const DESCRIPTION = `Undoes the changes with these IDs from \`dfs changes\`, or with --since, all that one device has made in
 a span of time. It lists the items first, and asks on a terminal. Added items go to the trash.
 
-Anything that was changed again later stays as it is, and so do parts of a repository or a database.
+A file that was changed again later keeps its contents, and so do parts of a repository or a database.
 The command names these, and exits with 1.`
 
 const EXAMPLES = `
@@ -56,7 +56,8 @@ async function undo(context: Context, given: string[], options: Options): Promis
   const ids = given.length > 0 ? given : await idsInSpan(context, options)
   const [drive, id, { signal }] = [await context.drive(), ids.join(), context]
   const except: string[] = []
-  for (const path of options.except ?? []) except.push(String(await context.path(path, 'itself')))
+  for (const path of options.except ?? [])
+    except.push(String(await context.path(path, 'itself')).replace(/(?<=.)\/+$/, ''))
   const items = (await drive.changeItems(id, { signal })).filter(
     ({ path, from }) => ![path, from].some((one) => one && except.some((left) => isWithin(String(one), left))),
   )

@@ -44,7 +44,8 @@ export interface RecentChanges {
   hasMore: boolean
 }
 
-export type SummaryKind = 'followed' | 'returned' | 'copied' | 'withdrawn' | 'strays' | 'copies' | 'joined'
+export type SummaryKind =
+  'followed' | 'returned' | 'repositories' | 'copied' | 'withdrawn' | 'strays' | 'copies' | 'joined'
 
 /** The changes of one kind that dfs has made by itself. */
 export interface SummaryLine {

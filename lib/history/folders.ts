@@ -128,9 +128,9 @@ export class Folders {
     return names
   }
 
-  isInWorkTree(folder: Folder): boolean {
-    for (let at: Folder | undefined = folder; at; at = at.parent) if (this.occupant(at, DOT_GIT)) return true
-    return false
+  workTreeAround(folder: Folder): Folder | undefined {
+    for (let at: Folder | undefined = folder; at; at = at.parent) if (this.occupant(at, DOT_GIT)) return at
+    return undefined
   }
 
   pathOf(folder: Folder, name: Buffer): Buffer {

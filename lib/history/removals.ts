@@ -123,7 +123,7 @@ export class Removals {
     const { rows } = this.#host.tree
     const now = deleted.isFile && deleted.size > 0 ? this.#folders.occupant(folder, name) : undefined
     // Git deletes and creates files on every checkout.
-    if (!now || this.#folders.isInWorkTree(folder)) return false
+    if (!now || this.#folders.workTreeAround(folder)) return false
     if (!now.isFile || now.size !== deleted.size) return true
     const hasSameTime = now.mtime === deleted.mtime && now.mtimeNs === deleted.mtimeNs
     return !hasSameTime && !isDeepStrictEqual(rows.allExtents(now.ino), rows.allExtents(deleted.ino))

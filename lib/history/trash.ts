@@ -114,7 +114,8 @@ export class Trash implements TrashApi {
   async undelete(path: Path, options: UndeleteOptions = {}, onProgress?: OnProgress): Promise<UndeleteReport> {
     const { db, paths, replica } = this.#host
     const { to, force = false, dryRun, signal } = options
-    const plan = await this.#plan(Buffer.from(path), options)
+    const deletedMs = options.deletedMs ?? (to === undefined ? undefined : await this.#reusedMs(path, signal))
+    const plan = await this.#plan(Buffer.from(path), { ...options, deletedMs })
     const skippedPaths: Buffer[] = []
     let skipped = 0
     const skip = (at: Buffer): void => {
@@ -162,6 +163,12 @@ export class Trash implements TrashApi {
     await restorer.restore(plan.top, names, { inos: plan.path, isSame: to === undefined }, journals)
     const details = { ...restorer.report, ...(leftAlone.length > 0 && { leftAlone }) }
     return { ...details, startMs, skipped, skippedPaths, hasOlder, mayBeIncomplete }
+  }
+
+  /** When the file was deleted that the trash lists for this path, if another file has the path now. */
+  async #reusedMs(path: Path, signal: AbortSignal | undefined): Promise<number | undefined> {
+    if (!new Folders(this.#host.replica.tree, Buffer.from(path)).target?.isFile) return undefined
+    return (await this.trash(path, { limit: 1, signal })).entries.at(0)?.timeMs
   }
 
   /** The journals that come back with a file as `name`. `deleted` gives that file and those that were deleted beside it. */

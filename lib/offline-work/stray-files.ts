@@ -27,7 +27,8 @@ export function removeStrays(scene: Scene, ino: number): void {
   const removal = scene.ops.removals.get(ino)!
   if (!folder?.isDir || folder.nlink === 0 || !isDeleted(scene, folder)) return
   const found = straysIn(scene, folder, removal)
-  if (!found?.some((one) => isStray(scene, one))) return
+  // `git status` may only create and remove its lock.
+  if (!found?.some((one) => isStray(scene, one) || scene.places.of(one).name === '.git')) return
   for (const one of [...found, folder]) scene.edits.remove(one, scene.places.of(one))
 }
 

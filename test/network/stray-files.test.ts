@@ -18,9 +18,12 @@ async function put({ fs }: Drive, text: string, ...paths: string[]): Promise<voi
 }
 
 test('files that programs regenerate bring no folder back, and leave no conflict', async (t) => {
-  const deleted = ['/photos', '/script', '/repo', '/work', '/anew', '/own']
+  const deleted = ['/photos', '/script', '/repo', '/looked', '/work', '/anew', '/own']
   const files = ['/photos/2024/a', '/script/a.py', '/work/sub/a', '/anew/a', '/own/a', '/can/a', '/both/.directory']
-  const group = await pair(t, filesAt([...files, ...REPOSITORY.map((path) => `/repo/${path}`)]))
+  const group = await pair(
+    t,
+    filesAt([...files, ...REPOSITORY.flatMap((path) => [`/repo/${path}`, `/looked/${path}`])]),
+  )
   await group.write(
     async (desk) => {
       for (const path of deleted) await desk.rm(path, { recursive: true })
@@ -32,6 +35,8 @@ test('files that programs regenerate bring no folder back, and leave no conflict
       await put(laptop, 'laptop', '/photos/2024/.DS_Store', '/script/__pycache__/a.pyc', '/can/.directory')
       await put(laptop, 'laptop', '/work/sub/.directory', '/work/letter', '/anew/.directory', '/own/__pycache__/notes')
       await put(laptop, 'laptop', '/both/.directory', '/both/__pycache__/a.pyc', '/repo/.git/index.lock')
+      await put(laptop, '', '/looked/.git/index.lock')
+      await laptop.rm('/looked/.git/index.lock')
       await laptop.rename('/repo/.git/index.lock', '/repo/.git/index')
     },
   )
@@ -89,6 +94,27 @@ test('a summary says what dfs did, and undoing its lines is final on all devices
     '/.Trash-1000/info/book.trashinfo=[Trash Info]\nPath=elsewhere\n',
     ...['/in/a=saved', '/in/b=saved', '/old/.directory=work', '/out/a=old', '/out/b=old', '/out/x=old'],
   ])
+})
+
+longTest('the summary names a repository that came back, and stays the same after later changes', async (t) => {
+  const group = await pair(t, filesAt(['/a', ...REPOSITORY.map((path) => `/repo/${path}`)]))
+  const [desk] = group.drives
+  await group.write(
+    () => desk.rm('/repo', { recursive: true }).then(() => desk.rename('/a', '/b')),
+    (laptop) => put(laptop, 'work', '/repo/new').then(() => saveByRename(laptop, '/a', 'saved')),
+  )
+  await group.restsIn('all is back', async (drive) => (await filesOf(drive)).length === REPOSITORY.length + 2)
+  const linesOf = async () =>
+    (await desk.mergeSummaries())[0].lines.map(({ text, items, id }) => [text, String(items[0].path), id !== null])
+  const lines = [
+    ['1 edit followed its file', '/b', true],
+    ['1 repository came back', '/repo', false],
+  ]
+  t.alike(await linesOf(), lines)
+  for (let n = 0; n < 600; n++) await put(desk, 'other', `/other/${n}`)
+  await desk.undoChange((await desk.mergeSummaries())[0].lines[0].id!)
+  await group.settled()
+  t.alike(await linesOf(), lines)
 })
 
 longTest('a meeting has one alert, which names no file', async (t) => {

@@ -89,6 +89,8 @@ test('a deleted file stays in the trash when another takes its name, but not whe
   t.is(entries.map(({ path }) => path).join(), '/f')
   await drive.undelete('/f', { deletedMs: entries[0].timeMs, to: '/first' })
   t.alike([await get(drive, '/first'), await get(drive, '/f')], ['/f', 'saved'])
+  await drive.undelete('/f', { to: '/listed' })
+  t.is(await get(drive, '/listed'), '/f')
 })
 
 test('a change names the path that its folder had then', async (t) => {
@@ -97,5 +99,19 @@ test('a change names the path that its folder had then', async (t) => {
   await change(() => drive.rename('/a', '/b'))
   const { folder, formerFolder, startMs } = (await drive.recentChanges('/')).changes[1]
   t.alike([folder, formerFolder].map(String), ['/b/sub', '/a/sub'])
-  t.is((await drive.openThen(`${String(formerFolder)}/note`, startMs - 1).then((file) => file.read(0, 99))).toString(), '/a/sub/note')
+  t.is(
+    (await drive.openThen(`${String(formerFolder)}/note`, startMs - 1).then((file) => file.read(0, 99))).toString(),
+    '/a/sub/note',
+  )
+})
+
+test('former contents do not gain the set-user-ID bit', async (t) => {
+  const { drive, change } = await openDrive(t, ['/restored', '/undone'])
+  const [{ version }] = (await drive.versions('/restored')).events
+  const install = (path: string) => put(drive, path, 'trusted').then(() => drive.chmod(path, 0o4644))
+  await change(() => install('/restored'))
+  await drive.undoChange((await change(() => install('/undone'))).id!)
+  await drive.restore('/restored', { version })
+  for (const path of ['/restored', '/undone'])
+    t.alike([await get(drive, path), (await drive.stat(path)).mode & 0o7777], [path, 0o644])
 })

@@ -1,18 +1,17 @@
 /** Sums up what dfs has done by itself when devices met. It reads the ops that have a reason, and stores nothing. */
-import type { MergeSummary, SummaryKind, SummaryLine } from '../../api/recent-changes.js'
+import type { ChangedItem, MergeSummary, SummaryKind, SummaryLine } from '../../api/recent-changes.js'
 import { slicer } from '../../clock.js'
 import type { Reason } from '../../log/facts.js'
-import { plural } from '../../status/wording.js'
 import { Folders } from '../folders.js'
 import { changeId, MAX_IDS, type OpRange } from './change-id.js'
 import { itemsOf } from './describe-run.js'
-import { effectsOf } from './effects.js'
+import { effectsOf, type Effect } from './effects.js'
 import { authorOf, readOps, type Batch, type OpsHost, type PastOp } from './read-ops.js'
 import { Trails } from './trails.js'
 import { Whereabouts } from './whereabouts.js'
 
 /** A longer pause separates two meetings. */
-const MEETING_GAP_MS = 600_000
+const MEETING_GAP_MS = 120_000
 const LISTED_ITEMS = 20
 const REMEMBERED_FILES = 65_536
 
@@ -35,6 +34,12 @@ const KINDS: Record<SummaryKind, Kind> = {
     reasons: ['trash-return', 'refill', 'former-name'],
     title: ['item came back', 'items came back'],
     why: 'One device deleted the item while another worked on it, or moved its folder.',
+  },
+  repositories: {
+    reasons: [],
+    title: ['repository came back', 'repositories came back'],
+    why: 'One device deleted the repository while another worked in it. Delete it again if you do not need it.',
+    isNeeded: true,
   },
   copied: {
     reasons: ['former-path'],
@@ -93,19 +98,43 @@ export async function mergeSummaries(host: OpsHost, sinceMs: number, check: () =
   return summaries.sort((a, b) => b.endMs - a.endMs)
 }
 
+/** The folders in which these changes have moved or removed files. Undefined if there are no such changes. */
+async function concernedFolders(host: OpsHost, skips: (batch: Batch) => boolean): Promise<Set<number> | undefined> {
+  let folders: Set<number> | undefined
+  for await (const { reason, names } of readOps(host, skips)) {
+    if (!isSummarized(reason)) continue
+    folders ??= new Set()
+    for (const { dir } of names) folders.add(dir)
+  }
+  return folders
+}
+
 async function readMeetings(host: OpsHost, sinceMs: number, check: () => void): Promise<Meeting[]> {
+  const concerned = await concernedFolders(
+    host,
+    (batch) => (check(), batch.maxMs < sinceMs || !batch.hasReason(REASONS)),
+  )
+  if (!concerned) return []
   const meetings: Meeting[] = []
-  const after = new Whereabouts(host.tree, REMEMBERED_FILES)
+  const [after, folders] = [new Whereabouts(host.tree, REMEMBERED_FILES), new Folders(host.tree, Buffer.from('/'))]
   /** By log, the range that its next older op may extend. */
   const open = new Map<number, { ranges: OpRange[]; range: OpRange }>()
+  // Later changes in those folders tell where the files were.
   const skips = (batch: Batch): boolean => {
     check()
-    const isSkipped = batch.maxMs < sinceMs || !batch.hasReason(REASONS)
+    const isSkipped =
+      batch.maxMs < sinceMs || !(batch.hasReason(REASONS) || batch.folders().some((dir) => concerned.has(dir)))
     if (isSkipped) open.clear()
     return isSkipped
   }
+  const kindOf = ({ reason, tMs, born, written, names }: PastOp): SummaryKind | undefined => {
+    if (!reason || tMs < sinceMs) return undefined
+    const dir = reason === 'refill' && (names.at(0) ?? after.placeOf([...born, ...written][0]))?.dir
+    const folder = dir ? folders.get(dir) : undefined
+    return folder && folders.workTreeAround(folder) ? 'repositories' : KIND_OF.get(reason)
+  }
   for await (const op of readOps(host, skips)) {
-    const [kind, author] = [op.reason && op.tMs >= sinceMs ? KIND_OF.get(op.reason) : undefined, authorOf(op.id)]
+    const [kind, author] = [kindOf(op), authorOf(op.id)]
     if (kind) {
       const { trails, ranges } = meetingOf(meetings, op).lines.getOrInsertComputed(kind, () => ({
         trails: new Trails(),
@@ -134,17 +163,25 @@ function meetingOf(meetings: Meeting[], { tMs }: PastOp): Meeting {
 
 async function describe({ tree }: OpsHost, kind: SummaryKind, trails: Trails, ranges: OpRange[]): Promise<SummaryLine> {
   const [folders, pause] = [new Folders(tree, Buffer.from('/')), slicer()]
-  const all = await itemsOf(tree, folders, await effectsOf(tree, folders, trails, pause), pause)
+  const effects = await effectsOf(tree, folders, trails, pause)
+  const all = kind === 'repositories' ? workTreesOf(folders, effects) : await itemsOf(tree, folders, effects, pause)
   // A move over a file is also that file's deletion.
   const byPath = Map.groupBy(all, ({ path }) => path.toString('latin1'))
   const items = [...byPath.values()].map((same) => same.find(({ what }) => what !== 'deleted') ?? same[0])
   const { title, why, isNeeded } = KINDS[kind]
   return {
     kind,
-    text: plural(items.length, ...title),
+    text: `${items.length.toLocaleString('en-US')} ${title[items.length === 1 ? 0 : 1]}`,
     why,
     count: items.length,
     items: items.slice(0, LISTED_ITEMS),
     id: isNeeded || ranges.length > MAX_IDS ? null : ranges.map(changeId).join(),
   }
+}
+
+function workTreesOf(folders: Folders, effects: Effect[]): ChangedItem[] {
+  return [...new Set(effects.flatMap(({ at }) => folders.workTreeAround(at.folder) ?? []))].map(({ parent, name }) => {
+    const path = parent ? folders.pathOf(parent, name) : Buffer.from('/')
+    return { what: 'added', path, from: null, isFolder: true, exists: true }
+  })
 }

@@ -35,7 +35,13 @@ export class Whereabouts {
       names.set(ino, this.#tree.openName(Buffer.from(place.key, 'hex'), Buffer.from(place.sealed, 'hex')))
       ino = place.dir
     }
-    return Buffer.from(`/${[...names.values()].reverse().map((name) => name.toString('latin1')).join('/')}`, 'latin1')
+    return Buffer.from(
+      `/${[...names.values()]
+        .reverse()
+        .map((name) => name.toString('latin1'))
+        .join('/')}`,
+      'latin1',
+    )
   }
 
   /** The file that an op has put at a place, and that place with its name. */
