@@ -120,13 +120,9 @@ export class Removals {
   }
 
   #hasOtherFile(folder: Folder, name: Buffer, deleted: Inode): boolean {
-    const { rows } = this.#host.tree
-    const now = deleted.isFile && deleted.size > 0 ? this.#folders.occupant(folder, name) : undefined
+    const now = this.#folders.occupant(folder, name)
     // Git deletes and creates files on every checkout.
-    if (!now || this.#folders.workTreeAround(folder)) return false
-    if (!now.isFile || now.size !== deleted.size) return true
-    const hasSameTime = now.mtime === deleted.mtime && now.mtimeNs === deleted.mtimeNs
-    return !hasSameTime && !isDeepStrictEqual(rows.allExtents(now.ino), rows.allExtents(deleted.ino))
+    return now !== undefined && isOtherFile(this.#host.tree, now, deleted) && !this.#folders.workTreeAround(folder)
   }
 
   #journalsOf(place: string, deletedMs: number): Removal['journals'] {
@@ -167,4 +163,12 @@ export class Removals {
 
 export function mtimeMsOf({ mtime, mtimeNs }: Inode): number {
   return mtime * 1000 + Math.floor(mtimeNs / 1e6)
+}
+
+/** Whether `deleted` is a file with contents that its successor `now` does not have. A restored file has the same time. */
+export function isOtherFile({ rows }: Tree, now: Inode, deleted: Inode): boolean {
+  if (!deleted.isFile || deleted.size === 0) return false
+  if (!now.isFile || now.size !== deleted.size) return true
+  const hasSameTime = now.mtime === deleted.mtime && now.mtimeNs === deleted.mtimeNs
+  return !hasSameTime && !isDeepStrictEqual(rows.allExtents(now.ino), rows.allExtents(deleted.ino))
 }

@@ -21,7 +21,7 @@ import { deviceOfOp } from './device-of-op.js'
 import type { FormerAvailability } from './former-availability.js'
 import { Folders } from './folders.js'
 import { PermissionsThen } from './permissions-then.js'
-import { Removals, type Removal } from './removals.js'
+import { isOtherFile, Removals, type Removal } from './removals.js'
 import { below, currentContent, liveJournals, Restorer } from './restorer.js'
 import type { Named, RestorerHost, Source } from './restorer.js'
 import type { Goal } from './restore-writer.js'
@@ -92,9 +92,10 @@ export class Trash implements TrashApi {
       entries.push(this.#entry(folders, item))
       await pause()
     }
-    const shown = moved.filter(
-      ({ origin, timeMs, inode }) => timeMs <= untilMs && (all || inode.isFile || !this.#inodeAt(origin)),
-    )
+    const shown = moved.filter(({ origin, timeMs, inode }) => {
+      const now = this.#inodeAt(origin)
+      return timeMs <= untilMs && (all || !now || isOtherFile(tree, now, inode))
+    })
     await this.#load(trashed, shown.slice(0, limit), signal)
     for (const { inode, info, origin, timeMs } of shown.slice(0, limit)) {
       const what = {
