@@ -11,13 +11,18 @@ export function expandHomeOptions(command: Command, args: readonly string[]): vo
   for (const option of command.options) {
     const name = option.attributeName()
     const value: unknown = command.getOptionValue(name)
-    if (typeof value !== 'string') continue
-    // A folder in the drive may be named ~, and is reached by quoting it as a separate argument.
-    const isExpanded = option.flags.endsWith('<path>')
-      ? args.includes(`${option.long}=${value}`)
-      : /<(dir|file)>$/.test(option.flags)
-    const path = isExpanded ? localPath(value) : value
-    if (path !== value) command.setOptionValueWithSource(name, path, 'cli')
+    const expand = (one: unknown): unknown => {
+      if (typeof one !== 'string') return one
+      // A folder in the drive may be named ~, and is reached by quoting it as a separate argument.
+      const isExpanded = option.flags.endsWith('<path>')
+        ? args.includes(`${option.long}=${one}`)
+        : /<(dir|file)>$/.test(option.flags)
+      return isExpanded ? localPath(one) : one
+    }
+    const values: unknown[] = [value].flat()
+    const paths = values.map(expand)
+    if (paths.some((path, i) => !Object.is(path, values[i])))
+      command.setOptionValueWithSource(name, Array.isArray(value) ? paths : paths[0], 'cli')
   }
 }
 

@@ -97,6 +97,7 @@ test('commands about this machine refuse a node, and all others take one', async
     mkdir: ['/a'],
     log: ['/a'],
     restore: ['/a', '--at', '1d'],
+    undo: ['--since', '1h'],
     pin: ['/a'],
     unpin: ['/a'],
     evict: ['/a'],

@@ -112,7 +112,7 @@ test('every option that takes a path expands ~ after an equals sign', async (t) 
     }
   }
   const paths =
-    'chain dir folder from-store mount new-passphrase-file passphrase-credential password-file proof tls-cert tls-key to'.split(
+    'chain dir except folder from-store mount new-passphrase-file passphrase-credential password-file proof tls-cert tls-key to'.split(
       ' ',
     )
   t.alike(
