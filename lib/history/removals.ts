@@ -165,10 +165,9 @@ export function mtimeMsOf({ mtime, mtimeNs }: Inode): number {
   return mtime * 1000 + Math.floor(mtimeNs / 1e6)
 }
 
-/** Whether `deleted` is a file with contents that its successor `now` does not have. A restored file has the same time. */
+/** Whether `deleted` may have contents that its successor `now` lacks. A restored file shares its chunks until a repack. */
 export function isOtherFile({ rows }: Tree, now: Inode, deleted: Inode): boolean {
   if (!deleted.isFile || deleted.size === 0) return false
   if (!now.isFile || now.size !== deleted.size) return true
-  const hasSameTime = now.mtime === deleted.mtime && now.mtimeNs === deleted.mtimeNs
-  return !hasSameTime && !isDeepStrictEqual(rows.allExtents(now.ino), rows.allExtents(deleted.ino))
+  return !isDeepStrictEqual(rows.allExtents(now.ino), rows.allExtents(deleted.ino))
 }

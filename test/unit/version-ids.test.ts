@@ -115,3 +115,12 @@ test('former contents do not gain the set-user-ID bit', async (t) => {
   for (const path of ['/restored', '/undone'])
     t.alike([await get(drive, path), (await drive.stat(path)).mode & 0o7777], [path, 0o644])
 })
+
+test('a namesake with the same size and time does not hide a deleted file', async (t) => {
+  const { drive, change } = await openDrive(t)
+  const unpack = (text: string) => put(drive, '/f', text).then(() => drive.fs.utimes('/f', 1000, 1000))
+  await change(() => unpack('one'))
+  await change(() => drive.rm('/f'))
+  await change(() => unpack('two'))
+  t.is((await drive.trash()).entries.length, 1)
+})
