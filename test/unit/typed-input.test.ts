@@ -121,6 +121,12 @@ test('every option that takes a path expands ~ after an equals sign', async (t) 
   )
 })
 
+test('each value of a repeated option is expanded by itself', (t) => {
+  const command = new Command().option('--except <path>').setOptionValue('except', ['~/a', '~/b'])
+  expandHomeOptions(command, ['--except=~/a', '--except', '~/b'])
+  t.alike(command.getOptionValue('except'), [join(homedir(), 'a'), '~/b'])
+})
+
 test('a quoted ~ in a path of the drive is a name', (t) => {
   const command = new Command().option('--to <path>').setOptionValue('to', '~/typed')
   expandHomeOptions(command, ['--to', '~/typed'])
