@@ -88,7 +88,7 @@ const NOT_IN_DAEMON =
 
 /** Besides the one writer, these only pass on or rearrange the content that a file has already. */
 const WRITES_CONTENT =
-  '^lib/(tree/(writer/tree-writer|introduce|basis-notes)|maintenance/repack/restore-sources|vfs/redundant-copies)\\.ts$'
+  '^lib/(tree/(writer/tree-writer|introduce|basis-notes)|maintenance/repack/restore-sources|vfs/(redundant-copies|unnamed-file))\\.ts$'
 
 module.exports = {
   forbidden: [

@@ -148,6 +148,8 @@ export interface PlaceOptions {
   at?: Path
   /** The file does not take over the extended attributes of the one that it replaces. */
   dropsXattrs?: boolean
+  /** An existing file gets the content in one step, and so keeps its hard links and the programs that have it open. */
+  isInPlace?: boolean
 }
 
 /** Nothing is left of it if it is closed before it has a name. */

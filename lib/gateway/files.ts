@@ -144,7 +144,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
     },
   })
 
-  app.put<{ Querystring: { parents?: boolean }; Body: Readable | undefined }>(
+  app.put<{ Querystring: { parents?: boolean; inPlace?: boolean }; Body: Readable | undefined }>(
     `${PREFIX}/:path`,
     {
       schema: {
@@ -155,7 +155,14 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
         querystring: {
           type: 'object',
           additionalProperties: false,
-          properties: { parents: { type: 'boolean', default: false, description: 'Create missing parent folders' } },
+          properties: {
+            parents: { type: 'boolean', default: false, description: 'Create missing parent folders' },
+            inPlace: {
+              type: 'boolean',
+              description:
+                'Write into an existing file, so that its hard links and the programs that have it open get the new contents. The response has no `hashUrl`.',
+            },
+          },
         },
       },
     },
@@ -181,18 +188,25 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
       check(before)
       const placing: Placing = request.headers['if-none-match'] === '*' ? 'create' : 'replace'
       const real = await writtenAt(drive(), path)
+      const options = request.query.inPlace ? { isInPlace: true } : undefined
       const body = request.body ?? Readable.from([])
       // Check the conditions again, because the file may have changed during the upload.
       const placed = await receive(drive(), real, body, digestIn(request.headers), async (file) => {
         await confirmation.waitForContent(file, reply.raw)
-        return holding(reply, [real], () => file.place(placing, check))
+        return holding(reply, [real], () => file.place(placing, check, options))
       })
       await confirmation.wait([placed], reply.raw)
       const { size, hash, stats } = placed
       return reply
         .code(before ? 200 : 201)
         .header('etag', etagOf(stats))
-        .send({ ...pathFields(path), size, hash, url: base + urlOf(path), hashUrl: base + hashUrlOf(hash) })
+        .send({
+          ...pathFields(path),
+          size,
+          hash,
+          url: base + urlOf(path),
+          ...(!options && { hashUrl: base + hashUrlOf(hash) }),
+        })
     },
   )
 

@@ -10,12 +10,14 @@ import { fromMs } from '../clock.js'
 import { fail, type DfsErrorCode } from '../errors.js'
 import type { Files } from '../file/files.js'
 import { ACL_ACCESS, ACL_DEFAULT } from '../tree/acl.js'
+import { wholeContent } from '../tree/clone-content.js'
 import { permissionsOf } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
 import { closedBy, closing, type Permissions } from '../tree/permissions.js'
 import { isReservedXattr } from '../tree/settings.js'
 import type { Program } from '../tree/save-recorder.js'
 import type { Tree } from '../tree/tree.js'
+import { contentOf } from '../tree/writer/original.js'
 import type { ContentHashes } from './content-hashes.js'
 import { Handle, type HandleHost } from './file-handle.js'
 import type { Owner } from './new-inodes.js'
@@ -130,10 +132,12 @@ export class Unnamed extends Handle implements UnnamedFile {
     const { events } = posix.watchers
     const { at: path = this.#path, dropsXattrs = false } = options
     const inode = this.#inode
+    if (options.isInPlace) await this.#flushWith(this.#finder.entry(path).inode)
     const { parent, name, inode: there } = this.#finder.entry(path)
     check?.(there && this.#finder.stats(there, path))
     if (there && how === 'create') throw error('EEXIST', path)
     if (there?.isDir) throw error('EISDIR', path)
+    if (there?.isFile && options.isInPlace) return this.#overwrite(there)
     if (there?.isFile) await this.#takeOver(there, dropsXattrs)
     posix.finish(this.file)
     // A rename replaces a file, and a link does not.
@@ -162,6 +166,22 @@ export class Unnamed extends Handle implements UnnamedFile {
     this.#temporary = undefined
     if (temporary) await this.#discard(temporary)
     await super.close()
+  }
+
+  async #flushWith(other: Inode | undefined): Promise<void> {
+    const { files } = this.#host
+    for (const open of [this.file, files.find(other?.ino ?? 0)]) if (open?.isDirty) await files.flush(open)
+  }
+
+  async #overwrite(there: Inode): Promise<Stats> {
+    const { tree, posix } = this.#host
+    const content = contentOf(tree, this.#inode)
+    const { ino, size } = there
+    for (const op of wholeContent({ ...content, ino, base: () => there.version, ctime: content.mtime }))
+      await this.#must(posix.content(op))
+    this.#host.changed(there, 0, 0, content.size < size)
+    posix.watchers.events.written(ino)
+    return statsOf(there)
   }
 
   async #stageIn(parent: Inode): Promise<Building> {
