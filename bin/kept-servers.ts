@@ -8,7 +8,7 @@ import { listTokens, type Token } from '../lib/gateway/tokens.js'
 import { isMarkedOff, markOff, unmarkOff } from '../lib/service/servers-off.js'
 
 const ADMITS: Record<ServerKind, (token: Token) => boolean> = {
-  http: ({ kind, isLocal }) => kind === undefined || (kind === 'session' && !isLocal),
+  http: ({ kind }) => kind === undefined || kind === 'session',
   s3: ({ kind }) => kind === 's3',
   webdav: ({ kind }) => kind === undefined,
 }

@@ -10,7 +10,7 @@ import { tellTransport } from './transport-notices.js'
 export type Options = GlobalOptions & ServerOptions
 
 const CREDENTIALS: Record<ServerKind, string> = {
-  http: 'tokens, links or logins from other machines',
+  http: 'tokens, links or logins',
   s3: 'access keys',
   webdav: 'tokens',
 }

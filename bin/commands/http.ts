@@ -10,7 +10,7 @@ and uploads, metrics, and an API. ACTION is on or off. ADDRESS is PORT or HOST:P
 127.0.0.1:4000. Requests to that address need a token (see \`dfs token\`), a login or a link. Your own
 programs need no token on the Unix socket http.sock in the store.
 
-As long as tokens, share links or logins from other machines exist, the server starts again with the
+As long as tokens, share links or logins of browsers exist, the server starts again with the
 daemon, until you run \`dfs http off\`. \`dfs serve --http\` starts it in any case.`,
     )
     .addHelpText(

@@ -18,12 +18,12 @@ function keptServers(t: Assert, ordered: HttpRequest[] = []): { access: AccessFi
   return { access, kept: new KeptServers(access, ordered, (what) => t.fail(what)) }
 }
 
-test('a server comes back only if somebody else can log in to it', (t) => {
+test('a server comes back only if somebody can log in to it', (t) => {
   const cases: [TokenOptions, string[]][] = [
     [{}, ['http', 'webdav']],
     [{ kind: 's3' }, ['s3']],
     [{ kind: 'session' }, ['http']],
-    [{ kind: 'session', isLocal: true }, []],
+    [{ kind: 'session', isLocal: true }, ['http']],
     [{ kind: 'login' }, []],
     [{ expiresMs: 1 }, []],
   ]
