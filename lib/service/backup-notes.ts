@@ -36,6 +36,8 @@ export function updateBackupNote(drive: Drive): void {
 }
 
 export function isBackedUpElsewhere(drive: Drive, devices: readonly DeviceStatus[]): boolean {
+  // The others back up nothing that a removed device writes.
+  if (drive.membership.isRemoved) return false
   return devices.some(({ device, isThisDevice, isAway, isConnected, lastSeenMs }) => {
     const isAround = isConnected || drive.clock.nowMs() - (lastSeenMs ?? 0) < SILENT_MS
     return (
