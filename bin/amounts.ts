@@ -1,6 +1,6 @@
 /** Parses the sizes and durations of options and settings. Throws USAGE for invalid or ambiguous input. */
-import { readBytes, readSpan, shortSize, shortSpan } from '../lib/util/amounts.js'
-import { parseBytes, parseDuration } from '../lib/util/units.js'
+import { readBytes, readSpan } from '../lib/util/amounts.js'
+import { readSetting } from '../lib/util/setting-text.js'
 import { usage, type Context } from './context.js'
 
 /** `isRate`: the size may be a rate, in bytes per second. */
@@ -42,17 +42,11 @@ export function parseSeconds(name: string, text: string, least: number, most: nu
   return seconds
 }
 
-/** Converts a setting, as the user typed it, to the short form that every version of dfs understands. */
+/** Converts a setting, as the user typed it, to the short form that is stored. */
 export function settingText(name: string, given: string): string {
-  const text = given.trim()
-  // A keyword, such as "never".
-  if (/^[a-z]+$/i.test(text)) return text.toLowerCase()
-  const kind = { retention: 'span', 'lost-after': 'span', 'repair-rate': 'rate' }[name]
-  if (kind === undefined) return text
-  const amount = kind === 'span' ? readSpan(text) : readBytes(text, { isRate: true })
-  if ('problem' in amount) throw usage(`${name}: '${given}' ${amount.problem}`)
-  const isShort = (kind === 'span' ? parseDuration(text) : parseBytes(text)) === amount.value
-  return isShort ? text : kind === 'span' ? shortSpan(amount.value) : shortSize(amount.value)
+  const setting = readSetting(name, given)
+  if ('problem' in setting) throw usage(`${name}: '${given}' ${setting.problem}`)
+  return setting.value
 }
 
 /**

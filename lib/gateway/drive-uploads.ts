@@ -23,12 +23,15 @@ import { checkDigest, type Received } from './incoming.js'
 import { writtenAt } from './locate.js'
 import { withNewFile, type Placed } from './new-file.js'
 import { scopedTo } from './scoped-drive.js'
+import { followTrail } from './trail.js'
 import { FOLDER, inUploadFolder, pruneUploadFolder } from './upload-folder.js'
 import { placeFreely } from './upload.js'
 
 export interface Wish {
   /** The destination. */
   path: Buffer
+  /** Finds the destination's folder if that is renamed (trail.ts). */
+  trail: string[]
   /** The folder to which its client is confined. */
   scope: string
   /** Whether to replace an existing file. */
@@ -42,6 +45,7 @@ export type Stored = Placed & Received
 /** The contents of ID.json. */
 interface Note {
   pathBase64: string
+  trail?: string[]
   scope: string
   replace: boolean
   expected?: string
@@ -253,7 +257,8 @@ export class DriveUploads extends DataStore {
       throw error
     }
     const drive = scopedTo(this.#drive(), { folder: wish.scope }, FOLDER)
-    const path = wish.replace ? await writtenAt(drive, wish.path) : wish.path
+    const wanted = followTrail(this.#drive(), wish.path, wish.trail, wish.scope)
+    const path = wish.replace ? await writtenAt(drive, wanted) : wanted
     const placed = await withNewFile(drive, path, {}, async (file) => {
       await file.append(contentAt(id), 0, size)
       await file.keepHash(hash)
@@ -261,7 +266,7 @@ export class DriveUploads extends DataStore {
       if (mtimeMs !== undefined) await file.setMtime(mtimeMs)
       await confirmation.waitForContent(file)
       return wish.replace
-        ? { ...(await file.place('replace')), path: wish.path }
+        ? { ...(await file.place('replace')), path: wanted }
         : placeFreely(drive, file, { size, hash })
     })
     entry.stored = { ...placed, size, hash }
@@ -275,9 +280,9 @@ export class DriveUploads extends DataStore {
     await this.#writeNote(id, entry)
   }
 
-  async #writeNote(id: string, { wish: { path, scope, replace, expected }, metadata, size }: Entry): Promise<void> {
+  async #writeNote(id: string, { wish: { path, ...wish }, metadata, size }: Entry): Promise<void> {
     // JSON.stringify omits undefined fields.
-    const note = { pathBase64: path.toString('base64'), scope, replace, expected, metadata, size }
+    const note = { pathBase64: path.toString('base64'), ...wish, metadata, size }
     const drive = this.#drive()
     const temporary = await drive.temporary(noteAt(id))
     await writeFile(drive, temporary, JSON.stringify(note))
@@ -288,8 +293,8 @@ export class DriveUploads extends DataStore {
   async #readNote(id: string): Promise<Entry | undefined> {
     const text = await ifThere(readFile(this.#drive(), noteAt(id)))
     if (!text) return undefined
-    const { pathBase64, scope, replace, expected, metadata, size } = JSON.parse(text.toString()) as Note
-    const wish = { path: Buffer.from(pathBase64, 'base64'), scope, replace, expected }
+    const { pathBase64, trail = [], scope, replace, expected, metadata, size } = JSON.parse(text.toString()) as Note
+    const wish = { path: Buffer.from(pathBase64, 'base64'), trail, scope, replace, expected }
     return { wish, metadata, size, offset: -1, hash: undefined, touchedMs: 0 }
   }
 

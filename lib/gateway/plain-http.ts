@@ -45,6 +45,8 @@ export function plainRefuser(app: FastifyInstance, reason: keyof typeof MESSAGES
       'content-type': type,
       'content-length': Buffer.byteLength(body),
       ...(location && { location }),
+      // Tells a page that was loaded before TLS was turned on (RFC 2817, 4.1).
+      ...(reason === 'has-tls' && { upgrade: 'TLS/1.2, HTTP/1.1' }),
     })
     response.end(body)
   }

@@ -11,6 +11,7 @@ import { failureOf, urlOf, FAULT } from './answers.js'
 import { DriveUploads, mtimeIn } from './drive-uploads.js'
 import { digestField, digestIn } from './incoming.js'
 import { nameIn } from './form-files.js'
+import { trailOf } from './trail.js'
 import { folderFor, targetOptions, type Target } from './upload.js'
 
 const PATH = '/uploads'
@@ -105,6 +106,7 @@ export async function addResumable(
       const id = randomUUID()
       await uploads.expect(id, {
         path,
+        trail: trailOf(drive(), folder),
         scope: request.scope.folder,
         replace,
         expected: digestIn({ 'repr-digest': request.headers['repr-digest'] }),

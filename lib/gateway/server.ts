@@ -21,12 +21,14 @@ import { Guard, isReading, type Verdict } from './guard.js'
 import { addLinks, linkMessage } from './link-routes.js'
 import { LinkWatch } from './link-watch.js'
 import { addOwnSocket, leaveBody, listen, listening, makeApp, type Listening, type ListenOptions } from './listener.js'
+import { addLogins } from './logins.js'
 import { Metrics } from './metrics.js'
 import { NodeUploads, TOKENLESS } from './node-upload.js'
 import { addOwnerRoutes } from './owner-routes.js'
 import { Page } from './page.js'
 import { plainRefuser, type Refuser } from './plain-http.js'
 import { addPlots } from './plots.js'
+import { addPulse } from './pulse.js'
 import { reachOf, type Reach } from './reach.js'
 import { sendRefusedHost } from './refused-host.js'
 import { addResumable } from './resumable.js'
@@ -37,6 +39,7 @@ import { Shares } from './shares.js'
 import { Thumbnails } from './thumbnails/thumbnails.js'
 import { TokenFolders } from './token-folders.js'
 import { TokenBook, type Grant, type Scope } from './tokens.js'
+import { addTrail } from './trail.js'
 import { refusesNetwork, tlsOf } from './transport.js'
 import { addUpload } from './upload.js'
 import { checkWritable } from './writable.js'
@@ -189,6 +192,8 @@ async function build(options: HttpOptions & ListenOptions): Promise<Built> {
   addByHash(app, drive)
   addFind(app, drive)
   addChanges(app, drive, guard)
+  addPulse(app, drive)
+  addTrail(app, drive)
   addPlots(app, host)
   const reach = (): Reach =>
     reachOf({
@@ -199,6 +204,7 @@ async function build(options: HttpOptions & ListenOptions): Promise<Built> {
           : address,
     })
   addSession(app, { guard, tokens, access, site, host, reach })
+  addLogins(app, access)
   page.add(app)
   const watch = new LinkWatch(host, access, onFault)
   app.addHook('onClose', async () => {

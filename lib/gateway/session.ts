@@ -2,7 +2,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { fail } from '../errors.js'
 import type { AccessFile } from './access-file.js'
-import { checkWhole } from './address.js'
+import { absolute, checkWhole } from './address.js'
 import { cookieIn, cookieName, type Guard } from './guard.js'
 import type { Host } from './host.js'
 import type { Reach } from './reach.js'
@@ -84,23 +84,41 @@ export function addSession(app: FastifyInstance, { guard, tokens, access, site, 
     return reply.code(204).send()
   })
 
-  app.post(
+  app.post<{ Body: { folder?: string; isReadOnly?: boolean } }>(
     '/session/invitation',
     {
       schema: {
         summary: 'Create a login link for another browser',
         description:
           'Returns {urls, expiresMs}. The link works once. `urls` is empty if the server is reachable only from this machine.',
+        body: {
+          type: 'object',
+          additionalProperties: false,
+          properties: {
+            folder: { type: 'string', description: 'Limits the login to this folder' },
+            isReadOnly: { type: 'boolean' },
+          },
+        },
+      },
+      preValidation: async (request) => {
+        request.body ??= {}
       },
     },
-    async (request) => {
-      checkWhole(request.scope)
-      const { mayWrite, token: maker } = request.scope
-      const {
-        secret,
-        token: { expiresMs },
-      } = createToken(access, { name: 'invitation', mayWrite, expiresMs: Date.now() + LOGIN_MS, kind: 'login', maker })
-      return { urls: reach().outer.map((url) => `${url}/#login=${secret}`), expiresMs }
+    async ({ scope, body }) => {
+      checkWhole(scope)
+      const folder = absolute(body.folder ?? '/').toString()
+      const folderId = folder === '/' ? undefined : await host.drive.folderId(folder)
+      if (folderId === null) throw fail('ENOTDIR', `${folder} is not a folder`)
+      const { secret, token } = createToken(access, {
+        name: 'invitation',
+        mayWrite: scope.mayWrite && !body.isReadOnly,
+        folder,
+        folderId,
+        expiresMs: Date.now() + LOGIN_MS,
+        kind: 'login',
+        maker: scope.token,
+      })
+      return { urls: reach().outer.map((url) => `${url}/#login=${secret}`), expiresMs: token.expiresMs }
     },
   )
 }

@@ -100,12 +100,13 @@ export function earlier(expiresMs: number | null, limitMs: number | null | undef
 }
 
 /**
- * The id of the token from `dfs token create` that a grant derives from. Undefined for the daemon's user and for `dfs
- * web`.
+ * The id of the token from `dfs token create` that a grant derives from, or of a login for one folder that the web page
+ * has created. Undefined for the daemon's user and for `dfs web`.
  */
 export function holderOf({ token }: Grant): string | undefined {
   if (!token?.kind) return token?.id
-  return token.limitMs === undefined ? undefined : token.makers![0]
+  if (token.limitMs !== undefined) return token.makers![0]
+  return token.folder === '/' ? undefined : token.id
 }
 
 /** Looks up the tokens of a store for a server. */
@@ -232,7 +233,7 @@ function publicPart({ hash, secretAccessKey, makers, limitMs, folderId, ...token
   return token
 }
 
-function isValid({ expiresMs }: Token): boolean {
+export function isValid({ expiresMs }: Token): boolean {
   return expiresMs === null || expiresMs > Date.now()
 }
 
