@@ -67,7 +67,7 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   writeFileSync(anna.path('film.bin'), Buffer.alloc(3_000_000, 'film'))
   await anna.ok('sync')
   await go(page, 'Settings')
-  await page.getByLabel(/Cache size/).fill('5')
+  await page.getByLabel(/Cache size/).fill('5G')
   await page
     .locator('form', { has: page.getByLabel(/Cache size/) })
     .getByRole('button', { name: 'Save' })

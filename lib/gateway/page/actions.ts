@@ -1,100 +1,128 @@
 /** The page's file actions, with undo. */
-import { addressOf, ask, call, hasStatus } from './api.js'
-import { plural } from './format.js'
+import { ask, call, hasCode, hasStatus } from './api.js'
+import { forEachItem, report, type Choice, type Clashes } from './bulk.js'
+import { mayEndLinks } from './ending-links.js'
+import { underFreeName } from './free-name.js'
 import type { Item } from './listing.js'
 import { mayLose } from './losing.js'
 import { notify } from './notices.js'
-import { below, movedTo, nameOf, parentOf, pathArg, urlOf, withSuffix } from './places.js'
-import { undoable } from './undoable.js'
+import { below, movedTo, nameOf, parentOf, pathArg, urlOf } from './places.js'
+import { markHistory } from './undoable.js'
 
-/** The server refuses longer headers. */
-const MAX_URL_CHARS = 60_000
+type Placed = Pick<Item, 'place' | 'type'>
 
-export async function remove(items: readonly Item[]): Promise<void> {
-  if (!(await mayLose('Delete'))) return
-  const undo = await undoable(
-    items.map(({ place }) => place),
-    async () => {
-      for (const { url } of items) await ask('DELETE', `${url}?recursive=true`)
-    },
-  )
-  notify(items.length === 1 ? `Deleted “${items[0].name}”.` : `Deleted ${plural(items.length, 'item')}.`, undo)
+interface Move {
+  place: string
+  to: string
+}
+
+const placesOf = (items: readonly { place: string }[]): string[] => items.map(({ place }) => place)
+
+/** Search results can include a folder and its contents, which go with it. */
+function outermost<T extends Placed>(items: readonly T[]): T[] {
+  const places = new Set(placesOf(items))
+  return items.filter(({ place }) => ![...place.matchAll(/\//g)].some(({ index }) => places.has(place.slice(0, index))))
+}
+
+export async function remove(chosen: readonly Item[]): Promise<void> {
+  const items = outermost(chosen)
+  if (!(await mayEndLinks(placesOf(items), 'Delete')) || !(await mayLose('Delete'))) return
+  const undoOf = await markHistory()
+  const outcome = await forEachItem(items, ({ url }) => ask('DELETE', `${url}?recursive=true`))
+  report(outcome, { verb: 'deleted' }, await undoOf(placesOf(outcome.done)))
 }
 
 /** Restores the items to their state at `atMs`. */
 export async function bringBack(items: readonly { place: string }[], atMs: number): Promise<void> {
-  for (const { place } of items) await call('restore', { ...pathArg(place), atMs })
+  const undoOf = await markHistory()
+  const copies: string[] = []
+  const restore = (place: string, to?: string): Promise<unknown> =>
+    call('restore', { ...pathArg(place), atMs, ...(to && { toBase64: pathArg(to).pathBase64 }) })
+  const outcome = await forEachItem(
+    items,
+    async ({ place }, choice) =>
+      choice ? copies.push(await underFreeName(place, (to) => restore(place, to))) : restore(place),
+    { isClash: (error) => hasCode(error, 'EEXIST'), takenBy: ({ place }) => place, mayReplace: () => false },
+  )
+  const remarks = copies.map((place) => `The restored item is called “${nameOf(place)}”.`)
+  report(outcome, { verb: 'restored', remarks }, await undoOf([...placesOf(outcome.done), ...copies]))
 }
 
-export async function rename(from: string, to: string): Promise<void> {
-  await move(from, to)
-  notify(`Renamed to “${nameOf(to)}”.`, () => move(to, from))
+export async function rename(place: string, to: string): Promise<void> {
+  if (!(await mayEndLinks([place], 'Rename'))) return
+  await transfer('MOVE', place, to).catch((error: unknown) => {
+    throw hasStatus(error, 412) ? new Error(`“${nameOf(to)}” already exists. Choose another name.`) : error
+  })
+  notify(`Renamed to “${nameOf(to)}”.`, () => moveBack([{ place, to }]))
 }
 
-export async function moveInto(items: readonly { place: string }[], folder: string): Promise<void> {
-  const moved = items
-    .filter(({ place }) => parentOf(place) !== folder)
-    .map(({ place }) => ({ from: place, to: movedTo(folder, place) }))
-  for (const { from, to } of moved) await move(from, to)
-  if (moved.length > 0)
-    notify(`Moved ${plural(moved.length, 'item')} to “${nameOf(folder) || 'All files'}”.`, async () => {
-      for (const { from, to } of moved) await move(to, from)
-    })
-}
-
-async function move(from: string, to: string): Promise<void> {
-  try {
-    await ask('MOVE', urlOf(from), undefined, { destination: urlOf(to), overwrite: 'F' })
-  } catch (error) {
-    if (hasStatus(error, 412)) throw new Error(`“${nameOf(to)}” already exists. Choose another name.`, { cause: error })
-    throw error
+export async function moveInto(chosen: readonly Placed[], folder: string): Promise<void> {
+  const moves = movesOf(chosen, folder).filter(({ place, to }) => place !== to)
+  if (!(await mayEndLinks(placesOf(moves), 'Move'))) return
+  const undoOf = await markHistory()
+  let hasReplaced = false
+  const step = (move: Move, choice?: Choice): Promise<void> => {
+    hasReplaced ||= choice === 'Replace'
+    return transferAs('MOVE', move, choice)
   }
+  const outcome = await forEachItem(moves, step, CLASHES)
+  // Moving back works without the history, but does not restore what was replaced.
+  const undo = hasReplaced
+    ? await undoOf(outcome.done.flatMap(({ place, to }) => [place, to]))
+    : () => moveBack(outcome.done)
+  report(outcome, { verb: 'moved', where: whereOf(folder) }, undo)
+}
+
+export async function copyInto(chosen: readonly Placed[], folder: string): Promise<void> {
+  const undoOf = await markHistory()
+  const step = (move: Move, choice?: Choice): Promise<void> =>
+    transferAs('COPY', move, move.place === move.to ? 'Keep both' : choice)
+  const outcome = await forEachItem(movesOf(chosen, folder), step, CLASHES)
+  report(outcome, { verb: 'copied', where: whereOf(folder) }, await undoOf(outcome.done.map(({ to }) => to)))
+}
+
+const CLASHES: Clashes<Move & Placed> = {
+  isClash: (error) => hasStatus(error, 412) || hasCode(error, 'EEXIST'),
+  takenBy: ({ to }) => to,
+  mayReplace: ({ type }) => type === 'file',
+}
+
+function movesOf(items: readonly Placed[], folder: string): (Move & Placed)[] {
+  return outermost(items).map(({ place, type }) => ({ place, type, to: movedTo(folder, place) }))
+}
+
+function whereOf(folder: string): string {
+  return ` to “${nameOf(folder) || 'All files'}”`
+}
+
+/** With 'Keep both', it updates `move.to`. */
+async function transferAs(method: 'MOVE' | 'COPY', move: Move, choice: Choice | undefined): Promise<void> {
+  if (choice === 'Keep both') move.to = await underFreeName(move.to, (to) => transfer(method, move.place, to))
+  else await transfer(method, move.place, move.to, choice === 'Replace')
+}
+
+function transfer(method: 'MOVE' | 'COPY', from: string, to: string, mayReplace = false): Promise<Response> {
+  return ask(method, urlOf(from), undefined, { destination: urlOf(to), overwrite: mayReplace ? 'T' : 'F' })
+}
+
+/** Returns false if the user cancels. What cannot be moved back stays in `moves`, for another try. */
+async function moveBack(moves: Move[]): Promise<boolean> {
+  const targets = moves.map(({ to }) => to)
+  if (!(await mayEndLinks(targets, 'Undo'))) return false
+  const { failures } = await forEachItem(moves, ({ place, to }) => transfer('MOVE', to, place))
+  moves.splice(0, Infinity, ...failures.map(({ item }) => item))
+  if (failures.length === 0) return true
+  const [{ item, error }] = failures
+  if (hasStatus(error, 0)) throw error
+  const why = hasStatus(error, 412)
+    ? `“${nameOf(item.place)}” exists again in “${nameOf(parentOf(item.place)) || 'All files'}”`
+    : error.message
+  const others = failures.length > 1 ? ` Neither were ${failures.length - 1} more.` : ''
+  throw new Error(`“${nameOf(item.to)}” was not moved back: ${why}.${others}`)
 }
 
 export async function makeFolder(folder: string, name: string): Promise<void> {
   await call('mkdir', pathArg(below(folder, name)))
-}
-
-export async function copyInto(items: readonly { place: string }[], folder: string): Promise<void> {
-  for (const { place } of items) {
-    const copy = (to: string): Promise<Response> =>
-      ask('COPY', urlOf(place), undefined, { destination: urlOf(to), overwrite: 'F' })
-    await underFreeName(movedTo(folder, place), copy)
-  }
-  notify(`Copied ${plural(items.length, 'item')} to “${nameOf(folder) || 'All files'}”.`)
-}
-
-/**
- * Calls `create` with 'a.txt', 'a (copy).txt', 'a (copy 2).txt' and so on, for as long as it fails with `takenStatus`.
- * Returns the place that was free.
- */
-export async function underFreeName(
-  wanted: string,
-  create: (place: string) => Promise<unknown>,
-  isTaken = false,
-  takenStatus = 412,
-): Promise<string> {
-  for (let n = isTaken ? 1 : 0; ; n++) {
-    const place = n === 0 ? wanted : withSuffix(wanted, n === 1 ? 'copy' : `copy ${n}`)
-    try {
-      await create(place)
-      return place
-    } catch (error) {
-      if (!hasStatus(error, takenStatus)) throw error
-    }
-  }
-}
-
-/** Downloads a single file, or an archive. `isAll`: the items are a whole folder. `base` is the address of a share link. */
-export function download(items: readonly Item[], isAll: boolean, base = addressOf('')): void {
-  const isFile = items.length === 1 && items[0].type === 'file'
-  const places = isAll && items.length > 1 ? [parentOf(items[0].place)] : items.map(({ place }) => place)
-  const url = isFile ? items[0].url : `${base}/archive?${places.map((place) => `path=/${place}`).join('&')}`
-  if (url.length > MAX_URL_CHARS) throw new Error('Too many items for one download. Download the whole folder instead.')
-  const link = document.createElement('a')
-  link.href = url
-  link.download = isFile ? items[0].name : ''
-  link.click()
 }
 
 /** Whether a symlink leads to a folder. Throws a message for the user if it leads nowhere. */

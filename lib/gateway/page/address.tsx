@@ -10,7 +10,7 @@ export function urlOfShare({ url, address }: Share): string {
 }
 
 export function Address({ url, label = 'Address' }: { url: string; label?: string }): JSX.Element {
-  const field = useRef<HTMLInputElement>(null)
+  const field = useRef<HTMLTextAreaElement>(null)
   const copy = (): void =>
     attempt(async () => {
       field.current!.select()
@@ -22,7 +22,16 @@ export function Address({ url, label = 'Address' }: { url: string; label?: strin
     })
   return (
     <p class="address">
-      <input ref={field} readOnly value={url} aria-label={label} onFocus={(event) => event.currentTarget.select()} />
+      <span data-text={url}>
+        <textarea
+          ref={field}
+          readOnly
+          rows={1}
+          value={url}
+          aria-label={label}
+          onFocus={(event) => event.currentTarget.select()}
+        />
+      </span>
       <button type="button" onClick={copy}>
         <Icon name="copy" />
         Copy

@@ -4,14 +4,12 @@ import { queryOf } from './api.js'
 import { dayAndTime, plural } from './format.js'
 import { Icon } from './icons.js'
 import { ItemLine } from './item-line.js'
-import { useLoaded } from './loading.js'
+import { useLoaded } from './loader.js'
 import type { MergeSummary } from './types.js'
-
-const RELOAD_MS = 30_000
 
 /** Without `onUndo`, it has no buttons. */
 export function Away({ onUndo }: { onUndo: ((id: string) => void) | undefined }): JSX.Element {
-  const summaries = useLoaded<MergeSummary[]>(queryOf('mergeSummaries'), { everyMs: RELOAD_MS }).value ?? []
+  const summaries = useLoaded<MergeSummary[]>(queryOf('mergeSummaries'), { followsDrive: true }).value ?? []
   return (
     <>
       {summaries.map(({ startMs, endMs, lines }) => (

@@ -5,7 +5,8 @@ import { call, get, queryOf, work } from './api.js'
 import { Prompt } from './dialog.js'
 import { ago, bytes, dayAndTime, plural, sentence } from './format.js'
 import { Icon } from './icons.js'
-import { Pending, useLoaded } from './loading.js'
+import { useLoaded } from './loader.js'
+import { Pending } from './loading.js'
 import { attempt, notify } from './notices.js'
 import { below, placeOfPath, SNAPSHOTS } from './places.js'
 import { choose } from './questions.js'
@@ -118,6 +119,7 @@ function BackupCard({
     !lacksKey &&
     !isDamaged &&
     !missingSets &&
+    !backup.damagedSets &&
     !backup.isEmpty &&
     !backup.isOnStoreDisk &&
     !backup.isInMemory &&

@@ -19,14 +19,14 @@ interface CellProps {
 }
 
 export function Line(props: CellProps): JSX.Element {
-  const { item, index, isSelected, rows } = props
+  const { item, index, isSelected } = props
   return (
     <div role="row" aria-rowindex={index + 1} {...common(props, 'row')}>
       <span role="gridcell" class="pick">
         <span class="tick">{isSelected && <Icon name="check" size={14} />}</span>
         <Icon name={iconOf(item.name, item.type)} />
       </span>
-      <span role="gridcell" class="name" aria-label={rows.showsFolders ? undefined : item.name}>
+      <span role="gridcell" class="name">
         <Title {...props} />
       </span>
       <span role="gridcell" class="state">
@@ -116,7 +116,7 @@ function Title({ item, rows: { showsFolders, atMs } }: CellProps): JSX.Element {
     <>
       {item.type === 'directory' && item.deletedMs === undefined ? (
         // A real link, so that a middle click opens the folder in a new tab.
-        <a href={hashOf({ place: item.place, atMs })} tabIndex={-1} aria-label={item.name}>
+        <a href={hashOf({ place: item.place, atMs })} tabIndex={-1}>
           {name}
         </a>
       ) : (

@@ -1,28 +1,16 @@
 /** Shows the latest blocks of a drive with a chain, and the coins of each device. */
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import { addressOf, get } from './api.js'
+import { addressOf } from './api.js'
 import { ago, number, plural } from './format.js'
+import { useLoaded } from './loader.js'
+import { Pending } from './loading.js'
 import type { ChainView, Member } from './types.js'
 
 const LOOK_MS = 5000
 
 export function Chain(): JSX.Element {
-  const [chain, setChain] = useState<ChainView>()
-  useEffect(() => {
-    // A token for one folder may not read the chain, so nothing is shown for it.
-    const look = (): void => {
-      get<ChainView>(addressOf('/api/chain?blocks=10')).then(setChain, () => {
-        /* retried at the next poll */
-      })
-    }
-    look()
-    const timer = setInterval(look, LOOK_MS)
-    return () => {
-      clearInterval(timer)
-    }
-  }, [])
-  if (!chain) return <></>
+  const { value: chain, error } = useLoaded<ChainView>(addressOf('/api/chain?blocks=10'), { everyMs: LOOK_MS })
+  if (!chain) return <Pending error={error} />
   const name = (member: Member): string => member.name || member.device.slice(0, 8)
   return (
     <>

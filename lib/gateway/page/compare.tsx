@@ -1,10 +1,11 @@
 /** Shows two versions side by side or, for text, their differences. */
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
 import { Dialog } from './dialog.js'
 import { bytes, exactly } from './format.js'
 import { Icon } from './icons.js'
 import type { Item } from './listing.js'
+import { useLoad } from './loader.js'
+import { codeFrom } from './loading.js'
 import { hasThumbnail, type Shown } from './pictures.js'
 import { urlOf } from './places.js'
 import { Preview } from './preview.js'
@@ -40,6 +41,10 @@ export function Compare({
         <button type="button" onClick={onClose}>
           Close
         </button>
+        <a class="button" href={old.url} download={item.name}>
+          <Icon name="download" />
+          Download this version
+        </a>
         {onRestore && (
           <button type="button" class="primary" onClick={onRestore}>
             <Icon name="undo" />
@@ -57,24 +62,14 @@ export interface Half {
 }
 
 export function Pair({ left, right }: { left: Half; right?: Half }): JSX.Element {
-  const [parts, set] = useState<Part[]>()
-  useEffect(() => {
-    let isOver = false
-    set(undefined)
-    if (!right || hasThumbnail(left.file.name) || /\.(bmp|pdf|mp3|wav)$/i.test(left.file.name)) return undefined
-    void Promise.all([readText(left.file.url), readText(right.file.url)]).then(
-      async ([before, now]) => {
-        // Invalid bytes all look the same, so a comparison could hide a difference.
-        if (!before?.isValid || !now?.isValid || before.text.split('\n', MAX_LINES).length === MAX_LINES) return
-        const { diffLines } = await import('diff')
-        if (!isOver) set(diffLines(before.text, now.text))
-      },
-      () => {},
-    )
-    return () => {
-      isOver = true
-    }
-  }, [left.file.url, right?.file.url])
+  const mayBeText = right && !hasThumbnail(left.file.name) && !/\.(bmp|pdf|mp3|wav)$/i.test(left.file.name)
+  // If this fails, the previews say why.
+  const { value: parts } = useLoad(mayBeText ? `${left.file.url} ${right.file.url}` : undefined, async (signal) => {
+    const [before, now] = await Promise.all([readText(left.file.url, signal), readText(right!.file.url, signal)])
+    // Invalid bytes all look the same, so a comparison could hide a difference.
+    if (!before?.isValid || !now?.isValid || before.text.split('\n', MAX_LINES).length === MAX_LINES) return []
+    return (await codeFrom(import('diff'))).diffLines(before.text, now.text)
+  })
   if (right && parts && parts.some(({ added, removed }) => added || removed)) {
     return <Differences parts={parts} removed={`Only in: ${left.title}`} added={`Only in: ${right.title}`} />
   }

@@ -6,7 +6,8 @@ import { Pair, type Half } from './compare.js'
 import { authorOf } from './device-names.js'
 import { bytes, exactly } from './format.js'
 import { Icon } from './icons.js'
-import { Pending, useLoaded } from './loading.js'
+import { useLoaded } from './loader.js'
+import { Pending } from './loading.js'
 import { mayLose } from './losing.js'
 import { Merge } from './merge.js'
 import { attempt, notify } from './notices.js'
@@ -18,28 +19,24 @@ import { undoable } from './undoable.js'
 const MAX_MERGED_BYTES = 1 << 20
 const RELOAD_MS = 5000
 
-export function Conflicts({
-  session,
-  count,
-  onChanged,
-}: {
-  session: Session
-  count: number | undefined
-  onChanged(): void
-}): JSX.Element {
-  const { value: all, error, reload } = useLoaded<Conflict[]>(queryOf('conflicts'), { dependsOn: count })
+export function Conflicts({ session, onChanged }: { session: Session; onChanged(): void }): JSX.Element {
+  const [isWaiting, setWaiting] = useState(false)
+  const {
+    value: all,
+    error,
+    reload,
+  } = useLoaded<Conflict[]>(queryOf('conflicts'), {
+    followsDrive: true,
+    everyMs: isWaiting ? RELOAD_MS : undefined,
+  })
   const load = (): void => {
     reload()
     onChanged()
   }
   const files = all?.filter(({ folder, branch }) => !folder && !branch).length ?? 0
   useEffect(() => {
-    // The count stays the same when another version of a folder arrives.
-    const isWaiting = all?.some(
-      ({ folder }) => folder && (folder.missing.length > 0 || folder.versions.some((one) => !one.isComplete)),
-    )
-    const timer = isWaiting ? setTimeout(load, RELOAD_MS) : undefined
-    return () => clearTimeout(timer)
+    // The arrival of contents is not a change of the drive.
+    setWaiting(all?.some(({ folder }) => folder?.versions.some(({ isComplete }) => !isComplete)) ?? false)
   }, [all])
   return (
     <main class="sheet" tabIndex={0}>

@@ -1,12 +1,13 @@
 /** The details of one file: where its content is, its earlier versions, and the actions for both. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { call, get, queryOf, work } from './api.js'
+import { call, queryOf, work } from './api.js'
 import { deviceLabel } from './device-names.js'
 import { bytes, exactly, plural } from './format.js'
 import { Icon } from './icons.js'
 import { isShareable, type Item } from './listing.js'
-import { useLoaded } from './loading.js'
+import { useLoaded } from './loader.js'
+import { Pending } from './loading.js'
 import { attempt, notify } from './notices.js'
 import { pathArg } from './places.js'
 import { Preview } from './preview.js'
@@ -89,23 +90,20 @@ function Place({
   session: Session
   keepsAll: boolean
   onChanged(): void
-}): JSX.Element | null {
-  const [place, set] = useState<Locality>()
+}): JSX.Element {
   const [doing, setDoing] = useState('')
-  const load = (): Promise<void> => get<Locality>(queryOf('locality', pathArg(item.place))).then(set)
-  useEffect(() => {
-    void load().catch(() => {})
-  }, [item.place, item.here])
-  const isComing = place !== undefined && place.pinned !== 'no' && place.bytesElsewhere > 0
-  useEffect(() => {
-    if (!isComing) return undefined
-    const timer = setInterval(() => void load().catch(() => {}), COMING_MS)
-    return () => {
-      clearInterval(timer)
-      onChanged()
-    }
-  }, [isComing, item.place])
-  if (!place) return null
+  const [isComing, setComing] = useState(false)
+  const {
+    value: place,
+    error,
+    reload,
+  } = useLoaded<Locality>(queryOf('locality', pathArg(item.place)), {
+    dependsOn: item.here,
+    everyMs: isComing ? COMING_MS : undefined,
+  })
+  useEffect(() => setComing(place !== undefined && place.pinned !== 'no' && place.bytesElsewhere > 0), [place])
+  useEffect(() => (isComing ? onChanged : undefined), [isComing])
+  if (!place) return <Pending error={error} />
   const { bytesHere, bytesElsewhere, pinned } = place
   const run = (text: string, action: () => Promise<unknown>): void =>
     attempt(async () => {
@@ -115,7 +113,7 @@ function Place({
       } finally {
         setDoing('')
       }
-      await load()
+      reload()
       onChanged()
     })
   const where =
@@ -137,7 +135,7 @@ function Place({
       {keepsAll && bytesElsewhere === 0 && (
         <p class="quiet">
           This device keeps all files.{' '}
-          <a class="link" href="#status">
+          <a class="link" href="#settings">
             Set a limit
           </a>
         </p>

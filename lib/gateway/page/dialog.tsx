@@ -12,7 +12,13 @@ export function useModal(): RefObject<HTMLDialogElement | null> {
     dialog.showModal()
     // Otherwise, the close button would get the focus, and Enter would dismiss the dialog.
     dialog.focus()
-    return () => dialog.close()
+    // A browser may close it without asking, for example at the second press of Escape.
+    const reopen = (): void => void (dialog.isConnected && !dialog.open && dialog.showModal())
+    dialog.addEventListener('close', reopen)
+    return () => {
+      dialog.removeEventListener('close', reopen)
+      dialog.close()
+    }
   }, [])
   return own
 }
@@ -43,7 +49,7 @@ export function Dialog({
       }}
       onPointerDown={(event) => (isPressedOutside.current = event.target === own.current)}
       onClick={(event) => {
-        // A field has typed text, or a secret that is shown only once.
+        // A field may have typed text, or a secret that is shown only once.
         const hasField = event.currentTarget.querySelector('input, textarea') !== null
         if (event.target === own.current && isPressedOutside.current && !hasField) onClose()
       }}

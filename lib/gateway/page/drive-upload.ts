@@ -1,67 +1,60 @@
-/** Uploads to the drive. A file appears only when it is complete, and an interrupted upload resumes where it stopped. */
-import { addressOf, call, hasStatus, isPassing } from './api.js'
-import { number } from './format.js'
+/**
+ * Uploads to the drive. A file appears only when it is complete. An upload resumes after a restart of the daemon or a lost
+ * connection, and follows its folder when that is renamed.
+ */
+import { addressOf, ApiError, call, errorOf, hasStatus, persistently, RETRIES_MS } from './api.js'
+import { chooseForClashes, type Choice } from './bulk.js'
 import { pagesOf, type Item } from './listing.js'
-import { mayLose } from './losing.js'
+import { codeFrom } from './loading.js'
+import type { Picked } from './picking.js'
 import { below, pathArg } from './places.js'
-import { choose } from './questions.js'
-import { CANCELED, enqueue, type Picked, type Send } from './uploads.js'
+import { followed, type Trail } from './trail.js'
+import { CANCELED, enqueue, type Send } from './uploads.js'
 
-/** An hour in all. The user can cancel at any time. */
-const RETRY_MS = [0, 1000, 3000, ...Array<number>(720).fill(5000)]
 /** Below the limit that nginx puts on a request by default. */
 const SMALL_REQUEST_BYTES = 1_000_000
-const [KEEP_BOTH, REPLACE, SKIP] = ['Keep both', 'Replace', 'Skip']
+/** A request without progress for this long is repeated, because a lost network often gives no error. */
+const STALL_MS = 45_000
+/** How often a file is sent if its folder keeps disappearing. */
+const MAX_STARTS = 3
 /** Lowered once a proxy has refused a request for its size. */
 let chunkSize = Infinity
 
 /** Asks what to do if names are taken, and then queues the files. */
 export async function upload(destination: string, picked: readonly Picked[]): Promise<void> {
-  const files = picked.map(({ file, path }) => ({ file, folder: below(destination, path) }))
-  const folders = new Map<string, Set<string> | undefined>()
-  for (const { folder } of files) if (!folders.has(folder)) folders.set(folder, await filesIn(folder))
-  const isTaken = ({ file, folder }: (typeof files)[number]): boolean => folders.get(folder)?.has(file.name) ?? false
-  const taken = files.filter(isTaken)
-  let choice: string | undefined = KEEP_BOTH
-  if (taken.length > 0) {
-    const first = `“${taken[0].file.name}”`
-    const text =
-      taken.length === 1
-        ? `${first} already exists.`
-        : `${number(taken.length)} files already exist, including ${first}.`
-    const title = taken.length === 1 ? 'Replace the existing file?' : 'Replace the existing files?'
-    choice = await choose(title, text, [KEEP_BOTH, REPLACE, ...(taken.length < files.length ? [SKIP] : [])])
-    if (!choice || (choice === REPLACE && !(await mayLose('Replace')))) return
+  let trail: Trail = await persistently(() => followed({ place: destination }))
+  const existing = new Map<string, Set<string> | undefined>()
+  for (const { path } of picked)
+    if (!existing.has(path)) existing.set(path, await persistently(() => filesIn(below(destination, path))))
+  const taken = new Set(picked.filter(({ file, path }) => file && existing.get(path)?.has(file.name)))
+  let choice: Choice | undefined
+  if (taken.size > 0) {
+    const places = [...taken].map(({ file, path }) => below(destination, path + file!.name))
+    choice = await chooseForClashes(places, { mayReplace: true, maySkip: taken.size < picked.length })
+    if (!choice) return
   }
-  enqueue(
-    files
-      .filter((one) => choice !== SKIP || !isTaken(one))
-      .map((one) => ({
-        file: one.file,
-        send: async (onProgress, signal) => {
-          if (!folders.get(one.folder)) {
-            await makeFolder(one.folder, signal)
-            folders.set(one.folder, new Set())
-          }
-          const endpoint = addressOf(
-            `/uploads?to=/${one.folder}${choice === REPLACE && isTaken(one) ? '&replace=true' : ''}`,
-          )
-          await send(one.file, endpoint, onProgress, signal)
-        },
-      })),
-  )
-}
-
-async function makeFolder(folder: string, signal: AbortSignal): Promise<void> {
-  for (let tries = 0; !signal.aborted; tries++) {
-    try {
-      return await call('mkdir', { ...pathArg(folder), parents: true })
-    } catch (error) {
-      if (!isPassing(error) || tries === RETRY_MS.length) throw error
+  const senderOf =
+    (one: Picked): Send =>
+    async (onProgress, signal) => {
+      for (let starts = 1; ; starts++) {
+        try {
+          if (starts > 1 || !existing.get(one.path)) await makeFolder(one.path, signal)
+          const replace = choice === 'Replace' && taken.has(one) ? '&replace=true' : ''
+          const to = below(trail.place, one.path)
+          if (one.file) await send(one.file, addressOf(`/uploads?to=/${to}${replace}`), onProgress, signal)
+          return
+        } catch (error) {
+          if (!hasStatus(error, 404) || starts === MAX_STARTS) throw error
+        }
+      }
     }
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS[tries]))
-  }
-  throw new Error(CANCELED)
+  const makeFolder = (path: string, signal: AbortSignal): Promise<void> =>
+    persistently(async () => {
+      trail = await followed(trail, signal)
+      await call('mkdir', { ...pathArg(below(trail.place, path)), parents: true })
+      existing.set(path, new Set())
+    }, signal)
+  enqueue(picked.filter((one) => choice !== 'Skip' || !taken.has(one)).map((one) => ({ ...one, send: senderOf(one) })))
 }
 
 /** The names of the files in a folder. Undefined if it does not exist. */
@@ -70,24 +63,34 @@ async function filesIn(folder: string): Promise<Set<string> | undefined> {
   try {
     for await (const { items } of pagesOf(folder)) all = items
   } catch (error) {
-    if (hasStatus(error, 404)) return undefined
+    // If a file is in the way, each upload into the folder reports that.
+    if (error instanceof ApiError && ['ENOENT', 'ENOTDIR'].includes(error.code)) return undefined
     throw error
   }
   return new Set(all.filter(({ type }) => type !== 'directory').map(({ name }) => name))
 }
 
 async function send(file: File, endpoint: string, ...[onProgress, signal]: Parameters<Send>): Promise<void> {
-  const { Upload } = await import('tus-js-client')
+  const { Upload } = await persistently(() => codeFrom(import('tus-js-client')), signal)
+  let stalling = 0
   await new Promise<void>((resolve, reject) => {
+    const watch = (): void => {
+      clearTimeout(stalling)
+      stalling = window.setTimeout(() => void one.abort().then(() => signal.aborted || one.start()), STALL_MS)
+    }
     const one = new Upload(file, {
       endpoint,
       chunkSize,
-      retryDelays: RETRY_MS,
+      retryDelays: RETRIES_MS,
       metadata: { filename: file.name, mtimeMs: String(Math.round(file.lastModified)) },
       removeFingerprintOnSuccess: true,
-      onProgress,
+      onBeforeRequest: watch,
+      onProgress: (sentBytes) => {
+        watch()
+        onProgress(sentBytes)
+      },
       onSuccess: () => resolve(),
-      onError: (error) => reject(new Error(reasonOf(error))),
+      onError: (error) => reject(errorOf(statusOf(error), (error as Answered).originalResponse?.getBody())),
       onShouldRetry: (error) => {
         const status = statusOf(error)
         // A proxy that refuses a large request may close the connection before the browser has read its answer.
@@ -96,11 +99,11 @@ async function send(file: File, endpoint: string, ...[onProgress, signal]: Param
           if (status === 413) chunkSize = SMALL_REQUEST_BYTES
           return true
         }
-        return status === 0 || status === 423 || status >= 502
+        return [0, 423, 502, 503, 504].includes(status)
       },
     })
     const cancel = (): void => {
-      void one.abort(true)
+      one.abort(true).catch(() => {})
       reject(new Error(CANCELED))
     }
     signal.addEventListener('abort', cancel)
@@ -110,7 +113,7 @@ async function send(file: File, endpoint: string, ...[onProgress, signal]: Param
       if (before) one.resumeFromPreviousUpload(before)
       one.start()
     })
-  })
+  }).finally(() => clearTimeout(stalling))
 }
 
 interface Answered {
@@ -119,12 +122,4 @@ interface Answered {
 
 function statusOf(error: unknown): number {
   return (error as Answered).originalResponse?.getStatus() ?? 0
-}
-
-function reasonOf(error: Error): string {
-  try {
-    return (JSON.parse((error as Answered).originalResponse!.getBody()) as { message: string }).message
-  } catch {
-    return 'cannot reach dfs'
-  }
 }

@@ -1,27 +1,30 @@
 /** The file browser: shows one folder at a time, with the actions for the selected items. */
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import { copyInto, download, leadsToFolder, makeFolder, moveInto, remove, rename } from './actions.js'
-import { addressOf } from './api.js'
+import { copyInto, leadsToFolder, makeFolder, moveInto, remove, rename } from './actions.js'
+import { addressOf, isPassing } from './api.js'
 import { Prompt } from './dialog.js'
+import { download } from './downloads.js'
 import { upload } from './drive-upload.js'
 import { Crumbs, Nothing, SelectionBar, Tool, ViewSwitch } from './folder-bars.js'
+import { FolderTools } from './folder-tools.js'
 import { plural } from './format.js'
 import { Icon } from './icons.js'
-import { isShareable, sorted, useDeleted, useRoutedFolder, type Item, type Order } from './listing.js'
-import { lazy, useLoaded } from './loading.js'
+import { isShareable, sorted, useDeleted, useOrder, useRoutedFolder, type Item } from './listing.js'
+import { useLoaded } from './loader.js'
+import { lazy, Remedy } from './loading.js'
 import { Menu, type Action, type Point } from './menu.js'
 import { attempt } from './notices.js'
 import { PastBanner, restoreFrom, TimeDialog } from './past.js'
 import { PickFolder } from './pick-folder.js'
+import { pickedFrom, type Picked } from './picking.js'
 import { isAlbum } from './pictures.js'
 import { below, homePlace, nameOf, parentOf, placeOfPath, snapshotOf } from './places.js'
-import { goTo, replaceWith, returnTo, type Route } from './route.js'
+import { goTo, hashOf, replaceWith, returnTo, type Route } from './route.js'
 import { Rows } from './rows.js'
 import { FoundCount, SearchBox, useFound } from './search.js'
 import { ShareDialog } from './share-dialog.js'
 import type { Session, Share } from './types.js'
-import { pickedFrom, UploadButton, type Picked } from './uploads.js'
 import { Viewer } from './viewer.js'
 
 const Details = lazy(async () => (await import('./views.js')).Details)
@@ -44,19 +47,12 @@ export interface FilesProps {
 }
 
 export function Files(props: FilesProps): JSX.Element {
-  const [order, setOrder] = useState<Order>({ by: 'name', isDown: false })
-  // The key resets the selection, the search and the scroll position.
-  return <Folder {...props} order={order} onOrder={setOrder} key={`${props.route.place} ${props.route.atMs}`} />
+  // The key resets the selection.
+  return <Folder {...props} key={`${props.route.place} ${props.route.atMs}`} />
 }
 
-function Folder({
-  route,
-  session,
-  keepsAll,
-  isAllHere,
-  order,
-  onOrder,
-}: FilesProps & { order: Order; onOrder(order: Order): void }): JSX.Element {
+function Folder({ route, session, keepsAll, isAllHere }: FilesProps): JSX.Element {
+  const [order, onOrder] = useOrder(route)
   const { place, atMs } = route
   const snapshot = snapshotOf(place)
   const isPresent = atMs === undefined && snapshot === undefined
@@ -68,9 +64,9 @@ function Folder({
   const [showsDeleted, setShowsDeleted] = useState(false)
   const [view, setView] = useState(localStorage.getItem('view'))
   const isGrid = useMemo(() => (view === null ? isAlbum(folder.items) : view === 'grid'), [view, folder.items])
-  const [words, setWords] = useState('')
-  const [changes, setChanges] = useState(0)
-  const found = useFound(place, words, changes)
+  const words = route.search ?? ''
+  const setWords = (search: string): void => replaceWith({ ...route, search })
+  const found = useFound(place, words)
   const [selected, select] = useState<ReadonlySet<string>>(new Set())
   const [asking, ask] = useState<Asking>()
   const all = found?.items ?? folder.items
@@ -91,7 +87,8 @@ function Folder({
 
   const reload = (): void => {
     folder.reload()
-    setChanges((n) => n + 1)
+    found?.reload()
+    links.reload()
   }
   const change = (action: () => Promise<void>): void => {
     ask(undefined)
@@ -137,10 +134,7 @@ function Folder({
         one && {
           icon: 'folder',
           text: 'Open folder',
-          run: () => {
-            setWords('')
-            goTo({ place: parentOf(one.place) })
-          },
+          run: () => goTo({ place: parentOf(one.place), search: undefined }),
         },
     ]
     return actions.filter((action) => action !== false && action !== undefined)
@@ -148,6 +142,8 @@ function Folder({
   const onKey = (event: KeyboardEvent, item: Item | undefined): void => {
     const wanted = { Delete: 'Delete', F2: 'Rename' }[event.key]
     const action = actionsFor(chosen.length > 0 || !item ? chosen : [item]).find(({ text }) => text === wanted)
+    // A key that is held down would go on with the next item.
+    if (event.repeat) return
     if (event.key === 'Backspace' && place !== (snapshot ?? homePlace())) goTo({ place: parentOf(place), atMs })
     else if (action) action.run()
     else return
@@ -159,9 +155,12 @@ function Folder({
   }
   const onDrop = (to: string, event: DragEvent): void => {
     const dragged = event.dataTransfer!.getData('application/x-dfs')
-    const those = selected.has(dragged) ? chosen.filter((item) => item.deletedMs === undefined) : [{ place: dragged }]
+    const those = (selected.has(dragged) ? chosen : items.filter((item) => item.place === dragged)).filter(
+      (item) => item.deletedMs === undefined,
+    )
     if (!dragged) attempt(async () => upload(to, await pickedFrom(event.dataTransfer!)))
-    else if (!those.some((item) => item.place === to)) change(() => moveInto(those, to))
+    // A search hit that is dropped on the list itself has only slipped.
+    else if (to !== place && !those.some((item) => item.place === to)) change(() => moveInto(those, to))
   }
   const close = (): void => ask((now) => (now === asking ? undefined : now))
   const error = found ? found.error : folder.error
@@ -194,29 +193,13 @@ function Folder({
           onNone={() => select(new Set())}
         />
       ) : (
-        <div class="tools" role="toolbar" aria-label="Folder">
-          {mayWrite && !folder.error && (
-            <>
-              <UploadButton text="Upload" onPicked={add} />
-              <UploadButton text="Upload folder" isFolder onPicked={add} />
-              <Tool icon="add" text="New folder" run={() => ask({ what: 'folder' })} />
-            </>
-          )}
-          <span class="quiet count">{folder.isWhole ? plural(folder.items.length, 'item') : 'Loading…'}</span>
-          {deleted.length > 0 && (
-            <button
-              type="button"
-              class="plain wide-only"
-              aria-pressed={showsDeleted}
-              onClick={() => setShowsDeleted(!showsDeleted)}
-            >
-              <Icon name="trash" />
-              {showsDeleted ? 'Hide' : 'Show'} {deleted.length} deleted
-            </button>
-          )}
-          {homePlace() === '' && !snapshot && (
-            <Tool icon="time" text="History" class="plain" run={() => ask({ what: 'time' })} />
-          )}
+        <FolderTools
+          count={folder.isWhole ? plural(folder.items.length, 'item') : folder.error ? '' : 'Loading…'}
+          onPicked={mayWrite && !folder.error ? add : undefined}
+          onNewFolder={() => ask({ what: 'folder' })}
+          onHistory={homePlace() === '' && !snapshot ? () => ask({ what: 'time' }) : undefined}
+          deleted={{ count: deleted.length, isShown: showsDeleted, show: setShowsDeleted }}
+        >
           <ViewSwitch
             isGrid={isGrid}
             order={order}
@@ -226,15 +209,19 @@ function Folder({
               localStorage.setItem('view', grid ? 'grid' : 'list')
             }}
           />
-        </div>
+        </FolderTools>
       )}
       {found && !error && <FoundCount found={found} folder={title} />}
       <div class="content">
         {error ? (
           <Nothing icon="alert" text={error.message}>
-            <a class="button" href="#/">
-              Back to all files
-            </a>
+            {isPassing(error) ? (
+              <Remedy error={error} />
+            ) : (
+              <a class="button" href="#/">
+                Back to all files
+              </a>
+            )}
           </Nothing>
         ) : items.length === 0 && found?.state === 'all' ? (
           <Nothing icon="search" text="No files or folders match your search." />
@@ -246,6 +233,7 @@ function Folder({
           <Rows
             {...{ items, isGrid, order, selected, shared, atMs, onOrder, onKey, onMenu }}
             label={title}
+            address={hashOf({ place, atMs })}
             detailed={route.details}
             showsFolders={found !== undefined}
             onSelect={select}

@@ -6,6 +6,7 @@ import type { Order } from './listing.js'
 import { MenuButton, type Action } from './menu.js'
 import { nameOf, textOf } from './places.js'
 import { hashOf } from './route.js'
+import { WithCommands } from './with-commands.js'
 
 const ORDERS: [string, Order][] = [
   ['Name, A to Z', { by: 'name', isDown: false }],
@@ -148,7 +149,9 @@ export function Nothing({
   return (
     <div class="nothing">
       <Icon name={icon} size={44} />
-      <p>{sentence(text)}</p>
+      <p>
+        <WithCommands text={sentence(text)} />
+      </p>
       {children}
     </div>
   )

@@ -10,22 +10,19 @@ export function bytes(count: number): string {
   return `${digits.format(value)}\u00A0${count === 1 ? 'byte' : UNITS[step]}`
 }
 
-/** Parses a typed limit, which counts in `unit` bytes. An empty text means no limit. Throws if it is not a number. */
-export function limitIn(text: string, unit: number): number | null {
-  if (text.trim() === '') return null
-  const limit = Math.round(Number(text.replace(',', '.')) * unit)
-  if (!(limit > 0 && Number.isSafeInteger(limit)))
-    throw new Error(`“${text}” is not a positive number. Leave the field empty for no limit.`)
-  return limit
-}
-
 export function number(count: number): string {
   return new Intl.NumberFormat().format(count)
 }
 
-const DATE = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium' })
-const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: 'short' })
-const WHOLE = new Intl.DateTimeFormat(undefined, { dateStyle: 'full', timeStyle: 'medium' })
+/** A file's time can lie outside of the range of dates. */
+function formatter(options: Intl.DateTimeFormatOptions): { format(date: Date): string } {
+  const inner = new Intl.DateTimeFormat(undefined, options)
+  return { format: (date) => (Number.isNaN(date.getTime()) ? 'Invalid date' : inner.format(date)) }
+}
+
+const DATE = formatter({ dateStyle: 'medium' })
+const TIME = formatter({ timeStyle: 'short' })
+const WHOLE = formatter({ dateStyle: 'full', timeStyle: 'medium' })
 const AGO = new Intl.RelativeTimeFormat(undefined, { numeric: 'auto' })
 
 /** The time for a moment of today, otherwise the date. */

@@ -1,26 +1,24 @@
 /** What surrounds the views of a logged-in user: the navigation and the safety indicator. */
 import type { JSX } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
-import { addressOf, ask, get, hasStatus, queryOf } from './api.js'
-import { setDevices } from './device-names.js'
+import { useEffect } from 'preact/hooks'
+import { addressOf, ask } from './api.js'
+import { useDrive } from './drive-state.js'
 import { Files } from './files.js'
 import { Icon, type IconName } from './icons.js'
-import { lazy } from './loading.js'
+import { doubt } from './loader.js'
+import { lazy, StaleBanner } from './loading.js'
 import { MenuButton, type Action } from './menu.js'
 import { attempt } from './notices.js'
+import { useObserved } from './observable.js'
 import { homePlace } from './places.js'
 import { parseRoute } from './route.js'
 import { safetyOf } from './safety.js'
-import type { Device, Session, Status } from './types.js'
+import type { Session } from './types.js'
 import { Uploads } from './uploads.js'
 
 export const SESSION_ENDED = 'Your login has expired or was revoked.'
-const LOOK_MS = 5000
-/** The status counts all files and chunks, so the pause is this many times as long as a poll. Cheap requests fill it. */
-const REST_TIMES = 20
-const MAX_REST_MS = 30_000
-/** A verdict is no longer shown once its successor takes this long. */
-const SLOW_MS = 8000
+/** The code of the other views and of uploads is fetched after this time, while the server can still be reached. */
+const PRELOAD_MS = 1000
 /** A phone shows this many views, and the others in a menu. */
 const PHONE_VIEWS = 4
 
@@ -54,7 +52,13 @@ export interface FrameProps {
 }
 
 export function Frame({ hash, session, onEnded }: FrameProps): JSX.Element {
-  const { status, devices, isAway, refresh } = useDrive(session)
+  const drive = useDrive(session)
+  const { status, isAway, refresh } = drive
+  const isStale = useObserved(doubt) !== undefined
+  useEffect(() => {
+    const timer = setTimeout(() => void Promise.allSettled([import('./views.js'), import('tus-js-client')]), PRELOAD_MS)
+    return () => clearTimeout(timer)
+  }, [])
   const views = session.folder === '/' ? VIEWS : VIEWS.slice(0, 3)
   const [current, , title] = views.find(([to]) => to === hash) ?? views[0]
   useEffect(() => {
@@ -85,14 +89,14 @@ export function Frame({ hash, session, onEnded }: FrameProps): JSX.Element {
     '#changes': <Recent session={session} />,
     '#links': <Links session={session} />,
     '#trash': <Trash session={session} />,
-    '#devices': <Devices status={status} devices={devices} session={session} onChanged={refresh} />,
+    '#devices': <Devices drive={drive} session={session} />,
     '#backups': <Backups session={session} />,
-    '#conflicts': <Conflicts session={session} count={status?.conflicts} onChanged={refresh} />,
-    '#status': <StatusView status={status} session={session} />,
+    '#conflicts': <Conflicts session={session} onChanged={refresh} />,
+    '#status': <StatusView drive={drive} session={session} />,
     '#settings': <Settings status={status} session={session} />,
   }
   return (
-    <div class="frame">
+    <div class={isStale ? 'frame stale' : 'frame'}>
       <header class="top">
         <a class="brand" href="#/">
           {session.drive || 'dfs'}
@@ -100,7 +104,7 @@ export function Frame({ hash, session, onEnded }: FrameProps): JSX.Element {
         {isAway ? (
           <span class="safety danger" role="status">
             <i />
-            Cannot reach dfs. Reconnecting…
+            Reconnecting…
           </span>
         ) : (
           safety && (
@@ -112,6 +116,7 @@ export function Frame({ hash, session, onEnded }: FrameProps): JSX.Element {
           )
         )}
       </header>
+      <StaleBanner />
       <nav class="side" aria-label="Views">
         <ul>
           {views.map(([to, icon, text], i) => (
@@ -155,54 +160,4 @@ export function Frame({ hash, session, onEnded }: FrameProps): JSX.Element {
       <Uploads />
     </div>
   )
-}
-
-interface DriveState {
-  status?: Status | undefined
-  devices: Device[]
-  /** The server cannot be reached. */
-  isAway: boolean
-}
-
-/** Polls the status, and notices when the session ends. */
-function useDrive(session: Session): DriveState & { refresh(): void } {
-  const [state, set] = useState<DriveState>({ devices: [], isAway: false })
-  const look = useRef(async (isWhole: boolean) => {
-    // A verdict that cannot be refreshed must not go on saying that all is well.
-    const doubt = (isAway: boolean): void =>
-      set((last) => ({ ...last, status: last.status && { ...last.status, verdict: undefined }, isAway }))
-    const slow = window.setTimeout(() => doubt(false), SLOW_MS)
-    try {
-      if (!isWhole || session.folder !== '/') {
-        // A login for one folder may not ask for the status.
-        await get<Session>(addressOf('/session'))
-        return set((last) => ({ ...last, isAway: false }))
-      }
-      const [status, devices] = await Promise.all([get<Status>(queryOf('status')), get<Device[]>(queryOf('devices'))])
-      setDevices(devices)
-      set({ status, devices, isAway: false })
-    } catch (error) {
-      doubt(hasStatus(error, 0))
-    } finally {
-      clearTimeout(slow)
-    }
-  }).current
-  useEffect(() => {
-    let [timer, restUntilMs] = [0, 0]
-    let isOver = false
-    const poll = async (): Promise<void> => {
-      const begunMs = performance.now()
-      const isWhole = begunMs >= restUntilMs
-      if (!document.hidden) await look(isWhole)
-      const nowMs = performance.now()
-      if (isWhole) restUntilMs = nowMs + Math.min(MAX_REST_MS, REST_TIMES * (nowMs - begunMs))
-      if (!isOver) timer = window.setTimeout(() => void poll(), LOOK_MS)
-    }
-    void poll()
-    return () => {
-      isOver = true
-      clearTimeout(timer)
-    }
-  }, [])
-  return { ...state, refresh: () => void look(true) }
 }

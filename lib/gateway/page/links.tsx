@@ -4,14 +4,17 @@ import { Address, urlOfShare } from './address.js'
 import { addressOf, ask } from './api.js'
 import { Nothing } from './folder-bars.js'
 import { ago, bytes } from './format.js'
-import { Pending, useLoaded } from './loading.js'
+import { useLoaded } from './loader.js'
+import { Pending } from './loading.js'
 import { attempt, notify } from './notices.js'
 import { nameOf, placeOfPath } from './places.js'
 import { hashOf } from './route.js'
 import type { Session, Share } from './types.js'
 
+const RELOAD_MS = 5000
+
 export function Links({ session }: { session: Session }): JSX.Element {
-  const { value: shares, error, reload } = useLoaded<Share[]>(addressOf('/shares'))
+  const { value: shares, error, reload } = useLoaded<Share[]>(addressOf('/shares'), { everyMs: RELOAD_MS })
   const end = (share: Share): void =>
     attempt(async () => {
       await ask('DELETE', addressOf(`/shares/${share.id}`))

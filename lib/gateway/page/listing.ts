@@ -1,10 +1,10 @@
 /** The live listing of a folder. It is loaded in pages, and reloaded whenever the folder changes. */
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { useEffect, useMemo } from 'preact/hooks'
 import { ApiError, ask, queryOf } from './api.js'
 import { watchFolder } from './changes.js'
-import { useLoaded } from './loading.js'
+import { useLoad, useLoaded, type Load } from './loader.js'
 import { homePlace, nameOf, parentOf, pathArg, placeOf, placeOfPath, urlOf } from './places.js'
-import { replaceWith } from './route.js'
+import { replaceWith, type Route } from './route.js'
 import type { Entry, Listing, VersionLog } from './types.js'
 
 /** The view Trash shows its contents. */
@@ -23,6 +23,8 @@ export type Order = { by: 'name' | 'size' | 'mtimeMs'; isDown: boolean }
 const FIRST_ENTRIES = 1000
 const PAGE_ENTRIES = 10_000
 const DIGITS = 12
+/** The names of the orders in the address. */
+const SORTS = { name: 'name', size: 'size', mtimeMs: 'time' }
 /** Names of unfinished uploads and copies. */
 const IN_MAKING = /^\.dfs-(uploads$|copy-)/
 /** The most history events that are requested for a folder. */
@@ -35,7 +37,9 @@ export interface Folder {
   reload: () => void
 }
 
-const LOADING = { items: [], isWhole: false, error: undefined }
+type Page = Pick<Folder, 'items' | 'isWhole'>
+
+const LOADING: Page = { items: [], isWhole: false }
 
 export interface FolderOptions {
   /** The address of the link, for a folder that is shared by a link. */
@@ -66,7 +70,7 @@ export async function* pagesOf(
   place: string,
   { base, withPlaces, atMs }: FolderOptions = {},
   signal?: AbortSignal,
-): AsyncGenerator<{ items: Item[]; isWhole: boolean }> {
+): AsyncGenerator<Page> {
   const options = atMs === undefined ? (withPlaces ? '&locality=true' : '') : `&atMs=${atMs}`
   let items: Item[] = []
   for (let after: number | null = 0; after !== null;) {
@@ -85,39 +89,14 @@ export async function* pagesOf(
 
 export function useFolder(place: string, options: FolderOptions = {}): Folder {
   const { base, withPlaces, atMs, isLive } = options
-  const id = `${place} ${atMs}`
-  const [state, set] = useState<Omit<Folder, 'reload'> & { id: string }>()
-  const reload = useRef(() => {})
-  useEffect(() => {
-    const leaving = new AbortController()
-    let isShown = state?.id === id
-    let isLoading = false
-    let isOutdated = false
-    // A change during a load does not interrupt it. Otherwise, a large and busy folder would never appear.
-    const load = async (): Promise<void> => {
-      isOutdated = true
-      if (isLoading) return
-      for (isLoading = true; isOutdated && !leaving.signal.aborted; isShown = true) {
-        isOutdated = false
-        try {
-          // On a reload, keep the old listing until the new one is complete.
-          for await (const page of pagesOf(place, options, leaving.signal))
-            if (page.isWhole || !isShown) set({ id, ...page, error: undefined })
-        } catch (error) {
-          if (!leaving.signal.aborted) set({ id, items: [], isWhole: true, error: error as Error })
-        }
-      }
-      isLoading = false
-    }
-    reload.current = () => void load()
-    void load()
-    const stop = isLive ? watchFolder(place, reload.current) : undefined
-    return () => {
-      leaving.abort()
-      stop?.()
-    }
-  }, [id, base, withPlaces, isLive])
-  return { ...(state?.id === id ? state : LOADING), reload: () => reload.current() }
+  const load: Load<Page> = async (signal, show) => {
+    let last = LOADING
+    for await (last of pagesOf(place, options, signal)) show(last)
+    return last
+  }
+  const { value, error, reload } = useLoad(`${base} ${place} ${atMs}`, load, { dependsOn: withPlaces })
+  useEffect(() => (isLive ? watchFolder(place, reload) : undefined), [place, isLive])
+  return { ...(value ?? LOADING), error: value ? undefined : error, reload }
 }
 
 /** Like `useFolder`, for the folder in the address. If that turns out to be a file, it is opened in the viewer. */
@@ -127,7 +106,7 @@ export function useRoutedFolder(place: string, options: FolderOptions): Folder {
   useEffect(() => {
     if (isFile) replaceWith({ place: parentOf(place), view: place, atMs: options.atMs })
   }, [isFile, place])
-  return isFile ? { ...folder, ...LOADING } : folder
+  return isFile ? { ...folder, error: undefined } : folder
 }
 
 /** The items that were deleted from a folder and can be restored. */
@@ -170,6 +149,18 @@ function keyOf(name: string): string {
     .replace(/\p{M}/gu, '')
     .toLowerCase()
     .replace(/\d+/g, (digits) => digits.padStart(DIGITS, '0'))
+}
+
+/** The order in the address, and a function that changes it. */
+export function useOrder(route: Route): [Order, (order: Order) => void] {
+  const { sort = '' } = route
+  const order = useMemo((): Order => {
+    const by = (['size', 'mtimeMs'] as const).find((one) => sort.endsWith(SORTS[one])) ?? 'name'
+    return { by, isDown: sort.startsWith('-') }
+  }, [sort])
+  const change = ({ by, isDown }: Order): void =>
+    replaceWith({ ...route, sort: by === 'name' && !isDown ? undefined : `${isDown ? '-' : ''}${SORTS[by]}` })
+  return [order, change]
 }
 
 /** Folders first. */

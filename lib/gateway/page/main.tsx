@@ -1,12 +1,14 @@
 /** The entry point of the web page. It shows a share link, the login, or the drive. */
 import { render, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { addressOf, get, hasStatus, post, routeOf, UNAUTHORIZED } from './api.js'
+import { addressOf, get, hasStatus, isPassing, post, routeOf, UNAUTHORIZED } from './api.js'
 import { typed } from './dialog.js'
 import { sentence } from './format.js'
 import { Frame, SESSION_ENDED } from './frame.js'
 import { Icon } from './icons.js'
-import { Notices } from './notices.js'
+import { useLoad } from './loader.js'
+import { Pending } from './loading.js'
+import { attempt, Notices } from './notices.js'
 import { setHome } from './places.js'
 import { Questions } from './questions.js'
 import { parseRoute, replaceWith, useHash } from './route.js'
@@ -29,46 +31,50 @@ function App(): JSX.Element {
 function Own({ hash }: { hash: string }): JSX.Element {
   /** The session, or the reason why there is none. Undefined while that is being found out. */
   const [session, set] = useState<Session | string>()
-  const enter = async (secret?: string): Promise<void> => {
+  const [secret, setSecret] = useState<string>()
+  const enter = async (given?: string, signal?: AbortSignal): Promise<void> => {
     try {
-      const begun = await (secret === undefined
-        ? get<Session>(addressOf('/session'))
-        : post<Session>('/session', { secret }))
+      const begun = await (given === undefined
+        ? get<Session>(addressOf('/session'), signal)
+        : post<Session>('/session', { secret: given }))
       setHome(begun)
       set(begun)
     } catch (error) {
+      if (isPassing(error)) throw error
       set(hasStatus(error, 401) ? '' : (error as Error).message)
     }
   }
-  const secret = /^#login=(\S+)$/.exec(hash)?.[1]
+  const linked = /^#login=(\S+)$/.exec(hash)?.[1]
+  const { error } = useLoad(session === undefined && !linked ? `session ${secret}` : undefined, (signal) =>
+    enter(secret, signal),
+  )
   useEffect(() => {
-    if (!secret) void enter()
     const onRefused = (): void => set((now) => (typeof now === 'object' ? SESSION_ENDED : now))
     window.addEventListener(UNAUTHORIZED, onRefused)
     return () => window.removeEventListener(UNAUTHORIZED, onRefused)
   }, [])
   useEffect(() => {
-    if (!secret) return
+    if (!linked) return
     set(undefined)
+    setSecret(linked)
     // The secret works only once, and should not stay in the browser's history.
     replaceWith({ place: '' })
-    void enter(secret)
-  }, [secret])
+  }, [linked])
   if (typeof session === 'object') return <Frame hash={hash} session={session} onEnded={set} />
-  if (session !== undefined) return <Login why={sentence(session)} onEnter={enter} />
+  if (session !== undefined) return <Login why={sentence(session)} onEnter={(given) => attempt(() => enter(given))} />
   return (
     <main class="gate">
-      <p class="quiet">Loading…</p>
+      <Pending error={error} />
     </main>
   )
 }
 
-function Login({ why, onEnter }: { why: string; onEnter(secret: string): Promise<void> }): JSX.Element {
+function Login({ why, onEnter }: { why: string; onEnter(secret: string): void }): JSX.Element {
   return (
     <main class="gate">
       <form
         onSubmit={(event) =>
-          void onEnter(
+          onEnter(
             typed(event, 'secret')
               .trim()
               .replace(/^.*#login=/, ''),
@@ -93,16 +99,5 @@ function Login({ why, onEnter }: { why: string; onEnter(secret: string): Promise
     </main>
   )
 }
-
-// The second half of a double click would repeat an action, or hit the button that has moved into its place.
-window.addEventListener(
-  'click',
-  (event) => {
-    if (event.detail < 2 || !(event.target as Element).closest('button:not([data-repeats])')) return
-    event.preventDefault()
-    event.stopPropagation()
-  },
-  { capture: true },
-)
 
 render(<App />, document.getElementById('page')!)

@@ -1,14 +1,21 @@
 /** Shows the result of merging two versions of a text, before it is saved. */
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import { get, queryOf } from './api.js'
+import { useState } from 'preact/hooks'
+import { get, isPassing, queryOf } from './api.js'
 import { Differences, type Part } from './compare.js'
+import { useConfirmedClose } from './confirm-close.js'
 import { Dialog } from './dialog.js'
+import { sentence } from './format.js'
+import { useLoad } from './loader.js'
+import { codeFrom, Pending } from './loading.js'
 import { pathArg, placeOfPath } from './places.js'
 import type { MergePreview, Side } from './types.js'
 
-const MARK = /^(<{7} mine|>{7} theirs)$/m
 const DIFF_MS = 2000
+const DISCARD = { title: 'Discard your changes?', text: 'The merged text is not saved.', action: 'Discard changes' }
+
+/** Edited texts by the token of their preview. They outlast the dialog, which the Back button closes without asking. */
+const edits = new Map<string, string>()
 
 interface Props {
   name: string
@@ -17,28 +24,48 @@ interface Props {
   onSave(how: { token: string; text?: string }): void
 }
 
+async function previewOf(copy: Side, signal: AbortSignal): Promise<MergePreview & { parts?: Part[] }> {
+  const preview = await get<MergePreview>(queryOf('previewMerge', pathArg(placeOfPath(copy))), signal)
+  const { base, merged, draft, obstacle } = preview
+  if (draft !== undefined) return preview
+  if (base === null || merged === null) throw new Error(`These versions cannot be merged, because ${obstacle}.`)
+  const { diffLines } = await codeFrom(import('diff'))
+  return { ...preview, parts: diffLines(base, merged, { timeout: DIFF_MS }) ?? [{ value: merged, added: true }] }
+}
+
+/** Whether a line is left of the marks in `draft`. The text itself may have such lines, as the underline of a heading. */
+function hasMarks(text: string, draft: string): boolean {
+  const count = (within: string, mark: RegExp): number => within.match(mark)?.length ?? 0
+  const conflicts = count(draft, /^<{7} mine$/gm)
+  return [/<{7}/g, /^={7}[ \t]*$/gm, />{7}/g].some((mark) => count(text, mark) > count(draft, mark) - conflicts)
+}
+
 export function Merge({ name, copy, onClose, onSave }: Props): JSX.Element {
-  const [shown, show] = useState<{ parts?: Part[]; token: string; isCrlf?: boolean } | string>('Merging…')
-  const [edited, edit] = useState<string>()
-  const load = async (): Promise<void> => {
-    const { base, merged, obstacle, token, draft } = await get<MergePreview>(
-      queryOf('previewMerge', pathArg(placeOfPath(copy))),
-    )
-    if (draft !== undefined) {
-      // A text area has plain line ends.
-      edit(draft.replaceAll('\r\n', '\n'))
-      return show({ token, isCrlf: draft.includes('\r\n') })
-    }
-    if (base === null || merged === null) return show(`These versions cannot be merged, because ${obstacle}.`)
-    const { diffLines } = await import('diff')
-    show({ parts: diffLines(base, merged, { timeout: DIFF_MS }) ?? [{ value: merged, added: true }], token })
+  const { value: preview, error } = useLoad(copy.path, (signal) => previewOf(copy, signal))
+  const [, redraw] = useState(0)
+  const token = preview?.token ?? ''
+  // A text area has plain line ends.
+  const draft = preview?.draft?.replaceAll('\r\n', '\n')
+  const edited = edits.get(token) ?? draft
+  const close = useConfirmedClose(edited !== draft && DISCARD, () => {
+    edits.delete(token)
+    onClose()
+  })
+  const save = (): void => {
+    const text = preview?.draft?.includes('\r\n') ? edited?.replaceAll('\n', '\r\n') : edited
+    onSave({ token, ...(text !== undefined && { text }) })
   }
-  useEffect(() => void load().catch((error: Error) => show(`${error.message.replace(/; [^;]*$/, '')}.`)), [copy.path])
   return (
-    <Dialog title={`Merge “${name}”`} onClose={onClose} wide={typeof shown !== 'string'}>
-      {typeof shown === 'string' ? (
-        <p role="status">{shown}</p>
-      ) : !shown.parts ? (
+    <Dialog title={`Merge “${name}”`} onClose={close} wide={preview !== undefined}>
+      {!preview ? (
+        error && !isPassing(error) ? (
+          <p role="status">{sentence(error.message)}</p>
+        ) : (
+          <Pending error={error} />
+        )
+      ) : preview.parts ? (
+        <Differences parts={preview.parts} removed="Removed on either device" added="Added on either device" />
+      ) : (
         <>
           <p>Both versions change the same lines. Edit each marked place, and remove its marks.</p>
           <textarea
@@ -46,27 +73,23 @@ export function Merge({ name, copy, onClose, onSave }: Props): JSX.Element {
             aria-label="Merged text"
             spellcheck={false}
             value={edited}
-            onInput={(event) => edit(event.currentTarget.value)}
+            onInput={(event) => {
+              edits.set(token, event.currentTarget.value)
+              redraw((n) => n + 1)
+            }}
           />
         </>
-      ) : (
-        <Differences parts={shown.parts} removed="Removed on either device" added="Added on either device" />
       )}
       <footer>
-        <button type="button" onClick={onClose}>
+        <button type="button" onClick={close}>
           Cancel
         </button>
-        {typeof shown !== 'string' && (
+        {preview && (
           <button
             type="button"
             class="primary"
-            disabled={MARK.test(edited ?? '')}
-            onClick={() =>
-              onSave({
-                token: shown.token,
-                ...(edited !== undefined && { text: shown.isCrlf ? edited.replaceAll('\n', '\r\n') : edited }),
-              })
-            }
+            disabled={draft !== undefined && hasMarks(edited!, draft)}
+            onClick={save}
           >
             Save merged version
           </button>

@@ -10,8 +10,16 @@ export function Name({ text: name }: { text: string }): JSX.Element {
   const at = text.length < MIN_SPLIT_CHARS ? text.length : (END.exec(text)?.index ?? text.length)
   return (
     <span class="file-name" dir="auto" title={text}>
-      <span>{text.slice(0, at)}</span>
-      {at < text.length && <span class="end">{text.slice(at)}</span>}
+      {at === text.length ? (
+        <span>{text}</span>
+      ) : (
+        <>
+          {/* Screen readers and the browser's search would see two words in the two parts. */}
+          <span class="whole">{text}</span>
+          <span aria-hidden="true" data-text={text.slice(0, at)} />
+          <span aria-hidden="true" data-text={text.slice(at)} class="end" />
+        </>
+      )}
     </span>
   )
 }

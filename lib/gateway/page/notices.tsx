@@ -1,28 +1,49 @@
-/** Short messages at the bottom of the window. They are announced to screen readers, and may have an Undo button. */
+/** Messages at the bottom of the window. They are announced to screen readers, and may have buttons. */
 import type { JSX } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
+import { isPassing } from './api.js'
 import { sentence } from './format.js'
 import { Icon } from './icons.js'
+import { onceAtATime } from './repeats.js'
+import { WithCommands } from './with-commands.js'
 
 /** Resolves to false if the user cancels. */
-type Undo = () => Promise<boolean | void>
+export type Undo = () => Promise<boolean | void>
 
-interface Notice {
-  id: number
+export interface Notice {
+  /** A notice without details or buttons replaces an earlier one with the same text. */
   text: string
-  isError: boolean
-  undo?: Undo
+  isError?: boolean
+  /** It stays until it is dismissed, as errors do. */
+  isLasting?: boolean
+  /** One line for each item. */
+  details?: readonly string[]
+  undo?: Undo | undefined
+  action?: { text: string; run: Undo } | undefined
 }
 
 const LASTS_MS = 10_000
-let notices: Notice[] = []
+const MAX_PASSING = 3
+let notices: (Notice & { id: number })[] = []
 let count = 0
 /** The page and every open dialog can show the notices. The last one does, because it covers the others. */
-const outlets: ((all: Notice[]) => void)[] = []
+const outlets: ((all: typeof notices) => void)[] = []
 
-function change(all: Notice[]): void {
+function change(all: typeof notices): void {
   notices = all
   for (const show of outlets) show(show === outlets.at(-1) ? all : [])
+}
+
+/** Returns a function that removes the notice. */
+export function announce(notice: Notice): () => void {
+  const id = ++count
+  const lasts = ({ isError, isLasting }: Notice): boolean => isError === true || isLasting === true
+  const isRepeated = ({ text, details, undo, action }: Notice): boolean =>
+    text === notice.text && !(details ?? undo ?? action)
+  const oldest = lasts(notice) ? undefined : notices.filter((one) => !lasts(one)).at(-MAX_PASSING)
+  change([...notices.filter((one) => one !== oldest && !isRepeated(one)), { ...notice, id }])
+  if (!lasts(notice)) setTimeout(() => drop(id), LASTS_MS)
+  return () => drop(id)
 }
 
 function drop(id: number): void {
@@ -30,25 +51,34 @@ function drop(id: number): void {
 }
 
 export function notify(text: string, undo?: Undo): void {
-  add({ id: ++count, text, isError: false, ...(undo && { undo }) })
+  announce({ text, undo })
 }
 
 export function complain(error: unknown): void {
-  add({ id: ++count, text: error instanceof Error ? sentence(error.message) : String(error), isError: true })
+  announce({ text: error instanceof Error ? sentence(error.message) : String(error), isError: true })
 }
 
-/** Runs the action of a button, and shows a notice if it fails. */
+/** Runs the action of a button or form, and shows a notice if it fails. */
 export function attempt(action: () => Promise<unknown>): void {
-  void action().catch(complain)
+  void onceAtATime(action).catch(complain)
 }
 
-function add(notice: Notice): void {
-  change([...notices.slice(-2), notice])
-  setTimeout(() => drop(notice.id), LASTS_MS)
+/** The notice stays if the user cancels, or if the action can succeed later. */
+function follow(id: number, run: Undo, said?: string): void {
+  attempt(async () => {
+    try {
+      if ((await run()) === false) return
+    } catch (error) {
+      if (!isPassing(error)) drop(id)
+      throw error
+    }
+    drop(id)
+    if (said) notify(said)
+  })
 }
 
 export function Notices(): JSX.Element {
-  const [all, set] = useState<Notice[]>([])
+  const [all, set] = useState<typeof notices>([])
   useLayoutEffect(() => {
     outlets.push(set)
     change(notices)
@@ -59,20 +89,27 @@ export function Notices(): JSX.Element {
   }, [])
   return (
     <div class="notices" role="status" aria-live="polite">
-      {all.map(({ id, text, isError, undo }) => (
+      {all.map(({ id, text, isError, details = [], undo, action }) => (
         <div class={isError ? 'notice error' : 'notice'} key={id}>
-          <span>{text}</span>
+          <div>
+            <WithCommands text={text} />
+            {details.length > 0 && (
+              <ul tabIndex={0} aria-label="Details">
+                {details.map((line, i) => (
+                  <li key={i}>
+                    <WithCommands text={line} />
+                  </li>
+                ))}
+              </ul>
+            )}
+          </div>
+          {action && (
+            <button type="button" class="plain" onClick={() => follow(id, action.run)}>
+              {action.text}
+            </button>
+          )}
           {undo && (
-            <button
-              type="button"
-              class="plain"
-              onClick={() => {
-                drop(id)
-                attempt(async () => {
-                  if ((await undo()) !== false) notify('Undone.')
-                })
-              }}
-            >
+            <button type="button" class="plain" onClick={() => follow(id, undo, 'Undone.')}>
               Undo
             </button>
           )}

@@ -5,9 +5,10 @@ import { queryOf } from './api.js'
 import { Dialog, typed } from './dialog.js'
 import { dayAndTime, exactly } from './format.js'
 import { Icon } from './icons.js'
-import { Pending, useLoaded } from './loading.js'
+import { useLoaded } from './loader.js'
+import { Pending } from './loading.js'
 import { HISTORY_IS_OFF, turnOnHistory } from './losing.js'
-import { attempt, notify } from './notices.js'
+import { attempt } from './notices.js'
 import { nameOf } from './places.js'
 import { choose } from './questions.js'
 import { rewind } from './rewind.js'
@@ -113,5 +114,4 @@ export async function restoreFrom(items: readonly { place: string }[], atMs: num
   if (!(await choose(`Restore ${what}?`, text, ['Restore']))) return
   await bringBack(items, atMs)
   goTo({ place: folder })
-  notify(`Restored ${what}.`)
 }

@@ -1,4 +1,4 @@
-/** A dialog for choosing the destination folder of a move or a copy. */
+/** A dialog for choosing a folder, such as the destination of a move or a copy. */
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { Dialog } from './dialog.js'
@@ -10,13 +10,13 @@ import { homePlace, nameOf, parentOf } from './places.js'
 /** `without` lists the items being moved or copied. They are hidden, because a folder cannot be put into itself. */
 export function PickFolder({
   verb,
-  without,
+  without = [],
   start,
   onDone,
   onClose,
 }: {
-  verb: 'Move' | 'Copy'
-  without: readonly Item[]
+  verb: 'Move' | 'Copy' | 'Choose'
+  without?: readonly Item[]
   start: string
   onDone(place: string): void
   onClose(): void
@@ -33,7 +33,7 @@ export function PickFolder({
   )
   const name = nameOf(place) || 'All files'
   return (
-    <Dialog title={`${verb} to`} onClose={onClose}>
+    <Dialog title={verb === 'Choose' ? 'Choose a folder' : `${verb} to`} onClose={onClose}>
       <p class="where">
         {place !== homePlace() && (
           <button type="button" class="icon-only" aria-label="Parent folder" onClick={() => go(parentOf(place))}>
@@ -52,9 +52,7 @@ export function PickFolder({
             </button>
           </li>
         ))}
-        {folders.length === 0 && (
-          <li>{isWhole && !error ? <p class="quiet">No subfolders.</p> : <Pending error={error} />}</li>
-        )}
+        {folders.length === 0 && <li>{isWhole ? <p class="quiet">No subfolders.</p> : <Pending error={error} />}</li>}
       </ul>
       <footer>
         <button type="button" onClick={onClose}>
@@ -66,7 +64,7 @@ export function PickFolder({
           disabled={verb === 'Move' && without.every((item) => parentOf(item.place) === place)}
           onClick={() => onDone(place)}
         >
-          {verb} here
+          {verb === 'Choose' ? 'Choose this folder' : `${verb} here`}
         </button>
       </footer>
     </Dialog>

@@ -1,9 +1,11 @@
 /** Shows photos and videos through the server's thumbnails. */
 import type { JSX } from 'preact'
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { ask } from './api.js'
 import { Icon, iconOf } from './icons.js'
+import { doubt, useLoad } from './loader.js'
 import { Pending } from './loading.js'
+import { useObserved } from './observable.js'
 
 /** The files of which the server can make a thumbnail. */
 const PHOTO = /\.(jpe?g|png|gif|webp|avif|tiff?|heic|heif|hif)$/i
@@ -83,6 +85,9 @@ export function Thumbnail({ file, isLazy }: { file: Shown; isLazy?: boolean }): 
 
 export function Picture({ file }: { file: Shown }): JSX.Element {
   const [failed, set] = useState<string[]>([])
+  const isStale = useObserved(doubt) !== undefined
+  // A picture that has failed may load once the server is back.
+  useLayoutEffect(() => set([]), [isStale])
   const source = sourcesOf(file).find((one) => !failed.includes(one))
   if (!source) return <NoPreview name={file.name} />
   return <img class="preview" src={source} alt={file.name} onError={() => set([...failed, source])} />
@@ -93,18 +98,18 @@ export function Picture({ file }: { file: Shown }): JSX.Element {
  * data URL, because a blob URL has this page's origin, and the user may open it in a new tab.
  */
 export function Svg({ file }: { file: Shown }): JSX.Element {
-  const [source, set] = useState<string | null | undefined>(file.size > MAX_SVG_BYTES ? null : undefined)
-  useEffect(() => {
-    if (source === null) return
+  const [failed, fail] = useState('')
+  const isTooLarge = file.size > MAX_SVG_BYTES
+  const { value: source, error } = useLoad(isTooLarge ? undefined : versionOf(file), async (signal) => {
+    const answer = await ask('GET', file.url, undefined, { range: `bytes=0-${MAX_SVG_BYTES}` }, signal)
     const reader = new FileReader()
-    reader.addEventListener('load', () => set(reader.result as string))
-    ask('GET', file.url, undefined, { range: `bytes=0-${MAX_SVG_BYTES}` })
-      .then(async (answer) => reader.readAsDataURL(new Blob([await answer.blob()], { type: 'image/svg+xml' })))
-      .catch(() => set(null))
-  }, [file.url, file.mtimeMs])
-  if (source === null) return <NoPreview name={file.name} />
-  if (source === undefined) return <Pending />
-  return <img class="preview drawing" src={source} alt={file.name} onError={() => set(null)} />
+    reader.readAsDataURL(new Blob([await answer.blob()], { type: 'image/svg+xml' }))
+    await new Promise((resolve) => reader.addEventListener('loadend', resolve))
+    return reader.result as string
+  })
+  if (isTooLarge || file.size === 0 || source === failed) return <NoPreview name={file.name} />
+  if (source === undefined) return <Pending error={error} />
+  return <img class="preview drawing" src={source} alt={file.name} onError={() => fail(source)} />
 }
 
 export function NoPreview({ name }: { name: string }): JSX.Element {

@@ -3,8 +3,9 @@
  * never becomes HTML.
  */
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect } from 'preact/hooks'
 import { ask } from './api.js'
+import { useLoad } from './loader.js'
 import { lazy, Pending } from './loading.js'
 import { isPicture, NoPreview, Picture, Svg, thumbnailOf, type Shown } from './pictures.js'
 import type { PreviewProps } from './preview-props.js'
@@ -45,24 +46,10 @@ export function Preview(props: PreviewProps): JSX.Element {
  * is.
  */
 function Pdf({ file: { url, name } }: { file: Shown }): JSX.Element {
-  const [address, set] = useState<string | Error>()
-  useEffect(() => {
-    let made = ''
-    const leaving = new AbortController()
-    ask('GET', url, undefined, {}, leaving.signal)
-      .then(async (answer) => {
-        made = URL.createObjectURL(new Blob([await answer.blob()], { type: 'application/pdf' }))
-        set(made)
-      })
-      .catch(set)
-    return () => {
-      leaving.abort()
-      URL.revokeObjectURL(made)
-    }
-  }, [url])
-  return typeof address === 'string' ? (
-    <iframe class="preview pdf" src={address} title={name} />
-  ) : (
-    <Pending error={address} />
-  )
+  const { value: address, error } = useLoad(url, async (signal) => {
+    const answer = await ask('GET', url, undefined, {}, signal)
+    return URL.createObjectURL(new Blob([await answer.blob()], { type: 'application/pdf' }))
+  })
+  useEffect(() => () => URL.revokeObjectURL(address ?? ''), [address])
+  return address ? <iframe class="preview pdf" src={address} title={name} /> : <Pending error={error} />
 }

@@ -14,8 +14,8 @@ interface Question {
 let put: (question: Question) => void = () => {}
 
 /** Resolves to the chosen label, or to undefined if the user cancels. */
-export function choose(title: string, text: string, choices: readonly string[]): Promise<string | undefined> {
-  return new Promise((answer) => put({ title, text, choices, answer }))
+export function choose<T extends string>(title: string, text: string, choices: readonly T[]): Promise<T | undefined> {
+  return new Promise((answer) => put({ title, text, choices, answer: (choice) => answer(choice as T | undefined) }))
 }
 
 export function Questions(): JSX.Element | null {

@@ -10,7 +10,8 @@ import { Nothing } from './folder-bars.js'
 import { day, exactly, plural, sentence, time } from './format.js'
 import { Icon } from './icons.js'
 import { ItemLine } from './item-line.js'
-import { Pending, useLoaded } from './loading.js'
+import { useLoaded } from './loader.js'
+import { Pending } from './loading.js'
 import { attempt, notify } from './notices.js'
 import { HistoryOff } from './past.js'
 import { homePlace, nameOf, parentOf, pathArg, placeOfPath } from './places.js'
@@ -22,15 +23,19 @@ import { UndoDialog } from './undo-dialog.js'
 const FIRST_CHANGES = 50
 /** The most that the server lists. */
 const MAX_CHANGES = 1000
-const RELOAD_MS = 10_000
 
 export function Recent({ session }: { session: Session }): JSX.Element {
   const [limit, setLimit] = useState(FIRST_CHANGES)
   const url = queryOf('recentChanges', { ...pathArg(homePlace()), limit: String(limit) })
-  const { value, error, reload } = useLoaded<RecentChanges>(url, { everyMs: RELOAD_MS })
-  // The shorter list stays while a longer one loads, so that the page does not scroll.
-  const [shorter, setShorter] = useState<RecentChanges>()
-  const listing = value ?? (error ? undefined : shorter)
+  const {
+    value: listing,
+    error,
+    isPrevious,
+    reload,
+  } = useLoaded<RecentChanges>(url, {
+    followsDrive: true,
+    keepsValue: true,
+  })
   const [undoing, setUndoing] = useState<string>()
   const [asked, ask] = useState<string[]>()
   const [selected, select] = useState<ReadonlySet<string | null>>(new Set())
@@ -113,19 +118,12 @@ export function Recent({ session }: { session: Session }): JSX.Element {
       ))}
       {listing?.hasMore && limit < MAX_CHANGES && (
         <p class="actions facts">
-          <button
-            type="button"
-            disabled={!value}
-            onClick={() => {
-              setShorter(listing)
-              setLimit(Math.min(MAX_CHANGES, 3 * limit))
-            }}
-          >
+          <button type="button" disabled={isPrevious} onClick={() => setLimit(Math.min(MAX_CHANGES, 3 * limit))}>
             Show older changes
           </button>
         </p>
       )}
-      {value?.hasMore && limit === MAX_CHANGES && (
+      {listing?.hasMore && !isPrevious && limit === MAX_CHANGES && (
         <p class="quiet facts">These are the latest {plural(MAX_CHANGES, 'change')}.</p>
       )}
       {chosen.length > 0 && (

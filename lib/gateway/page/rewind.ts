@@ -1,7 +1,8 @@
 /** Makes a folder exactly what it was, after showing what that takes. */
 import { call } from './api.js'
+import { mayEndLinks } from './ending-links.js'
 import { dayAndTime, plural } from './format.js'
-import { notify } from './notices.js'
+import { announce } from './notices.js'
 import { nameOf, pathArg } from './places.js'
 import { choose } from './questions.js'
 import { goTo } from './route.js'
@@ -27,9 +28,10 @@ export async function rewind(place: string, atMs: number): Promise<boolean> {
   ]
   const what = `“${nameOf(place) || 'All files'}”`
   if (!(await choose(`Rewind ${what}?`, text.join(' ').trim(), ['Rewind']))) return false
+  if (plan.moved + plan.removed > 0 && !(await mayEndLinks([place], 'Rewind', false))) return false
   const { undoMs } = (await restore(atMs)).rewind
   goTo({ place })
   // Its plan shows any work that was done meanwhile.
-  notify(`Rewound ${what}.`, () => rewind(place, undoMs))
+  announce({ text: `Rewound ${what}.`, isLasting: true, undo: () => rewind(place, undoMs) })
   return true
 }

@@ -14,11 +14,16 @@ export interface Route {
   details?: string | undefined
   /** Set while the folder is shown as it was at this time. */
   atMs?: number | undefined
+  /** The text of the search. Unless a route has this field, it keeps the search of the present one in the same folder. */
+  search?: string | undefined
+  /** Such as 'size' or '-size'. Unless a route has this field, it keeps the order of the present one. */
+  sort?: string | undefined
 }
 
 export function parseRoute(hash: string): Route {
   if (!hash.startsWith('#/')) return { place: '' }
   const [path, query = ''] = hash.slice(1).split('?')
+  const texts = new URLSearchParams(query)
   // URLSearchParams would decode the places as UTF-8.
   const field = (name: string): string | undefined => {
     const value = new RegExp(`(?:^|&)${name}=([^&]+)`).exec(query)?.[1]
@@ -29,12 +34,22 @@ export function parseRoute(hash: string): Route {
     view: field('view'),
     details: field('details'),
     atMs: Number(field('at')) || undefined,
+    search: texts.get('search') ?? undefined,
+    sort: texts.get('sort') ?? undefined,
   }
 }
 
-export function hashOf({ place, view, details, atMs }: Route): string {
-  const fields = Object.entries({ at: atMs, details, view }).filter(([, value]) => value !== undefined)
-  return `#/${place}${fields.length > 0 ? '?' : ''}${fields.map(([name, value]) => `${name}=${value}`).join('&')}`
+export function hashOf(route: Route): string {
+  const now = parseRoute(location.hash)
+  const { place, view, details, atMs, search, sort } = {
+    sort: now.sort,
+    search: now.place === route.place ? now.search : undefined,
+    ...route,
+  }
+  const texts = new URLSearchParams({ ...(search && { search }), ...(sort && { sort }) }).toString()
+  const places = Object.entries({ at: atMs, details, view }).filter(([, value]) => value !== undefined)
+  const query = [texts, ...places.map(([name, value]) => `${name}=${value}`)].filter(Boolean).join('&')
+  return `#/${place}${query && '?'}${query}`
 }
 
 export function goTo(route: Route): void {

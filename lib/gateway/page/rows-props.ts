@@ -8,6 +8,8 @@ export interface RowsProps {
   order: Order
   selected: ReadonlySet<string>
   label: string
+  /** The scroll position is remembered under this key, for Back and for a reload. */
+  address: string
   /** The places that have a share link. */
   shared?: ReadonlySet<string>
   /** The place of the item whose details are shown. */

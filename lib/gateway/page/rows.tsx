@@ -58,6 +58,25 @@ export function Rows(props: RowsProps): JSX.Element {
     }
   }, [])
 
+  const scrollKey = `scroll ${location.pathname}${props.address}`
+  /** Where the list was, until it is long enough to go there again. */
+  const wantedTop = useRef(0)
+  useLayoutEffect(() => {
+    const box = own.current!
+    box.scrollTop = 0
+    wantedTop.current = Number(sessionStorage.getItem(scrollKey))
+    const remember = (): void => {
+      if (box.scrollTop > 0) wantedTop.current = 0
+      if (wantedTop.current === 0) sessionStorage.setItem(scrollKey, String(box.scrollTop))
+    }
+    box.addEventListener('scroll', remember, { passive: true })
+    return () => box.removeEventListener('scroll', remember)
+  }, [scrollKey])
+  useLayoutEffect(() => {
+    if (wantedTop.current > 0 && view.width > 0 && rowCount * rowPx >= wantedTop.current + view.height - 1)
+      own.current!.scrollTop = wantedTop.current
+  })
+
   const go = (index: number, event: { shiftKey: boolean; ctrlKey: boolean; metaKey: boolean }): void => {
     const next = Math.max(0, Math.min(items.length - 1, index))
     setActive(next)
@@ -109,7 +128,9 @@ export function Rows(props: RowsProps): JSX.Element {
     const more = (event.target as Element).closest('.more button')
     if (more) return onMenu?.(item, pointBelow(more))
     if (event.shiftKey) return (event.preventDefault(), go(index, event))
-    if (isPick || event.ctrlKey || event.metaKey) return (event.preventDefault(), toggle(index))
+    // A finger has no Ctrl key, and easily misses the tick.
+    const isTapped = selected.size > 0 && matchMedia('(hover: none)').matches
+    if (isPick || isTapped || event.ctrlKey || event.metaKey) return (event.preventDefault(), toggle(index))
     setActive(index)
     anchor.current = index
     event.preventDefault()

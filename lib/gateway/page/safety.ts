@@ -5,11 +5,10 @@ const UNKNOWN: Verdict = {
   level: 'warning',
   title: 'Status unknown',
   text: 'The current status is not available.',
-  advice: 'Reload this page, or run `dfs status`.',
   others: [],
 }
 
-/** There is no verdict if the last poll failed. */
+/** There is no verdict while the status is stale. */
 export function safetyOf(status: Pick<Status, 'verdict'>): Verdict {
   return status.verdict ?? UNKNOWN
 }

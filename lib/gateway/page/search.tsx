@@ -1,10 +1,11 @@
 /** Searches below a folder for names that contain all the typed words. */
 import type { JSX } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
-import { addressOf, ask, lines } from './api.js'
+import { useEffect, useMemo, useRef } from 'preact/hooks'
+import { addressOf, ask, errorOf, lines } from './api.js'
 import { number, plural } from './format.js'
 import { Icon } from './icons.js'
 import { isInMaking, itemOf, type Item } from './listing.js'
+import { useLoad, type Load } from './loader.js'
 import { pathArg } from './places.js'
 import type { Entry } from './types.js'
 
@@ -18,38 +19,33 @@ export interface Found {
   items: Item[]
   /** 'cut': there are more matches than `items`. */
   state: 'searching' | 'all' | 'cut'
-  error?: Error
+  error?: Error | undefined
+  reload(): void
 }
 
-/** Undefined while `words` is empty. The search runs again when `turn` changes. */
-export function useFound(place: string, words: string, turn: number): Found | undefined {
-  const [found, set] = useState<Found>()
+/** Undefined while `words` is empty. The search runs again when the drive changes. */
+export function useFound(place: string, words: string): Found | undefined {
   const wanted = words.trim()
-  useEffect(() => {
-    if (!wanted) return set(undefined)
-    set((last) => ({ items: last?.items ?? [], state: 'searching' }))
-    const leaving = new AbortController()
-    const run = async (): Promise<void> => {
-      const query = new URLSearchParams({ words: wanted, limit: String(MAX_FOUND), ...pathArg(place) })
-      const answer = await ask('GET', addressOf(`/find?${query}`), undefined, {}, leaving.signal)
-      const items: Item[] = []
-      for await (const line of lines(answer.body!)) {
-        const one = JSON.parse(line) as (Entry & { path: string }) | { isAll: boolean }
-        if ('isAll' in one) return set({ items, state: one.isAll ? 'all' : 'cut' })
-        if (!one.path.split('/').some(isInMaking)) items.push(itemOf(one))
-        if (items.length % BATCH === 1) set({ items: [...items], state: 'searching' })
-      }
-      throw new Error('The search was interrupted.')
+  const url = addressOf(`/find?${new URLSearchParams({ words: wanted, limit: String(MAX_FOUND), ...pathArg(place) })}`)
+  const load: Load<Pick<Found, 'items' | 'state'>> = async (signal, show) => {
+    await new Promise((resolve) => setTimeout(resolve, TYPING_MS))
+    const items: Item[] = []
+    for await (const line of lines((await ask('GET', url, undefined, {}, signal)).body!)) {
+      const one = JSON.parse(line) as (Entry & { path: string }) | { isAll: boolean }
+      if ('isAll' in one) return { items, state: one.isAll ? 'all' : 'cut' }
+      if (!one.path.split('/').some(isInMaking)) items.push(itemOf(one))
+      if (items.length % BATCH === 1) show({ items: [...items], state: 'searching' })
     }
-    const start = (): void =>
-      void run().catch((error: Error) => leaving.signal.aborted || set({ items: [], state: 'all', error }))
-    const timer = setTimeout(start, TYPING_MS)
-    return () => {
-      clearTimeout(timer)
-      leaving.abort()
-    }
-  }, [place, wanted, turn])
-  return wanted ? found : undefined
+    throw errorOf(0)
+  }
+  const { value, error, isPrevious, reload } = useLoad(wanted ? url : undefined, load, {
+    followsDrive: true,
+    keepsValue: true,
+  })
+  return useMemo(() => {
+    const state = value && !isPrevious ? value.state : 'searching'
+    return wanted ? { items: value?.items ?? [], state, error: value ? undefined : error, reload } : undefined
+  }, [wanted, value, error, isPrevious])
 }
 
 export function SearchBox({ words, onWords }: { words: string; onWords(words: string): void }): JSX.Element {

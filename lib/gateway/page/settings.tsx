@@ -1,23 +1,24 @@
 /** The settings of the drive and of this device. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { readSetting } from '../../util/setting-text.js'
 import { queryOf } from './api.js'
 import { typed } from './dialog.js'
-import { bytes, limitIn, sentence } from './format.js'
+import { bytes, sentence } from './format.js'
 import { changeCache, changeSetting } from './history-loss.js'
-import { Pending, useLoaded } from './loading.js'
+import { limitIn, limitText } from './limits.js'
+import { useLoaded } from './loader.js'
+import { Pending } from './loading.js'
 import { attempt, notify } from './notices.js'
 import { choose } from './questions.js'
 import { FORMS, labelOf } from './setting-forms.js'
 import type { Session, Setting, Status } from './types.js'
 
-const GIB = 2 ** 30
-const RELOAD_MS = 10_000
 /** The choice that shows a text field. No setting takes it as a value. */
 const OTHER = ''
 
 export function Settings({ status, session }: { status: Status | undefined; session: Session }): JSX.Element {
-  const { value, error, reload } = useLoaded<Setting[]>(queryOf('config'), { everyMs: RELOAD_MS })
+  const { value, error, reload } = useLoaded<Setting[]>(queryOf('config'), { followsDrive: true })
   const order = [...Object.keys(FORMS), ...(value ?? []).map(({ name }) => name)]
   const all = (value ?? [])
     .filter(({ path }) => path === undefined)
@@ -74,17 +75,23 @@ function Row({ setting, mayWrite, onChanged }: RowProps): JSX.Element {
   const { name } = setting
   const [form, value] = [FORMS[name], valueOf(setting)]
   const title = form?.title ?? sentence(name)
-  const [isTyping, setTyping] = useState(false)
+  /** A choice waits for Save, because each arrow key in a list chooses. */
+  const [chosen, setChosen] = useState<string>()
+  const isTyping = chosen === OTHER
   /** The controls always show what applies, so a refused or canceled change needs a new rendering. */
   const [, redraw] = useState(0)
-  const change = (to: string | null): void =>
+  const change = (given: string | null): void =>
     attempt(async () => {
+      const read = given === null ? { value: null } : readSetting(name, given)
+      if ('problem' in read) throw new Error(`“${given}” ${read.problem}.`)
+      const to = read.value
       try {
+        if (!isTyping) setChosen(undefined)
         if (!(await mayChange(setting, to)) || !(await changeSetting(setting, to))) return
       } finally {
         redraw((n) => n + 1)
       }
-      setTyping(false)
+      setChosen(undefined)
       onChanged()
       notify(`${title}: ${labelOf(form, to ?? setting.default)}.`, () =>
         changeSetting(setting, setting.value).finally(onChanged),
@@ -118,11 +125,8 @@ function Row({ setting, mayWrite, onChanged }: RowProps): JSX.Element {
       {form && 'choices' in form && (
         <select
           {...control}
-          value={isTyping ? OTHER : value}
-          onChange={({ currentTarget: { value: chosen } }) => {
-            setTyping(chosen === OTHER)
-            if (chosen !== OTHER && chosen !== value) change(chosen)
-          }}
+          value={chosen ?? value}
+          onChange={({ currentTarget }) => setChosen(currentTarget.value === value ? undefined : currentTarget.value)}
         >
           {[...new Set([...form.choices.map(([one]) => one), value])].map((one) => (
             <option value={one} key={one}>
@@ -131,6 +135,11 @@ function Row({ setting, mayWrite, onChanged }: RowProps): JSX.Element {
           ))}
           {form.other && <option value={OTHER}>Other…</option>}
         </select>
+      )}
+      {chosen !== undefined && !isTyping && (
+        <button type="button" class="primary" onClick={() => change(chosen)}>
+          Save
+        </button>
       )}
       {(isTyping || !form) && (
         <form onSubmit={(event) => change(typed(event, 'value').trim())}>
@@ -152,7 +161,7 @@ function Space({ status }: { status: Status }): JSX.Element {
   const save = (event: SubmitEvent): void => {
     const text = typed(event, 'limit')
     attempt(async () => {
-      const limit = limitIn(text, GIB)
+      const limit = limitIn(text)
       if (!(await changeCache(limit))) return
       notify(
         limit === null
@@ -169,16 +178,16 @@ function Space({ status }: { status: Status }): JSX.Element {
         <li>
           <form onSubmit={save}>
             <label>
-              <strong>Cache size in GiB</strong>
+              <strong>Cache size</strong>
               <span class="quiet">
                 Leave this empty to keep all files. With a limit, you still see every file, and files that are not on
                 this device are downloaded when you open them.
               </span>
               <input
                 name="limit"
-                inputMode="decimal"
-                placeholder="no limit"
-                defaultValue={limitBytes === null ? '' : String(limitBytes / GIB)}
+                placeholder="no limit, or a size such as 20G"
+                defaultValue={limitText(limitBytes)}
+                key={limitBytes}
               />
             </label>
             <button>Save</button>

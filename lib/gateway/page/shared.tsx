@@ -1,18 +1,19 @@
 /** The view that visitors of a share link see. */
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import { download } from './actions.js'
-import { ask, get } from './api.js'
+import { ask, isPassing } from './api.js'
 import { typed } from './dialog.js'
+import { download } from './downloads.js'
 import { Crumbs, Nothing, SelectionBar, ViewSwitch } from './folder-bars.js'
 import { bytes, plural, sentence, when } from './format.js'
 import { Icon } from './icons.js'
-import { isShareable, sorted, useRoutedFolder, type Order } from './listing.js'
-import { lazy } from './loading.js'
+import { isShareable, sorted, useOrder, useRoutedFolder } from './listing.js'
+import { useLoaded } from './loader.js'
+import { lazy, Pending, Remedy } from './loading.js'
 import { attempt } from './notices.js'
 import { isAlbum } from './pictures.js'
 import { Preview } from './preview.js'
-import { goTo, type Route } from './route.js'
+import { goTo, hashOf, type Route } from './route.js'
 import { Rows } from './rows.js'
 import type { FileType } from './types.js'
 import { Viewer } from './viewer.js'
@@ -30,23 +31,16 @@ interface About {
 }
 
 export function Shared({ base, route }: { base: string; route: Route }): JSX.Element {
-  const [about, set] = useState<About>()
+  const { value: about, error, reload } = useLoaded<About>(`${base}/about`)
   const [why, setWhy] = useState('')
-  const load = (): void => {
-    get<About>(`${base}/about`).then(
-      (found) => {
-        set(found)
-        setWhy('')
-        document.title = `${found.name ?? 'Shared'} – dfs`
-      },
-      (error: Error) => setWhy(error.message),
-    )
-  }
-  useEffect(load, [base])
+  useEffect(() => {
+    document.title = `${about?.name ?? 'Shared'} – dfs`
+  }, [about?.name])
   // With the manifest, a shortcut on the home screen would lead to the login instead of this link.
   useEffect(() => document.querySelector('link[rel=manifest]')?.remove(), [])
   const unlock = (event: SubmitEvent): void => {
-    ask('POST', base, { password: typed(event, 'password') }).then(load, (error: Error) => setWhy(error.message))
+    const password = typed(event, 'password')
+    attempt(() => ask('POST', base, { password }).then(reload, ({ message }: Error) => setWhy(message)))
   }
   if (about?.isLocked) {
     return (
@@ -66,20 +60,20 @@ export function Shared({ base, route }: { base: string; route: Route }): JSX.Ele
       </main>
     )
   }
-  if (why)
+  if (error && !isPassing(error))
     return (
       <main class="gate">
         <div>
           <Icon name="alert" size={40} />
           <h1>This link is not available</h1>
-          <p>{sentence(why)}</p>
+          <p>{sentence(error.message)}</p>
         </div>
       </main>
     )
   if (!about)
     return (
       <main class="gate">
-        <p class="quiet">Loading…</p>
+        <Pending error={error} />
       </main>
     )
   const until = about.expiresMs === null ? '' : `· until ${when(about.expiresMs)}`
@@ -119,7 +113,7 @@ function Folder({
 }): JSX.Element {
   const { place } = route
   const { items: all, isWhole, error } = useRoutedFolder(place, { base })
-  const [order, setOrder] = useState<Order>({ by: 'name', isDown: false })
+  const [order, setOrder] = useOrder(route)
   const [wantsGrid, setGrid] = useState<boolean>()
   const [selected, select] = useState<ReadonlySet<string>>(new Set())
   const items = useMemo(() => sorted(all.filter(isShareable), order), [all, order])
@@ -151,18 +145,23 @@ function Folder({
       ) : (
         <div class="tools" role="toolbar" aria-label="Folder">
           <span class="quiet count">
-            {isWhole ? plural(items.length, 'item') : 'Loading…'} {until}
+            {isWhole ? plural(items.length, 'item') : !error && 'Loading…'} {until}
           </span>
           <ViewSwitch isGrid={isGrid} order={order} onGrid={setGrid} onOrder={setOrder} />
         </div>
       )}
       <div class="content">
-        {isWhole && items.length === 0 ? (
-          <Nothing icon={error ? 'alert' : 'folder'} text={error?.message ?? 'This folder is empty.'} />
+        {error ? (
+          <Nothing icon="alert" text={error.message}>
+            <Remedy error={error} />
+          </Nothing>
+        ) : isWhole && items.length === 0 ? (
+          <Nothing icon="folder" text="This folder is empty." />
         ) : (
           <Rows
             {...{ items, isGrid, order, selected }}
             label={name}
+            address={hashOf({ place })}
             onOrder={setOrder}
             onSelect={select}
             onOpen={(item) => goTo(item.type === 'directory' ? { place: item.place } : { place, view: item.place })}

@@ -3,9 +3,10 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { work } from './api.js'
 import { Chain } from './chain.js'
+import type { DriveState } from './drive-state.js'
 import { ago, bytes, number, plural, sentence } from './format.js'
 import { Icon } from './icons.js'
-import { lazy } from './loading.js'
+import { lazy, Pending } from './loading.js'
 import { Mailboxes } from './mailboxes.js'
 import { attempt, notify } from './notices.js'
 import { safetyOf } from './safety.js'
@@ -18,12 +19,18 @@ const ICONS = { safe: 'shield', busy: 'time', warning: 'alert', danger: 'alert' 
 
 const Plots = lazy(async () => (await import('./plots.js')).Plots)
 
-export function StatusView({ status, session }: { status: Status | undefined; session: Session }): JSX.Element {
+export function StatusView({
+  drive: { status, error },
+  session,
+}: {
+  drive: DriveState
+  session: Session
+}): JSX.Element {
   if (!status)
     return (
       <main class="sheet" tabIndex={0}>
         <h1>Status</h1>
-        <p class="quiet">Loading…</p>
+        <Pending error={error} />
       </main>
     )
   const safety = safetyOf(status)
@@ -70,6 +77,12 @@ function Statement({ finding: { code, text, advice } }: { finding: Finding }): J
       {advice && (
         <small class="advice">
           {code === 'conflicts' ? <a href="#conflicts">Review the conflicts</a> : <WithCommands text={advice} />}
+          {code === 'backup' && (
+            <>
+              {' '}
+              <a href="#backups">Open Backups</a>
+            </>
+          )}
         </small>
       )}
     </span>
@@ -154,7 +167,7 @@ function Maintenance({ status }: { status: Status }): JSX.Element {
                 )}
               </div>
               {now ? (
-                <button type="button" onClick={() => now.stop.abort()}>
+                <button type="button" key="stop" onClick={() => now.stop.abort()}>
                   Stop
                 </button>
               ) : (

@@ -1,38 +1,27 @@
 /** The trash: everything that was deleted from the drive and can still be restored. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { underFreeName } from './actions.js'
-import { call, queryOf, work } from './api.js'
+import { queryOf } from './api.js'
+import { toggled } from './collections.js'
 import { authorOf } from './device-names.js'
 import { Nothing } from './folder-bars.js'
 import { ago, bytes, exactly, plural } from './format.js'
 import { Icon, iconOf } from './icons.js'
 import { isInMaking } from './listing.js'
-import { Pending, useLoaded } from './loading.js'
+import { useLoaded } from './loader.js'
+import { Pending } from './loading.js'
 import { Name } from './name.js'
-import { attempt, notify } from './notices.js'
+import { attempt } from './notices.js'
 import { HistoryOff } from './past.js'
 import { hasThumbnail, Thumbnail } from './pictures.js'
-import { folderTextOf, nameOf, pathArg, placeOfPath, urlOf } from './places.js'
+import { folderTextOf, nameOf, placeOfPath, urlOf } from './places.js'
 import { FORMS, labelOf } from './setting-forms.js'
-import type { FileType, Session, Setting } from './types.js'
+import type { Session, Setting } from './types.js'
+import { undeleteAll, type Deleted } from './undelete.js'
 
 const FIRST_ENTRIES = 200
 /** The most that the server lists. */
 const MAX_ENTRIES = 100_000
-
-interface Deleted {
-  path: string
-  pathBase64?: string
-  type: FileType
-  timeMs: number
-  files: number
-  bytes: number
-  existsAgain: boolean
-  device: string | null
-  deviceName: string
-  isThisDevice: boolean
-}
 
 interface Listing {
   /** Null if history is off. */
@@ -43,34 +32,34 @@ interface Listing {
 
 export function Trash({ session }: { session: Session }): JSX.Element {
   const [limit, setLimit] = useState(FIRST_ENTRIES)
-  const { value: trash, error, reload } = useLoaded<Listing>(queryOf('trash', { limit: String(limit) }))
+  const {
+    value: trash,
+    error,
+    reload,
+  } = useLoaded<Listing>(queryOf('trash', { limit: String(limit) }), {
+    followsDrive: true,
+    keepsValue: true,
+  })
   const retention = useLoaded<Setting[]>(queryOf('config'), { dependsOn: trash?.fromMs === null }).value?.find(
     ({ name }) => name === 'retention',
   )
-  const [restoring, setRestoring] = useState<Deleted>()
-  const [selected, select] = useState<ReadonlySet<Deleted>>(new Set())
-  const restore = (those: readonly Deleted[]): void =>
-    attempt(async () => {
-      try {
-        const remarks = new Set<string>()
-        for (const entry of those) {
-          setRestoring(entry)
-          for (const remark of await undelete(entry)) remarks.add(remark)
-        }
-        const place = placeOfPath(those[0])
-        const what = those.length === 1 ? `“${nameOf(place)}” to ${folderTextOf(place)}` : plural(those.length, 'item')
-        notify([`Restored ${what}.`, ...remarks].join(' '))
-      } finally {
+  const [restoring, setRestoring] = useState<readonly string[]>()
+  const [selected, select] = useState<ReadonlySet<string>>(new Set())
+  const restore = (those: readonly Deleted[]): void => {
+    setRestoring(those.map(keyOf))
+    attempt(() =>
+      undeleteAll(those).finally(() => {
         setRestoring(undefined)
         select(new Set())
         reload()
-      }
-    })
+      }),
+    )
+  }
   const entries = trash?.entries.filter(({ path }) => !path.split('/').some(isInMaking)) ?? []
   // `undelete` undoes the latest deletion of a path, so an older folder of the same name has to wait.
   const latest = new Map([...entries].reverse().map((entry) => [placeOfPath(entry), entry]))
   const restorable = entries.filter((entry) => session.mayWrite && latest.get(placeOfPath(entry)) === entry)
-  const chosen = restorable.filter((entry) => selected.has(entry))
+  const chosen = restorable.filter((entry) => selected.has(keyOf(entry)))
   return (
     <main class="sheet" tabIndex={0}>
       <h1>Trash</h1>
@@ -100,7 +89,10 @@ export function Trash({ session }: { session: Session }): JSX.Element {
       )}
       {restorable.length > 1 && (
         <p class="actions facts">
-          <button type="button" onClick={() => select(new Set(chosen.length === restorable.length ? [] : restorable))}>
+          <button
+            type="button"
+            onClick={() => select(new Set(chosen.length === restorable.length ? [] : restorable.map(keyOf)))}
+          >
             {chosen.length === restorable.length ? 'Select none' : 'Select all'}
           </button>
           {chosen.length > 0 && (
@@ -116,14 +108,14 @@ export function Trash({ session }: { session: Session }): JSX.Element {
           const size =
             entry.type === 'directory' ? `${plural(entry.files, 'file')}, ${bytes(entry.bytes)}` : bytes(entry.bytes)
           return (
-            <li key={`${place} ${entry.timeMs}`}>
+            <li key={keyOf(entry)}>
               {restorable.length > 1 && (
                 <input
                   type="checkbox"
                   aria-label={`Select ${nameOf(place)}`}
                   disabled={latest.get(place) !== entry}
-                  checked={selected.has(entry)}
-                  onChange={() => select(new Set(restorable.filter((one) => selected.has(one) !== (one === entry))))}
+                  checked={selected.has(keyOf(entry))}
+                  onChange={() => select(toggled(selected, keyOf(entry)))}
                 />
               )}
               <Picture entry={entry} />
@@ -143,7 +135,7 @@ export function Trash({ session }: { session: Session }): JSX.Element {
               </div>
               {session.mayWrite && latest.get(place) === entry && (
                 <button type="button" disabled={restoring !== undefined} onClick={() => restore([entry])}>
-                  {restoring === entry ? 'Restoring…' : 'Restore'}
+                  {restoring?.includes(keyOf(entry)) ? 'Restoring…' : 'Restore'}
                 </button>
               )}
             </li>
@@ -179,27 +171,6 @@ function durationOf(retention: Setting): string {
   return labelOf(FORMS.retention, retention.value ?? retention.default).toLowerCase()
 }
 
-/** Returns remarks for the user. */
-async function undelete(entry: Deleted): Promise<string[]> {
-  const place = placeOfPath(entry)
-  if (entry.existsAgain) {
-    const args = (to: string): object => ({
-      ...pathArg(place),
-      deletedMs: entry.timeMs,
-      toBase64: pathArg(to).pathBase64,
-    })
-    const copy = await underFreeName(place, (to) => call('undelete', args(to)), true, 409)
-    return [`Its name is taken, so it is called “${nameOf(copy)}”.`]
-  }
-  const { skipped, leftAlone, mayBeIncomplete } = await work<{
-    skipped: number
-    leftAlone?: string[]
-    mayBeIncomplete: boolean
-  }>('undelete', pathArg(place))
-  const remarks = [
-    skipped > 0 && `Skipped ${plural(skipped, 'item')} whose place is taken.`,
-    leftAlone && `Skipped files that a program has removed at ${leftAlone.join(', ')}.`,
-    mayBeIncomplete && 'Some files may have expired from the history.',
-  ]
-  return remarks.filter((remark) => typeof remark === 'string')
+function keyOf(entry: Deleted): string {
+  return `${placeOfPath(entry)} ${entry.timeMs}`
 }

@@ -1,13 +1,17 @@
 /** Shows every item that an undo would change, and lets the user leave out files and folders. */
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import { get, queryOf } from './api.js'
+import { useState } from 'preact/hooks'
+import { queryOf } from './api.js'
 import { grouped, toggled } from './collections.js'
 import { Dialog } from './dialog.js'
+import { mayEndLinks } from './ending-links.js'
 import { plural } from './format.js'
+import { useLoaded } from './loader.js'
 import { Pending } from './loading.js'
+import { attempt } from './notices.js'
 import { undoText, verbOf } from './recent-text.js'
 import type { ChangedItem } from './types.js'
+import { vacatedBy } from './undoable.js'
 
 /** Further items are drawn on request. */
 const PAGE_ITEMS = 500
@@ -21,11 +25,9 @@ interface Props {
 
 export function UndoDialog({ ids, onUndo, onClose }: Props): JSX.Element {
   const id = ids.join()
-  const [items, setItems] = useState<ChangedItem[]>()
-  const [error, setError] = useState<Error>()
+  const { value: items, error } = useLoaded<ChangedItem[]>(queryOf('changeItems', { id }))
   const [except, setExcept] = useState<ReadonlySet<string>>(new Set())
   const [drawn, setDrawn] = useState(PAGE_ITEMS)
-  useEffect(() => void get<ChangedItem[]>(queryOf('changeItems', { id })).then(setItems, setError), [id])
   const isLeft = (path: string): boolean => prefixesOf(path).some((prefix) => except.has(prefix))
   const isChosen = ({ path, from }: ChangedItem): boolean => !isLeft(path) && !(from && isLeft(from.path))
   const folders = grouped(items ?? [], ({ path }) => path.slice(0, path.lastIndexOf('/')))
@@ -41,7 +43,10 @@ export function UndoDialog({ ids, onUndo, onClose }: Props): JSX.Element {
     </label>
   )
   const rows = folders.flatMap(([folder, inside]) => [...(folder && folders.length > 1 ? [folder] : []), ...inside])
-  const chosen = items?.filter(isChosen).length ?? 0
+  const chosen = items?.filter(isChosen) ?? []
+  const undo = async (): Promise<void> => {
+    if (await mayEndLinks(vacatedBy(chosen), 'Undo')) onUndo(id, [...except])
+  }
   return (
     <Dialog title={ids.length === 1 ? 'Undo this change?' : `Undo ${ids.length} changes?`} onClose={onClose}>
       {items ? <p>{undoText(items)}</p> : <Pending error={error} />}
@@ -71,7 +76,7 @@ export function UndoDialog({ ids, onUndo, onClose }: Props): JSX.Element {
         <button type="button" onClick={onClose}>
           Cancel
         </button>
-        <button type="button" class="primary" disabled={chosen === 0} onClick={() => onUndo(id, [...except])}>
+        <button type="button" class="primary" disabled={chosen.length === 0} onClick={() => attempt(undo)}>
           Undo
         </button>
       </footer>

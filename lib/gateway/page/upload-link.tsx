@@ -1,13 +1,17 @@
 /** The view that visitors of an upload link see. It knows only the files that they have sent themselves. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { OFFLINE } from './api.js'
+import { errorOf, get, isPassing, persistently } from './api.js'
 import { bytes, sentence } from './format.js'
 import { Icon } from './icons.js'
-import { useLoaded } from './loading.js'
+import { useLoaded } from './loader.js'
 import { Name } from './name.js'
 import { attempt } from './notices.js'
-import { CANCELED, enqueue, pickedFrom, UploadButton, Uploads, type Picked, type Send } from './uploads.js'
+import { pickedFrom, UploadButton, type Picked } from './picking.js'
+import { choose } from './questions.js'
+import { CANCELED, enqueue, Uploads, type Send } from './uploads.js'
+
+const MAX_TRIES = 3
 
 interface Outcome {
   file: File
@@ -32,12 +36,7 @@ export function UploadLink({
       try {
         // The server refuses such a file at once, but a browser that is still sending may not see its answer.
         if (file.size > left) throw new Error('the file exceeds the space that is left for this link')
-        await put(
-          `${base}/files/${encodeURIComponent(file.name)}?mtimeMs=${Math.round(file.lastModified)}`,
-          file,
-          onProgress,
-          signal,
-        )
+        await send(base, file, onProgress, signal)
         set((all) => [{ file }, ...all])
       } catch (error) {
         set((all) => [{ file, problem: (error as Error).message }, ...all])
@@ -46,7 +45,15 @@ export function UploadLink({
         about.reload()
       }
     }
-  const add = (picked: Picked[]): void => enqueue(picked.map(({ file }) => ({ file, send: senderOf(file) })))
+  const add = async (picked: Picked[]): Promise<void> => {
+    const text = 'This link takes files, but no folders. The files will arrive side by side, and keep their names.'
+    if (
+      picked.some(({ path }) => path !== '') &&
+      !(await choose('Send the files without their folders?', text, ['Send']))
+    )
+      return
+    enqueue(picked.flatMap(({ file, path }) => (file ? { file, path, send: senderOf(file) } : [])))
+  }
   return (
     <main
       class="sheet inbox"
@@ -60,7 +67,7 @@ export function UploadLink({
         <Icon name="upload" size={40} />
         <h1>Send files</h1>
         <p>Other visitors of this link cannot see what you send.</p>
-        <UploadButton text="Choose files" onPicked={add} />
+        <UploadButton text="Choose files" onPicked={(picked) => attempt(() => add(picked))} />
         <p class="quiet">
           <span class="wide-only">Or drop them here · </span>
           {bytes(left)} left {until}
@@ -86,18 +93,28 @@ export function UploadLink({
   )
 }
 
+/** Starts over once the server is back. A refusal can look like a lost connection, so the tries are limited. */
+async function send(base: string, file: File, ...[onProgress, signal]: Parameters<Send>): Promise<void> {
+  const url = `${base}/files/${encodeURIComponent(file.name)}?mtimeMs=${Math.round(file.lastModified)}`
+  for (let tries = 1; ; tries++) {
+    try {
+      return await put(url, file, onProgress, signal)
+    } catch (error) {
+      if (!isPassing(error) || tries === MAX_TRIES) throw error
+    }
+    await persistently(() => get(`${base}/about`, signal), signal)
+  }
+}
+
 /** Unlike fetch, XMLHttpRequest reports the progress of an upload. */
 function put(url: string, file: File, ...[onProgress, signal]: Parameters<Send>): Promise<void> {
   return new Promise((resolve, reject) => {
     const request = new XMLHttpRequest()
     request.open('PUT', url)
-    request.responseType = 'json'
     request.upload.addEventListener('progress', ({ loaded }) => onProgress(loaded))
     request.addEventListener('loadend', () => {
       if (request.status === 204) return resolve()
-      const said = (request.response as { message?: string } | null)?.message
-      const fallback = request.status === 0 ? OFFLINE : `the server answered ${request.status}`
-      reject(new Error(signal.aborted ? CANCELED : (said ?? fallback)))
+      reject(signal.aborted ? new Error(CANCELED) : errorOf(request.status, request.responseText))
     })
     signal.addEventListener('abort', () => request.abort())
     request.send(file)

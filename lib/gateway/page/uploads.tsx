@@ -1,175 +1,107 @@
 /** The queue of uploads, and the panel that shows its progress. */
 import type { JSX } from 'preact'
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { bytes, plural } from './format.js'
+import { bytes, number, plural, sentence } from './format.js'
 import { Icon } from './icons.js'
-import { complain, notify } from './notices.js'
+import { announce } from './notices.js'
+import { Observable, useObserved } from './observable.js'
+import type { Picked } from './picking.js'
 
 /** Sends one file. It must reject when the signal is aborted. */
 export type Send = (onProgress: (sentBytes: number) => void, signal: AbortSignal) => Promise<void>
 
-interface Task {
-  file: File
-  send: Send
-  sent: number
-  state: 'waiting' | 'sending' | 'done' | 'failed'
-  why?: string
+type Upload = Picked & { send: Send }
+
+/** The uploads since the queue was last empty. */
+interface Batch {
+  waiting: Upload[]
+  sending: number
+  files: number
+  done: number
+  totalBytes: number
+  sentBytes: number
+  failures: { upload: Upload; why: string }[]
   stop: AbortController
 }
 
 const AT_ONCE = 3
 export const CANCELED = 'the upload was canceled'
-let tasks: Task[] = []
-let tell: () => void = () => {}
+let batch: Batch | undefined
+const progress = new Observable(0)
 
-/** `path` is the file's folder relative to the upload's destination, such as 'trip/day 1'. */
-export interface Picked {
-  file: File
-  path: string
-}
+const tell = (): void => progress.set(progress.value + 1)
 
-export function enqueue(uploads: readonly { file: File; send: Send }[]): void {
+window.addEventListener('beforeunload', (event) => {
+  if (batch) event.preventDefault()
+})
+
+export function enqueue(uploads: readonly Upload[]): void {
   if (uploads.length === 0) return
-  if (tasks.every(({ state }) => state === 'done' || state === 'failed')) tasks = []
-  for (const upload of uploads) tasks.push({ ...upload, sent: 0, state: 'waiting', stop: new AbortController() })
-  void pump()
-}
-
-async function pump(): Promise<void> {
+  if (!batch || batch.stop.signal.aborted) {
+    const counts = { sending: 0, files: 0, done: 0, totalBytes: 0, sentBytes: 0 }
+    batch = { ...counts, waiting: [], failures: [], stop: new AbortController() }
+  }
+  batch.waiting = [...uploads].reverse().concat(batch.waiting)
+  for (const { file } of uploads) {
+    batch.files += file ? 1 : 0
+    batch.totalBytes += file?.size ?? 0
+  }
+  while (batch.sending < AT_ONCE && batch.waiting.length > 0) void sendAll(batch)
   tell()
-  const sending = tasks.filter(({ state }) => state === 'sending').length
-  const next = tasks.find(({ state }) => state === 'waiting')
-  if (!next) {
-    if (sending === 0) {
-      const failed = tasks.filter(({ state }) => state === 'failed')
-      const done = tasks.length - failed.length
-      if (done > 0) notify(`Uploaded ${plural(done, 'file')}.`)
-      if (failed.length > 0)
-        complain(
-          new Error(
-            `${plural(failed.length, 'file')} could not be uploaded: ${failed[0].why} (“${failed[0].file.name}”)`,
-          ),
-        )
-    }
-    return
-  }
-  if (sending >= AT_ONCE) return
-  next.state = 'sending'
-  const onProgress = (sent: number): void => {
-    next.sent = sent
-    tell()
-  }
-  void next
-    .send(onProgress, next.stop.signal)
-    .then(
-      () => {
-        next.state = 'done'
-      },
-      (error: Error) => {
-        next.state = 'failed'
-        next.why = error.message
-      },
-    )
-    .then(pump)
-  void pump()
 }
 
-/** Collects the files of a drag-and-drop, including those in dropped folders. */
-export async function pickedFrom(transfer: DataTransfer): Promise<Picked[]> {
-  const entries = [...transfer.items].map((item) => item.webkitGetAsEntry()).filter((entry) => entry !== null)
-  const out: Picked[] = []
-  const walk = async (entry: FileSystemEntry, path: string): Promise<void> => {
-    if (entry.isFile) {
-      out.push({
-        file: await new Promise<File>((resolve, reject) => (entry as FileSystemFileEntry).file(resolve, reject)),
-        path,
-      })
-      return
+async function sendAll(own: Batch): Promise<void> {
+  own.sending++
+  for (let upload; (upload = own.waiting.pop());) {
+    let sent = 0
+    const onProgress = (sentBytes: number): void => {
+      own.sentBytes += sentBytes - sent
+      sent = sentBytes
+      tell()
     }
-    const reader = (entry as FileSystemDirectoryEntry).createReader()
-    for (;;) {
-      // readEntries returns batches of up to 100 entries, and an empty one at the end.
-      const part = await new Promise<FileSystemEntry[]>((resolve, reject) => reader.readEntries(resolve, reject))
-      if (part.length === 0) return
-      for (const one of part) await walk(one, `${path}${entry.name}/`)
+    try {
+      own.stop.signal.throwIfAborted()
+      await upload.send(onProgress, own.stop.signal)
+      own.done += upload.file ? 1 : 0
+    } catch (error) {
+      own.failures.push({ upload, why: own.stop.signal.aborted ? CANCELED : (error as Error).message })
     }
+    onProgress(upload.file?.size ?? 0)
   }
-  for (const entry of entries) await walk(entry, '')
-  return out
+  if (--own.sending > 0) return
+  if (batch === own) batch = undefined
+  tell()
+  report(own)
 }
 
-/** A button that lets the user choose files, or a folder. */
-export function UploadButton({
-  text,
-  isFolder = false,
-  onPicked,
-}: {
-  text: string
-  isFolder?: boolean
-  onPicked(picked: Picked[]): void
-}): JSX.Element {
-  const input = useRef<HTMLInputElement>(null)
-  useLayoutEffect(() => {
-    input.current!.webkitdirectory = isFolder
-  }, [])
-  const take = (): void => {
-    onPicked([...input.current!.files!].map((file) => ({ file, path: file.webkitRelativePath.replace(/[^/]*$/, '') })))
-    input.current!.value = ''
-  }
-  return (
-    <>
-      <button type="button" class={isFolder ? 'secondary' : 'primary'} onClick={() => input.current!.click()}>
-        <Icon name={isFolder ? 'folder' : 'upload'} />
-        <span>{text}</span>
-      </button>
-      <input
-        ref={input}
-        class="unseen"
-        type="file"
-        multiple
-        tabIndex={-1}
-        aria-label={isFolder ? 'Folder to upload' : 'Files to upload'}
-        onChange={take}
-      />
-    </>
-  )
+function report({ files, done, failures }: Batch): void {
+  const count = done < files ? `${number(done)} of ${plural(files, 'file')}` : plural(files, 'file')
+  const again = async (): Promise<void> => enqueue(failures.map(({ upload }) => upload))
+  announce({
+    text: files === 0 && failures.length === 0 ? 'Uploaded an empty folder.' : `Uploaded ${count}.`,
+    details: failures.map(({ upload: { path, file }, why }) => `“${path}${file?.name ?? ''}”: ${sentence(why)}`),
+    isError: failures.length > 0,
+    isLasting: files > 1,
+    action: failures.length > 0 ? { text: 'Try again', run: again } : undefined,
+  })
 }
 
 export function Uploads(): JSX.Element | null {
-  const [, turn] = useState(0)
-  useEffect(() => {
-    tell = () => turn((n) => n + 1)
-    const warn = (event: BeforeUnloadEvent): void => {
-      if (tasks.some(({ state }) => state === 'sending')) event.preventDefault()
-    }
-    window.addEventListener('beforeunload', warn)
-    return () => window.removeEventListener('beforeunload', warn)
-  }, [])
-  const open = tasks.filter(({ state }) => state === 'waiting' || state === 'sending')
-  if (open.length === 0) return null
-  const total = tasks.reduce((sum, { file }) => sum + file.size, 0)
-  const sent = tasks.reduce((sum, { file, sent: own, state }) => sum + (state === 'done' ? file.size : own), 0)
-  const stop = (): void => {
-    for (const task of open) {
-      if (task.state === 'waiting') task.state = 'failed'
-      task.why ??= CANCELED
-      task.stop.abort()
-    }
-    tell()
-  }
+  useObserved(progress)
+  if (!batch) return null
+  const { files, done, failures, totalBytes, sentBytes, stop } = batch
   return (
     <section class="uploads" aria-label="Uploads">
       <Icon name="upload" />
       <div>
-        <strong>Uploading {plural(open.length, 'file')}</strong>
-        <progress max={Math.max(1, total)} value={sent} aria-label="Upload">
-          {Math.round((100 * sent) / Math.max(1, total))} %
+        <strong>Uploading {plural(Math.max(1, files - done - failures.length), 'file')}</strong>
+        <progress max={Math.max(1, totalBytes)} value={sentBytes} aria-label="Upload">
+          {Math.round((100 * sentBytes) / Math.max(1, totalBytes))} %
         </progress>
         <small>
-          {bytes(sent)} of {bytes(total)}
+          {bytes(sentBytes)} of {bytes(totalBytes)}
         </small>
       </div>
-      <button type="button" onClick={stop}>
+      <button type="button" onClick={() => stop.abort()}>
         Cancel
       </button>
     </section>

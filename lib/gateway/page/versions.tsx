@@ -1,12 +1,14 @@
 /** The versions of a file, to compare and restore. */
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import { call, get, queryOf } from './api.js'
+import { useState } from 'preact/hooks'
+import { call, queryOf } from './api.js'
 import { Compare } from './compare.js'
 import { authorOf } from './device-names.js'
 import { bytes, dayAndTime } from './format.js'
 import { Icon } from './icons.js'
 import type { Item } from './listing.js'
+import { useLoaded } from './loader.js'
+import { Pending } from './loading.js'
 import { attempt, notify } from './notices.js'
 import { pathArg, placeOfPath, textOf } from './places.js'
 import type { Session, Version, VersionLog } from './types.js'
@@ -45,24 +47,12 @@ export function Versions({
   item: Item
   session: Session
   onChanged(): void
-}): JSX.Element | null {
-  const [log, set] = useState<VersionLog>()
+}): JSX.Element {
+  const url = queryOf('versions', { ...pathArg(item.place), limit: '100' })
+  const dependsOn = [item.mtimeMs, item.size, item.deletedMs].join()
+  const { value: log, error } = useLoaded<VersionLog>(url, { followsDrive: true, dependsOn })
   const [compared, compare] = useState<Version>()
-  useEffect(() => {
-    let isOver = false
-    get<VersionLog>(queryOf('versions', { ...pathArg(item.place), limit: '100' })).then(
-      (got) => {
-        if (!isOver) set(got)
-      },
-      () => {
-        if (!isOver) set(undefined)
-      },
-    )
-    return () => {
-      isOver = true
-    }
-  }, [item.place, item.mtimeMs, item.size, item.deletedMs])
-  if (!log) return null
+  if (!log) return <Pending error={error} />
   const isFile = item.type === 'file'
   // For a folder, show only its own events. Those of its files appear in their own details.
   const events = rowsOf(log, item).filter((event) => isFile || placeOfPath(event) === item.place)
@@ -82,7 +72,12 @@ export function Versions({
     <section>
       <h3>Versions</h3>
       {log.fromMs === null && (
-        <p class="quiet">History is off. To keep previous versions, set “retention” on the Status page.</p>
+        <p class="quiet">
+          History is off, so dfs keeps no previous versions.{' '}
+          <a class="link" href="#settings">
+            Turn it on in Settings
+          </a>
+        </p>
       )}
       {item.deletedMs !== undefined && events[0] && session.mayWrite && (
         <p class="actions">

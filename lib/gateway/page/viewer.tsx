@@ -97,7 +97,7 @@ function Stage({ items, at, route, mayEdit = false, children }: ViewerProps & { 
         <button type="button" class="icon-only" aria-label="Close" onClick={close}>
           <Icon name="close" />
         </button>
-        <h2 aria-label={file.name}>
+        <h2>
           <Name text={file.name} />
         </h2>
         {children}

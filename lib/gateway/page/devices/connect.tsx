@@ -1,13 +1,15 @@
 /** Adds a device: a phone through its browser, or a computer as a member of the drive. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { Address, OpenNetwork, Qr } from '../address.js'
+import { Address, Qr } from '../address.js'
 import { addressOf, ask, get, hasStatus, post } from '../api.js'
+import { useConfirmedClose } from '../confirm-close.js'
 import { Dialog, typed } from '../dialog.js'
 import { time } from '../format.js'
 import { Icon } from '../icons.js'
 import { attempt, complain, notify } from '../notices.js'
 import type { Session } from '../types.js'
+import { LoginDialog } from './login-dialog.js'
 
 const ROLES = [
   ['full', 'Read and write', 'It can read and change everything in the drive.'],
@@ -22,6 +24,12 @@ const ENDINGS: Record<string, string> = {
   canceled: 'The invitation was canceled.',
 }
 
+const UNUSED_WORDS = {
+  title: 'End the invitation?',
+  text: 'Its words stop working when this dialog closes.',
+  action: 'End invitation',
+}
+
 interface Invitation {
   id: string
   words: string
@@ -31,13 +39,8 @@ interface Invitation {
   bootstrap: string[]
 }
 
-interface Login {
-  urls: string[]
-  expiresMs: number
-}
-
 export function Connect({ session, onJoined }: { session: Session; onJoined(): void }): JSX.Element {
-  const [login, setLogin] = useState<Login>()
+  const [isLoggingIn, setLoggingIn] = useState(false)
   const [isInviting, setInviting] = useState(false)
   return (
     <>
@@ -68,41 +71,16 @@ export function Connect({ session, onJoined }: { session: Session; onJoined(): v
           <Icon name="phone" />
           <div>
             <strong>A phone or another browser</strong>
-            <span class="quiet">It opens this page, and has the same access to files as you.</span>
+            <span class="quiet">It opens this page, with the whole drive or with one folder.</span>
           </div>
-          <button type="button" onClick={() => attempt(() => post<Login>('/session/invitation').then(setLogin))}>
-            Show login link
+          <button type="button" onClick={() => setLoggingIn(true)}>
+            Log in
           </button>
         </li>
       </ul>
-      {login && <LoginDialog login={login} onClose={() => setLogin(undefined)} />}
+      {isLoggingIn && <LoginDialog onClose={() => setLoggingIn(false)} />}
       {isInviting && <InviteDialog onJoined={onJoined} onClose={() => setInviting(false)} />}
     </>
-  )
-}
-
-function LoginDialog({
-  login: {
-    urls: [url],
-    expiresMs,
-  },
-  onClose,
-}: {
-  login: Login
-  onClose(): void
-}): JSX.Element {
-  return (
-    <Dialog title="Log in another browser" onClose={onClose}>
-      {url ? (
-        <>
-          <Qr text={url} label="QR code of the address" />
-          <Address url={url} />
-          <p class="quiet">The link can be used once, and expires at {time(expiresMs)}.</p>
-        </>
-      ) : (
-        <OpenNetwork />
-      )}
-    </Dialog>
   )
 }
 
@@ -131,8 +109,9 @@ function InviteDialog({ onJoined, onClose }: { onJoined(): void; onClose(): void
     const role = typed(event, 'role')
     attempt(() => post<Invitation>('/invitations', { role }).then(set))
   }
+  const close = useConfirmedClose(invitation !== undefined && UNUSED_WORDS, onClose)
   return (
-    <Dialog title="Invite a computer" onClose={onClose}>
+    <Dialog title="Invite a computer" onClose={close}>
       {invitation ? (
         <Words invitation={invitation} />
       ) : (
@@ -161,7 +140,7 @@ function InviteDialog({ onJoined, onClose }: { onJoined(): void; onClose(): void
   )
 }
 
-/** Waits until the invitation has ended. A proxy may end the request earlier with status 504. */
+/** Waits until the invitation has ended. A timeout may end the request earlier, with status 504. */
 async function outcomeOf(
   url: string,
   expiresMs: number,
@@ -191,7 +170,7 @@ function Words({
       <p class="words">{words}</p>
       <Qr text={words} label="QR code of the words" />
       <p>Install dfs on the other computer, and run:</p>
-      <Address url={['dfs join', words, ...needed].join(' ')} label="Command" />
+      <Address url={['dfs join', words, ...needed, '&& dfs mount ~/drive'].join(' ')} label="Command" />
       <p class="quiet">
         {peers.length > 0 && (
           <>

@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks'
 import { call } from '../api.js'
 import { deviceLabel } from '../device-names.js'
 import { Prompt } from '../dialog.js'
+import type { DriveState } from '../drive-state.js'
 import { ago, bytes, sentence } from '../format.js'
 import { Pending } from '../loading.js'
 import { MenuButton, type Action } from '../menu.js'
@@ -11,6 +12,7 @@ import { attempt } from '../notices.js'
 import type { Device, Session, Status } from '../types.js'
 import { WithCommands } from '../with-commands.js'
 import { Connect } from './connect.js'
+import { Logins } from './logins.js'
 import { RemovalDialog } from './removal.js'
 import { Transfers } from './transfers.js'
 
@@ -22,14 +24,8 @@ const LINKS: Record<string, string> = {
 }
 const ROLES: Record<string, string> = { 'read-only': 'read-only', storage: 'storage device', guest: 'not enrolled' }
 
-export interface DevicesProps {
-  status: Status | undefined
-  devices: readonly Device[]
-  session: Session
-  onChanged(): void
-}
-
-export function Devices({ status, devices, session, onChanged }: DevicesProps): JSX.Element {
+export function Devices({ drive, session }: { drive: DriveState; session: Session }): JSX.Element {
+  const { status, devices, error, isStale, refresh: onChanged } = drive
   const [asking, ask] = useState<{ what: 'name' | 'removal'; device: Device }>()
   const close = (): void => ask(undefined)
   const actionsFor = (device: Device): Action[] => {
@@ -40,7 +36,7 @@ export function Devices({ status, devices, session, onChanged }: DevicesProps): 
   return (
     <main class="sheet" tabIndex={0}>
       <h1>Devices</h1>
-      {!status && <Pending />}
+      {!status && <Pending error={error} />}
       <ul class="cards devices">
         {status &&
           devices.map((device) => {
@@ -48,10 +44,13 @@ export function Devices({ status, devices, session, onChanged }: DevicesProps): 
             const problem = status.network?.problems?.find((one) => one.device === device.device)
             return (
               <li key={device.device}>
-                <span class={device.isThisDevice || device.isConnected ? 'dot on' : 'dot'} aria-hidden="true" />
+                <span
+                  class={!isStale && (device.isThisDevice || device.isConnected) ? 'dot on' : 'dot'}
+                  aria-hidden="true"
+                />
                 <div>
                   <strong>{label}</strong>
-                  <span class="quiet">{sentence(factsOf(device, status).filter(Boolean).join(' · '))}</span>
+                  <span class="quiet">{sentence(factsOf(device, status, isStale).filter(Boolean).join(' · '))}</span>
                   {problem && (
                     <p class="quiet">
                       <WithCommands text={sentence(`${problem.text}. ${problem.advice}.`)} />
@@ -67,6 +66,7 @@ export function Devices({ status, devices, session, onChanged }: DevicesProps): 
       </ul>
       {session.mayWrite && (
         <>
+          <Logins />
           <Connect session={session} onJoined={onChanged} />
           <h2>Transfers of this device</h2>
           <Transfers />
@@ -96,10 +96,10 @@ export function Devices({ status, devices, session, onChanged }: DevicesProps): 
   )
 }
 
-function factsOf(device: Device, status: Status): (string | false | undefined)[] {
+function factsOf(device: Device, status: Status, isStale: boolean): (string | false | undefined)[] {
   const held = device.isThisDevice ? status.cache.usedBytes : device.placement?.heldBytes
   return [
-    connectionOf(device, status),
+    isStale && !device.isThisDevice ? 'connection unknown' : connectionOf(device, status),
     ROLES[device.role],
     typeof held === 'number' && `stores ${bytes(held)}`,
     device.placement?.isLeaving && 'being drained',

@@ -3,11 +3,19 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { Address } from '../address.js'
 import { addressOf, ask } from '../api.js'
+import { useConfirmedClose } from '../confirm-close.js'
 import { Dialog } from '../dialog.js'
 import { plural, sentence } from '../format.js'
-import { Pending, useLoaded } from '../loading.js'
+import { useLoaded } from '../loader.js'
+import { Pending } from '../loading.js'
 import { attempt, notify } from '../notices.js'
 import { WithCommands } from '../with-commands.js'
+
+const UNSAVED_KEY = {
+  title: 'Have you saved the new key?',
+  text: 'This page does not show it again.',
+  action: 'I have saved it',
+}
 
 interface Plan {
   /** The device, followed by all others that do not stay. */
@@ -46,9 +54,10 @@ export function RemovalDialog({
       else onClose()
     })
   }
+  const closeKey = useConfirmedClose(key !== undefined && UNSAVED_KEY, onClose)
   if (key)
     return (
-      <Dialog title="Save your new key" onClose={onClose}>
+      <Dialog title="Save your new key" onClose={closeKey}>
         <p>
           The old key no longer opens the drive. Keep this one in a safe place, or print another with{' '}
           <code>dfs key --print</code>. Keep the old key too, until your backups have run with each of their disks.

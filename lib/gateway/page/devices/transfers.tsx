@@ -2,14 +2,15 @@
 import type { JSX } from 'preact'
 import { call, queryOf } from '../api.js'
 import { typed } from '../dialog.js'
-import { dayAndTime, limitIn, time } from '../format.js'
+import { dayAndTime, time } from '../format.js'
 import { Icon } from '../icons.js'
-import { Pending, useLoaded } from '../loading.js'
+import { limitIn, limitText } from '../limits.js'
+import { useLoaded } from '../loader.js'
+import { Pending } from '../loading.js'
 import { MenuButton } from '../menu.js'
 import { attempt, notify } from '../notices.js'
 
 const REFRESH_MS = 5000
-const MIB = 2 ** 20
 const HOUR_MS = 3_600_000
 const PAUSES: [string, object][] = [
   ['For 1 hour', { forMs: HOUR_MS }],
@@ -31,7 +32,8 @@ export function Transfers(): JSX.Element {
   const save = (event: SubmitEvent): void => {
     const [up, down] = [typed(event, 'up'), typed(event, 'down')]
     attempt(async () => {
-      await call('setLimits', { upBytesPerS: limitIn(up, MIB), downBytesPerS: limitIn(down, MIB) })
+      const [upBytesPerS, downBytesPerS] = [up, down].map((text) => limitIn(text, { isRate: true }))
+      await call('setLimits', { upBytesPerS, downBytesPerS })
       notify('Saved the speed limits.')
       reload()
     })
@@ -39,12 +41,7 @@ export function Transfers(): JSX.Element {
   const field = (name: string, label: string, rate: number | null): JSX.Element => (
     <label key={`${name} ${rate}`}>
       {label}
-      <input
-        name={name}
-        inputMode="decimal"
-        placeholder="no limit"
-        defaultValue={rate === null ? '' : String(rate / MIB)}
-      />
+      <input name={name} placeholder="no limit, or 2M" defaultValue={limitText(rate)} />
     </label>
   )
   return (
@@ -74,8 +71,8 @@ export function Transfers(): JSX.Element {
       </li>
       <li>
         <form onSubmit={save}>
-          {field('up', 'Upload limit in MiB/s', traffic.upBytesPerS)}
-          {field('down', 'Download limit in MiB/s', traffic.downBytesPerS)}
+          {field('up', 'Upload limit per second', traffic.upBytesPerS)}
+          {field('down', 'Download limit per second', traffic.downBytesPerS)}
           <button>Save</button>
         </form>
       </li>

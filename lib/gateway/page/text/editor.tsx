@@ -1,107 +1,75 @@
-/** Edits a text file. Saving never replaces someone else's change without asking. */
+/** Edits a text file. */
 import type { JSX } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { underFreeName } from '../actions.js'
-import { ask, hasStatus } from '../api.js'
-import { mayLose } from '../losing.js'
-import { attempt, notify } from '../notices.js'
-import type { Shown } from '../pictures.js'
-import { nameOf, placeOf, urlOf } from '../places.js'
+import { attempt } from '../notices.js'
+import { nameOf, parentOf } from '../places.js'
 import { choose } from '../questions.js'
-import { drafts } from './drafts.js'
-import { encode, ENCODING_NAMES } from './encoding.js'
-import { etagIn, type TextFile } from './read-text.js'
+import { parseRoute, replaceWith } from '../route.js'
+import { drafts, remindOf, save, type Draft } from './drafts.js'
+import { ENCODING_NAMES } from './encoding.js'
 
-const AS_COPY = 'Save my version as a copy'
-const OVERWRITE = 'Replace the other version'
-
-export function Editor({
-  file: { name, url },
-  start,
-  onClose,
-}: {
-  file: Shown
-  start: TextFile
-  onClose(): void
-}): JSX.Element {
-  /** The version that the changes are based on. */
-  const base = useRef(start)
+export function Editor({ draft, onClose }: { draft: Draft; onClose(): void }): JSX.Element {
   const field = useRef<HTMLTextAreaElement>(null)
-  const [isChanged, setChanged] = useState(drafts.has(url))
+  const [, redraw] = useState(0)
   const [isSaving, setSaving] = useState(false)
+  const name = nameOf(draft.trail.place)
   // An ordinary effect runs after the next paint, and would overwrite anything typed until then.
   useLayoutEffect(() => {
-    field.current!.value = start.text
+    field.current!.value = draft.text
     field.current!.setSelectionRange(0, 0)
     field.current!.focus()
+    draft.withdraw?.()
+    return () => {
+      if (drafts.has(draft)) remindOf(draft)
+    }
   }, [])
   useEffect(() => {
-    return () => {
-      if (drafts.has(url)) notify(`Your changes to “${name}” are not saved. Open the file again to continue editing.`)
-    }
-  }, [])
+    const { place } = draft.trail
+    // The file has been renamed.
+    if (!drafts.has(draft) && parseRoute(location.hash).view !== place)
+      replaceWith({ place: parentOf(place), view: place })
+  }, [isSaving])
 
-  const remember = (text: string | undefined): void => {
-    if (text === undefined) drafts.delete(url)
-    else drafts.set(url, { ...base.current, text })
-    setChanged(text !== undefined)
-  }
-  const leave = (): void => {
-    remember(undefined)
-    onClose()
-  }
-  const write = async (text: string): Promise<void> => {
-    const content = new Blob([encode({ text, format: base.current.format })])
-    const put = (to: string, condition: Record<string, string>): Promise<Response> => ask('PUT', to, content, condition)
-    let answer: Response
-    try {
-      answer = await put(url, { 'if-match': base.current.etag })
-    } catch (error) {
-      if (!hasStatus(error, 412)) throw error
-      const problem = `“${name}” was changed or deleted while you were editing it.`
-      const choice = await choose('The file has changed', problem, [AS_COPY, OVERWRITE])
-      if (choice === AS_COPY) {
-        const copy = await underFreeName(placeOf(url), (place) => put(urlOf(place), { 'if-none-match': '*' }), true)
-        notify(`Saved your version as “${nameOf(copy)}”.`)
-        return leave()
-      }
-      if (!choice || !(await mayLose('Replace'))) return
-      answer = await put(url, {})
-    }
-    base.current = { ...base.current, text, etag: etagIn(answer), hasMixedNewlines: false }
-    // The user may have typed, or closed the editor, while the request was running.
-    const latest = drafts.get(url)?.text
-    remember(latest === text ? undefined : latest)
-    notify(`Saved “${name}”.`)
-  }
-  const save = (): void => {
-    if (isSaving || !isChanged) return
+  const { format, hasMixedNewlines, convertedFrom } = draft.base
+  const isChanged = drafts.has(draft)
+  const maySave = !isSaving && (isChanged || convertedFrom !== undefined)
+  const write = (): void => {
+    if (!maySave) return
     setSaving(true)
-    attempt(() => write(field.current!.value).finally(() => setSaving(false)))
+    attempt(async () => {
+      if ((await save(draft).finally(() => setSaving(false))) === 'copied') onClose()
+    })
   }
   const close = (): void =>
     attempt(async () => {
       const question = `Your changes to “${name}” are not saved.`
-      if (!isChanged || (await choose('Discard your changes?', question, ['Discard changes']))) leave()
+      if (isChanged && !(await choose('Discard your changes?', question, ['Discard changes']))) return
+      drafts.delete(draft)
+      onClose()
     })
   const onKeyDown = (event: KeyboardEvent): void => {
     if (event.key !== 's' || !(event.ctrlKey || event.metaKey)) return
     event.preventDefault()
-    save()
+    write()
   }
-  const { format, hasMixedNewlines } = base.current
+  const onInput = (): void => {
+    draft.text = field.current!.value
+    drafts.add(draft)
+    redraw((n) => n + 1)
+  }
   return (
     <div class="document editor" onKeyDown={onKeyDown}>
       <p class="actions">
         <span class="quiet">
-          {isChanged ? 'Not saved' : 'Saved'} · {ENCODING_NAMES[format.encoding]}
+          {isChanged ? 'Not saved' : 'Saved'} ·{' '}
+          {convertedFrom ? `Saving converts it from ${convertedFrom} to UTF-8.` : ENCODING_NAMES[format.encoding]}
           {hasMixedNewlines && ' · Saving will normalize its line endings.'}
         </span>
         <button type="button" onClick={close}>
           {isChanged ? 'Cancel' : 'Done'}
         </button>
-        <button type="button" class="primary" disabled={!isChanged || isSaving} onClick={save}>
-          Save
+        <button type="button" class="primary" disabled={!maySave} onClick={write}>
+          {convertedFrom ? 'Save as UTF-8' : 'Save'}
         </button>
       </p>
       <textarea
@@ -110,7 +78,7 @@ export function Editor({
         aria-label={`Contents of ${name}`}
         spellcheck={false}
         autocapitalize="off"
-        onInput={(event) => remember(event.currentTarget.value)}
+        onInput={onInput}
       />
     </div>
   )

@@ -18,6 +18,8 @@ export interface DecodedFile extends Decoded {
   isValid: boolean
   /** Saving gives all lines the ending of the first one. */
   hasMixedNewlines: boolean
+  /** The encoding that the user has chosen for reading it. */
+  convertedFrom?: string | undefined
 }
 
 export const ENCODING_NAMES = { 'utf-8': 'UTF-8', 'utf-16le': 'UTF-16', 'utf-16be': 'UTF-16' }
@@ -34,12 +36,24 @@ export function decode(bytes: Uint8Array, isCut: boolean): DecodedFile | undefin
   // A NUL marks a binary file, as in git and grep.
   if (raw.slice(0, SAMPLE_CHARS).includes('\0')) return undefined
   const marked = getBOMEncoding(bytes)
-  const newline = /\r?\n/.exec(raw)?.[0] === '\r\n' ? '\r\n' : '\n'
-  const format: Format = { encoding: marked ?? 'utf-8', hasBom: marked !== null, newline }
-  const text = raw.replace(/\r\n?/g, '\n')
+  const lines = linesOf(raw)
+  const format: Format = { encoding: marked ?? 'utf-8', hasBom: marked !== null, newline: lines.newline }
   const again = bytesOf(raw, format)
   const isValid = (isCut || again.length === bytes.length) && again.every((byte, i) => byte === bytes[i])
-  return { text, format, isValid, hasMixedNewlines: text.replaceAll('\n', newline) !== raw }
+  return { text: lines.text, hasMixedNewlines: lines.hasMixedNewlines, format, isValid }
+}
+
+/** As `decode`, with an encoding that the user has chosen. Its format is UTF-8. */
+export function convert(bytes: Uint8Array, isCut: boolean, label: string): DecodedFile {
+  const { newline, ...lines } = linesOf(new TextDecoder(label).decode(bytes, { stream: isCut }))
+  const format: Format = { encoding: 'utf-8', hasBom: false, newline }
+  return { ...lines, format, isValid: !lines.text.includes('\uFFFD'), convertedFrom: label }
+}
+
+function linesOf(raw: string): Pick<DecodedFile, 'text' | 'hasMixedNewlines'> & Pick<Format, 'newline'> {
+  const newline = /\r?\n/.exec(raw)?.[0] === '\r\n' ? '\r\n' : '\n'
+  const text = raw.replace(/\r\n?/g, '\n')
+  return { text, newline, hasMixedNewlines: text.replaceAll('\n', newline) !== raw }
 }
 
 export function encode({ text, format }: Decoded): Uint8Array<ArrayBuffer> {

@@ -10,15 +10,17 @@ export interface TextFile extends DecodedFile {
   size: number
   /** `text` is only the start of the file. */
   isCut: boolean
+  /** What `text` was decoded from. */
+  bytes: Uint8Array
   etag: string
 }
 
 /** Returns undefined for a binary file. */
-export async function readText(url: string): Promise<TextFile | undefined> {
-  const answer = await ask('GET', url, undefined, { range: `bytes=0-${MAX_TEXT_BYTES - 1}` }).catch(
+export async function readText(url: string, signal?: AbortSignal): Promise<TextFile | undefined> {
+  const answer = await ask('GET', url, undefined, { range: `bytes=0-${MAX_TEXT_BYTES - 1}` }, signal).catch(
     (error: unknown) => {
       // An empty file has no range.
-      if (hasStatus(error, 416)) return ask('GET', url)
+      if (hasStatus(error, 416)) return ask('GET', url, undefined, {}, signal)
       throw error
     },
   )
@@ -27,7 +29,7 @@ export async function readText(url: string): Promise<TextFile | undefined> {
   const bytes = all.subarray(0, MAX_TEXT_BYTES)
   const isCut = size > bytes.length
   const decoded = decode(bytes, isCut)
-  return decoded && { ...decoded, size, isCut, etag: etagIn(answer) }
+  return decoded && { ...decoded, size, isCut, bytes, etag: etagIn(answer) }
 }
 
 /** A proxy that compresses a response marks its ETag as weak, which If-Match would never accept. */

@@ -6,10 +6,15 @@ import { number } from '../format.js'
 
 const MAX_ROWS = 1000
 const MAX_COLUMNS = 50
+/** Excel takes the delimiter from such a first line. */
+const SEPARATOR_LINE = /^"?sep=(.)"?\n/i
 const NUMBER = /^[-+]?[\d.,]*\d ?[%€$£]?$/
 
 export function Table({ text }: { text: string; url: string }): JSX.Element {
-  const all = useMemo(() => Papa.parse<string[]>(text, { skipEmptyLines: true }).data, [text])
+  const all = useMemo(() => {
+    const [line = '', delimiter] = SEPARATOR_LINE.exec(text) ?? []
+    return Papa.parse<string[]>(text.slice(line.length), { skipEmptyLines: true, ...(delimiter && { delimiter }) }).data
+  }, [text])
   const [header = [], ...rows] = all.slice(0, MAX_ROWS + 1)
   const width = Math.max(header.length, ...rows.map((row) => row.length))
   const columns = Array.from({ length: Math.min(width, MAX_COLUMNS) }, (_, i) =>

@@ -1,14 +1,18 @@
 /** Shows a text file as plain text, as Markdown or as a table, and leads to the editor. */
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
+import { useMemo, useState } from 'preact/hooks'
 import { bytes } from '../format.js'
 import { Icon } from '../icons.js'
+import { useLoad } from '../loader.js'
 import { lazy, Pending } from '../loading.js'
 import { NoPreview } from '../pictures.js'
+import { placeOf } from '../places.js'
 import type { PreviewProps } from '../preview-props.js'
-import { drafts } from './drafts.js'
+import { followed, type Trail } from '../trail.js'
+import { draftAt, followDrafts } from './drafts.js'
 import { Editor } from './editor.js'
-import { ENCODING_NAMES } from './encoding.js'
+import { convert, ENCODING_NAMES } from './encoding.js'
+import { LEGACY_ENCODINGS } from './legacy-encodings.js'
 import { MAX_TEXT_BYTES, readText, type TextFile } from './read-text.js'
 
 /** A small preview shows no more than this. */
@@ -19,32 +23,29 @@ const Table = lazy(async () => (await import('./table.js')).Table)
 
 export function TextView({ file, isSmall, mayEdit }: PreviewProps): JSX.Element {
   const { name, url } = file
-  const [content, set] = useState<TextFile | Error | undefined | null>(null)
-  const [isEditing, edit] = useState(mayEdit === true && drafts.has(url))
+  const place = placeOf(url)
+  const [draft, edit] = useState(mayEdit ? draftAt(place) : undefined)
   const [showsSource, setShowsSource] = useState(false)
-  useEffect(() => {
-    // The editor keeps the version that it started with.
-    if (isEditing) return undefined
-    let isOver = false
-    const show = (outcome: TextFile | Error | undefined): void => {
-      if (!isOver) set(outcome)
-    }
-    readText(url).then(show, show)
-    return () => {
-      isOver = true
-    }
-  }, [url, file.size, file.mtimeMs, isEditing])
-
-  if (isEditing) {
-    const close = (): void => {
-      set(null)
-      edit(false)
-    }
-    return <Editor file={file} start={drafts.get(url) ?? (content as TextFile)} onClose={close} />
+  const [label, setLabel] = useState('')
+  const load = async (signal: AbortSignal): Promise<{ read: TextFile | undefined; trail?: Trail | undefined }> => {
+    if (mayEdit) await followDrafts(signal)
+    const [read, trail] = await Promise.all([readText(url, signal), mayEdit ? followed({ place }, signal) : undefined])
+    if (mayEdit && draftAt(place) && !signal.aborted) edit(draftAt(place))
+    return { read, trail }
   }
-  if (content === null || content instanceof Error) return isSmall ? <></> : <Pending error={content ?? undefined} />
-  if (content === undefined) return isSmall ? <></> : <NoPreview name={name} />
-  const { text, size, isCut, isValid, format } = content
+  // The editor keeps the version that it started with.
+  const { value, error } = useLoad(draft ? undefined : url, load, { dependsOn: `${file.size} ${file.mtimeMs}` })
+  const read = value?.read
+  const mayConvert = read !== undefined && !read.isValid && !read.format.hasBom
+  const content = useMemo(
+    () => (read && mayConvert && label ? { ...read, ...convert(read.bytes, read.isCut, label) } : read),
+    [read, label],
+  )
+
+  if (draft) return <Editor draft={draft} onClose={() => edit(undefined)} />
+  if (!value) return isSmall ? <></> : <Pending error={error} />
+  if (!content) return isSmall ? <></> : <NoPreview name={name} />
+  const { text, size, isCut, isValid, format, convertedFrom } = content
   if (isSmall) return <pre class="preview text">{text.slice(0, GLANCE_CHARS)}</pre>
   const Formatted = /\.(md|markdown)$/i.test(name) ? Markdown : /\.(csv|tsv)$/i.test(name) ? Table : undefined
   return (
@@ -58,9 +59,19 @@ export function TextView({ file, isSmall, mayEdit }: PreviewProps): JSX.Element 
         )}
         {!isValid && (
           <span class="quiet">
-            This file is not valid {ENCODING_NAMES[format.encoding]}, so some characters are shown as {'\uFFFD'}.
-            {mayEdit && !isCut && ' It cannot be edited here.'}
+            This file is not valid {convertedFrom ?? ENCODING_NAMES[format.encoding]}, so some characters are shown as{' '}
+            {'\uFFFD'}.{mayEdit && !isCut && !mayConvert && ' It cannot be edited here.'}
           </span>
+        )}
+        {mayConvert && (
+          <select aria-label="Encoding" value={label} onChange={(event) => setLabel(event.currentTarget.value)}>
+            <option value="">Choose its encoding…</option>
+            {LEGACY_ENCODINGS.map(([one, script]) => (
+              <option value={one} key={one}>
+                {script} ({one})
+              </option>
+            ))}
+          </select>
         )}
         {Formatted && (
           <button type="button" aria-pressed={showsSource} onClick={() => setShowsSource(!showsSource)}>
@@ -69,7 +80,7 @@ export function TextView({ file, isSmall, mayEdit }: PreviewProps): JSX.Element 
           </button>
         )}
         {mayEdit && !isCut && isValid && (
-          <button type="button" onClick={() => edit(true)}>
+          <button type="button" onClick={() => edit({ base: content, trail: value.trail!, text })}>
             <Icon name="rename" />
             Edit
           </button>
