@@ -258,16 +258,15 @@ export class DriveUploads extends DataStore {
     }
     const drive = scopedTo(this.#drive(), { folder: wish.scope }, FOLDER)
     const wanted = followTrail(this.#drive(), wish.path, wish.trail, wish.scope)
-    const path = wish.replace ? await writtenAt(drive, wanted) : wanted
+    const replace = wish.replace && (await isAsSeen(drive, wanted, entry.metadata?.replaces))
+    const path = replace ? await writtenAt(drive, wanted) : wanted
     const placed = await withNewFile(drive, path, {}, async (file) => {
       await file.append(contentAt(id), 0, size)
       await file.keepHash(hash)
       const mtimeMs = mtimeIn(entry.metadata?.mtimeMs)
       if (mtimeMs !== undefined) await file.setMtime(mtimeMs)
       await confirmation.waitForContent(file)
-      return wish.replace
-        ? { ...(await file.place('replace')), path: wanted }
-        : placeFreely(drive, file, { size, hash })
+      return replace ? { ...(await file.place('replace')), path: wanted } : placeFreely(drive, file, { size, hash })
     })
     entry.stored = { ...placed, size, hash }
     await this.#clear(id)
@@ -308,6 +307,12 @@ export class DriveUploads extends DataStore {
 /** Parses the `mtimeMs` of an upload's metadata. Undefined if it is missing or invalid. */
 export function mtimeIn(text: string | null | undefined): number | undefined {
   return /^-?\d{1,15}$/.test(text ?? '') ? Number(text) : undefined
+}
+
+/** The web page sends the size and time of the file that its user has agreed to replace. Any other file is kept. */
+async function isAsSeen(drive: DriveApi, path: Buffer, seen: string | null | undefined): Promise<boolean> {
+  const there = seen ? await ifThere(drive.lstat(path)) : undefined
+  return !there || seen === `${there.size} ${there.mtimeMs}`
 }
 
 function contentAt(id: string): string {

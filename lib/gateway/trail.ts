@@ -25,16 +25,19 @@ export function trailOf(drive: DriveApi, path: Buffer): string[] {
 }
 
 /**
- * Where the item of a trail is now. Only a name that has become vacant is followed, because editors save by renaming the
- * old file away. A move to the trash, or out of the folder `scope`, counts as a deletion, which leaves the path as it is.
+ * Where the item of a trail is now. A folder is followed in any case. A file is followed only if its name has become vacant,
+ * because editors save by renaming the old file away. A move to the trash, or out of the folder `scope`, counts as a
+ * deletion, which leaves the name as it is.
  */
 export function followTrail(drive: DriveApi, path: Buffer, trail: readonly string[], scope: string): Buffer {
   if (!(drive instanceof Drive)) return path
   let found = ROOT
   for (const [i, name] of split(path).entries()) {
     found = join(found, name)
-    if (inodesAlong(drive, found).length === split(found).length) continue
-    const moved = whereIs(drive, trail.at(i))
+    const inode = inodeOf(drive, trail.at(i))
+    const there = inodesAlong(drive, found).at(split(found).length - 1)
+    if (!inode?.nlink || there?.ino === inode.ino || (there && !inode.isDir)) continue
+    const moved = pathOf(drive.tree, inode)
     const isTrashed = moved && split(moved).some((part) => isTrashName(part.toString('latin1')))
     if (moved && !isTrashed && contains(absolute(scope), moved)) found = moved
   }
@@ -52,12 +55,11 @@ function inodesAlong({ tree }: Drive, path: Buffer): Inode[] {
   return inodes.slice(1)
 }
 
-function whereIs({ tree, log }: Drive, id = ''): Buffer | undefined {
+function inodeOf({ tree, log }: Drive, id = ''): Inode | undefined {
   if (!ID.test(id)) return undefined
   const incarnation = log.incarnations.findIndex((one) => one.toString('hex') === id.slice(0, LOG_CHARS))
   const number = Buffer.from(id.slice(LOG_CHARS), 'hex').readUIntLE(0, 6)
-  const inode = incarnation >= 0 && number < INO_HIGH ? tree.get(incarnation * INO_HIGH + number) : undefined
-  return inode?.nlink ? pathOf(tree, inode) : undefined
+  return incarnation >= 0 && number < INO_HIGH ? tree.get(incarnation * INO_HIGH + number) : undefined
 }
 
 /** GET /trail, for the web page: the present path and trail of an item, given its earlier ones. */
@@ -73,8 +75,13 @@ export function addTrail(app: FastifyInstance, drive: () => DriveApi): void {
       const known = query.trail?.split(',') ?? []
       const path = followTrail(drive(), before, known, scope.folder)
       const trail = trailOf(drive(), path)
+      const isThere = trail.length === split(path).length
       // A deleted item may come back under another name.
-      return { ...pathFields(path), trail: path.equals(before) ? [...trail, ...known.slice(trail.length)] : trail }
+      return {
+        ...pathFields(path),
+        isThere,
+        trail: path.equals(before) ? [...trail, ...known.slice(trail.length)] : trail,
+      }
     },
   )
 }

@@ -49,10 +49,12 @@ test('an upload and an edit survive a crash of the daemon and a rename', async (
   t.is(await page.locator('.safety.safe').count(), 0)
   await anna.mount()
   fs.renameSync(anna.path('inbox'), anna.path('filed'))
+  fs.mkdirSync(anna.path('inbox'))
+  fs.renameSync(anna.path('filed/up'), anna.path('filed/new'))
   patches.release()
   await page.getByText('Uploaded 12 files.').waitFor()
   t.alike(
-    names.map((name) => fs.readFileSync(anna.path('filed/up', name), 'utf8')),
+    names.map((name) => fs.readFileSync(anna.path('filed/new', name), 'utf8')),
     names,
   )
 
@@ -68,7 +70,7 @@ test('an upload and an edit survive a crash of the daemon and a rename', async (
   await until('bert has the line', () => fs.readFileSync(bert.path('twin'), 'utf8') === 'fix\nanna\n')
   fs.writeSync(appenders[1], 'bert\n')
   await page.locator('.viewer pre').getByText('fix anna bert').waitFor()
-  t.alike(fs.readdirSync(anna.dir).sort(), ['filed', 'twin'])
+  t.alike(fs.readdirSync(anna.path('inbox')), [], 'the folder that has taken the old name gets nothing')
 })
 
 longTest('a large upload resumes after dfs stop, and a closed draft is found under its new name', async (t) => {
@@ -115,6 +117,30 @@ longTest('a large upload resumes after dfs stop, and a closed draft is found und
   await page.getByText('Saved “gone.txt”.').waitFor()
   t.is(fs.readFileSync(anna.path('gone.txt'), 'utf8'), 'new')
   t.is(await page.getByText('are not saved').count(), 0)
+})
+
+longTest('an upload replaces only the file that was asked about, and brings back no deleted folder', async (t) => {
+  const { anna, page } = await twoWithPage(t)
+  const local = join(scratchDir(t), 'plan')
+  fs.writeFileSync(local, 'uploaded')
+  fs.mkdirSync(anna.path('docs'))
+  fs.writeFileSync(anna.path('docs/plan'), 'old')
+  await rowOf(page, 'docs').locator('.name').click()
+  const replace = async (meanwhile: () => void): Promise<void> => {
+    await rowOf(page, 'plan').waitFor()
+    const patches = await hold(page, '**/uploads/*')
+    await page.getByLabel('Files to upload').setInputFiles(local)
+    await button(page, 'Replace').click()
+    await patches.reached
+    meanwhile()
+    patches.release()
+  }
+  await replace(() => fs.writeFileSync(anna.path('docs/plan'), 'precious'))
+  await rowOf(page, 'plan (1)').waitFor()
+  t.is(fs.readFileSync(anna.path('docs/plan'), 'utf8'), 'precious')
+  await replace(() => fs.rmSync(anna.path('docs'), { recursive: true }))
+  await page.getByText('“plan”: Its folder has been deleted').waitFor()
+  t.absent(fs.existsSync(anna.path('docs')))
 })
 
 longTest('views say when they are stale, give up on a silent server, and follow the drive', async (t) => {

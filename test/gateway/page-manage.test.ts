@@ -372,7 +372,7 @@ longTest('an undo leaves out what the user unticks, and no action depends on the
   await page.getByText('1 item came back').click()
   t.alike(await complaints(page), [], 'the summary')
   await page.locator('li', { hasText: '1 item came back' }).getByRole('button', { name: 'Undo' }).click()
-  await page.getByRole('dialog').getByRole('button', { name: 'Undo' }).click()
+  await page.locator('dialog footer').getByRole('button', { name: 'Undo' }).click()
   await until('it is in the trash again', () => !existsSync(bert.path('book')))
 
   await go(page, 'Files')

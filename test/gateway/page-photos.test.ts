@@ -87,7 +87,7 @@ test('an album is browsed through thumbnails, shared, and added to', async (t) =
   await phone.page.getByRole('menuitem', { name: 'Oldest first' }).tap()
   const oldest = phone.page.getByRole('row').first()
   await oldest.getByText('1 May 2019').waitFor()
-  const end = (await oldest.getByText('t 07.txt', { exact: true }).boundingBox())!
+  const end = (await oldest.locator('[data-text="t 07.txt"]').boundingBox())!
   t.ok(end.x + end.width < 390, 'a long name keeps its end')
   t.alike(await complaints(phone.page), [], 'a list on a phone')
   const cdp = await phone.page.context().newCDPSession(phone.page)

@@ -14,6 +14,7 @@ test('a trail follows renames, but not past an editor, into the trash or out of 
   const trail = trailOf(drive, path)
   const now = (scope = '/'): string => followTrail(drive, path, trail, scope).toString()
   await drive.rename('/a/b', '/d')
+  await drive.mkdir('/a/b')
   t.alike([now(), now('/a')], ['/d/c', '/a/b/c'])
   await drive.rename('/d/c', '/d/c~')
   t.is(now(), '/d/c~')

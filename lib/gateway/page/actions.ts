@@ -6,14 +6,17 @@ import { underFreeName } from './free-name.js'
 import type { Item } from './listing.js'
 import { mayLose } from './losing.js'
 import { notify } from './notices.js'
-import { below, movedTo, nameOf, parentOf, pathArg, urlOf } from './places.js'
-import { markHistory } from './undoable.js'
+import { below, movedTo, nameOf, pathArg, urlOf } from './places.js'
+import { followed, type Trail } from './trail.js'
+import { markHistory, partlyUndone } from './undoable.js'
 
 type Placed = Pick<Item, 'place' | 'type'>
 
 interface Move {
   place: string
   to: string
+  /** Identifies the item after the move. */
+  trail?: Trail | undefined
 }
 
 const placesOf = (items: readonly { place: string }[]): string[] => items.map(({ place }) => place)
@@ -53,7 +56,8 @@ export async function rename(place: string, to: string): Promise<void> {
   await transfer('MOVE', place, to).catch((error: unknown) => {
     throw hasStatus(error, 412) ? new Error(`“${nameOf(to)}” already exists. Choose another name.`) : error
   })
-  notify(`Renamed to “${nameOf(to)}”.`, () => moveBack([{ place, to }]))
+  const moves = [{ place, to, trail: await trailAt(to) }]
+  notify(`Renamed to “${nameOf(to)}”.`, () => moveBack(moves))
 }
 
 export async function moveInto(chosen: readonly Placed[], folder: string): Promise<void> {
@@ -61,9 +65,10 @@ export async function moveInto(chosen: readonly Placed[], folder: string): Promi
   if (!(await mayEndLinks(placesOf(moves), 'Move'))) return
   const undoOf = await markHistory()
   let hasReplaced = false
-  const step = (move: Move, choice?: Choice): Promise<void> => {
+  const step = async (move: Move, choice?: Choice): Promise<void> => {
     hasReplaced ||= choice === 'Replace'
-    return transferAs('MOVE', move, choice)
+    await transferAs('MOVE', move, choice)
+    move.trail = await trailAt(move.to)
   }
   const outcome = await forEachItem(moves, step, CLASHES)
   // Moving back works without the history, but does not restore what was replaced.
@@ -109,16 +114,24 @@ function transfer(method: 'MOVE' | 'COPY', from: string, to: string, mayReplace 
 async function moveBack(moves: Move[]): Promise<boolean> {
   const targets = moves.map(({ to }) => to)
   if (!(await mayEndLinks(targets, 'Undo'))) return false
-  const { failures } = await forEachItem(moves, ({ place, to }) => transfer('MOVE', to, place))
+  const { done, failures } = await forEachItem(moves, async ({ place, to, trail }) => {
+    const now = await followed({ place: to })
+    // An item behind a symlink has no complete trail.
+    if (now.isThere !== trail?.isThere || now.ids!.at(-1) !== trail!.ids!.at(-1))
+      throw new Error('it has been moved or replaced since')
+    await transfer('MOVE', to, place)
+  })
   moves.splice(0, Infinity, ...failures.map(({ item }) => item))
   if (failures.length === 0) return true
   const [{ item, error }] = failures
   if (hasStatus(error, 0)) throw error
-  const why = hasStatus(error, 412)
-    ? `“${nameOf(item.place)}” exists again in “${nameOf(parentOf(item.place)) || 'All files'}”`
-    : error.message
-  const others = failures.length > 1 ? ` Neither were ${failures.length - 1} more.` : ''
-  throw new Error(`“${nameOf(item.to)}” was not moved back: ${why}.${others}`)
+  const why = hasStatus(error, 412) ? 'its former name is taken' : error.message
+  throw partlyUndone(done.length, failures.length, `“${nameOf(item.to)}” was not moved back: ${why}.`)
+}
+
+/** The move is done, so a failure here only rules out its undo. */
+function trailAt(place: string): Promise<Trail | undefined> {
+  return followed({ place }).catch(() => undefined)
 }
 
 export async function makeFolder(folder: string, name: string): Promise<void> {

@@ -1,4 +1,5 @@
 /** Runs an action on many items. It goes on after a failure, asks once about all name clashes, and reports the result. */
+import { isPassing } from './api.js'
 import { number, plural, sentence } from './format.js'
 import { linksAt } from './ending-links.js'
 import { mayLose } from './losing.js'
@@ -90,7 +91,11 @@ export function report(
   announce({
     text: `${sentence(verb)} ${total === 1 ? `“${nameOf(done[0].place) || 'All files'}”` : count}${where}.`,
     details: [
-      ...failures.map(({ item, error }) => `“${nameOf(item.place)}” was not ${verb}. ${sentence(error.message)}`),
+      ...failures.map(({ item, error }) =>
+        isPassing(error)
+          ? `“${nameOf(item.place)}” may not have been ${verb}, and Undo does not cover it. ${sentence(error.message)}`
+          : `“${nameOf(item.place)}” was not ${verb}. ${sentence(error.message)}`,
+      ),
       ...skipped.map(({ place }) => `“${nameOf(place)}” was skipped, because its name is taken.`),
       ...remarks,
     ],

@@ -22,43 +22,59 @@ let chunkSize = Infinity
 
 /** Asks what to do if names are taken, and then queues the files. */
 export async function upload(destination: string, picked: readonly Picked[]): Promise<void> {
-  let trail: Trail = await persistently(() => followed({ place: destination }))
-  const existing = new Map<string, Set<string> | undefined>()
+  const folders = new UploadFolders(await persistently(() => followed({ place: destination })))
+  const existing = new Map<string, Map<string, Item> | undefined>()
   for (const { path } of picked)
     if (!existing.has(path)) existing.set(path, await persistently(() => filesIn(below(destination, path))))
-  const taken = new Set(picked.filter(({ file, path }) => file && existing.get(path)?.has(file.name)))
+  const occupantOf = ({ file, path }: Picked): Item | undefined => file && existing.get(path)?.get(file.name)
+  const taken = picked.flatMap((one) => occupantOf(one)?.place ?? [])
   let choice: Choice | undefined
-  if (taken.size > 0) {
-    const places = [...taken].map(({ file, path }) => below(destination, path + file!.name))
-    choice = await chooseForClashes(places, { mayReplace: true, maySkip: taken.size < picked.length })
+  if (taken.length > 0) {
+    choice = await chooseForClashes(taken, { mayReplace: true, maySkip: taken.length < picked.length })
     if (!choice) return
   }
   const senderOf =
     (one: Picked): Send =>
     async (onProgress, signal) => {
+      const replaced = choice === 'Replace' ? occupantOf(one) : undefined
       for (let starts = 1; ; starts++) {
         try {
-          if (starts > 1 || !existing.get(one.path)) await makeFolder(one.path, signal)
-          const replace = choice === 'Replace' && taken.has(one) ? '&replace=true' : ''
-          const to = below(trail.place, one.path)
-          if (one.file) await send(one.file, addressOf(`/uploads?to=/${to}${replace}`), onProgress, signal)
+          const folder = await persistently(() => folders.placeOf(one.path), signal)
+          if (one.file) await send(one.file, { folder, replaced }, onProgress, signal)
           return
         } catch (error) {
           if (!hasStatus(error, 404) || starts === MAX_STARTS) throw error
         }
       }
     }
-  const makeFolder = (path: string, signal: AbortSignal): Promise<void> =>
-    persistently(async () => {
-      trail = await followed(trail, signal)
-      await call('mkdir', { ...pathArg(below(trail.place, path)), parents: true })
-      existing.set(path, new Set())
-    }, signal)
-  enqueue(picked.filter((one) => choice !== 'Skip' || !taken.has(one)).map((one) => ({ ...one, send: senderOf(one) })))
+  enqueue(picked.filter((one) => choice !== 'Skip' || !occupantOf(one)).map((one) => ({ ...one, send: senderOf(one) })))
 }
 
-/** The names of the files in a folder. Undefined if it does not exist. */
-async function filesIn(folder: string): Promise<Set<string> | undefined> {
+/** The folders of an upload, by their paths relative to its destination. Each is created once, and then followed. */
+class UploadFolders {
+  readonly #trails: Map<string, Trail>
+
+  constructor(destination: Trail) {
+    this.#trails = new Map([['', destination]])
+  }
+
+  async placeOf(path: string): Promise<string> {
+    let known = this.#trails.get(path)
+    if (!known) {
+      const [, parent, name] = /^(.*?)([^/]+)\/$/s.exec(path)!
+      known = { place: below(await this.placeOf(parent), name) }
+      await call('mkdir', { ...pathArg(known.place), parents: true })
+    }
+    const now = await followed(known)
+    // A folder behind a symlink has no complete trail to begin with.
+    if (!now.isThere && known.isThere) throw new Error('its folder has been deleted')
+    this.#trails.set(path, now)
+    return now.place
+  }
+}
+
+/** The files in a folder, by name. Undefined if it does not exist. */
+async function filesIn(folder: string): Promise<Map<string, Item> | undefined> {
   let all: Item[] = []
   try {
     for await (const { items } of pagesOf(folder)) all = items
@@ -67,10 +83,14 @@ async function filesIn(folder: string): Promise<Set<string> | undefined> {
     if (error instanceof ApiError && ['ENOENT', 'ENOTDIR'].includes(error.code)) return undefined
     throw error
   }
-  return new Set(all.filter(({ type }) => type !== 'directory').map(({ name }) => name))
+  return new Map(all.filter(({ type }) => type !== 'directory').map((item) => [item.name, item]))
 }
 
-async function send(file: File, endpoint: string, ...[onProgress, signal]: Parameters<Send>): Promise<void> {
+async function send(
+  file: File,
+  { folder, replaced }: { folder: string; replaced: Item | undefined },
+  ...[onProgress, signal]: Parameters<Send>
+): Promise<void> {
   const { Upload } = await persistently(() => codeFrom(import('tus-js-client')), signal)
   let stalling = 0
   await new Promise<void>((resolve, reject) => {
@@ -79,10 +99,14 @@ async function send(file: File, endpoint: string, ...[onProgress, signal]: Param
       stalling = window.setTimeout(() => void one.abort().then(() => signal.aborted || one.start()), STALL_MS)
     }
     const one = new Upload(file, {
-      endpoint,
+      endpoint: addressOf(`/uploads?to=/${folder}${replaced ? '&replace=true' : ''}`),
       chunkSize,
       retryDelays: RETRIES_MS,
-      metadata: { filename: file.name, mtimeMs: String(Math.round(file.lastModified)) },
+      metadata: {
+        filename: file.name,
+        mtimeMs: String(Math.round(file.lastModified)),
+        ...(replaced && { replaces: `${replaced.size} ${replaced.mtimeMs}` }),
+      },
       removeFingerprintOnSuccess: true,
       onBeforeRequest: watch,
       onProgress: (sentBytes) => {

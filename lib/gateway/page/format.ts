@@ -68,5 +68,5 @@ export function plural(count: number, one: string, many = `${one}s`): string {
 
 /** Starts a text with a capital letter. */
 export function sentence(text: string): string {
-  return text.charAt(0).toLocaleUpperCase() + text.slice(1)
+  return /^dfs\b/.test(text) ? text : text.charAt(0).toLocaleUpperCase() + text.slice(1)
 }

@@ -1,7 +1,7 @@
 /** Messages at the bottom of the window. They are announced to screen readers, and may have buttons. */
 import type { JSX } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
-import { isPassing } from './api.js'
+import { hasCode, isPassing } from './api.js'
 import { sentence } from './format.js'
 import { Icon } from './icons.js'
 import { onceAtATime } from './repeats.js'
@@ -14,7 +14,7 @@ export interface Notice {
   /** A notice without details or buttons replaces an earlier one with the same text. */
   text: string
   isError?: boolean
-  /** It stays until it is dismissed, as errors do. */
+  /** It stays until it is dismissed. For an error, that is the default. */
   isLasting?: boolean
   /** One line for each item. */
   details?: readonly string[]
@@ -37,7 +37,7 @@ function change(all: typeof notices): void {
 /** Returns a function that removes the notice. */
 export function announce(notice: Notice): () => void {
   const id = ++count
-  const lasts = ({ isError, isLasting }: Notice): boolean => isError === true || isLasting === true
+  const lasts = ({ isError = false, isLasting = isError }: Notice): boolean => isLasting
   const isRepeated = ({ text, details, undo, action }: Notice): boolean =>
     text === notice.text && !(details ?? undo ?? action)
   const oldest = lasts(notice) ? undefined : notices.filter((one) => !lasts(one)).at(-MAX_PASSING)
@@ -55,7 +55,9 @@ export function notify(text: string, undo?: Undo): void {
 }
 
 export function complain(error: unknown): void {
-  announce({ text: error instanceof Error ? sentence(error.message) : String(error), isError: true })
+  const text = error instanceof Error ? sentence(error.message) : String(error)
+  // The banner shows for how long the server stays away.
+  announce({ text, isError: true, isLasting: !hasCode(error, 'OFFLINE') })
 }
 
 /** Runs the action of a button or form, and shows a notice if it fails. */

@@ -3,6 +3,7 @@ import type { JSX } from 'preact'
 import { bringBack } from './actions.js'
 import { queryOf } from './api.js'
 import { Dialog, typed } from './dialog.js'
+import { linksAt } from './ending-links.js'
 import { dayAndTime, exactly } from './format.js'
 import { Icon } from './icons.js'
 import { useLoaded } from './loader.js'
@@ -111,7 +112,12 @@ export function PastBanner({ place, atMs, mayWrite }: { place: string; atMs: num
 export async function restoreFrom(items: readonly { place: string }[], atMs: number, folder: string): Promise<void> {
   const what = items.length === 1 ? `“${nameOf(items[0].place) || 'All files'}”` : `${items.length} items`
   const text = `Files get back the contents that they had at that time (${dayAndTime(atMs)}). Their current contents remain in the history, and newer files are kept.`
-  if (!(await choose(`Restore ${what}?`, text, ['Restore']))) return
+  const links = await linksAt(items.map(({ place }) => place))
+  const warning =
+    links.length > 0
+      ? ` “${nameOf(links[0]) || 'All files'}” is shared, and its link will show what had that name then, even if that was another file.`
+      : ''
+  if (!(await choose(`Restore ${what}?`, text + warning, ['Restore']))) return
   await bringBack(items, atMs)
   goTo({ place: folder })
 }

@@ -6,10 +6,14 @@ export interface Trail {
   place: string
   /** Absent before the first `followed`. */
   ids?: string[]
+  isThere?: boolean
 }
 
 export async function followed({ place, ids = [] }: Trail, signal?: AbortSignal): Promise<Trail> {
   const query = new URLSearchParams({ ...pathArg(place), trail: ids.join() })
-  const now = await get<{ path: string; pathBase64?: string; trail: string[] }>(addressOf(`/trail?${query}`), signal)
-  return { place: placeOfPath(now), ids: now.trail }
+  const now = await get<{ path: string; pathBase64?: string; trail: string[]; isThere: boolean }>(
+    addressOf(`/trail?${query}`),
+    signal,
+  )
+  return { place: placeOfPath(now), ids: now.trail, isThere: now.isThere }
 }

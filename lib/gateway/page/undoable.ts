@@ -1,6 +1,7 @@
 /** Lets a notice undo exactly the changes of an action of the page. */
 import { call, get, queryOf } from './api.js'
 import { mayEndLinks } from './ending-links.js'
+import { number, plural } from './format.js'
 import type { Undo } from './notices.js'
 import { homePlace, nameOf, placeOfPath, textOf } from './places.js'
 import { KEPT } from './recent-text.js'
@@ -39,11 +40,16 @@ async function undo(id: string, only: string[]): Promise<boolean> {
   if (!(await mayEndLinks(vacatedBy(items), 'Undo'))) return false
   const { undone, kept, keptItems } = await call<UndoReport>('undoChange', { id, only })
   if (kept > 0) {
-    const others = kept > 1 ? ` So were ${kept - 1} more.` : ''
-    throw new Error(`“${nameOf(placeOfPath(keptItems[0]))}” was left as it is. ${KEPT[keptItems[0].why]}${others}`)
+    const [first] = keptItems
+    throw partlyUndone(undone, kept, `“${nameOf(placeOfPath(first))}” was left as it is. ${KEPT[first.why]}`)
   }
   if (undone === 0) throw new Error('Nothing was undone. See “Changes” for what has happened since.')
   return true
+}
+
+/** `why` explains the first item that was left. */
+export function partlyUndone(undone: number, left: number, why: string): Error {
+  return new Error(undone + left > 1 ? `Undid ${number(undone)} of ${plural(undone + left, 'item')}. ${why}` : why)
 }
 
 /** The places that an undo of these items leaves empty. */

@@ -80,7 +80,7 @@ function report({ files, done, failures }: Batch): void {
     text: files === 0 && failures.length === 0 ? 'Uploaded an empty folder.' : `Uploaded ${count}.`,
     details: failures.map(({ upload: { path, file }, why }) => `“${path}${file?.name ?? ''}”: ${sentence(why)}`),
     isError: failures.length > 0,
-    isLasting: files > 1,
+    isLasting: files > 1 || failures.length > 0,
     action: failures.length > 0 ? { text: 'Try again', run: again } : undefined,
   })
 }
