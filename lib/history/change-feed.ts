@@ -33,6 +33,7 @@ export type NameChange = Change & { what: 'name' }
 export const WHAT: Step['what'][] = ['birth', 'content', 'name']
 export const HOW: How[] = ['other', 'create', 'link', 'unlink', 'rename']
 const PAGE_ROWS = knob('change-feed.PAGE_ROWS', 512)
+const SEARCH_ROWS = knob('change-feed.SEARCH_ROWS', 16_384)
 
 /** `key` and `name` are in hex, because allocating Buffers in SQLite's driver would dominate the time. */
 type Row = [ino: number, what: number, how: number, op: number, was: number, gone: number, key: string, name: string]
@@ -40,9 +41,12 @@ type StoredRow = [n: number, tMs: number, sinceMs: number, ...row: Row]
 
 /**
  * `departures`: only the steps that took a name from a file or folder. `leaving`: those that did so in these folders.
- * `entering`: those whose op has renamed it into these folders.
+ * `entering`: those whose op has renamed it into these folders. `bornIn`: at least the births of this folder's entries.
  */
-type Wanted = 'all' | 'departures' | { leaving: number[] } | { entering: number[] }
+type Wanted = 'all' | 'departures' | { leaving: number[] } | { entering: number[] } | { bornIn: number }
+
+/** The time before which the reader needs no more changes. It only rises. */
+export type Floor = () => number
 
 /** A step that took a name from a file or folder. */
 export interface Departure {
@@ -50,8 +54,8 @@ export interface Departure {
   role: RoleInSave | undefined
 }
 
-export async function* readChanges(host: FeedHost, wanted: Wanted): AsyncGenerator<Change> {
-  yield* changesFrom(host, wanted, await readTail(host, wanted))
+export async function* readChanges(host: FeedHost, wanted: Wanted, floor?: Floor): AsyncGenerator<Change> {
+  yield* changesFrom(host, wanted, await readTail(host, wanted), floor)
 }
 
 export async function* readDepartures(host: FeedHost): AsyncGenerator<Departure> {
@@ -63,7 +67,12 @@ export async function* readDepartures(host: FeedHost): AsyncGenerator<Departure>
   }
 }
 
-async function* changesFrom(host: FeedHost, wanted: Wanted, { tail, end, finalMs }: Start): AsyncGenerator<Change> {
+async function* changesFrom(
+  host: FeedHost,
+  wanted: Wanted,
+  { tail, end, finalMs }: Start,
+  floor?: Floor,
+): AsyncGenerator<Change> {
   const { db, history } = host
   const pause = slicer()
   for (const change of tail.newestFirst(finalMs)) {
@@ -77,14 +86,39 @@ async function* changesFrom(host: FeedHost, wanted: Wanted, { tail, end, finalMs
       WHERE n >= ? AND n < ? ${filterOf(wanted)} ORDER BY n DESC`,
     )
     .raw(true)
-  const first = firstRow(db)
+  let first = firstRow(db)
   for (let to = end; to > first; to -= PAGE_ROWS.value) {
+    if (floor && floor() > -Infinity) {
+      first = await firstRowSince(db, first, to, floor(), pause)
+      floor = undefined
+    }
     for (const [n, tMs, sinceMs, ...row] of select.all(Math.max(first, to - PAGE_ROWS.value), to) as StoredRow[]) {
       if (tMs >= history.fromMs) yield toChange(row, tMs, sinceMs, n)
       await pause()
     }
     await pause()
   }
+}
+
+/**
+ * The first row in [from, to) whose time is at least `timeMs`, or `to`. The rows of an import are written together, long
+ * after their times, so `since` alone would leave all of them to be decoded.
+ */
+async function firstRowSince(
+  db: Database,
+  from: number,
+  to: number,
+  timeMs: number,
+  pause: () => unknown,
+): Promise<number> {
+  const search = db.sql.prepare('SELECT n FROM history WHERE n >= ? AND n < ? AND t >= ? ORDER BY n LIMIT 1').pluck()
+  const writtenMs = db.sql.prepare('SELECT since FROM history WHERE n < ? ORDER BY n DESC LIMIT 1').pluck()
+  let found = to
+  for (let end = to; end > from && (writtenMs.get(end) as number) >= timeMs; end -= SEARCH_ROWS.value) {
+    found = (search.get(Math.max(from, end - SEARCH_ROWS.value), end, timeMs) as number | undefined) ?? found
+    await pause()
+  }
+  return found
 }
 
 /** Whether anything has expired since history was turned on. */
@@ -109,6 +143,8 @@ function oldestRow(db: Database): number {
 
 function filterOf(wanted: Wanted): string {
   if (typeof wanted === 'string') return wanted === 'all' ? '' : 'AND was <> 0'
+  if ('bornIn' in wanted)
+    return `AND what = ${WHAT.indexOf('birth')} AND EXISTS (SELECT 1 FROM dentry d WHERE d.ino = h.ino AND +d.parent = ${wanted.bornIn})`
   if ('leaving' in wanted) return `AND was <> 0 AND ino IN (${wanted.leaving.join()})`
   const folders = wanted.entering.join()
   return `AND was <> 0 AND how = ${HOW.indexOf('rename')} AND ino NOT IN (${folders}) AND EXISTS (SELECT 1 FROM history o
@@ -118,6 +154,7 @@ function filterOf(wanted: Wanted): string {
 /** `steps` are all those of its op. */
 function isWanted(step: Step, steps: Step[], wanted: Wanted): boolean {
   if (wanted === 'all') return true
+  if (typeof wanted === 'object' && 'bornIn' in wanted) return step.what === 'birth'
   if (step.what !== 'name' || step.was === 0) return false
   if (wanted === 'departures') return true
   if ('leaving' in wanted) return wanted.leaving.includes(step.ino)
@@ -138,6 +175,7 @@ interface Start {
 async function readTail(host: FeedHost, wanted: Wanted): Promise<Start> {
   const { engine, history, journal } = host
   const pause = slicer()
+  const hasFiles = wanted === 'all' || (typeof wanted === 'object' && 'bornIn' in wanted)
   for (;;) {
     journal.commit()
     const { revision } = engine
@@ -154,7 +192,7 @@ async function readTail(host: FeedHost, wanted: Wanted): Promise<Start> {
         clock.place(op, steps, history.evidence(id, entry.key), {
           lastMs: (ino) => lastMs.get(ino) ?? history.lastMs(ino),
           record() {
-            for (const { ino, what, tMs } of steps) if (what === 'name' || wanted === 'all') lastMs.set(ino, tMs)
+            for (const { ino, what, tMs } of steps) if (what === 'name' || hasFiles) lastMs.set(ino, tMs)
             const save = saveIn(keptFactsOf(op, steps))
             if (save) tail.addSave(save.predecessor, { op: id, tMs: steps[0].tMs })
             return tail.add(steps.filter((step) => isWanted(step, steps, wanted)))

@@ -24,11 +24,12 @@ import { readChanges, type Change, type FeedHost } from './change-feed.js'
 import { DocumentTrail, type Stay } from './document-trail.js'
 import { Folders } from './folders.js'
 import { markSaves, type FileEvent as Event, type PlacedSave } from './mark-saves.js'
+import { newestBirths } from './newest-births.js'
 import { newestSteps } from './newest-steps.js'
 import { stepsBefore, type StepsBefore } from './steps-before.js'
 import { earlierVersions, markVersions } from './mark-versions.js'
 
-export interface VersionParts {
+export interface VersionParts extends FeedHost {
   db: Database
   tree: Tree
   log: Log
@@ -45,6 +46,8 @@ const SLICE_MS = 10
 
 const DEFAULT_LIMIT = 1000
 const PAGE_ROWS = knob('versions.PAGE_ROWS', 256)
+/** Beyond this many entries, it is faster to search the history for a folder's births. */
+const LISTED_ENTRIES = knob('versions.LISTED_ENTRIES', 1000)
 
 /** A place for a name: there, or there once. */
 interface Spot { dir: number; key: Buffer; path: Buffer }
@@ -55,8 +58,8 @@ export function listVersions(parts: VersionParts, path: Buffer, limit = DEFAULT_
 }
 
 /** Like `listVersions`, but for a folder it lists everything that happened below it, including writes. */
-export function listVersionsBelow(parts: VersionParts & FeedHost, path: Buffer, limit = DEFAULT_LIMIT): Promise<VersionLog> {
-  return new Versions(parts, limit).listBelow(path, readChanges(parts, 'all'))
+export function listVersionsBelow(parts: VersionParts, path: Buffer, limit = DEFAULT_LIMIT): Promise<VersionLog> {
+  return new Versions(parts, limit).listBelow(path)
 }
 
 class Versions {
@@ -80,6 +83,7 @@ class Versions {
   #folders: Folders | undefined
   /** Something has happened inside the folder that is listed. */
   #isFolderSeen = false
+  #floorMs = -Infinity
 
   constructor(parts: VersionParts, limit: number) {
     this.#p = parts
@@ -102,19 +106,14 @@ class Versions {
     return earlier.length > 0 ? { ...log, earlier } : log
   }
 
-  async listBelow(path: Buffer, changes: AsyncIterable<Change>): Promise<VersionLog> {
+  async listBelow(path: Buffer): Promise<VersionLog> {
     const folders = this.#folders = new Folders(this.#p.tree, path)
     if (folders.target?.isDir === false) return this.list(path)
     /** What each name stood for after the step that comes next. */
     const later = new Map<string, number>()
-    /** At least `limit` events are as new as this. */
-    let oldestMs = -Infinity
-    for await (const change of changes) {
-      if (this.#events.length >= (oldestMs === -Infinity ? 1 : 2) * this.#limit) {
-        this.#cut()
-        oldestMs = this.#events.at(-1)?.timeMs ?? Infinity
-      }
-      if (change.boundMs <= oldestMs) break
+    for await (const change of readChanges(this.#p, 'all', () => this.#floor())) {
+      if (change.boundMs <= this.#floor()) break
+      if (change.what !== 'name' && change.tMs < this.#floorMs) continue
       await (change.what === 'name' ? this.#nameBelow(folders, change, later) : this.#fileBelow(folders, change))
     }
     // A path that was a file, or that was renamed away, has only the history of its own name.
@@ -161,6 +160,15 @@ class Versions {
     this.#p.past.sync()
     markVersions(this.#p, this.#events, history.grain.burstMs)
     return { fromMs: history.fromMs === Infinity ? null : history.fromMs, retentionMs: history.retentionMs(), events: this.#events.map((e) => this.#signed(e)) }
+  }
+
+  /** A time that at least `limit` events have reached; -Infinity while there are fewer. */
+  #floor(): number {
+    if (this.#events.length >= (this.#floorMs === -Infinity ? 1 : 2) * this.#limit) {
+      this.#cut()
+      this.#floorMs = this.#events.at(-1)?.timeMs ?? Infinity
+    }
+    return this.#floorMs
   }
 
   /** Leaves the last `limit`. */
@@ -405,7 +413,11 @@ class Versions {
   async #births(dir: number, made: (ino: number, name: Buffer) => Promise<void>, changed: ReadonlyMap<string, unknown>): Promise<void> {
     const { tree } = this.#p
     let cookie = 0
-    for (let isMore = true; isMore;) {
+    for (let isMore = true, count = 0; isMore; count += PAGE_ROWS.value) {
+      if (count > LISTED_ENTRIES.value) {
+        for await (const { ino, key, name } of newestBirths(this.#p, dir, () => this.#floor())) if (!changed.has(key.toString('latin1'))) await made(ino, name)
+        return
+      }
       const inode = tree.get(dir)
       // An alias has no entries of its own.
       if (inode?.ino !== dir) return

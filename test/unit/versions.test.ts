@@ -55,7 +55,17 @@ async function logOf(
   past.sync()
   try {
     const { events } = await listVersions(
-      { db: drive.db, tree, log, device, history: counted, past, timers: { nowMs: () => (ms += 1000) } },
+      {
+        db: drive.db,
+        tree,
+        log,
+        device,
+        history: counted,
+        past,
+        engine,
+        journal,
+        timers: { nowMs: () => (ms += 1000) },
+      },
       Buffer.from(path),
       limit,
     )
