@@ -1,8 +1,9 @@
 /**
  * Caches the entries of folders in S3's order: bytewise, with a trailing slash on the name of a folder. The drive's
- * index orders names by their hashes, so a folder is read in full once, and cached for the next page until it changes.
+ * index orders names by their hashes, so a folder is read in full once, and the cache then follows its changes.
  */
 import { slicer } from '../../clock.js'
+import { knob } from '../../knobs.js'
 import { TEMPORARY } from '../../vfs/temporary-names.js'
 import type { PathApi } from '../../vfs/path-api.js'
 import type { Inode } from '../../tree/inode.js'
@@ -11,10 +12,10 @@ import { firstIndex } from '../../util/search.js'
 /** Names are latin1. */
 export interface Folder {
   readonly names: readonly string[]
-  readonly inos: ReadonlyMap<string, number>
+  readonly inos: Map<string, number>
 }
 
-/** Limits the cached names of all folders together, at about 100 bytes each. The most recent folder is always kept. */
+/** Limits the cached names of all folders together, at about 100 bytes each. The largest and the most recent one do not count. */
 const MAX_NAMES = 300_000
 /** The cache can expire soon, because clients ask for the next page immediately. */
 const KEPT_MS = 60_000
@@ -22,26 +23,43 @@ const KEPT_MS = 60_000
 const RUN_LENGTH = 16_384
 const SLASH = 0x2f
 
+/** With more changes than this, a folder is read again. */
+const MAX_CHANGES = knob('s3-folders.MAX_CHANGES', 10_000)
+
+interface Kept {
+  folder: Promise<Folder>
+  size: number
+  /** The names that have changed since `folder` began to be read. */
+  changed: Set<string>
+}
+
 export class Folders {
   /** Ordered from least to most recently used. */
-  readonly #kept = new Map<number, Promise<Folder>>()
+  readonly #kept = new Map<number, Kept>()
   #names = 0
+  #largest: Kept | undefined
   #drive: PathApi | undefined
   #unwatch = (): void => {}
   #timer: NodeJS.Timeout | undefined
 
   async of(drive: PathApi, dir: Inode): Promise<Folder> {
     if (drive !== this.#drive) this.#begin(drive)
-    const known = this.#kept.get(dir.ino)
+    const kept = this.#kept.get(dir.ino) ?? { folder: this.#read(drive, dir), size: 0, changed: new Set() }
     this.#kept.delete(dir.ino)
-    const reading = known ?? this.#read(drive, dir)
-    this.#kept.set(dir.ino, reading)
+    this.#kept.set(dir.ino, kept)
     this.#timer?.refresh()
-    const folder = await reading
-    if (!known) this.#names += folder.names.length
+    if (kept.changed.size > 0) kept.folder = kept.folder.then((before) => updated(drive, dir, before, kept.changed))
+    const folder = await kept.folder.catch((error: unknown) => {
+      this.#drop(dir.ino)
+      throw error
+    })
+    if (this.#kept.get(dir.ino) !== kept) return folder
+    this.#names += folder.names.length - kept.size
+    kept.size = folder.names.length
+    if (kept.size > (this.#largest?.size ?? 0)) this.#largest = kept
     for (const [ino, other] of this.#kept) {
-      if (this.#names <= MAX_NAMES || ino === dir.ino) break
-      this.#drop(ino, other)
+      if (this.#names - (this.#largest?.size ?? 0) <= MAX_NAMES || other === kept) break
+      if (other !== this.#largest) this.#drop(ino)
     }
     return folder
   }
@@ -49,30 +67,27 @@ export class Folders {
   close(): void {
     this.#unwatch()
     clearTimeout(this.#timer)
-    this.#kept.clear()
-    this.#names = 0
+    for (const ino of this.#kept.keys()) this.#drop(ino)
     this.#drive = undefined
   }
 
   #begin(drive: PathApi): void {
     this.close()
     this.#drive = drive
-    const changed = (ino: number): void => {
-      const kept = this.#kept.get(ino)
-      if (kept) this.#drop(ino, kept)
+    const entryChanged = (ino: number, name: Buffer): void => {
+      const changed = this.#kept.get(ino)?.changed.add(name.toString('latin1'))
+      if (changed && changed.size > MAX_CHANGES.value) this.#drop(ino)
     }
-    this.#unwatch = drive.posix.watchers.add({ entryChanged: changed, inodeChanged: () => {}, merged: changed })
+    const merged = (...inos: number[]): void => inos.forEach((ino) => this.#drop(ino))
+    this.#unwatch = drive.posix.watchers.add({ entryChanged, inodeChanged: () => {}, merged })
     this.#timer = setTimeout(() => this.close(), KEPT_MS).unref()
   }
 
-  #drop(ino: number, folder: Promise<Folder>): void {
+  #drop(ino: number): void {
+    const kept = this.#kept.get(ino)
     this.#kept.delete(ino)
-    void folder.then(
-      ({ names }) => {
-        this.#names -= names.length
-      },
-      () => {},
-    )
+    this.#names -= kept?.size ?? 0
+    if (kept === this.#largest) this.#largest = undefined
   }
 
   async #read(drive: PathApi, dir: Inode): Promise<Folder> {
@@ -101,6 +116,27 @@ export class Folders {
     const names = await merged(runs)
     return { names: inOrder(names, (name) => inodeOf(drive, inos.get(name))?.isDir ?? false), inos }
   }
+}
+
+/** Looks the changed names up again, and empties `changed`. Listings that are under way keep the former `names`. */
+function updated(drive: PathApi, dir: Inode, { names, inos }: Folder, changed: Set<string>): Folder {
+  const isFolder = (name: string): boolean => inodeOf(drive, inos.get(name))?.isDir ?? false
+  const rest = { names: names.filter((name) => !changed.has(name)), inos }
+  const added: { name: string; key: string }[] = []
+  for (const name of changed) {
+    const ino = name.startsWith(TEMPORARY) ? 0 : drive.tree.lookup(dir, Buffer.from(name, 'latin1'))
+    if (ino === 0) inos.delete(name)
+    else {
+      inos.set(name, ino)
+      added.push({ name, key: isFolder(name) ? `${name}/` : name })
+    }
+  }
+  changed.clear()
+  let from = 0
+  const parts = added
+    .sort((a, b) => byBytes(a.key, b.key))
+    .map(({ name, key }) => [...rest.names.slice(from, (from = placeOf(rest, key, isFolder))), name])
+  return { names: ([] as string[]).concat(...parts, rest.names.slice(from)), inos }
 }
 
 const byBytes = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
