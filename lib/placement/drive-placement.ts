@@ -41,6 +41,10 @@ const FLEET_MS = 2000
 /** How often it is looked whether all is placed, while somebody waits; and how much is owed, which takes longer. */
 const OWN_FIELDS: DeviceField[] = ['capacity', 'zone']
 const WAIT_MS = 200
+/** Most waits are for a small change, so the pauses begin with this one, and double. */
+const FIRST_WAIT_MS = 10
+/** A device may have answered before the change reached it, and would not report again for seconds. In these rounds, it is asked again. */
+const ASKING_ROUNDS = [3, 5, 8]
 const OWED_EVERY = 5
 /** The status waits this long for other devices to say what they lack. */
 const LOST_MS = 500
@@ -286,6 +290,7 @@ export class DrivePlacement {
     const { replica, timers } = this.#p
     await this.#enterWrites()
     using barrier = this.barrier()
+    using questions = new DisposableStack()
     let waiting: Awaited | undefined
     // Content is awaited once all entries are here. A stand-in does not replace a copy that the plan asks for.
     const awaitedNow = () => {
@@ -305,7 +310,7 @@ export class DrivePlacement {
       const full = this.#neededButFull()
       const awaited = [...new Set([...awaitedNow(), ...this.fleet.returning().map((key) => key.toString('hex')), ...full])]
       // With many missing chunks, asking would otherwise take much of the time that fetching them needs.
-      const pauseMs = Math.max(WAIT_MS, Math.min(1000, 20 * (timers.nowMs() - askedMs)))
+      const pauseMs = Math.max(Math.min(WAIT_MS, FIRST_WAIT_MS * 2 ** n), Math.min(1000, 20 * (timers.nowMs() - askedMs)))
       if (awaited.length === 0) {
         // That answer may rest on an earlier one, which a device that has connected since makes wrong.
         lost = await this.copies.lost()
@@ -322,6 +327,7 @@ export class DrivePlacement {
       if (n % OWED_EVERY === OWED_EVERY - 1) lost = await this.#lost.get(WAIT_MS) ?? NOTHING_LOST
       const names = awaited.map((peer) => `${this.#nameOf(peer)}${full.includes(peer) || this.reports.of(peer)?.isFull ? ' (full)' : this.#isHeldByPause(peer) ? ' (paused)' : ''}`)
       onProgress?.({ phase: `${owed > 0 ? 'still to copy; ' : ''}waiting for ${names.join(', ')}`, done: owed, total: 0, unit: 'bytes' })
+      if (waiting && ASKING_ROUNDS.includes(n)) questions.use(this.reports.ask())
       await delay(timers, pauseMs)
     }
     if (lost.files > 0) throw lostError(lost)

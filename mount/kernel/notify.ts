@@ -117,8 +117,9 @@ export class KernelNotifier implements Notifier {
   }
 
   async #drain(): Promise<void> {
-    while (this.isBusy) {
-      await new Promise(resolve => setTimeout(resolve, 1))
+    // The kernel usually takes microseconds, and a timer at least a millisecond.
+    for (const untilMs = performance.now() + 1; this.isBusy;) {
+      await new Promise(resolve => (performance.now() < untilMs ? setImmediate(resolve) : setTimeout(resolve, 1)))
     }
   }
 
