@@ -43,6 +43,7 @@ const PACKAGES = {
   python3: 'python3',
   rclone: 'rclone',
   restic: 'restic',
+  gocryptfs: 'gocryptfs',
   rsync: 'rsync',
   s3cmd: 's3cmd',
   s3fs: 's3fs',

@@ -13,6 +13,7 @@ const bench = (name: string, about: string): Script => ({ file: `bench/${name}`,
 export const CATALOG: Record<string, Record<string, Script>> = {
   bench: {
     local: bench('run', 'one mount, beside gocryptfs and a plain folder (the default)'),
+    wide: bench('wide', 'every command and server beside its peer, at two sizes, the worst first'),
     mailbox: bench('mailbox', 'syncing through a folder, beside rclone'),
     backup: bench('backup', 'backup and restore, beside restic'),
     burst: bench('burst', 'a burst of small files after the mount and after a rest, beside gocryptfs'),
